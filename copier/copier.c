@@ -9,55 +9,29 @@
 #include "client/base/to_wire.h"
 #include "common/base/backoff.h"
 #include "common/base/bytes.h"
-#include "common/base/key_filter.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/run/log.h"
 #include "common/wire/mirror.h"
 #include "common/wire/scan.h"
-#include "copier/outcomes.h"
+#include "copier/entries.h"
 
 enum {
     ROUND_US = 250000,
-    STREAM_US = 200,  /* with thousands of streams, a round takes this long for each */
-    IDLE_US = 400000, /* a copy without news reports only so often */
+    STREAM_US = 200,       /* with thousands of streams, a round takes this long for each */
+    IDLE_US = 400000,      /* a copy without news reports only so often */
+    QUIET_US = 5000000,    /* after so long without news, many streams get less attention: */
+    QUIET_ROUND_US = 1000, /* each adds so much to a round, */
+    QUIET_ROUND_US_MAX = 1000000,
+    QUIET_IDLE_US = 5000, /* and to the time between reports */
+    QUIET_IDLE_US_MAX = 5000000,
+    QUIET_STATE_STREAMS = 50, /* so many add STATE_US, if the source shows no activity */
+    QUIET_STATES_MAX = 6,
     RETRY_US_MIN = 100000,
     RETRY_US_MAX = 4000000,
     HUNG_US = 600000000,
     ENTRY_BYTES_MAX = 1 << 20,
     KEPT_BYTES = 32 << 20,
     HOME_RECONNECT_MS = 250,
-};
-
-/* A stream that either list has named. */
-struct entry {
-    char *name;
-    /* only for the main thread */
-    struct list_item_view item; /* at home, in this round */
-    struct source_item source;  /* in this round; no name: it is not listed */
-    /* under the lock */
-    struct sight sight, period;
-    struct list queued;
-    uint64_t began_us; /* of the turn that now owns `copy`; 0: there is none */
-    uint64_t retry_us;
-    struct buf problem; /* why it has no copy */
-    struct copy copy;
-};
-
-struct source_list {
-    struct mirror mirror;
-    const Railgun__MirrorSpec *spec;
-    struct hash *entries; /* by name */
-    struct buf problem;   /* of the last round */
-    struct buf remarks;   /* of the last list */
-    uint64_t asked_us;
-    struct outcomes outcomes;
-    pthread_mutex_t lock;
-    pthread_cond_t has_work;
-    struct list queue;
-    struct list doubtful; /* those that may hang; they get at most half of the threads */
-    unsigned doubtful_running;
-    unsigned threads;
 };
 
 /* --- the threads --- */
@@ -83,10 +57,13 @@ static void entry_turn(struct source_list *self, struct entry *entry)
     bool is_new = entry_has_new_job(entry);
     copy->period = entry->period;
     entry->began_us = client_now_us();
+    LOCAL_BUF(refusal);
+    buf_append(&refusal, buf_span(&entry->refusal));
     lock_give(&self->lock);
     if (is_new) {
         copy_reset(copy);
     }
+    buf_set(&copy->refusal, buf_span(&refusal));
     copy->sight = sight;
     if (sight.job != JOB_NONE) {
         copy_turn(copy);
@@ -100,6 +77,8 @@ static void entry_turn(struct source_list *self, struct entry *entry)
     entry->began_us = 0;
     entry->retry_us = client_now_us() + backoff_after(copy->failures, RETRY_US_MIN, RETRY_US_MAX);
     buf_reset(&entry->problem);
+    buf_set(&entry->remarks, buf_span(&copy->remarks));
+    entry->tried_us = sight.since_us;
     if (copy->failures > 1) { /* once, the stream may just have come or gone */
         buf_append(&entry->problem, buf_span(&copy->why));
     }
@@ -129,50 +108,6 @@ static void *work(void *ud)
 
 /* --- a round --- */
 
-static struct entry *entry_get(struct source_list *self, struct span name)
-{
-    struct entry *entry = hash_get(self->entries, name);
-    if (entry == NULL) {
-        entry = MEM_NEW(struct entry);
-        entry->name = mem_text(name.data, name.size);
-        entry->copy = (struct copy){.mirror = &self->mirror, .name = entry->name};
-        list_init(&entry->queued);
-        (void) hash_put(self->entries, span_of(entry->name), entry);
-    }
-    return entry;
-}
-
-bool source_list_wants(const struct source_list *list, const char *name)
-{
-    const struct entry *entry = hash_get(list->entries, span_of(name));
-    return (entry != NULL && entry->item.has_name) ||
-           mirror_matches(list->mirror.filter, span_of(name));
-}
-
-void source_list_add(struct source_list *list, const struct source_item *item)
-{
-    if (source_list_wants(list, item->name) && pb_is_text(span_of(item->name))) {
-        struct entry *entry = entry_get(list, span_of(item->name));
-        entry->source = *item;
-        entry->source.name = entry->name;
-    }
-}
-
-const char *source_list_matchers(const struct source_list *list)
-{
-    return list->mirror.filter != NULL ? list->spec->streams : "#";
-}
-
-uint64_t source_list_asked_us(const struct source_list *list)
-{
-    return list->asked_us;
-}
-
-struct buf *source_list_remarks(struct source_list *list)
-{
-    return &list->remarks;
-}
-
 struct round {
     uint64_t node;
     struct list_item_view own; /* the mirror's stream, if this node leads it */
@@ -180,6 +115,7 @@ struct round {
     bool has_source;
     bool lacks_outcomes;
     bool is_hung;
+    bool has_news;  /* an entry is not quiet */
     size_t streams; /* at home */
     unsigned jobs;
     unsigned missing; /* streams that have no copy yet */
@@ -194,7 +130,8 @@ static enum job job_of(const struct source_list *self, const struct round *round
     struct copy_info_view info = copy_info_view(item->copy);
     bool leads = item->has_copy && item->leader == round->node;
     if (span_equal(item->copy_of, self->mirror.name)) {
-        return leads && !info.diverged ? JOB_FILL : JOB_NONE;
+        bool is_over = info.diverged || (info.orphaned && entry->source.name == NULL);
+        return leads && !is_over ? JOB_FILL : JOB_NONE;
     }
     /* Only a frozen Railgun stream can become a copy again. */
     if (item->copy_of.size == 0 && span_equal(info.mirror, self->mirror.name) &&
@@ -209,7 +146,29 @@ static enum job job_of(const struct source_list *self, const struct round *round
     return !item->has_name ? JOB_CREATE : item->has_next_offset ? JOB_ADOPT : JOB_WAIT;
 }
 
-static bool entry_is_due(const struct entry *entry)
+/* A pause that grows with the number of streams, but never makes the mirror count as behind. */
+static uint64_t quiet_pause_us(const struct source_list *self, uint64_t wanted_us, uint64_t most_us)
+{
+    return min_u64(min_u64(wanted_us, most_us), self->spec->max_lag_ms * 1000 / 4);
+}
+
+/* If Kafka or NATS cannot tell what has changed, the clock stands in. */
+static uint64_t activity_of(const struct source_list *self, const struct round *round,
+                            const struct entry *entry)
+{
+    uint64_t states = min_u64(self->mirror.jobs / QUIET_STATE_STREAMS, QUIET_STATES_MAX);
+    states = min_u64(states, self->spec->max_lag_ms * 1000 / 2 / STATE_US);
+    return entry->source.activity != 0 || self->mirror.type->is_railgun || states <= 1
+               ? entry->source.activity
+               : round->since_us / (states * STATE_US) + 1;
+}
+
+static bool entry_is_quiet(const struct entry *entry)
+{
+    return entry->sight.since_us >= max_u64(entry->changed_us, entry->sight.asked_us) + QUIET_US;
+}
+
+static bool entry_is_due(const struct source_list *self, const struct entry *entry)
 {
     const struct sight *sight = &entry->sight;
     const struct copy *copy = &entry->copy;
@@ -217,10 +176,13 @@ static bool entry_is_due(const struct entry *entry)
         return entry_has_new_job(entry);
     }
     if (sight->change != copy->sight.change || copy->failures != 0) {
-        return sight->change != copy->sight.change || sight->since_us >= entry->retry_us;
+        return sight->change != copy->sight.change || sight->since_us >= entry->retry_us ||
+               sight->asked_us > entry->tried_us;
     }
-    return sight->end != copy->next ||
-           sight->since_us >= min_u64(copy->sight.since_us + IDLE_US, copy->attempt.state_due_us);
+    uint64_t quiet_us = entry_is_quiet(entry) ? (uint64_t) self->mirror.jobs * QUIET_IDLE_US : 0;
+    uint64_t idle_us = max_u64(IDLE_US, quiet_pause_us(self, quiet_us, QUIET_IDLE_US_MAX));
+    return (sight->end != 0 && sight->end != copy->next) || copy->attempt.state.end != 0 ||
+           sight->since_us >= copy->sight.since_us + idle_us || copy_needs_state(copy, sight);
 }
 
 static void entry_plan(struct source_list *self, struct round *round, struct entry *entry)
@@ -229,33 +191,46 @@ static void entry_plan(struct source_list *self, struct round *round, struct ent
     if (job != entry->sight.job) {
         buf_reset(&entry->problem);
     }
-    entry->sight = (struct sight){.job = job,
-                                  .version = entry->item.version,
-                                  .stamp_us = copy_info_view(entry->item.copy).now_us,
-                                  .since_us = round->since_us,
-                                  .end = entry->source.end,
-                                  .change = entry->source.change};
+    uint64_t news = entry->source.end != 0 ? entry->source.end + entry->source.change : entry->news;
+    if (job != entry->sight.job || news != entry->news) {
+        entry->news = news;
+        entry->changed_us = round->since_us;
+    }
+    entry->sight =
+        (struct sight){.job = job,
+                       .version = entry->item.version,
+                       .stamp_us = copy_info_view(entry->item.copy).now_us,
+                       .since_us = round->since_us,
+                       .end = entry->source.end,
+                       .change = entry->source.change,
+                       .activity = activity_of(self, round, entry),
+                       .asked_us = self->asked_us,
+                       .empty_end = entry->item.records == 0 ? entry->item.next_offset : 0,
+                       .is_unlisted = entry->source.name == NULL};
     (void) uuid_from_bytes(entry->item.stream_id, &entry->sight.id); /* or it stays nil */
-    if (entry->period.since_us / STATE_US != round->since_us / STATE_US) {
+    if (entry->period.since_us / STATE_US != round->since_us / STATE_US ||
+        entry->period.since_us < self->asked_us) {
         entry->period = entry->sight;
     }
     round->jobs += job != JOB_NONE;
+    round->has_news |= !entry_is_quiet(entry);
+    /* The source has it again, and a promotion must not pass over it. */
+    round->missing += span_equal(entry->item.copy_of, self->mirror.name) &&
+                      entry->source.name != NULL && copy_info_view(entry->item.copy).orphaned;
     if (job == JOB_CREATE || job == JOB_ADOPT || job == JOB_WAIT) {
         round->missing++;
-        if (entry->problem.size != 0 && round->refused++ == 0) {
+        if (entry->problem.size != 0 && entry->tried_us >= self->asked_us &&
+            round->refused++ == 0) {
             buf_printf(&round->why, "stream '%s': %s", entry->name, buf_text(&entry->problem));
         }
     }
     if (entry->began_us != 0 || list_is_linked(&entry->queued)) {
         return;
     }
-    if (entry_is_due(entry)) {
+    if (entry_is_due(self, entry)) {
         entry_queue(self, entry);
     } else if (!entry->item.has_name && entry->source.name == NULL) {
-        (void) hash_remove(self->entries, span_of(entry->name));
-        buf_release(&entry->problem);
-        mem_free(entry->name);
-        mem_free(entry);
+        entry_remove(self, entry);
     }
 }
 
@@ -282,8 +257,13 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
         bool leads = item.has_copy && item.leader == round->node;
         if (span_equal(mirror_name(item.name), self->mirror.name)) {
             round->own = leads ? item : round->own;
+            uint64_t ask = copy_info_view(item.copy).asked_us;
+            if (ask != 0 && ask != self->ask) {
+                self->ask = ask;
+                self->asked_us = client_now_us();
+            }
         } else if (span_equal(copy_info_view(item.copy).mirror, self->mirror.name) ||
-                   mirror_matches(self->mirror.filter, item.name)) {
+                   mirror_chooses(&self->mirror.choice, item.name)) {
             entry_get(self, item.name)->item = item;
         }
         has_work |= leads;
@@ -292,7 +272,8 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
     return has_work;
 }
 
-/* The mirror is complete when each stream of the source has a copy, and no outcomes lack. */
+/* The mirror is complete when each stream of the source has a copy, and no outcomes lack. It
+ * *agrees* with the source already when the remarks name each stream that has none. */
 static void report(struct source_list *self, struct round *round)
 {
     LOCAL_BUF(body);
@@ -305,14 +286,25 @@ static void report(struct source_list *self, struct round *round)
                  (const char *) self->mirror.name.data, buf_text(&round->why));
     }
     buf_set(&self->problem, buf_span(&round->why));
+    self->has_listed = round->own.has_name && (self->has_listed || round->has_source);
+    struct copy_info_view info = copy_info_view(round->own.copy);
+    struct copy_view request = {.stream = round->own.name, .stream_id = round->own.stream_id};
+    LOCAL_BUF(remarks);
+    if (self->has_listed) {
+        entries_remark(self, &remarks);
+        site_put_remarks(self->mirror.home, &info, &remarks, &request);
+    }
     if (round->own.has_name && round->missing == round->refused) {
-        uint64_t stamp_us = copy_info_view(round->own.copy).now_us;
-        VIEW_WRITE(&body, copy, .stream = round->own.name, .stream_id = round->own.stream_id,
-                   WITH(problem, buf_span(&round->why)),
-                   .complete_us = round->why.size == 0 && !round->lacks_outcomes ? stamp_us : 0);
-        if (self->outcomes.warning != NULL) {
-            VIEW_WRITE(&body, copy, WITH(warning, span_of(self->outcomes.warning)));
-        }
+        uint64_t stamp_us = round->has_source && !round->lacks_outcomes ? info.now_us : 0;
+        request.has_problem = true;
+        request.problem = buf_span(&round->why);
+        request.complete_us = round->why.size == 0 ? stamp_us : 0;
+        request.agreed_us = info.has_remarks_sum ? stamp_us : 0;
+        request.has_warning = self->outcomes.warning != NULL;
+        request.warning = span_of_text(self->outcomes.warning);
+    }
+    if (request.has_problem || request.has_remarks) {
+        copy_view_write(&body, &request);
         (void) SITE_ASK(self->mirror.home, COPY, &body); /* the next round tries again */
     }
 }
@@ -323,12 +315,7 @@ static void round_run(struct source_list *self, struct round *round)
     LOCAL_BUF(listed);
     bool has_work = list_home(self, round, &listed);
     round->since_us = client_now_us();
-    buf_reset(&self->remarks);
-    const char *secret = self->spec->secret != NULL ? self->spec->secret : "";
-    if (has_work &&
-        (mirror->source != NULL ||
-         mirror->type->connect(self->spec->from, secret, &mirror->source, &round->why) == 0) &&
-        mirror->type->list(mirror->source, self, &round->why) == 0) {
+    if (has_work && entries_list_source(self, &round->why) == 0) {
         lock_take(&self->lock);
         HASH_EACH (struct entry, entry, self->entries) {
             entry_plan(self, round, entry);
@@ -362,8 +349,7 @@ static Railgun__MirrorEntry *read_order(void)
     size_t size = fread(bytes, 4, 1, stdin) == 1 ? bytes_get_u32(bytes) : 0;
     bool is_good = size <= sizeof(bytes) && fread(bytes, size, 1, stdin) == 1 &&
                    SCAN_UNPACK(span_make(bytes, size), railgun__mirror_entry, &order) == 0 &&
-                   order->name != NULL && order->spec != NULL && order->spec->from != NULL &&
-                   key_filter_check(span_of_text(order->spec->streams)) == NULL;
+                   order->name != NULL && order->spec != NULL && order->spec->from != NULL;
     return is_good ? order : NULL;
 }
 
@@ -371,8 +357,10 @@ int copier_main(int argc, char **argv, const struct source_type *type)
 {
     static struct source_list self = {.lock = PTHREAD_MUTEX_INITIALIZER,
                                       .has_work = PTHREAD_COND_INITIALIZER};
-    Railgun__MirrorEntry *order = argc == 2 && argv[1][0] != '-' ? read_order() : NULL;
-    if (order == NULL) {
+    bool is_dry = argc == 2 && strcmp(argv[1], "--dry-run") == 0;
+    Railgun__MirrorEntry *order = is_dry || (argc == 2 && argv[1][0] != '-') ? read_order() : NULL;
+    if (order == NULL || !mirror_choice_set(&self.mirror.choice, span_of_text(order->spec->streams),
+                                            span_of_text(order->spec->exclude))) {
         (void) fputs("pushd starts this program for a mirror: see `adminctl mirror`.\n", stderr);
         return 2;
     }
@@ -387,12 +375,15 @@ int copier_main(int argc, char **argv, const struct source_type *type)
     (void) mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
     (void) mallopt(M_ARENA_MAX, 1);
     (void) signal(SIGPIPE, SIG_IGN);
-    self.mirror = (struct mirror){.type = type, .name = span_of(order->name)};
+    self.mirror.type = type;
+    self.mirror.name = span_of(order->name);
     self.spec = order->spec;
-    self.mirror.filter = key_filter_new(span_of_text(order->spec->streams));
     self.entries = hash_new();
     list_init(&self.queue);
     list_init(&self.doubtful);
+    if (is_dry) {
+        _exit(dry_run(&self));
+    }
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
     for (uint64_t pause_us = 0; poll(&input, 1, (int) (pause_us / 1000)) <= 0;) {
         uint64_t began_us = client_now_us();
@@ -406,6 +397,8 @@ int copier_main(int argc, char **argv, const struct source_type *type)
         }
         pause_us = max_u64(round.has_source || self.problem.size == 0 ? ROUND_US : 4 * ROUND_US,
                            round.streams * STREAM_US);
+        uint64_t quiet_us = round.has_news ? 0 : round.streams * QUIET_ROUND_US;
+        pause_us = max_u64(pause_us, quiet_pause_us(&self, quiet_us, QUIET_ROUND_US_MAX));
         pause_us = min_u64(pause_us - min_u64(pause_us, client_now_us() - began_us), RETRY_US_MAX);
     }
     _exit(0); /* the other threads still use everything */

@@ -7,11 +7,13 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/run/log.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 
 enum {
     FROZEN_STATE_US = 400000, /* a promotion waits for the next state */
+    RESTING_STATE_US = 300000000,
     STILL_US = 10000000,
     REST_US = 100000, /* for each copy of this node */
     REST_US_MAX = 30000000,
@@ -23,6 +25,7 @@ enum {
     FRAME_EXTRA_BYTES = 1024,
     PROBLEM_BYTES_MAX = 500,
     BUSY_TRIES = 50,
+    INSPECT_TURNS = 8,  /* a stream without a copy is asked for its groups once in so many */
     FAILURES_QUIET = 5, /* an election at either site is no problem */
     FAILING_QUIET_S = 5,
 };
@@ -98,6 +101,10 @@ static int attempt_begin(struct copy *self)
 {
     const struct source_type *type = self->mirror->type;
     struct attempt *attempt = &self->attempt;
+    if (self->refusal.size != 0) {
+        buf_set(&self->why, buf_span(&self->refusal));
+        return ERR_UNSUPPORTED;
+    }
     if (attempt->reader != NULL && type->connection(attempt->reader) == attempt->connection) {
         return 0;
     }
@@ -143,6 +150,23 @@ static int read_sample(struct copy *self)
                : result;
 }
 
+static uint64_t state_due_us(const struct attempt *attempt, const struct sight *sight)
+{
+    const struct sight *old = &attempt->state_sight;
+    bool rests = attempt->may_rest && sight->activity != 0 && sight->activity == old->activity;
+    return sight->asked_us > old->since_us ? sight->asked_us
+           : rests                         ? old->since_us + RESTING_STATE_US
+                                           : attempt->state_due_us;
+}
+
+bool copy_needs_state(const struct copy *self, const struct sight *sight)
+{
+    const struct sight *old = &self->attempt.state_sight;
+    return sight->since_us >= state_due_us(&self->attempt, sight) || is_verifying(self) ||
+           (sight->end != 0 && sight->change != old->change) ||
+           sight->is_unlisted != old->is_unlisted;
+}
+
 /* If the state cannot be read, the records are still copied. */
 static void read_state(struct copy *self)
 {
@@ -151,7 +175,8 @@ static void read_state(struct copy *self)
     struct source_state *state = &attempt->state;
     uint64_t began_us = client_now_us();
     /* However long they have waited for a thread, the partitions share one scan of the groups. */
-    bool shares = attempt->still_us != 0 && self->period.since_us >= attempt->state_due_us;
+    bool shares =
+        attempt->still_us != 0 && self->period.since_us >= state_due_us(attempt, &self->sight);
     attempt->state_sight = shares ? self->period : self->sight;
     uint64_t since_us = attempt->sample.from != 0 ? began_us : attempt->state_sight.since_us;
     buf_reset(&attempt->state_why);
@@ -271,6 +296,23 @@ static int store_part(struct copy *self, struct buf *part, uint64_t state_us)
     return result;
 }
 
+static int collect_remarks(const struct copy *self, struct buf *remarks)
+{
+    buf_append(remarks, buf_span(&self->attempt.info.remarks));
+    buf_append(remarks, buf_span(&self->attempt.state.remarks));
+    return settings_remark_groups(self, remarks);
+}
+
+/* They come before their state, which may wait long, or fail, or allow a promotion. */
+static int store_remarks(struct copy *self)
+{
+    LOCAL_BUF(remarks);
+    struct copy_view request = {0};
+    int result = collect_remarks(self, &remarks);
+    site_put_remarks(self->mirror->home, &self->info, &remarks, &request);
+    return result == 0 && request.has_remarks ? tell(self, request) : result;
+}
+
 /* Without `removes`, only the groups are stored. */
 static int store_state(struct copy *self, bool removes)
 {
@@ -278,6 +320,7 @@ static int store_state(struct copy *self, bool removes)
     const struct source_state *state = &attempt->state;
     LOCAL_BUF(part);
     int result = settings_apply_groups(self);
+    result = result == 0 ? store_remarks(self) : result;
     VIEW_EACH (source_group, group, source_state_view(buf_span(&state->groups)).groups) {
         if (result == 0 && !settings_name_is_taken(self, group.name)) {
             result = part.size >= STATE_PIECE_BYTES ? store_part(self, &part, 0) : 0;
@@ -292,6 +335,8 @@ static int store_state(struct copy *self, bool removes)
     }
     bool is_whole = removes && attempt->taken.size == 0 && attempt->left_out.size == 0 &&
                     attempt->info.end == state->end;
+    /* A promotion waits for the next frozen state, or for ten still seconds. */
+    self->attempt.may_rest = is_whole && (state->frozen == 0) == self->mirror->type->is_railgun;
     VIEW_WRITE(&part, source_state, .first_offset = removes ? state->first : 0,
                .frozen = is_whole ? state->frozen : 0, .epochs_above = state->epochs_above);
     return result == 0 ? store_part(self, &part, attempt->state_sight.stamp_us) : result;
@@ -320,6 +365,7 @@ static int advance(struct copy *self, bool wants_state)
 {
     struct attempt *attempt = &self->attempt;
     LOCAL_PAGE(page, self->next);
+    attempt->may_rest = false;
     int result =
         wants_state && is_verifying(self) && attempt->agreed_us != 0 ? read_sample(self) : 0;
     if (result == 0 && wants_state) {
@@ -327,6 +373,7 @@ static int advance(struct copy *self, bool wants_state)
         page.is_at_end = attempt->state.end != 0 && attempt->state.end <= self->next;
     }
     result = result == 0 ? read_page(self, &page) : result;
+    result = result == 0 && wants_state && attempt->state.end != 0 ? store_remarks(self) : result;
     result = result == 0 ? settings_apply(self) : result;
     result = result == 0 ? store_first(self, page_offset(&page, 0)) : result;
     result = result == 0 ? store_page(self, &page) : result;
@@ -381,9 +428,7 @@ static int fill(struct copy *self)
     }
     result = result == 0 ? attempt_begin(self) : result;
     bool is_listed = self->sight.end != 0;
-    bool has_changed = is_listed && self->sight.change != attempt->state_sight.change;
-    bool wants_state = attempt->state.end == 0 && (self->sight.since_us >= attempt->state_due_us ||
-                                                   has_changed || is_verifying(self));
+    bool wants_state = attempt->state.end == 0 && copy_needs_state(self, &self->sight);
     bool reads = wants_state || attempt->state.end != 0 || self->is_behind ||
                  (is_listed && self->sight.end != self->next);
     result = result == 0 && reads ? advance(self, wants_state) : result;
@@ -393,37 +438,123 @@ static int fill(struct copy *self)
     return result == 0 ? report(self, reads) : result;
 }
 
-static int declare(struct copy *self)
+/* --- the other jobs --- */
+
+/* Make the remarks on a stream that has no copy. */
+static int inspect(struct copy *self, struct buf *why)
 {
+    struct attempt *attempt = &self->attempt;
+    int result =
+        self->mirror->type->state(attempt->reader, self->sight.since_us, &attempt->state, why);
+    if (result == 0) {
+        buf_reset(&self->remarks);
+        result = collect_remarks(self, &self->remarks);
+    }
+    return result;
+}
+
+static int plan(struct copy *self)
+{
+    int result = inspect(self, &self->why);
+    if (result == 0) {
+        settings_plan(self, &self->remarks);
+    }
+    return result;
+}
+
+/* Report a split. After a forced promotion at the other site, this one has the outdated stream. */
+static int watch(struct copy *self)
+{
+    LOCAL_BUF(advice);
+    int result = self->info.has_fork ? 0 : tell(self, (struct copy_view){0});
+    if (settings_source_is_newer(self, self->info.encoded)) {
+        buf_printf(
+            &advice,
+            "the other site has taken over. At this site, save the records from offset %" PRIu64
+            " on, and delete the stream",
+            copy_info_view(buf_span(&self->attempt.info.copy)).fork);
+    }
+    return result != 0 ? result
+                       : tell(self, (struct copy_view){WITH(source_end, self->sight.end),
+                                                       WITH(warning, buf_span(&advice))});
+}
+
+static int do_job(struct copy *self)
+{
+    enum job job = self->sight.job;
+    if (job == JOB_FILL || job == JOB_WAIT) {
+        return job == JOB_FILL ? fill(self) : error_note(ERR_NO_QUORUM, "the stream has no leader");
+    }
+    if (job == JOB_WATCH && (self->sight.is_unlisted || !self->mirror->type->is_railgun)) {
+        return watch(self);
+    }
     int result = attempt_begin(self);
     result = result == 0 ? describe(self) : result;
     if (result == 0) {
-        result = self->sight.job == JOB_CREATE ? settings_apply(self) : settings_adopt(self);
+        result = job == JOB_CREATE  ? settings_apply(self)
+                 : job == JOB_ADOPT ? settings_adopt(self)
+                 : job == JOB_WATCH ? watch(self)
+                                    : plan(self);
+    }
+    if (site_explain(result, "at this site", &self->why) != 0 && job == JOB_CREATE &&
+        self->attempt.reader != NULL && self->failures % INSPECT_TURNS == 1) {
+        (void) inspect(self, &self->attempt.state_why); /* the stream itself is named anyway */
     }
     attempt_end(self);
     return result;
 }
 
+/* Delete a diverged copy, so that it is made again, unless it may have what the source has lost.
+ * If that cannot be decided now, the copy does not count as diverged yet. */
+static void renew(struct copy *self)
+{
+    const struct mirror *mirror = self->mirror;
+    struct stream_spec_view spec = stream_spec_view(buf_span(&self->attempt.info.spec));
+    LOCAL_BUF(why);
+    LOCAL_BUF(body);
+    int result = self->starts_anew || self->sight.empty_end == self->next;
+    if (result == 0 && mirror->type->has_deleted != NULL && !spec.restoring &&
+        spec.restored_end == 0) {
+        result = mirror->type->has_deleted(mirror->source, self->name, self->info.source_id, &why);
+    }
+    if (result <= 0) {
+        self->has_diverged = result == 0;
+        return;
+    }
+    VIEW_WRITE(&body, delete, .kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(self->name),
+               .stream_id = uuid_span(&self->sight.id), .copy_of = mirror->name,
+               .reads_unconfirmed = true);
+    result = SITE_ASK(mirror->home, DELETE, &body);
+    self->has_diverged = result == ERR_DENIED; /* below level 5 */
+    if (result == 0) {
+        log_warn("a copy cannot follow its source", "stream=%s action=\"it is copied anew\"",
+                 self->name);
+    }
+}
+
 void copy_turn(struct copy *self)
 {
-    enum job job = self->sight.job;
     buf_reset(&self->why);
-    self->has_diverged = false;
-    int result = job == JOB_FILL ? fill(self)
-                 : job == JOB_WATCH
-                     ? tell(self, (struct copy_view){WITH(source_end, self->sight.end)})
-                 : job == JOB_WAIT ? error_note(ERR_NO_QUORUM, "the stream has no leader")
-                                   : declare(self);
+    self->has_diverged = self->starts_anew = false;
+    int result = do_job(self);
+    bool is_orphaned = self->sight.is_unlisted && self->why.size != 0 && /* the source says so */
+                       (result == ERR_NOT_FOUND || result == ERR_STREAM_DELETED);
     self->failures = result != 0 ? self->failures + 1 : 0;
     if (site_explain(result, "at this site", &self->why) == 0) {
         return;
     }
+    if (is_orphaned) {
+        buf_set(&self->why, span_of("it was deleted at the source: delete the copy, too"));
+    } else if (self->has_diverged) {
+        renew(self);
+    }
     attempt_end(self);
-    if (self->epoch != 0 && (self->has_diverged || result == ERR_TOO_LARGE ||
+    if (self->epoch != 0 && (self->has_diverged || is_orphaned || result == ERR_TOO_LARGE ||
                              result == ERR_CORRUPT || self->failures > FAILURES_QUIET)) {
         /* If this fails, too, the next turn tries again. */
         (void) tell(self, (struct copy_view){.problem = copy_problem(&self->why),
                                              .source_end = self->has_diverged ? 0 : self->sight.end,
+                                             .orphaned = is_orphaned,
                                              .diverged = self->has_diverged});
     }
 }
@@ -442,5 +573,7 @@ void copy_reset(struct copy *self)
     attempt_end(self);
     buf_release(&self->answer);
     buf_release(&self->why);
+    buf_release(&self->refusal);
+    buf_release(&self->remarks);
     *self = (struct copy){.mirror = self->mirror, .name = self->name};
 }

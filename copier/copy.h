@@ -2,6 +2,7 @@
 #ifndef COPIER_COPY_H
 #define COPIER_COPY_H
 
+#include "common/wire/mirror.h"
 #include "copier/site.h"
 
 enum { STATE_US = 5000000 };
@@ -12,7 +13,7 @@ struct mirror {
     struct source *source;
     struct rg_client *home; /* the site of the copies */
     struct span name;
-    struct key_filter *filter;
+    struct mirror_choice choice;
     atomic_uint behind; /* how many copies have more to read */
     atomic_uint jobs;   /* how many streams this node works on */
 };
@@ -24,6 +25,7 @@ enum job {
     JOB_WAIT,   /* the same, and it has no leader here, so its past is not known */
     JOB_FILL,
     JOB_WATCH, /* it was promoted */
+    JOB_PLAN,  /* only in a dry run */
 };
 
 /* What the last two lists, at home and then at the source, have said of a stream. */
@@ -33,8 +35,12 @@ struct sight {
     uint64_t version;
     uint64_t stamp_us; /* CopyInfo.now_us */
     uint64_t since_us; /* our own time between the two lists */
-    uint64_t end;      /* these two as in source_item */
+    uint64_t end;      /* these three as in source_item */
     uint64_t change;
+    uint64_t activity;
+    uint64_t asked_us;  /* see source_list_asked_us */
+    uint64_t empty_end; /* the copy's end if it has no records, else 0 */
+    bool is_unlisted;   /* at the source */
 };
 
 /* What is forgotten after an error. */
@@ -50,6 +56,7 @@ struct attempt {
     struct source_state state; /* waits for its records, unless its end is 0 */
     struct sight state_sight;  /* before it was read */
     uint64_t state_due_us;
+    bool may_rest; /* the copy has all of the last state, and only activity calls for another */
     unsigned state_failing_s; /* each failure in a row adds its duration, at least a second */
     struct buf state_why;
     struct hash64 *groups; /* hashes of the groups that the copy has, with their settings */
@@ -77,15 +84,19 @@ struct copy {
     uint64_t read_all_us; /* then it lacked at most positions and open transactions */
     bool is_behind;
     bool has_diverged;
-    bool starts_anew;  /* with has_diverged: delete the copy, so that the stream is copied again */
-    unsigned failures; /* turns in a row */
-    struct buf why;    /* the last turn has failed */
+    bool starts_anew;   /* with has_diverged: delete the copy, so that the stream is copied again */
+    unsigned failures;  /* turns in a row */
+    struct buf why;     /* the last turn has failed */
+    struct buf refusal; /* set like `sight`: source_item.problem */
+    struct buf remarks; /* on a stream without a copy */
 };
 
 /* --- copy.c --- */
 
 /* Do the next step of sight.job. Afterwards, `is_behind` asks for another turn at once. */
 void copy_turn(struct copy *self);
+/* Would a turn with this sight read a state? */
+bool copy_needs_state(const struct copy *self, const struct sight *sight);
 /* Release all that turns have left. */
 void copy_reset(struct copy *self);
 /* Make a text, which may quote the source, short and printable. */
@@ -107,6 +118,12 @@ bool settings_are_keyed(const struct copy *self);
 int settings_apply(struct copy *self);
 /* Make the stream a copy again, if the source is its promoted copy, and it has not changed. */
 int settings_adopt(struct copy *self);
+/* Add a remark with the settings that a new copy would have. */
+void settings_plan(const struct copy *self, struct buf *remarks);
+/* Was the source a copy of this stream, and promoted later than it? `ours` is a CopyInfo. */
+bool settings_source_is_newer(const struct copy *self, struct span ours);
+/* Add a remark for each group of attempt.state that has no copy, or whose dead letters have none. */
+int settings_remark_groups(const struct copy *self, struct buf *remarks);
 /* Create, change and delete groups, so that the copy has those of attempt.state. */
 int settings_apply_groups(struct copy *self);
 /* Has a group of this site the name of that group at the source? */

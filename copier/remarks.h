@@ -13,4 +13,11 @@
 __attribute__((format(printf, 3, 4))) void
 remarks_add(struct buf *remarks, Railgun__Remark__Kind kind, const char *format, ...);
 
+/* --- for the engine --- */
+
+/* Add the remarks of one stream, with its name. */
+void remarks_append(struct buf *remarks, const char *stream, struct span others);
+/* Make them fit for storing: leave out repeated texts, and count the remarks that have no room. */
+void remarks_pack(struct buf *remarks, size_t bytes_max);
+
 #endif

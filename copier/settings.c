@@ -61,12 +61,28 @@ int settings_apply(struct copy *self)
                : 0;
 }
 
+void settings_plan(const struct copy *self, struct buf *remarks)
+{
+    struct stream_spec_view spec = spec_of_copy(self, buf_span(&self->attempt.info.spec));
+    VIEW_WRITE(remarks, remarks,
+               WITH_MESSAGE(items, remark, .kind = REMARK(PLANNED), .spec_view = &spec));
+}
+
+bool settings_source_is_newer(const struct copy *self, struct span ours)
+{
+    struct copy_info_view here = copy_info_view(ours);
+    struct copy_info_view there = copy_info_view(buf_span(&self->attempt.info.copy));
+    return there.has_fork && span_equal(there.source_id, uuid_span(&self->sight.id)) &&
+           (there.fork != here.fork ? there.fork > here.fork
+                                    : there.epochs_above > here.epochs_above);
+}
+
 int settings_adopt(struct copy *self)
 {
     struct copy_info_view fork = copy_info_view(buf_span(&self->attempt.info.copy));
     struct span id = uuid_span(&self->sight.id);
     if (!fork.has_fork || !span_equal(fork.source_id, id)) {
-        buf_append_text(&self->why, "the name is taken by another stream at this site");
+        buf_append_text(&self->why, MIRROR_NAME_TAKEN);
         return ERR_DIFFERS;
     }
     LOCAL_BUF(head);
@@ -74,12 +90,16 @@ int settings_adopt(struct copy *self)
     int result = site_state(self->mirror->home, span_of(self->name), id, &state, &head);
     bool is_equal = fork.frozen != 0 && state.frozen == fork.frozen && state.end == fork.fork;
     source_state_release(&state);
+    struct read_state_ok_view ours = read_state_ok_view(buf_span(&head));
     if (result == 0 && !is_equal) {
-        buf_append_text(&self->why, "diverged: the stream has not been frozen since its copy was "
-                                    "promoted. Read its last records, then delete it");
+        buf_append_text(&self->why,
+                        settings_source_is_newer(self, ours.copy)
+                            ? "diverged: the stream has not been frozen since its copy was "
+                              "promoted. At this site, read its last records, then delete it"
+                            : "this site has the newer stream, and the other site's is no copy of "
+                              "it: see `mirror info` there");
         return ERR_DIFFERS;
     }
-    struct read_state_ok_view ours = read_state_ok_view(buf_span(&head));
     struct stream_spec_view spec = spec_of_copy(self, ours.spec);
     struct ensure_view request = {.version = ours.version,
                                   .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
@@ -168,6 +188,54 @@ static int groups_change(struct copy *self, struct view_list groups, const struc
     return result;
 }
 
+/* Append a ListOk with the copy's groups, unless it is known to have all of these. */
+static int list_if_changed(const struct copy *self, struct view_list groups, struct buf *listed,
+                           bool *ret_has_all)
+{
+    const struct attempt *attempt = &self->attempt;
+    bool is_known = attempt->groups != NULL && attempt->taken.size == 0;
+    *ret_has_all = true;
+    VIEW_EACH (source_group, group, groups) {
+        *ret_has_all &= self->sight.job == JOB_PLAN ||
+                        (is_known && hash64_get(attempt->groups, group_hash(&group)) != NULL);
+    }
+    return *ret_has_all || self->sight.job != JOB_FILL
+               ? 0
+               : site_list(self->mirror->home, span_of(self->name), listed);
+}
+
+int settings_remark_groups(const struct copy *self, struct buf *remarks)
+{
+    struct view_list groups = source_state_view(buf_span(&self->attempt.state.groups)).groups;
+    struct hash *copied = hash_new();
+    struct span previous = {0};
+    bool has_all;
+    LOCAL_BUF(listed);
+    int result = list_if_changed(self, groups, &listed, &has_all);
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&listed)).items) {
+        if (item.copied) {
+            (void) hash_put(copied, item.group, copied); /* only a set */
+        }
+    }
+    VIEW_EACH (source_group, group, groups) {
+        struct span dead = dlq_spec_view(group_spec_view(group.spec).dlq).stream;
+        if (span_equal(group.name, previous)) {
+            continue;
+        }
+        previous = group.name;
+        if (!has_all && hash_get(copied, group.name) == NULL) {
+            remarks_add(remarks, REMARK(LEFT_BEHIND), "group '%.*s' has no copy",
+                        (int) group.name.size, group.name.data);
+        } else if (dead.size > 0 && !mirror_chooses(&self->mirror->choice, dead)) {
+            remarks_add(remarks, REMARK(LEFT_BEHIND),
+                        "the mirror leaves out '%.*s', which has the dead letters of group '%.*s'",
+                        (int) dead.size, dead.data, (int) group.name.size, group.name.data);
+        }
+    }
+    hash_destroy(&copied);
+    return result;
+}
+
 int settings_apply_groups(struct copy *self)
 {
     struct attempt *attempt = &self->attempt;
@@ -178,7 +246,7 @@ int settings_apply_groups(struct copy *self)
     buf_reset(&attempt->left_out);
     VIEW_EACH (source_group, group, groups) {
         struct span dead = dlq_spec_view(group_spec_view(group.spec).dlq).stream;
-        if (dead.size != 0 && !mirror_matches(self->mirror->filter, dead)) {
+        if (dead.size != 0 && !mirror_chooses(&self->mirror->choice, dead)) {
             buf_set(&attempt->left_out, dead);
         }
         (void) hash64_put(attempt->groups, group_hash(&group), self);

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
+#include "common/wire/mirror.h"
 
 enum { LIST_ITEMS_MAX = 2000 };
 
@@ -58,15 +59,14 @@ int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, s
     return result;
 }
 
-int site_list(struct rg_client *client, struct span stream, struct buf *out)
+int site_list_all(struct rg_client *client, struct list_view request, struct buf *out)
 {
     LOCAL_BUF(after);
     for (bool has_more = true; has_more;) {
         LOCAL_BUF(body);
-        VIEW_WRITE(&body, list, .stream = stream, .counts = stream.size == 0,
-                   .kind =
-                       stream.size != 0 ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM,
-                   .after = buf_span(&after), .limit = LIST_ITEMS_MAX);
+        request.after = buf_span(&after);
+        request.limit = LIST_ITEMS_MAX;
+        list_view_write(&body, &request);
         int result = SITE_ASK(client, LIST, &body);
         if (result != 0) {
             return result;
@@ -74,12 +74,20 @@ int site_list(struct rg_client *client, struct span stream, struct buf *out)
         struct list_ok_view page = list_ok_view(buf_span(&body));
         struct list_item_view last = list_item_view(view_last_bytes(page.items));
         buf_append(out, page.encoded);
+        last.name = page.has_last ? page.last : last.name;
         buf_set(&after, last.name);
-        buf_append_text(&after, stream.size != 0 ? "/" : "");
+        buf_append_text(&after, request.stream.size != 0 ? "/" : "");
         buf_append(&after, last.group);
         has_more = page.more && last.name.size != 0;
     }
     return 0;
+}
+
+int site_list(struct rg_client *client, struct span stream, struct buf *out)
+{
+    struct list_view request = {.stream = stream, .counts = stream.size == 0};
+    request.kind = stream.size != 0 ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
+    return site_list_all(client, request, out);
 }
 
 int site_read(struct rg_client *client, struct read_view read, uint64_t below, struct page *page)
@@ -137,6 +145,19 @@ void source_state_release(struct source_state *self)
     buf_release(&self->groups);
     buf_release(&self->remarks);
     *self = (struct source_state){0};
+}
+
+void site_put_remarks(struct rg_client *client, const struct copy_info_view *info,
+                      struct buf *remarks, struct copy_view *request)
+{
+    client_lock(client);
+    uint64_t bytes_max = min_u64(client->limits.frame_bytes_max / 2, MIRROR_REMARKS_BYTES_MAX);
+    client_unlock(client);
+    remarks_pack(remarks, bytes_max);
+    if (info->has_remarks_sum && info->remarks_sum != mirror_remarks_sum(buf_span(remarks))) {
+        request->has_remarks = true;
+        request->remarks = buf_span(remarks);
+    }
 }
 
 int site_explain(int result, const char *place, struct buf *why)

@@ -15,6 +15,8 @@ int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct
 /* The same for many requests at once. Returns the first error. */
 int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, size_t count);
 
+/* Append all pages of the answer, as one ListOk. */
+int site_list_all(struct rg_client *client, struct list_view request, struct buf *out);
 /* Append a ListOk with all groups of the stream. Without a stream: all streams, with counts. */
 int site_list(struct rg_client *client, struct span stream, struct buf *out);
 
@@ -25,6 +27,10 @@ int site_read(struct rg_client *client, struct read_view read, uint64_t below, s
 int site_state(struct rg_client *client, struct span stream, struct span id,
                struct source_state *ret_state, struct buf *ret_head);
 void source_state_release(struct source_state *self);
+
+/* Put the remarks into the request, unless the stream with this `info` has them or takes none. */
+void site_put_remarks(struct rg_client *client, const struct copy_info_view *info,
+                      struct buf *remarks, struct copy_view *request);
 
 /* If `result` is an error, and `why` is empty, append rg_last_error. Returns `result`. */
 int site_explain(int result, const char *place, struct buf *why);

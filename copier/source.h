@@ -26,7 +26,7 @@ struct source_item {
     uint64_t end;    /* as in source_info, and asked for in this call; 0: not known now */
     uint64_t change; /* optional: a number that changes with its identity or settings */
     /* Optional: a number that changes with all that `state` returns. While it stays, `state` is
-     * called only if a command of the operator asks for it. */
+     * called only every five minutes, and when a command of the operator asks for news. */
     uint64_t activity;
     const char *problem; /* not NULL: why this stream cannot be copied; the others go on */
 };
@@ -37,6 +37,8 @@ void source_list_add(struct source_list *list, const struct source_item *item);
 /* Matchers, with commas between them, that choose at least all wanted streams. Never empty. Without
  * `*` and `#` they are plain names, and the source need not ask for any others. */
 const char *source_list_matchers(const struct source_list *list);
+/* Matchers of streams that are not wanted; may be empty. */
+const char *source_list_excluded(const struct source_list *list);
 /* When a command of the operator last asked for news, in CLOCK_MONOTONIC; 0: never. Names and
  * remarks must have been asked for after that. Otherwise they may be a minute old. */
 uint64_t source_list_asked_us(const struct source_list *list);
@@ -100,6 +102,9 @@ struct source_type {
     int (*list)(struct source *source, struct source_list *list, struct buf *why);
     /* Only Railgun: the connection of the last `list`, and its whole ListOk. */
     struct rg_client *(*listed)(struct source *source, struct span *ret_list);
+    /* Optional. Returns 1 if the source proves that a user has deleted the stream with this name and
+     * ID, 0 if it does not, or an error. */
+    int (*has_deleted)(struct source *source, const char *name, struct span id, struct buf *why);
 
     /* There may be thousands of readers, so one that is not read must cost next to nothing. */
     int (*open)(struct source *source, const char *name, struct reader **ret_reader,

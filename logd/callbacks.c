@@ -54,6 +54,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_count = groups_count,
     .groups_append_counts = groups_append_counts,
     .groups_append_freeze = groups_append_freeze,
+    .groups_settings_sum = groups_settings_sum,
     .outputs_append_info = outputs_append_info,
 };
 

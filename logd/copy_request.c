@@ -2,6 +2,7 @@
  * One that changes nothing must not write to the log, so that idle copies sleep. */
 #include "logd/copy_request.h"
 
+#include "common/wire/mirror.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
 #include "logd/stream/restore.h"
@@ -31,6 +32,9 @@ static struct answer_error check(const struct stream *stream, const struct copy_
     if (changes > (stream->spec.has_mirror ? 0 : 1) || ask->source_id.size > TEXT_BYTES_MAX ||
         ask->problem.size > TEXT_BYTES_MAX || ask->warning.size > TEXT_BYTES_MAX) {
         return refuse(ERR_BAD_REQUEST, "only one of page, state and skip; no text over 1 KiB");
+    }
+    if (ask->remarks.size > MIRROR_REMARKS_BYTES_MAX) {
+        return refuse(ERR_BAD_REQUEST, "remarks: at most 256 KiB");
     }
     if (!stream->is_copy) {
         bool watches = info.has_fork && changes == 0 && !ask->begins && ask->epoch == 0;
@@ -95,11 +99,18 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
     bool is_source_gone = !stream->is_copy && ask->has_source_end && ask->source_end == 0;
     info.source_end = is_source_gone ? info.fork : source_end;
     info.verified = ask->verified != 0 ? ask->verified : info.verified;
+    info.warning = ask->has_warning ? ask->warning : info.warning;
     if (!stream->is_copy || info.diverged) {
         return copy_propose(stream, &info);
     }
-    if (stream->spec.has_mirror) {
-        info.state_us = stream_wall_us(stream);
+    if (ask->has_remarks) {
+        copy_remark(stream, ask->remarks, &info);
+    }
+    if (ask->asks) {
+        stream->copy.asked_us = stream_wall_us(stream);
+    } else if (stream->spec.has_mirror) { /* remarks alone are no report */
+        info.state_us =
+            ask->has_remarks && !ask->has_problem ? info.state_us : stream_wall_us(stream);
     } else if (ask->state_us != 0) {
         info.state_us = ask->state_us;
         info.frozen = state.end_offset == stream->next_proposed ? state.frozen : 0;
@@ -110,7 +121,10 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
     }
     info.agreed_us = ask->agreed_us != 0 ? ask->agreed_us : info.agreed_us;
     info.problem = ask->has_problem || ask->has_skip ? ask->problem : info.problem;
-    info.warning = ask->has_warning ? ask->warning : info.warning;
+    if (ask->has_problem && logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES)) {
+        info.has_orphaned = info.orphaned = ask->orphaned;
+        info.problem = ask->orphaned ? span_of("") : info.problem;
+    }
     info.diverged = ask->diverged;
     return copy_propose(stream, &info);
 }

@@ -8,6 +8,8 @@
 #include "common/base/hash.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/wire/client.view.h"
 #include "common/wire/mirror.h"
 #include "common/wire/settings.h"
@@ -18,14 +20,17 @@
 #include "adminctl/stream/mirror_secret.h"
 #include "adminctl/base/parallel.h"
 #include "adminctl/spec/ensure.h"
+#include "adminctl/stream/mirror_remarks.h"
 
-enum { POLL_MS = 100, NOTE_MS = 5000, COPIER_RETRY_MS = 6000, TIMEOUT_MS = 60000 };
+enum { POLL_MS = 100, NOTE_MS = 5000, ASK_MS = 10000, COPIER_RETRY_MS = 6000, TIMEOUT_MS = 60000 };
 #define NOT_GIVEN (UINT64_MAX - 1)
 
 static Railgun__MirrorSpec given = RAILGUN__MIRROR_SPEC__INIT;
 static const char *given_secret_file;
 static uint64_t given_timeout_ms = NOT_GIVEN;
+static struct option_texts given_excludes;
 static bool given_accepts_loss;
+static bool given_dry_run;
 #define TIMEOUT_OPTION                                                                             \
     {                                                                                              \
         "timeout", 0, OPTION_DURATION, &given_timeout_ms, "TIME", "how long to wait (default 1m)"  \
@@ -35,16 +40,22 @@ static bool given_accepts_loss;
 
 /* A mirror and its copies, as they were last listed. Zeroed is empty. */
 struct survey {
+    struct ctl *ctl;
     const char *name;
     struct key_filter *filter; /* chooses the copies */
-    bool wants_all;            /* it has wildcards, so a stream without a copy would go unnoticed */
-    struct buf mirror;         /* a ListItem; empty: the mirror does not exist */
-    struct buf copies;         /* a ListOk, with the promoted ones */
-    struct buf warning;        /* of the mirror, when its copies were equal to their sources */
-    uint64_t retried_ms;       /* until then, a copier may report a problem that is over */
-    struct hash64 *began;      /* see is_fresh */
-    unsigned equal_looks;      /* in a row, at which all copies were equal to their sources */
-    bool copies_outcomes;      /* nothing else lacks, and the copier is at work */
+    bool has_wildcards;
+    struct buf mirror;    /* a ListItem; empty: the mirror does not exist */
+    struct buf copies;    /* a ListOk, with the promoted ones */
+    struct buf orphans;   /* the same for the copies that the command passes over */
+    bool skips_orphans;   /* unless the filter has their very names */
+    struct buf remarks;   /* of the mirror, on the chosen streams */
+    struct buf warning;   /* of the mirror, when its copies were equal to their sources */
+    uint64_t retried_ms;  /* until then, a copier may report a problem that is over */
+    uint64_t asked_ms;    /* when the copiers were last asked for news */
+    struct hash64 *began; /* see is_fresh */
+    unsigned equal_looks; /* in a row, at which all copies were equal to their sources */
+    bool is_well;         /* as put_mirror has found */
+    bool copies_outcomes; /* nothing else lacks, and the copier is at work */
 };
 
 static void survey_release(struct survey *self)
@@ -52,6 +63,8 @@ static void survey_release(struct survey *self)
     key_filter_destroy(&self->filter);
     buf_release(&self->mirror);
     buf_release(&self->copies);
+    buf_release(&self->orphans);
+    buf_release(&self->remarks);
     buf_release(&self->warning);
     hash64_destroy(&self->began);
 }
@@ -66,6 +79,16 @@ static char *own_stream(const struct ctl *ctl)
     return name;
 }
 
+static bool is_named(const struct survey *self, struct span stream)
+{
+    for (struct span rest = key_filter_text(self->filter); rest.size != 0;) {
+        if (span_equal(text_trim(str_take(&rest, ',')), mirror_topic(stream))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int take_item(void *ud, const Railgun__ListItem *item)
 {
     struct survey *self = ud;
@@ -75,11 +98,27 @@ static int take_item(void *ud, const Railgun__ListItem *item)
         scan_pack(&self->mirror, &item->base);
     } else if (owner != NULL && strcmp(owner, self->name) == 0 &&
                mirror_matches(self->filter, span_of(item->name))) {
-        size_t begin = pb_begin(&self->copies, LIST_OK__ITEMS);
-        scan_pack(&self->copies, &item->base);
-        pb_end(&self->copies, begin);
+        bool is_skipped = self->skips_orphans && item->copy_of != NULL && item->copy != NULL &&
+                          item->copy->orphaned && !is_named(self, span_of(item->name));
+        struct buf *list = is_skipped ? &self->orphans : &self->copies;
+        size_t begin = pb_begin(list, LIST_OK__ITEMS);
+        scan_pack(list, &item->base);
+        pb_end(list, begin);
     }
     return 0;
+}
+
+static void look_at_remarks(struct survey *self)
+{
+    struct list_item_view item = list_item_view(buf_span(&self->mirror));
+    LOCAL_BUF(all);
+    mirror_remarks_of_mirror(self->ctl, &item, &all);
+    buf_reset(&self->remarks);
+    VIEW_EACH (remark, remark, remarks_view(buf_span(&all)).items) {
+        if (remark.stream.size == 0 || mirror_matches(self->filter, remark.stream)) {
+            pb_append_bytes(&self->remarks, REMARKS__ITEMS, remark.encoded);
+        }
+    }
 }
 
 /* The mirror comes first, so the copies include all that it has reported. Returns an exit code. */
@@ -87,11 +126,14 @@ static int look(struct ctl *ctl, struct survey *self)
 {
     Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM, WITH(counts, true),
                              .prefix = own_stream(ctl)};
+    self->ctl = ctl;
     self->name = ctl->arguments[0];
     buf_reset(&self->mirror);
     buf_reset(&self->copies);
+    buf_reset(&self->orphans);
     int result = namespaces_walk(ctl, &request, ctl->what, take_item, self);
     request.prefix = NULL;
+    look_at_remarks(self);
     result = result != 0 ? result : namespaces_walk(ctl, &request, ctl->what, take_item, self);
     return result == 0 && self->mirror.size == 0 && self->copies.size == 0
                ? ctl_refuse(ERR_NOT_FOUND, "cannot %s: no such mirror", ctl->what)
@@ -117,6 +159,31 @@ static void forget_first_look(struct survey *self, const struct list_item_view *
     }
 }
 
+/* Make the copiers look at the source anew. If that fails, the next look tries again. */
+static void ask_for_news(struct survey *self)
+{
+    struct list_item_view item = list_item_view(buf_span(&self->mirror));
+    Railgun__Copy request = {MESSAGE(copy), .stream = own_stream(self->ctl), WITH(asks, true)};
+    if (copy_info_view(item.copy).has_remarks_sum && /* else logd would take it for a report */
+        ASK_QUIETLY(self->ctl, &request, NULL, NULL) == 0) {
+        self->asked_ms = ctl_now_ms();
+        forget_first_look(self, &item);
+    }
+}
+
+/* Show all remarks, see mirror_remarks_show. Returns an exit code. */
+static int show_remarks(struct output *out, const struct survey *self, bool may_be_forced)
+{
+    LOCAL_BUF(all);
+    struct span copies = buf_span(&self->copies);
+    buf_append(&all, buf_span(&self->remarks));
+    mirror_remarks_of_copies(self->ctl, buf_span(&self->orphans), &all);
+    mirror_remarks_of_copies(self->ctl, copies, &all);
+    int result = mirror_remarks_of_site(self->ctl, copies, may_be_forced, &all);
+    mirror_remarks_show(out, buf_span(&all));
+    return result;
+}
+
 /* Put into `why` what is still missing. Returns false if waiting cannot help. */
 typedef bool check_fn(struct survey *self, struct buf *why);
 
@@ -139,6 +206,10 @@ static int wait_for(struct ctl *ctl, struct survey *self, check_fn *check, const
             return ctl_refuse(may_come ? ERR_TIMEOUT : ERR_IO, "cannot %s: %s\n%s", ctl->what,
                               buf_text(&why), remedy);
         }
+        if (self->asked_ms == 0 ||
+            (self->equal_looks == 0 && ctl_now_ms() - self->asked_ms >= ASK_MS)) {
+            ask_for_news(self);
+        }
         if (ctl_now_ms() - noted_ms >= NOTE_MS) {
             noted_ms = ctl_now_ms();
             ctl_note("waiting: %s", buf_text(&why));
@@ -159,6 +230,7 @@ static const char *state_of(const struct copy_info_view *copy)
         return copy->diverged ? "diverged" : "stopped";
     }
     return copy->now_us == 0           ? "unknown"
+           : copy->orphaned            ? "orphaned"
            : copy->lag_ms > max_lag_ms ? "behind"
            : copy->frozen != 0         ? "frozen"
                                        : "copying";
@@ -166,9 +238,11 @@ static const char *state_of(const struct copy_info_view *copy)
 
 static struct span problem_of(const struct copy_info_view *copy)
 {
-    const char *split =
-        copy->source_end > copy->fork ? "the source has records that were not copied" : "";
-    return copy->has_fork ? span_of(split) : copy->problem;
+    if (!copy->has_fork || copy->source_end <= copy->fork) {
+        return copy->has_fork ? span_of("") : copy->problem;
+    }
+    return copy->warning.size != 0 ? copy->warning
+                                   : span_of("the source has records that were not copied");
 }
 
 static void put_state(struct output *out, const struct copy_info_view *copy)
@@ -183,8 +257,8 @@ static void put_state(struct output *out, const struct copy_info_view *copy)
     output_text(out, "problem", problem_of(copy));
 }
 
-/* Fill the open list, and print everything. `end` names the first offset that was not copied. */
-static int show_copies(struct output *out, const struct survey *self, const char *end)
+/* Fill the open list. `end` names the first offset that was not copied. */
+static void put_copies(struct output *out, const struct survey *self, const char *end)
 {
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
         struct copy_info_view copy = copy_info_view(item.copy);
@@ -196,11 +270,31 @@ static int show_copies(struct output *out, const struct survey *self, const char
         put_state(out, &copy);
         output_end(out);
     }
+}
+
+/* Print the table of a promotion. A stream without a copy is lost as a whole. */
+static int show_copies(const struct survey *self, const char *end)
+{
+    struct output *out = report_list(self->ctl);
+    put_copies(out, self, end);
+    VIEW_EACH (remark, remark, remarks_view(buf_span(&self->remarks)).items) {
+        if (REMARK_IS(remark, MISSING) && remark.stream.size != 0) {
+            output_object(out, NULL);
+            output_text(out, "stream", remark.stream);
+            output_number(out, end, 1);
+            output_unknown(out, "source_end");
+            output_unknown(out, "last_complete");
+            output_text(out, "state", span_of("missing"));
+            output_unknown(out, "lag_ms");
+            output_text(out, "problem", remark.text);
+            output_end(out);
+        }
+    }
     return report_end(&out);
 }
 
 /* A mirror is as far behind as its slowest copy, and has the problems of its copies. */
-static int put_mirror(struct ctl *ctl, struct output *out, struct survey *self)
+static int put_mirror(struct ctl *ctl, struct output *out, struct survey *self, bool is_detailed)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = look(ctl, self);
@@ -219,6 +313,12 @@ static int put_mirror(struct ctl *ctl, struct output *out, struct survey *self)
     report_columns(out, is_known ? &answer->stream->spec->mirror->base : &given.base,
                    "from streams max_lag_ms:duration");
     put_state(out, &all);
+    self->is_well = all.problem.size == 0 && all.lag_ms <= max_lag_ms;
+    if (is_detailed) {
+        report_columns(out, is_known ? &answer->stream->spec->mirror->base : &given.base,
+                       "exclude");
+        report_time(out, "last_listed", all.agreed_us);
+    }
     return result;
 }
 
@@ -226,13 +326,16 @@ static int mirror_info(struct ctl *ctl)
 {
     LOCAL_SURVEY(survey);
     struct output *out = report_object(ctl);
-    int result = put_mirror(ctl, out, &survey);
+    int result = put_mirror(ctl, out, &survey, true);
+    output_list(out, "copies");
+    put_copies(out, &survey, "end");
+    output_end(out);
+    result = result != 0 ? result : show_remarks(out, &survey, !survey.is_well);
     if (result != 0) {
         output_discard(&out);
         return result;
     }
-    output_list(out, "copies");
-    return show_copies(out, &survey, "end");
+    return report_end(&out);
 }
 
 static const struct ctl *listing; /* for put_listed */
@@ -243,7 +346,8 @@ static void put_listed(struct output *out, const Railgun__ListItem *item)
     const char *name = item->name + strlen(MIRROR_PREFIX);
     struct ctl one = *listing;
     one.arguments = &name;
-    (void) put_mirror(&one, out, &survey); /* the error is printed, and the row says "unknown" */
+    (void) put_mirror(&one, out, &survey,
+                      false); /* the error is printed, and the row says "unknown" */
 }
 
 static int mirror_ls(struct ctl *ctl)
@@ -272,38 +376,23 @@ static const struct option_spec ensure_specs[] = {
      "the source: railgun://, kafka:// or nats://, and its hosts"},
     {"streams", 0, OPTION_TEXT, &given.streams, "MATCHERS",
      "the streams to copy, such as 'orders.#,audit' (at first: all)"},
+    {"exclude", 0, OPTION_TEXTS, &given_excludes, "MATCHERS",
+     "leave out these streams; may be repeated ('': none)"},
     {"secret-file", 0, OPTION_TEXT, &given_secret_file, "FILE",
      "log in at the source with the secret in FILE (-: standard input)"},
     {"max-lag", 0, OPTION_DURATION, &given.max_lag_ms, "TIME",
      "with more lag, the cluster is degraded (at first: 1m)"},
+    {"dry-run", 0, OPTION_FLAG, &given_dry_run, NULL,
+     "only show what would be copied, changed or left behind"},
     TIMEOUT_OPTION,
 };
 
-static int mirror_ensure(struct ctl *ctl)
+static int start_mirror(struct ctl *ctl, Railgun__Ensure request)
 {
-    if (given.from == NULL) {
-        return ctl_usage("mirror ensure: --from is needed, also for a change");
-    }
     LOCAL_SURVEY(survey);
-    LOCAL_SECRET(secret);
     LOCAL_MESSAGE(Railgun__EnsureOk, stored);
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
-    int result =
-        given_secret_file != NULL ? mirror_secret_read(given.from, given_secret_file, &secret) : 0;
-    if (result != 0) {
-        return result;
-    }
-    given.secret = given_secret_file != NULL ? borrowed(buf_text(&secret)) : NULL;
-    given.has_max_lag_ms = given.max_lag_ms != 0;
-    Railgun__StreamSpec spec = {MESSAGE(stream_spec), .mirror = &given, WITH(delete_grace_ms, 0)};
-    Railgun__Ensure request = {MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                               .name = own_stream(ctl), .stream = &spec,
-                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY)};
-    Railgun__Copy probe = {MESSAGE(copy)}; /* an older server would create an ordinary stream */
-    if (ASK_QUIETLY(ctl, &probe, NULL, NULL) == ERR_UNKNOWN_FRAME) {
-        return ctl_refuse(ERR_UNSUPPORTED, "this server knows no mirrors: upgrade it");
-    }
-    result = ASK(ctl, &request, ctl->what, &stored);
+    int result = ASK(ctl, &request, ctl->what, &stored);
     if (result == 0 && stored->n_diff != 0) {
         request.mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
         request.has_version = true;
@@ -315,6 +404,7 @@ static int mirror_ensure(struct ctl *ctl)
     const char *remedy =
         "The mirror is stored, and keeps trying. To correct it, run this command again.";
     result = result != 0 ? result : wait_for(ctl, &survey, check_report, remedy);
+    (void) show_remarks(NULL, &survey, false); /* `mirror info` has them, too */
     if (result != 0) {
         return result;
     }
@@ -326,6 +416,40 @@ static int mirror_ensure(struct ctl *ctl)
                        answer != NULL ? answer : stored, false);
 }
 
+static int mirror_ensure(struct ctl *ctl)
+{
+    if (given.from == NULL) {
+        return ctl_usage("mirror ensure: --from is needed, also for a change");
+    }
+    LOCAL_SECRET(secret);
+    int result =
+        given_secret_file != NULL ? mirror_secret_read(given.from, given_secret_file, &secret) : 0;
+    if (result != 0) {
+        return result;
+    }
+    given.secret = given_secret_file != NULL ? borrowed(buf_text(&secret)) : NULL;
+    LOCAL_BUF(exclude);
+    for (size_t i = 0; i < given_excludes.count; i++) {
+        buf_printf(&exclude, "%s%s", i != 0 ? "," : "", given_excludes.values[i]);
+        given.exclude = borrowed(buf_text(&exclude));
+    }
+    given.has_max_lag_ms = given.max_lag_ms != 0;
+    Railgun__StreamSpec spec = {MESSAGE(stream_spec), .mirror = &given, WITH(delete_grace_ms, 0)};
+    Railgun__Ensure request = {MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               .name = own_stream(ctl), .stream = &spec,
+                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY)};
+    Railgun__Copy probe = {MESSAGE(copy)}; /* an older server would create an ordinary stream */
+    if (ASK_QUIETLY(ctl, &probe, NULL, NULL) == ERR_UNKNOWN_FRAME) {
+        return ctl_refuse(ERR_UNSUPPORTED, "this server knows no mirrors: upgrade it");
+    }
+    Railgun__EnsureAll newer = {MESSAGE(ensure_all), WITH(dry_run, true)};
+    if ((exclude.size != 0 || given_dry_run) &&
+        ASK_QUIETLY(ctl, &newer, NULL, NULL) == ERR_UNKNOWN_FRAME) {
+        return ctl_refuse(ERR_UNSUPPORTED, "--exclude and --dry-run need a newer server");
+    }
+    return given_dry_run ? mirror_dry_run(ctl, &request) : start_mirror(ctl, request);
+}
+
 /* --- promote --- */
 
 static void blame(struct buf *why, struct span stream, struct span reason)
@@ -335,12 +459,57 @@ static void blame(struct buf *why, struct span stream, struct span reason)
     buf_append(why, reason);
 }
 
+/* Returns false if no chosen stream of the source lacks its copy. */
+static bool blame_missing(const struct survey *self, struct buf *why)
+{
+    VIEW_EACH (remark, remark, remarks_view(buf_span(&self->remarks)).items) {
+        if (REMARK_IS(remark, MISSING)) {
+            buf_set(why, remark.text);
+            if (remark.stream.size != 0) {
+                blame(why, remark.stream, remark.text);
+                buf_append_text(
+                    why, ". It has no copy. To go without it, use `mirror ensure --exclude`");
+            }
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Once `why` has nothing against the copies, the source must be listed again: it may have streams
+ * without a copy, and outcomes follow the last record. */
+static void check_listed(struct survey *self, struct buf *why)
+{
+    struct list_item_view item = list_item_view(buf_span(&self->mirror));
+    struct copy_info_view report = copy_info_view(item.copy);
+    if (why->size != 0) {
+        self->equal_looks = 0;
+        forget_first_look(self, &item);
+    } else {
+        self->equal_looks++; /* the first one has listed the mirror before the copies */
+    }
+    bool has_come = self->equal_looks >= 2 && is_fresh(self, &item, report.state_us);
+    bool is_listed = has_come && (is_fresh(self, &item, report.complete_us) ||
+                                  is_fresh(self, &item, report.agreed_us));
+    bool is_silent = report.now_us > report.state_us + UINT64_C(1000) * COPIER_RETRY_MS;
+    bool is_of_stream = span_begins_with(report.problem, span_of("stream '"));
+    /* Release 0.3.0 does not say which streams are missing. */
+    is_listed |= has_come && is_of_stream && report.agreed_us == 0 && !self->has_wildcards;
+    if (report.problem.size != 0 && !is_listed && (!is_of_stream || report.agreed_us == 0)) {
+        buf_set(why, report.problem);
+    } else if (!blame_missing(self, why) && (why->size == 0 ? !is_listed : is_silent)) {
+        buf_set(why, span_of(has_come ? MIRROR_LACKS_OUTCOMES : NO_REPORT));
+    }
+    buf_set(&self->warning, report.warning);
+    self->copies_outcomes = has_come && !is_silent && span_is(buf_span(why), MIRROR_LACKS_OUTCOMES);
+}
+
 static bool check_equal(struct survey *self, struct buf *why)
 {
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
         struct copy_info_view copy = copy_info_view(item.copy);
         bool is_equal = is_fresh(self, &item, copy.state_us) && copy.frozen != 0;
-        if (item.copy_of.size == 0 || (is_equal && copy.problem.size == 0)) {
+        if (item.copy_of.size == 0 || copy.orphaned || (is_equal && copy.problem.size == 0)) {
             continue;
         }
         const char *reason = !item.has_copy ? "it has no leader"
@@ -353,28 +522,7 @@ static bool check_equal(struct survey *self, struct buf *why)
             return false;
         }
     }
-    /* The source may have streams without a copy, and outcomes follow the last record. */
-    struct list_item_view item = list_item_view(buf_span(&self->mirror));
-    struct copy_info_view report = copy_info_view(item.copy);
-    if (why->size != 0) {
-        self->equal_looks = 0;
-        forget_first_look(self, &item);
-    } else {
-        self->equal_looks++; /* the first one has listed the mirror before the copies */
-    }
-    bool has_come = self->equal_looks >= 2 && is_fresh(self, &item, report.state_us);
-    bool is_complete = has_come && is_fresh(self, &item, report.complete_us);
-    bool is_silent = report.now_us > report.state_us + UINT64_C(1000) * COPIER_RETRY_MS;
-    if (report.problem.size != 0 &&
-        (self->wants_all || span_begins_with(report.problem, span_of(MIRROR_LACKS_OUTCOMES)))) {
-        buf_set(why, report.problem);
-    } else if (why->size == 0 && !(report.problem.size != 0 ? has_come : is_complete)) {
-        buf_set(why, span_of(has_come ? MIRROR_LACKS_OUTCOMES : NO_REPORT));
-    } else if (why->size != 0 && report.problem.size == 0 && is_silent) {
-        buf_set(why, span_of(NO_REPORT));
-    }
-    buf_set(&self->warning, report.warning);
-    self->copies_outcomes = has_come && !is_silent && span_is(buf_span(why), MIRROR_LACKS_OUTCOMES);
+    check_listed(self, why);
     return true;
 }
 
@@ -442,17 +590,20 @@ static int mirror_promote(struct ctl *ctl)
     }
     LOCAL_SURVEY(survey);
     survey.filter = key_filter_new(span_of(matchers));
-    survey.wants_all = strpbrk(matchers, "#*") != NULL;
-    const char *remedy = "Nothing was changed. If the source is lost for good, add --accept-loss.";
+    survey.has_wildcards = strpbrk(matchers, "#*") != NULL;
+    survey.skips_orphans = !given_accepts_loss;
+    const char *remedy =
+        "Nothing was changed. Remove the cause and try again, or name only the other streams.\n"
+        "To cancel the switch, run `adminctl stream freeze STREAMS --undo` at a Railgun source,\n"
+        "for the streams that are not promoted. If the source is lost for good, add --accept-loss.";
     int result =
         given_accepts_loss ? look(ctl, &survey) : wait_for(ctl, &survey, check_equal, remedy);
-    if (survey.copies.size == 0) {
-        return result != 0 ? result
-                           : ctl_refuse(ERR_NOT_FOUND, "cannot %s: no copy matches", ctl->what);
-    }
-    if (result != 0 || given_accepts_loss) {
-        int shown = show_copies(report_list(ctl), &survey, "lost_from");
-        result = result != 0 ? result : shown;
+    bool shows_loss = survey.copies.size != 0 && (result != 0 || given_accepts_loss);
+    int shown = shows_loss ? show_copies(&survey, "lost_from") : 0;
+    shown = shown != 0 ? shown : show_remarks(NULL, &survey, shows_loss);
+    result = result != 0 ? result : shown;
+    if (result == 0 && survey.copies.size == 0) {
+        return ctl_refuse(ERR_NOT_FOUND, "cannot %s: no copy matches", ctl->what);
     }
     result =
         result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), promote_copy, NULL);
@@ -464,61 +615,92 @@ static int mirror_promote(struct ctl *ctl)
     if (result == 0 && given_accepts_loss) {
         ctl_note("promoted. The source's records from lost_from on are not here");
     }
-    return result != 0 || given_accepts_loss ? result
-                                             : show_copies(report_list(ctl), &survey, "fork");
+    return result != 0 || given_accepts_loss ? result : show_copies(&survey, "fork");
 }
 
 /* --- verify --- */
 
-static bool check_verified(struct survey *self, struct buf *why)
+/* The copiers compare, because only they have the secret. */
+static int start_verifying(struct ctl *ctl, const struct list_item_view *item, void *ud)
 {
-    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
-        struct copy_info_view copy = copy_info_view(item.copy);
-        bool differs = copy.verified > MIRROR_VERIFIED;
-        if (item.copy_of.size == 0 || (item.has_copy && copy.verified % MIRROR_VERIFIED == 0)) {
-            continue;
-        }
-        blame(why, item.name, copy.problem);
-        if (copy.problem.size == 0) {
-            buf_printf(why, "it %s offset %" PRIu64,
-                       differs ? "differs from its source at" : "is equal below",
-                       copy.verified % MIRROR_VERIFIED);
-        }
-        if (differs || copy.problem.size != 0) {
-            return false;
-        }
-    }
-    /* Otherwise the command would wait for ever. */
-    struct copy_info_view report = copy_info_view(list_item_view(buf_span(&self->mirror)).copy);
-    if (why->size != 0 && (self->mirror.size == 0 || report.lag_ms > MIRROR_SILENCE_MS)) {
-        buf_set(why, report.problem.size != 0 ? report.problem : span_of(NO_REPORT));
-        return false;
-    }
-    return true;
+    (void) ud;
+    LOCAL_BUF(name);
+    buf_append(&name, item->name);
+    Railgun__Copy request = {MESSAGE(copy), .stream = borrowed(buf_text(&name)), WITH(verified, 1)};
+    return item->copy_of.size != 0 ? ASK(ctl, &request, ctl->what, NULL) : 0;
 }
 
-/* The copiers compare, because only they have the secret. */
+/* Append a line for this copy if it has failed. */
+static void append_failure(const struct survey *self, const struct list_item_view *item,
+                           struct buf *failures)
+{
+    struct copy_info_view copy = copy_info_view(item->copy);
+    LOCAL_BUF(line);
+    if (copy.problem.size != 0 && (copy.diverged || ctl_now_ms() >= self->retried_ms)) {
+        blame(&line, item->name, copy.problem);
+    } else if (copy.verified > MIRROR_VERIFIED) {
+        blame(&line, item->name, span_of("it differs from its source at offset "));
+        buf_printf(&line, "%" PRIu64, copy.verified - MIRROR_VERIFIED);
+    }
+    buf_append_text(failures, line.size != 0 && failures->size != 0 ? "\n" : "");
+    buf_append(failures, buf_span(&line));
+}
+
+static bool check_verified(struct survey *self, struct buf *why)
+{
+    LOCAL_BUF(failures);
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        struct copy_info_view copy = copy_info_view(item.copy);
+        if (item.copy_of.size == 0 ||
+            (copy.verified == MIRROR_VERIFIED && copy.problem.size == 0)) {
+            continue;
+        }
+        append_failure(self, &item, &failures);
+        blame(why, item.name, copy.problem);
+        if (copy.problem.size == 0) {
+            buf_printf(why, "it is equal below offset %" PRIu64, copy.verified);
+        }
+        if (item.has_copy && copy.verified == 0 && start_verifying(self->ctl, &item, NULL) != 0) {
+            return false; /* the copy is new */
+        }
+    }
+    if (failures.size != 0) {
+        buf_set(why, buf_span(&failures));
+        return false;
+    }
+    check_listed(self, why);
+    /* Otherwise the command would wait for ever. */
+    struct list_item_view item = list_item_view(buf_span(&self->mirror));
+    struct copy_info_view report = copy_info_view(item.copy);
+    bool is_final = self->equal_looks >= 2 && is_fresh(self, &item, report.agreed_us);
+    if (self->mirror.size == 0) {
+        buf_set(why, span_of("the mirror was deleted"));
+    }
+    return self->mirror.size != 0 && !(is_final && report.problem.size != 0) &&
+           (report.lag_ms <= MIRROR_SILENCE_MS || ctl_now_ms() < self->retried_ms);
+}
+
 static int mirror_verify(struct ctl *ctl)
 {
     LOCAL_SURVEY(survey);
+    survey.has_wildcards = survey.skips_orphans = true;
     int result = look(ctl, &survey);
-    size_t count = 0;
-    VIEW_EACH (list_item, item, list_ok_view(buf_span(&survey.copies)).items) {
-        LOCAL_BUF(name);
-        buf_append(&name, item.name);
-        Railgun__Copy request = {MESSAGE(copy), .stream = borrowed(buf_text(&name)),
-                                 WITH(verified, 1)};
-        result =
-            result == 0 && item.copy_of.size != 0 ? ASK(ctl, &request, ctl->what, NULL) : result;
-        count += item.copy_of.size != 0;
-    }
-    if (result == 0 && count == 0) {
-        return ctl_refuse(ERR_NOT_FOUND, "cannot %s: it has no copies", ctl->what);
-    }
+    result =
+        result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), start_verifying, NULL);
     given_timeout_ms = UINT64_MAX;
+    survey.retried_ms = ctl_now_ms() + COPIER_RETRY_MS;
     result = result != 0 ? result
                          : wait_for(ctl, &survey, check_verified,
                                     "To copy a stream anew, delete its copy.");
+    int shown = show_remarks(NULL, &survey, false);
+    size_t count = 0;
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&survey.copies)).items) {
+        count += item.copy_of.size != 0;
+    }
+    result = result != 0 ? result : shown;
+    if (result == 0 && count == 0) {
+        return ctl_refuse(ERR_NOT_FOUND, "cannot %s: it has no copies to compare", ctl->what);
+    }
     return result != 0 ? result : report_result(ctl, "mirror", survey.name, "verified");
 }
 
@@ -575,7 +757,8 @@ const struct command mirror_commands[] = {
      .run = mirror_ls},
     {.usage = "adminctl mirror info MIRROR",
      .summary = "show each copy with its state and lag",
-     .help = "Show a mirror and its copies. The lag is the time since a copy was last complete.",
+     .help = "Show a mirror, its copies, and what they lack. The lag is the time since a copy was "
+             "last complete.",
      .what = "describe mirror '$1'",
      .run = mirror_info},
     {.usage = "adminctl mirror promote MIRROR [STREAMS] [--accept-loss] [--timeout TIME]",
@@ -589,7 +772,7 @@ const struct command mirror_commands[] = {
     {.usage = "adminctl mirror verify MIRROR",
      .summary = "compare all records with the source",
      .help = "Read all records of the source again, and compare them with the copies. Copying goes "
-             "on meanwhile.",
+             "on meanwhile. The command also fails if a stream of the source has no copy.",
      .what = "verify mirror '$1'",
      .run = mirror_verify},
     {.usage = "adminctl mirror skip MIRROR STREAM [--accept-loss]",

@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 
+#include "common/base/hash.h"
 #include "common/base/key_filter.h"
 
 /* The stream of the mirror NAME is MIRROR_PREFIX NAME. All fields that name a mirror have NAME. */
@@ -15,6 +16,8 @@
 
 /* The detail of the error READ_ONLY. */
 #define STREAM_IS_COPY "the stream is a mirror's copy: write to its source, or promote it"
+
+#define MIRROR_NAME_TAKEN "the name is taken by another stream at this site"
 
 /* A mirror's problem begins with this if no planned promotion may ignore it. */
 #define MIRROR_LACKS_OUTCOMES "the outcomes of Kafka's transactions are not copied yet"
@@ -31,8 +34,8 @@ static inline struct span mirror_name(struct span stream)
                                                             : span_of("");
 }
 
-/* Do the matchers choose this stream? A Kafka partition, NAME._pN, goes with its topic. */
-static inline bool mirror_matches(const struct key_filter *matchers, struct span stream)
+/* The topic of a Kafka partition, NAME._pN; otherwise the stream itself. */
+static inline struct span mirror_topic(struct span stream)
 {
     size_t end = stream.size;
     while (end > 0 && stream.data[end - 1] >= '0' && stream.data[end - 1] <= '9') {
@@ -40,7 +43,50 @@ static inline bool mirror_matches(const struct key_filter *matchers, struct span
     }
     bool is_partition =
         end > 3 && end < stream.size && span_is(span_make(stream.data + end - 3, 3), "._p");
-    return key_filter_matches(matchers, is_partition ? span_make(stream.data, end - 3) : stream);
+    return is_partition ? span_make(stream.data, end - 3) : stream;
+}
+
+/* Do the matchers choose this stream? A partition goes with its topic. */
+static inline bool mirror_matches(const struct key_filter *matchers, struct span stream)
+{
+    return key_filter_matches(matchers, mirror_topic(stream));
+}
+
+/* The streams that get a copy. Zeroed: all. */
+struct mirror_choice {
+    struct key_filter *streams, *exclude;
+};
+
+static inline void mirror_choice_release(struct mirror_choice *self)
+{
+    key_filter_destroy(&self->streams);
+    key_filter_destroy(&self->exclude);
+}
+
+/* Returns false if the matchers are not valid. */
+static inline bool mirror_choice_set(struct mirror_choice *self, struct span streams,
+                                     struct span exclude)
+{
+    if (key_filter_check(streams) != NULL || key_filter_check(exclude) != NULL) {
+        return false;
+    }
+    mirror_choice_release(self);
+    *self = (struct mirror_choice){key_filter_new(streams), key_filter_new(exclude)};
+    return true;
+}
+
+static inline bool mirror_chooses(const struct mirror_choice *self, struct span stream)
+{
+    return mirror_matches(self->streams, stream) &&
+           (self->exclude == NULL || !mirror_matches(self->exclude, stream));
+}
+
+enum { MIRROR_REMARKS_BYTES_MAX = 256 << 10 };
+
+/* CopyInfo.remarks_sum */
+static inline uint64_t mirror_remarks_sum(struct span remarks)
+{
+    return remarks.size != 0 ? hash_bytes(remarks, 0) : 0;
 }
 
 /* The program that copies from this address; NULL: there is none. */

@@ -75,8 +75,8 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
                               "wait while it catches up; otherwise check the source, the link to "
                               "it, and pushd of node #"},
     [REASON_MIRROR_SPLIT] = {"mirror_split", false,
-                             "stop the programs at the site that you have left, and save its last "
-                             "records; then delete those streams there, or delete the mirror"},
+                             "adminctl mirror info says which site has the outdated streams. Stop "
+                             "its programs, save its last records, and delete those streams there"},
     [REASON_CLOCK_WRONG] = {"clock_wrong", false, "set the clock of node #, best with NTP"},
     [REASON_CERTIFICATE_UNUSABLE] = {"certificate_unusable", false,
                                      "replace the files on node #, or set its clock if that is "

@@ -5,11 +5,12 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
-#include "copier/site.h"
+#include "copier/railgun/listing.h"
 
 enum {
     FETCH_BYTES = 96 << 10,      /* what a range should have */
@@ -35,7 +36,7 @@ struct link {
 /* Many reads that are slow or hang delay all others on their connection. */
 struct source {
     struct rg_client *lister;
-    struct buf list; /* its last answer */
+    struct listing listing;
     struct link usual;
     struct link bulk; /* for the fetches of readers that are far behind */
 };
@@ -84,6 +85,34 @@ static void url_append(struct buf *out, const char *before, struct span part, st
     }
 }
 
+static bool has_host(struct span hosts, struct span host)
+{
+    while (hosts.size != 0) {
+        if (span_equal(str_take(&hosts, ','), host)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The hosts of --from come first. If the secret has only one, --from is the way to that node. */
+static void hosts_append(struct buf *out, struct span named, struct span of_secret)
+{
+    bool is_cluster = of_secret.size != 0 && memchr(of_secret.data, ',', of_secret.size) != NULL;
+    size_t count = 0;
+    for (struct span rest = named; rest.size != 0; count++) {
+        (void) str_take(&rest, ',');
+    }
+    url_append(out, "", named, of_secret, "");
+    while (is_cluster && named.size != 0 && of_secret.size != 0) {
+        struct span host = str_take(&of_secret, ',');
+        if (!has_host(named, host) && count++ < ADDRESSES_MAX) {
+            url_append(out, ",", host, host, "");
+        }
+    }
+    buf_append_text(out, "/?");
+}
+
 /* The secret is a token, or a connection string that has what `from` leaves out. */
 static int railgun_connect(const char *from, const char *secret, struct source **ret_source,
                            struct buf *why)
@@ -99,7 +128,7 @@ static int railgun_connect(const char *from, const char *secret, struct source *
     LOCAL_BUF(server);
     buf_append_text(&server, "railgun://");
     url_append(&server, "", login.token, url.token, "@");
-    url_append(&server, "", url.hosts, login.hosts, "/?");
+    hosts_append(&server, url.hosts, login.hosts);
     url_append(&server, "ca=", url.ca, login.ca, "&");
     url_append(&server, "namespace=", url.namespace_, login.namespace_, "");
     struct source self = {0};
@@ -122,16 +151,20 @@ static int railgun_connect(const char *from, const char *secret, struct source *
 
 static int railgun_list(struct source *self, struct source_list *list, struct buf *why)
 {
-    buf_reset(&self->list);
-    int result = site_list(self->lister, span_of(""), &self->list);
-    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->list)).items) {
+    LOCAL_BUF(counted);
+    VIEW_WRITE(&counted, mirror_spec, .streams = span_of(source_list_matchers(list)),
+               .exclude = span_of(source_list_excluded(list)));
+    int result = listing_update(&self->listing, self->lister, buf_span(&counted));
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->listing.items)).items) {
         char *name = mem_text(item.name.data, item.name.size);
         if (item.copy_of.size == 0 && mirror_name(item.name).size == 0 &&
             strcmp(name, KAFKA_TXN_TABLE) != 0 && strcmp(name, KAFKA_BROKER_STREAM) != 0) {
             uint64_t change = hash_bytes(item.stream_id, item.version) +
                               (item.waits_for.size == 0 ? item.frozen : 0);
-            source_list_add(list, &(struct source_item){
-                                      .name = name, .end = item.next_offset, .change = change});
+            source_list_add(list, &(struct source_item){.name = name,
+                                                        .end = item.next_offset,
+                                                        .change = change,
+                                                        .activity = item.activity});
         }
         mem_free(name);
     }
@@ -140,8 +173,21 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
 
 static struct rg_client *railgun_listed(struct source *self, struct span *ret_list)
 {
-    *ret_list = buf_span(&self->list);
+    *ret_list = buf_span(&self->listing.items);
     return self->lister;
+}
+
+static int railgun_has_deleted(struct source *self, const char *name, struct span id,
+                               struct buf *why)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, list, .kind = RAILGUN__KIND__KIND_STREAM, .prefix = span_of(name),
+               .deleted = true, .limit = UINT32_MAX);
+    int result = explain(SITE_ASK(self->usual.client, LIST, &body), why);
+    VIEW_EACH (list_item, item, list_ok_view(result == 0 ? buf_span(&body) : span_of("")).items) {
+        result |= span_equal(item.stream_id, id);
+    }
+    return result;
 }
 
 /* --- fetches; the lock is held --- */
@@ -399,6 +445,7 @@ int main(int argc, char **argv)
                                             .connect = railgun_connect,
                                             .list = railgun_list,
                                             .listed = railgun_listed,
+                                            .has_deleted = railgun_has_deleted,
                                             .open = railgun_open,
                                             .close = railgun_close,
                                             .connection = railgun_connection,

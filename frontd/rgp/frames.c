@@ -22,6 +22,7 @@
 #include "frontd/routers/routers.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/rgp/list_marks.h"
 #include "frontd/session/mirrors.h"
 #include "frontd/session/quotas.h"
 #include "frontd/session/removal.h"
@@ -264,6 +265,7 @@ static void session_free(struct session *self)
     mem_free(self->refused_stream);
     mem_free(self->namespace_text);
     mem_free(self->mirror);
+    list_marks_destroy(&self->marks);
     mem_free(self->who.user);
     rules_destroy(&self->who.rules);
     mem_free(self);

@@ -14,6 +14,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/rgp/gathering.h"
+#include "frontd/rgp/list_marks.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
 #include "frontd/stream/to_logd.h"
@@ -100,7 +101,14 @@ static void list_streams(const struct session *self, const Railgun__List *list, 
             break;
         }
         stream_append(out, stream);
-        count_append(counts, stream->log_group, 0);
+        if (list->has_known) {
+            bool is_counted = list_marks_counts(self->marks, stream->name);
+            VIEW_WRITE(counts, log_counts,
+                       WITH_MESSAGE(items, log_count, .for_mirror = true,
+                                    .log_group = is_counted ? stream->log_group : 0));
+        } else {
+            count_append(counts, stream->log_group, 0);
+        }
     }
 }
 
@@ -223,6 +231,7 @@ static void counts_answer(struct request *asker, struct span parts)
         pb_end(&body, item);
     }
     VIEW_WRITE(&body, list_ok, .more = page.more, .pushes = page.pushes);
+    list_marks_answer(asker->session->marks, asker->corr, &body);
     session_answer(asker, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
 }
 
@@ -293,6 +302,13 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
         return session_refuse(self, view, is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND,
                               is_deleted ? NULL : "no such stream");
     }
+    const char *problem =
+        list->has_known && list->kind == RAILGUN__KIND__KIND_STREAM && !list->deleted
+            ? list_marks_ask(&self->marks, view->corr, list)
+            : NULL;
+    if (problem != NULL) {
+        return session_refuse(self, view, ERR_BAD_REQUEST, problem);
+    }
     LOCAL_BUF(body);
     LOCAL_BUF(counts);
     if (list->kind == RAILGUN__KIND__KIND_STREAM && list->deleted) {
@@ -309,6 +325,7 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
     if (list->counts && counts.size > 0 && to_logd_is_linked(frontd->logd)) {
         return counts_ask(self, view, buf_span(&body), buf_span(&counts));
     }
+    list_marks_answer(self->marks, view->corr, &body);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
     return 0;
 }

@@ -61,6 +61,11 @@ static bool is_own_change(const struct session *session, const struct frame_view
         struct span wanted = ensure_view(view->body).stream; /* raftd checks whose stream it is */
         return span_is(stream_spec_view(wanted).copy_of, session->mirror);
     }
+    if (view->field == FRAME__DELETE && head.kind == RAILGUN__KIND__KIND_STREAM) {
+        struct delete_view ask = delete_view(view->body); /* to copy it anew; the same check */
+        return span_is(ask.copy_of, session->mirror) && !ask.now &&
+               catalog_mode(session->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+    }
     return (view->field == FRAME__ENSURE || view->field == FRAME__DELETE) &&
            head.kind == RAILGUN__KIND__KIND_GROUP && span_is(owner, session->mirror);
 }
@@ -133,6 +138,10 @@ bool mirrors_allow_ensure(struct session *session, const struct frame_view *view
     if (!auth_allows(session, view, ACCESS_OPERATE) ||
         !spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS,
                                  "a mirror or a frozen stream")) {
+        return false;
+    }
+    if (spec != NULL && spec->mirror != NULL && span_of_field(spec->mirror->exclude).size != 0 &&
+        !spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "mirror.exclude")) {
         return false;
     }
     bool is_new = spec != NULL && spec->mirror != NULL &&

@@ -56,6 +56,7 @@ struct session {
     bool is_owner;                        /* connected through the node's Unix socket */
     char *mirror;                         /* owned; the client is this mirror's copier */
     uint64_t mirror_version;              /* that the mirror had at the copier's first request */
+    struct list_marks *marks;             /* owned; the client is a copier of another site */
     struct identity who;
     struct scram *scram;     /* of a Kafka client that logs in with it; the gateway owns it */
     char client[48];         /* the beginning of Hello.client */

@@ -148,6 +148,8 @@ void groups_unsettle(struct groups *self);
 void groups_freeze_turn(struct groups *self);
 /* Append `frozen`, `waits_for` and `owes` of a ListItem. */
 void groups_append_freeze(const struct groups *self, struct buf *item);
+/* A number that changes when a group is created, changed or deleted, also an unused one. */
+uint64_t groups_settings_sum(const struct groups *self);
 /* Propose the positions of these SourceGroups for the copied groups of the same names. Each entry
  * sets *index. Returns 0; ERR_AGAIN: repeat the call later; ERR_DIFFERS: an earlier part of a group
  * is missing; or another error. */

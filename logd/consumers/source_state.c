@@ -102,6 +102,18 @@ static int append_groups(struct groups *self, struct state_cursor_view *cursor, 
     return result;
 }
 
+uint64_t groups_settings_sum(const struct groups *self)
+{
+    struct known_group *all = groups_known(self);
+    uint64_t sum = 0;
+    for (const struct known_group *group = all; group->id != 0; group++) {
+        uint64_t version = group_index_version(self->stream->logd->groups, group->id);
+        sum = hash_bytes(group->spec, sum + group->id) + version;
+    }
+    mem_free(all);
+    return sum;
+}
+
 void groups_handle_read_state(const struct request *request)
 {
     struct groups *self = request->groups;

@@ -143,7 +143,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
         meta, stream_info, WITH(term, stream->replica != NULL ? replica_term(stream->replica) : 0),
         WITH(commit_index, stream->replica != NULL ? replica_commit_index(stream->replica) : 0));
     info_put_behind(meta, STREAM_INFO__BEHIND, stream);
-    copy_append_info(stream, STREAM_INFO__COPY, meta);
+    copy_append_remarked(stream, STREAM_INFO__COPY, meta);
     info_put_restored_from(meta, stream);
     logd->listeners->outputs_append_info(stream, meta);
     if (stream->ids != NULL) {
@@ -178,6 +178,11 @@ static void info_put_count(struct buf *item, struct logd *logd,
     pb_append_varint(item, LIST_ITEM__NEXT_OFFSET, stream->next_offset);
     if (group_id != 0) {
         stream->logd->listeners->groups_append_counts(stream->groups, group_id, item);
+    } else if (question->for_mirror) {
+        const uint64_t parts[] = {stream->applied_index, stream->first_offset, info_records(stream),
+                                  logd->listeners->groups_settings_sum(stream->groups)};
+        logd->listeners->groups_append_freeze(stream->groups, item);
+        VIEW_WRITE(item, list_item, .activity = hash_bytes(span_make(parts, sizeof(parts)), 0));
     } else {
         logd->listeners->groups_append_freeze(stream->groups, item);
         VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),

@@ -180,7 +180,7 @@ int database_decode_stream(struct stream *stream, struct span value)
     stream->first_offset = state.has_first_offset ? state.first_offset : stream->first_offset;
     stream->state_index = state.has_state_index ? state.state_index : stream->state_index;
     stream_load_clock(stream, &state);
-    copy_apply(stream, state.copy);
+    copy_load(stream, state.copy);
     error = error == 0 ? outbox_read(&stream->outbox, value) : error;
     error = error == 0 ? received_read(&stream->received, value) : error;
     for (struct span item; error == 0 && view_next_bytes(&state.clock, &item);) {
@@ -371,11 +371,12 @@ static int database_drop_forgotten(struct database *self, unsigned most)
 
 void database_encode_stream(const struct stream *stream, struct buf *out)
 {
+    LOCAL_BUF(copy);
     VIEW_WRITE(out, stream_state, .config = buf_span(&stream->config),
                WITH(applied_index, stream->applied_index), WITH(next_offset, stream->next_offset),
                WITH(last_ts_us, stream->last_ts_us), WITH(first_offset, stream->first_offset),
                .last_id = buf_span(&stream->last_id), .state_index = stream->state_index,
-               .off_us = stream->clock.off_us, .copy = buf_span(&stream->copy.applied));
+               .off_us = stream->clock.off_us, .copy = copy_save(stream, &copy));
     if (stream->ids != NULL) {
         pb_append_varint(out, STREAM_STATE__IDS_FORGOTTEN, ids_forgotten_below(stream->ids));
     }

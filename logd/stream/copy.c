@@ -2,14 +2,36 @@
  * a promotion relies on it. */
 #include "logd/stream/copy.h"
 
+#include "common/wire/fields.h"
+#include "common/wire/mirror.h"
 #include "logd/stream/body.h"
+
+static bool may_log_remarks(const struct stream *stream)
+{
+    return logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES) &&
+           (!journal_is_full(stream->logd->journal) ||
+            loop_now_ms(stream->logd->loop) - stream->copy.logged_ms >= COPY_TIMES_MS);
+}
+
+static void set_remarks(struct copy *self, struct span remarks, bool are_logged)
+{
+    buf_release(&self->remarks);
+    buf_append(&self->remarks, remarks);
+    self->remarks_sum = mirror_remarks_sum(remarks);
+    self->are_remarks_unlogged = !are_logged;
+}
 
 struct copy_info_view copy_info(const struct stream *stream)
 {
     struct copy_info_view info = copy_info_view(buf_span(&stream->copy.applied));
     uint64_t since_us = info.complete_us != 0 ? info.complete_us : info.now_us;
     info.now_us = stream_wall_us(stream);
+    info.asked_us = stream->copy.asked_us;
+    info.has_remarks_sum = true; /* with a wrong one, the copier sends them again */
+    info.remarks_sum =
+        stream->copy.remarks_sum + (stream->copy.are_remarks_unlogged && may_log_remarks(stream));
     if (stream->is_copy) { /* a clock that was set back must not hide the lag */
+        since_us = info.orphaned ? info.now_us : since_us;
         info.lag_ms = (uint64_t) imaxabs((int64_t) (info.now_us - since_us)) / 1000 + 1;
         info.mirror = stream->spec.copy_of;
         info.frozen = info.source_end == stream->next_offset ? info.frozen : 0;
@@ -19,14 +41,26 @@ struct copy_info_view copy_info(const struct stream *stream)
     return info;
 }
 
-void copy_append_info(const struct stream *stream, uint32_t field, struct buf *out)
+static void append_info(const struct stream *stream, uint32_t field, struct span remarks,
+                        struct buf *out)
 {
     if (stream->copy.applied.size != 0) {
         struct copy_info_view info = copy_info(stream);
+        info.remarks = remarks;
         size_t begin = pb_begin(out, field);
         copy_info_view_write(out, &info);
         pb_end(out, begin);
     }
+}
+
+void copy_append_info(const struct stream *stream, uint32_t field, struct buf *out)
+{
+    append_info(stream, field, (struct span){0}, out);
+}
+
+void copy_append_remarked(const struct stream *stream, uint32_t field, struct buf *out)
+{
+    append_info(stream, field, buf_span(&stream->copy.remarks), out);
 }
 
 struct copy_info_view copy_latest(const struct stream *stream)
@@ -38,7 +72,37 @@ struct copy_info_view copy_latest(const struct stream *stream)
 
 void copy_apply(struct stream *stream, struct span info)
 {
-    buf_set(&stream->copy.applied, info);
+    struct copy_info_view fields = copy_info_view(info);
+    buf_reset(&stream->copy.applied);
+    pb_append_without(&stream->copy.applied, info, COPY_INFO__REMARKS);
+    if (fields.has_remarks) {
+        set_remarks(&stream->copy, fields.remarks, true);
+    }
+}
+
+struct span copy_save(const struct stream *stream, struct buf *room)
+{
+    buf_set(room, buf_span(&stream->copy.applied));
+    if (!stream->copy.are_remarks_unlogged || logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES)) {
+        VIEW_WRITE(room, copy_info, .remarks = buf_span(&stream->copy.remarks));
+    }
+    return buf_span(room);
+}
+
+void copy_load(struct stream *stream, struct span saved)
+{
+    set_remarks(&stream->copy, span_of(""), true);
+    copy_apply(stream, saved);
+}
+
+void copy_remark(struct stream *stream, struct span remarks, struct copy_info_view *info)
+{
+    if (may_log_remarks(stream)) {
+        info->has_remarks = true;
+        info->remarks = remarks;
+    } else {
+        set_remarks(&stream->copy, remarks, false);
+    }
 }
 
 int copy_propose(struct stream *stream, const struct copy_info_view *info)
@@ -67,7 +131,8 @@ int copy_propose(struct stream *stream, const struct copy_info_view *info)
     int error = stream_propose_control(stream, LOG_KIND_COPY, buf_span(&bytes), &self->index);
     if (error == 0) {
         self->logged_ms = now_ms;
-        buf_set(&self->proposed, buf_span(&bytes));
+        buf_reset(&self->proposed);
+        pb_append_without(&self->proposed, buf_span(&bytes), COPY_INFO__REMARKS);
     }
     return error;
 }

@@ -83,6 +83,7 @@ static void stream_release(struct stream *stream)
     buf_release(&stream->wanted);
     buf_release(&stream->fence);
     buf_release(&stream->copy.applied);
+    buf_release(&stream->copy.remarks);
     buf_release(&stream->copy.proposed);
     buf_release(&stream->last_id);
     timeline_release(&stream->timeline);

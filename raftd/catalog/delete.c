@@ -185,6 +185,11 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
         catalog_stream_of(self, span_of(message->namespace_), span_of(what->name));
     if (stream != NULL && !message->has_deleted_us &&
         (!has_id || uuid_equal(&id, catalog_stream_sender(stream)))) {
+        if (what->copy_of != NULL &&
+            strcmp(what->copy_of, spec_text(&stream->spec, SPEC_STREAM_COPY_OF)) != 0) {
+            outcome->error = ERR_FENCED; /* it was promoted meanwhile */
+            return;
+        }
         bool grace = message->has_grace && message->grace && !now;
         catalog_delete_found(self, stream, grace, time, outcome);
         return;

@@ -67,6 +67,10 @@ int handle_delete(struct raftd *self, struct call *call)
     if (ensure_namespace(request->namespace_, &namespace_, &problem) != 0) {
         return call_refuse(call, ERR_BAD_REQUEST, "namespace: not a valid name");
     }
+    if (request->delete_->copy_of != NULL &&
+        catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_SIZES) {
+        return call_refuse(call, ERR_UNSUPPORTED, "copy_of needs `adminctl cluster upgrade`");
+    }
     LOCAL_BUF(key);
     name_join(&key, span_of(namespace_), span_of(request->delete_->name));
     if (handle_delete_exists(self, kind, request->delete_, buf_span(&key)) ||

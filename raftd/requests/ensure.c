@@ -213,6 +213,10 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
         request->wanted.numbers[SPEC_STREAM_RECOMPRESS] != 0) {
         error = need(self, CLUSTER_LEVEL_SIZES, "a stream with recompress", problem);
     }
+    if (error == 0 && request->wanted.kind == SPEC_STREAM &&
+        request->wanted.numbers[SPEC_STREAM_MIRROR_EXCLUDE] != 0) {
+        error = need(self, CLUSTER_LEVEL_SIZES, "mirror.exclude", problem);
+    }
     if (error == 0 && spec_uses_keys(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
     }

@@ -47,11 +47,13 @@ int spec_mirror_check(const struct ensure_request *request, struct buf *problem)
 {
     const struct spec *wanted = &request->wanted;
     uint64_t fields = SPEC_BIT(SPEC_STREAM_MIRROR_SECRET + 1) - SPEC_BIT(SPEC_STREAM_MIRROR_FROM);
+    fields |= SPEC_BIT(SPEC_STREAM_MIRROR_EXCLUDE);
     if (wanted->kind != SPEC_STREAM || (wanted->given & fields) == 0) {
         return 0;
     }
     const char *from = spec_text(wanted, SPEC_STREAM_MIRROR_FROM);
     const char *matchers = key_filter_check(span_of(spec_text(wanted, SPEC_STREAM_MIRROR_STREAMS)));
+    const char *exclude = key_filter_check(span_of(spec_text(wanted, SPEC_STREAM_MIRROR_EXCLUDE)));
     if (name_check(mirror_name(request->name)) != NULL || (wanted->given & ROLE) != 0) {
         buf_append_text(problem, "mirror: only for a stream " MIRROR_PREFIX "NAME");
     } else if (mirror_copier(span_of(from)) == NULL || strchr(from, '/')[2] == '\0') {
@@ -61,6 +63,8 @@ int spec_mirror_check(const struct ensure_request *request, struct buf *problem)
         buf_append_text(problem, "mirror.from: must have no user or password: use --secret-file");
     } else if (matchers != NULL) {
         buf_printf(problem, "mirror.streams: %s", matchers);
+    } else if (exclude != NULL) {
+        buf_printf(problem, "mirror.exclude: %s", exclude);
     } else {
         return 0;
     }

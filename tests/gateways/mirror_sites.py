@@ -21,6 +21,7 @@ class Link:
         self.target = port
         self.delay = 0.0  # seconds, in each direction
         self.is_cut = False
+        self.bytes = 0  # in both directions
         self.sockets: list[socket.socket] = []
         self.server = socket.create_server(("127.0.0.1", 0))
         self.port: int = self.server.getsockname()[1]
@@ -43,6 +44,7 @@ class Link:
     def receive(self, end: socket.socket, wire: queue.Queue[tuple[float, bytes]]) -> None:
         with suppress(OSError):
             while data := end.recv(1 << 20):
+                self.bytes += len(data)
                 wire.put((time.monotonic() + self.delay, data))
         wire.put((0, b""))
 

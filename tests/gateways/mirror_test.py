@@ -165,7 +165,7 @@ def test_a_source_with_another_past_or_with_damage_stops_only_its_copy(node: Nod
             source.adminctl("down")
             shutil.copytree(source.dir / "saved", source.dir / "data", dirs_exist_ok=True)
             start()
-            east.do("stream delete replaced --yes replaced")
+            east.do("stream delete replaced --now --yes replaced")
             east.do("stream ensure replaced")
             east.do("pub replaced one")
             east.do("pub damaged precious")

@@ -1,0 +1,188 @@
+/* entries: see the header. Must never forget a stream because the source cannot be reached. */
+#include "copier/entries.h"
+
+#include <stdlib.h>
+
+#include "client/base/to_wire.h"
+#include "common/base/mem.h"
+#include "common/base/name.h"
+
+struct entry *entry_get(struct source_list *self, struct span name)
+{
+    struct entry *entry = hash_get(self->entries, name);
+    if (entry == NULL) {
+        entry = MEM_NEW(struct entry);
+        entry->name = mem_text(name.data, name.size);
+        entry->is_chosen = mirror_chooses(&self->mirror.choice, name);
+        entry->copy = (struct copy){.mirror = &self->mirror, .name = entry->name};
+        list_init(&entry->queued);
+        (void) hash_put(self->entries, span_of(entry->name), entry);
+    }
+    return entry;
+}
+
+void entry_remove(struct source_list *self, struct entry *entry)
+{
+    (void) hash_remove(self->entries, span_of(entry->name));
+    copy_reset(&entry->copy);
+    buf_release(&entry->refusal);
+    buf_release(&entry->problem);
+    buf_release(&entry->remarks);
+    mem_free(entry->name);
+    mem_free(entry);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp((*(struct entry *const *) a)->name, (*(struct entry *const *) b)->name);
+}
+
+struct entry **entries_sorted(const struct source_list *self, bool (*takes)(const struct entry *),
+                              size_t *ret_count)
+{
+    struct entry **all = MEM_NEW_ARRAY(hash_count(self->entries) + 1, struct entry *);
+    *ret_count = 0;
+    HASH_EACH (struct entry, entry, self->entries) {
+        if (takes == NULL || takes(entry)) {
+            all[(*ret_count)++] = entry;
+        }
+    }
+    qsort(all, *ret_count, sizeof(struct entry *), compare_names);
+    return all;
+}
+
+/* --- the source's list --- */
+
+bool source_list_wants(const struct source_list *list, const char *name)
+{
+    const struct entry *entry = hash_get(list->entries, span_of(name));
+    return entry != NULL ? entry->is_chosen || entry->item.has_name
+                         : mirror_chooses(&list->mirror.choice, span_of(name));
+}
+
+void source_list_add(struct source_list *list, const struct source_item *item)
+{
+    if (!source_list_wants(list, item->name)) {
+        return;
+    }
+    if (!pb_is_text(span_of(item->name))) {
+        remarks_add(&list->new_remarks, REMARK(LEFT_BEHIND),
+                    "stream '%s' is not copied: its name is not UTF-8", item->name);
+        return;
+    }
+    struct entry *entry = entry_get(list, span_of(item->name));
+    const char *flaw = name_check(span_of(item->name));
+    entry->source = *item;
+    entry->source.name = entry->name;
+    lock_take(&list->lock);
+    buf_set(&entry->refusal, span_of_text(item->problem));
+    if (flaw != NULL && item->problem == NULL) {
+        buf_printf(&entry->refusal, "Railgun does not allow its name: %s", flaw);
+    }
+    lock_give(&list->lock);
+}
+
+const char *source_list_matchers(const struct source_list *list)
+{
+    return (const char *) list->matchers.data;
+}
+
+const char *source_list_excluded(const struct source_list *list)
+{
+    return list->has_strays || list->spec->exclude == NULL ? "" : list->spec->exclude;
+}
+
+uint64_t source_list_asked_us(const struct source_list *list)
+{
+    return list->asked_us;
+}
+
+struct buf *source_list_remarks(struct source_list *list)
+{
+    return &list->new_remarks;
+}
+
+/* It was copied before the mirror's matchers were changed. */
+static bool is_stray(const struct entry *entry)
+{
+    return !entry->is_chosen && entry->item.has_name;
+}
+
+static void update_matchers(struct source_list *self)
+{
+    size_t count;
+    struct entry **strays = entries_sorted(self, is_stray, &count);
+    struct span previous = {0};
+    buf_set(&self->matchers, span_of_text(self->spec->streams));
+    for (size_t i = 0; i < count; i++) {
+        struct span topic = mirror_topic(span_of(strays[i]->name));
+        if (!span_equal(topic, previous) && !mirror_matches(self->mirror.choice.streams, topic)) {
+            buf_append_byte(&self->matchers, ',');
+            buf_append(&self->matchers, topic);
+        }
+        previous = topic;
+    }
+    if (self->matchers.size == 0 || key_filter_check(buf_span(&self->matchers)) != NULL) {
+        buf_set(&self->matchers, span_of("#"));
+    }
+    (void) buf_text(&self->matchers); /* ends it */
+    self->has_strays = count != 0;
+    mem_free(strays);
+}
+
+int entries_list_source(struct source_list *self, struct buf *why)
+{
+    struct mirror *mirror = &self->mirror;
+    const char *secret = self->spec->secret != NULL ? self->spec->secret : "";
+    update_matchers(self);
+    buf_reset(&self->new_remarks);
+    int result = mirror->source == NULL
+                     ? mirror->type->connect(self->spec->from, secret, &mirror->source, why)
+                     : 0;
+    result = result == 0 ? mirror->type->list(mirror->source, self, why) : result;
+    if (result == 0) {
+        buf_set(&self->remarks, buf_span(&self->new_remarks));
+    }
+    return result;
+}
+
+/* --- what the operator is told --- */
+
+static bool is_missing(const struct entry *entry)
+{
+    return !entry->sight.is_unlisted && entry->sight.since_us != 0 &&
+           (entry->item.has_name ? entry->sight.job == JOB_ADOPT || entry->sight.job == JOB_WAIT
+                                 : entry->is_chosen);
+}
+
+static bool has_remarks(const struct entry *entry)
+{
+    return is_missing(entry) || (is_stray(entry) && entry->item.copy_of.size != 0);
+}
+
+void entries_remark(struct source_list *self, struct buf *out)
+{
+    LOCAL_BUF(details); /* they are the first to be cut */
+    size_t count;
+    lock_take(&self->lock);
+    struct entry **all = entries_sorted(self, has_remarks, &count);
+    for (size_t i = 0; i < count; i++) {
+        struct entry *entry = all[i];
+        LOCAL_BUF(one);
+        if (is_missing(entry)) {
+            remarks_add(&one, REMARK(MISSING), "%s",
+                        entry->problem.size != 0 ? buf_text(&entry->problem) : "it is new");
+            remarks_append(out, entry->name, buf_span(&one));
+            remarks_append(&details, entry->name, buf_span(&entry->remarks));
+        } else {
+            remarks_add(&one, REMARK(CHANGED),
+                        "it is still copied, though --streams or --exclude now leaves it out. To "
+                        "stop that, delete the copy");
+            remarks_append(&details, entry->name, buf_span(&one));
+        }
+    }
+    lock_give(&self->lock);
+    buf_append(out, buf_span(&self->remarks));
+    buf_append(out, buf_span(&details));
+    mem_free(all);
+}

@@ -1,0 +1,65 @@
+/* entries: the streams of a mirror, as the lists at home and at the source show them. This is the
+ * inside of `struct source_list`. @thread main */
+#ifndef COPIER_ENTRIES_H
+#define COPIER_ENTRIES_H
+
+#include "copier/outcomes.h"
+
+/* A stream that either list has named. */
+struct entry {
+    char *name;
+    bool is_chosen; /* by the mirror's matchers */
+    /* only for the main thread */
+    struct list_item_view item; /* at home, in this round */
+    struct source_item source;  /* in this round; no name: it is not listed */
+    uint64_t news;              /* stands for its last known end and settings, */
+    uint64_t changed_us;        /* and when they or its job last changed */
+    /* under the lock */
+    struct buf refusal; /* source_item.problem */
+    struct sight sight, period;
+    struct list queued;
+    uint64_t began_us; /* of the turn that now owns `copy`; 0: there is none */
+    uint64_t retry_us;
+    struct buf problem; /* why it has no copy */
+    struct buf remarks; /* what is missing with it */
+    uint64_t tried_us;  /* of the sight that has led to these two */
+    struct copy copy;
+};
+
+struct source_list {
+    struct mirror mirror;
+    const Railgun__MirrorSpec *spec;
+    struct hash *entries; /* by name */
+    struct buf problem;   /* of the last round */
+    struct buf remarks;   /* of the last list that has succeeded */
+    struct buf new_remarks;
+    struct buf matchers;
+    bool has_strays;   /* some copies are no longer chosen */
+    bool has_listed;   /* since this node leads the mirror's stream */
+    uint64_t ask;      /* CopyInfo.asked_us of that stream, */
+    uint64_t asked_us; /* and when we first saw it */
+    struct outcomes outcomes;
+    pthread_mutex_t lock;
+    pthread_cond_t has_work;
+    struct list queue;
+    struct list doubtful; /* those that may hang; they get at most half of the threads */
+    unsigned doubtful_running;
+    unsigned threads;
+};
+
+/* Find or add it. */
+struct entry *entry_get(struct source_list *self, struct span name);
+void entry_remove(struct source_list *self, struct entry *entry);
+/* Returns an owned array, sorted by name. `takes` NULL: all. */
+struct entry **entries_sorted(const struct source_list *self, bool (*takes)(const struct entry *),
+                              size_t *ret_count);
+
+/* Connect if needed, and set `source` in each entry that the source lists. */
+int entries_list_source(struct source_list *self, struct buf *why);
+/* Append the mirror's remarks, by the last list that has succeeded. Missing streams come first. */
+void entries_remark(struct source_list *self, struct buf *out);
+
+/* dry_run.c: write Remarks to the standard output and return 0, or write a problem and return 1. */
+int dry_run(struct source_list *self);
+
+#endif
