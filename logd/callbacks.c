@@ -40,6 +40,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_destroy = groups_destroy,
     .groups_apply = groups_apply,
     .groups_before_trim = groups_before_trim,
+    .groups_tell_outdated = groups_tell_outdated,
     .groups_trim = groups_trim,
     .groups_lose_tombstone = groups_lose_tombstone,
     .groups_cancel = groups_cancel,

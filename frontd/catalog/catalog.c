@@ -105,13 +105,19 @@ static void tell(const struct catalog *self, const struct catalog_event *event)
 static void group_tell(const struct catalog *self, const struct group *group,
                        enum catalog_action action)
 {
-    tell(self, &(struct catalog_event){action, &group->of->view, &group->view, {0}});
+    tell(self, &(struct catalog_event){action, &group->of->view, .group = &group->view});
 }
 
-/* Its groups go with it in silence. After an undelete, they come again. */
+/* Its groups go with it, and come again after an undelete. */
 static void stream_tell(const struct catalog *self, const struct stream *stream,
                         enum catalog_action action)
 {
+    if (action == CATALOG_DELETED) {
+        HASH_EACH (const struct group, group, stream->groups) {
+            tell(self, &(struct catalog_event){action, &stream->view, &group->view,
+                                               .is_with_stream = true});
+        }
+    }
     tell(self, &(struct catalog_event){.action = action, .stream = &stream->view});
     if (action == CATALOG_CREATED) {
         HASH_EACH (const struct group, group, stream->groups) {
@@ -352,9 +358,10 @@ static void group_tell_coming(const struct catalog *self, const struct stream *s
         old = NULL;
     }
     if (old == NULL) {
-        tell(self, &(struct catalog_event){CATALOG_CREATED, &stream->view, &group, {0}});
+        tell(self, &(struct catalog_event){CATALOG_CREATED, &stream->view, .group = &group});
     } else if (old->view.version != group.version) {
-        tell(self, &(struct catalog_event){CATALOG_UPDATED, &stream->view, &group, old->view.spec});
+        tell(self, &(struct catalog_event){CATALOG_UPDATED, &stream->view, &group,
+                                           .old_spec = old->view.spec});
     }
 }
 

@@ -71,6 +71,7 @@ struct catalog_event {
     const struct catalog_stream *stream;
     const struct catalog_group *group; /* NULL: it is about the stream */
     struct span old_spec;              /* of an updated group */
+    bool is_with_stream;               /* the group is deleted because its stream is */
 };
 /* Like catalog_listen. The catalogue is in the middle of a change during the call. */
 typedef void catalog_event_fn(void *ud, const struct catalog_event *event);

@@ -4,8 +4,9 @@
 
 #include "common/base/str.h"
 
-enum { ATTACH_MS = 3000 }; /* so long may the connection wait for an acknowledgement's channel */
-enum { HURRY_MS = 30000, HURRIED_ATTACH_MS = 100 }; /* enough for a stream that has a leader */
+/* An acknowledgement holds up its connection until its member is attached, at most for ATTACH_MS.
+ * After a wait in vain, the waits of the next HURRY_MS only suffice for a stream with a leader. */
+enum { ATTACH_MS = 3000, HURRY_MS = 30000, HURRIED_ATTACH_MS = 100 };
 
 enum { TAGS = JET_NS_PER_US << 10 };
 

@@ -9,6 +9,9 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/wire/es.h"
+#include "common/wire/log.view.h"
+
+#define REMOVED_REASON "Unacknowledged message was deleted"
 
 enum { REASON_SIZE_MAX = 4096 };
 
@@ -59,9 +62,12 @@ void jet_announce(struct jetstream *shared, struct jet_about about, const char *
                            STR_FORMAT(64, "%s_%s", is_group ? "consumer" : "stream", type));
         names_append(&text, span_after(buf_span(&subject), size));
         buf_printf(&text, ",%s}", more);
-        jet_event_send(
-            shared, about.namespace_, SCREEN_ADVISORIES,
-            &(struct nats_message){.subject = buf_span(&subject), .payload = buf_span(&text)});
+        struct nats_message message = {.subject = buf_span(&subject), .payload = buf_span(&text)};
+        if (about.is_local) {
+            jet_event_send(shared, about.namespace_, SCREEN_ADVISORIES, &message);
+        } else {
+            jet_announcer_send(shared->announcer, about.namespace_, about.witness, &message);
+        }
     }
 }
 
@@ -80,12 +86,12 @@ void jet_advise_member(const struct jet_member *member, enum catalog_action acti
 {
     if (member->is_in_memory && !member->is_new) {
         struct jet_about about = {member->jet->session->namespace_, buf_span(&member->stream),
-                                  buf_span(&member->group)};
+                                  buf_span(&member->group), .is_local = true};
         jet_announce_action(member->jet->shared, about, action);
     }
 }
 
-/* --- messages. These go through the worker's session, so a flood slows the worker down. --- */
+/* --- messages --- */
 
 static const struct {
     const char *word;
@@ -97,16 +103,23 @@ static const struct {
     [JET_SAMPLED] = {"ACK", "consumer_ack"},
 };
 
-static void text_append(struct buf *out, const struct jet_member *member,
+static void subject_append(struct buf *out, struct span key, const struct jet_advisory *advisory)
+{
+    buf_printf(out, "%sCONSUMER.%s.",
+               advisory->kind == JET_SAMPLED ? "$JS.EVENT.METRIC." : ADVISORY,
+               kinds[advisory->kind].word);
+    buf_append(out, key);
+}
+
+static void text_append(struct buf *out, const struct frontd *frontd, struct span key,
                         const struct jet_advisory *advisory)
 {
     bool is_sample = advisory->kind == JET_SAMPLED;
-    event_begin(out, member->jet->frontd, is_sample ? "metric" : "advisory",
-                kinds[advisory->kind].type);
+    event_begin(out, frontd, is_sample ? "metric" : "advisory", kinds[advisory->kind].type);
     if (is_sample) {
         buf_printf(out, ",\"ack_time\":%" PRIu64, advisory->ack_us * JET_NS_PER_US);
     }
-    names_append(out, buf_span(&member->key));
+    names_append(out, key);
     if (advisory->kind != JET_SPENT) {
         buf_printf(out, ",\"consumer_seq\":%" PRIu64, advisory->sequence);
     }
@@ -118,6 +131,37 @@ static void text_append(struct buf *out, const struct jet_member *member,
                advisory->deliveries);
 }
 
+void jet_advise_given_up(void *ud, const struct bus_message *message)
+{
+    struct jetstream *shared = ud;
+    const struct catalog_stream *stream =
+        catalog_find_log_group(shared->frontd->catalog, message->subject);
+    struct log_given_up_view told = log_given_up_view(message->meta);
+    struct jet_advisory advisory = {told.removed ? JET_TERMINATED : JET_SPENT, told.first,
+                                    told.deliveries, told.sequence,
+                                    .reason = span_of(told.removed ? REMOVED_REASON : "")};
+    LOCAL_BUF(key);
+    LOCAL_BUF(subject);
+    LOCAL_BUF(text);
+    if (stream == NULL) {
+        return;
+    }
+    jet_key_append(&key, stream->name, told.group);
+    subject_append(&subject, buf_span(&key), &advisory);
+    while (advisory.offset <= told.last &&
+           jet_event_is_wanted(shared, stream->namespace_, buf_span(&subject)) &&
+           !jet_events_overflow(shared, told.last - advisory.offset + 1)) {
+        buf_reset(&text);
+        text_append(&text, shared->frontd, buf_span(&key), &advisory);
+        jet_event_send(
+            shared, stream->namespace_, SCREEN_ADVISORIES,
+            &(struct nats_message){.subject = buf_span(&subject), .payload = buf_span(&text)});
+        advisory.offset++;
+        advisory.sequence += advisory.sequence != 0;
+    }
+}
+
+/* It goes through the worker's session, so a flood slows the worker down. */
 void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
 {
     const struct span none = {0};
@@ -125,14 +169,12 @@ void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
     LOCAL_BUF(subject);
     LOCAL_BUF(text);
     LOCAL_BUF(body);
-    buf_printf(&subject, "%sCONSUMER.%s.%s",
-               advisory->kind == JET_SAMPLED ? "$JS.EVENT.METRIC." : ADVISORY,
-               kinds[advisory->kind].word, buf_text(&member->key));
+    subject_append(&subject, buf_span(&member->key), advisory);
     if ((advisory->kind == JET_NAKED || advisory->kind == JET_SAMPLED) &&
         !jet_event_is_wanted(jet->shared, jet->session->namespace_, buf_span(&subject))) {
         return;
     }
-    text_append(&text, member, advisory);
+    text_append(&text, jet->frontd, buf_span(&member->key), advisory);
     struct span stream =
         jet_event_stream(jet->shared, jet->session->namespace_, buf_span(&subject));
     if (stream.size != 0) {

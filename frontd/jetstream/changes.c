@@ -1,18 +1,17 @@
-/* changes: announces what the catalogue and the streams' leaders report, whoever has caused it.
- * All gateways learn of a change, so only the first one that can be reached announces it. Owns the
- * elections and pauses whose ends it waits for. */
+/* changes: makes the advisories about streams and consumers: created, updated, deleted, paused,
+ * and a new or lost leader. It follows the catalogue and the logds, so it also sees what clients of
+ * other protocols do. Owns a note of each pause and election that has not ended yet. */
 #include "frontd/jetstream/private.h"
 
 #include "common/base/clock.h"
-#include "common/bus/presence.h"
 #include "common/gateways/jet_cluster.h"
 #include "common/wire/catalog.view.h"
 
 #include "frontd/catalog/peers.h"
-#include "frontd/neighbours/neighbours.h"
 #include "frontd/session/spec_rights.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/to_logd.h"
+#include "frontd/stream/watchers.h"
 
 enum { LOOK_MS = 100, QUORUM_LOST_MS = 10000 };
 
@@ -33,12 +32,10 @@ struct changes {
     struct jetstream *shared;
     struct frontd *frontd;
     uint64_t started_us;
-    struct buf nodes; /* frontd->nodes when `gateways` was filled */
-    uint32_t gateways[CLUSTER_NODES_MAX];
-    size_t gateway_count;
     struct hash64 *elections; /* by log group */
     struct hash64 *pauses;    /* by the group's ID */
     struct wheel_timer timer;
+    struct wheel_timer start_timer;
 };
 
 static uint64_t real_us(void)
@@ -46,51 +43,19 @@ static uint64_t real_us(void)
     return timesource_real_us(timesource_system());
 }
 
-/* --- who announces --- */
-
-static void gateways_learn(struct changes *self)
+static struct jet_about about_of(const struct catalog_stream *stream, struct span group)
 {
-    if (span_equal(buf_span(&self->nodes), buf_span(&self->frontd->nodes))) {
-        return;
-    }
-    buf_set(&self->nodes, buf_span(&self->frontd->nodes));
-    struct cluster_table *table = peers_load_nodes(buf_span(&self->nodes));
-    self->gateway_count = 0;
-    for (size_t i = 0; table != NULL && i < table->node_count; i++) {
-        if (table->nodes[i].nats[0] != '\0') {
-            self->gateways[self->gateway_count++] = table->nodes[i].node;
-        }
-    }
-    mem_free(table);
+    return (struct jet_about){stream->namespace_, stream->name, .group = group};
 }
 
-/* Is this node's gateway connected to us, or still awaited? */
-static bool may_run(struct frontd *frontd, uint32_t node)
+/* Go on to the stream's first or next consumer. Returns false after the last. */
+static bool about_next(const struct changes *self, struct jet_about *about)
 {
-    if (!reach_is_partial(to_logd_reach(frontd->logd)) &&
-        upstream_link(to_logd_at(frontd->logd, node)) == NULL) {
-        return false;
-    }
-    int number = numbers_get(&frontd->frontds, name_make(node, PRESENCE_GATEWAY));
-    return number >= 0 && (neighbours_is_up(frontd->neighbours, (unsigned) number) ||
-                           !neighbours_has_room(frontd->neighbours, (unsigned) number));
-}
-
-/* If the node `leader` has a gateway, it announces: in a large cluster, others may not know. */
-static bool is_our_turn(struct changes *self, uint32_t leader)
-{
-    gateways_learn(self);
-    for (size_t i = 0; i < self->gateway_count; i++) {
-        if (self->gateways[i] == leader) {
-            return leader == self->frontd->node;
-        }
-    }
-    for (size_t i = 0; i < self->gateway_count && self->gateways[i] != self->frontd->node; i++) {
-        if (may_run(self->frontd, self->gateways[i])) {
-            return false;
-        }
-    }
-    return true;
+    const struct catalog_group *group =
+        catalog_next_group(self->frontd->catalog, about->namespace_, about->stream, about->group,
+                           about->stream, span_of(""));
+    about->group = group != NULL ? group->name : span_of("");
+    return group != NULL;
 }
 
 static bool is_shown(const struct catalog_stream *stream)
@@ -110,13 +75,10 @@ static uint64_t pause_of(struct span spec)
 static void pause_announce(struct changes *self, struct jet_about about, uint64_t until_us)
 {
     LOCAL_BUF(more);
-    if (is_our_turn(self, 0)) {
-        buf_printf(&more, "\"paused\":%s,\"pause_until\":\"",
-                   until_us > real_us() ? "true" : "false");
-        jet_time_append(&more, until_us);
-        buf_append_byte(&more, '"');
-        jet_announce(self->shared, about, "PAUSE", "pause", buf_text(&more));
-    }
+    buf_printf(&more, "\"paused\":%s,\"pause_until\":\"", until_us > real_us() ? "true" : "false");
+    jet_time_append(&more, until_us);
+    buf_append_byte(&more, '"');
+    jet_announce(self->shared, about, "PAUSE", "pause", buf_text(&more));
 }
 
 static void pause_follow(struct changes *self, const struct catalog_event *event,
@@ -142,9 +104,7 @@ static void pause_end(struct changes *self, const struct pause *one)
     const struct catalog_stream *stream =
         catalog_find_log_group(self->frontd->catalog, one->log_group);
     if (stream != NULL) {
-        pause_announce(self,
-                       (struct jet_about){stream->namespace_, stream->name, span_of(one->name)},
-                       one->until_us);
+        pause_announce(self, about_of(stream, span_of(one->name)), one->until_us);
     }
     mem_free(hash64_remove(self->pauses, one->group_id));
 }
@@ -169,15 +129,17 @@ static void replicas_append(struct buf *out, const struct leaders *leaders,
     buf_append_byte(out, ']');
 }
 
-/* A stream's leader also leads its consumers. `leader` is a node; 0: there is none. */
+/* A stream's leader also leads its consumers. `leader` is a node; 0: there is none. Without a
+ * `group`, it is announced for the stream and all of them. */
 static void leader_announce(struct changes *self, const struct catalog_stream *stream,
-                            uint32_t leader)
+                            struct span group, uint32_t leader)
 {
-    struct jet_about about = {stream->namespace_, stream->name, span_of("")};
+    struct jet_about about = about_of(stream, group);
     LOCAL_BUF(more);
-    if (!is_shown(stream) || !stream->is_replicated || !is_our_turn(self, leader)) {
+    if (!is_shown(stream) || !stream->is_replicated) {
         return;
     }
+    about.witness = leader;
     if (leader != 0) {
         buf_printf(&more, "\"leader\":\"" NATS_SERVER_PREFIX "%" PRIu32 "\",", leader);
     }
@@ -185,11 +147,22 @@ static void leader_announce(struct changes *self, const struct catalog_stream *s
     do {
         jet_announce(self->shared, about, leader != 0 ? "LEADER_ELECTED" : "QUORUM_LOST",
                      leader != 0 ? "leader_elected" : "quorum_lost", buf_text(&more));
-        const struct catalog_group *group =
-            catalog_next_group(self->frontd->catalog, about.namespace_, about.stream, about.group,
-                               about.stream, span_of(""));
-        about.group = group != NULL ? group->name : span_of("");
-    } while (about.group.size != 0);
+    } while (group.size == 0 && about_next(self, &about));
+}
+
+/* nats-server elects a leader for each new consumer that it replicates. */
+static void first_leader_announce(struct changes *self, const struct catalog_event *event)
+{
+    const struct upstream *logd = leaders_find(self->frontd->leaders, event->stream->log_group);
+    LOCAL_OBJECT(config);
+    jet_settings_read(&config, GATEWAY_GROUP, event->group->spec);
+    uint64_t replicas = jet_number(&config, "num_replicas");
+    bool inherits = config.count == 0 || jet_text(&config, "durable_name").size != 0 ||
+                    stream_spec_view(event->stream->spec).retention != 0;
+    bool comes_with_stream = hash64_get(self->elections, event->stream->log_group) != NULL;
+    if (logd != NULL && !comes_with_stream && (replicas > 1 || (replicas == 0 && inherits))) {
+        leader_announce(self, event->stream, event->group->name, to_logd_node(self->frontd, logd));
+    }
 }
 
 /* Returns false while its outcome is open. A stream's first leader may come before its name. */
@@ -202,14 +175,14 @@ static bool election_look(struct changes *self, const struct election *election)
     if (stream != NULL && logd != NULL) {
         if (election->news == LEADERS_ELECTED ||
             (election->news == LEADERS_FIRST && stream->created_us > self->started_us)) {
-            leader_announce(self, stream, to_logd_node(frontd, logd));
+            leader_announce(self, stream, span_of(""), to_logd_node(frontd, logd));
         }
         return true;
     }
     bool is_late = loop_now_ms(frontd->loop) >= election->since_ms + QUORUM_LOST_MS;
     /* in a large cluster, a leader is also lost when the idle link to it is closed */
     if (is_late && !reach_is_partial(to_logd_reach(frontd->logd)) && stream != NULL) {
-        leader_announce(self, stream, 0);
+        leader_announce(self, stream, span_of(""), 0);
     }
     return is_late;
 }
@@ -227,17 +200,32 @@ static void on_leader(void *ud, uint64_t log_group, enum leaders_news news)
     }
 }
 
+static void action_announce(struct changes *self, const struct catalog_event *event,
+                            struct jet_about about)
+{
+    bool is_group = event->group != NULL;
+    /* as in nats-server, a cluster does not announce the consumers of a deleted stream */
+    if (event->is_with_stream && self->frontd->peers->node_count > 1) {
+        return;
+    }
+    if (is_group && event->action == CATALOG_CREATED) {
+        first_leader_announce(self, event);
+    }
+    if (!is_group || event->action != CATALOG_UPDATED) {
+        jet_announce_action(self->shared, about, event->action);
+    }
+}
+
 static void on_catalog(void *ud, const struct catalog_event *event)
 {
     struct changes *self = ud;
-    struct jet_about about = {event->stream->namespace_, event->stream->name,
-                              event->group != NULL ? event->group->name : span_of("")};
+    struct jet_about about =
+        about_of(event->stream, event->group != NULL ? event->group->name : span_of(""));
     if (!is_shown(event->stream)) {
         return;
     }
-    if (catalog_is_known(self->frontd->catalog) &&
-        (event->group == NULL || event->action != CATALOG_UPDATED) && is_our_turn(self, 0)) {
-        jet_announce_action(self->shared, about, event->action);
+    if (catalog_is_known(self->frontd->catalog)) {
+        action_announce(self, event, about);
     }
     if (event->group != NULL) {
         pause_follow(self, event, about);
@@ -263,11 +251,23 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     }
 }
 
+/* What a logd gives up can be announced only with the catalogue. */
+static void on_start(struct wheel_timer *timer, void *ud)
+{
+    const struct changes *self = ud;
+    if (catalog_is_known(self->frontd->catalog)) {
+        watchers_follow_given_up(self->frontd->watchers, jet_advise_given_up, self->shared);
+    } else {
+        loop_timer_start(self->frontd->loop, timer, LOOK_MS);
+    }
+}
+
 static void on_end(void *ud)
 {
     const struct changes *self = ud;
     catalog_follow(self->frontd->catalog, NULL, NULL);
     leaders_follow(self->frontd->leaders, NULL, NULL);
+    watchers_follow_given_up(self->frontd->watchers, NULL, NULL);
 }
 
 void jet_changes_follow(struct jetstream *shared, struct owner *owner)
@@ -278,7 +278,8 @@ void jet_changes_follow(struct jetstream *shared, struct owner *owner)
     self->started_us = real_us();
     self->elections = owner_hash64(owner, mem_free);
     self->pauses = owner_hash64(owner, mem_free);
-    owner_buf(owner, &self->nodes);
+    owner_timer(owner, &self->start_timer, on_start, self);
+    loop_timer_start(self->frontd->loop, &self->start_timer, 0);
     owner_timer(owner, &self->timer, on_timer, self);
     owner_on_end(owner, on_end, self);
     catalog_follow(self->frontd->catalog, on_catalog, self);

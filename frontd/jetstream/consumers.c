@@ -72,8 +72,8 @@ static bool has_room(const struct jet_call *call)
     return max == 0 || stream == NULL || stream->group_count < max;
 }
 
-/* Comparisons ignore a push consumer's max_waiting of 512, which version 0.3.0 has stored unasked.
- * So only a user who may make any update changes it. */
+/* Comparisons ignore a push consumer's max_waiting of 512, because version 0.3.0 stored that by
+ * default. So a change of only this setting is found here, for a user with the right `manage`. */
 static bool changes_waiting(const struct jet_call *call, struct span spec, struct span old)
 {
     LOCAL_OBJECT(wanted);
@@ -83,6 +83,22 @@ static bool changes_waiting(const struct jet_call *call, struct span spec, struc
     return stored.count != 0 &&
            jet_number(&wanted, "max_waiting") != jet_number(&stored, "max_waiting") &&
            jet_may_manage(call);
+}
+
+/* Does the request ask for the configuration that the consumer has? */
+static bool changes_nothing(struct jet_call *call, struct span json, struct span action,
+                            struct span name, struct span spec)
+{
+    const struct catalog_group *group = jet_group_of(call);
+    LOCAL_OBJECT(given);
+    if (group == NULL || span_is(action, "create")) {
+        return jet_config_equal(jet_group_config, name, spec,
+                                group != NULL ? group->spec : buf_span(&jet_member_of(call)->spec));
+    }
+    (void) jet_object_read(&given, json); /* it was checked */
+    bool sets_waiting = span_is(action, "update") || jet_json(&given, "max_waiting").size != 0;
+    return !(sets_waiting && changes_waiting(call, spec, group->spec)) &&
+           jet_config_same(jet_group_config, name, spec, group->spec);
 }
 
 static void create(struct jet_call *call, struct span json, struct span action, bool is_in_memory)
@@ -102,14 +118,7 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         buf_append(&call->spec, buf_span(&spec));
         jet_member_create_too(call, member);
     } else if (group != NULL || is_local) {
-        LOCAL_OBJECT(given);
-        (void) jet_object_read(&given, json); /* it was checked */
-        bool is_exact =
-            may_update && (span_is(action, "update") || jet_json(&given, "max_waiting").size != 0);
-        if (!(is_exact && changes_waiting(call, buf_span(&spec), group->spec)) &&
-            (may_update ? jet_config_same : jet_config_equal)(
-                jet_group_config, buf_span(&name), buf_span(&spec),
-                group != NULL ? group->spec : buf_span(&member->spec))) {
+        if (changes_nothing(call, json, action, buf_span(&name), buf_span(&spec))) {
             jet_consumer_info(call, (struct span){0});
         } else if (span_is(action, "create")) {
             jet_refuse(call, JET_CONSUMER_EXISTS, "consumer already exists");
@@ -149,13 +158,9 @@ static bool is_reader(const struct jet_object *config)
  * and creates NAME_2. But meanwhile an interest stream would remove its records. */
 static bool may_be_in_memory(const struct jet_call *call, const struct jet_object *config)
 {
-    struct span name = jet_text(config, "name");
-    const uint8_t *end = name.size != 0 ? memrchr(name.data, '_', name.size) : NULL;
-    uint64_t serial = 0;
     return is_reader(config) && jet_text(config, "deliver_subject").size == 0 &&
            jet_number(config, "num_replicas") == 1 && !jet_retention_is_acked(call) &&
-           end != NULL &&
-           str_to_u64(span_make(end + 1, (size_t) (name.data + name.size - end) - 1), &serial) == 0;
+           jet_ordered_stem(jet_text(config, "name")).size != 0;
 }
 
 /* A client that sends back the number that it has read asks for no change. */
@@ -187,28 +192,29 @@ void jet_consumer_create(struct jet_call *call, struct span json)
 {
     LOCAL_OBJECT(request);
     LOCAL_OBJECT(config);
-    if (jet_request_read(call, &request, json, "stream_name config action pedantic")) {
-        (void) jet_object_read(&config, jet_json(&request, "config"));
-        struct span durable = jet_text(&config, "durable_name");
-        if (call->group.size == 0) {
-            jet_group_name(&call->group, durable.size != 0 ? durable : jet_text(&config, "name"));
-        }
-        if (call->group.size == 0) {
-            buf_printf(&call->group, "nats-%016" PRIx64, entropy_u64());
-        }
-        LOCAL_BUF(settings);
-        if (!jet_consumer_allows(call, &request, &settings)) {
-            return;
-        }
-        if (jet_retention_is_acked(call) && jet_may_give_up(&config) && may_consume(call) &&
-            call->count++ == 0) {
-            buf_append(&call->spec, json);
-            jet_dead_ensure(call, false, dead_ensured);
-        } else {
-            keep_replicas(call, &settings);
-            create(call, buf_span(&settings), jet_text(&request, "action"),
-                   may_be_in_memory(call, &config));
-        }
+    if (!jet_request_read(call, &request, json, "stream_name config action pedantic")) {
+        return;
+    }
+    (void) jet_object_read(&config, jet_json(&request, "config"));
+    struct span durable = jet_text(&config, "durable_name");
+    if (call->group.size == 0) {
+        jet_group_name(&call->group, durable.size != 0 ? durable : jet_text(&config, "name"));
+    }
+    if (call->group.size == 0) {
+        buf_printf(&call->group, "nats-%016" PRIx64, entropy_u64());
+    }
+    LOCAL_BUF(settings);
+    if (!jet_consumer_allows(call, &request, &settings)) {
+        return;
+    }
+    if (jet_retention_is_acked(call) && jet_may_give_up(&config) && may_consume(call) &&
+        call->count++ == 0) { /* dead_ensured comes back here */
+        buf_append(&call->spec, json);
+        jet_dead_ensure(call, false, dead_ensured);
+    } else {
+        keep_replicas(call, &settings);
+        create(call, buf_span(&settings), jet_text(&request, "action"),
+               may_be_in_memory(call, &config));
     }
 }
 

@@ -72,7 +72,7 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
     const struct catalog_stream *dead = dead_of(call->jet, buf_span(&call->stream));
     bool is_marked = spec_is_dead_of_queue(dead);
     bool sets_limits = queue != NULL && (updates || dead == NULL);
-    bool differs = dead == NULL || !is_marked;
+    bool differs = !is_marked; /* also if it does not exist */
     LOCAL_BUF(body);
     pb_append_varint(&body, ENSURE__KIND, RAILGUN__KIND__KIND_STREAM);
     name_append(&body, ENSURE__NAME, buf_span(&call->stream));
@@ -119,7 +119,7 @@ static void ignored(struct jet_call *call, const struct gateway_answer *answer)
 void jet_dead_check(struct jet_member *member)
 {
     struct span queue = buf_span(&member->stream);
-    uint64_t now_ms = loop_now_ms(member->jet->frontd->loop);
+    uint64_t now_ms = jet_now(member);
     if (uses_dead(queue, buf_span(&member->spec)) && now_ms >= member->dead_check_ms &&
         dead_of(member->jet, queue) == NULL) {
         member->dead_check_ms = now_ms + AGAIN_MS;
@@ -141,7 +141,8 @@ void jet_dead_remove(struct jet_call *call, uint32_t type, jet_done_fn *done)
     jet_ask_own(call, type, buf_span(&body), done);
 }
 
-/* --- finding a job --- */
+/* --- finding a job. call->scan.last is its offset in the queue, call->offset that of its copy, and
+ * call->info begins the IDs of copies. --- */
 
 /* If the record is the copy of the job, answer as if the job had been read from the queue. */
 static bool copy_answer(struct jet_call *call, const struct batch_record *copy)

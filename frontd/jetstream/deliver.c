@@ -8,7 +8,6 @@
 #include "frontd/jetstream/member.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "common/base/err.h"
 #include "common/base/json.h"
@@ -23,6 +22,7 @@ static const unsigned tag_bits[NUMBER_COUNT] = {
 
 /* --- acknowledgements for the group --- */
 
+/* Add the open run of acknowledged offsets to the next Ack. */
 static void run_end(struct jet_member *self)
 {
     if (self->ack_last != 0 && self->policy == ACK_ALL) {
@@ -130,7 +130,7 @@ static void terminate(struct jet_member *self, uint64_t offset, bool may_be_dead
 
 void jet_give_up(struct jet_member *self, uint64_t offset, uint64_t deliveries)
 {
-    jet_advise(self, &(struct jet_advisory){.offset = offset, .deliveries = deliveries});
+    jet_advise(self, &(struct jet_advisory){JET_SPENT, offset, .deliveries = deliveries});
     terminate(self, offset, true);
 }
 
@@ -235,7 +235,7 @@ static bool message_send(struct jet_member *self, const struct nats_message *mes
     uint64_t size =
         message->subject.size + message->reply.size + message->headers.size + message->payload.size;
     while (!list_is_empty(&self->pulls)) {
-        struct jet_pull *pull = LIST_ENTRY(self->pulls.next, struct jet_pull, link);
+        struct jet_pull *pull = jet_first_pull(self);
         bool has_limit = pull->bytes != 0;
         if (has_limit && size > pull->bytes) {
             jet_pull_end(self, pull, "409 Message Size Exceeds MaxBytes");
@@ -245,7 +245,7 @@ static bool message_send(struct jet_member *self, const struct nats_message *mes
             pull->messages--;
             pull->bytes -= has_limit ? size : 0;
             pull->has_got = true;
-            pull->sent_ms = loop_now_ms(jet->frontd->loop);
+            pull->sent_ms = jet_now(self);
             self->flow_bytes += pull->is_push ? size : 0;
             list_move_back(&self->pulls, &pull->link);
             if (pull->messages == 0 || (has_limit && pull->bytes == 0)) {
@@ -290,6 +290,16 @@ static uint64_t without_replaced(const struct jet_member *self, uint64_t offset,
     uint64_t listed = lasts_below(self, self->until) - lasts_below(self, offset + 1);
     uint64_t newer = pending - min_u64(pending, self->until - 1 - offset);
     return listed != 0 ? min_u64(pending, listed + newer) : pending;
+}
+
+/* The pending count for this message. `most` is logd's upper bound. */
+static uint64_t pending_after(const struct jet_member *self, const struct jet_walk *walk,
+                              uint64_t most)
+{
+    /* If a counted record was displaced, the count stays above 0: its successor must come. */
+    bool is_counted = walk->offset < self->counted_end && self->counted != 0;
+    return is_counted ? min_u64(most, self->counted - 1)
+                      : without_replaced(self, max_u64(walk->offset, self->last_offset), most);
 }
 
 /* The attempt whose failure makes a dead letter must not be returned early. */
@@ -369,14 +379,7 @@ void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct j
             terminate(self, walk.offset, false);
             continue;
         }
-        /* If a counted record was displaced, the count stays above 0: its successor must come. */
-        bool is_counted = walk.offset < self->counted_end && self->counted != 0;
-        uint64_t pending = deliver->remaining + fresh;
-        if (is_counted) {
-            pending = min_u64(pending, self->counted - 1);
-        } else {
-            pending = without_replaced(self, max_u64(walk.offset, self->last_offset), pending);
-        }
+        uint64_t pending = pending_after(self, &walk, deliver->remaining + fresh);
         message_make(self, &walk, attempt, pending, &message);
         if (self->is_giving_back || (jet_is_paced(self) && !jet_pace_allows(self, &walk)) ||
             !message_send(self, &message)) {

@@ -178,14 +178,20 @@ static void message_append(struct buf *out, const struct nats_message *message)
               buf_span(&reply));
 }
 
+bool jet_events_overflow(struct jetstream *shared, uint64_t count)
+{
+    bool is_full = shared->events->bytes > WAITING_BYTES_MAX;
+    *shared->events->dropped += is_full ? count : 0;
+    return is_full;
+}
+
 void jet_event_send(struct jetstream *shared, struct span namespace_, const char *mark,
                     const struct nats_message *message)
 {
     const struct span none = {0};
     struct jet_events *self = shared->events;
     const struct route *route = NULL;
-    if (self->bytes > WAITING_BYTES_MAX) {
-        ++*self->dropped;
+    if (jet_events_overflow(shared, 1)) {
         return;
     }
     if (strcmp(mark, SCREEN_ADVISORIES) == 0 &&

@@ -198,6 +198,7 @@ struct jetstream *jetstream_new(struct frontd *frontd, struct owner *owner)
 {
     struct jetstream *self = jet_index_new(frontd, owner, push_attach);
     self->events = jet_events_new(self, owner);
+    self->announcer = jet_announcer_new(self, owner);
     self->api_counts = owner_hash(owner, mem_free);
     self->totals = jet_totals_new(owner);
     jet_changes_follow(self, owner);

@@ -90,12 +90,19 @@ struct jet_member *jet_member_join_key(struct jet *jet, struct span key)
     return jet_member_join(jet, buf_span(&stream), buf_span(&group));
 }
 
-/* Clients number the consumers of one ordered consumer: NAME_1, NAME_2. */
-static bool is_next_name(struct span old, const struct buf *name)
+struct span jet_ordered_stem(struct span name)
 {
-    const uint8_t *end = old.size != 0 ? memrchr(old.data, '_', old.size) : NULL;
-    return end != NULL && !span_equal(old, buf_span(name)) &&
-           span_begins_with(buf_span(name), span_make(old.data, (size_t) (end - old.data) + 1));
+    const uint8_t *mark = name.size != 0 ? memrchr(name.data, '_', name.size) : NULL;
+    size_t size = mark != NULL ? (size_t) (mark - name.data) + 1 : 0;
+    uint64_t number = 0;
+    return span_make(name.data,
+                     size != 0 && str_to_u64(span_after(name, size), &number) == 0 ? size : 0);
+}
+
+static bool is_next_name(struct span old, struct span name)
+{
+    struct span stem = jet_ordered_stem(old);
+    return stem.size != 0 && span_begins_with(name, stem) && !span_equal(old, name);
 }
 
 void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory)
@@ -104,7 +111,8 @@ void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memor
         member_new(call->jet, buf_span(&call->stream), buf_span(&call->group), spec);
     self->is_new = true;
     self->is_in_memory = is_in_memory;
-    self->is_successor = is_in_memory && is_next_name(buf_span(&call->jet->lost), &call->group);
+    self->is_successor =
+        is_in_memory && is_next_name(buf_span(&call->jet->lost), buf_span(&call->group));
     buf_reset(&call->jet->lost);
     self->created_us = timesource_real_us(timesource_system());
     jet_channel_open(self, call);
@@ -127,9 +135,7 @@ static void pull_add(struct jet_member *self, struct jet_pull wanted, struct spa
 bool jet_member_sends_to(const struct jet_member *self, struct span subject)
 {
     return span_equal(buf_span(&self->deliver_subject), subject) ||
-           (self->pull_count != 0 &&
-            span_equal(buf_span(&LIST_ENTRY(self->pulls.next, struct jet_pull, link)->to),
-                       subject));
+           (self->pull_count != 0 && span_equal(buf_span(&jet_first_pull(self)->to), subject));
 }
 
 /* nats.js takes a heartbeat for the end of a list, so none may interrupt one. */
@@ -173,7 +179,7 @@ static void heartbeat(struct jet_member *self, struct jet_pull *pull)
 {
     LOCAL_BUF(text);
     pull->sent_ms = jet_now(self);
-    if (is_listing(self)) { /* and stalled; clients take this as a sign of life, too */
+    if (is_listing(self)) { /* it is stalled; a flow control request is a sign of life, too */
         jet_flow_ask(self);
         return;
     }
@@ -240,7 +246,6 @@ static void push_check(struct jet_member *self)
                  (struct jet_pull){
                      .messages = UINT64_MAX, .heartbeat_ms = self->heartbeat_ms, .is_push = true},
                  to);
-        jet_member_wake(self);
     } else if (self->state == MEMBER_OPEN && self->is_pushing) {
         self->state = MEMBER_DRAINING;
         self->last_offset = 0; /* it may miss a reset from now on */
@@ -283,7 +288,7 @@ static uint64_t channel_check(struct jet_member *self)
             return jet_now(self) + min_u64(pause_ms - 1, JET_RETRY_MS) + 1;
         }
         if (jet_copies_has_turn(self)) {
-            pull_ask(self, LIST_ENTRY(self->pulls.next, struct jet_pull, link));
+            pull_ask(self, jet_first_pull(self));
         }
     }
     if (self->state == MEMBER_OPEN) {
@@ -329,7 +334,8 @@ void jet_member_run(struct jet_member *self)
     }
 }
 
-/* An older logd waits if the next record does not fit the bytes left. So a Pull ends before. */
+/* An older logd waits if the next record exceeds the Pull's remaining bytes. So the Pull is ended
+ * before that can happen. */
 static void delivered(struct jet_member *self, const struct gateway_answer *answer)
 {
     struct deliver_view deliver = deliver_view(answer->body);
@@ -526,7 +532,8 @@ void jet_pull_request(struct jet *jet, struct span key, struct span to, struct s
     } else if (has_room_for_pull(self)) {
         pull_add(self, pull, to);
     } else if (pull.heartbeat_ms == 0 || self->pull_count < self->max_waiting) {
-        /* as in nats-server, the others miss their heartbeats, and so do not ask in a loop */
+        /* Like nats-server, ignore a request with heartbeats beyond max_waiting. Its client notices
+         * that they are missing, and does not ask in a loop. */
         jet_send_status(jet, to, "409 Exceeded MaxWaiting");
     }
     if (self->pull_count <= FEW_PULLS) {

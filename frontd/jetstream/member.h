@@ -20,6 +20,8 @@
  *           Pull has ended.
  * DRAINING  Only for a push consumer. It takes no messages, but the client may still acknowledge.
  *
+ * Pulls outlast a leader. nats-server ends them with a 409, which makes a client's fetch fail.
+ *
  * In every state, the member is freed if its group is deleted or replaced, if the session refuses
  * it for good, or if the connection closes. While `is_new`, the creating request alone moves it on.
  *
@@ -147,6 +149,11 @@ static inline uint64_t jet_now(const struct jet_member *self)
     return loop_now_ms(self->jet->frontd->loop);
 }
 
+static inline struct jet_pull *jet_first_pull(const struct jet_member *self)
+{
+    return LIST_ENTRY(self->pulls.next, struct jet_pull, link);
+}
+
 static inline void jet_member_wake(struct jet_member *self)
 {
     loop_timer_start(self->jet->frontd->loop, &self->timer, 0);
@@ -240,6 +247,9 @@ void jet_member_end(struct jet_member *self, const char *status);
 struct jet_member *jet_member_join(struct jet *jet, struct span stream, struct span group);
 /* The same for "STREAM.CONSUMER", as shown. */
 struct jet_member *jet_member_join_key(struct jet *jet, struct span key);
+/* Clients number the consumers of one ordered consumer: NAME_1, NAME_2. Returns "NAME_", or
+ * nothing for another kind of name. */
+struct span jet_ordered_stem(struct span name);
 /* Create the call's group, and answer with its information. */
 void jet_member_create(struct jet_call *call, struct span spec, bool is_in_memory);
 /* Is this its deliver_subject, or the inbox of its first pull? */

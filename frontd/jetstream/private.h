@@ -3,7 +3,7 @@
  *
  * A file calls only the files that come before it in this list:
  *
- *   names index events advisory audit changes call wishes publish           this header
+ *   names index events announcer advisory audit changes call wishes publish this header
  *   records dead retention direct get remove subjects totals account        this header
  *   checks replicas                                                         this header
  *   settings info reset copies pace samples deliver channel member acks     member.h
@@ -36,6 +36,7 @@ struct jetstream {
     struct list connections; /* struct jet */
     struct wheel_timer timer;
     struct jet_events *events;
+    struct jet_announcer *announcer;
     struct hash *api_counts; /* by namespace: see audit.c */
     struct jet_totals *totals;
     uint64_t linked_ms; /* at this time, no logd was away */
@@ -395,9 +396,17 @@ bool jet_is_watched(struct jetstream *shared, struct span namespace_, const char
 bool jet_event_is_wanted(struct jetstream *shared, struct span namespace_, struct span subject);
 /* The stream that stores it. Empty if there is none, or if one of its readers must not see it. */
 struct span jet_event_stream(struct jetstream *shared, struct span namespace_, struct span subject);
+/* Do too many wait? Then so many more count as dropped. */
+bool jet_events_overflow(struct jetstream *shared, uint64_t count);
 /* Publish it soon. With SCREEN_ADVISORIES, a stream may also store it. Allowed everywhere. */
 void jet_event_send(struct jetstream *shared, struct span namespace_, const char *mark,
                     const struct nats_message *message);
+
+/* --- announcer.c --- */
+struct jet_announcer *jet_announcer_new(struct jetstream *shared, struct owner *owner);
+/* All gateways call it, and one publishes the advisory. `witness`: see struct jet_about. */
+void jet_announcer_send(struct jet_announcer *self, struct span namespace_, uint32_t witness,
+                        const struct nats_message *message);
 
 /* --- audit.c --- */
 /* Show a request or an acknowledgement to those who watch them. */
@@ -415,6 +424,8 @@ struct jet_about {
     struct span namespace_;
     struct span stream;
     struct span group; /* empty: it is about the stream */
+    bool is_local;     /* no other gateway knows of it */
+    uint32_t witness;  /* not 0: in a large cluster, perhaps only this node knows of it */
 };
 /* `word` is that of the subject. `type` lacks "stream_" or "consumer_". `more` are members. */
 void jet_announce(struct jetstream *shared, struct jet_about about, const char *word,
@@ -432,5 +443,7 @@ struct jet_advisory {
     uint64_t ack_us; /* JET_SAMPLED: from the delivery to the acknowledgement */
 };
 void jet_advise(struct jet_member *member, const struct jet_advisory *advisory);
+/* The same for the messages in a BUS_LOG_GIVEN_UP. `ud` is the struct jetstream. */
+void jet_advise_given_up(void *ud, const struct bus_message *message);
 
 #endif

@@ -111,6 +111,10 @@ void deliver_message(struct frontd *frontd, struct upstream *logd, struct bus_me
         ends_forget(frontd, message->subject, has_moved);
         return;
     }
+    if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_GIVEN_UP) {
+        watchers_on_given_up(frontd->watchers, message);
+        return;
+    }
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_EVENTS) {
         watchers_on_events(frontd->watchers, message);
         return;

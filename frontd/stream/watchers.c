@@ -27,6 +27,8 @@ struct watchers {
     struct frontd *frontd;
     struct list all;
     uint64_t last_number;
+    watchers_given_up_fn *on_given_up;
+    void *ud;
 };
 
 struct watchers *watchers_new(struct owner *owner, struct frontd *frontd)
@@ -169,6 +171,38 @@ void watchers_session_closed(struct watchers *self, struct session *session)
     }
 }
 
+/* --- the watcher 0 of a NATS gateway --- */
+
+static void given_up_ask(const struct watchers *self, struct upstream *logd)
+{
+    struct watcher gateway = {0};
+    if (self->on_given_up != NULL && upstream_link(logd) != NULL) {
+        struct request *request = frontd_request_new(self->frontd, session_pass_answer);
+        request->is_session_bound = true;
+        pb_append_bytes(&gateway.watch, WATCH__NAMESPACE, span_of("")); /* so it gets no Events */
+        watcher_ask(&gateway, request, logd);
+        buf_release(&gateway.watch);
+    }
+}
+
+void watchers_follow_given_up(struct watchers *self, watchers_given_up_fn *on_given_up, void *ud)
+{
+    self->on_given_up = on_given_up;
+    self->ud = ud;
+    if (on_given_up != NULL) {
+        WALK_EACH (struct upstream, logd, to_logd_next, self->frontd->logd) {
+            given_up_ask(self, logd);
+        }
+    }
+}
+
+void watchers_on_given_up(const struct watchers *self, const struct bus_message *message)
+{
+    if (self->on_given_up != NULL) {
+        self->on_given_up(self->ud, message);
+    }
+}
+
 /* --- events --- */
 
 static void watcher_tell_lost(struct watcher *self, const char *detail)
@@ -212,6 +246,7 @@ static void rewatch_done(struct request *request, enum bus_outcome outcome,
 
 void watchers_logd_up(struct watchers *self, struct upstream *logd)
 {
+    given_up_ask(self, logd);
     LIST_EACH (struct watcher, watcher, &self->all, node) {
         if (!watcher->is_open) {
             continue; /* the watcher's first request is still queued */

@@ -23,6 +23,11 @@ int watchers_open(struct watchers *self, struct session *session, const struct f
 bool watchers_cancel(struct watchers *self, struct session *session, uint32_t channel);
 void watchers_session_closed(struct watchers *self, struct session *session);
 
+/* For a NATS gateway: ask all logds for BUS_LOG_GIVEN_UP from now on. NULL: ignore these. */
+typedef void watchers_given_up_fn(void *ud, const struct bus_message *message);
+void watchers_follow_given_up(struct watchers *self, watchers_given_up_fn *on_given_up, void *ud);
+void watchers_on_given_up(const struct watchers *self, const struct bus_message *message);
+
 /* Handle a BUS_LOG_EVENTS message. */
 void watchers_on_events(struct watchers *self, const struct bus_message *message);
 /* A new session to this logd began: open all watchers again, and tell them that events may be

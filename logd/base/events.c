@@ -3,6 +3,7 @@
 #include "logd/base/events.h"
 
 #include "common/base/name.h"
+#include "common/bus/nodes.h"
 #include "common/wire/client.view.h"
 #include "logd/base/answer.h"
 #include "logd/base/clocks.h"
@@ -126,6 +127,18 @@ void events_note(struct events *self, const struct stream *stream, const struct 
             pb_append_bytes(&watcher->pending, EVENTS__EVENTS, buf_span(&self->one));
         }
     }
+}
+
+struct bus_link *events_gateway(const struct events *self, uint64_t bytes)
+{
+    struct bus_link *found = NULL;
+    LIST_EACH (const struct watcher, watcher, &self->watchers, node) {
+        if (watcher->number == 0 && bus_link_has_credit(watcher->link, bytes) &&
+            (found == NULL || bus_link_node(watcher->link) == 0)) { /* this node's is best */
+            found = watcher->link;
+        }
+    }
+    return found;
 }
 
 void events_flush(struct events *self)

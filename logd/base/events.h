@@ -35,6 +35,9 @@ struct event {
 bool events_are_own(const struct events *self, const struct stream *stream);
 void events_note(struct events *self, const struct stream *stream, const struct event *event);
 
+/* A link to a NATS gateway that takes a BUS_LOG_GIVEN_UP of this size now, or NULL. */
+struct bus_link *events_gateway(const struct events *self, uint64_t bytes);
+
 /* Send the events of this turn. */
 void events_flush(struct events *self);
 

@@ -56,6 +56,19 @@ struct dead_progress {
     struct retry retry;
 };
 
+/* See ahead.c. All zero: nothing is counted. */
+struct ahead {
+    uint64_t first;
+    struct match_count {
+        uint64_t at; /* the next record to look at */
+        uint64_t matches;
+        uint64_t bytes; /* of all records that were looked at */
+    } count;
+    uint64_t kept;     /* records from `first` to count.at, at the last look */
+    uint64_t too_many; /* so many records were too large to count; 0: none were */
+    bool is_high;      /* counted records were removed */
+};
+
 /* A group in its stream. */
 struct hosted {
     struct group *group;
@@ -80,6 +93,7 @@ struct hosted {
     uint64_t oldest_of;
     uint64_t lost_tombstone; /* an offset that the next member is told of; 0: none */
     struct agenda_item item;
+    struct ahead ahead;
     struct offset_set unjudged; /* newly acknowledged offsets: see finished.h */
     struct dead_progress progress;
     struct group_news news;
@@ -197,6 +211,13 @@ struct groups {
     /* the first offset that readers have needed in this period and the one before; 0: none */
     uint64_t readers_first[2];
     uint64_t readers_period_ms; /* when this period ends */
+    uint64_t recount_at_ms;     /* see ahead.c */
+    struct groups_given_up {
+        uint64_t due_ms; /* of the next look at the groups */
+        uint64_t rests_until_ms;
+        uint64_t removed;  /* how many records were removed at the last look */
+        bool has_deserted; /* a group had unacknowledged messages then, but no members */
+    } given_up;
     struct groups_freeze {
         uint64_t since_ms;     /* since when this leader closes the groups; 0: it does not */
         bool are_acks_applied; /* the last consumer has left, and all that it did is applied */
@@ -306,6 +327,18 @@ void groups_append_delivery_counts(struct groups *self, struct hosted *hosted);
 uint64_t groups_hand_spent(struct groups *self, struct hosted *hosted);
 /* Append Deliver.remaining and .sequence to self->meta, if wanted. `next` follows the page. */
 void groups_append_remaining(struct groups *self, const struct group_page *page, uint64_t next);
+
+/* In ahead.c: at most so many records from `at` on match the group's filter. */
+uint64_t groups_count_ahead(struct groups *self, struct hosted *hosted, uint64_t at);
+
+/* In deliver.c: may the group get messages now? */
+bool groups_may_read(const struct groups *self, struct hosted *hosted);
+
+/* In given_up.c. These two return when to call again, or UINT64_MAX. */
+uint64_t groups_drop_removed(struct groups *self, struct hosted *hosted);
+uint64_t groups_give_up_turn(struct groups *self);
+/* Call it when the group has changed. */
+void groups_note_deserted(struct groups *self, const struct hosted *hosted);
 
 /* In keyed.c: scan a page for a keyed group. Returns false if there is nothing to scan. */
 bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readable);

@@ -383,7 +383,7 @@ static uint64_t progress(const struct groups *self)
     return *self->count->delivered + *self->count->scanned + *self->count->filtered;
 }
 
-static bool may_read(const struct groups *self, struct hosted *hosted)
+bool groups_may_read(const struct groups *self, struct hosted *hosted)
 {
     return !self->is_settling && !logd_lacks_change(self->stream) && hosted->awaited_count == 0 &&
            !groups_awaits_filter(self, hosted) &&
@@ -396,7 +396,7 @@ static bool unwanted_pass(struct groups *self, struct hosted *hosted)
     uint64_t first = group_cursor(hosted->group);
     uint64_t end = hosted->item.unwanted_end;
     struct group_page page;
-    if (first < hosted->item.unwanted_first || first >= end || !may_read(self, hosted) ||
+    if (first < hosted->item.unwanted_first || first >= end || !groups_may_read(self, hosted) ||
         !group_next(hosted->group, end, &page) || page.is_again) {
         return false;
     }
@@ -411,10 +411,9 @@ void groups_catch_up(struct groups *self, struct hosted *hosted)
     if (unwanted_pass(self, hosted)) {
         groups_touched(self, hosted);
     }
-    if (removal_hidden(self->stream)->total != 0 && may_read(self, hosted)) {
+    if (removal_hidden(self->stream)->total != 0 && groups_may_read(self, hosted)) {
         groups_tick(self, hosted);
-        (void) group_drop_removed(hosted->group,
-                                  removal_hidden(self->stream)); /* or a later visit */
+        (void) groups_drop_removed(self, hosted); /* or a later visit */
         groups_touched(self, hosted);
         group_rest(hosted->group);
     }
@@ -434,15 +433,14 @@ void groups_before_trim(struct groups *self)
 static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
 {
     uint64_t end = stream_stable_offset(self->stream);
-    bool is_readable = may_read(self, hosted);
+    bool is_readable = groups_may_read(self, hosted);
     groups_tell_lost_tombstone(self, hosted);
     bool finishes = self->finished.retention != 0 && !hosted->is_in_memory;
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
     group_heed_removed(hosted->group, removal_hidden(self->stream),
                        retention_is_queue(self->stream) || retention_is_interest(self->stream),
                        finishes ? &self->finished.handled : NULL);
-    uint64_t sweep_ms =
-        is_readable ? group_drop_removed(hosted->group, removal_hidden(self->stream)) : UINT64_MAX;
+    uint64_t sweep_ms = is_readable ? groups_drop_removed(self, hosted) : UINT64_MAX;
     expired_tell(self, hosted);
     hosted->item.at_ms = groups_exclusive_turn(self, hosted);
     hosted->item.at_ms = min_u64(hosted->item.at_ms, sweep_ms);

@@ -244,10 +244,13 @@ uint64_t groups_flush(struct groups *self, uint64_t now_ms)
         groups_wake(self);
     }
     uint64_t aways_again = aways_turn(self, now_ms);
-    /* call this first, because it may add changes */
+    /* call these first, because they may add changes */
+    bool is_draining = now_ms == UINT64_MAX;
+    uint64_t give_up_again = is_draining ? UINT64_MAX : groups_give_up_turn(self);
     uint64_t dead_again = groups_dead_turn(self, now_ms);
     uint64_t again = min_u64(dead_again, acks_flush(self, now_ms));
     again = min_u64(again, txns_again);
+    again = min_u64(again, give_up_again);
     again = min_u64(again, aways_again);
     again = min_u64(again, groups_start_unused(self));
     again = min_u64(again, groups_drain_turn(self, groups_now_ms(self)));

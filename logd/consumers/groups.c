@@ -286,6 +286,7 @@ void groups_touched(struct groups *self, struct hosted *hosted)
     groups_propose_soon(self, hosted);
     groups_check_one(self, hosted);
     agenda_add(self, hosted);
+    groups_note_deserted(self, hosted);
     self->deliver_more = true;
     logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
@@ -364,6 +365,7 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
             groups_tick(self, hosted);
         }
         hosted->item.unwanted_end = 0; /* the filter may be another one */
+        hosted->ahead = (struct ahead){0};
         group_reconfigured(hosted->group, ack_wait_ms);
         groups_configured(self, hosted, ack_wait_ms);
     } else {

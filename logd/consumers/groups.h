@@ -45,6 +45,8 @@ int groups_commit_position(struct groups *self, struct span position, uint64_t *
 
 /* Call it before a trim is proposed: acknowledged or unwanted records must not count as a gap. */
 void groups_before_trim(struct groups *self);
+/* A limit is about to trim the records below `first_offset`: announce the unacknowledged ones. */
+void groups_tell_outdated(struct groups *self, uint64_t first_offset);
 /* The records below `first_offset` were trimmed: skip what was pending there. */
 void groups_trim(struct groups *self, uint64_t first_offset);
 /* A table has removed this tombstone. It is a gap for the groups that may have its key's value. */

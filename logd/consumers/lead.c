@@ -25,6 +25,7 @@ void groups_lead(struct groups *self)
     self->leads_since_ms = groups_now_ms(self);
     self->finished = (struct finished){0};
     self->starts_at_ms = 0;
+    self->given_up = (struct groups_given_up){0};
     drop_deleted(self);
     groups_resume(self);
     logd_mark_dirty(stream_logd(self->stream), self->stream);
@@ -92,6 +93,7 @@ void groups_follow(struct groups *self)
         group_follow(hosted->group);
         list_remove(&hosted->changed);
         hosted->configs = 0;
+        hosted->ahead = (struct ahead){0};
         hosted->still_since_ms = 0;
         progress->move = NULL;
         progress->noted = 0;

@@ -4,16 +4,8 @@
 #include "logd/consumers/body.h"
 #include "logd/group/counts.h"
 #include "logd/stream/body.h"
-#include "logd/stream/pick.h"
-#include "logd/stream/read_rate.h"
-#include "logd/stream/removal.h"
 
-enum {
-    LOOK_AHEAD_PAGES = 64,
-    EXACT_RECORDS = 256, /* so near the end, the matches of a filter are counted */
-    SPENT_PER_TURN = 1024,
-    SPENT_TURN_MS = 10,
-};
+enum { SPENT_PER_TURN = 1024, SPENT_TURN_MS = 10 };
 
 void member_end_credit(struct member *member)
 {
@@ -54,41 +46,6 @@ void groups_end_credits(struct groups *self, struct hosted *hosted, bool is_idle
     }
 }
 
-/* At most so many records from `at` on match the group's filter. */
-static uint64_t matches_from(struct groups *self, struct hosted *hosted, uint64_t at, uint64_t end)
-{
-    const struct key_filter *filter = group_replicated(hosted->group)->filter;
-    bool is_done = filter == NULL || at < stream_first_offset(self->stream);
-    uint64_t matches = 0;
-    uint64_t bytes = 0;
-    at = offset_set_skip(removal_hidden(self->stream), at);
-    read_rate_lend(self->stream, true); /* programs wait for the count 0 */
-    for (unsigned i = 0; i < LOOK_AHEAD_PAGES && !is_done && at < end; i++) {
-        struct stream_page read = {0};
-        uint64_t corrupt_last;
-        int error =
-            groups_read(self, hosted, at, end - 1, GROUP_PAGE_BYTES_MAX, &read, &corrupt_last);
-        if (error == ERR_REMOVED) {
-            at = corrupt_last + 1;
-            continue;
-        }
-        if (error != 0) {
-            break;
-        }
-        struct page_walk walk = page_walk_begin(&read);
-        while (!is_done && page_walk_next(&walk)) {
-            matches += key_filter_matches(filter, walk.key);
-            at = walk.offset + 1;
-            bytes += walk.bytes.size;
-            is_done = matches != 0 && (end - at > EXACT_RECORDS || bytes > GROUP_PAGE_BYTES_MAX);
-        }
-        at = offset_set_skip(removal_hidden(self->stream), at);
-        stream_page_release(&read);
-    }
-    read_rate_lend(self->stream, false);
-    return matches + removal_kept(self->stream, at, end);
-}
-
 void groups_append_remaining(struct groups *self, const struct group_page *page, uint64_t next)
 {
     const struct member *member = member_of(page->member);
@@ -96,7 +53,7 @@ void groups_append_remaining(struct groups *self, const struct group_page *page,
     if (member->counts_remaining) {
         uint64_t at = page->is_again ? group_cursor(hosted->group) : next;
         pb_append_varint(&self->meta, DELIVER__REMAINING,
-                         matches_from(self, hosted, at, stream_stable_offset(self->stream)) +
+                         groups_count_ahead(self, hosted, at) +
                              group_unseen_from(hosted->group, next));
     }
     if (member->share.is_jetstream) {

@@ -200,7 +200,67 @@ bool group_counts(struct group *self, uint64_t clock_ms, struct group_counts_vie
     return true;
 }
 
+/* Get the map's value at open->first, if it has one. Shortens `open` to where that changes. */
+static bool value_at(const struct ranges *map, struct group_open *open, uint64_t *ret_value)
+{
+    struct range run;
+    if (!ranges_find_from(map, open->first, &run)) {
+        return false;
+    }
+    bool is_inside = run.first <= open->first;
+    open->last = min_u64(open->last, is_inside ? run.last : run.first - 1);
+    *ret_value = run.value;
+    return is_inside;
+}
+
+bool group_find_open(const struct group *self, uint64_t first, uint64_t last,
+                     struct group_open *ret_open)
+{
+    const struct group_tally *tally = self->is_started ? &self->counting.tally : &self->state.tally;
+    const struct ranges *tries = self->is_started ? self->tries : self->state.attempts;
+    const struct ranges *acked = self->is_started ? self->acked : self->state.acked;
+    if (tally->firsts == NULL || self->state.limits.ack_wait_ms == 0) {
+        return false;
+    }
+    last = min_u64(last, group_cursor(self) - 1);
+    struct group_open open = {.first = max_u64(first, group_floor(self) + 1)};
+    for (; open.first <= last; open.first = open.last + 1) {
+        uint64_t value = 0;
+        open.last = last;
+        if (value_at(acked, &open, &value)) {
+            continue;
+        }
+        open.deliveries = value_at(tries, &open, &value) ? group_tries_unpack(value).attempt : 1;
+        if (open.deliveries != 0) {
+            open.sequence = value_at(tally->firsts, &open, &value) ? open.first + value : 0;
+            *ret_open = open;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* --- spent messages --- */
+
+uint64_t group_spent_at_ms(const struct group *self)
+{
+    const struct ranges *delayed = self->is_started ? self->delayed : self->state.delayed;
+    uint64_t at_ms = UINT64_MAX;
+    if (self->state.limits.deliveries_max == 0) {
+        return at_ms;
+    }
+    RANGE_EACH (run, self->is_started ? self->tries : self->state.attempts) {
+        for (struct range delay;
+             run.first <= run.last && is_spent(self, group_tries_unpack(run.value));
+             run.first = delay.last + 1) {
+            if (!ranges_find(delayed, run.first, &delay)) {
+                return 0;
+            }
+            at_ms = min_u64(at_ms, delay.value);
+        }
+    }
+    return at_ms;
+}
 
 bool group_hand_spent(struct group *self, struct group_member *member, uint64_t max,
                       struct group_again *ret_spent)

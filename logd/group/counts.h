@@ -18,6 +18,21 @@ uint64_t group_unseen_from(const struct group *self, uint64_t at);
  * group_tick. Looks at all messages that have counters. */
 bool group_counts(struct group *self, uint64_t clock_ms, struct group_counts_view *ret_counts);
 
+/* Messages that a program has got equally often, and has yet to acknowledge. */
+struct group_open {
+    uint64_t first;
+    uint64_t last;
+    uint64_t deliveries;
+    uint64_t
+        sequence; /* of the first delivery of `first`; those of the others follow. 0: unknown */
+};
+/* Find the lowest ones in [first, last]. Only a group that counts, and has ack_wait, has any. */
+bool group_find_open(const struct group *self, uint64_t first, uint64_t last,
+                     struct group_open *ret_open);
+
+/* When a group without members has its next spent message, by the clock of group_tick.
+ * UINT64_MAX: never. */
+uint64_t group_spent_at_ms(const struct group *self);
 /* Let the member hold at most `max` spent messages, so that it can give them up. That is no
  * delivery, and takes no credit. Returns false if there are none. */
 bool group_hand_spent(struct group *self, struct group_member *member, uint64_t max,

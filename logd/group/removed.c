@@ -44,7 +44,7 @@ static void drop(struct group *self, struct group_member *keeper, uint64_t first
 
 /* Settle the removed offsets in `map`. With a `keeper`, they only stop counting as in flight. */
 static void drop_in(struct group *self, const struct offset_set *removed, const struct ranges *map,
-                    struct group_member *keeper)
+                    struct group_member *keeper, struct group_dropping dropping)
 {
     struct range pending;
     struct range run;
@@ -52,13 +52,17 @@ static void drop_in(struct group *self, const struct offset_set *removed, const 
                           offset_set_find_from(removed, max_u64(at, pending.first), &run);) {
         uint64_t until = min_u64(run.last, pending.last);
         if (run.first <= until && !group_is_reopened(self, run.first, until, &until)) {
+            if (keeper == NULL) {
+                dropping.tell(dropping.ud, run.first, until);
+            }
             drop(self, keeper, run.first, until);
         }
         at = max_u64(until + 1, run.first);
     }
 }
 
-uint64_t group_drop_removed(struct group *self, const struct offset_set *removed)
+uint64_t group_drop_removed(struct group *self, const struct offset_set *removed,
+                            struct group_dropping dropping)
 {
     struct range run;
     if (!offset_set_find_from(removed, group_floor(self) + 1, &run) ||
@@ -70,14 +74,14 @@ uint64_t group_drop_removed(struct group *self, const struct offset_set *removed
     }
     group_start(self);
     size_t work = ranges_count(self->delayed) + ranges_count(self->ready);
-    drop_in(self, removed, self->delayed, NULL);
+    drop_in(self, removed, self->delayed, NULL, dropping);
     if (self->keys == NULL) { /* there, the next delivery does it in smaller steps */
-        drop_in(self, removed, self->ready, NULL);
+        drop_in(self, removed, self->ready, NULL, dropping);
     }
     MEMBER_EACH (self, member) {
         bool keeps = self->keys != NULL || member->is_transactional || exclusive_is_strict(self);
         work += 1 + ranges_count(member->held);
-        drop_in(self, removed, member->held, keeps ? member : NULL);
+        drop_in(self, removed, member->held, keeps ? member : NULL, dropping);
         work += member->removed != NULL ? ranges_count(member->removed) : 0;
     }
     self->sweep_at_ms = self->now_ms + work / SWEPT_RANGES_PER_MS;

@@ -45,6 +45,7 @@ struct stream_listeners {
     void (*groups_destroy)(struct groups **self);
     int (*groups_apply)(struct groups *self, uint8_t kind, uint64_t index, struct span payload);
     void (*groups_before_trim)(struct groups *self);
+    void (*groups_tell_outdated)(struct groups *self, uint64_t first_offset);
     void (*groups_trim)(struct groups *self, uint64_t first_offset);
     void (*groups_lose_tombstone)(struct groups *self, uint64_t offset);
     void (*groups_cancel)(struct groups *self, int error);

@@ -231,6 +231,9 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
     }
     uint64_t count = removal_kept(stream, first, trim.first_offset);
     if (trim.first_offset > first) {
+        if (is_live && !trim.purge && events_are_own(stream->logd->events, stream)) {
+            stream->logd->listeners->groups_tell_outdated(stream->groups, trim.first_offset);
+        }
         trim_keep_last_id(stream, &trim);
         stream->first_offset = trim.first_offset;
         trim_forget(stream);

@@ -56,7 +56,7 @@ def test_each_change_is_announced_once_whoever_makes_it(node: Node) -> None:
         assert heard(client, f"CONSUMER.DELETED.s.{name}") == [f"CONSUMER.CREATED.s.{name}"]
     node.adminctl("stream", "set", "s", "--subjects", "t")
     peer.api("STREAM.DELETE.s")
-    assert heard(client, "STREAM.DELETED.s") == ["STREAM.UPDATED.s"]
+    assert heard(client, "STREAM.DELETED.s") == ["STREAM.UPDATED.s", "CONSUMER.DELETED.s.c"]
 
 
 def test_only_operators_see_requests_and_nobody_hears_of_a_denied_stream(node: Node) -> None:
@@ -97,12 +97,24 @@ def check_a_cluster_announces_once(nodes: list[Node]) -> None:
     seen = heard(client, "STREAM.LEADER_ELECTED.once")
     event = json.loads(client.line())
     assert event["leader"] in [each["name"] for each in event["replicas"]]
+    consumers = watcher(nodes[2], f"{ADVISORY}CONSUMER.*.once.*")
+    peer.api("CONSUMER.CREATE.once.c", {"config": {"durable_name": "c"}})
+    assert heard(consumers, "CONSUMER.CREATED.once.c")[-1] == "CONSUMER.LEADER_ELECTED.once.c"
     peer.api("STREAM.DELETE.once")
     assert (seen + heard(client, "STREAM.DELETED.once")).count("STREAM.CREATED.once") == 1
+    assert "DELETED" not in consumers.ask()
     subject, block = "far." * 20 + "x", "NATS/1.0\r\n" + "a: b\r\n" * 40 + "\r\n"
     client = watcher(nodes[2], "far.>")
     peer.send(f"HPUB {subject} {len(block)} {len(block)}\r\n{block}")
     assert client.line() == f"HMSG {subject} 1 {len(block)} {len(block)}\r\n"
+
+
+def check_another_gateway_stands_in(nodes: list[Node]) -> None:
+    """For nats_cluster_test. The first node's gateway would announce the stream."""
+    client = watcher(nodes[2], f"{ADVISORY}STREAM.*.missed")
+    with nodes[0].hang_gateway():
+        nodes[1].adminctl("stream", "ensure", "missed")
+        heard(client, "STREAM.CREATED.missed")
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ from typing import Any
 
 from gateway_node import Node, main, wait_for
 from jetstream_peer import SECOND, Message, Peer
+from nats_test import Raw, token_of
 from operate_test import level, with_old_data
 
 HOUR = 3600 * SECOND
@@ -175,6 +176,59 @@ def test_the_last_attempt_ends_without_a_pull(node: Node) -> None:
     wait_for(lambda: worker.counts() == "4/2 4/2 0 0 0")
 
 
+def test_the_last_attempt_ends_without_a_worker(node: Node) -> None:
+    for name in "limits", "workqueue":
+        monitor, worker = Worker(node, name), Worker(node, name)
+        monitor.send(f"SUB $JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.{name}.c told")
+        monitor.api(f"STREAM.CREATE.{name}", {"subjects": [f"{name}.*"], "retention": name})
+        jobs = worker.create("aaa", max_deliver=1).take(2)
+        worker.answer(jobs[1], "-NAK 500ms")
+        worker.close()
+        told = json.loads(monitor.receive("told").payload)
+        assert (told["stream_seq"], told["deliveries"]) == (2, 1)
+        assert monitor.counts() == "2/2 0/0 1 0 1"
+    wait_for(lambda: monitor.api("STREAM.INFO.workqueue")["state"]["messages"] == 2)
+    assert monitor.api("STREAM.MSG.GET.workqueue", {"seq": 2})["message"]["seq"] == 2
+
+
+def test_the_removal_of_an_unacknowledged_message_is_announced(node: Node) -> None:
+    def told_after(request: str, **body: int) -> list[int]:
+        assert "error" not in admin.api(f"STREAM.{request}.cut", body)
+        told = json.loads(monitor.receive("told").payload)
+        assert told["reason"] == "Unacknowledged message was deleted"
+        return [told[name] for name in ("stream_seq", "consumer_seq", "deliveries")]
+
+    monitor, admin = Worker(node, "cut"), Worker(node, "cut")
+    monitor.send("SUB $JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.cut.c told")
+    monitor.api("INFO")
+    worker = Worker(node, "cut").create("abaaaaaa", filter_subject="cut.a")
+    jobs = worker.take(5)
+    worker.answer(jobs[1], "+ACK")
+    worker.answer(jobs[4], "-NAK")
+    worker.take(1)
+    assert admin.api("STREAM.PURGE.cut", {"seq": 2})["purged"] == 1
+    assert admin.api("STREAM.MSG.DELETE.cut", {"seq": 7})["success"]
+    assert told_after("MSG.DELETE", seq=6) == [6, 5, 2]
+    worker.close()
+    assert told_after("MSG.DELETE", seq=5) == [5, 4, 1]
+    assert told_after("UPDATE", max_msgs=1) == [4, 3, 1]
+
+
+def test_pending_counts_follow_the_filter(node: Node) -> None:
+    one = Worker(node, "few").create("abb" * 2000, filter_subject="few.a")
+    other = Worker(node, "few")
+    jobs = one.take(2) + other.take(300) + one.take(1)
+    assert [job.pending for job in jobs] == list(range(1999, 1696, -1))
+    one.request("few.a", "x")
+    assert other.take(1)[0].pending == 1697
+    one.api("STREAM.MSG.DELETE.few", {"seq": 3001})
+    assert other.take(1)[0].pending == 1695
+    one.api("CONSUMER.RESET.few.c", {"seq": 1})
+    assert one.take(1)[0].pending == 1999
+    one.api("CONSUMER.CREATE.few.c", {"config": one.info()["config"] | {"filter_subject": "few.b"}})
+    assert one.take(1)[0].pending == one.info()["num_pending"] > 3990
+
+
 def test_postponed_jobs_stop_no_others(node: Node) -> None:
     worker = Worker(node, "later").create("a" * 20_101, max_ack_pending=-1)
     for job in worker.take(20_100):
@@ -214,6 +268,20 @@ def test_a_reset_moves_a_consumer_and_its_open_pulls(node: Node) -> None:
     for seq, counts in (9, "0/8 0/8 0 0 0"), (2, "0/1 0/1 0 0 5"):
         assert admin.api("CONSUMER.RESET.reset.c", {"seq": seq})["reset_seq"] == seq
         assert admin.counts() == counts
+
+
+def test_a_reset_needs_the_right_to_manage(node: Node) -> None:
+    worker = Worker(node, "right").create("aa")
+    worker.answer(worker.take(2)[0], "+ACK")
+    rules = [f"--rule=allow {verb} stream:right" for verb in ("sub", "consume", "ensure", "manage")]
+    rules.insert(0, "--rule=allow sub topic:_INBOX.#")
+    user = Raw(node, auth_token=token_of(node, "user", *rules[:-1]))
+    for body in {}, {"seq": 1}, {"seq": 3}:
+        error = user.request("$JS.API.CONSUMER.RESET.right.c", body)["error"]
+        assert "manage" in error["description"], error
+    assert worker.counts() == "2/2 1/1 1 0 0"
+    owner = Raw(node, auth_token=token_of(node, "owner", *rules))
+    assert owner.request("$JS.API.CONSUMER.RESET.right.c", {"seq": 1})["num_pending"] == 2
 
 
 def test_a_reset_between_two_subscriptions_repeats_what_needed_no_ack(node: Node) -> None:

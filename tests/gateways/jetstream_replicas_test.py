@@ -105,6 +105,20 @@ def check_a_pull_outlasts_step_downs(peer: Peer) -> None:
         worker.answer(job, "+ACK")
 
 
+def check_a_pull_outlasts_a_dead_leader(peer: Peer, second: Node) -> None:
+    peer.api("STREAM.LEADER.STEPDOWN.jobs", {"placement": {"preferred": "railgun-2"}})
+    assert cluster_of(peer, "jobs")["leader"] == "railgun-2"
+    worker = Peer(peer.address)
+    worker.send("SUB last last\r\nPUB $JS.API.CONSUMER.MSG.NEXT.jobs.c last 0\r\n")
+    wait_for(lambda: peer.api("CONSUMER.INFO.jobs.c").get("num_waiting") == 1)
+    second.kill("logd")
+    peer.request("jobs", "after")
+    job = worker.receive("last")
+    assert (job.status, job.payload) == ("", "after")
+    worker.answer(job, "+ACK")
+    await_replicas(peer, "s", 3)
+
+
 def check_answers_are_those_of_a_cluster(peer: Peer) -> None:
     again = peer.api("STREAM.CREATE.jobs", {"num_replicas": 3})
     assert "config" in again and "did_create" not in again
@@ -168,6 +182,7 @@ def test_replicas_and_leaders_are_shown_and_changed(first: Node) -> None:
             check_replicas_change(peer)
             check_leaders_step_down(peer)
         check_a_pull_outlasts_step_downs(peer)
+        check_a_pull_outlasts_a_dead_leader(peer, others[0])
         check_answers_are_those_of_a_cluster(peer)
         check_both_need_manage(first)
         check_a_stopped_follower_is_shown(peer, others[1])

@@ -7,7 +7,7 @@ import subprocess
 import threading
 from contextlib import ExitStack
 
-from advisories_test import check_a_cluster_announces_once
+from advisories_test import check_a_cluster_announces_once, check_another_gateway_stands_in
 from gateway_node import PATIENCE, Node, main, node_command, wait_for
 from jetstream_peer import SECOND, Peer
 from nats_test import Raw, check_a_shared_inbox
@@ -154,6 +154,7 @@ def test_messages_cross_nodes_and_clients_outlive_them(first: Node) -> None:
         check_a_job_stays_with_its_worker_when_the_leader_hands_over(nodes)
         check_a_cluster_announces_once(nodes)
         check_a_far_subscriber_slows_down_a_burst(first, nodes[1])
+        check_another_gateway_stands_in(nodes)
         check_a_client_moves_on(nodes)
 
 

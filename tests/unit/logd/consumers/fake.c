@@ -195,6 +195,13 @@ void read_index_answer(struct stream *stream, uint64_t ticket, uint16_t type, st
     answer_ok(stream_logd(stream), ticket, type, meta, body);
 }
 
+struct bus_link *events_gateway(const struct events *self, uint64_t bytes)
+{
+    (void) self;
+    (void) bytes;
+    return NULL;
+}
+
 void events_note(struct events *self, const struct stream *stream, const struct event *event)
 {
     (void) self;
