@@ -11,7 +11,7 @@
 #include "common/gateways/jet_cluster.h"
 
 /* The matches of a filter are counted in a short backlog, and in a long one if that is quick. */
-enum { SHORT_RECORDS = 100000, LONG_RECORDS = 5000000, LONG_MS = 1000 };
+enum { SHORT_RECORDS = 100000, LONG_MS = 1000, LISTED_MS = 100, LIST_MS = 2000 };
 enum { COUNTED_BYTES_MAX = 16 << 20 };
 
 struct jet_member *jet_member_of(struct jet_call *call)
@@ -164,6 +164,16 @@ static void counted(struct jet_call *call, const struct gateway_answer *answer)
     info_answer(call, answer->error == 0 ? scan->count : left);
 }
 
+/* Set the time limit for counting a long backlog. Returns false if a list has used up its time. */
+static bool has_time(struct jet_call *call)
+{
+    uint64_t now_ms = loop_now_ms(call->jet->frontd->loop);
+    bool is_list = call->describe_item != NULL;
+    call->census.until_ms = call->census.until_ms != 0 ? call->census.until_ms : now_ms + LIST_MS;
+    call->scan.until_ms = now_ms + (is_list ? LISTED_MS : LONG_MS);
+    return !is_list || now_ms < call->census.until_ms;
+}
+
 static void described(struct jet_call *call, const struct gateway_answer *answer)
 {
     uint64_t until = 0;
@@ -186,15 +196,12 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     (void) str_to_u64(gateway_setting(GATEWAY_GROUP, spec.encoded, JET_SETTING_UNTIL), &until);
     const struct jet_member *member = jet_member_of(call);
     bool is_table = stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).table;
+    bool is_long = left > SHORT_RECORDS && !is_table && next >= until;
+    call->scan.until_ms = 0;
     if (member != NULL && member->is_new && member->counted_end != 0) {
         info_answer(call, member->counted);
-    } else if (left != 0 &&
-               (next < until ||
-                (spec.filter.size != 0 &&
-                 (is_table ||
-                  left <= (call->describe_item != NULL ? SHORT_RECORDS : LONG_RECORDS))))) {
-        bool is_long = left > SHORT_RECORDS && !is_table && next >= until;
-        call->scan.until_ms = is_long ? loop_now_ms(call->jet->frontd->loop) + LONG_MS : 0;
+    } else if (left != 0 && (next < until || spec.filter.size != 0) &&
+               (!is_long || has_time(call))) {
         call->scan.only_counts = jet_has_level(call->jet, CLUSTER_LEVEL_JOBS);
         call->scan.keeps_offsets = call->scan.needs_one = false;
         call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;
