@@ -278,7 +278,7 @@ def test_a_reset_needs_the_right_to_manage(node: Node) -> None:
     user = Raw(node, auth_token=token_of(node, "user", *rules[:-1]))
     for body in {}, {"seq": 1}, {"seq": 3}:
         error = user.request("$JS.API.CONSUMER.RESET.right.c", body)["error"]
-        assert "manage" in error["description"], error
+        assert "no permission" in error["description"], error
     assert worker.counts() == "2/2 1/1 1 0 0"
     owner = Raw(node, auth_token=token_of(node, "owner", *rules))
     assert owner.request("$JS.API.CONSUMER.RESET.right.c", {"seq": 1})["num_pending"] == 2
