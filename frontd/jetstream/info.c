@@ -170,8 +170,9 @@ static bool has_time(struct jet_call *call)
     uint64_t now_ms = loop_now_ms(call->jet->frontd->loop);
     bool is_list = call->describe_item != NULL;
     call->census.until_ms = call->census.until_ms != 0 ? call->census.until_ms : now_ms + LIST_MS;
-    call->scan.until_ms = now_ms + (is_list ? LISTED_MS : LONG_MS);
-    return !is_list || now_ms < call->census.until_ms;
+    bool is_late = now_ms >= call->census.until_ms; /* the monitoring port sets its own time */
+    call->scan.until_ms = now_ms + (is_list || is_late ? LISTED_MS : LONG_MS);
+    return !(is_list && is_late);
 }
 
 static void described(struct jet_call *call, const struct gateway_answer *answer)
