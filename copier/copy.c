@@ -188,12 +188,14 @@ static void read_state(struct copy *self)
         return;
     }
     attempt->state_failing_s = 0;
+    buf_set(&attempt->state_why, buf_span(&state->problem));
     attempt->state_due_us = since_us + (state->frozen != 0 ? FROZEN_STATE_US : STATE_US);
     if (!type->is_railgun) {
-        uint64_t still = hash_bytes(buf_span(&state->groups), state->end);
+        uint64_t still =
+            state->motion != 0 ? state->motion : hash_bytes(buf_span(&state->groups), state->end);
         attempt->still_us = still == attempt->still ? attempt->still_us : client_now_us();
         attempt->still = still;
-        state->frozen = since_us >= attempt->still_us + STILL_US;
+        state->frozen = since_us >= attempt->still_us + STILL_US && state->problem.size == 0;
         attempt->state_due_us -= since_us % STATE_US; /* so the readers can share their answers */
     }
 }
@@ -411,6 +413,8 @@ static int report(struct copy *self, bool has_compared)
     } else if (attempt->left_out.size != 0) {
         buf_printf(&problem, "its dead letters are not copied: add '%s' to the mirror's --streams",
                    buf_text(&attempt->left_out));
+    } else if (attempt->state_failing_s == 0) {
+        buf_set(&problem, buf_span(&attempt->state_why));
     }
     request.has_problem = true;
     request.problem =

@@ -115,6 +115,9 @@ int history_check(struct copy *self, const struct page *page)
     int result = find_anchor(self, self->next, &anchor);
     if (result == 0 && anchor.count != 0) {
         result = check_anchor(self, &anchor, has_new_id);
+    } else if (result == 0 && has_new_id && info->may_id_move) { /* no old record will stay */
+        buf_set(&attempt->info.id, id);
+        result = page->next > page->from ? check_page(self, page) : 0;
     } else if (result == 0 && has_new_id) {
         result = diverge(self, REPLACED);
     } else if (result == 0 && page->next > page->from) {

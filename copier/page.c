@@ -5,6 +5,7 @@
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/base/search.h"
+#include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/record_size.h"
 
@@ -48,6 +49,21 @@ struct span page_bytes(const struct page *self, uint32_t first, uint32_t end)
                        : span_of("");
 }
 
+/* `batch` has one record. */
+static void derived_drop(struct buf *batch)
+{
+    static const uint32_t fields[] = {RECORD__IS_NULL, RECORD__REPLACES, RECORD__TTL_MS};
+    struct span rest = buf_span(batch);
+    struct batch_record record;
+    struct span raw = batch_next(&rest, &record) == 1 ? record.raw : rest;
+    for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
+        LOCAL_BUF(kept);
+        pb_append_without(&kept, raw, fields[i]);
+        buf_set(batch, buf_span(&kept));
+        raw = buf_span(batch);
+    }
+}
+
 bool page_has_same(const struct page *self, uint32_t index, const struct page *other,
                    uint32_t other_index)
 {
@@ -55,6 +71,11 @@ bool page_has_same(const struct page *self, uint32_t index, const struct page *o
     LOCAL_BUF(theirs);
     record_sizes_drop(page_bytes(self, index, index + 1), &ours);
     record_sizes_drop(page_bytes(other, other_index, other_index + 1), &theirs);
+    if ((self->has_derived_fields || other->has_derived_fields) &&
+        !span_equal(buf_span(&ours), buf_span(&theirs))) {
+        derived_drop(&ours);
+        derived_drop(&theirs);
+    }
     return span_equal(buf_span(&ours), buf_span(&theirs));
 }
 
@@ -77,6 +98,14 @@ uint32_t page_find(const struct page *self, uint64_t offset)
     size_t at;
     SEARCH_SORTED(at, self->count, record_at(self, at)->offset < offset);
     return (uint32_t) at;
+}
+
+void page_cut(struct page *self, uint64_t end)
+{
+    self->count = page_find(self, end);
+    self->batch.size = page_bytes(self, 0, self->count).size;
+    self->records.size = self->count * sizeof(struct page_record);
+    self->next = end;
 }
 
 int page_take(struct page *self, struct span answer, uint64_t below)

@@ -12,11 +12,13 @@ void page_release(struct page *self);
 uint64_t page_offset(const struct page *self, uint32_t index);
 /* The records from `first` to before `end`, as a batch. */
 struct span page_bytes(const struct page *self, uint32_t first, uint32_t end);
-/* Are two records equal, whatever sizes they count? */
+/* Are two records equal, whatever sizes they count, and apart from derived fields? */
 bool page_has_same(const struct page *self, uint32_t index, const struct page *other,
                    uint32_t other_index);
 /* Let the records of a complete page count at most this size together. */
 void page_set_size(struct page *self, uint64_t size);
+/* Let the page end before an offset that is at most `next`. */
+void page_cut(struct page *self, uint64_t end);
 /* The index of the first record at or above the offset. */
 uint32_t page_find(const struct page *self, uint64_t offset);
 

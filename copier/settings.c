@@ -181,7 +181,9 @@ static int groups_change(struct copy *self, struct view_list groups, const struc
     const struct span *item = NULL;
     for (size_t cursor = 0; result == 0 && (item = hash_next(unseen, &cursor)) != NULL;) {
         struct list_item_view ours = list_item_view(*item);
-        result = ours.copied ? group_delete(self, ours.group) : 0;
+        result = ours.copied && self->attempt.state.problem.size == 0
+                     ? group_delete(self, ours.group)
+                     : 0;
     }
     hash_destroy(&unseen);
     mem_free(encoded);
@@ -251,6 +253,9 @@ int settings_apply_groups(struct copy *self)
         }
         (void) hash64_put(attempt->groups, group_hash(&group), self);
         is_same = is_same && hash64_get(known, group_hash(&group)) != NULL;
+    }
+    if (attempt->state.problem.size != 0) { /* so the end of the problem counts as a change */
+        (void) hash64_put(attempt->groups, 1, self);
     }
     is_same = is_same && hash64_count(known) == hash64_count(attempt->groups);
     int result = is_same ? 0 : groups_change(self, groups, known);

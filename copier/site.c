@@ -144,6 +144,7 @@ void source_state_release(struct source_state *self)
     offset_set_release(&self->removed);
     buf_release(&self->groups);
     buf_release(&self->remarks);
+    buf_release(&self->problem);
     *self = (struct source_state){0};
 }
 

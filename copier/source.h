@@ -49,6 +49,7 @@ struct source_info {
     struct buf id;    /* at most 16 bytes that a new stream of this name would not have, or none */
     struct buf spec;  /* a StreamSpec; equal settings must give equal bytes */
     uint64_t version; /* of the settings; 0: the system has none */
+    bool may_id_move; /* a restart of the system may change `id` */
     uint64_t first;   /* nothing is left below this offset */
     uint64_t end;     /* the offset of the next record, also beyond open transactions */
     /* A copy that lags longer may miss tombstones (delete.retention.ms); 0: no limit. */
@@ -63,6 +64,8 @@ struct page {
     uint64_t next;
     bool is_at_end;   /* no record could be read beyond `next`, at some moment during the call */
     bool takes_sizes; /* set by the engine: the source may call page_set_size */
+    /* is_null, replaces and ttl_ms come from headers and from settings, which may change. */
+    bool has_derived_fields;
     uint64_t refused; /* the first record whose subject is not valid here; 0: none */
     struct buf batch;
     uint32_t count;
@@ -84,6 +87,11 @@ struct source_state {
     uint64_t frozen;       /* only Railgun: as in SourceState */
     uint64_t epochs_above; /* the same */
     struct buf remarks;    /* on its groups and clients, always in the same order */
+    /* Not empty: why `groups` lacks some. Then no group is deleted, and a promotion waits. */
+    struct buf problem;
+    /* Optional: a number that changes when clients publish or consume, but not with what the system
+     * does by itself. Otherwise each change of `end` or `groups` delays a promotion. */
+    uint64_t motion;
 };
 
 struct rg_client;
@@ -132,6 +140,10 @@ struct source_type {
      * anew, and do not disturb `read`. A record must always get the same bytes, in both calls. The
      * engine searches with this for the last record below an offset, usually in one call. */
     int (*peek)(struct reader *reader, uint64_t below, struct page *page, struct buf *why);
+    /* Only if the system writes records by itself: has a client written any from `from` to before
+     * `end`? The others are no split. */
+    int (*find_client)(struct reader *reader, uint64_t from, uint64_t end, bool *ret_is_found,
+                       struct buf *why);
 };
 
 /* The whole program: `main` returns this. */

@@ -94,8 +94,9 @@ static inline const char *mirror_copier(struct span from)
 {
     return span_begins_with(from, span_of("railgun://")) ? "railgun-copier"
            : span_begins_with(from, span_of("kafka://")) ? "railgun-copier-kafka"
-           : span_begins_with(from, span_of("nats://"))  ? "railgun-copier-nats"
-                                                         : NULL;
+           : span_begins_with(from, span_of("nats://")) || span_begins_with(from, span_of("tls://"))
+               ? "railgun-copier-nats"
+               : NULL;
 }
 
 #endif

@@ -29,6 +29,7 @@ static void record_append(const struct reader *self, uint64_t offset, struct spa
     if (page->refused == 0 && topic_check_subject(subject) != NULL) {
         page->refused = offset;
     }
+    page->has_derived_fields = true;
     struct jet_wishes wishes = {0};
     LOCAL_BUF(headers);
     jet_headers_read(&wishes, &self->traits, span_of(""), lines, payload, &headers);
@@ -37,27 +38,6 @@ static void record_append(const struct reader *self, uint64_t offset, struct spa
     batch_extras_append(&headers, &wishes.extras);
     batch_append(&page->batch, payload, wishes.id, subject, buf_span(&headers));
     buf_release(&wishes.problem);
-}
-
-/* Subscribe to the subjects `inbox`.NUMBER. */
-static natsStatus inbox_open(struct reader *self, struct buf *inbox, natsSubscription **ret_answers)
-{
-    buf_printf(inbox, "_INBOX.%016" PRIx64 ".*", entropy_u64());
-    natsStatus status =
-        natsConnection_SubscribeSync(ret_answers, self->connection, buf_text(inbox));
-    inbox->size--;
-    return status;
-}
-
-static natsStatus request(struct reader *self, const char *what, struct buf *name,
-                          struct buf *inbox, uint64_t number, struct buf *body)
-{
-    LOCAL_BUF(subject);
-    LOCAL_BUF(reply);
-    buf_printf(&subject, "$JS.API.%s%s", what, buf_text(name));
-    buf_printf(&reply, "%s%" PRIu64, buf_text(inbox), number);
-    return natsConnection_PublishRequestString(self->connection, buf_text(&subject),
-                                               buf_text(&reply), buf_text(body));
 }
 
 /* --- single messages --- */
@@ -103,28 +83,27 @@ static int get(struct reader *self, const struct range *ranges, size_t count, st
                struct buf *why)
 {
     natsMsg *replies[WINDOW_MAX] = {0};
-    natsSubscription *answers = NULL;
-    LOCAL_BUF(inbox);
-    natsStatus status = inbox_open(self, &inbox, &answers);
+    struct requests requests = {0};
+    natsStatus status = requests_open(&requests, self->connection);
     for (uint64_t i = 0; status == NATS_OK && i < count; i++) {
         LOCAL_BUF(body);
         buf_printf(&body, "{\"seq\":%" PRIu64 "%s}", ranges[i].first,
                    ranges[i].last != ranges[i].first || count == 1 ? ",\"next_by_subj\":\">\""
                                                                    : "");
-        status = request(self, "STREAM.MSG.GET.", &self->name, &inbox, i, &body);
+        status =
+            requests_send(&requests, "STREAM.MSG.GET.", buf_text(&self->name), i, buf_text(&body));
     }
-    for (uint64_t i = 0, at = 0; status == NATS_OK && i < count; i++) {
+    for (uint64_t i = 0; status == NATS_OK && i < count; i++) {
         natsMsg *reply = NULL;
-        status = natsSubscription_NextMsg(&reply, answers, SOURCE_TIMEOUT_MS);
-        const char *dot = status == NATS_OK ? strrchr(natsMsg_GetSubject(reply), '.') : NULL;
-        if (dot != NULL && str_to_u64(span_of(dot + 1), &at) == 0 && at < count &&
-            replies[at] == NULL) {
+        status = natsSubscription_NextMsg(&reply, requests.answers, SOURCE_TIMEOUT_MS);
+        uint64_t at = status == NATS_OK ? requests_number(reply) : count;
+        if (at < count && replies[at] == NULL) {
             replies[at] = reply;
         } else {
             natsMsg_Destroy(reply); /* then one is missing, and that is an error */
         }
     }
-    natsSubscription_Destroy(answers);
+    requests_close(&requests, status != NATS_OK);
     int result = status == NATS_OK ? 0 : api_fail(self->connection, status, why);
     for (uint64_t i = 0; i < count; i++) {
         result = result == 0 ? got(self, replies[i], ranges[i].last + 1, page, why) : result;
@@ -158,11 +137,9 @@ static int get_window(struct reader *self, size_t bytes_max, struct page *page, 
 
 void fetch_end(struct reader *self)
 {
-    LOCAL_OBJECT(answer);
-    LOCAL_BUF(ignored); /* it also ends by itself */
-    if (self->consumer.size != 0) {
-        (void) api_ask(self->connection, "CONSUMER.DELETE.", buf_text(&self->consumer), "", &answer,
-                       &ignored);
+    if (self->consumer.size != 0) { /* do not wait: its server may be down, and it ends by itself */
+        const struct requests unread = {.connection = self->connection};
+        (void) requests_send(&unread, "CONSUMER.DELETE.", buf_text(&self->consumer), 0, "");
     }
     buf_release(&self->consumer);
     self->consumer_next = self->delivered = 0;
@@ -178,8 +155,9 @@ static bool consumer_create(struct reader *self, uint64_t from)
     buf_printf(&body,
                "{\"stream_name\":\"%s\",\"config\":{\"deliver_policy\":\"by_start_sequence\","
                "\"opt_start_seq\":%" PRIu64 ",\"ack_policy\":\"none\",\"num_replicas\":1,"
-               "\"mem_storage\":true,\"inactive_threshold\":30000000000}}",
-               name, from);
+               "\"mem_storage\":true,\"inactive_threshold\":30000000000,"
+               "\"name\":\"" OWN_CONSUMER "%" PRIx64 "\"}}",
+               name, from, entropy_u64());
     if (api_ask(self->connection, "CONSUMER.CREATE.", name, buf_text(&body), &info, &ignored) ==
         0) {
         buf_printf(&self->consumer, "%s.", name);
@@ -231,18 +209,18 @@ static bool pulled(struct reader *self, natsMsg *message, struct page *page)
 /* After a failure, the page has the messages before it, and the next page gets a new consumer. */
 static void pull(struct reader *self, uint64_t count, struct page *page)
 {
-    natsSubscription *answers = NULL;
-    LOCAL_BUF(inbox);
+    struct requests requests = {0};
     LOCAL_BUF(body);
     buf_printf(&body, "{\"batch\":%" PRIu64 ",\"max_bytes\":%d,\"no_wait\":true}", count,
                PULL_BYTES_MAX);
-    bool is_good =
-        (self->consumer_next == page->next || consumer_create(self, page->next)) &&
-        inbox_open(self, &inbox, &answers) == NATS_OK &&
-        request(self, "CONSUMER.MSG.NEXT.", &self->consumer, &inbox, 0, &body) == NATS_OK;
+    bool is_good = (self->consumer_next == page->next || consumer_create(self, page->next)) &&
+                   requests_open(&requests, self->connection) == NATS_OK &&
+                   requests_send(&requests, "CONSUMER.MSG.NEXT.", buf_text(&self->consumer), 0,
+                                 buf_text(&body)) == NATS_OK;
     for (const char *status = NULL; is_good && page->count < count;) {
         natsMsg *message = NULL;
-        is_good = natsSubscription_NextMsg(&message, answers, SOURCE_TIMEOUT_MS) == NATS_OK;
+        is_good =
+            natsSubscription_NextMsg(&message, requests.answers, SOURCE_TIMEOUT_MS) == NATS_OK;
         if (is_good && span_of_text(natsMsg_GetReply(message)).size != 0) {
             is_good = pulled(self, message, page);
         } else if (is_good) {
@@ -253,10 +231,7 @@ static void pull(struct reader *self, uint64_t count, struct page *page)
         }
         natsMsg_Destroy(message);
     }
-    /* libnats 3.4 uses freed memory, and may hang, if a message arrives during Destroy. */
-    (void) natsSubscription_Unsubscribe(answers);
-    (void) natsConnection_FlushTimeout(self->connection, SOURCE_TIMEOUT_MS);
-    natsSubscription_Destroy(answers);
+    requests_close(&requests, true);
     self->consumer_next = is_good ? page->next : 0;
 }
 
@@ -282,6 +257,7 @@ static bool gaps_are_real(struct reader *self, const struct page *page)
 int fetch_page(struct reader *self, size_t bytes_max, struct page *page, struct buf *why)
 {
     int result = stream_ask(self, false, why);
+    self->is_fresh = false;
     bool has_consumer = self->consumer_next == page->next;
     page->next = max_u64(page->next, self->first);
     page->is_at_end = page->next >= self->end;

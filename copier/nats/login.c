@@ -1,6 +1,7 @@
 /* login: reads a mirror's secret: a login, and then perhaps certificates. Must never show it. */
 #include <openssl/evp.h>
 
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "copier/nats/private.h"
 
@@ -37,7 +38,7 @@ static bool public_key(const char *seed, char *out)
 static natsStatus give_jwt(char **ret_jwt, char **ret_error, void *ud)
 {
     (void) ret_error;
-    *ret_jwt = strdup(((struct source *) ud)->jwt); /* libnats frees it */
+    *ret_jwt = strdup(((struct credentials *) ud)->jwt); /* libnats frees it */
     return *ret_jwt != NULL ? NATS_OK : NATS_NO_MEMORY;
 }
 
@@ -45,19 +46,24 @@ static natsStatus sign(char **ret_error, unsigned char **ret_signature, int *ret
                        const char *nonce, void *ud)
 {
     (void) ret_error;
-    return nats_Sign(((struct source *) ud)->seed, nonce, ret_signature, ret_size);
+    return nats_Sign(((struct credentials *) ud)->seed, nonce, ret_signature, ret_size);
 }
 
 /* Returns false if the line has no meaning. */
-static bool line_read(struct source *self, const char *line, bool is_creds)
+static bool line_read(struct credentials *self, const char *line, bool is_creds)
 {
     struct span value = span_of(line);
     struct span name = text_trim(str_take(&value, '='));
     const char **field = span_is(name, "user")       ? &self->user
                          : span_is(name, "password") ? &self->password
                          : span_is(name, "token")    ? &self->token
-                         : span_is(name, "tls")      ? &self->tls
                                                      : NULL;
+    bool *flag = span_is(name, "tls")               ? &self->needs_tls
+                 : span_is(name, "handshake_first") ? &self->is_handshake_first
+                                                    : NULL;
+    if (flag != NULL && value.size != 0) {
+        return str_to_bool(text_trim(value), flag) == 0;
+    }
     if (field != NULL && value.size != 0) {
         *field = (const char *) text_trim(value).data;
     } else if (strncmp(line, "SU", 2) == 0 && strspn(line, DIGITS) == SEED_DIGITS) {
@@ -72,10 +78,28 @@ static bool line_read(struct source *self, const char *line, bool is_creds)
     return true;
 }
 
-const char *login_apply(struct source *self, const char *secret, natsOptions *options)
+/* libnats puts these texts into JSON as they are. */
+static const char *escape(const char *text, struct buf *room)
 {
-    LOCAL_BUF(trusted);
-    LOCAL_BUF(own); /* the private key, and the certificates after it */
+    if (text == NULL) {
+        return NULL;
+    }
+    json_string(room, span_of(text));
+    room->size--; /* without the quotes */
+    return buf_text(room) + 1;
+}
+
+void credentials_release(struct credentials *self)
+{
+    buf_erase(&self->secret);
+    buf_erase(&self->own);
+    buf_release(&self->trusted);
+    *self = (struct credentials){0};
+}
+
+const char *login_apply(struct credentials *self, const char *secret, natsOptions *options)
+{
+    bool is_tls_address = self->needs_tls;
     struct buf *pem = NULL;
     char key[PUBLIC_DIGITS + 1] = "";
     bool is_creds = strstr(secret, "BEGIN NATS USER JWT") != NULL;
@@ -86,7 +110,7 @@ const char *login_apply(struct source *self, const char *secret, natsOptions *op
         char *line = (char *) self->secret.data + (text.data - self->secret.data);
         line[text.size] = '\0';
         if (str_ends_with(line, "PRIVATE KEY-----") || str_ends_with(line, "CERTIFICATE-----")) {
-            pem = own.size != 0 || strstr(line, "KEY") != NULL ? &own : &trusted;
+            pem = self->own.size != 0 || strstr(line, "KEY") != NULL ? &self->own : &self->trusted;
         }
         if (pem != NULL) {
             buf_printf(pem, "%s\n", line);
@@ -95,11 +119,14 @@ const char *login_apply(struct source *self, const char *secret, natsOptions *op
             is_good = line_read(self, line, is_creds);
         }
     }
-    bool has_tls = false;
-    is_good = is_good && (self->tls == NULL || str_to_bool(span_of(self->tls), &has_tls) == 0) &&
-              natsOptions_SetSecure(options, has_tls || trusted.size + own.size != 0) == NATS_OK &&
-              natsOptions_SetUserInfo(options, self->user, self->password) == NATS_OK &&
-              natsOptions_SetToken(options, self->token) == NATS_OK;
+    LOCAL_SECRET(user);
+    LOCAL_SECRET(password);
+    LOCAL_SECRET(token);
+    self->needs_tls |= is_tls_address || self->trusted.size + self->own.size != 0;
+    is_good = is_good && natsOptions_SetSecure(options, self->needs_tls) == NATS_OK &&
+              natsOptions_SetUserInfo(options, escape(self->user, &user),
+                                      escape(self->password, &password)) == NATS_OK &&
+              natsOptions_SetToken(options, escape(self->token, &token)) == NATS_OK;
     if (is_good && is_creds) {
         is_good =
             self->jwt != NULL && self->seed != NULL &&
@@ -108,13 +135,14 @@ const char *login_apply(struct source *self, const char *secret, natsOptions *op
         is_good =
             public_key(self->seed, key) && natsOptions_SetNKey(options, key, sign, self) == NATS_OK;
     }
-    if (trusted.size != 0 &&
-        natsOptions_SetCATrustedCertificates(options, buf_text(&trusted)) != NATS_OK) {
+    if (self->trusted.size != 0 &&
+        natsOptions_SetCATrustedCertificates(options, buf_text(&self->trusted)) != NATS_OK) {
         return "has a damaged certificate";
     }
-    if (own.size != 0 &&
-        (strstr(buf_text(&own), "ENCRYPTED") != NULL ||
-         natsOptions_SetCertificatesChain(options, buf_text(&own), buf_text(&own)) != NATS_OK)) {
+    if (self->own.size != 0 &&
+        (strstr(buf_text(&self->own), "ENCRYPTED") != NULL ||
+         natsOptions_SetCertificatesChain(options, buf_text(&self->own), buf_text(&self->own)) !=
+             NATS_OK)) {
         return "needs the private key without a passphrase, and its certificate after it";
     }
     return is_good ? NULL

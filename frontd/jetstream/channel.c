@@ -194,6 +194,7 @@ static void attached(struct jet_call *call, const struct gateway_answer *answer)
     }
     if (!self->is_new && next < self->until && self->lasts.size == 0) {
         call->scan.keeps_offsets = true;
+        call->scan.last_before = call->scan.before = self->until;
         jet_scan(call, 0, self->settings.filter, true, opened);
     } else if (!self->is_new && self->counted_end == 0 && next < ok.end_offset &&
                is_watcher(self)) {

@@ -206,6 +206,7 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
         call->scan.only_counts = jet_has_level(call->jet, CLUSTER_LEVEL_JOBS);
         call->scan.keeps_offsets = call->scan.needs_one = false;
         call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;
+        call->scan.last_before = until;
         jet_scan(call, next, spec.filter, next < until, counted);
     } else {
         info_answer(call, left);

@@ -141,6 +141,7 @@ struct jet_call {
         uint64_t bytes;        /* of the matching records, or of `subjects` */
         uint64_t bytes_max;    /* beyond it, the scan fails; 0: no limit */
         uint64_t until_ms;     /* then the scan fails; 0: never */
+        uint64_t last_before;  /* as in Read */
         uint64_t gaps_left;    /* not 0: it only lists so many removed offsets in `data` */
         uint32_t retries;
         uint32_t laps;    /* how often `end` has moved */

@@ -264,8 +264,8 @@ void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_
         pb_append_bytes(&scan->read, is_key ? READ__KEY : READ__FILTER, filter);
     }
     VIEW_WRITE(&scan->read, read, .max_records = page_records(scan),
-               .last_per_key = is_last_per_key, .takes_skips = true,
-               .count_matches = scan->only_counts);
+               .last_per_key = is_last_per_key, .last_before = scan->last_before,
+               .takes_skips = true, .count_matches = scan->only_counts);
     if (scan->needs_one || scan->only_counts || (is_key && is_last_per_key)) {
         /* The session reserves room for each page. That for whole pages would allow few gets. */
         pb_append_varint(&scan->read, READ__MAX_BYTES, call->jet->session->page_bytes + 1);

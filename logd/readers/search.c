@@ -33,6 +33,7 @@ const char *search_init(struct search *self, const struct read_view *read)
 {
     uint64_t reaches_ms = read->has_reaches_ms ? read->reaches_ms : UINT64_MAX;
     *self = (struct search){.last_per_key = read->last_per_key,
+                            .last_before = read->last_per_key ? read->last_before : 0,
                             .only_counts = read->count_matches,
                             .is_uncommitted = read->uncommitted && !read->last_per_key,
                             .is_by_time = read->highest || reaches_ms != UINT64_MAX,
@@ -61,7 +62,7 @@ void search_release(struct search *self)
 bool search_is_set(const struct search *self)
 {
     return self->filter != NULL || self->key.size != 0 || self->last_per_key || self->is_by_time ||
-           self->only_counts;
+           self->only_counts || self->last_before != 0;
 }
 
 uint64_t search_end(const struct search *self, const struct stream *stream)
@@ -92,6 +93,26 @@ static uint64_t newest_of(const struct scan *self, struct span key)
     return record != NULL ? record->offset : 0;
 }
 
+/* In a table: does this record count as the last one of its key? */
+static bool is_last(const struct scan *self, const struct key_record *record)
+{
+    bool has_end = !record->is_newest && self->search->last_before != 0;
+    const struct key_record *newer = has_end ? key_index_newer(self->index, record) : NULL;
+    return record->is_newest || (newer != NULL && newer->offset >= self->end);
+}
+
+static bool is_last_at(const struct scan *self, uint64_t offset)
+{
+    const struct key_record *record = key_index_at(self->index, offset);
+    return record != NULL && record->offset == offset && is_last(self, record);
+}
+
+/* Can only the newest record of one key match? */
+static bool wants_newest(const struct search *self)
+{
+    return self->last_per_key && self->key.size != 0 && self->last_before == 0;
+}
+
 static bool is_wanted(const struct scan *self, const struct page_walk *record)
 {
     const struct search *search = self->search;
@@ -99,7 +120,8 @@ static bool is_wanted(const struct scan *self, const struct page_walk *record)
            (search->key.size == 0 || span_equal(record->key, buf_span(&search->key))) &&
            key_filter_matches(search->filter, record->key) &&
            (!search->last_per_key || self->index == NULL ||
-            newest_of(self, record->key) == record->offset);
+            newest_of(self, record->key) == record->offset ||
+            (search->last_before != 0 && is_last_at(self, record->offset)));
 }
 
 /* Count the record, and move past it. Returns false if that is enough. */
@@ -152,8 +174,9 @@ static int scan_select(struct scan *self, uint64_t *ret_corrupt_last)
                               .filter = search->filter,
                               .last_count = needs_last ? wanted : 0,
                               .fills_gaps = true,
+                              .before = needs_last && search->last_before != 0 ? self->end : 0,
                               .is_census = search->only_counts && search->filter == NULL};
-    if (search->last_per_key && search->key.size != 0) {
+    if (wants_newest(search)) {
         query = (struct key_query){0}; /* scan_narrow has left one record */
     }
     int error = selection_get(self->stream, &query, self->offset, &self->chosen, ret_corrupt_last);
@@ -166,11 +189,8 @@ static bool count_chosen(struct scan *self)
 {
     uint64_t offset = self->offset++;
     self->search->scanned += COUNT_BYTES;
-    if (self->search->last_per_key && self->index != NULL) {
-        const struct key_record *record = key_index_at(self->index, offset);
-        if (record == NULL || record->offset != offset || !record->is_newest) {
-            return true;
-        }
+    if (self->search->last_per_key && self->index != NULL && !is_last_at(self, offset)) {
+        return true;
     }
     return count_match(self, offset);
 }
@@ -236,7 +256,7 @@ static int scan_index(struct scan *self, struct pick *pick, uint64_t *ret_corrup
         struct stream_page page;
         self->offset = record->offset;
         if (search->only_counts) {
-            if ((record->is_newest || !search->last_per_key) &&
+            if ((!search->last_per_key || is_last(self, record)) &&
                 !count_match(self, record->offset)) {
                 return 0;
             }
@@ -295,6 +315,10 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
                uint64_t bytes_max, struct pick *pick, uint64_t *ret_corrupt_last)
 {
     uint64_t end = min_u64(search_end(self, stream), self->before != 0 ? self->before : UINT64_MAX);
+    if (self->last_before != 0) {
+        self->last_per_key = *offset < self->last_before;
+        end = self->last_per_key ? min_u64(end, self->last_before) : end;
+    }
     struct scan scan = {self, stream, NULL, NULL, *offset, end, records_max, bytes_max};
     if (*offset < stream->first_offset || *offset >= end) {
         return ERR_OUT_OF_RANGE;
@@ -312,7 +336,7 @@ int search_run(struct search *self, struct stream *stream, uint64_t *offset, uin
     if (error == ERR_QUOTA && !self->last_per_key) {
         error = 0; /* so the records of a table that is too large can still be removed */
     }
-    if (error == 0 && self->last_per_key && self->key.size != 0) {
+    if (error == 0 && wants_newest(self)) {
         error = scan_narrow(&scan, ret_corrupt_last);
     }
     uint64_t begin = scan.offset;

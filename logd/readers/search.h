@@ -20,6 +20,7 @@ struct search {
     uint64_t last_match;      /* only with a filter or a key */
     struct offset_set *found; /* NULL, or it gets the counted offsets: records_max in a call */
     uint64_t before;          /* not 0: the stream ends here at the latest */
+    uint64_t last_before;     /* as in Read; 0: none */
     uint64_t scanned;         /* bytes, in all calls */
 };
 

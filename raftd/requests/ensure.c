@@ -206,6 +206,10 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
     if (error == 0 && spec_uses_mirrors(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_JOBS, "a mirror or a frozen stream", problem);
     }
+    if (error == 0 && spec_is_mirror(&request->wanted) &&
+        strncmp(spec_text(&request->wanted, SPEC_STREAM_MIRROR_FROM), "tls:", 4) == 0) {
+        error = need(self, CLUSTER_LEVEL_SIZES, "a mirror from tls://", problem);
+    }
     if (error == 0 && spec_has_long_filter(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_SIZES, "such a long filter", problem);
     }

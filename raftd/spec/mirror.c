@@ -58,7 +58,7 @@ int spec_mirror_check(const struct ensure_request *request, struct buf *problem)
         buf_append_text(problem, "mirror: only for a stream " MIRROR_PREFIX "NAME");
     } else if (mirror_copier(span_of(from)) == NULL || strchr(from, '/')[2] == '\0') {
         buf_append_text(problem,
-                        "mirror.from: must be railgun://, kafka:// or nats://, and a host");
+                        "mirror.from: must be railgun://, kafka://, nats:// or tls://, and a host");
     } else if (strchr(from, '@') != NULL) {
         buf_append_text(problem, "mirror.from: must have no user or password: use --secret-file");
     } else if (matchers != NULL) {

@@ -7,15 +7,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     LOCAL_BUF(text);
     LOCAL_OBJECT(info);
-    struct source source = {0};
+    struct credentials login = {0};
     natsOptions *options = NULL;
     buf_append(&text, span_make(data, size));
     (void) natsOptions_Create(&options);
-    (void) login_apply(&source, buf_text(&text), options);
+    (void) login_apply(&login, buf_text(&text), options);
     natsOptions_Destroy(options);
-    buf_release(&source.secret);
+    credentials_release(&login);
     api_items(span_make(data, size), &text);
     if (jet_answer_read(&info, span_make(data, size))) {
+        (void) api_keeps_created(&info);
         api_config(&info, "config", &text);
     }
     return 0;

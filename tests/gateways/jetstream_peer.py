@@ -5,8 +5,10 @@ Its messages can be compared between servers.
 
 import json
 import os
+import signal
 import socket
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,24 +17,34 @@ from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
-from gateway_node import PATIENCE, wait_for
+from gateway_node import HERE, PATIENCE, Skipped, run, wait_for
 
 SECOND = 10**9
 NATS_SERVER = os.environ.get("NATS_SERVER", "/usr/sbin/nats-server")
 
 
+def recent_server() -> str:
+    """Return the program that `make beside-nats` compares with."""
+    code = "import peer_programs; print(peer_programs.nats_server())"
+    env = {"PYTHONPATH": str(HERE.parents[1] / "bench")}
+    program = os.environ.get("NATS_SERVER") or run(sys.executable, "-Bc", code, env=env).strip()
+    if int(run(program, "--version").split(".")[1]) < 15:
+        raise Skipped("it needs nats-server 2.15")
+    return program
+
+
 @contextmanager
-def nats_server(*more: str) -> Iterator[str]:
-    """Run Debian's nats-server on a free port, and give its address."""
+def nats_server(*more: str, program: str = NATS_SERVER, is_gentle: bool = False) -> Iterator[str]:
+    """Run Debian's nats-server on a free port, and give its address. A gentle end saves all."""
     with tempfile.TemporaryDirectory(prefix="rg-") as folder:
         options = ["-js", "-sd", folder, "-a", "127.0.0.1", "-p", "-1", "--ports_file_dir", folder]
-        with subprocess.Popen([NATS_SERVER, *options, *more], stderr=subprocess.DEVNULL) as server:
+        with subprocess.Popen([program, *options, *more], stderr=subprocess.DEVNULL) as server:
             try:
                 wait_for(lambda: any(file.read_text() for file in Path(folder).glob("*.ports")))
                 ports = json.loads(next(Path(folder).glob("*.ports")).read_text())
                 yield ports["nats"][0].partition("://")[2]
             finally:
-                server.kill()
+                server.send_signal(signal.SIGINT if is_gentle else signal.SIGKILL)
 
 
 @dataclass(order=True)

@@ -11,7 +11,7 @@ from typing import Any
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
-from jetstream_peer import Peer, nats_server
+from jetstream_peer import NATS_SERVER, Peer, nats_server, recent_server
 
 
 def attempt(node: Node, *words: str) -> str:
@@ -22,7 +22,8 @@ def attempt(node: Node, *words: str) -> str:
 
 def mirror(new: Node, name: str, address: str, secret: str = "# none") -> str:
     (new.dir / "secret").write_text(secret)
-    source = "--from", f"nats://{address}", "--secret-file", str(new.dir / "secret")
+    url = address if "://" in address else f"nats://{address}"
+    source = "--from", url, "--secret-file", str(new.dir / "secret")
     return attempt(new, "mirror", "ensure", name, *source, "--streams", name)
 
 
@@ -173,13 +174,13 @@ def test_a_list_of_last_messages_goes_on(new: Node) -> None:
     with nats_server(*store) as address:
         old = Peer(address)
         create("past", description="moves the time of creation")
-    with nats_server(*store) as address:
+    with nats_server(*store, program=recent_server()) as address:
         old = Peer(address)
         for name in "idle", "holds", "midway":
             create(name)
         assert take(old, "holds", False) == take(old, "midway") == 3
         for _ in range(2):
-            old.request("list.d", "new")
+            old.request("list.b", "new")
         mirror(new, "list", address)
         new.adminctl("mirror", "promote", "list")
     new.adminctl("mirror", "delete", "list", "--yes", "list")
@@ -264,9 +265,9 @@ class NKey:
         return f"{text}.{encode(self.key.sign(text.encode()))}"
 
 
-def try_logins(new: Node, config: str, secrets: dict[str, str], host: str = "127.0.0.1") -> None:
+def try_logins(new: Node, config: str, secrets: dict[str, str], host: str = "127.0.0.1", program: str = NATS_SERVER) -> None:
     (new.dir / "nats.conf").write_text(config)
-    with nats_server("-c", str(new.dir / "nats.conf")) as address:
+    with nats_server("-c", str(new.dir / "nats.conf"), program=program) as address:
         for secret, reason in secrets.items():
             said = mirror(new, "login", address.replace("127.0.0.1", host), secret)
             assert said.startswith("0 ") == (not reason) and reason in said, (secret, said)
@@ -280,6 +281,13 @@ def test_logins_work_or_are_explained(new: Node) -> None:
     secrets = {"\ufeffuser = a\r\npassword = b=c\r\n": "", "user=a\npassword=hidden": refused}
     try_logins(new, 'authorization {user: a, password: "b=c"}', secrets)
     try_logins(new, "authorization {token: word}", {"word": "", "pass=hidden": "must have"})
+    odd = 'k7\\w"Q\tz%s\u00e4\\'
+    login = f"user={odd}\npassword={odd}"
+    try_logins(new, f"authorization {{user: '{odd}', password: '{odd}'}}", {login: ""})
+    try_logins(new, f"authorization {{token: '{odd}'}}", {f"token={odd}": ""})
+    rights = 'permissions: {publish: "$JS.API.STREAM.LIST"}'
+    config = f"authorization {{users: [{{user: a, password: b, {rights}}}]}}"
+    try_logins(new, config, {"user=a\npassword=b": ""})
     try_logins(new, f"authorization {{users: [{{nkey: {user.name}}}]}}", {user.seed: ""})
     free = dict.fromkeys(["subs", "data", "payload", "conn"], -1)
     stores = free | {"disk_storage": -1}
@@ -295,15 +303,30 @@ def test_logins_work_or_are_explained(new: Node) -> None:
     try_logins(new, config, {creds: ""})
 
 
-def test_certificates_work_or_are_explained(new: Node) -> None:
+def make_certificate(new: Node) -> tuple[str, str, str]:
+    """Return the server's configuration, the certificate and its key."""
     key, cert = new.dir / "key.pem", new.dir / "cert.pem"
     make = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=a"
     run(*make.split(), "-addext", "subjectAltName=DNS:localhost", "-keyout", key, "-out", cert)
     config = f'tls {{cert_file: "{cert}", key_file: "{key}", ca_file: "{cert}", verify: true}}'
-    ca, own = cert.read_text(), key.read_text()
+    return config, cert.read_text(), key.read_text()
+
+
+def test_the_handshake_may_come_first(new: Node) -> None:
+    config, ca, own = make_certificate(new)
+    config = config.replace("verify:", "handshake_first: true, verify:")
+    first = "handshake_first=true\n"
+    secrets = {ca + own + ca: "", first + own + ca: "self-signed"}
+    try_logins(new, config, secrets, "tls://localhost", recent_server())
+    try_logins(new, config, {first + ca + own + ca: "mismatch"}, program=recent_server())
+
+
+def test_certificates_work_or_are_explained(new: Node) -> None:
+    config, ca, own = make_certificate(new)
     secrets = {ca + own + ca: "", own + ca: "self-signed", ca: "certificate", ca + own: "after it"}
     try_logins(new, config, secrets, "localhost")
     try_logins(new, config, {ca + own + ca: "mismatch"})
+    try_logins(new, "", {"# none": "ecure"}, "tls://127.0.0.1")
     try_logins(new, "", {"tls=true": "ecure", "\r\n": "is empty"})
     with Node(env={"RAILGUN_FRONTD_NATS_TLS": "true"}) as old:
         token = re.findall(r"//(.*)@", old.adminctl("user", "add", "mover", "--role", "read"))[0]
