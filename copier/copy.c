@@ -92,6 +92,7 @@ static void attempt_end(struct copy *self)
     buf_release(&attempt->left_out);
     buf_release(&attempt->state_why);
     page_release(&attempt->sample);
+    sweep_release(&attempt->sweep);
     *attempt = (struct attempt){0};
     set_behind(self, false);
 }
@@ -204,9 +205,9 @@ static int read_page(struct copy *self, struct page *page)
 {
     const struct source_type *type = self->mirror->type;
     struct attempt *attempt = &self->attempt;
-    /* Kafka sends a whole batch for one record, so many idle partitions are compared seldom. */
-    if (page->is_at_end && attempt->info.id.size == 0 && attempt->still_us < attempt->agreed_us &&
-        attempt->info.end == attempt->state.end &&
+    /* Kafka sends all of a topic's settings, so many idle partitions are described seldom. */
+    if (page->is_at_end && type->is_kafka && !sweep_is_in_doubt(self) &&
+        attempt->still_us < attempt->agreed_us && attempt->info.end == attempt->state.end &&
         client_now_us() - attempt->agreed_us <
             min_u64((uint64_t) self->mirror->jobs * REST_US, REST_US_MAX)) {
         return 0;
@@ -302,6 +303,11 @@ static int collect_remarks(const struct copy *self, struct buf *remarks)
 {
     buf_append(remarks, buf_span(&self->attempt.info.remarks));
     buf_append(remarks, buf_span(&self->attempt.state.remarks));
+    if (sweep_is_in_doubt(self)) {
+        remarks_add(remarks, REMARK(CHANGED),
+                    "it may have keys that Kafka has deleted. A planned promotion waits until the "
+                    "two are compared");
+    }
     return settings_remark_groups(self, remarks);
 }
 
@@ -313,6 +319,23 @@ static int store_remarks(struct copy *self)
     int result = collect_remarks(self, &remarks);
     site_put_remarks(self->mirror->home, &self->info, &remarks, &request);
     return result == 0 && request.has_remarks ? tell(self, request) : result;
+}
+
+/* Only at the source's end: before it, the copy may lack a key's newer record. */
+static int store_swept(struct copy *self)
+{
+    const struct offset_set *gone = &self->attempt.sweep.gone;
+    int result = 0;
+    for (uint64_t at = 1; result == 0 && gone->total != 0 && at < self->next;) {
+        LOCAL_BUF(removed);
+        at = offset_set_write(gone, at, self->next, STATE_PIECE_BYTES, &removed);
+        result = tell(self, (struct copy_view){
+                                WITH_MESSAGE(state, source_state, .removed = buf_span(&removed))});
+    }
+    if (result == 0) {
+        sweep_note_removed(self);
+    }
+    return result;
 }
 
 /* Without `removes`, only the groups are stored. */
@@ -336,7 +359,7 @@ static int store_state(struct copy *self, bool removes)
         result = at < state->end ? store_part(self, &part, 0) : 0;
     }
     bool is_whole = removes && attempt->taken.size == 0 && attempt->left_out.size == 0 &&
-                    attempt->info.end == state->end;
+                    attempt->info.end == state->end && !sweep_is_in_doubt(self);
     /* A promotion waits for the next frozen state, or for ten still seconds. */
     self->attempt.may_rest = is_whole && (state->frozen == 0) == self->mirror->type->is_railgun;
     VIEW_WRITE(&part, source_state, .first_offset = removes ? state->first : 0,
@@ -351,7 +374,8 @@ static int verify_sample(struct copy *self)
     int result = history_verify(self, &wrong);
     bool is_over = wrong != 0 || sample->next >= self->attempt.verify_end;
     uint64_t verified = is_over ? MIRROR_VERIFIED + wrong : sample->next;
-    if (result == 0 && self->info.verified == sample->from) {
+    bool is_early = wrong != 0 && sweep_is_in_doubt(self); /* it is compared again */
+    if (result == 0 && self->info.verified == sample->from && !is_early) {
         result = tell(self, (struct copy_view){.verified = verified});
     }
     if (is_over) {
@@ -368,25 +392,31 @@ static int advance(struct copy *self, bool wants_state)
     struct attempt *attempt = &self->attempt;
     LOCAL_PAGE(page, self->next);
     attempt->may_rest = false;
-    int result =
-        wants_state && is_verifying(self) && attempt->agreed_us != 0 ? read_sample(self) : 0;
+    int result = sweep_read(self, page_bytes_max(self));
+    if (result == 0 && wants_state && is_verifying(self) && attempt->agreed_us != 0) {
+        result = read_sample(self);
+    }
     if (result == 0 && wants_state) {
         read_state(self);
         page.is_at_end = attempt->state.end != 0 && attempt->state.end <= self->next;
     }
     result = result == 0 ? read_page(self, &page) : result;
+    if (result == 0) {
+        sweep_note_page(self, &page);
+    }
     result = result == 0 && wants_state && attempt->state.end != 0 ? store_remarks(self) : result;
     result = result == 0 ? settings_apply(self) : result;
     result = result == 0 ? store_first(self, page_offset(&page, 0)) : result;
     result = result == 0 ? store_page(self, &page) : result;
+    result = result == 0 && page.is_at_end ? store_swept(self) : result;
     if (result == 0 && attempt->state.end != 0 && attempt->state.end <= self->next) {
         /* Before the end, a key's newer record may have been displaced before we came to it. */
         result = store_state(self, page.is_at_end || !settings_are_keyed(self));
         result = result == 0 && attempt->sample.from != 0 ? verify_sample(self) : result;
         source_state_release(&attempt->state);
     }
-    self->read_all_us = result == 0 && page.is_at_end ? self->sight.stamp_us : self->read_all_us;
-    set_behind(self, !page.is_at_end || (is_verifying(self) && attempt->state.end == 0));
+    set_behind(self, !page.is_at_end || sweep_is_due(self) ||
+                         (is_verifying(self) && attempt->state.end == 0));
     return result;
 }
 

@@ -4,6 +4,7 @@
 
 #include "common/wire/mirror.h"
 #include "copier/site.h"
+#include "copier/sweep.h"
 
 enum { STATE_US = 5000000 };
 
@@ -49,6 +50,7 @@ struct attempt {
     uint64_t connection;
     struct source_info info; /* after the last page */
     uint64_t agreed_us;      /* when the histories were compared on this connection, or 0 */
+    uint64_t compared;       /* hash of what the source showed at the last search for an anchor */
     bool is_passed;          /* the source has removed records that the copy lacks */
     uint64_t settings;       /* hash of those that the copy has */
     uint64_t first;          /* the first offset that the copy was told */
@@ -69,6 +71,7 @@ struct attempt {
     uint64_t verify_end; /* the copy's end when `sampler` was opened */
     struct reader *sampler;
     struct page sample; /* records that wait to be verified, unless `from` is 0 */
+    struct sweep sweep;
 };
 
 struct copy {
@@ -81,7 +84,8 @@ struct copy {
     struct buf answer;          /* the last CopyOk */
     struct copy_info_view info; /* in it */
     struct attempt attempt;
-    uint64_t read_all_us; /* then it lacked at most positions and open transactions */
+    bool is_compacted; /* now or earlier; see sweep.h for these two */
+    bool has_all_deletions;
     bool is_behind;
     bool has_diverged;
     bool starts_anew;   /* with has_diverged: delete the copy, so that the stream is copied again */
@@ -104,6 +108,9 @@ struct span copy_problem(struct buf *why);
 
 /* --- history.c; after attempt.info was read --- */
 
+/* As site_read, from the copy. */
+int history_read_copy(const struct copy *self, struct read_view read, uint64_t below,
+                      struct page *page);
 /* Does the page continue the copy? Sets has_diverged if nothing ever will. */
 int history_check(struct copy *self, const struct page *page);
 /* Compare attempt.sample with the copy, which has just got a later state. *ret_offset is the first

@@ -4,10 +4,7 @@
 #include "common/wire/batch.h"
 #include "copier/copy.h"
 
-enum {
-    PASSED_US_MAX = 60000000,
-    TOMBSTONE_MS_MIN = 15000, /* Kafka's cleaner pauses so long, whatever the topic says */
-};
+enum { PASSED_US_MAX = 60000000 };
 
 static const char REPLACED[] = "the source was replaced, repaired or restored";
 
@@ -18,8 +15,8 @@ static int diverge(struct copy *self, const char *reason)
     return ERR_STREAM_CHANGED;
 }
 
-static int read_copy(const struct copy *self, struct read_view read, uint64_t below,
-                     struct page *page)
+int history_read_copy(const struct copy *self, struct read_view read, uint64_t below,
+                      struct page *page)
 {
     read.stream = span_of(self->name);
     read.stream_id = uuid_span(&self->sight.id);
@@ -53,7 +50,8 @@ static int find_anchor(struct copy *self, uint64_t below, struct page *ret_ancho
 static int check_anchor(struct copy *self, const struct page *anchor, bool has_new_id)
 {
     LOCAL_PAGE(ours, page_offset(anchor, 0));
-    int result = read_copy(self, (struct read_view){.max_records = 1}, ours.from + 1, &ours);
+    int result =
+        history_read_copy(self, (struct read_view){.max_records = 1}, ours.from + 1, &ours);
     /* A compacted Railgun stream may remove a record before those that it has displaced. */
     bool may_lack = ours.from <= self->info.skipped ||
                     (self->mirror->type->is_railgun && settings_are_keyed(self));
@@ -80,17 +78,34 @@ static int check_page(struct copy *self, const struct page *page)
     return result;
 }
 
+/* An idle source is not asked for the same record again. Without an ID, even new positions may be
+ * those of another history, and a command of the operator wants proof. */
+static bool is_as_compared(struct copy *self, const struct page *page)
+{
+    struct attempt *attempt = &self->attempt;
+    const struct source_info *info = &attempt->info;
+    const uint64_t facts[] = {info->first, info->end,
+                              info->id.size == 0 ? attempt->still + self->sight.asked_us : 0};
+    uint64_t before = attempt->compared;
+    attempt->compared =
+        hash_bytes(span_make(facts, sizeof(facts)), hash_bytes(buf_span(&info->id), 0));
+    return attempt->compared == before && page->next == page->from && attempt->sweep.end == 0;
+}
+
 int history_check(struct copy *self, const struct page *page)
 {
     struct attempt *attempt = &self->attempt;
     const struct source_info *info = &attempt->info;
     bool is_railgun = self->mirror->type->is_railgun;
     uint64_t now_us = max_u64(self->sight.stamp_us, self->info.now_us);
-    uint64_t lag_ms = self->info.lag_ms + (now_us - self->info.now_us) / 1000;
+    bool is_kafka = self->mirror->type->is_kafka;
+    if (is_kafka && !page->takes_sizes) { /* a copier of 0.3.0 would miss the ID, and stop */
+        buf_reset(&attempt->info.id);
+    }
     attempt->is_passed = self->next > 1 && info->first > self->next;
-    struct span id = self->info.source_id;
+    struct span id = info->id.size != 0 ? self->info.source_id : span_of("");
     bool has_new_id = id.size != 0 && !span_equal(id, buf_span(&info->id));
-    if (has_new_id && (is_railgun || info->end < self->next)) {
+    if (has_new_id && (is_railgun || is_kafka || info->end < self->next)) {
         return diverge(self, REPLACED);
     }
     if (info->end < self->next) {
@@ -100,15 +115,17 @@ int history_check(struct copy *self, const struct page *page)
         buf_append_text(&self->why, "a former leader has answered at the source");
         return ERR_AGAIN;
     }
-    if (attempt->is_passed && info->id.size == 0 && now_us > self->info.agreed_us + PASSED_US_MAX) {
+    if (attempt->is_passed && id.size == 0 && now_us > self->info.agreed_us + PASSED_US_MAX) {
         return diverge(self, "the source has no record of the copy any more, so it may be new");
     }
-    if (info->lag_max_ms != 0 && self->next > 1 && page->next - page->from > page->count &&
-        min_u64(lag_ms, (now_us - self->read_all_us) / 1000) >
-            max_u64(info->lag_max_ms, TOMBSTONE_MS_MIN)) {
-        return diverge(self, "the copy lags beyond delete.retention.ms, so it may miss deletions");
-    }
     if (is_railgun && attempt->agreed_us != 0) {
+        return 0;
+    }
+    if (is_as_compared(self, page)) {
+        if (has_new_id) { /* an anchor has overruled it */
+            buf_set(&attempt->info.id, id);
+        }
+        attempt->agreed_us = client_now_us();
         return 0;
     }
     LOCAL_PAGE(anchor, 0);
@@ -147,7 +164,7 @@ static int check_compacted(const struct copy *self, const struct page *page, uin
     const struct read_view read = {.key = record.key, .last_per_key = true};
     int result = 0;
     while (result == 0 && newer.count == 0 && newer.next < self->next) {
-        result = read_copy(self, read, self->next, &newer);
+        result = history_read_copy(self, read, self->next, &newer);
     }
     return result == 0 && newer.count == 0 ? ERR_DIFFERS : result;
 }
@@ -160,7 +177,7 @@ int history_verify(struct copy *self, uint64_t *ret_offset)
     int result = 0;
     while (result == 0 && offset < theirs->next) {
         LOCAL_PAGE(ours, offset);
-        result = read_copy(self, (struct read_view){0}, theirs->next, &ours);
+        result = history_read_copy(self, (struct read_view){0}, theirs->next, &ours);
         for (uint32_t i = 0, k = page_find(theirs, offset); result == 0;) {
             offset = min_u64(page_offset(&ours, i), page_offset(theirs, k));
             bool is_here = page_offset(&ours, i) == offset;

@@ -52,7 +52,7 @@ struct source_info {
     bool may_id_move; /* a restart of the system may change `id` */
     uint64_t first;   /* nothing is left below this offset */
     uint64_t end;     /* the offset of the next record, also beyond open transactions */
-    /* A copy that lags longer may miss tombstones (delete.retention.ms); 0: no limit. */
+    /* A copy that lags longer may miss tombstones (sweep.h); 0: no limit. */
     uint64_t lag_max_ms;
     struct buf copy;    /* only Railgun: its CopyInfo */
     struct buf remarks; /* on its settings */
@@ -99,6 +99,7 @@ struct rg_client;
 struct source_type {
     /* Only Railgun: it can be frozen, and while it stays connected, its ID proves its history. */
     bool is_railgun;
+    bool is_kafka;    /* it shows IDs only to some copiers, and sends a whole batch for a `peek` */
     unsigned threads; /* how many readers may be in a call at once */
 
     /* `from` is the whole address, with its scheme; `secret` may be empty. After one success, the

@@ -14,7 +14,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 
-enum { HOUR_MS = 3600 * 1000, DAY_MS = 24 * HOUR_MS };
+enum { HOUR_MS = 3600 * 1000, DAY_MS = 24 * HOUR_MS, SEGMENT_BYTES = 1 << 30 };
 
 static const struct limit {
     const char *name;
@@ -170,6 +170,32 @@ unsigned kafka_policy_of(struct span settings)
     return label_find(settings, span_of("cleanup.policy"), &list) ? kafka_policy_bits(list) : 2;
 }
 
+static uint64_t segment_or(struct span text, uint64_t fallback)
+{
+    uint64_t bytes = 0;
+    return str_to_u64(text, &bytes) == 0 ? min_u64(bytes, INT32_MAX) : fallback;
+}
+
+static uint64_t segment_of(struct span settings)
+{
+    return segment_or(label_of(settings, "segment.bytes"), SEGMENT_BYTES);
+}
+
+void kafka_segment_note(struct span settings, struct buf *lines)
+{
+    struct span bytes;
+    buf_printf(lines, KAFKA_NOTE_SEGMENT "=%" PRIu64 "\n", segment_of(settings));
+    if (label_find(settings, span_of("retention.bytes"), &bytes)) {
+        label_append(lines, "", span_of(KAFKA_NOTE_BYTES), bytes);
+    }
+}
+
+uint64_t kafka_segment_bytes(struct span stream_spec)
+{
+    return segment_or(
+        gateway_setting(GATEWAY_STREAM, stream_spec, KAFKA_SETTING_PREFIX KAFKA_NOTE_SEGMENT), 0);
+}
+
 /* The value of the stream's field; 0: no limit. */
 static uint64_t limit_value(struct span settings, const struct limit *limit)
 {
@@ -180,6 +206,11 @@ static uint64_t limit_value(struct span settings, const struct limit *limit)
     }
     if (limit->field == STREAM_SPEC__RECORD_MAX_BYTES) {
         return min_u64(max_u64(value, 1), limit->most);
+    }
+    /* Kafka removes a segment only if retention.bytes are left without it. */
+    if (limit->field == STREAM_SPEC__MAX_BYTES && value <= limit->most &&
+        span_equal(label_of(settings, KAFKA_NOTE_BYTES), text)) {
+        value += segment_of(settings);
     }
     return (kafka_policy_of(settings) & 2) != 0 && value <= limit->most ? max_u64(value, 1) : 0;
 }

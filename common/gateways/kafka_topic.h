@@ -22,6 +22,10 @@ enum { KAFKA_PARTITIONS_MAX_AT_LEVEL_4 = 1000 };
 #define KAFKA_NOTE_NAME    KAFKA_NOTE "name"    /* of the topic, if the stream's name is mapped */
 #define KAFKA_NOTE_FACTOR  KAFKA_NOTE "factor"  /* the replication factor that a client gave */
 #define KAFKA_NOTE_BROKERS KAFKA_NOTE "brokers" /* those that a client assigned: "3,1" */
+/* The topic came from Kafka, with this segment.bytes. Its limits remove nothing sooner. */
+#define KAFKA_NOTE_SEGMENT KAFKA_NOTE "segment"
+/* Its retention.bytes there. Until that setting changes, the limit is higher by a segment. */
+#define KAFKA_NOTE_BYTES KAFKA_NOTE "bytes"
 /* In the first partition: */
 #define KAFKA_NOTE_INHERITED KAFKA_NOTE "inherited" /* the settings that came from the brokers */
 /* The first message.timestamp.type, once that setting has changed. This note never changes. */
@@ -59,6 +63,10 @@ void kafka_settings_to_first(struct span settings, struct span old_spec, int64_t
 /* Add the notes of a new partition to the lines. `factor` may be 0, and `brokers` empty. */
 void kafka_notes_add(struct buf *lines, struct span topic, int64_t partition, int64_t factor,
                      struct span brokers);
+/* Append KAFKA_NOTE_SEGMENT and KAFKA_NOTE_BYTES for a topic with these settings. */
+void kafka_segment_note(struct span settings, struct buf *lines);
+/* The value of the first; 0: the stream did not come from Kafka. */
+uint64_t kafka_segment_bytes(struct span stream_spec);
 /* Append the field `gateway`, with these lines in place of Kafka's old ones. */
 void kafka_lines_to_spec(struct span lines, struct span old_spec, struct buf *spec);
 

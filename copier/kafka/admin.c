@@ -1,24 +1,23 @@
-/* admin: asks Kafka for the settings of topics and the positions of groups. A broker that does not
- * know these requests has neither. Must never leave out a group because of a failure. */
-#include <stdlib.h>
-
+/* admin: asks Kafka for settings and rights. A broker that does not know these requests has neither.
+ * Must never drop or change a setting without a remark. */
 #include "common/base/label.h"
-#include "common/base/mem.h"
-#include "common/base/minmax.h"
-#include "common/wire/client.view.h"
-#include "common/gateways/kafka_group.h"
+#include "common/base/text.h"
+#include "common/gateways/kafka_definitions.h"
 #include "common/gateways/kafka_topic.h"
 #include "copier/kafka/private.h"
 
-enum { GROUPS_AT_ONCE = 100, OFFSETS_PARTITIONS = 50 /* Kafka's default */ };
-
-struct positions {
-    struct buf stream;
-    struct buf groups;
+enum {
+    VALUE_SIZE_MAX = 2048, /* a longer one lists replicas that the source is moving */
+    BATCH_MIB_MAX = 30,    /* of the gateway, unless its limits were changed */
 };
 
-/* Wait for the answer to a request, which has a deadline of its own. Destroys the queue. */
-static rd_kafka_event_t *answer_from(rd_kafka_queue_t *queue)
+/* The gateway obeys these, and those that begin with "message.timestamp.". */
+static const char EFFECTIVE[] =
+    "cleanup.policy compression.type delete.retention.ms max.compaction.lag.ms "
+    "max.decompressed.message.bytes max.message.bytes min.compaction.lag.ms min.insync.replicas "
+    "retention.bytes retention.ms segment.bytes segment.ms";
+
+rd_kafka_event_t *admin_answer(rd_kafka_queue_t *queue)
 {
     rd_kafka_event_t *answer = NULL;
     while (answer == NULL) {
@@ -28,193 +27,161 @@ static rd_kafka_event_t *answer_from(rd_kafka_queue_t *queue)
     return answer;
 }
 
-/* Kafka's defaults are ours, except for retention.ms. A broker's own setting is no default.
- * A long value lists replicas that the source is moving, and might not fit. */
-static bool is_copied(const rd_kafka_ConfigEntry_t *entry)
+rd_kafka_AdminOptions_t *admin_options(rd_kafka_t *client, int32_t broker)
 {
-    enum { VALUE_SIZE_MAX = 2048 };
-    const char *value = rd_kafka_ConfigEntry_value(entry);
-    return value != NULL && strlen(value) <= VALUE_SIZE_MAX && strchr(value, '\n') == NULL &&
-           (rd_kafka_ConfigEntry_is_default(entry) != 1 ||
-            (strcmp(rd_kafka_ConfigEntry_name(entry), "retention.ms") == 0 && *value != '-'));
+    rd_kafka_AdminOptions_t *options = rd_kafka_AdminOptions_new(client, RD_KAFKA_ADMIN_OP_ANY);
+    (void) rd_kafka_AdminOptions_set_broker(options, broker, NULL, 0); /* refuses -1 */
+    return options;
 }
 
-/* Tools remove a topic's own settings if their files lack them. So note which are the brokers'. */
-static void settings_put(const rd_kafka_ConfigEntry_t **entries, size_t count, struct buf *out)
+/* --- settings --- */
+
+struct entries {
+    rd_kafka_event_t *answer; /* owns them */
+    const rd_kafka_ConfigEntry_t **items;
+    size_t count;
+    rd_kafka_resp_err_t error;
+};
+
+static struct entries entries_read(rd_kafka_t *client, rd_kafka_ResourceType_t type,
+                                   const char *name, int32_t broker)
 {
-    LOCAL_BUF(inherited);
-    for (size_t i = 0; i < count; i++) {
-        const char *name = rd_kafka_ConfigEntry_name(entries[i]);
-        if (!is_copied(entries[i])) {
-            continue;
-        }
-        label_append(out, "", span_of(name), span_of(rd_kafka_ConfigEntry_value(entries[i])));
-        if (rd_kafka_ConfigEntry_source(entries[i]) > RD_KAFKA_CONFIG_SOURCE_DYNAMIC_TOPIC_CONFIG) {
-            buf_printf(&inherited, "%s,", name);
-        }
+    rd_kafka_ConfigResource_t *resource = rd_kafka_ConfigResource_new(type, name);
+    if (resource == NULL) { /* the name is empty */
+        return (struct entries){0};
     }
-    if (inherited.size != 0) {
-        label_append(out, "", span_of(KAFKA_NOTE_INHERITED), buf_span(&inherited));
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
+    rd_kafka_AdminOptions_t *options = admin_options(client, broker);
+    rd_kafka_DescribeConfigs(client, &resource, 1, options, queue);
+    rd_kafka_AdminOptions_destroy(options);
+    rd_kafka_ConfigResource_destroy(resource);
+    struct entries self = {.answer = admin_answer(queue)};
+    self.error = rd_kafka_event_error(self.answer);
+    if (self.error == 0) {
+        size_t count = 0;
+        const rd_kafka_ConfigResource_t **found =
+            rd_kafka_DescribeConfigs_result_resources(self.answer, &count);
+        self.error =
+            count == 1 ? rd_kafka_ConfigResource_error(*found) : RD_KAFKA_RESP_ERR__BAD_MSG;
+        self.items = self.error == 0 ? rd_kafka_ConfigResource_configs(*found, &self.count) : NULL;
     }
+    return self;
+}
+
+/* Returns whether the setting is copied: all are that somebody gave, or whose default is not ours. */
+static bool setting_judge(const rd_kafka_ConfigEntry_t *entry, struct buf *remarks)
+{
+    const char *name = rd_kafka_ConfigEntry_name(entry);
+    const char *value = rd_kafka_ConfigEntry_value(entry);
+    const struct definition *row = definition_find(TOPIC_DEFINITIONS, span_of(name));
+    const char *ours = row != NULL ? row->fallback : NULL;
+    bool is_default = rd_kafka_ConfigEntry_is_default(entry) == 1;
+    uint64_t number = 0;
+    LOCAL_BUF(why);
+    if (value == NULL || (is_default && ours == NULL)) {
+        return false;
+    }
+    if (ours != NULL && strcmp(value, ours) == 0) {
+        return !is_default;
+    }
+    if (strlen(value) > VALUE_SIZE_MAX || strchr(value, '\n') != NULL) {
+        remarks_add(remarks, REMARK(LEFT_BEHIND), "%s is not copied: its value is too long", name);
+        return false;
+    }
+    if (row != NULL && !definition_apply(row, span_of(""), SETTING_SET, span_of(value), &why)) {
+        remarks_add(remarks, REMARK(CHANGED), "%s=%s is not supported: %s", name, value,
+                    buf_text(&why));
+    } else if (strcmp(name, "max.message.bytes") == 0 && str_to_u64(span_of(value), &number) == 0 &&
+               number > BATCH_MIB_MAX << 20) {
+        remarks_add(remarks, REMARK(CHANGED),
+                    "%s is %s, but Railgun's default limits refuse batches above %d MiB", name,
+                    value, BATCH_MIB_MAX);
+    } else if (!is_default && !text_is_among(span_of(name), EFFECTIVE) &&
+               !span_begins_with(span_of(name), span_of("message.timestamp."))) {
+        remarks_add(remarks, REMARK(CHANGED), "%s=%s has no effect here", name, value);
+    }
+    return true;
 }
 
 int admin_settings(const struct reader *reader, int32_t leader, struct buf *settings,
-                   struct buf *why)
+                   struct buf *remarks, struct buf *why)
 {
-    rd_kafka_queue_t *queue = rd_kafka_queue_new(reader->source->admin);
-    rd_kafka_ConfigResource_t *topic =
-        rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, reader->topic);
-    rd_kafka_AdminOptions_t *options =
-        rd_kafka_AdminOptions_new(reader->source->admin, RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
-    (void) rd_kafka_AdminOptions_set_broker(options, leader, NULL, 0); /* else the controller */
-    rd_kafka_DescribeConfigs(reader->source->admin, &topic, 1, options, queue);
-    rd_kafka_AdminOptions_destroy(options);
-    rd_kafka_ConfigResource_destroy(topic);
-    rd_kafka_event_t *answer = answer_from(queue);
+    LOCAL_BUF(inherited);
+    struct entries entries =
+        entries_read(reader->source->admin, RD_KAFKA_RESOURCE_TOPIC, reader->topic, leader);
+    for (size_t i = 0; i < entries.count; i++) {
+        const rd_kafka_ConfigEntry_t *entry = entries.items[i];
+        const char *name = rd_kafka_ConfigEntry_name(entry);
+        if (!setting_judge(entry, remarks)) {
+            continue;
+        }
+        label_append(settings, "", span_of(name), span_of(rd_kafka_ConfigEntry_value(entry)));
+        if (rd_kafka_ConfigEntry_source(entry) > RD_KAFKA_CONFIG_SOURCE_DYNAMIC_TOPIC_CONFIG) {
+            buf_printf(&inherited, "%s,", name);
+        }
+    }
+    /* Tools remove a topic's own settings if their files lack them. So note which are not. */
+    if (inherited.size != 0) {
+        label_append(settings, "", span_of(KAFKA_NOTE_INHERITED), buf_span(&inherited));
+    }
+    rd_kafka_event_destroy(entries.answer);
+    if (entries.error == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE) {
+        remarks_add(remarks, REMARK(LEFT_BEHIND), "the source does not show the topic's settings");
+        return 0;
+    }
+    return kafka_check(entries.error, "read the topic's settings", why);
+}
+
+void admin_group_settings(rd_kafka_t *client, const char *group, struct buf *remarks)
+{
+    LOCAL_BUF(given);
+    struct entries entries = entries_read(client, RD_KAFKA_RESOURCE_GROUP, group, -1);
+    for (size_t i = 0; i < entries.count; i++) {
+        const rd_kafka_ConfigEntry_t *entry = entries.items[i];
+        const char *value = rd_kafka_ConfigEntry_value(entry);
+        if (value != NULL && rd_kafka_ConfigEntry_is_default(entry) != 1) {
+            buf_printf(&given, ",%s=%s", rd_kafka_ConfigEntry_name(entry), value);
+        }
+    }
+    if (entries.error != 0) {
+        remarks_add(remarks, REMARK(LEFT_BEHIND),
+                    "group '%s' may have settings, which cannot be read and are not copied: %s",
+                    group, rd_kafka_err2str(entries.error));
+    } else if (given.size != 0) {
+        remarks_add(remarks, REMARK(LEFT_BEHIND),
+                    "the settings of group '%s' are not copied. Give them with kafka-configs: %s",
+                    group, buf_text(&given) + 1);
+    }
+    rd_kafka_event_destroy(entries.answer);
+}
+
+/* --- rights --- */
+
+/* The right to read ACLs is also the right to list all groups. */
+void admin_rights(rd_kafka_t *client, bool sees_any_group, struct buf *remarks)
+{
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
+    rd_kafka_AclBindingFilter_t *filter = rd_kafka_AclBindingFilter_new(
+        RD_KAFKA_RESOURCE_GROUP, "railgun-copier", RD_KAFKA_RESOURCE_PATTERN_LITERAL, NULL, NULL,
+        RD_KAFKA_ACL_OPERATION_ANY, RD_KAFKA_ACL_PERMISSION_TYPE_ANY, NULL, 0);
+    rd_kafka_DescribeAcls(client, filter, NULL, queue);
+    rd_kafka_AclBinding_destroy(filter);
+    rd_kafka_event_t *answer = admin_answer(queue);
     rd_kafka_resp_err_t error = rd_kafka_event_error(answer);
-    if (error == 0) {
-        size_t count = 0;
-        const rd_kafka_ConfigResource_t **found =
-            rd_kafka_DescribeConfigs_result_resources(answer, &count);
-        error = count == 1 ? rd_kafka_ConfigResource_error(*found) : RD_KAFKA_RESP_ERR__BAD_MSG;
-        const rd_kafka_ConfigEntry_t **entries =
-            error == 0 ? rd_kafka_ConfigResource_configs(*found, &count) : NULL;
-        settings_put(entries, entries != NULL ? count : 0, settings);
-    }
     rd_kafka_event_destroy(answer);
-    return error == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE
-               ? 0
-               : kafka_check(error, "read the topic's settings", why);
-}
-
-static void position_add(struct source *self, struct span group,
-                         const rd_kafka_topic_partition_t *position)
-{
-    char room[NAME_SIZE_MAX];
-    struct span stream = kafka_partition_name(span_of(position->topic), position->partition, room);
-    struct positions *known = hash_get(self->positions, stream);
-    if (known == NULL) {
-        known = MEM_NEW(struct positions);
-        buf_append(&known->stream, stream);
-        (void) hash_put(self->positions, buf_span(&known->stream), known);
+    bool is_denied = error == RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED;
+    if (error == 0 || is_denied) {
+        remarks_add(remarks, REMARK(LEFT_BEHIND),
+                    "Kafka's users, ACLs and quotas are not copied, nor are topics that it hides "
+                    "from the mirror's login");
     }
-    LOCAL_BUF(native);
-    LOCAL_BUF(line);
-    kafka_group_native(&native, group);
-    kafka_group_line(&line, group);
-    VIEW_WRITE(&known->groups, source_state,
-               WITH_MESSAGE(groups, source_group, .name = buf_span(&native),
-                            WITH_MESSAGE(spec, group_spec, .labels = buf_span(&line)),
-                            WITH(floor, (uint64_t) position->offset),
-                            WITH(note, span_make(position->metadata, position->metadata_size))));
-}
-
-static rd_kafka_resp_err_t positions_take(struct source *self, const rd_kafka_event_t *answer)
-{
-    size_t count = 0;
-    const rd_kafka_group_result_t *group =
-        *rd_kafka_ListConsumerGroupOffsets_result_groups(answer, &count);
-    const rd_kafka_topic_partition_list_t *list = rd_kafka_group_result_partitions(group);
-    rd_kafka_resp_err_t error = rd_kafka_error_code(rd_kafka_group_result_error(group));
-    for (int i = 0; error == 0 && list != NULL && i < list->cnt; i++) {
-        error = list->elems[i].err;
-        if (list->elems[i].offset >= 0) {
-            position_add(self, span_of(rd_kafka_group_result_name(group)), &list->elems[i]);
-        }
+    if (error != 0 && !sees_any_group) {
+        remarks_add(remarks, REMARK(LEFT_BEHIND),
+                    "groups may be missing: the login lacks the right to see all of them. In "
+                    "Kafka, allow it Describe on the group '*' and on the cluster");
+    } else if (is_denied) {
+        remarks_add(remarks, REMARK(LEFT_BEHIND),
+                    "if an ACL denies a group to the login, that group is missing. To have such "
+                    "groups named, allow the login Describe on the cluster");
     }
-    return error;
-}
-
-/* Read the positions of `groups`. If `groups` is NULL, probe `count` partitions of
- * __consumer_offsets instead, with made-up group names whose hashes are consecutive. */
-static rd_kafka_resp_err_t
-positions_ask(struct source *self, const rd_kafka_ConsumerGroupListing_t **groups, size_t count)
-{
-    rd_kafka_queue_t *queues[GROUPS_AT_ONCE];
-    rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR_NO_ERROR;
-    for (size_t i = 0; i < count; i++) {
-        LOCAL_BUF(probe);
-        buf_printf(&probe, "railgun-copier-%c", 'A' + (int) i);
-        rd_kafka_ListConsumerGroupOffsets_t *request = rd_kafka_ListConsumerGroupOffsets_new(
-            groups != NULL ? rd_kafka_ConsumerGroupListing_group_id(groups[i]) : buf_text(&probe),
-            NULL);
-        queues[i] = rd_kafka_queue_new(self->groups);
-        rd_kafka_ListConsumerGroupOffsets(self->groups, &request, 1, NULL, queues[i]);
-        rd_kafka_ListConsumerGroupOffsets_destroy(request);
-    }
-    for (size_t i = 0; i < count; i++) {
-        rd_kafka_event_t *answer = answer_from(queues[i]);
-        error = error != 0 ? error : rd_kafka_event_error(answer);
-        error = error != 0 ? error : positions_take(self, answer);
-        rd_kafka_event_destroy(answer);
-    }
-    return error;
-}
-
-static int by_name(const void *a, const void *b)
-{
-    return strcmp(rd_kafka_ConsumerGroupListing_group_id(*(const void *const *) a),
-                  rd_kafka_ConsumerGroupListing_group_id(*(const void *const *) b));
-}
-
-static rd_kafka_resp_err_t positions_read(struct source *self)
-{
-    HASH_EACH (struct positions, known, self->positions) {
-        buf_release(&known->groups);
-    }
-    /* It never joins. Without a group, librdkafka 2.0 crashes when a coordinator has moved. */
-    const rd_kafka_metadata_t *brokers = NULL;
-    LOCAL_BUF(ignored);
-    if (!login_client(self->groups_conf, "group.id=railgun-copier", &self->groups, &ignored) ||
-        rd_kafka_metadata(self->groups, false, NULL, &brokers, SOURCE_TIMEOUT_MS) != 0) {
-        return RD_KAFKA_RESP_ERR__TRANSPORT;
-    }
-    rd_kafka_metadata_destroy(brokers); /* the client now knows whom to ask */
-    rd_kafka_queue_t *queue = rd_kafka_queue_new(self->groups);
-    rd_kafka_ListConsumerGroups(self->groups, NULL, queue);
-    rd_kafka_event_t *answer = answer_from(queue);
-    rd_kafka_resp_err_t error = rd_kafka_event_error(answer);
-    if (error == 0) {
-        size_t count = 0;
-        const rd_kafka_error_t **errors = rd_kafka_ListConsumerGroups_result_errors(answer, &count);
-        error = count != 0 ? rd_kafka_error_code(*errors) : error;
-        const rd_kafka_ConsumerGroupListing_t **groups =
-            rd_kafka_ListConsumerGroups_result_valid(answer, &count);
-        if (count != 0) {
-            qsort((void *) groups, count, sizeof(void *), by_name);
-        }
-        for (size_t i = 0; error == 0 && i < count; i += GROUPS_AT_ONCE) {
-            error = positions_ask(self, groups + i, min_u64(count - i, GROUPS_AT_ONCE));
-        }
-    }
-    rd_kafka_event_destroy(answer);
-    /* The list silently omits the groups of an offline partition of __consumer_offsets. The mirror
-     * may lack the right to describe that topic, so probe each partition instead. */
-    if (error == 0) {
-        error = positions_ask(self, NULL, OFFSETS_PARTITIONS);
-        error = error == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED ? RD_KAFKA_RESP_ERR_NO_ERROR
-                                                                      : error;
-    }
-    return error == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE ? RD_KAFKA_RESP_ERR_NO_ERROR : error;
-}
-
-int admin_groups(const struct reader *reader, uint64_t since_us, struct buf *groups,
-                 struct buf *why)
-{
-    struct source *self = reader->source;
-    lock_take(&self->positions_lock);
-    if (self->positions_us < since_us) {
-        self->positions_us = client_now_us();
-        self->positions_error = positions_read(self);
-    }
-    /* A client forgets neither a former coordinator nor a broker that has left. */
-    if (self->positions_error != 0 && self->groups != NULL) {
-        rd_kafka_destroy_flags(self->groups, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE);
-        self->groups = NULL;
-    }
-    const struct positions *known = hash_get(self->positions, span_of(reader->stream));
-    buf_append(groups, known != NULL ? buf_span(&known->groups) : span_of(""));
-    int result = kafka_check(self->positions_error, "read the positions of the groups", why);
-    lock_give(&self->positions_lock);
-    return result;
 }

@@ -81,14 +81,25 @@ static rd_kafka_message_t *first_message(const struct reader *reader, rd_kafka_q
     }
 }
 
-static rd_kafka_resp_err_t receive(const struct reader *reader, rd_kafka_queue_t *queue,
-                                   uint64_t below, size_t bytes_max, struct page *page)
+/* Another replica may have other records, and the list of leaders is not always up to date. */
+static void note_sender(struct reader *reader, const rd_kafka_message_t *message)
+{
+    int64_t sender = (int64_t) rd_kafka_message_broker_id(message) + 1;
+    if (sender > 0) {
+        reader->moves += reader->sender != 0 && reader->sender != sender;
+        reader->sender = sender;
+    }
+}
+
+static rd_kafka_resp_err_t receive(struct reader *reader, rd_kafka_queue_t *queue, uint64_t below,
+                                   size_t bytes_max, struct page *page)
 {
     rd_kafka_message_t *message = first_message(reader, queue);
     rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR__TIMED_OUT;
     uint64_t until_us = client_now_us() + FILL_MS * UINT64_C(1000);
     while (message != NULL) {
         uint64_t offset = (uint64_t) message->offset + 1;
+        note_sender(reader, message);
         page->is_at_end = message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF;
         error = page->is_at_end ? RD_KAFKA_RESP_ERR_NO_ERROR : message->err;
         if (error == 0 && (page->is_at_end || offset >= below)) {
@@ -106,7 +117,7 @@ static rd_kafka_resp_err_t receive(const struct reader *reader, rd_kafka_queue_t
     return error;
 }
 
-static rd_kafka_resp_err_t consume(const struct reader *reader, uint64_t below, size_t bytes_max,
+static rd_kafka_resp_err_t consume(struct reader *reader, uint64_t below, size_t bytes_max,
                                    struct page *page)
 {
     rd_kafka_t *client = bytes_max == 0 ? reader->source->singles : reader->source->pages;
@@ -127,7 +138,7 @@ static rd_kafka_resp_err_t consume(const struct reader *reader, uint64_t below, 
 }
 
 /* An offset that is out of range is either below the first one, or beyond the end. */
-static int fetch(const struct reader *reader, uint64_t below, size_t bytes_max, struct page *page,
+static int fetch(struct reader *reader, uint64_t below, size_t bytes_max, struct page *page,
                  struct buf *why)
 {
     rd_kafka_resp_err_t error;
@@ -141,6 +152,7 @@ static int fetch(const struct reader *reader, uint64_t below, size_t bytes_max, 
         }
         page->next = first;
     }
+    reader->error = error;
     return kafka_check(error, "read the partition", why);
 }
 
@@ -167,10 +179,11 @@ static int set_size(struct reader *reader, size_t bytes_max, struct page *page, 
 int fetch_page(struct reader *reader, size_t bytes_max, struct page *page, struct buf *why)
 {
     int result = fetch(reader, UINT64_MAX, bytes_max, page, why);
-    if (page->count != 0 || page->from != reader->gap_end) {
-        reader->gap_from = page->count != 0 ? page_offset(page, page->count - 1) + 1 : page->from;
+    if (page->from >= reader->gap_end) { /* a sweep goes back */
+        uint64_t from = page->from == reader->gap_end ? reader->gap_from : page->from;
+        reader->gap_from = page->count != 0 ? page_offset(page, page->count - 1) + 1 : from;
+        reader->gap_end = page->next;
     }
-    reader->gap_end = page->next;
     return result == 0 && page->takes_sizes && page->count != 0
                ? set_size(reader, bytes_max, page, why)
                : result;

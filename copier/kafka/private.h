@@ -9,6 +9,7 @@
 #include "copier/page.h"
 
 enum { TEXT_SIZE = 400 };
+#define SHARE_STATE_TOPIC "__share_group_state"
 
 struct source {
     rd_kafka_t *admin;       /* its ends include open transactions */
@@ -16,16 +17,21 @@ struct source {
     rd_kafka_t *singles;     /* fetches little */
     _Atomic uint64_t closed; /* how many sockets `pages` has closed */
 
-    pthread_mutex_t topics_lock;
-    const rd_kafka_metadata_t *topics;
-    uint64_t topics_us;
+    struct groups *groups;
+    _Atomic uint64_t asked_us; /* as source_list_asked_us */
+    atomic_bool has_failed;    /* so `topics` may be out of date */
+    atomic_bool lacks_ids;     /* librdkafka is too old */
 
-    pthread_mutex_t positions_lock;
-    rd_kafka_conf_t *groups_conf;
-    rd_kafka_t *groups;     /* asks for the positions; NULL after a failure */
-    struct hash *positions; /* by stream */
-    rd_kafka_resp_err_t positions_error;
-    uint64_t positions_us;
+    pthread_mutex_t lock; /* for these four */
+    struct topics *topics;
+    struct buf brokers;
+    uint64_t brokers_sum; /* a hash of them */
+    struct buf remarks;   /* on groups that belong to no stream */
+
+    /* only for the thread that lists */
+    uint64_t topics_us;
+    uint64_t ends_sum;
+    bool is_idle;
 };
 
 struct reader {
@@ -33,7 +39,10 @@ struct reader {
     char *stream;
     char *topic;
     int32_t partition;
-    uint64_t gap_from; /* the last pages had no record from here to before `gap_end` */
+    rd_kafka_resp_err_t error; /* of the last fetch */
+    int64_t sender;            /* the broker of the last record, plus 1 */
+    uint64_t moves;            /* how often that has changed */
+    uint64_t gap_from;         /* the last pages had no record from here to before `gap_end` */
     uint64_t gap_end;
     struct sample { /* the last records whose size in Kafka was estimated */
         uint64_t from;
@@ -61,11 +70,41 @@ void login_explain(const char *error, char cause[TEXT_SIZE]);
 bool login_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **client,
                   struct buf *why);
 
-/* admin.c: append a topic's settings as lines, or a partition's groups as a SourceState. */
+/* admin.c: wait for the answer to a request, which has a deadline. Destroys the queue. */
+rd_kafka_event_t *admin_answer(rd_kafka_queue_t *queue);
+/* The options of a request to this broker; -1: librdkafka chooses one. */
+rd_kafka_AdminOptions_t *admin_options(rd_kafka_t *client, int32_t broker);
+/* Append a topic's settings as lines. */
 int admin_settings(const struct reader *reader, int32_t leader, struct buf *settings,
-                   struct buf *why);
-int admin_groups(const struct reader *reader, uint64_t since_us, struct buf *groups,
-                 struct buf *why);
+                   struct buf *remarks, struct buf *why);
+void admin_group_settings(rd_kafka_t *client, const char *group, struct buf *remarks);
+/* Say what may be hidden from the login. `sees_any_group`: it may describe a made-up one. */
+void admin_rights(rd_kafka_t *client, bool sees_any_group, struct buf *remarks);
+
+/* topics.c: ask for all topics, if that is due. The other calls need one success. */
+rd_kafka_resp_err_t topics_refresh(struct source *self, const struct source_list *list);
+void topics_list(struct source *self, struct source_list *list);
+/* The topic of a stream. Free it with mem_free. */
+char *topics_name_of(struct source *self, const char *stream, int32_t *ret_partition);
+/* Set the empty buffer `name`. Returns false if no wanted topic has this ID. */
+bool topics_name_by_id(struct source *self, struct span id, struct buf *name);
+struct listed {
+    int partitions; /* of the topic; 0: the partition is not listed, or not wanted */
+    int32_t leader;
+    int factor;
+    struct uuid id; /* nil: unknown */
+};
+struct listed topics_find(struct source *self, const char *name, int32_t partition);
+/* Returns the error for a partition that is not listed. */
+int topics_explain_missing(const struct reader *reader, struct buf *why);
+
+/* positions.c: takes `conf`. */
+struct groups *positions_new(struct source *source, rd_kafka_conf_t *conf);
+/* Make source.remarks newer than source.asked_us. If that fails, so does positions_of. */
+void positions_refresh(struct groups *self);
+/* Append a partition's groups as a SourceState. */
+int positions_of(const struct reader *reader, uint64_t since_us, struct buf *groups,
+                 struct buf *remarks, struct buf *why);
 
 /* fetch.c */
 int fetch_page(struct reader *reader, size_t bytes_max, struct page *page, struct buf *why);

@@ -8,7 +8,7 @@
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/replicas.h"
-#include "frontd/kafka_admin/definitions.h"
+#include "common/gateways/kafka_definitions.h"
 
 enum { REPLICAS_USUAL = 3, REPLICAS_MAX = 5 };
 

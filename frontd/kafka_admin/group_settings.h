@@ -6,7 +6,7 @@
 #include "common/gateways/kafka_share.h"
 
 #include "frontd/kafka/call.h"
-#include "frontd/kafka_admin/definitions.h"
+#include "common/gateways/kafka_definitions.h"
 
 #define CONSUMER_HEARTBEAT_MS "consumer.heartbeat.interval.ms"
 #define CONSUMER_SESSION_MS   "consumer.session.timeout.ms"

@@ -11,7 +11,7 @@
 #include "common/base/str.h"
 
 #include "common/packed/codecs.h"
-#include "frontd/kafka_admin/definitions.h"
+#include "common/gateways/kafka_definitions.h"
 
 enum { SHORT_BYTES = 1024, SHARED_MAX = 16, ZSTD_LEVEL = 15 };
 

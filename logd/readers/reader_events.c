@@ -1,7 +1,7 @@
 /* reader_events: see the header. Owns nothing. */
 #include "logd/readers/reader_events.h"
 
-#include "logd/readers/peaks.h"
+#include "logd/stream/peaks.h"
 #include "logd/readers/readers.h"
 #include "logd/readers/remove_request.h"
 #include "logd/stream/body.h"

@@ -6,7 +6,7 @@
 #include "logd/keys/key_search.h"
 #include "logd/keys/selection.h"
 #include "logd/stream/read_rate.h"
-#include "logd/readers/peaks.h"
+#include "logd/stream/peaks.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
 

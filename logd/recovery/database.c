@@ -12,7 +12,7 @@
 #include "logd/stream/group_index.h"
 #include "logd/ids/ids.h"
 #include "logd/ids/origins.h"
-#include "logd/readers/peaks.h"
+#include "logd/stream/peaks.h"
 #include "logd/recovery/release.h"
 
 enum {

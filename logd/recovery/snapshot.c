@@ -7,7 +7,7 @@
 #include "logd/base/clocks.h"
 #include "logd/recovery/database.h"
 #include "logd/stream/body.h"
-#include "logd/readers/peaks.h"
+#include "logd/stream/peaks.h"
 #include "logd/stream/snapshot_part.h"
 
 enum {

@@ -6,6 +6,7 @@
 #include "common/store/steady.h"
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
+#include "logd/stream/segments.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/table.h"
 #include "logd/stream/wants.h"
@@ -184,6 +185,7 @@ static uint64_t age_cut(struct retained *retained, uint64_t now_ms, uint64_t *re
         *ret_again_ms = RETENTION_AGAIN_MS;
         return first;
     }
+    cut = segments_cut(stream, cut);
     uint64_t allowed = age_allowance(retained, now_ms);
     if (cut - first > allowed) {
         retained->is_behind = true;

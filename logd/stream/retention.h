@@ -8,7 +8,7 @@
  *   max_records  exact: the newest records stay
  *   max_bytes    the newest records that fit stay (size.h), and the newest one in any case
  *   max_age_ms   by stored times, exact to the batch. Removal may be late by 1 % of max_age_ms, or
- *                by 1 s if that is longer, but never by more than 60 s
+ *                by 1 s if that is longer, but never by more than 60 s. See also segments.h
  *   ACKED        removes what every durable group has settled, and nothing else unless the stream
  *                forces its other limits. It stops at a record that no group's filter matches
  *   INTEREST     the same, but it does not stop there, and also waits for in-memory groups.

@@ -255,6 +255,20 @@ uint64_t size_cut(struct stream *stream, uint64_t excess)
     return cut;
 }
 
+uint64_t size_go_back(struct stream *stream, uint64_t end, uint64_t bytes)
+{
+    const struct sums *sums = sums_of(stream);
+    uint64_t passed = 0;
+    for (size_t i = sums->count; i-- > 0;) {
+        const struct sum *run = &sums->items[i];
+        passed += run->state == SUM_EXACT && run->end <= end ? run->size : 0;
+        if (passed >= bytes) {
+            return max_u64(run->first, stream->first_offset);
+        }
+    }
+    return stream->first_offset;
+}
+
 /* --- showing --- */
 
 static uint64_t scaled(uint64_t size, uint64_t part, uint64_t whole)

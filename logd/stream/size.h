@@ -29,6 +29,8 @@ bool size_count(struct stream *stream, uint64_t *ret_size);
 /* Directly after size_count: the first offset to keep, if `excess` bytes must go. It is lower if
  * records cannot be read now. */
 uint64_t size_cut(struct stream *stream, uint64_t excess);
+/* An offset from which at least `bytes` lie below `end`, or else the first one. Reads nothing. */
+uint64_t size_go_back(struct stream *stream, uint64_t end, uint64_t bytes);
 
 /* The size, with an estimate for what is not counted yet. Followers may ask, too. */
 uint64_t size_shown(struct stream *stream);

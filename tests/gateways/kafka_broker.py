@@ -16,6 +16,8 @@ from kafka.record import default_records, util  # type: ignore[import]
 
 FETCH, OFFSETS, METADATA, POSITIONS, COORDINATOR, GROUPS, VERSIONS = 1, 2, 3, 9, 10, 16, 18
 HIGHEST = {0: 3, FETCH: 4, OFFSETS: 2, METADATA: 1, POSITIONS: 2, COORDINATOR: 0, GROUPS: 0}
+DESCRIBE = 15
+HIGHEST[DESCRIBE] = 0
 NO_COORDINATOR, NOT_COORDINATOR = 15, 16
 IN_TRANSACTION, MARKER = 16, 48
 PRODUCER = 7
@@ -126,6 +128,9 @@ class Brokers:
             return pack("h", NO_COORDINATOR * is_offline) + self.broker(self.coordinator)
         if key == GROUPS:
             return pack("h", 0) + array(*[text("g") + text("consumer")] * coordinates)
+        if key == DESCRIBE:
+            state = text("g") + text("Empty") + text("consumer") + text("") + array()
+            return array(pack("h", 0 if coordinates else NOT_COORDINATOR) + state)
         if key == POSITIONS:
             found = [topic + array(pack("iqhh", 0, self.position, 0, 0))] * (group == b"g")
             return array(*found * coordinates) + pack("h", 0 if coordinates else NOT_COORDINATOR)

@@ -1,8 +1,10 @@
 """Mirrors from Kafka's protocol. The source is our own gateway, or a mock cluster."""
 
+import random
 import re
 import shlex
 import subprocess
+import time
 from typing import Any
 
 import confluent_kafka as rd  # type: ignore[import]
@@ -10,7 +12,7 @@ from confluent_kafka import admin
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
 from kafka_broker import IN_TRANSACTION, OFFSETS, Brokers, partition_of
 from kafka_test import token_of
-from kafka_topics_test import BROKER, DELETE, OF_ALL, OWN, change, create, entries
+from kafka_topics_test import BROKER, DELETE, OF_ALL, OWN, change, create, entries, spec
 
 
 def at(node: Node) -> dict[str, Any]:
@@ -105,6 +107,41 @@ def test_the_defaults_of_brokers_do_not_become_the_settings_of_a_topic(old: Node
         assert shown["retention.ms"][:2] == ("9000000", OF_ALL) and shown["segment.ms"][1] == OWN
 
 
+def test_limits_remove_nothing_that_kafka_would_keep(old: Node) -> None:
+    def write(node: Node, topic: str, *hours: int) -> None:
+        producer = rd.Producer(at(node))
+        for ahead in hours:
+            timestamp = int(time.time() + ahead * 3600) * 1000
+            producer.produce(f"kept.{topic}", noise.randbytes(40000), None, 1, timestamp=timestamp)
+        assert producer.flush(PATIENCE) == 0
+
+    def count(topic: str) -> int:
+        return len(records(new.address("kafka"), f"kept.{topic}", "-f", "%o\n"))
+
+    noise = random.Random(1)
+    ages = {"mixed": [-48] * 9 + [0], "ahead": [9] * 10, "old": [-48]}
+    ages["long"] = [*range(-60, -41), 0]
+    for topic, hours in ages.items():
+        segment = ["segment.bytes=160000"] * (topic == "long")
+        assert create(old, f"kept.{topic}", "retention.ms=86400000", *segment) == 0
+        write(old, topic, *hours)
+    assert create(old, "kept.size", "retention.bytes=5000", "segment.bytes=2000") == 0
+    with Node() as new:
+        source = f"kafka://{old.address('kafka')}"
+        new.adminctl("mirror", "ensure", "kept", "--from", source, "--streams", "kept.#")
+        new.adminctl("mirror", "promote", "kept")
+        wait_for(lambda: count("old") == 0 and count("long") < 10)
+        write(new, "old", 0, 9, 0)
+        for topic in "ahead", "old", "size":
+            assert change(new, f"kept.{topic}", "retention.ms=1") == 0
+        wait_for(lambda: count("old") == 2)
+        assert count("mixed") == count("ahead") == 10 and count("long") > 4
+        assert spec(new, "kept.size._p1")["max_bytes"] == 7000
+        assert entries(new, "kept.size")["retention.bytes"][0] == "5000"
+        assert change(new, "kept.size", "retention.bytes=4000") == 0
+        assert spec(new, "kept.size._p1")["max_bytes"] == 4000
+
+
 def test_a_topic_whose_name_is_mapped_is_copied(old: Node) -> None:
     client, name = admin.AdminClient(at(old)), "odd..name"
     client.create_topics([admin.NewTopic(name, 2, 1)])[name].result()
@@ -162,12 +199,12 @@ def test_positions_follow_their_coordinator(new: Node) -> None:
         wait_for(lambda: re.search(rf"floor +{old.position}", attempt(new, *info)))
 
     old = Brokers()
-    assert mirror(new, "real", old.address).startswith("0 ")
+    assert mirror(new, "real", f"127.0.0.1:{old.ports[1]}").startswith("0 ")
     commit()
     old.coordinator = 1
     commit()
     old.coordinator = 0
-    old.stop(1)
+    old.stop(1)  # the only one that the mirror was given
     commit()
     assert len(old.fetchers) <= 2, "the copier has crashed"
     forget(new, "real")

@@ -1,5 +1,6 @@
 /* The rules of copying, with a source like Kafka and a copy in memory. A stream is a text: each
- * letter is a record with that key, and a dot is an offset without a record. */
+ * letter is a record with that key, and a dot is an offset without a record. A digit is a tombstone:
+ * 1 for the key a, 2 for b. */
 #include "client/conn/call.h"
 #include "common/base/err.h"
 #include "common/base/minmax.h"
@@ -16,7 +17,7 @@ static struct {
     const char *at_state;   /* the same, right before the next state */
     bool then_reconnects;
     const char *id;
-    uint64_t first, floor, per_key, lag_max_ms, connection, since_us;
+    uint64_t first, floor, per_key, lag_max_ms, connection, since_us, peeks;
     uint64_t page_max; /* offsets */
     bool shows_removals, lacks_state;
 } far;
@@ -25,7 +26,7 @@ static struct {
     char text[TEXT_SIZE];
     char id[TEXT_SIZE];
     uint64_t floor, per_key, per_key_of_page;
-    bool has_problem;
+    bool has_problem, is_old;
     struct copy_info_view info;
 } home;
 
@@ -39,7 +40,12 @@ static uint64_t end_of(const char *text)
 
 static void append(struct buf *batch, const char *text, uint64_t offset)
 {
-    batch_append(batch, span_of("v"), span_of(""), span_make(text + offset - 1, 1), span_of(""));
+    bool is_null = text[offset - 1] <= '9';
+    char key = (char) (is_null ? text[offset - 1] - '1' + 'a' : text[offset - 1]);
+    LOCAL_BUF(extras);
+    VIEW_WRITE(&extras, record, .is_null = is_null);
+    batch_append(batch, span_of(is_null ? "" : "v"), span_of(""), span_make(&key, 1),
+                 buf_span(&extras));
 }
 
 /* --- the source --- */
@@ -123,6 +129,7 @@ static int far_read(struct reader *reader, size_t bytes_max, struct page *page, 
 static int far_peek(struct reader *reader, uint64_t below, struct page *page, struct buf *why)
 {
     (void) reader, (void) why;
+    far.peeks++;
     far_fill(page, below, 1);
     return 0;
 }
@@ -136,14 +143,16 @@ static int home_store(struct restore_view page)
     }
     ck_assert_uint_eq(page.base_offset, end_of(home.text));
     home.per_key_of_page = home.per_key;
-    for (struct span key;; home.text[strlen(home.text)] = (char) key.data[0]) {
+    for (struct batch_record record;;) {
         uint64_t skip;
         if (page.skips.count != 0 && view_next_number(&page.skips, &skip)) {
             memset(home.text + strlen(home.text), '.', skip);
         }
-        if (batch_next_key(&page.batch, &key) != 1) {
+        if (batch_next(&page.batch, &record) != 1) {
             return 0;
         }
+        home.text[strlen(home.text)] =
+            (char) (record.key.data[0] + (record.is_null ? '1' - 'a' : 0));
     }
 }
 
@@ -174,7 +183,8 @@ static int home_copy(struct copy_view ask, struct buf *out)
     info->complete_us = max_u64(info->complete_us, ask.complete_us);
     info->now_us = now_us;
     info->lag_ms = (now_us - info->complete_us) / 1000;
-    VIEW_WRITE(out, copy_ok, .next_offset = end_of(home.text), .copy_view = info);
+    VIEW_WRITE(out, copy_ok, .next_offset = end_of(home.text), .copy_view = info,
+               .takes_sizes = !home.is_old);
     return result;
 }
 
@@ -218,7 +228,8 @@ uint64_t client_now_us(void)
 
 void test_begin(void)
 {
-    static const struct source_type type = {.open = far_open,
+    static const struct source_type type = {.is_kafka = true,
+                                            .open = far_open,
                                             .close = far_close,
                                             .connection = far_connection,
                                             .describe = far_describe,
@@ -387,37 +398,125 @@ TEST(retention_may_pass_a_copy_of_kafka_only_for_a_minute)
     ck_assert(home.info.diverged);
 }
 
-TEST(a_copy_that_may_miss_tombstones_stops)
+TEST(an_identity_lets_retention_pass_a_copy_but_is_stored_only_at_level_5)
 {
+    far.id = "id";
+    home.is_old = true;
+    turn(1, "a", "a");
+    ck_assert_str_eq(home.id, "");
+    home.is_old = false;
+    turn(1, "ab", "ab");
+    turn(1, "abc", "abc");
+    far.first = 5;
+    turn(999, "....e", "....e");
+    far.id = ""; /* the next copier cannot see it */
+    turn(1, "....ef", "....ef");
+}
+
+static void copy_compacted(const char *text)
+{
+    far.per_key = 1;
     far.lag_max_ms = 100000;
-    turn(200, "a", "a");
-    turn(99, "ab", "ab");
-    turn(200, "ab", "ab");
-    turn(101, "ab.c", "ab");
-    ck_assert(home.info.diverged);
+    turn(1, text, text);
+    ck_assert(!sweep_is_in_doubt(&copy));
+}
+
+TEST(a_copy_that_may_miss_tombstones_loses_their_values)
+{
+    copy_compacted("ab");
+    turn(101, ".b.c", "ab.c");
+    turn(10, ".b.c", ".b.c");
+    ck_assert(home.info.frozen == 1 && !home.info.diverged);
 }
 
 TEST(no_tombstone_is_missed_without_a_gap_or_while_only_positions_lag)
 {
-    far.lag_max_ms = 100000;
-    turn(1, "a", "a");
+    copy_compacted("a");
     turn(200, "ab", "ab");
+    ck_assert(!sweep_is_in_doubt(&copy));
     far.lacks_state = true;
     turn(60, "ab.c", "ab.c");
     turn(60, "ab.c.d", "ab.c.d");
+    ck_assert(!sweep_is_in_doubt(&copy));
 }
 
-TEST(many_idle_partitions_are_compared_seldom_but_before_any_change)
+TEST(a_doubt_outlives_its_copier_and_delays_the_promotion)
 {
-    for (int change = 0; change < 3; change++) {
+    copy_compacted("ab");
+    far.connection++;
+    turn(1, "a..c", "ab.c");
+    ck_assert(sweep_is_in_doubt(&copy));
+    copy_reset(&copy);
+    far.page_max = 1;
+    turn(1, "a..c", "ab.c");
+    turn(10, "a..c", "ab.c");
+    for (int i = 0; i < 3; i++) {
+        ck_assert_uint_eq(home.info.frozen, 0);
+        turn(10, "a..c", "a..c");
+    }
+    ck_assert_uint_eq(home.info.frozen, 1);
+}
+
+TEST(a_sweep_keeps_tombstones_and_waits_for_newer_values)
+{
+    copy_compacted("a1bc");
+    copy_reset(&copy);
+    far.page_max = 1;
+    turn(1, "a1bc", "a1bc");
+    turn(1, "a1bc", "a1bc");
+    turn(1, "..bc", "a1bc");
+    turn(1, "...cdb", "a1bcd");
+    turn(1, "...cdb", "a1.cdb");
+}
+
+TEST(a_doubt_lasts_while_a_replica_has_a_tombstone_that_the_copy_lacks)
+{
+    copy_compacted("a");
+    turn(101, "..c", "a.c");
+    far.connection++;
+    for (int i = 0; i < 4; i++) {
+        turn(10, "a1c", "a.c");
+    }
+    ck_assert_uint_eq(home.info.frozen, 0);
+    turn(10, "..c", "..c");
+    ck_assert_uint_eq(home.info.frozen, 1);
+}
+
+TEST(a_sweep_that_is_slower_than_the_tombstones_is_repeated)
+{
+    copy_compacted("a");
+    turn(101, "..c", "a.c");
+    far.connection++;
+    far.page_max = 1;
+    turn(1, "a1c", "a.c");
+    turn(1, "a1c", "a.c");
+    far.page_max = TEXT_SIZE;
+    turn(101, "..c", "a.c");
+    turn(1, "..c", "..c");
+    ck_assert(!sweep_is_in_doubt(&copy));
+}
+
+TEST(verifying_waits_for_a_sweep)
+{
+    copy_compacted("ab");
+    home.info.verified = copy.info.verified = 1;
+    turn(101, ".b.c", "ab.c");
+    turn(1, ".b.c", ".b.c");
+    ck_assert_uint_eq(home.info.verified, MIRROR_VERIFIED);
+}
+
+TEST(an_idle_partition_is_compared_only_before_a_change)
+{
+    for (int change = 0; change < 4; change++) {
         test_begin();
-        copy.mirror->jobs = 1000;
+        copy.mirror->jobs = change < 2 ? 1 : 1000;
         turn(1, "a", "a");
-        turn(5, "a", "a");
-        turn(20, "x", "a");
-        ck_assert(!home.info.diverged);
-        far.floor = change == 0;
-        turn(change == 1 ? 10 : 5, change == 2 ? "xy" : "x", "a");
+        far.peeks = 0;
+        turn(50, "a", "a");
+        turn(20, "a", "a");
+        ck_assert_uint_eq(far.peeks, 0);
+        far.floor = change % 2 == 0;
+        turn(5, change % 2 == 0 ? "x" : "xy", "a");
         ck_assert(home.info.diverged && home.floor == 0);
         copy.mirror->jobs = 0;
         test_end();

@@ -1,7 +1,7 @@
 /* The result never depends on the form: two streams get the same records, one of them mostly in
  * packed batches. Both then go through the same steps, and are read in every way. */
 #include "common/wire/client.pb-c.h"
-#include "logd/readers/peaks.h"
+#include "logd/stream/peaks.h"
 #include "logd/readers/verify.h"
 #include "logd/records/unpacked.h"
 #include "logd/recovery/seal.h"

@@ -12,7 +12,7 @@
 #include "logd/consumers/groups.h"
 #include "logd/ids/private.h"
 #include "logd/recovery/snapshot.h"
-#include "logd/readers/peaks.h"
+#include "logd/stream/peaks.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/cluster_lib.h"
 

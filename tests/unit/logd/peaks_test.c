@@ -4,7 +4,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
-#include "logd/readers/peaks.h"
+#include "logd/stream/peaks.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/shipping.h"
 

@@ -5,8 +5,8 @@
  * only the ranges whose peak is high enough, and those without a peak. Records get their peak when
  * they are applied. The others get it from the first search that reads them: those of an earlier
  * release, of a restore from the object store, and the last ones before a crash. */
-#ifndef LOGD_READERS_PEAKS_H
-#define LOGD_READERS_PEAKS_H
+#ifndef LOGD_STREAM_PEAKS_H
+#define LOGD_STREAM_PEAKS_H
 
 #include "common/wire/batch.h"
 #include "logd/stream/pick.h"
@@ -30,5 +30,7 @@ void peaks_read(struct stream *stream, struct span state);
  * Damaged records are passed over. Errors: those of read_rate_scan. */
 int peaks_search(struct stream *stream, uint64_t wanted_ms, uint64_t *offset, uint64_t end,
                  struct pick *pick, uint64_t *ret_corrupt_last);
+/* The offset at which that search would read a known peak next; 0: it would not. */
+uint64_t peaks_next_known(struct stream *stream, uint64_t wanted_ms, uint64_t end);
 
 #endif

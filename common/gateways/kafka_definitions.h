@@ -1,7 +1,7 @@
-/* definitions: the types, ranges and defaults of Kafka's settings. The same rows check values and
- * describe them. No I/O. */
-#ifndef FRONTD_KAFKA_ADMIN_DEFINITIONS_H
-#define FRONTD_KAFKA_ADMIN_DEFINITIONS_H
+/* kafka_definitions: the types, ranges and defaults of Kafka's settings. The same rows check values
+ * and describe them. No I/O. */
+#ifndef COMMON_GATEWAYS_KAFKA_DEFINITIONS_H
+#define COMMON_GATEWAYS_KAFKA_DEFINITIONS_H
 
 #include "common/base/buf.h"
 

@@ -1,6 +1,6 @@
 /* peaks: see the header. A peak may be too high, which costs a search some time. It must never be
  * too low. */
-#include "logd/readers/peaks.h"
+#include "logd/stream/peaks.h"
 
 #include "logd/stream/body.h"
 #include "logd/stream/read_rate.h"
@@ -130,6 +130,12 @@ static struct range choose(struct stream *stream, uint64_t from, uint64_t end, u
         }
     }
     return best;
+}
+
+uint64_t peaks_next_known(struct stream *stream, uint64_t wanted_ms, uint64_t end)
+{
+    struct range peak = choose(stream, stream->first_offset, end, wanted_ms);
+    return peak.value != PEAKS_HIGHEST ? peak.first : 0;
 }
 
 /* Pick the first record that is late enough. If there is none, the page gets a lower peak. */

@@ -1,6 +1,6 @@
-/* definitions: see the header. A setting that only permits or tunes something is kept without
+/* kafka_definitions: see the header. A setting that only permits or tunes something is kept without
  * effect. Must refuse a value whose promise would be broken in silence. */
-#include "frontd/kafka_admin/definitions.h"
+#include "common/gateways/kafka_definitions.h"
 
 #include <inttypes.h>
 #include <math.h>
