@@ -19,7 +19,6 @@ static void pause_end(struct wheel_timer *timer, void *ud)
         call->is_in_vain = false;
         answer.type = BODY(ERROR);
         answer.error = ERR_NO_QUORUM;
-        answer.detail = span_of(JET_TOO_FEW);
     }
     gateway_deliver(call->jet->client, &answer);
 }

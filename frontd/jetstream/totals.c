@@ -11,7 +11,9 @@ enum {
     COUNT_MS = 10000, /* a count goes on after the request, for later ones */
     SMALL_RECORDS = 10000,
     SMALL_BYTES = 64 << 20,
-    BYTES_MAX = 1 << 30, /* logd may have to read all of it, even from the object store */
+    BYTES_MAX = 1 << 30,  /* logd may have to read all of it, even from the object store */
+    PAGES_MAX = 8,        /* each takes a turn of logd; very many subjects need more, */
+    GIVEN_UP_MS = 600000, /* and are then left alone */
     /* A stream that is not small rests so many times as long as it was counted, */
     REST_FACTOR = 50,
     OWED_MS_MAX = 2 * REST_FACTOR * WAIT_MS, /* but may owe so much rest */
@@ -23,6 +25,7 @@ struct jet_totals {
         uint64_t subjects; /* 0: not known */
         uint64_t state;    /* of the stream when that count began */
         uint64_t rested_ms;
+        uint64_t next_ms; /* no count begins before: one may be running, or was given up */
     } slots[SLOTS];
 };
 
@@ -60,10 +63,14 @@ static void counted(struct jet_call *counter, const struct gateway_answer *answe
     const struct gateway_frame *pause = hash64_get(jet->client->asked, counter->offset);
     if (!is_small(&info)) {
         uint64_t took_ms = loop_now_ms(jet->frontd->loop) + COUNT_MS - counter->scan.until_ms;
+        self->next_ms = 0;
         self->rested_ms += REST_FACTOR * took_ms;
         self->rested_ms -= min_u64(self->rested_ms, (uint64_t) REST_FACTOR * WAIT_MS);
     }
-    if (answer->error == 0) {
+    if (answer->error == 0 && read_ok_view(answer->body).next_offset < counter->scan.end) {
+        self->subjects = 0;
+        self->next_ms = loop_now_ms(jet->frontd->loop) + GIVEN_UP_MS;
+    } else if (answer->error == 0) {
         self->subjects = counter->scan.count;
         self->state = state_of(&info);
     }
@@ -78,7 +85,7 @@ static bool is_due(const struct total *self, const struct stream_info_view *info
 {
     return !info->has_keys && info->records != 0 && info->bytes <= BYTES_MAX &&
            self->state != state_of(info) &&
-           (is_small(info) || self->rested_ms <= now_ms + OWED_MS_MAX);
+           (is_small(info) || (self->next_ms <= now_ms && self->rested_ms <= now_ms + OWED_MS_MAX));
 }
 
 void jet_total_find(struct jet_call *call, jet_done_fn *done)
@@ -94,7 +101,8 @@ void jet_total_find(struct jet_call *call, jet_done_fn *done)
         done(call, &(struct gateway_answer){0});
         return;
     }
-    if (!is_small(&info)) { /* an estimate, which stays if the client leaves before the end */
+    if (!is_small(&info)) { /* estimates, which stay if the client leaves before the end */
+        self->next_ms = now_ms + COUNT_MS;
         self->rested_ms = max_u64(self->rested_ms, now_ms) + (uint64_t) REST_FACTOR * WAIT_MS;
     }
     struct jet_call *counter = jet_call_new(call->jet, span_of(""));
@@ -103,6 +111,7 @@ void jet_total_find(struct jet_call *call, jet_done_fn *done)
     buf_append(&counter->info, info.encoded);
     counter->offset = call->corr;
     counter->scan.only_counts = true;
+    counter->scan.pages_left = is_small(&info) ? 0 : PAGES_MAX;
     counter->scan.until_ms = now_ms + COUNT_MS;
     jet_scan(counter, 0, span_of(""), true, counted);
 }
