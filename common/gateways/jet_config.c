@@ -231,8 +231,8 @@ static uint64_t duration_ms(const struct jet_object *config, const char *name)
     return min_u64(jet_ms(config, name), DURATION_MS_MAX);
 }
 
-/* A native field may have a rounded or capped form of the stored setting. This function and the next
- * ones show the field only if it has another value, which a native client must have set. */
+/* A native field may have a rounded or capped form of the stored setting. This function and the
+ * next ones show the field only if it has another value, which a native client must have set. */
 static void duration_append(struct buf *out, const struct jet_object *stored, const char *name,
                             uint64_t ms)
 {

@@ -1,5 +1,5 @@
 /* jetstream_fuzz: any bytes as the settings of a stream and of a consumer. What is shown to clients
- * must be JSON, and must be accepted when they send it back. Also as the description of an object. */
+ * must be JSON, and must be accepted when they send it back. Also as an object's description. */
 #include "common/base/invariant.h"
 
 #include "common/gateways/jet_check.h"

@@ -179,7 +179,8 @@ def test_limits_become_interest(node: Node) -> None:
     peer.answer(peer.pull("turn.c", 2)[1], "+ACK")
     rules = "--rule", "allow ensure stream:turn", "--rule", "allow sub topic:#"
     client = Raw(node, auth_token=token_of(node, "app", *rules))
-    assert "manage" in client.request("$JS.API.STREAM.UPDATE.turn", interest)["error"]["description"]
+    error = client.request("$JS.API.STREAM.UPDATE.turn", interest)["error"]
+    assert "manage" in error["description"]
     assert peer.api("STREAM.UPDATE.turn", interest)["config"]["retention"] == "interest"
     details = {"deleted_details": True}
     wait_for(lambda: peer.api("STREAM.INFO.turn", details)["state"].get("deleted") == [2])
