@@ -22,6 +22,14 @@ enum { FORMAT_NOT_GIVEN = 99 };
             "one: " PUSH_SECRET_FORM                                                               \
     }
 
+#define HEADERS_FILE_OPTION(target)                                                                \
+    {                                                                                              \
+        "headers-file", 0, OPTION_TEXT, (target), "FILE",                                          \
+            "send the secret headers in FILE (-: standard input) with each request: lines such "   \
+            "as "                                                                                  \
+            "`Authorization: Bearer TOKEN`"                                                        \
+    }
+
 /* Describe a group that must be a push. Returns 0 or an exit code. */
 static int describe(struct ctl *ctl, Railgun__DescribeOk **ret_answer)
 {
@@ -81,16 +89,22 @@ static int secret_get(const char *path, struct buf *out)
     return result;
 }
 
+/* Returns 0 or an exit code. */
+static int headers_get(const char *path, struct buf *out)
+{
+    int result = node_conf_secret("--headers-file", path, out);
+    const char *reason = push_headers_problem(buf_span(out));
+    return result == 0 && reason != NULL ? ctl_usage("--headers-file: %s", reason) : result;
+}
+
 /* Put the headers of a file into a GroupSpec. Returns 0 or an exit code. */
 static int headers_put(const char *path, ProtobufCMessage *spec)
 {
     LOCAL_SECRET(text);
     LOCAL_SECRET(problem);
-    int result = node_conf_secret("--headers-file", path, &text);
-    const char *reason = push_headers_problem(buf_span(&text));
-    if (result == 0 &&
-        (reason != NULL || setting_put(spec, "push.headers", buf_text(&text), &problem) != 0)) {
-        result = ctl_usage("--headers-file: %s", reason != NULL ? reason : "not valid");
+    int result = headers_get(path, &text);
+    if (result == 0 && setting_put(spec, "push.headers", buf_text(&text), &problem) != 0) {
+        result = ctl_usage("--headers-file: not valid");
     }
     return result;
 }
@@ -147,6 +161,21 @@ static int ensure_send(struct ctl *ctl, Railgun__Ensure *request, const char *se
     return result;
 }
 
+/* The command that has made a push also gives its copy the secrets. A change needs a higher
+ * version, although the copy then keeps that of its source. */
+static void raise_version_of_copy(struct ctl *ctl, Railgun__Ensure *request)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, stored);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    Railgun__Describe ask = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                             .name = request->name, .group = request->group};
+    if (ASK_QUIETLY(ctl, &ask, &stored, &refusal) == 0 && stored->group != NULL &&
+        stored->group->spec != NULL && stored->group->spec->copied) {
+        request->has_version = true;
+        request->version = stored->group->version + 1;
+    }
+}
+
 static const char *given_url;
 static unsigned given_format = FORMAT_NOT_GIVEN;
 static const char *given_from;
@@ -160,9 +189,7 @@ static const struct option_spec push_ensure_specs[] = {
     {"from", 0, OPTION_TEXT, &given_from, "WHERE",
      "where a new push starts (default: first): " CTL_START_FORMS},
     SECRET_FILE_OPTION(&given_secret_file),
-    {"headers-file", 0, OPTION_TEXT, &given_headers_file, "FILE",
-     "send the secret headers in FILE (-: standard input) with each request: lines such as "
-     "`Authorization: Bearer TOKEN`"},
+    HEADERS_FILE_OPTION(&given_headers_file),
     ENSURE_VERSION_OPTION(&given_version),
 };
 
@@ -183,6 +210,9 @@ static int push_ensure(struct ctl *ctl)
     result =
         result != 0 || given_headers_file == NULL ? result : headers_put(given_headers_file, spec);
     result = result != 0 ? result : check_server(ctl, ctl->what);
+    if (result == 0 && (given_secret_file != NULL || given_headers_file != NULL)) {
+        raise_version_of_copy(ctl, &request);
+    }
     if (result == 0) {
         request.group_spec->push->has_format = given_format != FORMAT_NOT_GIVEN;
         request.group_spec->push->format = (Railgun__PushSpec__Format) given_format;
@@ -218,13 +248,21 @@ static int change_secrets(struct ctl *ctl, Railgun__PushSpec change)
     return result;
 }
 
-static const struct option_spec push_rotate_specs[] = {SECRET_FILE_OPTION(&given_secret_file)};
+static const struct option_spec push_rotate_specs[] = {
+    SECRET_FILE_OPTION(&given_secret_file),
+    HEADERS_FILE_OPTION(&given_headers_file),
+};
 
 static int push_rotate(struct ctl *ctl)
 {
     LOCAL_SECRET(secret);
     int result = secret_get(given_secret_file, &secret);
     Railgun__PushSpec change = {MESSAGE(push_spec), .secret = borrowed(buf_text(&secret))};
+    LOCAL_SECRET(headers);
+    if (result == 0 && given_headers_file != NULL) {
+        result = headers_get(given_headers_file, &headers);
+        change.headers = borrowed(buf_text(&headers));
+    }
     result = result != 0 ? result : change_secrets(ctl, change);
     if (result == 0) {
         result = show_result(ctl, "rotated", given_secret_file == NULL ? change.secret : NULL);
@@ -270,6 +308,12 @@ static void remedy_append(struct buf *out, const Railgun__GroupInfo *info)
         {"no_secret", "check its URL, and give its secret headers again if it had any; then",
          "rotate"},
     };
+    if (info->spec->copied) {
+        buf_append_text(out, info->push_secrets != 0 ? "promote its stream"
+                                                     : "before its stream is promoted, give it a "
+                                                       "secret and headers: adminctl push rotate");
+        return;
+    }
     if (span_is(span_or_empty(info->push_state), "unserved")) {
         buf_append_text(out, "start pushd on a node; if it runs, read its log");
     }
@@ -418,10 +462,11 @@ const struct command push_commands[] = {
      OPTIONS(resume_specs),
      .what = "resume push '$2' of stream '$1'",
      .run = pause_or_resume},
-    {.usage = "adminctl push rotate STREAM PUSH [--secret-file FILE]",
+    {.usage = "adminctl push rotate STREAM PUSH [--secret-file FILE] [--headers-file FILE]",
      .summary = "make a new secret; the previous one stays valid",
      .help = "Give a push a new secret, and become its maker. Requests are also signed with the "
-             "previous secret, until `push retire`. A restored push has no secret: this starts it.",
+             "previous secret, until `push retire`. A restored push has no secret: this starts it. "
+             "On a mirror's copy, it prepares the push for the promotion.",
      OPTIONS(push_rotate_specs),
      .what = "change the secret of push '$2' of stream '$1'",
      .run = push_rotate},

@@ -47,6 +47,7 @@ struct catalog {
     struct hash *namesakes;      /* one group for each path */
     size_t deleted_group_count;  /* the groups of deleted streams */
     uint64_t streams_serial;
+    uint64_t copied_serial;
     catalog_stream_fn *on_stream;
     void *ud;
     catalog_event_fn *on_event;
@@ -144,6 +145,7 @@ static void group_remove(struct catalog *self, struct group *group)
     (void) hash64_remove(self->groups, group->view.group_id);
     (void) hash64_remove(self->pushes, group->view.group_id);
     (void) hash_remove(group->of->groups, group->view.name);
+    self->copied_serial += group_spec_view(group->view.spec).copied;
     group->of->view.group_count--;
     mem_free(group->bytes);
     mem_free(group);
@@ -408,6 +410,7 @@ static int catalog_put_group(struct catalog *self, struct span message)
         memmem(message.data, message.size, "deliver_subject", strlen("deliver_subject")) != NULL) {
         (void) hash64_put(self->pushes, view.group_id, group);
     }
+    self->copied_serial += group_spec_view(view.spec).copied;
     stream->view.group_count++;
     self->deleted_group_count += stream->view.deleted_us != 0;
     MEM_FREE(stream->sorted_groups);
@@ -545,6 +548,11 @@ const struct users *catalog_users(const struct catalog *self)
 uint64_t catalog_users_serial(const struct catalog *self)
 {
     return self->users_serial;
+}
+
+uint64_t catalog_copied_serial(const struct catalog *self)
+{
+    return self->copied_serial;
 }
 
 uint64_t catalog_streams_serial(const struct catalog *self)

@@ -99,6 +99,8 @@ const struct users *catalog_users(const struct catalog *self);
 uint64_t catalog_users_serial(const struct catalog *self);
 /* Increases whenever a stream comes, changes or goes. */
 uint64_t catalog_streams_serial(const struct catalog *self);
+/* Increases whenever a group that a mirror copies comes, changes or goes. */
+uint64_t catalog_copied_serial(const struct catalog *self);
 
 size_t catalog_stream_count(const struct catalog *self);
 size_t catalog_group_count(const struct catalog *self);

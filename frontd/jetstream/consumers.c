@@ -155,9 +155,13 @@ static bool is_reader(const struct jet_object *config)
 }
 
 /* An ordered pull consumer, NAME_1, need not be stored: its client asks for it after a reconnect,
- * and creates NAME_2. But meanwhile an interest stream would remove its records. */
+ * and creates NAME_2. But meanwhile an interest stream would remove its records. A frozen stream
+ * stores no consumer, but buckets are listed and watched through one. */
 static bool may_be_in_memory(const struct jet_call *call, const struct jet_object *config)
 {
+    if (stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).frozen != 0) {
+        return is_reader(config);
+    }
     return is_reader(config) && jet_text(config, "deliver_subject").size == 0 &&
            jet_number(config, "num_replicas") == 1 && !jet_retention_is_acked(call) &&
            jet_ordered_stem(jet_text(config, "name")).size != 0;

@@ -4,6 +4,7 @@
 
 #include "common/base/minmax.h"
 
+#include "frontd/kafka_admin/closed.h"
 #include "frontd/kafka_admin/group_settings.h"
 #include "frontd/kafka_admin/mixed.h"
 #include "frontd/kafka_admin/pattern.h"
@@ -19,6 +20,7 @@ struct heartbeat {
     bool has_owned;
     struct kafka_out names, sizes; /* JOIN_TOPICS and JOIN_SIZES */
     struct hash *found;            /* the topics in them */
+    struct closed_topics closed;
     const char *problem;
 };
 
@@ -92,7 +94,7 @@ static void topic_add(struct heartbeat *self, const struct catalog_stream *first
     if (hash_put(self->found, first->name, self) == NULL) {
         KAFKA_WRITE(&self->names, PUT_BYTES(STRING, kafka_topic_name(first)));
         KAFKA_WRITE(&self->sizes, PUT_BYTES(UUID, uuid_span(&first->id)),
-                    PUT(I32, kafka_partition_count(first)));
+                    PUT(I32, closed_partition_count(&self->closed, first)));
     }
 }
 
@@ -141,14 +143,15 @@ static int topics_find(struct kafka_call *call, struct heartbeat *self, bool is_
 }
 
 /* The classic members may own topics that this user does not see. */
-static int64_t find_any(void *call, struct span name, struct uuid *ret_id)
+static int64_t find_any(void *ud, struct span name, struct uuid *ret_id)
 {
-    const struct catalog_stream *first = kafka_first_stream(call, name);
+    struct closed_topics *closed = ud;
+    const struct catalog_stream *first = kafka_first_stream(closed->call, name);
     if (first == NULL) {
         return 0;
     }
     *ret_id = first->id;
-    return kafka_partition_count(first);
+    return closed_partition_count(closed, first);
 }
 
 /* Like incremental_find, after all checks. A member that joins makes its group incremental. */
@@ -165,7 +168,7 @@ static int sender_find(struct kafka_call *call, struct heartbeat *self,
         return denial;
     }
     if (error == KAFKA_GROUP_ID_NOT_FOUND && may_mix) {
-        mixed_upgrade(coordinator, self->who.group, &(struct topic_finder){find_any, call},
+        mixed_upgrade(coordinator, self->who.group, &(struct topic_finder){find_any, &self->closed},
                       loop_now_ms(call->frontd->loop));
         error = incremental_find(coordinator, &self->who, ret_member);
     }
@@ -190,7 +193,7 @@ static int heartbeat_apply(struct kafka_call *call, struct heartbeat *self,
     }
     bool has_names = join->protocols[JOIN_WANTED].bytes.data != NULL;
     const struct catalog *catalog = call->frontd->catalog;
-    uint64_t revision = 1 + catalog_streams_serial(catalog) + catalog_users_serial(catalog);
+    uint64_t revision = closed_revision(catalog) + catalog_users_serial(catalog);
     bool looks = known == NULL || known->revision != revision || has_names ||
                  join->protocols[JOIN_WANTED].name.data != NULL;
     join->instance = known != NULL ? known->join.instance : self->who.instance;
@@ -229,6 +232,7 @@ static void heartbeat_begin(struct kafka_call *call)
     struct heartbeat *self = call->state;
     struct kafka_member *member = NULL;
     size_t begin = call->out.bytes.size;
+    self->closed = (struct closed_topics){call, .group = self->who.group};
     int error = heartbeat_apply(call, self, &member);
     hash_destroy(&self->found);
     buf_release(&self->names.bytes);

@@ -133,7 +133,7 @@ static void group_enter(struct kafka_group *group, enum group_state state, int e
     }
 }
 
-static void group_rebalance(struct kafka_group *group, uint64_t now_ms)
+void group_rebalance(struct kafka_group *group, uint64_t now_ms)
 {
     if (group->state != GROUP_PREPARING) {
         group_enter(group, GROUP_PREPARING, KAFKA_REBALANCE_IN_PROGRESS, now_ms);

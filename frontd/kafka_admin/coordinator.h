@@ -123,6 +123,8 @@ struct kafka_group {
     struct share *shares; /* in order; NULL: not computed. Outdated while it is PREPARING */
     size_t share_count;
     size_t share_capacity;
+    uint64_t withheld;        /* see closed.h */
+    uint64_t closed_revision; /* when that was last checked; not stored */
 };
 
 struct coordinator *coordinator_new(void);

@@ -13,6 +13,7 @@
 
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/room.h"
+#include "frontd/kafka_admin/closed.h"
 #include "frontd/kafka_admin/empty.h"
 #include "frontd/kafka_admin/saved.h"
 
@@ -196,6 +197,14 @@ static bool members_write(const struct held *held, const struct roster *old, str
         catalog_roster_view_write(out, &summary);
     } else {
         buf_append(out, buf_span(&all));
+    }
+    if (has_members && handover_is_level_5(held->handover->frontd)) {
+        size_t size = out->size;
+        closed_append_held(coordinator_find(held->handover->coordinator, buf_span(&held->name)),
+                           out);
+        bool fits =
+            out->size - size <= ROSTER_BYTES_MAX / 2 && others + out->size <= ROSTERS_BYTES_MAX;
+        out->size = fits ? out->size : size;
     }
     return has_members;
 }

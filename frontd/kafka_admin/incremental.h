@@ -47,6 +47,7 @@ void incremental_restart(struct coordinator *self, struct span group);
 void incremental_plan(struct coordinator *self, struct span group);
 /* A partition of a planned group, by its topic's ID; or NULL. */
 struct share *incremental_share(const struct kafka_group *group, struct span topic, int64_t index);
+enum { SAVED_SHARE_SIZE = 23 }; /* in the user data of an assignment; the topic's ID is first */
 /* Write the shares that the member owns to its assignment. */
 void incremental_save(struct kafka_member *member);
 

@@ -35,6 +35,8 @@ size_t join_size(const struct group_join *join);
 void id_make(char text[COORDINATOR_ID_SIZE], const struct group_join *join);
 /* Find or make a position, like coordinator_position. */
 struct group_position *position_add(struct kafka_group *group, uint64_t key);
+/* In coordinator.c: make the members join again. */
+void group_rebalance(struct kafka_group *group, uint64_t now_ms);
 void group_next_generation(struct kafka_group *group);
 void group_forget_shares(struct kafka_group *group);
 

@@ -2,6 +2,7 @@
  * member's ID is its credential: only who may join or describe the group learns it. */
 #include "frontd/kafka_admin/private.h"
 
+#include "frontd/kafka_admin/closed.h"
 #include "frontd/kafka_admin/member.h"
 #include "frontd/kafka_admin/mixed.h"
 
@@ -9,6 +10,7 @@ struct waiting_call {
     struct group_waiter waiter; /* must come first */
     struct kafka_call *call;
     struct span member;
+    struct closed_topics closed;
     struct topic_finder topics;
     size_t begin; /* of the reply's body */
 };
@@ -18,14 +20,15 @@ static uint64_t now_of(const struct kafka_call *call)
     return loop_now_ms(call->frontd->loop);
 }
 
-static int64_t find_visible(void *call, struct span name, struct uuid *ret_id)
+static int64_t find_visible(void *ud, struct span name, struct uuid *ret_id)
 {
+    struct closed_topics *closed = ud;
     const struct catalog_stream *first = NULL;
-    if (kafka_find_partition(call, name, 0, &first) != KAFKA_OK) {
+    if (kafka_find_partition(closed->call, name, 0, &first) != KAFKA_OK) {
         return 0;
     }
     *ret_id = first->id;
-    return kafka_partition_count(first);
+    return closed_partition_count(closed, first);
 }
 
 static void waiting_end(struct kafka_call *call)
@@ -38,7 +41,8 @@ static struct group_waiter *waiter_new(struct kafka_call *call, const struct gro
     struct waiting_call *waiting = KAFKA_NEW(call, 1, struct waiting_call);
     waiting->call = call;
     waiting->member = who->member;
-    waiting->topics = (struct topic_finder){find_visible, call};
+    waiting->closed = (struct closed_topics){call, .group = who->group};
+    waiting->topics = (struct topic_finder){find_visible, &waiting->closed};
     waiting->waiter.topics = handover_is_level_5(call->frontd) ? &waiting->topics : NULL;
     waiting->begin = call->out.bytes.size;
     call->state = &waiting->waiter;
@@ -210,8 +214,9 @@ static void sync_begin(struct kafka_call *call)
     if (error != 0) {
         sync_done(waiter, error, NULL);
     } else {
-        coordinator_sync(admin_coordinator(call), &who, assignments, count > 0 ? (size_t) count : 0,
-                         waiter, now_of(call));
+        size_t given = count > 0 ? (size_t) count : 0;
+        closed_withhold(&((struct waiting_call *) waiter)->closed, &who, assignments, given);
+        coordinator_sync(admin_coordinator(call), &who, assignments, given, waiter, now_of(call));
     }
 }
 
@@ -226,10 +231,12 @@ static void heartbeat_begin(struct kafka_call *call)
 {
     struct group_caller who = caller_read(&call->in);
     int error = caller_check(call, &who);
+    struct closed_topics closed = {call, .group = who.group};
     if (error == 0) {
+        closed_check(&closed);
         error = coordinator_heartbeat(admin_coordinator(call), &who, now_of(call));
     }
-    const struct topic_finder topics = {find_visible, call};
+    const struct topic_finder topics = {find_visible, &closed};
     if (error == 0 && mixed_has_new_topics(admin_coordinator(call), &who, &topics)) {
         error = KAFKA_REBALANCE_IN_PROGRESS;
     }

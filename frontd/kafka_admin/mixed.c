@@ -11,18 +11,6 @@
 
 /* --- the classic formats --- */
 
-struct subscription {
-    struct span topics; /* an array of names */
-    struct span owned;  /* an array of topics with partitions; empty in version 0 */
-    struct span rack;
-    bool is_bad;
-};
-
-struct assignment {
-    struct span partitions; /* like `owned` */
-    struct span user_data;
-};
-
 /* Take an array of topics. */
 static struct span topics_take(struct kafka_in *in, bool has_partitions)
 {
@@ -37,10 +25,10 @@ static struct span topics_take(struct kafka_in *in, bool has_partitions)
 }
 
 /* Some clients give any version, without the fields that belong to it. */
-static struct subscription subscription_of(struct span bytes)
+struct classic_subscription mixed_subscription(struct span bytes)
 {
     struct kafka_in in = {.rest = bytes};
-    struct subscription self = {0};
+    struct classic_subscription self = {0};
     KAFKA_READ(&in, SKIP(I16));
     self.topics = topics_take(&in, false);
     self.is_bad = in.is_bad;
@@ -50,10 +38,10 @@ static struct subscription subscription_of(struct span bytes)
     return self;
 }
 
-static struct assignment assignment_of(const struct buf *bytes)
+struct classic_assignment mixed_assignment(struct span bytes)
 {
-    struct kafka_in in = {.rest = buf_span(bytes)};
-    struct assignment self = {0};
+    struct kafka_in in = {.rest = bytes};
+    struct classic_assignment self = {0};
     KAFKA_READ(&in, SKIP(I16));
     self.partitions = topics_take(&in, true);
     KAFKA_READ(&in, GET_BYTES(BYTES, &self.user_data));
@@ -65,7 +53,7 @@ void mixed_put_assignment(const struct kafka_member *member, struct buf *out)
     if (member->group->is_incremental) { /* its user data are the coordinator's */
         struct kafka_out told = {.bytes = *out};
         KAFKA_WRITE(&told, PUT(I16, 0));
-        buf_append(&told.bytes, assignment_of(&member->assignment).partitions);
+        buf_append(&told.bytes, mixed_assignment(buf_span(&member->assignment)).partitions);
         KAFKA_WRITE(&told, PUT(BYTES, 0));
         *out = told.bytes;
     } else {
@@ -84,7 +72,7 @@ struct wish {
 static void wish_init(struct wish *self, const struct group_join *classic,
                       const struct topic_finder *topics)
 {
-    struct subscription subscription = subscription_of(classic->protocols[0].bytes);
+    struct classic_subscription subscription = mixed_subscription(classic->protocols[0].bytes);
     struct kafka_in in = {.rest = subscription.topics};
     struct kafka_out *parts = self->parts;
     struct hash *found = hash_new();
@@ -160,7 +148,7 @@ bool mixed_takes(const struct group_join *join)
 {
     /* Kafka Streams cannot work without the user data that its leader assigns. */
     return span_is(join->type, "consumer") && !span_is(join->protocols[0].name, "stream") &&
-           !subscription_of(join->protocols[0].bytes).is_bad;
+           !mixed_subscription(join->protocols[0].bytes).is_bad;
 }
 
 /* The sticky assignors of some clients have user data, but do not depend on them. */
@@ -172,7 +160,7 @@ static bool may_upgrade(const struct kafka_group *group)
     LIST_EACH (const struct kafka_member, member, &group->members, link) {
         may = may && mixed_takes(&member->join) &&
               (is_sticky || member->epoch != 0 ||
-               assignment_of(&member->assignment).user_data.size == 0);
+               mixed_assignment(buf_span(&member->assignment)).user_data.size == 0);
     }
     return may;
 }
@@ -209,7 +197,7 @@ static void group_upgrade(struct kafka_group *group, const struct topic_finder *
         wish_init(&wish, &member->join, topics);
         member_update(member, &wish.join);
         wish_release(&wish);
-        buf_append(&assigned[at++], assignment_of(&member->assignment).partitions);
+        buf_append(&assigned[at++], mixed_assignment(buf_span(&member->assignment)).partitions);
         member_assign(member, span_of(""));
         member->epoch = coordinator_generation(member);
     }
@@ -224,7 +212,7 @@ static void group_upgrade(struct kafka_group *group, const struct topic_finder *
     mem_free(assigned);
     /* During a rebalance, a cooperative member goes on reading what it has named in its join. */
     LIST_EACH (struct kafka_member, member, &group->members, link) {
-        member_claim(member, subscription_of(member->join.protocols[JOIN_PARTS].bytes).owned,
+        member_claim(member, mixed_subscription(member->join.protocols[JOIN_PARTS].bytes).owned,
                      topics);
         incremental_save(member);
     }
@@ -292,7 +280,7 @@ int mixed_join(struct coordinator *self, const struct group_caller *who,
         caller.generation = (*member)->epoch;
     }
     wish_init(&wish, join, topics);
-    owned_write(&owned, subscription_of(join->protocols[0].bytes).owned, topics);
+    owned_write(&owned, mixed_subscription(join->protocols[0].bytes).owned, topics);
     const struct kafka_in in = {.rest = buf_span(&owned.bytes), .is_flexible = true};
     int error = incremental_heartbeat(self, &caller, &wish.join, in, now_ms, member);
     wish_release(&wish);

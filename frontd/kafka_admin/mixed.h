@@ -7,9 +7,25 @@
 
 #include "frontd/kafka_admin/incremental.h"
 
+struct classic_subscription {
+    struct span topics; /* an array of names */
+    struct span owned;  /* an array of topics with partitions; empty in version 0 */
+    struct span rack;
+    bool is_bad;
+};
+
+struct classic_assignment {
+    struct span partitions; /* like `owned` */
+    struct span user_data;
+};
+
+/* Read what classic consumers send. A part that is missing or malformed is empty. */
+struct classic_subscription mixed_subscription(struct span bytes);
+struct classic_assignment mixed_assignment(struct span bytes);
+
 /* Classic members name topics, and the consumer protocol has their IDs. */
 struct topic_finder {
-    /* Returns the number of partitions; 0: there is no such topic. */
+    /* Returns the number of partitions; 0: the topic is missing or closed (closed.h). */
     int64_t (*find)(void *ud, struct span name, struct uuid *ret_id);
     void *ud;
 };

@@ -173,6 +173,7 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
         VIEW_WRITE(&body, group_control, .transaction_view = &transaction);
     } else if (floor != KEEP_FLOOR) {
         VIEW_WRITE(&body, group_control,
+                   .reads_alone = ((const struct commit *) call->state)->who.member.size == 0,
                    WITH_MESSAGE(
                        range, offset_range, WITH(first, floor == UNKNOWN ? 1 : floor + 1),
                        WITH(last, (floor == UNKNOWN ? (uint64_t) partition->number : floor) + 1)));

@@ -125,7 +125,8 @@ bool coordinator_save(const struct coordinator *self, struct span name, struct b
                    WITH(kind, group->is_incremental ? KIND_CONSUMER : KIND_CLASSIC),
                    WITH(generation, (uint32_t) group->generation),
                    .protocol_type = coordinator_leader(group)->join.type,
-                   WITH(state, buf_span(&out.bytes)), .epochs = buf_span(&epochs.bytes));
+                   WITH(state, buf_span(&out.bytes)), .epochs = buf_span(&epochs.bytes),
+                   .withheld = group->withheld);
     }
     buf_release(&out.bytes);
     buf_release(&epochs.bytes);
@@ -159,6 +160,7 @@ void coordinator_load(struct coordinator *self, struct span name, struct span ro
     group->state = (enum group_state) state;
     group->is_incremental = kind == KIND_CONSUMER;
     group->gather_until_ms = 0;
+    group->withheld = catalog_roster_view(roster).withheld;
     buf_append(&group->protocol, protocol);
     struct kafka_in epochs = {.rest = catalog_roster_view(roster).epochs}; /* 0.3.0 has none */
     for (int64_t got[5] = {0}; in.rest.size != 0 && !in.is_bad;) {

@@ -14,6 +14,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/rgp/gathering.h"
+#include "frontd/rgp/held_topics.h"
 #include "frontd/rgp/list_marks.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
@@ -40,7 +41,8 @@ static void count_append(struct buf *counts, uint64_t log_group, uint64_t group_
         WITH_MESSAGE(items, log_count, WITH(log_group, log_group), WITH(group_id, group_id)));
 }
 
-static void stream_append(struct buf *out, const struct catalog_stream *stream)
+static void stream_append(struct buf *out, const struct catalog_stream *stream,
+                          struct span waits_for)
 {
     struct list_item_view item = {
         .name = stream->name,
@@ -49,6 +51,7 @@ static void stream_append(struct buf *out, const struct catalog_stream *stream)
         WITH(created_us, stream->created_us),
         .description = stream_spec_view(stream->spec).description,
         .copy_of = stream_spec_view(stream->spec).copy_of,
+        .waits_for = waits_for,
         .deleted_us = stream->deleted_us,
         .undelete_until_us = stream->deleted_us != 0 ? catalog_undelete_until_us(stream) : 0,
     };
@@ -80,7 +83,7 @@ static void list_deleted(const struct session *self, const Railgun__List *list, 
         if (page_is_full(out, &limit)) {
             break;
         }
-        stream_append(out, stream);
+        stream_append(out, stream, span_of(""));
     }
 }
 
@@ -91,6 +94,7 @@ static void list_streams(const struct session *self, const Railgun__List *list, 
     struct span prefix = span_of_field(list->prefix);
     struct span after = span_of_field(list->after);
     const struct catalog_stream *stream = NULL;
+    struct hash64 *held = NULL;
     bool with_mirrors = self->mirror != NULL || span_begins_with(prefix, span_of(MIRROR_PREFIX));
     for (; (stream = catalog_next_stream(catalog, namespace_of(self, list), after, prefix)) != NULL;
          after = stream->name) {
@@ -100,7 +104,9 @@ static void list_streams(const struct session *self, const Railgun__List *list, 
         if (page_is_full(out, &limit)) {
             break;
         }
-        stream_append(out, stream);
+        LOCAL_BUF(waits_for);
+        held_topics_explain(&held, catalog, stream, &waits_for);
+        stream_append(out, stream, buf_span(&waits_for));
         if (list->has_known) {
             bool is_counted = list_marks_counts(self->marks, stream->name);
             VIEW_WRITE(counts, log_counts,
@@ -110,6 +116,7 @@ static void list_streams(const struct session *self, const Railgun__List *list, 
             count_append(counts, stream->log_group, 0);
         }
     }
+    hash64_destroy(&held);
 }
 
 static void list_groups(const struct session *self, const Railgun__List *list, uint32_t limit,

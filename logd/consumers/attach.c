@@ -74,7 +74,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
 {
     struct logd *logd = stream_logd(self->stream);
     const char *why = groups_why_closed(self, hosted, span_of(""));
-    if (why != NULL) {
+    if (why != NULL && !groups_freeze_takes_acks(self, hosted)) {
         groups_refuse(self, attach->ticket, ERR_READ_ONLY, why);
         return;
     }
@@ -290,7 +290,7 @@ int wish_check(const struct groups *self, const struct wish *wish, const char **
     if (self->attach_count >= GROUPS_ATTACHES_MAX) {
         return ERR_OVERLOADED;
     }
-    if (!wish->ask.ephemeral) {
+    if (!wish->ask.ephemeral && !wish->finishes_work) {
         *ret_detail =
             groups_why_closed(self, groups_find(self, wish->ask.group_id), wish->ask.spec);
     }
@@ -349,7 +349,9 @@ void groups_handle_attach(const struct request *request)
 {
     struct groups *self = request->groups;
     const struct log_attach_view *ask = request->fields;
-    struct wish wish = {.ask = *ask};
+    struct wish wish = {.ask = *ask,
+                        .finishes_work =
+                            groups_freeze_takes_acks(self, groups_find(self, ask->group_id))};
     const char *detail = "LogAttach";
     bool is_named = ask->ephemeral ? ask->group_id == 0 : ask->group_id != 0 && ask->group.size > 0;
     bool is_good =

@@ -97,6 +97,12 @@ struct hosted {
     struct offset_set unjudged; /* newly acknowledged offsets: see finished.h */
     struct dead_progress progress;
     struct group_news news;
+    struct hosted_freeze {       /* what this leader knows of work that a freeze must wait for */
+        uint64_t left_until_ms;  /* a member that has left may acknowledge until then */
+        uint64_t alone_ms;       /* the last commit, if it had `reads_alone`; else 0 */
+        uint64_t progress_ms;    /* when its consumers have last finished something */
+        uint64_t finished, held; /* messages, in the last turn */
+    } freeze;
     /* since when the group gets no messages although it could; 0: it gets messages */
     uint64_t still_since_ms;
     uint64_t choose_at_ms; /* no member becomes active before this time (exclusive.c); 0: at once */
@@ -220,6 +226,7 @@ struct groups {
     } given_up;
     struct groups_freeze {
         uint64_t since_ms;     /* since when this leader closes the groups; 0: it does not */
+        uint64_t frozen_ms;    /* since when it takes no records; 0: it does */
         bool are_acks_applied; /* the last consumer has left, and all that it did is applied */
     } freeze;
     bool were_closed; /* in its last turn, the stream was frozen or a copy */
@@ -263,6 +270,10 @@ const char *groups_why_closed(const struct groups *self, const struct hosted *ho
                               struct span spec);
 /* In freeze.c: is the stream's step of freezing incomplete? Then `reason` says what it awaits. */
 bool groups_freeze_waits(const struct groups *self, struct buf *reason);
+/* Does a closed group still take consumers, which only acknowledge? Does it take commits? `hosted`
+ * may be NULL. */
+bool groups_freeze_takes_acks(const struct groups *self, const struct hosted *hosted);
+bool groups_freeze_takes_commits(const struct groups *self, const struct hosted *hosted);
 /* Propose the group's changes soon. */
 void groups_propose_soon(struct groups *self, struct hosted *hosted);
 
@@ -411,6 +422,7 @@ void groups_control_opened(struct groups *self, struct hosted *hosted, uint64_t 
 struct wish {
     struct log_attach_view ask;
     struct start start; /* where the group begins; START_DEFAULT: as in its `spec` */
+    bool finishes_work; /* so a closed group takes it */
 };
 /* Create the group, then carry out the LogGroupControl. If it returns 0, an answer will follow. */
 int groups_open(struct groups *self, const struct bus_message *message, const struct wish *wish,

@@ -172,6 +172,18 @@ static const char *control_problem(const struct control *control)
     return NULL;
 }
 
+static int control_commit(struct groups *self, struct hosted *hosted, const struct control *control,
+                          bool *ret_changed)
+{
+    uint64_t floor = group_floor(hosted->group);
+    int error = control_set_floor(self, hosted, control, ret_changed);
+    hosted->freeze.alone_ms = control->ask.reads_alone ? groups_now_ms(self) : 0;
+    if (group_floor(hosted->group) > floor) {
+        hosted->freeze.progress_ms = groups_now_ms(self);
+    }
+    return error;
+}
+
 /* Carry out the request. Returns 0 with the results, or an error. */
 static int control_do(struct groups *self, struct hosted *hosted, const struct control *control,
                       uint64_t *ret_released, bool *ret_changed)
@@ -193,7 +205,7 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
         }
         break;
     case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
-        error = control_set_floor(self, hosted, control, ret_changed);
+        error = control_commit(self, hosted, control, ret_changed);
         break;
     case RAILGUN__GROUP_CONTROL__OP__RELEASE:
         if (control->ask.member != 0 && !control->ask.has_range &&
@@ -253,6 +265,7 @@ static int control_unopened(struct groups *self, const struct control *control,
     switch (control->ask.op) {
     case RAILGUN__GROUP_CONTROL__OP__SEEK:
     case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
+        opening.finishes_work = groups_freeze_takes_commits(self, NULL);
         opening.start = control->to;
         opening.ask.on_gap = control->ask.on_gap;
         return groups_open(self, message, &opening, ret_detail);
@@ -308,10 +321,8 @@ void groups_handle_control(const struct request *request)
                                       : memory_groups_find(self, control.ask.group);
     }
     const char *why = groups_why_closed(self, hosted, outer->spec);
-    /* Kafka's consumers get new records until the stream is frozen, so they may commit them. */
-    bool may_commit =
-        control.ask.op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR &&
-        stream_settings(self->stream)->frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING;
+    bool may_commit = control.ask.op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR &&
+                      groups_freeze_takes_commits(self, hosted);
     if (error == 0 && why != NULL && !may_commit) {
         error = ERR_READ_ONLY;
         detail = why;

@@ -6,7 +6,89 @@
 #include "logd/consumers/forward.h"
 #include "logd/stream/body.h"
 
-enum { CLOSE_AGAIN_MS = 10 };
+enum {
+    CLOSE_AGAIN_MS = 10,
+    /* So long we wait for a word from a consumer that is no member. Kafka's clients commit every 5 s,
+     * and those of NATS connect again after 2 s. */
+    SILENCE_MS = 6000,
+    ALONE_MS = 300000, /* a reader that has committed nothing for so long counts as gone */
+};
+
+/* The times of a freeze are 0 until its first turn. */
+static uint64_t or_now(const struct groups *self, uint64_t ms)
+{
+    return ms != 0 ? ms : groups_now_ms(self);
+}
+
+static uint64_t silent_ms(const struct groups *self, const struct hosted *hosted, uint64_t since_ms)
+{
+    return groups_now_ms(self) - max_u64(or_now(self, since_ms), hosted->freeze.progress_ms);
+}
+
+static bool may_drain(const struct groups *self, const struct hosted *hosted)
+{
+    return silent_ms(self, hosted, self->freeze.since_ms) <
+           group_replicated(hosted->group)->limits.drain_timeout_ms;
+}
+
+/* What a JetStream client held when its connection broke is delayed, but may be in its hands. */
+static uint64_t count_unfinished(const struct groups *self, const struct hosted *hosted)
+{
+    bool may_return = groups_now_ms(self) < hosted->freeze.left_until_ms &&
+                      silent_ms(self, hosted, self->freeze.since_ms) < SILENCE_MS;
+    if (!may_return && group_member_count(hosted->group) == 0) {
+        return 0;
+    }
+    struct group_numbers numbers = group_numbers(hosted->group);
+    return numbers.held + (may_return ? numbers.delayed : 0);
+}
+
+bool groups_freeze_takes_acks(const struct groups *self, const struct hosted *hosted)
+{
+    return self->stream->spec.frozen != 0 && !self->freeze.are_acks_applied && hosted != NULL &&
+           may_drain(self, hosted) && count_unfinished(self, hosted) != 0;
+}
+
+/* Nothing stops a Kafka consumer that chooses its own partitions, except the end of the stream. */
+static bool is_read_alone(const struct groups *self, const struct hosted *hosted)
+{
+    return self->stream->frozen_index != 0 && hosted->freeze.alone_ms != 0 &&
+           groups_now_ms(self) < hosted->freeze.alone_ms + ALONE_MS &&
+           silent_ms(self, hosted, self->freeze.frozen_ms) < SILENCE_MS &&
+           group_floor(hosted->group) + 1 < self->stream->next_proposed;
+}
+
+bool groups_freeze_takes_commits(const struct groups *self, const struct hosted *hosted)
+{
+    return self->stream->spec.frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING ||
+           (hosted != NULL && is_read_alone(self, hosted));
+}
+
+static bool has_consumers(const struct groups *self, const struct hosted *hosted)
+{
+    return !hosted->is_in_memory &&
+           (group_member_count(hosted->group) != 0 || groups_freeze_takes_acks(self, hosted));
+}
+
+/* End the group's consumers if they have finished, or have finished nothing for too long. */
+static bool try_to_close(struct groups *self, struct hosted *hosted)
+{
+    /* A consumer that is cancelled would not get these answers. */
+    bool is_answered = self->sync_count == 0 && self->txns.listeners->are_settled(self);
+    struct group_numbers numbers = group_numbers(hosted->group);
+    uint64_t finished = numbers.floor + numbers.acked_above;
+    if (finished != hosted->freeze.finished || numbers.held != hosted->freeze.held) {
+        hosted->freeze.progress_ms = groups_now_ms(self);
+    }
+    hosted->freeze.finished = finished;
+    hosted->freeze.held = numbers.held;
+    if ((count_unfinished(self, hosted) == 0 && is_answered) || !may_drain(self, hosted)) {
+        groups_dismiss(hosted, ERR_READ_ONLY);
+        hosted->freeze.left_until_ms = 0;
+        return true;
+    }
+    return false;
+}
 
 static bool has_open_acks(const struct groups *self)
 {
@@ -34,19 +116,12 @@ void groups_freeze_turn(struct groups *self)
     }
     uint64_t now_ms = groups_now_ms(self);
     bool has_members = false;
-    /* A consumer that is cancelled would not get these answers. */
-    bool is_answered = self->sync_count == 0 && self->txns.listeners->are_settled(self);
-    self->freeze.since_ms = self->freeze.since_ms != 0 ? self->freeze.since_ms : now_ms;
-    LIST_EACH (struct hosted, hosted, &self->active, active) {
-        uint64_t drain_ms = group_replicated(hosted->group)->limits.drain_timeout_ms;
-        if (hosted->is_in_memory) {
-            continue;
-        }
-        struct group_numbers numbers = group_numbers(hosted->group);
-        if ((numbers.held == 0 && is_answered) || now_ms >= self->freeze.since_ms + drain_ms) {
-            groups_dismiss(hosted, ERR_READ_ONLY);
-        } else {
-            has_members = true;
+    aways_restore(self); /* those of the last leader may hold messages */
+    self->freeze.since_ms = or_now(self, self->freeze.since_ms);
+    self->freeze.frozen_ms = stream->frozen_index != 0 ? or_now(self, self->freeze.frozen_ms) : 0;
+    if (!self->freeze.are_acks_applied || !list_is_empty(&self->active)) {
+        HASH64_EACH (struct hosted, hosted, self->hosted) {
+            has_members |= has_consumers(self, hosted) && !try_to_close(self, hosted);
         }
     }
     self->freeze.are_acks_applied |= !has_members && !has_open_acks(self);
@@ -70,10 +145,12 @@ static bool has_open_entries(const struct groups *self)
 bool groups_freeze_waits(const struct groups *self, struct buf *reason)
 {
     const struct stream *stream = self->stream;
-    LIST_EACH (struct hosted, hosted, &self->active, active) {
-        if (!hosted->is_in_memory) {
-            buf_printf(reason, "the consumers of group '%s'",
-                       group_replicated(hosted->group)->name);
+    HASH64_EACH (const struct hosted, hosted, self->hosted) {
+        bool is_alone = is_read_alone(self, hosted);
+        if (is_alone || has_consumers(self, hosted)) {
+            buf_printf(reason, "the consumers of group '%s'%s",
+                       group_replicated(hosted->group)->name,
+                       is_alone ? " to reach the end or to stop" : "");
             return true;
         }
     }

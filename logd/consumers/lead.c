@@ -94,6 +94,7 @@ void groups_follow(struct groups *self)
         list_remove(&hosted->changed);
         hosted->configs = 0;
         hosted->ahead = (struct ahead){0};
+        hosted->freeze = (struct hosted_freeze){0};
         hosted->still_since_ms = 0;
         progress->move = NULL;
         progress->noted = 0;

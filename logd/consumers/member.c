@@ -90,6 +90,10 @@ static void member_leave(struct member *self, bool is_lost)
     away_forget(self);
     self->hosted = NULL;
     groups_tick(self->groups, hosted);
+    if (self->share.is_jetstream && ranges_total(self->share.held) != 0) {
+        hosted->freeze.left_until_ms =
+            groups_now_ms(self->groups) + group_replicated(hosted->group)->limits.ack_wait_ms;
+    }
     group_leave(hosted->group, &self->share, is_lost);
     if (group_member_count(hosted->group) == 0) {
         list_remove(&hosted->active);

@@ -30,6 +30,7 @@ struct ensure_request {
     enum ensure_mode mode;
     bool allow_data_loss;
     bool one_replica;         /* `replicas: 1` takes the others away */
+    uint64_t of_site;         /* level 5: see spec_push_of_site */
     bool may_change_replicas; /* to 3 or 5; set by the catalogue, by its level */
     bool has_origin;          /* it is restored from the object store: quotas do not apply */
     struct spec wanted;       /* owned */

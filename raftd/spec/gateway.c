@@ -8,6 +8,7 @@
 #include "common/gateways/jet_check.h"
 #include "common/wire/mode.h"
 #include "raftd/spec/mirror.h"
+#include "raftd/spec/push.h"
 
 static const uint64_t FIELDS[] = {
     [SPEC_STREAM] = SPEC_BIT(SPEC_STREAM_GATEWAY) | SPEC_BIT(SPEC_STREAM_PARTITIONS) |
@@ -91,6 +92,7 @@ void spec_gateway_decide(uint32_t level, const struct ensure_request *request,
         move_labels_to_fields(&stored);
         stream = stream == current ? &stored : stream;
         current = &stored;
+        change.of_site = spec_push_of_site(current, &change.wanted);
     }
     spec_mirror_decide(&change, stream, current, version, locked, ret_decision);
     spec_release(&change.wanted);

@@ -151,7 +151,7 @@ void spec_mirror_decide(const struct ensure_request *request, const struct spec 
     } else if (spec_is_copied(wanted) && current != NULL) {
         spec_copy(&change.wanted, wanted);
         spec_fill(&change.wanted); /* the source leaves out what is 0 or empty */
-        change.wanted.given &= ~(is_stream ? FORK | LOCAL : 0);
+        change.wanted.given &= ~(is_stream ? FORK | LOCAL : request->of_site);
         decide_anyway(&change, current, version, ret_decision);
         spec_release(&change.wanted);
     } else if (is_stream && (wanted->given & ROLE) != 0 && (wanted->given & ~(ROLE | FORK)) == 0) {
@@ -162,7 +162,7 @@ void spec_mirror_decide(const struct ensure_request *request, const struct spec 
         bool acts =
             ret_decision->result == ENSURE_UPDATED || ret_decision->result == ENSURE_CREATED;
         const char *problem = acts ? change_problem(stream, current, changed) : NULL;
-        if (problem != NULL && (changed & ~(is_stream ? LOCAL : 0)) == 0) {
+        if (problem != NULL && (changed & ~(is_stream ? LOCAL : request->of_site)) == 0) {
             ret_decision->version = version;
         } else if (problem != NULL) {
             ensure_decision_release(ret_decision);

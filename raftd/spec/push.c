@@ -118,6 +118,13 @@ void spec_push_merged(struct spec *self, const struct spec *before, const struct
     }
 }
 
+uint64_t spec_push_of_site(const struct spec *current, const struct spec *wanted)
+{
+    return spec_is_push(current) && !spec_field_differs(current, wanted, SPEC_GROUP_PUSH_URL)
+               ? SECRETS | MAKER
+               : 0;
+}
+
 void spec_push_move_secrets(Railgun__CatalogGroup *message)
 {
     Railgun__PushSpec *push = message->spec->push;

@@ -24,6 +24,10 @@ bool spec_push_leaks_headers(const struct spec *current, const struct spec *want
  * the maker even if it is locked. */
 void spec_push_merged(struct spec *self, const struct spec *before, const struct spec *wanted);
 
+/* The fields of a push that each site has for itself, one bit each: the secrets, and the maker who
+ * answers for them. None if the request is for another URL, or for no push. */
+uint64_t spec_push_of_site(const struct spec *current, const struct spec *wanted);
+
 /* Move the secrets out of the message's specification, into its own fields; and read them back. */
 void spec_push_move_secrets(Railgun__CatalogGroup *message);
 void spec_push_take_secrets(struct spec *self, const Railgun__CatalogGroup *message);
