@@ -226,6 +226,24 @@ const tests = {
     while (!await kv.put("c", "1").catch(() => 0)) await sleep(100);
   },
 
+  // mirror_clients_test.py freezes and copies the streams between these two.
+  async fillStill() {
+    const kv = await kvm.create("still", { history: 3 });
+    for (const pair of ["a1", "b2", "a3"]) await kv.put(pair[0], pair[1]);
+    await (await objm.create("still")).putBlob({ name: "file" }, randomBytes(5_000_000));
+  },
+
+  async readStill() {
+    const kv = await kvm.create("still", { history: 3 });
+    assert.equal((await kv.get("a"))?.string(), "3");
+    assert.deepEqual(await all(kv.keys()), ["b", "a"]);
+    assert.equal(shown(await all(kv.history())), "a=1 b=2 a=3");
+    assert.equal(shown(await all(kv.watch(), 2)), "b=2 a=3");
+    const store = await objm.open("still");
+    assert.deepEqual((await store.list()).map((each) => each.name), ["file"]);
+    assert.equal((await store.getBlob("file"))?.length, 5_000_000);
+  },
+
   async native() {
     adminctl("stream", "ensure", "KV_native", "--table", "--subjects", "$KV.native.*.#");
     const kv = await kvm.create("native");

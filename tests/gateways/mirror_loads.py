@@ -1,5 +1,6 @@
 """mirror_loads: the programs of mirror_storm.py, besides those of table_loads.py."""
 
+import itertools
 import random
 from collections import Counter
 from collections.abc import Iterator
@@ -123,6 +124,34 @@ class Bills(Load):
 
     def __str__(self) -> str:
         return "all are booked"
+
+
+class Events(Load):
+    """Numbers for the consumers of mirror_crew.py, which also judges what they get."""
+
+    name = "events"
+
+    def __init__(self, client: railgun.Client) -> None:
+        client.ensure_stream(self.name)
+        self.numbers = itertools.count()
+        self.stored: set[int] = set()
+        self.writers, self.followers = [self.write], []
+
+    def write(self, stream: railgun.Stream, _: random.Random) -> Iterator[bool]:
+        for number in self.numbers:
+            stream.publish(str(number))
+            self.stored.add(number)
+            yield True
+
+    def settle(self, stream: railgun.Stream) -> None:
+        pass
+
+    def check(self, stream: railgun.Stream) -> None:
+        lost = self.stored - {int(each.text) for each in stream.read()}
+        assert not lost, f"events: lost {sorted(lost)[:20]}"
+
+    def __str__(self) -> str:
+        return f"{len(self.stored)} events"
 
 
 class StrictQueue(Queue):

@@ -2,6 +2,7 @@
 
     PYTHONPATH=BUILD_DIR/sdk/python mirror_storm.py BUILD_DIR SWITCHES FAULTS NODES [WORD]
 
+Consumers of Kafka and JetStream run at both sites all the time (mirror_crew.py).
 FAULTS of the switches meet a fault, whose name contains WORD. NODES is 3 or 1, for each site. In
 the end, the streams are checked (mirror_loads.py), and one site is lost. After a failure, the logs
 of the nodes are in BUILD_DIR/mirror-storm.
@@ -26,12 +27,14 @@ from typing import Any
 
 from gateway_cluster import Cluster, enter_network
 from gateway_node import PATIENCE, SEED, Node, build_dir, run, wait_for
-from mirror_loads import Bills, Pipeline, StrictQueue
+from mirror_crew import Crew
+from mirror_loads import Bills, Events, Pipeline, StrictQueue
 from table_loads import Table, now
 from table_storm import PORT, SETTINGS, Clients, connect, stop_and_check, tell, verify
 
 ROUTING = Path("/proc/sys/net/ipv4/ip_forward")  # of this program's own network
 SURVIVED = ("leader", "logd", "raftd", "database", "disk")  # these faults outlast their switch
+GATEWAYS = ("--nats-port", "4222", "--kafka-port", "9092")
 Fault = Callable[[], AbstractContextManager[None]]
 
 
@@ -39,7 +42,7 @@ class Site(Cluster):
     """A cluster that reaches the other one through this program's network."""
 
     def __init__(self, stack: ExitStack, site: int, size: int) -> None:
-        super().__init__(stack, *PORT, site=site, size=size)
+        super().__init__(stack, *PORT, *GATEWAYS, site=site, size=size)
         self.name = ("east", "west")[site]
         self.hosts = [f"{self.net}.{i + 1}" for i in range(size)]
         self.url = "railgun://" + ",".join(f"{host}:{PORT[1]}" for host in self.hosts)
@@ -202,6 +205,9 @@ class Storm(Clients):
             self.pipeline = Pipeline(client)
             self.loads = [self.pipeline, Bills(), Table(client, "table", 1)]
             self.loads.append(StrictQueue(client, "jobs"))
+            self.loads.append(Events(client))
+        self.crew = Crew(stack, Events.name, 0.005)
+        self.crew.start(self.source.name, self.source.nodes)
         self.has_switched = threading.Event()
         self.standby.mirror(self.source)
 
@@ -254,7 +260,10 @@ class Storm(Clients):
         """Return the seconds for both commands. The fault begins before them or during them."""
         with self.all_programs(), ThreadPoolExecutor() as threads:
             self.wait_for_progress()
+            self.crew.wait_for_work(self.source.name)
             self.has_switched.clear()
+            if fault.startswith(("source", "standby", "slow")):  # these also hit the clients
+                self.crew.disturbed |= {self.crew.shift, self.crew.shift + 1}
             if fault:
                 after = self.dice.choice([self.dice.uniform(-6, 0), self.dice.random()])
                 tell(f"{fault}, at {after:+.1f} s")
@@ -262,6 +271,7 @@ class Storm(Clients):
                 time.sleep(max(-after, 0))
             began = now()
             ends = self.source.insist("stream freeze # --wait 30s")
+            self.crew.end_shift(self.source.name)
             if fault:
                 tell("  frozen")
             forks = self.standby.insist("mirror promote m --timeout 30s")
@@ -285,6 +295,7 @@ class Storm(Clients):
             tell(f"switch {number} to {self.source.name}: {took:.2f} s, {fault or 'no fault'}")
             calm += [] if fault else [took]
             if number == 1:
+                self.crew.start(self.source.name, self.source.nodes)
                 self.standby.mirror(self.source)
         if calm:
             tell(f"without a fault: median {statistics.median(calm):.2f} s, most {max(calm):.2f} s")
@@ -297,6 +308,8 @@ class Storm(Clients):
                 load.settle(client.stream(load.name))
                 load.check(client.stream(load.name))
                 tell(f"{load.name}: {load}")
+        events = {int(text) for _, text in self.source.records(Events.name)}
+        self.crew.finish(self.source.name, events)
         self.standby.insist("mirror verify m")
 
     def lose_the_source(self) -> None:

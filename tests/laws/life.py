@@ -3,22 +3,11 @@
 from . import costs, maintenance, uses
 from .compare import EXCEPTIONS
 from .rows import LIFETIMES_MS, Settings
+from .uses import use_all
 from .verdict import Law, eventually, expect, require
 from .world import DAY_S, World
 
 DAYS = 4  # that pass between the kinds of maintenance
-
-
-def use_all(world: World, turns: int, only: uses.Use | None = None) -> None:
-    for name, subject in list(world.subjects.items()):
-        for _ in range(turns):
-            if name in world.subjects and not name.endswith("-letters"):
-                law, use = (Law.SUCCESS, only) if only else subject.dice.choice(uses.USES)
-                uses.take_turn(world, subject, law, use)
-    for name, subject in list(world.subjects.items()):
-        if name.endswith("-letters"):
-            with world.checking(Law.LOOKING, "the use of its source", name):
-                world.judge(subject, {"new records"})
 
 
 def pass_days(world: World, days: int) -> None:

@@ -184,23 +184,51 @@ def restore_from_store(world: World) -> None:
     world.node.insist("store", "take-over", "--yes")
 
 
-def switch(world: World) -> None:
-    old, every = world.nodes, names(world)
-    token = eventually(lambda: old[0].run("user", "add", f"to-{old[0].port}", "--role", "read"))
-    (world.machine.folder / "token").write_text(token)
+def copy_all(source: Node, target: Node) -> None:
+    token = eventually(lambda: source.run("user", "add", f"to-{target.port}", "--role", "read"))
+    (source.machine.folder / "token").write_text(token)
+    options = f"--from railgun://127.0.0.1:{source.port} --secret-file token --max-lag 1h"
+    target.insist("mirror", "ensure", "other", "--streams", "#", *options.split())
+
+
+def switch_to_new_site(world: World) -> None:
+    """Its pushes get their secrets in advance."""
+    old = world.node
     world.found_cluster()
     world.equip()
-    source = (
-        f"--from railgun://127.0.0.1:{old[0].port} --secret-file token --streams # --max-lag 1h"
-    )
-    world.node.insist("mirror", "ensure", "old", *source.split())
-    old[0].insist("stream", "freeze", "#")
-    eventually(lambda: expect({*every} <= {*names(world)}, "the mirror leaves streams out"))
-    world.node.insist("mirror", "promote", "old", "#")
-    world.node.insist("mirror", "delete", "old", "--yes", "old")
-    for node in old:
+    copy_all(old, world.node)
+    old.insist("stream", "freeze", "#")
+    for push in old.insist("push", "ls"):
+        succeed(world.node, "push", "rotate", push["stream"], push["push"])
+    world.node.insist("mirror", "promote", "other")
+
+
+def give_up(world: World, site: list[Node]) -> None:
+    world.node.insist("mirror", "delete", "other", "--yes", "other")
+    for node in site:
         node.kill()
+
+
+def switch(world: World) -> None:
+    old = world.nodes
+    switch_to_new_site(world)
+    give_up(world, old)
     world.exchanges.clear()  # each site has its own
+
+
+def switch_there_and_back(world: World) -> None:
+    """The streams are used at the other site, while the first one copies them in place."""
+    home, store, exchanges = world.nodes, world.store, world.exchanges
+    switch_to_new_site(world)
+    world.wait_until_healthy()
+    away, world.exchanges = world.nodes, {}
+    copy_all(away[0], home[0])
+    judge_after(world, "planned switch")
+    uses.use_all(world, 4)
+    away[0].insist("stream", "freeze", "#")
+    home[0].insist("mirror", "promote", "other")
+    world.nodes, world.store, world.exchanges = home, store, exchanges
+    give_up(world, away)
 
 
 # By the names in the manual's table of exceptions, and with the clusters in which they can happen.
@@ -217,7 +245,9 @@ KINDS: dict[str, tuple[Callable[[World], None], Callable[[Setup], bool]]] = {
     "restore from a file": (restore_from_file, lambda _: True),
     "restore from the store": (restore_from_store, lambda setup: setup.has_store),
     "planned switch": (switch, lambda _: True),
+    "switch there and back": (switch_there_and_back, lambda _: True),
 }
+EXCEPTIONS["switch there and back"] = EXCEPTIONS["planned switch"]
 assert EXCEPTIONS.keys() <= KINDS.keys(), "the manual names a kind of maintenance that is not tried"
 
 
@@ -248,12 +278,16 @@ def check_ids(world: World, subject: Subject, free: Set[str]) -> None:
 
 
 def maintain(world: World, kind: str) -> None:
-    free = EXCEPTIONS.get(kind, set())
     with world.checking(Law.MAINTENANCE, kind):
         perform(world, kind)
         with world.quietly():
             for name, options in [*world.exchanges.items()][:2]:
                 world.node.insist("es", "ensure", name, "--mode", "check", *options)
+    judge_after(world, kind)
+
+
+def judge_after(world: World, kind: str) -> None:
+    free = EXCEPTIONS.get(kind, set())
     for name, subject in list(world.subjects.items()):
         with world.checking(Law.MAINTENANCE, kind, name), world.quietly():
             world.judge(subject, free)
@@ -262,6 +296,9 @@ def maintain(world: World, kind: str) -> None:
             if "secrets of pushes" in free and "push" in subject.view.groups:
                 world.node.insist("push", "rotate", name, "push")
                 world.node.insist("push", "resume", name, "push")
+            elif "push" in subject.view.groups:
+                for push in world.node.insist("push", "ls", name):
+                    require(push["state"] != "no_secret", "a push has lost its secret")
 
 
 def verify_after_damage(world: World, name: str) -> None:

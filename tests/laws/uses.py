@@ -539,3 +539,15 @@ def ask_for_the_impossible(turn: Turn) -> None:
     ]
     turn.node.insist(*turn.dice.choice(commands).split())
     raise Broken("the request was accepted")
+
+
+def use_all(world: World, turns: int, only: Use | None = None) -> None:
+    for name, subject in list(world.subjects.items()):
+        for _ in range(turns):
+            if name in world.subjects and not name.endswith("-letters"):
+                law, use = (Law.SUCCESS, only) if only else subject.dice.choice(USES)
+                take_turn(world, subject, law, use)
+    for name, subject in list(world.subjects.items()):
+        if name.endswith("-letters"):
+            with world.checking(Law.LOOKING, "the use of its source", name):
+                world.judge(subject, {"new records"})
