@@ -242,13 +242,16 @@ static void heartbeat_begin(struct kafka_call *call)
         return;
     }
     bool assigns = member != NULL && (self->has_owned || !member->is_confirmed);
-    KAFKA_WRITE(
-        &call->out, PUT(I32, 0), PUT(I16, 0), PUT(NULLABLE, 0), PUT_BYTES(STRING, self->who.member),
-        PUT(I32, member != NULL ? member->epoch : self->who.generation),
-        PUT(I32,
-            group_setting_or(call, self->who.group, CONSUMER_HEARTBEAT_MS,
+    /* librdkafka reads the ID up to a zero byte, which the high epochs after a promotion or a restore
+     * do not begin with. Since version 1, members choose their IDs. */
+    bool omits_id = call->in.version >= 1 && member != NULL && member->epoch >= 1 << 24;
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, 0), PUT(NULLABLE, 0),
+                PUT_BYTES(NULLABLE, omits_id ? (struct span){0} : self->who.member),
+                PUT(I32, member != NULL ? member->epoch : self->who.generation),
+                PUT(I32, group_setting_or(
+                             call, self->who.group, CONSUMER_HEARTBEAT_MS,
                              (int64_t) min_u64(INTERVAL_MS, (uint64_t) self->join.session_ms / 4))),
-        PUT(I8, assigns ? 1 : -1));
+                PUT(I8, assigns ? 1 : -1));
     if (assigns) {
         incremental_write(&call->out, member, WITH_IDS);
         KAFKA_WRITE(&call->out, PUT_TAGS());

@@ -424,19 +424,21 @@ static struct catalog *catalog_make(uint32_t level)
     size_t mode = pb_begin(&changes, CATALOG_CHANGES__MODE);
     pb_append_varint(&changes, CATALOG_MODE__LEVEL, level);
     pb_end(&changes, mode);
-    for (uint8_t i = 1; i <= 3; i++) {
+    for (uint8_t i = 1; i <= 4; i++) {
         const struct uuid id = {{i}};
         size_t item = pb_begin(&changes, CATALOG_CHANGES__STREAMS);
         pb_append_bytes(&changes, CATALOG_STREAM__NAMESPACE, span_of("default"));
         pb_append_bytes(&changes, CATALOG_STREAM__NAME,
                         span_of(i == 1   ? "t"
                                 : i == 2 ? "t._p1"
+                                : i == 4 ? "u"
                                          : KAFKA_TXN_TABLE));
         pb_append_bytes(&changes, CATALOG_STREAM__STREAM_ID, uuid_span(&id));
         pb_append_varint(&changes, CATALOG_STREAM__LOG_GROUP, 1024U + i);
         pb_append_varint(&changes, CATALOG_STREAM__VERSION, 1);
         size_t spec = pb_begin(&changes, CATALOG_STREAM__SPEC);
         pb_append_varint(&changes, STREAM_SPEC__MAX_AGE_MS, 5);
+        pb_append_varint(&changes, STREAM_SPEC__FROZEN, i == 4);
         pb_append_bytes(&changes, STREAM_SPEC__LABELS,
                         span_of("kafka.partitions=2\n\nkafka.config.a=b\nother"));
         pb_end(&changes, spec);
@@ -447,7 +449,7 @@ static struct catalog *catalog_make(uint32_t level)
         pb_append_bytes(&changes, CATALOG_GROUP__NAME, span_of("g"));
         pb_end(&changes, item);
         item = pb_begin(&changes, CATALOG_CHANGES__GROUPS);
-        pb_append_varint(&changes, CATALOG_GROUP__GROUP_ID, 3U + i);
+        pb_append_varint(&changes, CATALOG_GROUP__GROUP_ID, 4U + i);
         pb_append_varint(&changes, CATALOG_GROUP__LOG_GROUP, 1024U + i);
         pb_append_bytes(&changes, CATALOG_GROUP__NAME, span_of("s"));
         spec = pb_begin(&changes, CATALOG_GROUP__SPEC);

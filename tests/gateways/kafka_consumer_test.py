@@ -73,7 +73,7 @@ class Member:
         reply = Reply(self.client, 68, version, *body, array(None if owns is None else owned))
         error, _ = reply.number(2), reply.text()
         if error == 0:
-            self.id, self.epoch, _ = reply.text(), reply.number(4), reply.number(4)
+            self.id, self.epoch, _ = reply.text() or self.id, reply.number(4), reply.number(4)
             self.told = reply.shares() if reply.number(1) == 1 else self.told
             assert reply.read() == b"\0"
         return error
