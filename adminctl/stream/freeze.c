@@ -8,6 +8,7 @@
 #include "adminctl/base/parallel.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/gateways/kafka_group.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
@@ -15,11 +16,14 @@
 enum { LOOK_MS = 20, TELL_MS = 2000, OTHERS_MS = 5000 };
 
 static bool given_undo;
+static bool given_accepts_repeats;
 static uint64_t given_wait_ms = 60000;
 static const struct option_spec freeze_specs[] = {
     {"undo", 0, OPTION_FLAG, &given_undo, NULL,
      "open the streams again. Never do this after their copies were promoted"},
     {"wait", 0, OPTION_DURATION, &given_wait_ms, "TIME", "give up after this time (default 1m)"},
+    {"accept-repeats", 0, OPTION_FLAG, &given_accepts_repeats, NULL,
+     "do not wait for the members of Kafka's groups: what they have not committed comes again"},
 };
 
 /* One look at all streams of the namespace. */
@@ -27,6 +31,7 @@ struct round {
     const struct key_filter *filter;
     Railgun__StreamSpec__Frozen step;
     bool is_first;
+    bool is_held; /* by members of a Kafka group */
     struct output *out;
     uint64_t named;
     uint64_t unknown; /* other streams whose leaders do not answer */
@@ -57,7 +62,9 @@ static void look_at_named(struct round *self, const Railgun__ListItem *item)
     output_text(self->out, "state", span_of(given_undo ? "open" : "frozen"));
     output_number(self->out, "next_offset", item->next_offset);
     output_end(self->out);
-    if (!has_step || item->waits_for != NULL) {
+    bool is_held = span_begins_with(span_or_empty(item->waits_for), span_of(KAFKA_GROUP_AWAITED));
+    self->is_held |= is_held;
+    if (!has_step || (item->waits_for != NULL && !(is_held && given_accepts_repeats))) {
         self->error = ERR_TIMEOUT;
         (void) snprintf(self->detail, sizeof(self->detail), "stream '%s' waits for %s", item->name,
                         has_step ? item->waits_for : "its leader");
@@ -126,10 +133,12 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
         }
         uint64_t waited_ms = ctl_now_ms() - began_ms;
         if (waited_ms > given_wait_ms || (round.error == ERR_DIFFERS && waited_ms > OTHERS_MS)) {
-            return ctl_fail_with(round.error, round.detail,
-                                 "The groups stay closed. Try again, or open them with --undo.",
-                                 "cannot %s '%s'", given_undo ? "open" : "freeze",
-                                 ctl->arguments[0]);
+            return ctl_fail_with(
+                round.error, round.detail,
+                round.is_held ? "The groups stay closed. Stop these members and try again, "
+                                "add --accept-repeats, or open the groups with --undo."
+                              : "The groups stay closed. Try again, or open them with --undo.",
+                "cannot %s '%s'", given_undo ? "open" : "freeze", ctl->arguments[0]);
         }
         if (!has_told && waited_ms > TELL_MS) {
             ctl_note("%s", round.detail);
@@ -158,7 +167,7 @@ static int stream_freeze(struct ctl *ctl)
 }
 
 const struct command freeze_commands[] = {
-    {.usage = "adminctl stream freeze MATCHERS [--undo] [--wait TIME]",
+    {.usage = "adminctl stream freeze MATCHERS [--undo] [--wait TIME] [--accept-repeats]",
      .summary = "stop all changes, before a switch to another site",
      .help =
          "Freeze the streams whose names match, as in 'orders.#,bills'. Consumers finish the "

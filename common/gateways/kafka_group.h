@@ -13,4 +13,7 @@ void kafka_group_line(struct buf *out, struct span name);
 /* Append Kafka's name for a native group with this specification. */
 void kafka_group_name(struct buf *out, struct span native, struct span spec);
 
+/* ListItem.waits_for begins with this if a freeze waits for nothing but a rebalance. */
+#define KAFKA_GROUP_AWAITED "the members of Kafka group"
+
 #endif

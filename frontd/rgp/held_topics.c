@@ -1,6 +1,7 @@
 /* held_topics: see the header. Reads the rosters only during the first step of a freeze. */
 #include "frontd/rgp/held_topics.h"
 
+#include "common/gateways/kafka_group.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
@@ -44,7 +45,7 @@ void held_topics_explain(struct hash64 **index, const struct catalog *catalog,
     *index = *index != NULL ? *index : index_new(catalog, stream->namespace_);
     const struct roster *roster = hash64_get(*index, stream->log_group);
     if (roster != NULL) {
-        buf_append_text(reason, "the members of Kafka group '");
+        buf_append_text(reason, KAFKA_GROUP_AWAITED " '");
         buf_append(reason, name_path_name(roster->key));
         buf_append_text(reason, "' to give up their partitions");
     }

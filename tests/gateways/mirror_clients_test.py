@@ -75,6 +75,8 @@ def test_a_member_loses_only_the_frozen_topic_until_that_is_undone(node: Node) -
         assert other.beat(topics=["cold"]) == 0 and other.partitions() == partitions
     east.do("stream freeze cold --undo")
     wait_for(lambda: member.partitions() == [0, 0, 1])
+    assert "--accept-repeats" in east.error("stream freeze cold --wait 0")
+    east.do("stream freeze cold --accept-repeats")
 
 
 def test_a_reader_that_chooses_its_partitions_commits_until_the_end(node: Node) -> None:

@@ -217,6 +217,54 @@ TEST(freeze_refuses_changes_but_answers_a_stored_publish)
     }
 }
 
+TEST(freeze_takes_consumers_while_messages_are_held)
+{
+    publish_four();
+    join(PLAIN, 0);
+    STREAM(.frozen = CLOSING);
+    ends(talk_publish(0, 5, 1, 0), 0);
+    ends(talk_attach(0, CONSUMER + 1, TALK_GROUP, PLAIN), 0);
+    ends(talk_ack(0, CONSUMER, 1, 4), 0);
+    ck_assert(rig.cancelled == 2 && group()->delivered == 4);
+    join(PLAIN, ERR_READ_ONLY);
+}
+
+static uint64_t commit_alone(uint64_t floor)
+{
+    LOCAL_BUF(ask);
+    VIEW_WRITE(&ask, log_group_control, .group_id = TALK_GROUP, .spec = PLAIN,
+               WITH_MESSAGE(control, group_control, .group = span_of("group-70"),
+                            .op = RAILGUN__GROUP_CONTROL__OP__SET_FLOOR, .floor = floor,
+                            .reads_alone = true));
+    return rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL, RIG_STREAM, buf_span(&ask),
+                   NULL);
+}
+
+TEST(freeze_has_each_commit_that_it_confirms)
+{
+    publish_four();
+    STREAM(.frozen = CLOSING);
+    ends(commit_alone(1), 0);
+    STREAM(.frozen = FROZEN);
+    ck_assert_uint_eq(read_state().frozen, 0);
+    uint64_t last = commit_alone(4);
+    ck_assert_uint_eq(read_state().frozen, 0);
+    ends(last, 0);
+    ck_assert(read_state().frozen != 0 && group_in(read_state()).floor == 4);
+    ends(commit_alone(3), ERR_READ_ONLY);
+}
+
+TEST(freeze_takes_no_late_commit_under_a_new_leader)
+{
+    publish_four();
+    ends(commit_alone(1), 0);
+    STREAM(.frozen = FROZEN);
+    ends(commit_alone(2), 0);
+    fail_over(true);
+    ends(commit_alone(3), ERR_READ_ONLY);
+    ck_assert(read_state().frozen != 0 && group_in(read_state()).floor == 2);
+}
+
 TEST(freeze_stops_the_expiry_of_keys)
 {
     publish_four();
