@@ -142,6 +142,7 @@ var accepted = map[string][]rule{
 	"pending counts":    nil,
 	"acknowledging all": nil,
 	"new leaders":       nil,
+	"last message":      nil,
 	"full streams":      nil,
 	"skipped jobs":      nil,
 	"missing features": {fields(`api\.level`, pair("4", "5")),

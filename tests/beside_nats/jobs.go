@@ -102,6 +102,9 @@ func (j *jobs) hire(number int) *worker {
 		config.AckPolicy, config.MaxAckPending = jetstream.AckNonePolicy, 0
 	case 2:
 		config.DeliverPolicy = pick(s, jetstream.DeliverNewPolicy, jetstream.DeliverLastPolicy)
+		if config.FilterSubjects == nil && j.config.Retention == jetstream.InterestPolicy {
+			config.FilterSubjects = []string{s.name + ".>"} // the row "last message"
+		}
 	case 3:
 		config.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
 		config.OptStartSeq = uint64(1 + s.IntN(last+1))
@@ -119,7 +122,8 @@ func (j *jobs) hire(number int) *worker {
 	w := &worker{j, config, s.name + "." + name, map[uint64]map[*client]*nats.Msg{},
 		course{isReplicated: j.config.Replicas > 1}}
 	w.course.isLoose = w.course.isReplicated || j.config.Retention != jetstream.LimitsPolicy ||
-		config.DeliverPolicy == jetstream.DeliverLastPolicy
+		config.DeliverPolicy == jetstream.DeliverLastPolicy ||
+		config.AckPolicy == jetstream.AckAllPolicy
 	w.begin()
 	info := w.locate(s.do, "CREATE", object{"stream_name": s.name, "config": config})
 	if !info.ok() {
