@@ -60,14 +60,22 @@ bool source_list_wants(const struct source_list *list, const char *name)
                          : mirror_chooses(&list->mirror.choice, span_of(name));
 }
 
+void source_list_skip(struct source_list *list, const char *name, const char *reason)
+{
+    const struct entry *entry = hash_get(list->entries, span_of(name));
+    if (source_list_wants(list, name) && (entry == NULL || !entry->item.has_name)) {
+        remarks_add(&list->new_remarks, REMARK(LEFT_BEHIND), "stream '%s' is not copied: %s", name,
+                    reason);
+    }
+}
+
 void source_list_add(struct source_list *list, const struct source_item *item)
 {
     if (!source_list_wants(list, item->name)) {
         return;
     }
     if (!pb_is_text(span_of(item->name))) {
-        remarks_add(&list->new_remarks, REMARK(LEFT_BEHIND),
-                    "stream '%s' is not copied: its name is not UTF-8", item->name);
+        source_list_skip(list, item->name, "its name is not UTF-8");
         return;
     }
     struct entry *entry = entry_get(list, span_of(item->name));

@@ -34,6 +34,8 @@ struct source_list;
 /* Does the mirror copy this stream? Only these need an item. */
 bool source_list_wants(const struct source_list *list, const char *name);
 void source_list_add(struct source_list *list, const struct source_item *item);
+/* Name a stream that is never copied, unless this site has one of its name. */
+void source_list_skip(struct source_list *list, const char *name, const char *reason);
 /* Matchers, with commas between them, that choose at least all wanted streams. Never empty. Without
  * `*` and `#` they are plain names, and the source need not ask for any others. */
 const char *source_list_matchers(const struct source_list *list);

@@ -157,8 +157,10 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
     int result = listing_update(&self->listing, self->lister, buf_span(&counted));
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->listing.items)).items) {
         char *name = mem_text(item.name.data, item.name.size);
-        if (item.copy_of.size == 0 && mirror_name(item.name).size == 0 &&
-            strcmp(name, KAFKA_TXN_TABLE) != 0 && strcmp(name, KAFKA_BROKER_STREAM) != 0) {
+        if (item.copy_of.size != 0) {
+            source_list_skip(list, name, "it is a copy itself");
+        } else if (mirror_name(item.name).size == 0 && strcmp(name, KAFKA_TXN_TABLE) != 0 &&
+                   strcmp(name, KAFKA_BROKER_STREAM) != 0) {
             uint64_t change = hash_bytes(item.stream_id, item.version) +
                               (item.waits_for.size == 0 ? item.frozen : 0);
             source_list_add(list, &(struct source_item){.name = name,

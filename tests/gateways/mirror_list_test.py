@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import time
 
 from gateway_node import PATIENCE, Node, main, wait_for
 from mirror_sites import Site
@@ -112,7 +113,7 @@ def test_a_returning_site_is_told_that_its_own_stream_is_outdated(node: Node) ->
         west.do("pub s lost")
         east.do("mirror promote m --accept-loss")
         east.do("pub s live")
-    assert "At this site, save the records from offset 3" in west.wait("s", state="split")["problem"]
+    assert "this site, save the records from offset 3" in west.wait("s", state="split")["problem"]
     assert "this site" not in east.wait("s", state="split")["problem"]
     for site in east, west:
         site.do("mirror delete m --yes m")
@@ -125,12 +126,13 @@ def test_idle_streams_cost_no_bytes_but_their_changes_arrive(node: Node) -> None
     west.mirror(east)
     west.do("mirror verify m")
     west.do("mirror verify m")
-    before = east.link.bytes
+    before, began = east.link.bytes, time.monotonic()
     east.do("consume a -g of-a -n 1")
     east.do("group ensure b unused")
     wait_for(lambda: west.ask("group info a of-a")["floor"] == 1)
     wait_for(lambda: not west.error("group info b unused"))
-    assert east.link.bytes - before < 15000, east.link.bytes - before  # two whole lists have more
+    polling = 1000 * (time.monotonic() - began)  # a slow machine gets more
+    assert east.link.bytes - before < 8000 + polling  # one whole list has about as much
     west.do("mirror delete m --yes m")
 
 

@@ -55,6 +55,8 @@ TEST_WITH(site, a_copier_changes_only_its_own_copies_and_only_an_operator_change
     ASK(ERR_DENIED, ENSURE, ensure, STREAM("a"), COPY_OF(""));
     ASK(ERR_FENCED, ENSURE, ensure, STREAM("orders"), COPY_OF("east"));
     ASK(ERR_DENIED, DELETE, delete, STREAM("a"));
+    ASK(ERR_DENIED, DELETE, delete, STREAM("a"), .copy_of = span_of("east"), .now = true);
+    ASK(ERR_FENCED, DELETE, delete, STREAM("orders"), .copy_of = span_of("east"));
     ASK(ERR_DENIED, PURGE, purge, .stream = span_of("orders"));
     ASK(ERR_DENIED, COPY, copy, .stream = span_of("a"), .skip = 1);
     ASK(0, COPY, copy, .stream = span_of("_mirror.east"));
@@ -117,6 +119,7 @@ TEST_WITH(site, a_planned_promotion_needs_a_fresh_frozen_state_of_all_streams)
     RUN("$A stream info a | grep copy_of");
     ck_assert_int_eq(PROMOTE("1m", {"a", 1}, {"b", 1}, {"_mirror.east", 0}), 0);
     RUN("$A pub a one; $A pub b one");
+    ASK(ERR_FENCED, DELETE, delete, STREAM("a"), .copy_of = span_of("east"));
     ASK(0, DESCRIBE, describe, STREAM("a"));
     struct span spec = stream_info_view(describe_ok_view(answer.body).stream).spec;
     ck_assert_uint_gt(stream_spec_view(spec).epochs_above, UINT64_C(1) << 60);

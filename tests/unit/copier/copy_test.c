@@ -547,6 +547,21 @@ TEST(a_source_counts_as_frozen_after_ten_still_seconds)
     ck_assert_uint_eq(home.info.frozen, 1);
 }
 
+TEST(remarks_without_room_still_say_that_streams_are_missing)
+{
+    LOCAL_BUF(one);
+    LOCAL_BUF(all);
+    remarks_add(&one, REMARK(MISSING), "the quota is used up");
+    for (int i = 0; i < 100000; i++) {
+        remarks_append(&all, "orders", buf_span(&one));
+    }
+    remarks_pack(&all, MIRROR_REMARKS_BYTES_MAX);
+    struct view_list items = remarks_view(buf_span(&all)).items;
+    struct remark_view last = remark_view(view_last_bytes(items));
+    ck_assert(all.size <= MIRROR_REMARKS_BYTES_MAX && items.count > 10000);
+    ck_assert(last.kind == REMARK(MISSING) && !last.has_stream);
+}
+
 TEST(a_copy_stops_right_before_a_record_beyond_its_limits)
 {
     turn(1, "abc..Xd", "abc..");

@@ -290,6 +290,20 @@ TEST(copy_that_was_idle_is_not_behind_after_an_election)
     ck_assert_uint_gt(PROBLEM(LAG), 60000);
 }
 
+TEST(copy_keeps_its_remarks_until_they_are_replaced)
+{
+    STREAM(EAST);
+    talk_expect(
+        COPY(WITH_MESSAGE(remarks, remarks, WITH_MESSAGE(items, remark, .text = span_of("x")))), 0);
+    uint64_t sum = copy_info(LED).remarks_sum;
+    talk_expect(COPY(.source_end = 2), 0);
+    fail_over();
+    ck_assert(sum != 0 && copy_info(LED).remarks_sum == sum && !copy_info(LED).has_remarks);
+    talk_expect(COPY(.has_remarks = true), 0);
+    fail_over();
+    ck_assert_uint_eq(copy_info(LED).remarks_sum, 0);
+}
+
 TEST(copy_that_has_stopped_writes_nothing_while_its_source_grows)
 {
     STREAM(EAST);
