@@ -164,8 +164,9 @@ static void ask_for_news(struct survey *self)
 {
     struct list_item_view item = list_item_view(buf_span(&self->mirror));
     Railgun__Copy request = {MESSAGE(copy), .stream = own_stream(self->ctl), WITH(asks, true)};
-    if (copy_info_view(item.copy).has_remarks_sum && /* else logd would take it for a report */
-        ASK_QUIETLY(self->ctl, &request, NULL, NULL) == 0) {
+    bool takes_it = copy_info_view(item.copy).has_remarks_sum; /* 0.3.0 would see a report in it */
+    int result = takes_it ? ASK_QUIETLY(self->ctl, &request, NULL, NULL) : ERR_AGAIN;
+    if (result == 0 || result == ERR_DENIED) {
         self->asked_ms = ctl_now_ms();
         forget_first_look(self, &item);
     }
@@ -498,7 +499,11 @@ static void check_listed(struct survey *self, struct buf *why)
     if (report.problem.size != 0 && !is_listed && (!is_of_stream || report.agreed_us == 0)) {
         buf_set(why, report.problem);
     } else if (!blame_missing(self, why) && (why->size == 0 ? !is_listed : is_silent)) {
-        buf_set(why, span_of(has_come ? MIRROR_LACKS_OUTCOMES : NO_REPORT));
+        bool is_held = report.state_us >
+                       max_u64(report.complete_us, report.agreed_us) + UINT64_C(1000) * NOTE_MS;
+        buf_set(why, span_of(is_silent             ? NO_REPORT
+                             : has_come && is_held ? MIRROR_LACKS_OUTCOMES
+                                                   : "the source must be listed once more"));
     }
     buf_set(&self->warning, report.warning);
     self->copies_outcomes = has_come && !is_silent && span_is(buf_span(why), MIRROR_LACKS_OUTCOMES);
