@@ -212,6 +212,9 @@ static void entry_plan(struct source_list *self, struct round *round, struct ent
         entry->period.since_us < self->asked_us) {
         entry->period = entry->sight;
     }
+    if (entry->source.name != NULL && entry->is_chosen) {
+        lap_visit(&self->mirror.lap, &entry->goal, &entry->sight, &entry->item);
+    }
     round->jobs += job != JOB_NONE;
     round->has_news |= !entry_is_quiet(entry);
     /* The source has it again, and a promotion must not pass over it. */
@@ -321,6 +324,7 @@ static void round_run(struct source_list *self, struct round *round)
             entry_plan(self, round, entry);
         }
         lock_give(&self->lock);
+        lap_end_round(&mirror->lap, round->since_us);
         round->has_source = true;
         mirror->jobs = round->jobs;
     }

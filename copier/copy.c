@@ -15,6 +15,7 @@ enum {
     FROZEN_STATE_US = 400000, /* a promotion waits for the next state */
     RESTING_STATE_US = 300000000,
     STILL_US = 10000000,
+    FULL_US = 60000000,
     REST_US = 100000, /* for each copy of this node */
     REST_US_MAX = 30000000,
     PAGE_BYTES_MIN = 128 << 10,
@@ -30,8 +31,7 @@ enum {
     FAILING_QUIET_S = 5,
 };
 
-/* Send a Copy, and learn from its answer where the copy stands. */
-static int tell(struct copy *self, struct copy_view request)
+int copy_tell(struct copy *self, struct copy_view request)
 {
     request.stream = span_of(self->name);
     request.stream_id = uuid_span(&self->sight.id);
@@ -50,6 +50,9 @@ static int tell(struct copy *self, struct copy_view request)
             self->next = answer.next_offset;
             self->info = copy_info_view(answer.copy);
         }
+    }
+    if (result == ERR_QUOTA || result == ERR_STORAGE_FULL) {
+        self->mirror->full_us = client_now_us();
     }
     if (result == ERR_FENCED || result == ERR_TIMEOUT) {
         self->epoch = 0; /* then a request that comes late has no effect */
@@ -88,6 +91,9 @@ static void attempt_end(struct copy *self)
     info_release(&attempt->info);
     source_state_release(&attempt->state);
     hash64_destroy(&attempt->groups);
+    buf_release(&attempt->roster);
+    buf_release(&attempt->needs.problem);
+    buf_release(&attempt->needs.remarks);
     buf_release(&attempt->taken);
     buf_release(&attempt->left_out);
     buf_release(&attempt->state_why);
@@ -181,6 +187,7 @@ static void read_state(struct copy *self)
     attempt->state_sight = shares ? self->period : self->sight;
     uint64_t since_us = attempt->sample.from != 0 ? began_us : attempt->state_sight.since_us;
     buf_reset(&attempt->state_why);
+    known_ask(self);
     if (type->state(attempt->reader, since_us, state, &attempt->state_why) != 0) {
         source_state_release(state);
         uint64_t took_us = client_now_us() - began_us;
@@ -188,6 +195,8 @@ static void read_state(struct copy *self)
         attempt->state_due_us = began_us + FROZEN_STATE_US + 3 * took_us;
         return;
     }
+    known_complete(self);
+    needs_begin(self);
     attempt->state_failing_s = 0;
     buf_set(&attempt->state_why, buf_span(&state->problem));
     attempt->state_due_us = since_us + (state->frozen != 0 ? FROZEN_STATE_US : STATE_US);
@@ -229,17 +238,28 @@ static int read_page(struct copy *self, struct page *page)
 
 /* --- storing --- */
 
+/* A finished job stays until the copies have its outputs, unless they lack the room for those. */
+static bool keeps_jobs(const struct copy *self)
+{
+    uint64_t full_us = self->mirror->full_us;
+    return self->mirror->type->is_railgun && self->next > 1 &&
+           stream_spec_view(buf_span(&self->attempt.info.spec)).retention != 0 &&
+           (full_us == 0 || client_now_us() > full_us + FULL_US);
+}
+
 /* Remove what retention has removed at the source, below `end`. That may pass the copy. */
 static int store_first(struct copy *self, uint64_t end)
 {
     struct attempt *attempt = &self->attempt;
     uint64_t first = min_u64(attempt->info.first, end);
-    if (first <= max_u64(attempt->first, 1) || (settings_are_keyed(self) && self->next > 1)) {
+    if (first <= max_u64(attempt->first, 1) || keeps_jobs(self) ||
+        (settings_are_keyed(self) && self->next > 1)) {
         return 0;
     }
     attempt->first = first;
-    return tell(self, (struct copy_view){.source_id = buf_span(&attempt->info.id),
-                                         WITH_MESSAGE(state, source_state, .first_offset = first)});
+    return copy_tell(self,
+                     (struct copy_view){.source_id = buf_span(&attempt->info.id),
+                                        WITH_MESSAGE(state, source_state, .first_offset = first)});
 }
 
 /* logd may take only a part of a request. A record that it refuses is found by halving. */
@@ -272,12 +292,13 @@ static int store_page(struct copy *self, const struct page *page)
             count = (uint32_t) min_u64(count, page_find(page, page->refused) - first);
         }
         page_write(page, before, first + count, &piece);
-        int result = piece.size + FRAME_EXTRA_BYTES > limits.frame_bytes_max
-                         ? ERR_TOO_LARGE
-                         : tell(self, (struct copy_view){.source_id = buf_span(&attempt->info.id),
-                                                         .source_end = attempt->info.end,
-                                                         .version = attempt->info.version,
-                                                         .page = buf_span(&piece)});
+        int result =
+            piece.size + FRAME_EXTRA_BYTES > limits.frame_bytes_max
+                ? ERR_TOO_LARGE
+                : copy_tell(self, (struct copy_view){.source_id = buf_span(&attempt->info.id),
+                                                     .source_end = attempt->info.end,
+                                                     .version = attempt->info.version,
+                                                     .page = buf_span(&piece)});
         if (result == ERR_TOO_LARGE && count != 0) {
             most = count / 2;
         } else if (result != 0 || self->next <= before) {
@@ -290,11 +311,12 @@ static int store_page(struct copy *self, const struct page *page)
 /* Send some fields of the state, and empty `part`. */
 static int store_part(struct copy *self, struct buf *part, uint64_t state_us)
 {
-    VIEW_WRITE(part, source_state, .end_offset = self->attempt.state.end);
-    int result = tell(self, (struct copy_view){.source_id = buf_span(&self->attempt.info.id),
-                                               .version = self->attempt.info.version,
-                                               .state = buf_span(part),
-                                               .state_us = state_us});
+    VIEW_WRITE(part, source_state, .end_offset = self->attempt.state.end,
+               .age_ms = (client_now_us() - self->attempt.needs.read_us) / 1000);
+    int result = copy_tell(self, (struct copy_view){.source_id = buf_span(&self->attempt.info.id),
+                                                    .version = self->attempt.info.version,
+                                                    .state = buf_span(part),
+                                                    .state_us = state_us});
     buf_reset(part);
     return result;
 }
@@ -308,6 +330,7 @@ static int collect_remarks(const struct copy *self, struct buf *remarks)
                     "it may have keys that Kafka has deleted. A planned promotion waits until the "
                     "two are compared");
     }
+    buf_append(remarks, buf_span(&self->attempt.needs.remarks));
     return settings_remark_groups(self, remarks);
 }
 
@@ -318,7 +341,7 @@ static int store_remarks(struct copy *self)
     struct copy_view request = {0};
     int result = collect_remarks(self, &remarks);
     site_put_remarks(self->mirror->home, &self->info, &remarks, &request);
-    return result == 0 && request.has_remarks ? tell(self, request) : result;
+    return result == 0 && request.has_remarks ? copy_tell(self, request) : result;
 }
 
 /* Only at the source's end: before it, the copy may lack a key's newer record. */
@@ -329,8 +352,8 @@ static int store_swept(struct copy *self)
     for (uint64_t at = 1; result == 0 && gone->total != 0 && at < self->next;) {
         LOCAL_BUF(removed);
         at = offset_set_write(gone, at, self->next, STATE_PIECE_BYTES, &removed);
-        result = tell(self, (struct copy_view){
-                                WITH_MESSAGE(state, source_state, .removed = buf_span(&removed))});
+        result = copy_tell(self, (struct copy_view){WITH_MESSAGE(state, source_state,
+                                                                 .removed = buf_span(&removed))});
     }
     if (result == 0) {
         sweep_note_removed(self);
@@ -347,23 +370,25 @@ static int store_state(struct copy *self, bool removes)
     int result = settings_apply_groups(self);
     result = result == 0 ? store_remarks(self) : result;
     VIEW_EACH (source_group, group, source_state_view(buf_span(&state->groups)).groups) {
-        if (result == 0 && !settings_name_is_taken(self, group.name)) {
+        if (result == 0 && !group.unchanged && !settings_name_is_taken(self, group.name)) {
             result = part.size >= STATE_PIECE_BYTES ? store_part(self, &part, 0) : 0;
             pb_append_bytes(&part, SOURCE_STATE__GROUPS, group.encoded);
         }
     }
-    for (uint64_t at = state->first; result == 0 && removes && at < state->end;) {
+    uint64_t end = state->keep_from != 0 ? min_u64(state->keep_from, state->end) : state->end;
+    for (uint64_t at = state->first; result == 0 && removes && at < end;) {
         LOCAL_BUF(removed);
-        at = offset_set_write(&state->removed, at, state->end, STATE_PIECE_BYTES, &removed);
+        at = offset_set_write(&state->removed, at, end, STATE_PIECE_BYTES, &removed);
         VIEW_WRITE(&part, source_state, .removed = buf_span(&removed));
-        result = at < state->end ? store_part(self, &part, 0) : 0;
+        result = at < end ? store_part(self, &part, 0) : 0;
     }
     bool is_whole = removes && attempt->taken.size == 0 && attempt->left_out.size == 0 &&
                     attempt->info.end == state->end && !sweep_is_in_doubt(self);
     /* A promotion waits for the next frozen state, or for ten still seconds. */
     self->attempt.may_rest = is_whole && (state->frozen == 0) == self->mirror->type->is_railgun;
-    VIEW_WRITE(&part, source_state, .first_offset = removes ? state->first : 0,
+    VIEW_WRITE(&part, source_state, .first_offset = removes ? min_u64(state->first, end) : 0,
                .frozen = is_whole ? state->frozen : 0, .epochs_above = state->epochs_above);
+    known_stored(self, removes && state->keep_from == 0); /* an error ends the attempt */
     return result == 0 ? store_part(self, &part, attempt->state_sight.stamp_us) : result;
 }
 
@@ -376,13 +401,31 @@ static int verify_sample(struct copy *self)
     uint64_t verified = is_over ? MIRROR_VERIFIED + wrong : sample->next;
     bool is_early = wrong != 0 && sweep_is_in_doubt(self); /* it is compared again */
     if (result == 0 && self->info.verified == sample->from && !is_early) {
-        result = tell(self, (struct copy_view){.verified = verified});
+        result = copy_tell(self, (struct copy_view){.verified = verified});
     }
     if (is_over) {
         reader_close(self, &self->attempt.sampler);
     }
     page_release(sample);
     sample->from = 0;
+    return result;
+}
+
+/* The copy has all records of the state. */
+static int offer_state(struct copy *self, bool is_at_end)
+{
+    struct attempt *attempt = &self->attempt;
+    enum needs_verdict verdict = needs_check(self);
+    int result = 0;
+    if (verdict == NEEDS_MET) {
+        result = inherit(self);
+        /* Before the end, a key's newer record may have been displaced before we came to it. */
+        result = result != 0 ? result : store_state(self, is_at_end || !settings_are_keyed(self));
+        result = result == 0 && attempt->sample.from != 0 ? verify_sample(self) : result;
+    }
+    if (verdict != NEEDS_WAIT) {
+        source_state_release(&attempt->state);
+    }
     return result;
 }
 
@@ -407,13 +450,14 @@ static int advance(struct copy *self, bool wants_state)
     result = result == 0 && wants_state && attempt->state.end != 0 ? store_remarks(self) : result;
     result = result == 0 ? settings_apply(self) : result;
     result = result == 0 ? store_first(self, page_offset(&page, 0)) : result;
+    if (result == 0 && attempt->state.end != 0 && !attempt->has_inherited) {
+        attempt->has_inherited = true;
+        result = inherit(self); /* old IDs come first, so that they expire first */
+    }
     result = result == 0 ? store_page(self, &page) : result;
     result = result == 0 && page.is_at_end ? store_swept(self) : result;
     if (result == 0 && attempt->state.end != 0 && attempt->state.end <= self->next) {
-        /* Before the end, a key's newer record may have been displaced before we came to it. */
-        result = store_state(self, page.is_at_end || !settings_are_keyed(self));
-        result = result == 0 && attempt->sample.from != 0 ? verify_sample(self) : result;
-        source_state_release(&attempt->state);
+        result = offer_state(self, page.is_at_end);
     }
     set_behind(self, !page.is_at_end || sweep_is_due(self) ||
                          (is_verifying(self) && attempt->state.end == 0));
@@ -431,7 +475,7 @@ static int report(struct copy *self, bool has_compared)
     if (self->sight.end != 0 && (attempt->goal.end == 0 || self->sight.end <= self->next)) {
         attempt->goal = self->sight;
     }
-    if (attempt->goal.end != 0 && attempt->goal.end <= self->next &&
+    if (attempt->goal.end != 0 && attempt->goal.end <= self->next && !attempt->needs.is_late &&
         attempt->state_failing_s == 0) {
         request.source_end = attempt->goal.end;
         request.complete_us = attempt->goal.stamp_us;
@@ -445,11 +489,12 @@ static int report(struct copy *self, bool has_compared)
                    buf_text(&attempt->left_out));
     } else if (attempt->state_failing_s == 0) {
         buf_set(&problem, buf_span(&attempt->state_why));
+        buf_append(&problem, buf_span(&attempt->needs.problem));
     }
     request.has_problem = true;
     request.problem =
         copy_problem(attempt->state_failing_s > FAILING_QUIET_S ? &attempt->state_why : &problem);
-    return tell(self, request);
+    return copy_tell(self, request);
 }
 
 static int fill(struct copy *self)
@@ -457,7 +502,7 @@ static int fill(struct copy *self)
     const struct attempt *attempt = &self->attempt;
     int result = 0;
     if (self->epoch == 0) {
-        result = tell(self, (struct copy_view){.begins = true});
+        result = copy_tell(self, (struct copy_view){.begins = true});
         self->epoch = result == 0 ? self->info.epoch : 0;
     }
     result = result == 0 ? attempt_begin(self) : result;
@@ -500,7 +545,7 @@ static int plan(struct copy *self)
 static int watch(struct copy *self)
 {
     LOCAL_BUF(advice);
-    int result = self->info.has_fork ? 0 : tell(self, (struct copy_view){0});
+    int result = self->info.has_fork ? 0 : copy_tell(self, (struct copy_view){0});
     if (settings_source_is_newer(self, self->info.encoded)) {
         buf_printf(
             &advice,
@@ -509,8 +554,8 @@ static int watch(struct copy *self)
             copy_info_view(buf_span(&self->attempt.info.copy)).fork);
     }
     return result != 0 ? result
-                       : tell(self, (struct copy_view){WITH(source_end, self->sight.end),
-                                                       WITH(warning, buf_span(&advice))});
+                       : copy_tell(self, (struct copy_view){WITH(source_end, self->sight.end),
+                                                            WITH(warning, buf_span(&advice))});
 }
 
 static int do_job(struct copy *self)
@@ -586,10 +631,11 @@ void copy_turn(struct copy *self)
     if (self->epoch != 0 && (self->has_diverged || is_orphaned || result == ERR_TOO_LARGE ||
                              result == ERR_CORRUPT || self->failures > FAILURES_QUIET)) {
         /* If this fails, too, the next turn tries again. */
-        (void) tell(self, (struct copy_view){.problem = copy_problem(&self->why),
-                                             .source_end = self->has_diverged ? 0 : self->sight.end,
-                                             .orphaned = is_orphaned,
-                                             .diverged = self->has_diverged});
+        (void) copy_tell(self,
+                         (struct copy_view){.problem = copy_problem(&self->why),
+                                            .source_end = self->has_diverged ? 0 : self->sight.end,
+                                            .orphaned = is_orphaned,
+                                            .diverged = self->has_diverged});
     }
 }
 

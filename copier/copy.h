@@ -3,6 +3,7 @@
 #define COPIER_COPY_H
 
 #include "common/wire/mirror.h"
+#include "copier/needs.h"
 #include "copier/site.h"
 #include "copier/sweep.h"
 
@@ -15,8 +16,10 @@ struct mirror {
     struct rg_client *home; /* the site of the copies */
     struct span name;
     struct mirror_choice choice;
-    atomic_uint behind; /* how many copies have more to read */
-    atomic_uint jobs;   /* how many streams this node works on */
+    atomic_uint behind;       /* how many copies have more to read */
+    atomic_uint jobs;         /* how many streams this node works on */
+    _Atomic uint64_t full_us; /* when a copy has last lacked room */
+    struct lap lap;
 };
 
 enum job {
@@ -67,6 +70,11 @@ struct attempt {
     uint64_t still;        /* hash of the end and the positions, */
     uint64_t still_us;     /* and since when they have it */
 
+    struct state_mark_view known; /* of the last state that was stored, */
+    struct buf roster;            /* and its groups without their positions */
+    struct needs needs;
+    bool has_inherited;
+
     struct sight goal;   /* the copy was complete then, once it reaches that end */
     uint64_t verify_end; /* the copy's end when `sampler` was opened */
     struct reader *sampler;
@@ -105,6 +113,27 @@ bool copy_needs_state(const struct copy *self, const struct sight *sight);
 void copy_reset(struct copy *self);
 /* Make a text, which may quote the source, short and printable. */
 struct span copy_problem(struct buf *why);
+
+/* Send a Copy, and learn from its answer where the copy stands. */
+int copy_tell(struct copy *self, struct copy_view request);
+
+static inline bool copy_has_level_5(const struct copy *self)
+{
+    return copy_ok_view(buf_span(&self->answer)).takes_sizes;
+}
+
+/* --- known.c: before attempt.state is read, after that, and when it is stored --- */
+
+void known_ask(struct copy *self);
+/* Add the groups that the source has left out, as unchanged ones. */
+void known_complete(struct copy *self);
+/* `has_removed`: all that the source has removed is gone here, too. */
+void known_stored(struct copy *self, bool has_removed);
+
+/* --- inherit.c; after attempt.state and attempt.info were read --- */
+
+/* Store the message IDs below the copy's end that its records lack, and the stream's former IDs. */
+int inherit(struct copy *self);
 
 /* --- history.c; after attempt.info was read --- */
 

@@ -14,6 +14,7 @@ struct entry {
     struct source_item source;  /* in this round; no name: it is not listed */
     uint64_t news;              /* stands for its last known end and settings, */
     uint64_t changed_us;        /* and when they or its job last changed */
+    struct lap_goal goal;
     /* under the lock */
     struct buf refusal; /* source_item.problem */
     struct sight sight, period;

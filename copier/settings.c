@@ -86,7 +86,7 @@ int settings_adopt(struct copy *self)
         return ERR_DIFFERS;
     }
     LOCAL_BUF(head);
-    struct source_state state = {0};
+    struct source_state state = {.head_only = true};
     int result = site_state(self->mirror->home, span_of(self->name), id, &state, &head);
     bool is_equal = fork.frozen != 0 && state.frozen == fork.frozen && state.end == fork.fork;
     source_state_release(&state);

@@ -112,7 +112,9 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
     LOCAL_BUF(after);
     do {
         LOCAL_BUF(body);
-        VIEW_WRITE(&body, read_state, .stream = stream, .stream_id = id, .after = buf_span(&after));
+        VIEW_WRITE(&body, read_state, .stream = stream, .stream_id = id, .after = buf_span(&after),
+                   .known_view = &ret_state->known, .takes_patches = ret_state->takes_patches,
+                   .head_only = ret_state->head_only);
         int result = SITE_ASK(client, READ_STATE, &body);
         if (result != 0) {
             return result;
@@ -125,11 +127,19 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
         VIEW_EACH (source_group, group, state.groups) {
             pb_append_bytes(&ret_state->groups, SOURCE_STATE__GROUPS, group.encoded);
         }
-        ret_state->first = state.first_offset;
+        VIEW_EACH (stream_end, need, state.needs) {
+            pb_append_bytes(&ret_state->needs, SOURCE_STATE__NEEDS, need.encoded);
+        }
+        ret_state->needs_all |= state.needs_all;
+        ret_state->keep_from = state.keep_from;
         ret_state->end = state.end_offset;
         ret_state->frozen = state.frozen;
         ret_state->epochs_above = max_u64(ret_state->epochs_above, state.epochs_above);
         if (after.size == 0) {
+            ret_state->first = state.first_offset;
+            ret_state->same_groups = state.same_groups;
+            ret_state->mark = state_mark_view(state.mark);
+            ret_state->mark.encoded = (struct span){0};
             buf_reset(ret_head);
             pb_append_without(ret_head, part.encoded, READ_STATE_OK__STATE);
             id = read_state_ok_view(buf_span(ret_head)).stream_id;
@@ -142,6 +152,7 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
 void source_state_release(struct source_state *self)
 {
     offset_set_release(&self->removed);
+    buf_release(&self->needs);
     buf_release(&self->groups);
     buf_release(&self->remarks);
     buf_release(&self->problem);

@@ -12,6 +12,7 @@
 
 #include "common/base/buf.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 #include "common/wire/offset_set.h"
 #include "copier/remarks.h"
 
@@ -94,6 +95,14 @@ struct source_state {
     /* Optional: a number that changes when clients publish or consume, but not with what the system
      * does by itself. Otherwise each change of `end` or `groups` delays a promotion. */
     uint64_t motion;
+    /* Only Railgun. The engine sets these three, as in ReadState; */
+    struct state_mark_view known;
+    bool takes_patches, head_only;
+    /* and these are as in SourceState. */
+    struct state_mark_view mark;
+    bool same_groups, needs_all;
+    struct buf needs; /* a SourceState with only those */
+    uint64_t keep_from;
 };
 
 struct rg_client;
@@ -133,6 +142,9 @@ struct source_type {
      * same for many of them. */
     int (*state)(struct reader *reader, uint64_t since_us, struct source_state *ret_state,
                  struct buf *why);
+    /* Only Railgun: get the CopiedIds after this cursor, or nothing. */
+    int (*ids)(struct reader *reader, struct span cursor, uint64_t below, struct buf *ret_ids,
+               struct buf *why);
     /* Read committed records until the batch has about `bytes_max` bytes, or the end is reached.
      * Never wait for new records. A page takes several round trips, so fill it while records keep
      * coming, for up to 200 ms. `from` is usually the previous `next`: a reader may fetch about

@@ -4,6 +4,7 @@
 
 #include "common/wire/mirror.h"
 #include "logd/consumers/groups.h"
+#include "logd/ids/import.h"
 #include "logd/stream/body.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/trim.h"
@@ -18,7 +19,7 @@ static struct answer_error refuse(int error, const char *detail)
 static struct answer_error check(const struct stream *stream, const struct copy_view *ask)
 {
     struct copy_info_view info = copy_latest(stream);
-    int changes = ask->has_page + ask->has_state + ask->has_skip;
+    int changes = ask->has_page + ask->has_state + ask->has_skip + ask->has_ids;
     if (stream->logd->draining) {
         return refuse(stream_leave_error(stream), NULL);
     }
@@ -35,6 +36,14 @@ static struct answer_error check(const struct stream *stream, const struct copy_
     }
     if (ask->remarks.size > MIRROR_REMARKS_BYTES_MAX) {
         return refuse(ERR_BAD_REQUEST, "remarks: at most 256 KiB");
+    }
+    if (ask->ancestors.size > TEXT_BYTES_MAX ||
+        copied_ids_view(ask->ids).cursor.size > TEXT_BYTES_MAX) {
+        return refuse(ERR_BAD_REQUEST, "ancestors and cursor: at most 1 KiB");
+    }
+    if ((ask->has_ids || ask->has_ancestors) &&
+        !logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES)) {
+        return refuse(ERR_UNSUPPORTED, "message IDs and ancestors need level 5");
     }
     if (!stream->is_copy) {
         bool watches = info.has_fork && changes == 0 && !ask->begins && ask->epoch == 0;
@@ -64,6 +73,7 @@ static int propose_copier(struct stream *stream, const struct copy_view *ask)
     struct copy_info_view info = copy_latest(stream);
     info.epoch += ask->begins || ask->has_skip;
     info.source_id = info.source_id.size != 0 ? info.source_id : ask->source_id;
+    info.ancestors = ask->has_ancestors ? ask->ancestors : info.ancestors;
     info.skipped = ask->has_skip ? ask->skip : info.skipped;
     info.epochs_above = max_u64(info.epochs_above, source_state_view(ask->state).epochs_above);
     info.has_fork = false; /* a leader has failed in the middle of a promotion */
@@ -78,7 +88,7 @@ static int propose_state(struct stream *stream, struct span bytes, const char **
     uint64_t index;
     int error = state.first_offset > RESTORE_OFFSET_MAX
                     ? ERR_BAD_REQUEST
-                    : groups_copy(stream->groups, state.groups, &index, ret_detail);
+                    : groups_copy(stream->groups, state.groups, state.age_ms, &index, ret_detail);
     error = error == 0 ? restore_propose_removed(stream, state.removed) : error;
     if (error == 0 && state.first_offset > stream->first_offset) {
         struct entry_trim_view trim = {.first_offset = state.first_offset, .skips = true};
@@ -87,6 +97,25 @@ static int propose_state(struct stream *stream, struct span bytes, const char **
         error = wastes_reserve ? ERR_STORAGE_FULL : trim_propose(stream, &trim, &index);
     }
     return error;
+}
+
+/* The cursor follows the IDs that it has passed. */
+static int propose_ids(struct stream *stream, struct span ids)
+{
+    LOCAL_BUF(entry);
+    uint64_t index;
+    if (stream->ids == NULL || ids_pool_is_behind(stream->logd->ids)) {
+        return stream->ids == NULL ? ERR_BAD_REQUEST : ERR_AGAIN;
+    }
+    int error = ids_import_prepare(stream->ids, ids, &entry);
+    if (error == 0 && entry.size != 0) {
+        error = journal_is_full(stream->logd->journal)
+                    ? ERR_STORAGE_FULL
+                    : stream_propose_control(stream, LOG_KIND_IDS, buf_span(&entry), &index);
+    }
+    struct copy_info_view info = copy_latest(stream);
+    info.ids = copied_ids_view(ids).cursor;
+    return error == 0 ? copy_propose(stream, &info) : error;
 }
 
 /* Propose what is true once the records and the state are durable. */
@@ -140,6 +169,8 @@ void copy_request_handle(const struct request *request)
     }
     if (refusal.error == 0 && ask->has_state) {
         refusal.error = propose_state(stream, ask->state, &refusal.detail);
+    } else if (refusal.error == 0 && ask->has_ids) {
+        refusal.error = propose_ids(stream, ask->ids);
     } else if (refusal.error == 0 && ask->has_skip) {
         refusal.error = restore_propose_skip(stream);
     } else if (refusal.error == 0 && ask->has_page) {

@@ -363,12 +363,26 @@ static int railgun_state(struct reader *self, uint64_t since_us, struct source_s
     return explain(result, why);
 }
 
+static int railgun_ids(struct reader *self, struct span cursor, uint64_t below, struct buf *ret_ids,
+                       struct buf *why)
+{
+    LOCAL_BUF(body);
+    struct read_view read = read_of(self, 0);
+    VIEW_WRITE(&body, read_state, .stream = read.stream, .stream_id = read.stream_id,
+               WITH(ids, cursor), .ids_below = below);
+    int result = SITE_ASK(self->source->usual.client, READ_STATE, &body);
+    if (result == 0) {
+        buf_append(ret_ids, read_state_ok_view(buf_span(&body)).ids);
+    }
+    return explain(result, why);
+}
+
 /* Each answer proves the ID, and has the version. So usually nothing must be asked. */
 static int railgun_describe(struct reader *self, struct source_info *ret_info, struct buf *why)
 {
     int result = 0;
     if (read_state_ok_view(buf_span(&self->head)).version < max_u64(self->top.version, 1)) {
-        struct source_state state = {0};
+        struct source_state state = {.head_only = true};
         result = railgun_state(self, 0, &state, why);
         source_state_release(&state);
     }
@@ -453,6 +467,7 @@ int main(int argc, char **argv)
                                             .connection = railgun_connection,
                                             .describe = railgun_describe,
                                             .state = railgun_state,
+                                            .ids = railgun_ids,
                                             .read = railgun_read,
                                             .peek = railgun_peek};
     return copier_main(argc, argv, &type);

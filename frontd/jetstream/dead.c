@@ -144,6 +144,23 @@ void jet_dead_remove(struct jet_call *call, uint32_t type, jet_done_fn *done)
 /* --- finding a job. call->scan.last is its offset in the queue, call->offset that of its copy, and
  * call->info begins the IDs of copies. --- */
 
+/* Only the ID of a true copy can begin with an ID of the queue. `info` has those. */
+static bool is_of_queue(const struct jet_call *call, struct span id)
+{
+    struct uuid queue;
+    bool is_found = false;
+    if (id.size < UUID_TEXT_SIZE || id.data[UUID_TEXT_SIZE - 1] != '/' ||
+        uuid_parse(span_make(id.data, UUID_TEXT_SIZE - 1), &queue) != 0 ||
+        !span_begins_with(id, span_of(UUID_TEXT(&queue)))) {
+        return false;
+    }
+    for (size_t at = 0; at + sizeof(struct uuid) <= call->info.size; at += sizeof(struct uuid)) {
+        is_found |=
+            span_equal(span_make(call->info.data + at, sizeof(struct uuid)), uuid_span(&queue));
+    }
+    return is_found;
+}
+
 /* If the record is the copy of the job, answer as if the job had been read from the queue. */
 static bool copy_answer(struct jet_call *call, const struct batch_record *copy)
 {
@@ -155,8 +172,8 @@ static bool copy_answer(struct jet_call *call, const struct batch_record *copy)
     struct span value;
     uint64_t offset = 0;
     uint64_t ts_us = 0;
-    while (span_begins_with(copy->id, buf_span(&call->info)) &&
-           batch_header_next(&rest, &name, &value) == 1) {
+    bool is_true = is_of_queue(call, copy->id);
+    while (is_true && batch_header_next(&rest, &name, &value) == 1) {
         if (!span_begins_with(name, span_of(HEADER))) {
             batch_header_append(&headers, name, value);
         } else if (span_is(name, HEADER "offset") || span_is(name, HEADER "ts")) {
@@ -203,19 +220,32 @@ static void searched(struct jet_call *call, const struct gateway_answer *answer)
     }
 }
 
+/* The queue has had other IDs at the sites from which a mirror has copied it. */
+static void queue_described(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (answer->error != 0) {
+        call->scan.done(call, answer);
+        return;
+    }
+    struct stream_info_view queue = stream_info_view(describe_ok_view(answer->body).stream);
+    buf_append(&call->info, copy_info_view(queue.copy).ancestors);
+    buf_append(&call->info, copy_info_view(queue.copy).source_id);
+    search(call, RAILGUN__START__AT__AT_LAST_N, NEWEST_COUNT);
+}
+
 bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done)
 {
     const struct catalog_stream *queue = jet_find_stream(call->jet, buf_span(&call->stream));
     if (queue == NULL || dead_of(call->jet, queue->name) == NULL) {
         return false;
     }
-    const char *id = UUID_TEXT(&queue->id); /* only the ID of a true copy can begin with it */
-    buf_reset(&call->info);
-    buf_printf(&call->info, "%s/", id);
+    LOCAL_BUF(body);
+    buf_set(&call->info, uuid_span(&queue->id));
     call->scan.done = done;
     call->scan.count = call->scan.retries = 0;
     call->scan.last = offset;
-    search(call, RAILGUN__START__AT__AT_LAST_N, NEWEST_COUNT);
+    VIEW_WRITE(&body, describe, .kind = RAILGUN__KIND__KIND_STREAM, .name = queue->name);
+    jet_ask_own(call, BODY(DESCRIBE), buf_span(&body), queue_described);
     return true;
 }
 

@@ -178,8 +178,8 @@ static const struct ids_mark *screen_read_marks(struct append *append,
         append->marks = mem_resize(append->marks, publish->count, sizeof(*append->marks));
         append->marks_room = publish->count;
     }
-    (void) ids_marks_read(&publish->stream->id, publish->batch.bytes, append->marks, publish->count,
-                          &suspects);
+    (void) ids_marks_read(ids_salt(publish->stream->ids), publish->batch.bytes, append->marks,
+                          publish->count, &suspects);
     if (suspects > 0 && publish->own == NULL) {
         screen_mark_reserved(append, publish);
     }

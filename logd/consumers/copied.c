@@ -6,10 +6,11 @@
 #include "logd/group/copied.h"
 #include "logd/stream/body.h"
 
-enum { STATE_BYTES_MAX = 64 << 20 };
+enum { STATE_BYTES_MAX = 1 << 30 };
 
 /* Write the CopiedGroup for the log, from the one that another cluster has sent. */
-static void part_from_state(struct groups *self, struct span state, struct buf *out)
+static void part_from_state(struct groups *self, struct span state, uint64_t age_ms,
+                            struct buf *out)
 {
     struct copied_group_view part = copied_group_view(state);
     VIEW_EACH (copied_dlq, dlq, part.dlqs) {
@@ -20,8 +21,9 @@ static void part_from_state(struct groups *self, struct span state, struct buf *
     /* The state counts as new when one of these streams appears. */
     uint64_t sum = hash_bytes(buf_span(out), part.sum);
     VIEW_WRITE(out, copied_group, .sum = sum, .at = part.at, .part = part.part, .more = part.more,
-               .wait_ms = stream_wait_ms(self->stream) - part.wait_ms,
-               .steady_us = stream_steady_us(self->stream) - part.steady_us);
+               .wait_ms = stream_wait_ms(self->stream) - age_ms - part.wait_ms,
+               .is_patch = part.is_patch,
+               .steady_us = stream_steady_us(self->stream) - age_ms * 1000 - part.steady_us);
 }
 
 /* Build the part from a floor and a note. A group without a floor was recreated at the source, and
@@ -54,7 +56,10 @@ static int part_check(const struct groups *self, const struct group_state *state
         (state->incoming.size == 0 || part.at < state->incoming.size)) {
         return 1;
     }
-    if (!group_copied_follows(state, &part)) {
+    if (part.is_patch && !logd_has_level(self->stream->logd, CLUSTER_LEVEL_SIZES)) {
+        return ERR_UNSUPPORTED;
+    }
+    if (!group_copied_follows(state, &part) || (part.is_patch && state->copied_sum == 0)) {
         return ERR_DIFFERS;
     }
     if (part.more) {
@@ -70,7 +75,7 @@ static int part_check(const struct groups *self, const struct group_state *state
 }
 
 static int copy_group(struct groups *self, const struct known_group *group,
-                      const struct source_group_view *source, uint64_t *index)
+                      const struct source_group_view *source, uint64_t age_ms, uint64_t *index)
 {
     struct hosted *hosted = groups_find(self, group->id);
     struct group_state unused = {.id = group->id, .name = (char[]){""}};
@@ -80,7 +85,7 @@ static int copy_group(struct groups *self, const struct known_group *group,
         return ERR_AGAIN;
     }
     if (source->state.size != 0) {
-        part_from_state(self, source->state, &part);
+        part_from_state(self, source->state, age_ms, &part);
     } else if (source->has_floor || hosted != NULL) {
         error = part_from_floor(self, source, group->spec, &part);
     } else {
@@ -103,7 +108,7 @@ static int copy_group(struct groups *self, const struct known_group *group,
     return error;
 }
 
-int groups_copy(struct groups *self, struct view_list groups, uint64_t *index,
+int groups_copy(struct groups *self, struct view_list groups, uint64_t age_ms, uint64_t *index,
                 const char **ret_detail)
 {
     struct known_group *all = groups_known(self);
@@ -116,7 +121,7 @@ int groups_copy(struct groups *self, struct view_list groups, uint64_t *index,
     }
     VIEW_EACH (source_group, source, groups) {
         const struct known_group *group = hash_get(by_name, source.name);
-        error = group != NULL ? copy_group(self, group, &source, index) : ERR_AGAIN;
+        error = group != NULL ? copy_group(self, group, &source, age_ms, index) : ERR_AGAIN;
         if (error != 0) {
             *ret_detail = group != NULL ? "the position of a group cannot be taken"
                                         : "a group is not known as a copied one";

@@ -83,9 +83,12 @@ uint64_t deadletter_find_stream(struct groups *groups, struct span name)
 struct forward_target deadletter_copies(struct groups *groups, struct hosted *hosted,
                                         const struct dead_letters *letters)
 {
-    return letters->dlq_log_group == 0 /* an older version wrote this entry */
-               ? dlq_find(groups, hosted)
-               : forward_find(stream_logd(groups->stream)->forwarder, letters->dlq_log_group);
+    struct forward_target dlq =
+        forward_find(stream_logd(groups->stream)->forwarder, letters->dlq_log_group);
+    /* An older version has noted no log group. A mirror may have copied that stream anew. */
+    bool goes_by_name = letters->dlq_log_group == 0 ||
+                        (!dlq_exists(&dlq) && group_replicated(hosted->group)->key_seed != 0);
+    return goes_by_name ? dlq_find(groups, hosted) : dlq;
 }
 
 struct span deadletter_copy_in(struct groups *groups, struct hosted *hosted,
@@ -235,7 +238,7 @@ static int load_find(struct loading *self, const struct dead_letters *letters, u
                           ret_offset);
         self->is_waiting = error != 0;
     } else {
-        struct ids_key key = ids_key_make(&here->id, buf_span(&id));
+        struct ids_key key = ids_key_make(ids_salt(here->ids), buf_span(&id));
         bool is_known = ids_find(here->ids, &key, &known) == 1;
         *ret_offset = is_known && known.offset < here->next_offset ? known.offset : 0;
     }

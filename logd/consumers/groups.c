@@ -111,6 +111,7 @@ static void hosted_destroy(struct hosted *hosted)
     list_remove(&hosted->resting);
     list_remove(&hosted->progress.node);
     offset_set_release(&hosted->unjudged);
+    ranges_destroy(&hosted->news.windows);
     group_destroy(&hosted->group);
     mem_free(hosted);
 }
@@ -178,6 +179,7 @@ void groups_destroy(struct groups **self)
     hash64_destroy_all(&groups->inactive.by_id);
     hash64_destroy(&groups->aways.by_token);
     agenda_release(&groups->agenda);
+    news_drop_parcels(&groups->news, UINT64_MAX);
     memory_groups_release(&groups->memory_groups);
     ranges_destroy(&groups->dropped);
     ranges_destroy(&groups->drops_wanted);
@@ -309,6 +311,7 @@ struct hosted *groups_host(struct groups *groups, struct group_state *state)
     list_init(&self->resting);
     list_init(&self->item.node);
     list_init(&self->progress.node);
+    news_note_all(self);
     hash64_put(groups->hosted, group_replicated(self->group)->id, self);
     return self;
 }
@@ -397,6 +400,7 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
     }
     groups_trim_one(self, hosted, stream_first_offset(self->stream));
     hosted_mark_unsaved(hosted);
+    news_note_all(hosted);
     inactive_use(self, entry.group_id);
     groups_attach_applied(self, entry.group_id, hosted, index);
     return 0;
@@ -421,6 +425,7 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
             continue; /* the group was deleted while this entry was in flight */
         }
         group_state_apply_acks(group_replicated(hosted->group), acks.encoded);
+        news_note_acks(hosted, acks.encoded);
         /* records may have been trimmed since the seek was proposed */
         groups_trim_one(self, hosted, stream_first_offset(self->stream));
         group_changes_applied(hosted->group);

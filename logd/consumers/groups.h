@@ -154,8 +154,8 @@ void groups_append_freeze(const struct groups *self, struct buf *item);
 uint64_t groups_settings_sum(const struct groups *self);
 /* Propose the positions of these SourceGroups for the copied groups of the same names. Each entry
  * sets *index. Returns 0; ERR_AGAIN: repeat the call later; ERR_DIFFERS: an earlier part of a group
- * is missing; or another error. */
-int groups_copy(struct groups *self, struct view_list groups, uint64_t *index,
+ * is missing; or another error. `age_ms` is as in SourceState. */
+int groups_copy(struct groups *self, struct view_list groups, uint64_t age_ms, uint64_t *index,
                 const char **ret_detail);
 
 /* Requests from the bus (bus.proto). Each sends its own answer, now or when its entry is

@@ -156,6 +156,7 @@ void groups_seek_back(struct groups *self)
             uint64_t floor = min_u64(hosted->unsure_from - 1, group_state_floor(state));
             group_state_seek(state, max_u64(floor, stream_first_offset(self->stream) - 1));
             hosted->unsure_from = 0;
+            news_note_all(hosted);
             groups_dead_applied(self, hosted);
         }
     }

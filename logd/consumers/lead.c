@@ -101,6 +101,7 @@ void groups_follow(struct groups *self)
         retry_reset(&progress->retry);
     }
     inactive_follow(self);
+    news_drop_parcels(&self->news, UINT64_MAX);
     ranges_destroy(&self->drops_wanted);
     offset_set_release(&self->finished.handled); /* a transaction may not be committed */
     self->aways.is_restored = false;

@@ -1,104 +1,101 @@
 /* groups_source_state: answers ReadState: what a mirror needs of a stream besides its records. The
- * removed set comes first, then the groups by ID. Keeps nothing between the parts. */
+ * removed set comes first, then the groups by ID. What the mirror knows already is left out. */
 
+#include "common/base/name.h"
+#include "common/base/rand.h"
 #include "common/gateways/gateway_state.h"
 #include "logd/consumers/body.h"
-#include "logd/consumers/dead_move.h"
+#include "logd/consumers/forward.h"
+#include "logd/consumers/source_group.h"
+#include "logd/ids/export.h"
 #include "logd/stream/body.h"
 #include "logd/stream/group_index.h"
 
-enum { PART_BYTES = REMOVAL_ENTRY_BYTES - 64 }; /* the last run of a set may exceed it */
+enum { PARCEL_KEPT_MS = 60000 };
 
-/* After a forced promotion, the messages whose outputs or dead letters still wait come again. */
-static uint64_t safe_floor(const struct stream *stream, const struct hosted *hosted)
+struct reading {
+    struct groups *groups;
+    const struct read_state_view *ask;
+    struct state_mark_view known;
+    struct state_mark_view mark;
+    struct state_cursor_view cursor;
+    bool has_news;
+    struct buf *state; /* the SourceState of the answer */
+};
+
+static void take_mark(struct reading *self)
 {
-    const struct group_state *state = group_replicated(hosted->group);
-    uint64_t floor = min_u64(group_state_floor(state), groups_dying_first(hosted) - 1);
-    LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
-        const struct outbox_output *output =
-            outbox_share_bytes(target, state->id) != 0 ? outbox_after(target, 0) : NULL;
-        for (; output != NULL; output = outbox_next(target, output)) {
-            floor = output->group_id == state->id ? min_u64(floor, output->floor) : floor;
-        }
+    struct stream *stream = self->groups->stream;
+    struct news *news = &self->groups->news;
+    uint64_t now_ms = groups_now_ms(self->groups);
+    news_drop_parcels(news, now_ms - min_u64(now_ms, PARCEL_KEPT_MS));
+    news->session = news->session != 0 ? news->session : entropy_u64();
+    self->known = state_mark_view(self->ask->known);
+    if (self->known.session != news->session) {
+        self->known = (struct state_mark_view){0};
     }
-    return floor;
+    /* While one replica leads, and the first offset stays, the set only grows. */
+    const uint64_t removed[] = {stream->term, stream->first_offset, removal_hidden(stream)->total};
+    self->mark =
+        (struct state_mark_view){.session = news->session,
+                                 .clock = ++news->clock,
+                                 .groups = groups_settings_sum(self->groups) + 1,
+                                 .removed = hash_bytes(span_make(removed, sizeof(removed)), 0)};
 }
 
-static void append_dlqs(struct hosted *hosted, const struct dead_list *list, struct buf *out)
+static void append_group(struct reading *self, const struct known_group *group,
+                         struct hosted *hosted)
 {
-    struct hash64 *seen = hash64_new();
-    for (size_t i = 0; i < list->count; i++) {
-        uint64_t log_group = list->items[i].dlq_log_group;
-        if (log_group != 0 && hash64_put(seen, log_group, hosted) == NULL) {
-            struct span name = deadletter_copy_in(hosted->groups, hosted, &list->items[i]);
-            VIEW_WRITE(out, copied_group,
-                       WITH_MESSAGE(dlqs, copied_dlq, .log_group = log_group, .name = name));
-        }
+    struct state_cursor_view *cursor = &self->cursor;
+    struct source_group_view source = {.name = group->name};
+    struct source_wish wish = {.is_floor_only = !self->ask->has_known && cursor->frozen == 0,
+                               .patch_after = self->ask->takes_patches ? self->known.clock : 0};
+    LOCAL_BUF(part);
+    LOCAL_BUF(room);
+    source.unchanged = hosted != NULL && hosted->news.changed <= self->known.clock;
+    bool has_state = hosted != NULL && !source.unchanged;
+    cursor->at = has_state && group->id == cursor->group_id ? cursor->at : 0;
+    if (has_state) {
+        source_group_append(hosted, wish, cursor, &part, self->state);
+        source.state = buf_span(&part);
+        self->has_news = true;
     }
-    hash64_destroy(&seen);
+    cursor->group_id = group->id + (cursor->at == 0);
+    if (cursor->groups != self->known.groups) {
+        source.has_spec = true;
+        source.spec = gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_LABELS, group->spec, &room);
+        source.version = group_index_version(self->groups->stream->logd->groups, group->id);
+    }
+    if (source.has_spec || has_state) {
+        VIEW_WRITE(self->state, source_state, .groups_view = &source);
+    }
 }
 
-/* Append the CopiedGroup that begins at `at`. Returns where the next one begins; 0: there is
- * none. */
-static uint64_t append_part(struct groups *self, struct hosted *hosted, uint64_t at,
-                            struct buf *out)
+/* Returns 0; 1 if some are left; or ERR_AGAIN if the settings of a group are changing. */
+static int append_groups(struct reading *self)
 {
-    struct stream *stream = self->stream;
-    const struct group_state *state = group_replicated(hosted->group);
-    LOCAL_BUF(bytes);
-    if (stream->frozen_index != 0 && stream->outbox.bytes == 0 && state->dead.dying.count == 0) {
-        group_state_encode(state, &bytes);
-        VIEW_WRITE(&bytes, group_state, WITH(key_seed, groups_key_seed(self, state)));
-        append_dlqs(hosted, &state->dead.dead, out);
-        append_dlqs(hosted, &state->dead.reopened, out);
-    } else {
-        VIEW_WRITE(&bytes, group_state, WITH(floor, safe_floor(stream, hosted)),
-                   .paused = state->paused, .gap_records = state->gap_records,
-                   .note = buf_span(&state->note));
-        if (state->epoch.epoch != 0) {
-            group_epoch_append(&bytes, GROUP_STATE__EPOCH, state->epoch.epoch, span_of(""));
-        }
-    }
-    at = at < bytes.size ? at : 0;
-    uint64_t end = min_u64(at + PART_BYTES, bytes.size);
-    VIEW_WRITE(out, copied_group, .sum = hash_bytes(buf_span(&bytes), 0), .at = at,
-               .part = span_make(bytes.data + at, end - at), .more = end < bytes.size,
-               .wait_ms = stream_wait_ms(stream), .steady_us = stream_steady_us(stream));
-    return end < bytes.size ? end : 0;
-}
-
-/* Append groups to a SourceState, and advance the cursor. Returns 0; 1 if some are left; or
- * ERR_AGAIN if settings and version of a group do not belong together yet. */
-static int append_groups(struct groups *self, struct state_cursor_view *cursor, struct buf *out)
-{
-    struct stream *stream = self->stream;
+    struct stream *stream = self->groups->stream;
     uint64_t epoch = stream_epochs_above(stream) + GROUP_EPOCH_REPAIR * stream->repairs;
-    struct known_group *all = groups_known(self);
-    int result = 0;
+    bool are_same = self->cursor.groups == self->known.groups;
+    int result = are_same && self->mark.groups != self->known.groups ? ERR_AGAIN : 0;
+    struct known_group *all = groups_known(self->groups);
     for (const struct known_group *group = all; group->id != 0; group++) {
-        struct hosted *hosted = groups_find(self, group->id);
+        struct hosted *hosted = groups_find(self->groups, group->id);
         epoch = max_u64(epoch, hosted != NULL ? group_replicated(hosted->group)->epoch.epoch : 0);
-        if (result != 0 || group->id < cursor->group_id) {
+        if (result != 0 || group->id < self->cursor.group_id) {
             continue;
         }
-        if (out->size >= PART_BYTES || (hosted != NULL && groups_is_changing(self, hosted))) {
-            result = out->size >= PART_BYTES ? 1 : ERR_AGAIN;
-            continue;
+        if (self->state->size >= SOURCE_PART_BYTES) {
+            result = 1;
+        } else if (hosted != NULL && groups_is_changing(self->groups, hosted)) {
+            result = ERR_AGAIN;
+        } else {
+            append_group(self, group, hosted);
+            result = self->cursor.at != 0;
         }
-        uint64_t at = group->id == cursor->group_id ? cursor->at : 0;
-        LOCAL_BUF(part);
-        LOCAL_BUF(room);
-        struct span spec = gateway_spec_as(GATEWAY_GROUP, GATEWAY_AS_LABELS, group->spec, &room);
-        cursor->at = hosted != NULL ? append_part(self, hosted, at, &part) : 0;
-        result = cursor->at != 0;
-        cursor->group_id = group->id + (cursor->at == 0);
-        VIEW_WRITE(out, source_state,
-                   WITH_MESSAGE(groups, source_group, .name = group->name, WITH(spec, spec),
-                                .version = group_index_version(stream->logd->groups, group->id),
-                                .state = buf_span(&part)));
     }
     mem_free(all);
-    VIEW_WRITE(out, source_state, .epochs_above = epoch);
+    VIEW_WRITE(self->state, source_state, .epochs_above = epoch, .same_groups = are_same);
     return result;
 }
 
@@ -114,52 +111,118 @@ uint64_t groups_settings_sum(const struct groups *self)
     return sum;
 }
 
+/* Say what has become of the messages that count as finished by now. */
+static void append_needs(const struct stream *stream, struct buf *state)
+{
+    const struct ranges *fed = stream->outbox.fed;
+    uint64_t keep_from = UINT64_MAX;
+    RANGE_EACH (run, fed) {
+        for (uint64_t log_group = run.first; log_group <= run.last; log_group++) {
+            struct span path = forward_path(forward_find(stream->logd->forwarder, log_group));
+            VIEW_WRITE(
+                state, source_state,
+                WITH_MESSAGE(needs, stream_end, .stream = name_path_name(path), .end = run.value));
+        }
+    }
+    LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
+        LIST_EACH (struct outbox_output, output, &target->outputs, node) {
+            keep_from = min_u64(keep_from, output->first);
+        }
+    }
+    bool keeps = keep_from != UINT64_MAX && stream->spec.retention != 0;
+    VIEW_WRITE(state, source_state, .keep_from = keeps ? keep_from : 0,
+               .needs_all = fed != NULL && ranges_total(fed) >= OUTBOX_FED_MAX);
+}
+
+/* Returns as append_groups. */
+static int append_part(struct reading *self)
+{
+    struct stream *stream = self->groups->stream;
+    struct state_cursor_view *cursor = &self->cursor;
+    LOCAL_BUF(removed);
+    take_mark(self);
+    if (self->ask->after.size == 0) {
+        cursor->removed = self->mark.removed != self->known.removed;
+        cursor->groups = self->mark.groups;
+        VIEW_WRITE(self->state, source_state, .mark_view = &self->mark);
+    }
+    self->has_news = cursor->removed != 0 || self->ask->after.size != 0;
+    if (cursor->removed != 0) {
+        uint64_t end = offset_set_write(removal_hidden(stream), cursor->removed, UINT64_MAX,
+                                        SOURCE_PART_BYTES, &removed);
+        cursor->removed = end != UINT64_MAX ? end : 0;
+    }
+    VIEW_WRITE(self->state, source_state, .removed = buf_span(&removed));
+    int result = append_groups(self);
+    result = result == 0 ? cursor->removed != 0 : result;
+    if (result == 0 && self->has_news) {
+        append_needs(stream, self->state);
+    }
+    return result;
+}
+
+/* These two append the fields of a ReadStateOk. They return 0 or an error. */
+static int answer_state(struct groups *groups, const struct read_state_view *ask, struct buf *out)
+{
+    struct stream *stream = groups->stream;
+    LOCAL_BUF(reason);
+    LOCAL_BUF(state);
+    LOCAL_BUF(next);
+    LOCAL_BUF(room);
+    struct reading self = {
+        .groups = groups, .ask = ask, .cursor = state_cursor_view(ask->after), .state = &state};
+    uint64_t frozen = groups_freeze_waits(groups, &reason) ? 0 : stream->frozen_index;
+    self.cursor.frozen = ask->after.size == 0 ? frozen : self.cursor.frozen;
+    int result = ask->head_only ? 0 : append_part(&self);
+    if (result != 0) {
+        state_cursor_view_write(&next, &self.cursor);
+    } else if (self.cursor.frozen == frozen) {
+        VIEW_WRITE(&state, source_state, .frozen = frozen);
+    }
+    VIEW_WRITE(&state, source_state, .end_offset = stream->next_offset,
+               .first_offset = stream->first_offset);
+    struct span spec = entry_config_view(buf_span(&stream->config)).spec;
+    VIEW_WRITE(out, read_state_ok, .state = buf_span(&state), .next = buf_span(&next),
+               .stream_id = uuid_span(stream_id(stream)), .version = stream->version,
+               WITH(spec, gateway_spec_as(GATEWAY_STREAM, GATEWAY_AS_LABELS, spec, &room)));
+    copy_append_info(stream, READ_STATE_OK__COPY, out);
+    return result < 0 ? result : 0;
+}
+
+static int answer_ids(struct stream *stream, const struct read_state_view *ask, struct buf *out)
+{
+    struct ids_wish wish = {.cursor = ask->ids,
+                            .below = min_u64(ask->ids_below, stream->next_offset),
+                            .first_offset = stream->first_offset,
+                            .removed = removal_hidden(stream)};
+    LOCAL_BUF(ids);
+    int error = stream->ids != NULL ? ids_export(stream->ids, &wish, &ids) : 0;
+    VIEW_WRITE(out, read_state_ok, .ids = buf_span(&ids));
+    return error;
+}
+
 void groups_handle_read_state(const struct request *request)
 {
     struct groups *self = request->groups;
     struct stream *stream = self->stream;
     const struct read_state_view *ask = request->fields;
     uint64_t ticket = request->message->ticket;
-    LOCAL_BUF(reason);
-    LOCAL_BUF(removed);
-    LOCAL_BUF(state);
-    LOCAL_BUF(next);
+    LOCAL_BUF(answer);
+    int error = ERR_AGAIN;
     if (stream_is_other(stream, ask->stream_id)) {
         answer_error(
             stream->logd, ticket,
             &(struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)});
         return;
     }
-    uint64_t frozen = groups_freeze_waits(self, &reason) ? 0 : stream->frozen_index;
-    struct state_cursor_view cursor = state_cursor_view(ask->after);
-    if (ask->after.size == 0) {
-        cursor = (struct state_cursor_view){.frozen = frozen, .removed = 1};
-    }
-    if (cursor.removed != 0) {
-        uint64_t end = offset_set_write(removal_hidden(stream), cursor.removed, UINT64_MAX,
-                                        PART_BYTES, &removed);
-        cursor.removed = end != UINT64_MAX ? end : 0;
-    }
-    VIEW_WRITE(&state, source_state, .end_offset = stream->next_offset,
-               .first_offset = stream->first_offset, .removed = buf_span(&removed));
-    int result = append_groups(self, &cursor, &state);
     /* Only the catalogue has the groups that nobody has used. */
-    if (result < 0 || stream->config.size == 0 || !logd_has_read_catalog(stream->logd)) {
-        groups_refuse(self, ticket, ERR_AGAIN, "the settings are not known yet");
-        return;
+    if (stream->config.size != 0 && logd_has_read_catalog(stream->logd)) {
+        error = ask->has_ids ? answer_ids(stream, ask, &answer) : answer_state(self, ask, &answer);
     }
-    if (result != 0 || cursor.removed != 0) {
-        cursor.has_frozen = true; /* so that it is never empty */
-        state_cursor_view_write(&next, &cursor);
-    } else if (cursor.frozen == frozen) {
-        VIEW_WRITE(&state, source_state, .frozen = frozen);
+    if (error != 0) {
+        groups_refuse(self, ticket, error,
+                      error == ERR_AGAIN ? "the settings are not known yet" : NULL);
+    } else {
+        groups_answer(self, ticket, request->message->type, &answer);
     }
-    LOCAL_BUF(room);
-    struct span spec = entry_config_view(buf_span(&stream->config)).spec;
-    buf_reset(&self->meta);
-    VIEW_WRITE(&self->meta, read_state_ok, .state = buf_span(&state), .next = buf_span(&next),
-               .stream_id = uuid_span(stream_id(stream)), .version = stream->version,
-               WITH(spec, gateway_spec_as(GATEWAY_STREAM, GATEWAY_AS_LABELS, spec, &room)));
-    copy_append_info(stream, READ_STATE_OK__COPY, &self->meta);
-    groups_answer(self, ticket, request->message->type, &self->meta);
 }

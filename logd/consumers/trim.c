@@ -29,6 +29,7 @@ void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_
     }
     uint64_t gap = group_trim_kept(hosted->group, first_offset, removal_logged(self->stream));
     hosted_note_unsaved(self, hosted);
+    news_note(hosted, floor + 1, first_offset - 1);
     if (groups_is_copied(self, buf_span(&group_replicated(hosted->group)->spec))) {
         group_replicated(hosted->group)->gap_records -= gap; /* only the source knows its gaps */
     } else if (gap != 0) {

@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
+#include "logd/group/patch.h"
 
 /* The log group of a dead-letter stream that this cluster lacks. No stream has it. */
 #define DLQ_MISSING (UINT64_MAX / 2)
@@ -48,8 +49,9 @@ static void translate_note(struct group_state *self, uint64_t ahead_us)
     self->note = bytes;
 }
 
-int group_copied_join(const struct group_state *self, const struct copied_group_view *last,
-                      struct group_state *ret_state)
+/* `windows` gets those of a patch, unless it is NULL. */
+static int join(const struct group_state *self, const struct copied_group_view *last,
+                struct ranges *windows, struct group_state *ret_state)
 {
     LOCAL_BUF(bytes);
     buf_append(&bytes, span_make(self->incoming.data, last->at));
@@ -57,6 +59,14 @@ int group_copied_join(const struct group_state *self, const struct copied_group_
     /* If a field appears twice, the last one counts. */
     VIEW_WRITE(&bytes, group_state, .group_id = self->id, WITH(copied_sum, last->sum),
                WITH(incoming, span_of("")));
+    VIEW_EACH (offset_range, window, group_state_view(buf_span(&bytes)).windows) {
+        if (window.first == 0 || window.first > window.last || window.last > GROUP_OFFSET_MAX) {
+            return ERR_BAD_FORMAT;
+        }
+        if (windows != NULL) {
+            ranges_set(windows, window.first, window.last, 0);
+        }
+    }
     if (group_state_decode(ret_state, buf_span(&bytes)) != 0) {
         return ERR_BAD_FORMAT;
     }
@@ -83,6 +93,25 @@ int group_copied_join(const struct group_state *self, const struct copied_group_
     return 0;
 }
 
+int group_copied_join(const struct group_state *self, const struct copied_group_view *last,
+                      struct group_state *ret_state)
+{
+    return join(self, last, NULL, ret_state);
+}
+
+static void apply_patch(struct group_state *self, const struct copied_group_view *last)
+{
+    struct ranges *windows = ranges_new();
+    struct group_state patch;
+    if (self->dead.dying.count == 0 && join(self, last, windows, &patch) == 0) {
+        group_patch_take(self, &patch, windows);
+        self->copied_sum = last->sum;
+        buf_release(&self->incoming);
+        group_state_release(&patch);
+    }
+    ranges_destroy(&windows);
+}
+
 void group_copied_apply(struct group_state *self, struct span bytes)
 {
     struct copied_group_view part = copied_group_view(bytes);
@@ -94,6 +123,8 @@ void group_copied_apply(struct group_state *self, struct span bytes)
         self->incoming.size = part.at;
         buf_append(&self->incoming, part.part);
         self->copied_sum = part.sum;
+    } else if (part.is_patch) {
+        apply_patch(self, &part);
     } else if (group_copied_join(self, &part, &whole) == 0) {
         group_state_release(self);
         *self = whole;

@@ -84,6 +84,16 @@ static struct ids_entry block_entry(const uint8_t *at)
     };
 }
 
+bool ids_block_next(struct span *block, struct ids_entry *ret_entry)
+{
+    if (block->size < IDS_BLOCK_ENTRY_SIZE) {
+        return false;
+    }
+    *ret_entry = block_entry(block->data);
+    *block = span_after(*block, IDS_BLOCK_ENTRY_SIZE);
+    return true;
+}
+
 /* The position of the key in the block, or SIZE_MAX. */
 static size_t block_find(const struct buf *block, const struct ids_key *key)
 {

@@ -6,6 +6,7 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 
 enum {
     CHUNK_BITS = 13,
@@ -42,6 +43,7 @@ struct chunk {
     struct slab *slab; /* NULL: the chunk was allocated on its own */
     uint64_t offset;
     uint64_t ts_us;
+    struct ids_bounds bounds;
     uint32_t count;
     uint32_t capacity;
     struct slot slots[];
@@ -427,7 +429,12 @@ static struct chunk *hot_open_chunk(struct ids_hot *self, const struct ids_entry
         INVARIANT((self->end & (CHUNK_SLOTS - 1)) == 0);
         (*at)->offset = entry->offset;
         (*at)->ts_us = entry->ts_us;
+        (*at)->bounds = (struct ids_bounds){.lowest = entry->offset, .oldest_us = entry->ts_us};
     }
+    struct ids_bounds *bounds = &(*at)->bounds;
+    bounds->lowest = min_u64(bounds->lowest, entry->offset);
+    bounds->highest = max_u64(bounds->highest, entry->offset);
+    bounds->newest_us = max_u64(bounds->newest_us, entry->ts_us);
     return *at;
 }
 
@@ -584,4 +591,15 @@ bool ids_hot_next(const struct ids_hot *self, uint64_t *cursor, struct ids_entry
         place++;
     }
     return false;
+}
+
+bool ids_hot_next_bounds(const struct ids_hot *self, uint64_t *end, struct ids_bounds *ret_bounds)
+{
+    uint64_t place = max_u64(*end, self->first);
+    if (place >= self->end) {
+        return false;
+    }
+    *ret_bounds = self->ring[(place >> CHUNK_BITS) & (self->ring_size - 1)]->bounds;
+    *end = (place | (CHUNK_SLOTS - 1)) + 1;
+    return true;
 }

@@ -29,7 +29,7 @@ void ids_hot_prefetch_entry(const struct ids_hot *self, const struct ids_key *ke
 /* Find the newest entry of this ID. */
 bool ids_hot_find(const struct ids_hot *self, const struct ids_key *key,
                   struct ids_entry *ret_entry);
-/* Append an entry. Times never decrease. An older entry of the same ID is hidden until ids_hot_cut
+/* Append an entry. Times seldom decrease. An older entry of the same ID is hidden until ids_hot_cut
  * removes this one. */
 void ids_hot_put(struct ids_hot *self, const struct ids_entry *entry);
 /* Remove an ID wherever it is in the queue. Returns true if it was found. */
@@ -48,6 +48,13 @@ void ids_hot_clear(struct ids_hot *self);
 /* Visit entries from the oldest on: start with *cursor = 0. The entry's place is *cursor - 1
  * afterwards. */
 bool ids_hot_next(const struct ids_hot *self, uint64_t *cursor, struct ids_entry *ret_entry);
+/* Visit the queue in pieces of some thousand entries: start with *end = 0. Afterwards, *end is the
+ * place after the piece. The bounds may be too wide. */
+struct ids_bounds {
+    uint64_t lowest, highest; /* offsets */
+    uint64_t oldest_us, newest_us;
+};
+bool ids_hot_next_bounds(const struct ids_hot *self, uint64_t *end, struct ids_bounds *ret_bounds);
 /* Remove all entries before `place`. */
 void ids_hot_pop_to(struct ids_hot *self, uint64_t place);
 

@@ -135,6 +135,7 @@ void ids_destroy(struct ids **self)
     ids->pool->first_run = max_u64(ids->pool->first_run, ids->next_run);
     list_remove(&ids->pool_link);
     ids->pool->memory -= ids->counted;
+    buf_release(&ids->forgotten_rows);
     ids_hot_destroy(&ids->hot);
     MEM_FREE(*self);
 }
@@ -147,6 +148,11 @@ void ids_configure(struct ids *self, const struct ids_spec *spec)
 const struct ids_spec *ids_spec(const struct ids *self)
 {
     return &self->spec;
+}
+
+const struct uuid *ids_salt(const struct ids *self)
+{
+    return self->has_salt ? &self->salt : self->of.id;
 }
 
 struct ids_hot *ids_hot(struct ids *self)
@@ -323,4 +329,9 @@ uint64_t ids_keep_target(const struct ids *self)
 uint64_t ids_forgotten_below(const struct ids *self)
 {
     return self->forgotten_below;
+}
+
+struct span ids_forgotten_rows(const struct ids *self)
+{
+    return buf_span(&self->forgotten_rows);
 }

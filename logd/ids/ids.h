@@ -64,6 +64,8 @@ struct ids *ids_new(struct ids_pool *pool, const struct ids_stream *of);
 void ids_destroy(struct ids **self); /* accepts NULL */
 void ids_configure(struct ids *self, const struct ids_spec *spec);
 const struct ids_spec *ids_spec(const struct ids *self);
+/* The stream ID for the hashes (key.h). A mirror's copy has that of its source. */
+const struct uuid *ids_salt(const struct ids *self);
 
 /* Update the pool's count of memory. */
 void ids_account(struct ids *self);
@@ -121,7 +123,10 @@ void ids_forget_below(struct ids *self, uint64_t offset);
  * are no such IDs, this is the next offset. */
 uint64_t ids_from(struct ids *self);
 uint64_t ids_forgotten_below(const struct ids *self);
-void ids_load(struct ids *self, uint64_t from, uint64_t forgotten_below);
+/* The last IDs that were forgotten one by one, for mirrors. */
+struct span ids_forgotten_rows(const struct ids *self);
+void ids_load(struct ids *self, uint64_t from, uint64_t forgotten_below,
+              struct span forgotten_rows);
 /* Forget the IDs in memory, as a restart would, before ids_recover is called again. */
 void ids_unload(struct ids *self);
 /* After control entries were replayed: rebuild the IDs in memory from the journal. Returns 0, or an

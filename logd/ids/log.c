@@ -7,12 +7,13 @@
 #include "logd/records/cold.h"
 #include "logd/ids/private.h"
 #include "logd/ids/cold.h"
+#include "logd/ids/import.h"
 #include "logd/ids/run.h"
 #include "logd/base/core.h"
 #include "logd/base/kinds.h"
 #include "logd/base/origin.h"
 
-enum { KEY_SIZE = 16 };
+enum { KEY_SIZE = 16, FORGOTTEN_BYTES_MAX = 4096 * IDS_BLOCK_ENTRY_SIZE };
 
 /* --- batches --- */
 
@@ -31,7 +32,7 @@ void ids_replay(struct ids *self, const struct journal_entry *entry, uint64_t fr
     }
     struct ids_mark *marks = mem_new_array(entry->count, sizeof(*marks));
     uint32_t count =
-        ids_marks_read(self->of.id, entry_batch(entry).bytes, marks, entry->count, NULL);
+        ids_marks_read(ids_salt(self), entry_batch(entry).bytes, marks, entry->count, NULL);
     if (count != 0) {
         ids_expire(self, entry->ts_us);
     }
@@ -49,7 +50,7 @@ void ids_take_back(struct ids *self, struct span batch, uint32_t count, uint64_t
 {
     struct ids_mark *marks = mem_new_array(count, sizeof(*marks));
     struct ids_entry entry;
-    uint32_t found = ids_marks_read(self->of.id, batch, marks, count, NULL);
+    uint32_t found = ids_marks_read(ids_salt(self), batch, marks, count, NULL);
     for (uint32_t i = 0; found != 0 && i < count; i++) {
         if (!ids_key_is_none(&marks[i].key) && ids_hot_find(self->hot, &marks[i].key, &entry) &&
             entry.offset >= base) {
@@ -63,9 +64,8 @@ void ids_take_back(struct ids *self, struct span batch, uint32_t count, uint64_t
 
 /* --- control entries --- */
 
-static void ids_forget(struct ids *self, struct span id, uint64_t below)
+static void ids_forget(struct ids *self, struct ids_key key, uint64_t below)
 {
-    struct ids_key key = ids_key_make(self->of.id, id);
     struct ids_entry entry;
     if (ids_hot_find(self->hot, &key, &entry) && entry.offset < below) {
         (void) ids_hot_remove(self->hot, &key); /* cannot fail: the ID was just found */
@@ -74,6 +74,38 @@ static void ids_forget(struct ids *self, struct span id, uint64_t below)
     if (ids_cold_forget(self, &key, below)) {
         self->forgotten = self->forgotten != 0 ? self->forgotten : 1;
     }
+}
+
+/* Take the next ID that the entry forgets. It counts for records below the row's offset. */
+static bool next_forgotten(const struct ids *self, struct entry_ids_view *view,
+                           struct ids_entry *ret_row)
+{
+    struct span id;
+    if (!view_next_bytes(&view->forget, &id)) {
+        return ids_block_next(&view->forgotten, ret_row);
+    }
+    *ret_row = (struct ids_entry){.key = ids_key_make(ids_salt(self), id),
+                                  .offset = view->has_below ? view->below : UINT64_MAX};
+    return true;
+}
+
+/* Keep the forgotten IDs for mirrors, until they would have expired there. */
+static void note_forgotten(struct ids *self, const struct journal_entry *entry)
+{
+    struct entry_ids_view view = entry_ids_view(entry->payload.bytes);
+    struct buf *rows = &self->forgotten_rows;
+    struct ids_entry row;
+    while (next_forgotten(self, &view, &row)) {
+        row.ts_us = entry->ts_us;
+        ids_block_append(rows, &row);
+    }
+    size_t size = rows->size;
+    for (struct span rest = buf_span(rows);
+         ids_block_next(&rest, &row) &&
+         (size > FORGOTTEN_BYTES_MAX || row.ts_us < ids_window_start(self, entry->ts_us));) {
+        size = rest.size;
+    }
+    buf_consume(rows, rows->size - size);
 }
 
 /* Restart the window of an ID. Returns 0 or ERR_BAD_FORMAT. */
@@ -99,7 +131,7 @@ static int ids_refresh(struct ids *self, struct span packed, uint64_t ts_us)
     return 0;
 }
 
-int ids_apply(struct ids *self, const struct journal_entry *entry)
+static int ids_change(struct ids *self, const struct journal_entry *entry)
 {
     struct entry_ids_view view;
     int error =
@@ -114,8 +146,11 @@ int ids_apply(struct ids *self, const struct journal_entry *entry)
         ids_forget_below(self, below);
         self->forgotten = before - ids_count(self);
     }
-    for (struct span id; view_next_bytes(&view.forget, &id);) {
-        ids_forget(self, id, below);
+    for (struct ids_entry row; next_forgotten(self, &view, &row);) {
+        ids_forget(self, row.key, row.offset);
+    }
+    if (view.has_rows) {
+        ids_import_rows(self, view.rows);
     }
     for (struct span id; error == 0 && view_next_bytes(&view.refreshed, &id);) {
         error = ids_refresh(self, id, entry->ts_us);
@@ -124,13 +159,18 @@ int ids_apply(struct ids *self, const struct journal_entry *entry)
     return error;
 }
 
+int ids_apply(struct ids *self, const struct journal_entry *entry)
+{
+    note_forgotten(self, entry);
+    return ids_change(self, entry);
+}
+
 void ids_apply_cold(struct ids *self, const struct journal_entry *entry)
 {
     struct entry_ids_view view = entry_ids_view(entry->payload.bytes); /* it was applied before */
-    uint64_t below = view.has_below ? view.below : UINT64_MAX;
-    for (struct span id; view_next_bytes(&view.forget, &id);) {
-        struct ids_key key = ids_key_make(self->of.id, id);
-        (void) ids_cold_forget(self, &key, below); /* the ID may be missing */
+    note_forgotten(self, entry);
+    for (struct ids_entry row; next_forgotten(self, &view, &row);) {
+        (void) ids_cold_forget(self, &row.key, row.offset); /* the ID may be missing */
     }
 }
 
@@ -146,8 +186,9 @@ uint64_t ids_from(struct ids *self)
     return entry.offset < next ? entry.offset : next;
 }
 
-void ids_load(struct ids *self, uint64_t from, uint64_t forgotten_below)
+void ids_load(struct ids *self, uint64_t from, uint64_t forgotten_below, struct span forgotten_rows)
 {
+    buf_set(&self->forgotten_rows, forgotten_rows);
     self->load_from = from;
     self->forgotten_below = forgotten_below;
 }
@@ -180,7 +221,7 @@ static int ids_walk_visit(void *ud, const struct journal_entry *entry, uint64_t 
     if (entry_has_records(entry) && entry->base + entry->count > self->from) {
         ids_replay(self->ids, entry, self->from);
     } else if (entry->kind == LOG_KIND_IDS) { /* applying an entry twice changes nothing */
-        self->error = ids_apply(self->ids, entry);
+        self->error = ids_change(self->ids, entry);
     }
     return self->error;
 }
@@ -192,6 +233,11 @@ static size_t ids_walk_begin(const struct ids *self, uint64_t from)
     uint64_t start_us = ids_window_start(self, *self->of.last_ts_us);
     const struct extent *first = extents_find_offset(extents, from);
     size_t i = first != NULL ? (size_t) (first - extents->items) : extents->count;
+    if (self->has_salt) { /* a mirror's IDs may follow the records before, whatever their times */
+        while (i > 0 && extents->items[--i].records == 0) {
+        }
+        return i;
+    }
     while (i < extents->count && extents->items[i].last_ts_us <= start_us) {
         i++;
     }

@@ -62,9 +62,12 @@ struct ids {
     uint64_t shrunk_told; /* how many of these were reported in events */
     uint64_t told_ms;
     uint64_t full_told_ms;
-    uint64_t forgotten;      /* IDs forgotten by the last applied entry */
-    uint64_t cold_forgotten; /* IDs removed from runs by request, since the start */
-    struct waits asks;       /* requests that wait for a log entry */
+    uint64_t forgotten;        /* IDs forgotten by the last applied entry */
+    uint64_t cold_forgotten;   /* IDs removed from runs by request, since the start */
+    struct waits asks;         /* requests that wait for a log entry */
+    struct buf forgotten_rows; /* as CopiedIds.forgotten, oldest first */
+    bool has_salt;             /* it has got IDs from a mirror */
+    struct uuid salt;
 };
 
 /* Is the memory limit exceeded, so that IDs must be written to the database? */

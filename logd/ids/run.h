@@ -22,8 +22,8 @@ enum {
     IDS_RUN_STEPS = 64,
 };
 
-/* A run is divided into 64 steps, in the order in which the IDs came. steps[0] is the run's first
- * ID. From steps[1] on, each is the last ID of a step. */
+/* A run is divided into 64 steps, in the order in which the IDs came. steps[0] has the lowest
+ * offset and time. From steps[1] on, each has the highest ones up to the end of a step. */
 struct ids_step {
     uint64_t offset;
     uint64_t ts_us;
@@ -49,6 +49,8 @@ struct span ids_run_key(uint8_t key[IDS_RUN_KEY_SIZE], uint64_t log_group, uint6
                         uint32_t part);
 uint32_t ids_block_of(const struct ids_key *key, unsigned bits);
 void ids_block_append(struct buf *block, const struct ids_entry *entry);
+/* Take the first entry. Returns false if no whole one is left. */
+bool ids_block_next(struct span *block, struct ids_entry *ret_entry);
 size_t ids_filter_bytes(uint64_t ids);
 void ids_filter_add(uint8_t *filter, size_t bytes, const struct ids_key *key);
 /* The filter is stored in this many pieces. */

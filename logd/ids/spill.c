@@ -200,19 +200,22 @@ static void spill_sort(struct spill *spill, uint32_t count)
     }
 }
 
+/* A repeated message moves its old ID behind newer ones, and so does a mirror: compare all. */
 static void run_set_steps(struct ids_run *run, const struct ids_entry *entries)
 {
-    uint64_t offset = 0;
-    uint64_t done = 0;
-    for (size_t i = 0; i <= IDS_RUN_STEPS; i++) {
-        uint64_t end = run->count * i / IDS_RUN_STEPS;
-        for (; done < end;
-             done++) { /* a repeated message moves its old ID behind newer ones, so compare all */
-            offset = entries[done].offset > offset ? entries[done].offset : offset;
+    struct ids_step low = {entries[0].offset, entries[0].ts_us};
+    struct ids_step high = {0, entries[0].ts_us};
+    const struct ids_entry *each = entries;
+    for (size_t i = 1; i <= IDS_RUN_STEPS; i++) {
+        for (; each < entries + run->count * i / IDS_RUN_STEPS; each++) {
+            low.offset = min_u64(low.offset, each->offset);
+            low.ts_us = min_u64(low.ts_us, each->ts_us);
+            high.offset = max_u64(high.offset, each->offset);
+            high.ts_us = max_u64(high.ts_us, each->ts_us);
         }
-        const struct ids_entry *last = &entries[end > 0 ? end - 1 : 0];
-        run->steps[i] = (struct ids_step){offset, last->ts_us};
+        run->steps[i] = high;
     }
+    run->steps[0] = low;
 }
 
 bool ids_cold_begin(struct ids *ids, uint64_t upto)

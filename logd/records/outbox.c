@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/ranges.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -187,6 +188,7 @@ void outbox_clear(struct outbox *self)
         target_prune(target);
     }
     self->dropped = 0;
+    ranges_destroy(&self->fed);
 }
 
 /* --- applying --- */
@@ -250,9 +252,30 @@ static void target_apply(struct outbox *self, struct outbox_target *target,
     target_prune(target);
 }
 
+static void fed_raise(struct outbox *self, uint64_t log_group, uint64_t end)
+{
+    struct range known;
+    if (log_group == 0 || log_group == UINT64_MAX || end <= 1) {
+        return;
+    }
+    self->fed = self->fed != NULL ? self->fed : ranges_new();
+    if (ranges_find(self->fed, log_group, &known) ? known.value < end
+                                                  : ranges_total(self->fed) < OUTBOX_FED_MAX) {
+        ranges_set(self->fed, log_group, log_group, end);
+    }
+}
+
 void outbox_apply_forwarded(struct outbox *self, struct span entry)
 {
-    VIEW_EACH (forwarded, item, entry_acks_view(entry).forwarded) {
+    struct entry_acks_view view = entry_acks_view(entry);
+    VIEW_EACH (entry_acks__of_group, acks, view.groups) {
+        VIEW_EACH (buried, letters, acks.buried) {
+            uint64_t end = letters.dlq_first + (letters.last - letters.first) + 1;
+            fed_raise(self, letters.dlq_log_group, letters.dlq_first != 0 ? end : 0);
+        }
+    }
+    VIEW_EACH (forwarded, item, view.forwarded) {
+        fed_raise(self, item.log_group, item.next_offset);
         struct outbox_stored stored = {
             .index = item.index,
             .next_offset = item.next_offset,
@@ -364,6 +387,12 @@ void outbox_write(const struct outbox *self, bool has_batches, struct buf *out)
             write_output(target, output, true, out);
         }
     }
+    RANGE_EACH (run, self->fed) {
+        for (uint64_t at = run.first; has_batches && at <= run.last; at++) {
+            VIEW_WRITE(out, stream_state,
+                       WITH_MESSAGE(fed, forwarded, .log_group = at, .next_offset = run.value));
+        }
+    }
     VIEW_WRITE(out, stream_state, .outputs_dropped = self->dropped);
 }
 
@@ -391,6 +420,9 @@ int outbox_read(struct outbox *self, struct span state)
         } else if (error == 0 && item.list == &view.rewinds) {
             error = read_rewind(self, item.bytes);
         }
+    }
+    VIEW_EACH (forwarded, item, stream_state_view(state).fed) {
+        fed_raise(self, item.log_group, item.next_offset);
     }
     self->dropped = view.outputs_dropped;
     return error;

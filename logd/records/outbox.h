@@ -65,6 +65,8 @@ struct outbox_target {
     struct outbox_progress progress;
 };
 
+enum { OUTBOX_FED_MAX = 256 }; /* `fed` takes no more streams */
+
 struct outbox {
     struct list targets;
     uint64_t bytes;

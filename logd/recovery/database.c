@@ -10,7 +10,7 @@
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/group_index.h"
-#include "logd/ids/ids.h"
+#include "logd/ids/import.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/peaks.h"
 #include "logd/recovery/release.h"
@@ -207,7 +207,8 @@ int database_decode_stream(struct stream *stream, struct span value)
     size_load(stream, state.sizes);
     groups_load_idle(stream->groups, state.idle);
     if (error == 0 && stream->ids != NULL) {
-        ids_load(stream->ids, state.ids_from, state.ids_forgotten);
+        ids_import_salt(stream->ids, copy_info_view(state.copy).ids, false);
+        ids_load(stream->ids, state.ids_from, state.ids_forgotten, state.ids_forgotten_rows);
     }
     return error;
 }
@@ -379,6 +380,7 @@ void database_encode_stream(const struct stream *stream, struct buf *out)
                .off_us = stream->clock.off_us, .copy = copy_save(stream, &copy));
     if (stream->ids != NULL) {
         pb_append_varint(out, STREAM_STATE__IDS_FORGOTTEN, ids_forgotten_below(stream->ids));
+        VIEW_WRITE(out, stream_state, .ids_forgotten_rows = ids_forgotten_rows(stream->ids));
     }
     for (size_t i = 0; i < stream->timeline.count; i++) {
         const struct timeline_mark *mark = &stream->timeline.marks[i];

@@ -5,6 +5,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/mirror.h"
 #include "logd/ids/cold.h"
+#include "logd/ids/import.h"
 #include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"
@@ -156,6 +157,7 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
     stream_take_fence(self, fields->spec.fence);
     if (fields->ids.mode != IDS_OFF && self->ids == NULL && !stream_is_deleted(self)) {
         self->ids = stream_make_ids(self);
+        ids_import_salt(self->ids, copy_info_view(buf_span(&self->copy.applied)).ids, false);
     }
     if (self->ids != NULL) {
         ids_configure(self->ids, &fields->ids);

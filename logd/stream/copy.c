@@ -153,7 +153,8 @@ bool copy_prepare_config(struct stream *stream)
         info.frozen = info.source_end == stream->next_proposed ? info.frozen : 0;
         info.fork = stream->next_proposed;
     } else if (mirror.size != 0 && info.has_fork) { /* it goes back: its source is another one */
-        info = (struct copy_info_view){.epoch = info.epoch + 1, .now_us = stream_wall_us(stream)};
+        info = (struct copy_info_view){
+            .epoch = info.epoch + 1, .now_us = stream_wall_us(stream), .ids = info.ids};
     }
     return copy_propose(stream, &info) == 0;
 }

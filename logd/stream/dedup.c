@@ -26,7 +26,7 @@ static const char *dedup_problem(const struct dedup_view *dedup)
 static int dedup_put_id(const struct stream *stream, struct span id, struct buf *meta)
 {
     struct ids_entry entry;
-    struct ids_key key = ids_key_make(&stream->id, id);
+    struct ids_key key = ids_key_make(ids_salt(stream->ids), id);
     int known = ids_find(stream->ids, &key, &entry);
     if (known < 0) {
         return known;

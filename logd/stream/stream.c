@@ -5,7 +5,7 @@
 
 #include "common/wire/client.pb-c.h"
 #include "logd/stream/group_index.h"
-#include "logd/ids/ids.h"
+#include "logd/ids/import.h"
 #include "logd/ids/origins.h"
 #include "logd/records/unpacked.h"
 #include "logd/stream/read_rate.h"
@@ -344,6 +344,10 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         break;
     case LOG_KIND_COPY:
         copy_apply(self, entry->payload.bytes);
+        if (self->ids != NULL) {
+            ids_import_salt(self->ids, copy_info_view(entry->payload.bytes).ids,
+                            self->replica != NULL);
+        }
         break;
     case LOG_KIND_STATE:
         error = stream_apply_snapshot(self, entry);

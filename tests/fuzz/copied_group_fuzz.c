@@ -10,6 +10,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct group_state state;
     LOCAL_BUF(saved);
     group_state_init(&state, 1);
+    group_state_ack(&state, 1, 3); /* a patch meets all these */
+    group_state_delay(&state, 5, 7, 1);
+    group_state_die(&state, &(struct dead_letters){.first = 9, .last = 14});
+    group_state_moved(&state, 9, 14, 1, 1);
+    group_state_reopen(&state, 11, 12);
     group_copied_apply(&state, span_make(data, size));
     (void) group_state_trim(&state, size + 1);
     INVARIANT(group_state_invariant(&state));

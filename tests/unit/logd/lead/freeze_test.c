@@ -1,9 +1,11 @@
 /* Freezing a stream, reading its state, and giving that state to a copy. RIG_STREAM is first the
  * source and then the copy, as on the way back. */
 #include "common/base/err.h"
+#include "common/base/rand.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
+#include "logd/base/kinds.h"
 #include "logd/consumers/body.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"
@@ -101,14 +103,25 @@ static void fail_over(bool is_killed)
     rig_settle();
 }
 
-static struct read_state_ok_view read_part(struct span after)
+static struct read_state_ok_view read_with(struct read_state_view request)
 {
     LOCAL_BUF(ask);
-    VIEW_WRITE(&ask, read_state, .after = after);
+    read_state_view_write(&ask, &request);
     uint64_t ticket =
         rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_READ_STATE, RIG_STREAM, buf_span(&ask), NULL);
     talk_expect(ticket, 0);
     return read_state_ok_view(buf_span(&rig.answers[ticket].meta));
+}
+
+static struct read_state_ok_view read_part(struct span after)
+{
+    return read_with((struct read_state_view){.after = after});
+}
+
+static struct source_state_view read_since(struct span mark)
+{
+    struct read_state_view request = {WITH(known, mark), .takes_patches = true};
+    return source_state_view(read_with(request).state);
 }
 
 static struct source_state_view read_state(void)
@@ -127,7 +140,7 @@ static int copy(struct source_state_view state)
 {
     uint64_t index = 0;
     const char *detail = NULL;
-    int error = groups_copy(led()->groups, state.groups, &index, &detail);
+    int error = groups_copy(led()->groups, state.groups, state.age_ms, &index, &detail);
     rig_settle();
     return error != 0 ? error : index != 0;
 }
@@ -305,6 +318,8 @@ TEST(freeze_waits_for_dead_letters)
     STREAM(.frozen = FROZEN);
     ck_assert(rig.cancelled == 1 && read_state().frozen == 0);
     ck_assert_uint_eq(group_in(read_state()).floor, 2);
+    struct group_state_view whole = group_in(read_since(span_of("")));
+    ck_assert(whole.floor == 2 && whole.acked.count == 0 && whole.dying.count == 0);
 }
 
 TEST(freeze_waits_for_outputs)
@@ -326,6 +341,11 @@ TEST(freeze_waits_for_outputs)
     end_drain();
     ck_assert(rig.cancelled == 1 && read_state().frozen == 0);
     ck_assert(group()->floor == 4 && group_in(read_state()).floor == 0);
+    STREAM(.retention = RAILGUN__STREAM_SPEC__RETENTION__ACKED);
+    struct source_state_view owing = read_since(span_of(""));
+    ck_assert(group_in(owing).floor == 0 && owing.keep_from == 1);
+    outbox_clear(&led()->outbox);
+    ck_assert_uint_eq(group_in(read_since(owing.mark)).floor, 4);
 }
 
 static void transact(uint32_t op, uint64_t producer, int error)
@@ -494,4 +514,103 @@ TEST(copied_group_changes_only_with_its_last_part)
     ck_assert_int_eq(copy(last), 1);
     ck_assert_uint_eq(ranges_count(group()->acked), RECORDS / 2 - 2);
     ck_assert_int_eq(copy(source_state_view(first.state)), 0);
+}
+
+/* --- while the source runs --- */
+
+TEST(running_source_sends_whole_groups_but_only_once)
+{
+    publish_four();
+    join(WITH_DLQ, 0);
+    ends(talk_nack(0, CONSUMER, 1, 1, HOUR_MS, false), 0);
+    ends(talk_nack(0, CONSUMER, 2, 2, 0, true), 0);
+    ends(talk_ack(0, CONSUMER, 3, 4), 0);
+    struct source_state_view whole = read_since(span_of(""));
+    struct stream_end_view need = stream_end_view(view_last_bytes(whole.needs));
+    ck_assert(span_is(need.stream, "dead") && need.end == 2);
+    pass_ms(HOUR_MS / 2);
+    struct source_state_view idle = read_since(whole.mark);
+    ck_assert(idle.same_groups && idle.groups.count == 0 && idle.needs.count == 0);
+    fail_over(false);
+    ck_assert_uint_eq(read_since(idle.mark).groups.count, 1);
+    ck_assert_uint_eq(ranges_total(led()->outbox.fed), 1);
+    STREAM(COPY);
+    whole.age_ms = HOUR_MS / 2;
+    ck_assert_int_eq(copy(whole), 1);
+    struct range delay;
+    ck_assert(ranges_lowest(group()->delayed, &delay) && group()->dead.dead.total == 1);
+    ck_assert_uint_eq((delay.value - stream_wait_ms(led()) + 30000) / 60000, 30);
+}
+
+static void encode_positions(struct buf *out)
+{
+    struct group_state state = *group();
+    state.key_seed = state.copied_sum = 0;
+    state.holders = (struct group_holders){0};
+    group_state_encode(&state, out);
+}
+
+static void apply_random_change(struct prng *prng, uint64_t end)
+{
+    const uint32_t fields[] = {ENTRY_ACKS__OF_GROUP__ACKED, ENTRY_ACKS__OF_GROUP__ATTEMPTS,
+                               ENTRY_ACKS__OF_GROUP__DEAD, ENTRY_ACKS__OF_GROUP__REPLAYED,
+                               ENTRY_ACKS__OF_GROUP__DROPPED};
+    uint32_t field = fields[prng_below(prng, sizeof(fields) / sizeof(*fields))];
+    uint64_t first = 1 + prng_below(prng, end);
+    uint64_t last = first + prng_below(prng, 6);
+    LOCAL_BUF(acks);
+    LOCAL_BUF(entry);
+    range_append(&acks, field, first, last);
+    VIEW_WRITE(&acks, entry_acks__of_group, .group_id = TALK_GROUP,
+               WITH_MESSAGE(buried, buried, .first = field == fields[2] ? first : end + 9,
+                            .last = field == fields[2] ? last : end + 9, .dlq_first = first,
+                            .dlq_log_group = RIG_DEAD));
+    pb_append_bytes(&entry, ENTRY_ACKS__GROUPS, buf_span(&acks));
+    struct groups *groups = led()->groups;
+    ck_assert_int_eq(groups_apply(groups, LOG_KIND_ACKS, groups->acks_applied, buf_span(&entry)),
+                     0);
+}
+
+TEST(running_source_sends_a_large_group_as_a_snapshot_and_then_patches)
+{
+    enum { RECORDS = 40000, BATCH = 1000, BUSY = 150, ROUNDS = 12, CHANGES = 8 };
+    struct source_state_view patches[ROUNDS];
+    struct prng prng;
+    LOCAL_BUF(theirs);
+    LOCAL_BUF(ours);
+    prng_init(&prng, test_seed());
+    publish_four();
+    join(WITH_DLQ, 0);
+    ends(talk_ack(0, CONSUMER, 1, 4), 0);
+    STREAM(.frozen = CLOSING);
+    for (uint64_t i = 0; i < RECORDS; i += BATCH) {
+        (void) talk_publish(0, i, BATCH, 0);
+    }
+    rig_settle();
+    group_follow(groups_find(led()->groups, TALK_GROUP)->group);
+    for (uint64_t offset = BUSY; offset <= RECORDS; offset += 2) {
+        group_state_ack(group(), offset, offset);
+    }
+    struct read_state_ok_view first = read_with((struct read_state_view){.has_known = true});
+    for (int i = 0; i < ROUNDS; i++) {
+        for (int k = 0; k < CHANGES; k++) {
+            apply_random_change(&prng, BUSY);
+        }
+        patches[i] = read_since(i != 0 ? patches[i - 1].mark : source_state_view(first.state).mark);
+        ck_assert_uint_lt(patches[i].encoded.size, 2000);
+    }
+    struct read_state_ok_view last =
+        read_with((struct read_state_view){.has_known = true, .after = first.next});
+    ck_assert(first.next.size != 0 && last.next.size == 0);
+    encode_positions(&theirs);
+    STREAM(COPY);
+    ck_assert_int_eq(copy(patches[0]), ERR_DIFFERS);
+    ck_assert_int_eq(copy(source_state_view(first.state)), 1);
+    ck_assert_int_eq(copy(source_state_view(last.state)), 1);
+    for (int i = 0; i < ROUNDS; i++) {
+        ck_assert_int_eq(copy(patches[i]), 1);
+    }
+    fail_over(true);
+    encode_positions(&ours);
+    ck_assert(span_equal(buf_span(&ours), buf_span(&theirs)));
 }

@@ -1,0 +1,144 @@
+/* needs: holds a state back until the other copies have the dead letters and outputs of the
+ * messages that it calls finished. Records never wait, so copies cannot block each other. */
+#include "copier/needs.h"
+
+#include "common/base/minmax.h"
+#include "common/wire/mirror.h"
+#include "copier/copy.h"
+
+enum { STUCK_US = 10000000 };
+
+void needs_begin(struct copy *self)
+{
+    struct needs *needs = &self->attempt.needs;
+    needs->rest = source_state_view(buf_span(&self->attempt.state.needs)).needs;
+    needs->read_us = needs->moved_us = client_now_us();
+    needs->stamp_us = 0;
+}
+
+static void give_up(struct needs *self, struct span stream)
+{
+    LOCAL_BUF(remark);
+    remarks_add(&remark, REMARK(LEFT_BEHIND),
+                "its groups have stored outputs or dead letters in '%.*s', which is not copied",
+                (int) stream.size, (const char *) stream.data);
+    if (self->remarks.size == 0 ||
+        memmem(self->remarks.data, self->remarks.size, remark.data, remark.size) == NULL) {
+        buf_append(&self->remarks, buf_span(&remark));
+    }
+}
+
+/* *ret_end is the end of the other copy, or UINT64_MAX if waiting for it would not help. */
+static int look(struct copy *self, struct span stream, uint64_t *ret_end)
+{
+    struct needs *needs = &self->attempt.needs;
+    LOCAL_BUF(body);
+    *ret_end = UINT64_MAX;
+    if (!mirror_chooses(&self->mirror->choice, stream)) {
+        give_up(needs, stream);
+        return 0;
+    }
+    VIEW_WRITE(&body, describe, .kind = RAILGUN__KIND__KIND_STREAM, .name = stream);
+    int result = SITE_ASK(self->mirror->home, DESCRIBE, &body);
+    if (result != 0) {
+        return result;
+    }
+    struct stream_info_view info = stream_info_view(describe_ok_view(buf_span(&body)).stream);
+    struct stream_spec_view spec = stream_spec_view(info.spec);
+    struct copy_info_view copy = copy_info_view(info.copy);
+    bool is_copy = spec.copy_of.size != 0;
+    needs->stamp_us = needs->stamp_us != 0 ? needs->stamp_us : copy.now_us;
+    if (is_copy ? copy.diverged : spec.frozen == 0) { /* a frozen one is about to become a copy */
+        if (!copy.has_fork) {
+            give_up(needs, stream);
+        }
+    } else if (!is_copy || copy.complete_us <= needs->stamp_us) { /* a repair may have cut it */
+        *ret_end = info.next_offset;
+    }
+    return 0;
+}
+
+/* What does not move may have been deleted at the source: a newer state would show that. */
+static enum needs_verdict wait_for(struct copy *self, struct span stream, uint64_t progress)
+{
+    struct needs *needs = &self->attempt.needs;
+    uint64_t now_us = client_now_us();
+    needs->is_late |= now_us > needs->read_us + STATE_US;
+    if (progress != needs->progress) {
+        needs->progress = progress;
+        needs->moved_us = now_us;
+        buf_reset(&needs->problem);
+    }
+    /* A large state is read again later: a microsecond for each byte. */
+    if (now_us < needs->moved_us + STUCK_US + self->attempt.state.groups.size) {
+        return self->sight.change == self->attempt.state_sight.change ? NEEDS_WAIT : NEEDS_RENEW;
+    }
+    buf_reset(&needs->problem);
+    if (stream.size != 0) {
+        buf_printf(
+            &needs->problem,
+            "its groups wait for the copy of '%.*s', which has their outputs or dead letters",
+            (int) stream.size, (const char *) stream.data);
+    } else {
+        buf_append_text(&needs->problem,
+                        "its groups wait for the other copies, which may have their outputs");
+    }
+    return NEEDS_RENEW;
+}
+
+enum needs_verdict needs_check(struct copy *self)
+{
+    struct needs *needs = &self->attempt.needs;
+    const struct source_state *state = &self->attempt.state;
+    struct span stream = {0};
+    struct span item;
+    uint64_t end = 0;
+    for (struct view_list rest = needs->rest; view_next_bytes(&rest, &item); needs->rest = rest) {
+        struct stream_end_view need = stream_end_view(item);
+        if (need.stream.size == 0) {
+            continue; /* it was deleted */
+        }
+        if (!span_equal(need.stream, stream) && look(self, need.stream, &end) != 0) {
+            end = 0; /* it has no copy or no leader yet */
+        }
+        stream = need.stream;
+        if (end < need.end) {
+            return wait_for(self, stream, end);
+        }
+        needs->stamp_us = 0;
+    }
+    /* A planned promotion waits for the streams of the pipeline itself, and for no others. */
+    if (state->needs_all && state->frozen == 0 && self->mirror->lap.done_us < needs->read_us) {
+        return wait_for(self, span_of(""), self->mirror->lap.progress);
+    }
+    buf_reset(&needs->problem);
+    needs->is_late = false;
+    return NEEDS_MET;
+}
+
+/* --- laps --- */
+
+void lap_visit(struct lap *self, struct lap_goal *goal, const struct sight *sight,
+               const struct list_item_view *item)
+{
+    goal->first_us = goal->first_us != 0 ? goal->first_us : sight->since_us;
+    if (goal->end == 0 || self->began_us == 0) {
+        goal->end = sight->end;
+    }
+    bool will_come = item->copy_of.size != 0 ? !copy_info_view(item->copy).diverged
+                                             : sight->since_us < goal->first_us + STUCK_US;
+    if (will_come) {
+        self->lacking += goal->end == 0 ? 1 : goal->end - min_u64(goal->end, item->next_offset);
+    }
+}
+
+void lap_end_round(struct lap *self, uint64_t since_us)
+{
+    self->began_us = self->began_us != 0 ? self->began_us : since_us;
+    self->progress = self->began_us + self->lacking;
+    if (self->lacking == 0) {
+        self->done_us = self->began_us;
+        self->began_us = 0;
+    }
+    self->lacking = 0;
+}
