@@ -7,6 +7,7 @@
 #include "frontd/kafka_admin/member.h"
 #include "frontd/kafka_admin/mixed.h"
 #include "frontd/kafka_admin/private.h"
+#include "frontd/rgp/held_topics.h"
 
 /* --- topics --- */
 
@@ -43,6 +44,24 @@ static bool is_closed(struct closed_topics *self, const struct catalog_stream *f
 int64_t closed_partition_count(struct closed_topics *self, const struct catalog_stream *first)
 {
     return is_closed(self, first) ? 0 : kafka_partition_count(first);
+}
+
+void closed_refuse_txn(struct kafka_call *call, const struct partitions *list, int error)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    bool has_looked = false;
+    for (struct partition *each = list->first; each != NULL; each = each->next) {
+        const struct catalog_stream *stream =
+            each->error == 0 ? catalog_find_stream_id(catalog, uuid_span(&each->id)) : NULL;
+        if (stream == NULL || stream_spec_view(stream->spec).frozen == 0) {
+            continue;
+        }
+        if (!has_looked && held_topics_any(catalog, stream->namespace_)) {
+            return;
+        }
+        has_looked = true;
+        each->error = error;
+    }
 }
 
 /* --- the arrays of topics in the classic formats --- */

@@ -9,6 +9,8 @@
 #include "frontd/kafka/call.h"
 #include "frontd/kafka_admin/coordinator.h"
 
+struct partitions;
+
 /* For one request. Set the first two members. */
 struct closed_topics {
     struct kafka_call *call;
@@ -27,6 +29,10 @@ void closed_withhold(struct closed_topics *self, const struct group_caller *who,
                      struct named_bytes *assignments, size_t count);
 /* Begin a rebalance if other topics are closed now, or if a member has not let one go yet. */
 void closed_check(struct closed_topics *self);
+
+/* Give this error to the partitions that are being frozen, because a freeze waits for open
+ * transactions. But not while it also waits for members, who need them to finish their work. */
+void closed_refuse_txn(struct kafka_call *call, const struct partitions *list, int error);
 
 /* Append the fields of a CatalogRoster that name the held topics. */
 void closed_append_held(const struct kafka_group *group, struct buf *roster);

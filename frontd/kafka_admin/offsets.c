@@ -9,6 +9,7 @@
 
 #include "frontd/kafka/epochs.h"
 #include "frontd/kafka/rewinds.h"
+#include "frontd/kafka_admin/closed.h"
 #include "frontd/kafka_admin/incremental.h"
 #include "frontd/kafka_admin/note.h"
 
@@ -565,6 +566,7 @@ static void txn_commit_begin(struct kafka_call *call)
             each->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
         }
     }
+    closed_refuse_txn(call, &self->txn.list, KAFKA_GROUP_AUTHORIZATION_FAILED);
     txn_add_positions(call, txn_commit_store);
 }
 

@@ -13,6 +13,7 @@
 #include "common/base/search.h"
 #include "common/run/log.h"
 
+#include "frontd/kafka_admin/closed.h"
 #include "frontd/session/audit.h"
 #include "frontd/stream/to_logd.h"
 
@@ -332,6 +333,7 @@ void admin_add_partitions(struct kafka_call *call)
             each->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
         }
     }
+    closed_refuse_txn(call, &self->list, KAFKA_TOPIC_AUTHORIZATION_FAILED);
     txn_begin(call, add_decide, add_open);
 }
 

@@ -8,10 +8,15 @@
 #include "common/wire/client.view.h"
 #include "common/wire/rosters.h"
 
+static bool is_closing(const struct catalog_stream *stream)
+{
+    return stream_spec_view(stream->spec).frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING;
+}
+
 static void index_add(struct hash64 *index, const struct catalog_stream *first,
                       struct roster *roster)
 {
-    if (first != NULL) {
+    if (first != NULL && is_closing(first)) {
         (void) hash64_put(index, first->log_group, roster); /* one of its groups is enough */
     }
 }
@@ -36,10 +41,18 @@ static struct hash64 *index_new(const struct catalog *catalog, struct span names
     return index;
 }
 
+bool held_topics_any(const struct catalog *catalog, struct span namespace_)
+{
+    struct hash64 *index = index_new(catalog, namespace_);
+    bool has_any = hash64_count(index) != 0;
+    hash64_destroy(&index);
+    return has_any;
+}
+
 void held_topics_explain(struct hash64 **index, const struct catalog *catalog,
                          const struct catalog_stream *stream, struct buf *reason)
 {
-    if (stream_spec_view(stream->spec).frozen != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING) {
+    if (!is_closing(stream)) {
         return;
     }
     *index = *index != NULL ? *index : index_new(catalog, stream->namespace_);

@@ -9,5 +9,7 @@
  * catalogue changes. */
 void held_topics_explain(struct hash64 **index, const struct catalog *catalog,
                          const struct catalog_stream *stream, struct buf *reason);
+/* Is that so for any stream of the namespace? */
+bool held_topics_any(const struct catalog *catalog, struct span namespace_);
 
 #endif

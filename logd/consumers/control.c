@@ -361,6 +361,7 @@ int groups_check_position(struct groups *self, struct span position, uint64_t *r
     struct wish wish;
     uint64_t floor;
     int error = position_read(position, &control, &wish);
+    wish.finishes_work = groups_freeze_takes_commits(self, NULL);
     error = error == 0 ? wish_check(self, &wish, ret_detail) : error;
     error = error == 0 ? groups_start_floor(self, &control.to, START_GAP_FIRST, &floor) : error;
     const struct hosted *hosted = groups_find(self, wish.ask.group_id);

@@ -14,6 +14,7 @@ from jetstream_peer import SECOND, Peer
 from kafka_consumer_test import Member, create
 from kafka_share_client import ACCEPT, Worker
 from kafka_share_test import start
+from kafka_txn_test import begin
 from kafka_wire_test import Client
 from mirror_crew import Crew
 from mirror_sites import Site
@@ -77,6 +78,19 @@ def test_a_member_loses_only_the_frozen_topic_until_that_is_undone(node: Node) -
     wait_for(lambda: member.partitions() == [0, 0, 1])
     assert "--accept-repeats" in east.error("stream freeze cold --wait 0")
     east.do("stream freeze cold --accept-repeats")
+
+
+def test_transactions_go_on_until_the_members_have_finished(node: Node) -> None:
+    east, _ = sites(node)
+    producer = begin(node, "step")
+    member = Member(Client(node), "step-members", "a")
+    assert member.beat(topics=["step"]) == 0 and member.partitions() == [0]
+    wait_for(lambda: "Kafka group" in east.error("stream freeze step --wait 200ms"))
+    assert (producer.add("step"), producer.offset(0), producer.end()) == (0, 0, 0)
+    wait_for(lambda: member.partitions() == [])
+    assert member.partitions() == []
+    assert (producer.add("step"), producer.offset(0), producer.end(False)) == (29, 30, 0)
+    east.do("stream freeze step")
 
 
 def test_a_reader_that_chooses_its_partitions_commits_until_the_end(node: Node) -> None:
