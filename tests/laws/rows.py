@@ -41,7 +41,7 @@ VALUES: dict[str, list[Any]] = {
 # No user sets these rows. Every stream goes through the step that does, so they meet all others.
 SET_BY = {
     "restore from a file": r"stream (restoring|restored_end|epochs_above)",
-    "planned switch": r"stream (copy_of|frozen|mirror\.(from|streams|max_lag_ms|secret))"
+    "planned switch": r"stream (copy_of|frozen|mirror\.(from|streams|exclude|max_lag_ms|secret))"
     "|group copied",
     "push ensure, push rotate": r"group push\.(maker|maker_created_us|secret|old_secret)",
 }

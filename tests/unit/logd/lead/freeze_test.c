@@ -348,23 +348,24 @@ TEST(freeze_waits_for_outputs)
     ck_assert_uint_eq(group_in(read_since(owing.mark)).floor, 4);
 }
 
-static void transact(uint32_t op, uint64_t producer, int error)
+static void transact(uint32_t op, uint64_t producer, uint64_t number, int error)
 {
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, transact, .op = op,
-               WITH_MESSAGE(transaction, transaction, .producer = producer, .number = 1));
+               WITH_MESSAGE(transaction, transaction, .producer = producer, .number = number));
     ends(rig_ask(0, RAILGUN__BUS_TYPE__BUS_LOG_TRANSACT, RIG_STREAM, buf_span(&meta), NULL), error);
 }
 
 TEST(freeze_waits_for_kafka_transactions_and_opens_none)
 {
     publish_four();
-    transact(RAILGUN__TRANSACT__OP__OPEN, 1, 0);
-    STREAM(.frozen = CLOSING);
-    transact(RAILGUN__TRANSACT__OP__OPEN, 2, ERR_READ_ONLY);
+    STREAM(.frozen = CLOSING); /* now the gateway decides */
+    transact(RAILGUN__TRANSACT__OP__OPEN, 1, 1, 0);
     STREAM(.frozen = FROZEN);
+    transact(RAILGUN__TRANSACT__OP__OPEN, 2, 1, ERR_READ_ONLY);
+    transact(RAILGUN__TRANSACT__OP__OPEN, 1, 2, ERR_READ_ONLY);
     ck_assert_uint_eq(read_state().frozen, 0);
-    transact(RAILGUN__TRANSACT__OP__COMMIT, 1, 0);
+    transact(RAILGUN__TRANSACT__OP__COMMIT, 1, 1, 0);
     ck_assert_uint_ne(read_state().frozen, 0);
 }
 
