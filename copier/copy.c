@@ -216,7 +216,8 @@ static int read_page(struct copy *self, struct page *page)
     struct attempt *attempt = &self->attempt;
     /* Kafka sends all of a topic's settings, so many idle partitions are described seldom. */
     if (page->is_at_end && type->is_kafka && !sweep_is_in_doubt(self) &&
-        attempt->still_us < attempt->agreed_us && attempt->info.end == attempt->state.end &&
+        max_u64(attempt->still_us, self->sight.asked_us) < attempt->agreed_us &&
+        attempt->info.end == attempt->state.end &&
         client_now_us() - attempt->agreed_us <
             min_u64((uint64_t) self->mirror->jobs * REST_US, REST_US_MAX)) {
         return 0;

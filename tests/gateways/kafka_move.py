@@ -4,14 +4,18 @@ import re
 import shlex
 import shutil
 import subprocess
+from typing import cast
 
 import confluent_kafka as rd  # type: ignore[import]
 from confluent_kafka import admin
-from gateway_node import HERE, PATIENCE, Node, Skipped, main, run
+from gateway_node import HERE, PATIENCE, Node, Skipped, main, run, wait_for
+from kafka.protocol.admin import CreateAclsRequest  # type: ignore[import]
+from kafka_share_client import ACCEPT, REJECT, Worker, configure
+from kafka_wire_test import Client
 from mirror_kafka_test import attempt, mirror, records
 from real_kafka import ODD_PASSWORD, PASSWORD, QUICK_START, RealKafka, quoted
 
-PAGE = (HERE.parents[1] / "docs/use/kafka.md").read_text()
+PAGE = (HERE.parents[1] / "docs/use/kafka.md").read_text().replace("\\\n", "")
 kafka = RealKafka()
 
 
@@ -50,6 +54,79 @@ def test_the_move_of_the_manual(node: Node) -> None:
     assert records(node.address("kafka"), "orders") == records(old, "orders")
     assert sorted(before + consume(node.address("kafka"), 180)) == list(range(300))
     node.adminctl("pub", "orders", "new")
+
+
+def create(topic: str, *settings: str) -> None:
+    client = admin.AdminClient({"bootstrap.servers": kafka.at["OPEN"]})
+    config = dict(each.split("=") for each in settings)
+    client.create_topics([admin.NewTopic(topic, 1, 1, config=config)])[topic].result()
+
+
+def write(topic: str, *pairs: str) -> None:
+    """A pair is KEY:VALUE. Without a value, it is a tombstone."""
+    run("kcat", "-PZK:", "-b", kafka.at["OPEN"], "-t", topic, stdin="\n".join(pairs))
+
+
+def reserve(kind: int, name: str) -> None:
+    """Give a group (3) or the cluster (4) an ACL for another user, which hides it from ours."""
+    request = CreateAclsRequest[1]([(kind, name, 3, "User:other", "*", 2, 3)])
+    assert Client(cast(Node, kafka)).send(request).receive().creation_responses[0][0] == 0
+
+
+def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
+    def keys(address: str) -> set[str]:
+        return set(records(address, "u.carts", "-f", "%k\n"))
+
+    def has_forgotten_the_tombstone() -> bool:
+        write("u.carts", "clock:ends a segment")
+        return "gone" not in keys(kafka.at["OPEN"])
+
+    old = cast(Node, kafka)
+    quick = "delete.retention.ms=100", "segment.ms=100", "min.cleanable.dirty.ratio=0"
+    create("u.carts", "cleanup.policy=compact", *quick)
+    create("u.jobs", "max.message.bytes=104857600")
+    create("u.unwanted")
+    write("u.carts", "gone:1", "kept:2")
+    assert configure(Client(old), "packers", share_auto_offset_reset="earliest") == 0
+    write("u.jobs", *["job:x"] * 5)
+    worker = Worker(Client(old), "packers").join("u.jobs")
+    jobs = worker.take(5)
+    assert worker.acknowledge(ACCEPT, jobs[0], jobs[3]) == worker.acknowledge(REJECT, jobs[1]) == []
+    worker.close()
+    assert Client(old).commit("secret", "u.jobs", 1).error() == 0
+    reserve(3, "secret")
+    forgotten = rd.Consumer({"bootstrap.servers": kafka.at["OPEN"], "group.id": "forgotten"})
+    forgotten.subscribe(["u.jobs"])
+    wait_for(lambda: forgotten.poll(0.1) or forgotten.assignment())
+
+    with Node() as new:
+        (new.dir / "secret").write_text(login_of_the_manual())
+        words = f"mirror ensure u --from kafka://{kafka.at['LOGIN']} --secret-file {new.dir}/secret"
+        ensure = *words.split(), "--streams", "u.#", "--exclude", "u.unwanted"
+        planned = attempt(new, *ensure, "--dry-run")
+        new.adminctl(*ensure)
+        wait_for(lambda: "2" in attempt(new, "read", "u.carts").split()[1:])
+        new.adminctl("down")
+        write("u.carts", "gone:")
+        wait_for(has_forgotten_the_tombstone)
+        new.up()
+        for said in planned, attempt(new, "mirror", "promote", "u"):
+            print(said)
+            for remark in (
+                "group 'secret' is not copied",
+                "group 'forgotten' still has members in Kafka: 'rdkafka' at 127.0.0.1",
+                "share group 'packers' gets all records again",
+                "share.auto.offset.reset=earliest",
+                "max.message.bytes is 104857600",
+                "min.cleanable.dirty.ratio=0.0 has no effect",
+            ):
+                assert said.startswith("0 ") and remark in said, (remark, said)
+        assert keys(new.address("kafka")) == {"kept", "clock"}
+        assert "u.unwanted" not in new.adminctl("stream", "ls")
+        assert Worker(Client(new), "packers").join("u.jobs").take(3) == jobs[2:]
+        reserve(4, "kafka-cluster")
+        wait_for(lambda: "that group is missing" in attempt(new, *ensure, "--dry-run"))
+    forgotten.close()
 
 
 def log_in(node: Node, listener: str, properties: str) -> str:

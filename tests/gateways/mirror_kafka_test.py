@@ -54,8 +54,8 @@ def follow_the_manual(old: Node, new: Node) -> None:
     secret = "\ufeff" + "\r\n".join(re.findall(r"(?m)^ +(?:security|sasl|ssl)\.\S+=.*$", page)[:5])
     secret = secret.replace("PASSWORD", token)
     (new.dir / "secret").write_text(secret.replace("/etc/railgun/kafka-ca.pem", str(authority)))
-    commands = re.findall(r"(?m)^ +adminctl (mirror .*)$", page)
-    assert len(commands) == 4
+    commands = re.findall(r"(?m)^ +adminctl (mirror .*)$", page.replace("\\\n", ""))
+    assert len(commands) == 5
     for command in commands:
         words = command.replace("kafka1:9092", old.address("kafka"))
         words = words.replace("kafka.properties", str(new.dir / "secret"))

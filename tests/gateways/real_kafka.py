@@ -35,6 +35,10 @@ class RealKafka:
                 free = sockets.enter_context(socket.create_server(("127.0.0.1", 0)))
                 self.at[name] = f"127.0.0.1:{free.getsockname()[1]}"
 
+    def address(self, _: str) -> str:
+        """As for a Node."""
+        return self.at["OPEN"]
+
     def certificate(self, name: str, issuer: str = "") -> None:
         """Make NAME.pem, NAME.key, and NAME.both with the two."""
         pem, key = self.dir / f"{name}.pem", self.dir / f"{name}.key"
@@ -65,6 +69,9 @@ class RealKafka:
             f" user_odd={quoted(ODD_PASSWORD)};",
             f"{login}.scram-sha-512.sasl.jaas.config": f"{SECURITY}.scram.ScramLoginModule"
             " required;",
+            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users": "User:ANONYMOUS",
+            "allow.everyone.if.no.acl.found": "true",
             "group.initial.rebalance.delay.ms": 0,
             "log.cleaner.backoff.ms": 500,
             "log.cleaner.dedupe.buffer.size": 8000000,
