@@ -1,5 +1,7 @@
-/* admin: asks Kafka for settings and rights. A broker that does not know these requests has neither.
+/* admin: asks Kafka for settings and rights. A broker that lacks these requests has neither.
  * Must never drop or change a setting without a remark. */
+#include <dlfcn.h>
+
 #include "common/base/label.h"
 #include "common/base/text.h"
 #include "common/gateways/kafka_definitions.h"
@@ -32,6 +34,13 @@ rd_kafka_AdminOptions_t *admin_options(rd_kafka_t *client, int32_t broker)
     rd_kafka_AdminOptions_t *options = rd_kafka_AdminOptions_new(client, RD_KAFKA_ADMIN_OP_ANY);
     (void) rd_kafka_AdminOptions_set_broker(options, broker, NULL, 0); /* refuses -1 */
     return options;
+}
+
+bool admin_find(void *ret_call, const char *name)
+{
+    void *call = dlsym(RTLD_DEFAULT, name);
+    memcpy(ret_call, (const void *) &call, sizeof(call));
+    return call != NULL;
 }
 
 /* --- settings --- */
@@ -68,7 +77,7 @@ static struct entries entries_read(rd_kafka_t *client, rd_kafka_ResourceType_t t
     return self;
 }
 
-/* Returns whether the setting is copied: all are that somebody gave, or whose default is not ours. */
+/* Is the setting copied? It is if somebody gave it, or if its default is not ours. */
 static bool setting_judge(const rd_kafka_ConfigEntry_t *entry, struct buf *remarks)
 {
     const char *name = rd_kafka_ConfigEntry_name(entry);
@@ -157,31 +166,71 @@ void admin_group_settings(rd_kafka_t *client, const char *group, struct buf *rem
 
 /* --- rights --- */
 
-/* The right to read ACLs is also the right to list all groups. */
-void admin_rights(rd_kafka_t *client, bool sees_any_group, struct buf *remarks)
+enum right { RIGHT_UNKNOWN, RIGHT_DENIED, RIGHT_GIVEN };
+
+/* May the login describe the cluster? Then Kafka lists all groups, also those that it denies. */
+static enum right cluster_right(rd_kafka_t *client)
 {
+    rd_kafka_error_t *(*want_rights)(rd_kafka_AdminOptions_t *, int) = NULL;
+    void (*describe)(rd_kafka_t *, const rd_kafka_AdminOptions_t *, rd_kafka_queue_t *) = NULL;
+    const rd_kafka_AclOperation_t *(*rights_of)(const rd_kafka_event_t *, size_t *) = NULL;
+    if (!admin_find((void *) &want_rights,
+                    "rd_kafka_AdminOptions_set_include_authorized_operations") ||
+        !admin_find((void *) &describe, "rd_kafka_DescribeCluster") ||
+        !admin_find((void *) &rights_of, "rd_kafka_DescribeCluster_result_authorized_operations")) {
+        return RIGHT_UNKNOWN;
+    }
+    size_t count = 0;
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
+    rd_kafka_AdminOptions_t *options = admin_options(client, -1);
+    rd_kafka_error_destroy(want_rights(options, true));
+    describe(client, options, queue);
+    rd_kafka_AdminOptions_destroy(options);
+    rd_kafka_event_t *answer = admin_answer(queue);
+    const rd_kafka_AclOperation_t *rights =
+        rd_kafka_event_error(answer) == 0 ? rights_of(answer, &count) : NULL;
+    enum right right = rights != NULL ? RIGHT_DENIED : RIGHT_UNKNOWN;
+    for (size_t i = 0; rights != NULL && i < count; i++) {
+        right = rights[i] == RD_KAFKA_ACL_OPERATION_DESCRIBE ? RIGHT_GIVEN : right;
+    }
+    rd_kafka_event_destroy(answer);
+    return right;
+}
+
+/* librdkafka shows a refusal as an empty list. */
+static bool shows_acls(rd_kafka_t *client)
+{
+    size_t count = 0;
     rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
     rd_kafka_AclBindingFilter_t *filter = rd_kafka_AclBindingFilter_new(
-        RD_KAFKA_RESOURCE_GROUP, "railgun-copier", RD_KAFKA_RESOURCE_PATTERN_LITERAL, NULL, NULL,
+        RD_KAFKA_RESOURCE_ANY, NULL, RD_KAFKA_RESOURCE_PATTERN_ANY, NULL, NULL,
         RD_KAFKA_ACL_OPERATION_ANY, RD_KAFKA_ACL_PERMISSION_TYPE_ANY, NULL, 0);
     rd_kafka_DescribeAcls(client, filter, NULL, queue);
     rd_kafka_AclBinding_destroy(filter);
     rd_kafka_event_t *answer = admin_answer(queue);
-    rd_kafka_resp_err_t error = rd_kafka_event_error(answer);
+    if (rd_kafka_event_error(answer) == 0) {
+        (void) rd_kafka_DescribeAcls_result_acls(answer, &count); /* only their number matters */
+    }
     rd_kafka_event_destroy(answer);
-    bool is_denied = error == RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED;
-    if (error == 0 || is_denied) {
+    return count != 0;
+}
+
+void admin_rights(rd_kafka_t *client, bool sees_any_group, bool *has_acls, struct buf *remarks)
+{
+    enum right right = cluster_right(client);
+    *has_acls = *has_acls || !sees_any_group || right == RIGHT_DENIED || shows_acls(client);
+    if (*has_acls) {
         remarks_add(remarks, REMARK(LEFT_BEHIND),
                     "Kafka's users, ACLs and quotas are not copied, nor are topics that it hides "
                     "from the mirror's login");
     }
-    if (error != 0 && !sees_any_group) {
+    if (right != RIGHT_GIVEN && !sees_any_group) {
         remarks_add(remarks, REMARK(LEFT_BEHIND),
                     "groups may be missing: the login lacks the right to see all of them. In "
                     "Kafka, allow it Describe on the group '*' and on the cluster");
-    } else if (is_denied) {
+    } else if (right != RIGHT_GIVEN) {
         remarks_add(remarks, REMARK(LEFT_BEHIND),
-                    "if an ACL denies a group to the login, that group is missing. To have such "
-                    "groups named, allow the login Describe on the cluster");
+                    "if an ACL denies a group to the login, that group is missing. It is named "
+                    "only if the login has Describe on the cluster");
     }
 }

@@ -291,7 +291,7 @@ static rd_kafka_resp_err_t probe(struct groups *self)
     rd_kafka_resp_err_t error = ask_some(self, probes, OFFSETS_PARTITIONS);
     if (error == 0) {
         buf_reset(&self->rights);
-        admin_rights(self->client, !probes[0]->is_denied, &self->rights);
+        admin_rights(self->client, !probes[0]->is_denied, &self->has_acls, &self->rights);
     }
     return error;
 }

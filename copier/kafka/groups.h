@@ -32,6 +32,7 @@ struct groups {
     uint64_t brokers_sum;
     struct hash *all;  /* struct group, by name */
     struct buf rights; /* remarks */
+    bool has_acls;
 
     rd_kafka_resp_err_t error; /* of the last scan */
     uint64_t scan_us;

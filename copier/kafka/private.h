@@ -74,12 +74,15 @@ bool login_client(rd_kafka_conf_t *conf, const char *settings, rd_kafka_t **clie
 rd_kafka_event_t *admin_answer(rd_kafka_queue_t *queue);
 /* The options of a request to this broker; -1: librdkafka chooses one. */
 rd_kafka_AdminOptions_t *admin_options(rd_kafka_t *client, int32_t broker);
+/* Set a pointer to a function that an older librdkafka lacks. Returns false then. */
+bool admin_find(void *ret_call, const char *name);
 /* Append a topic's settings as lines. */
 int admin_settings(const struct reader *reader, int32_t leader, struct buf *settings,
                    struct buf *remarks, struct buf *why);
 void admin_group_settings(rd_kafka_t *client, const char *group, struct buf *remarks);
-/* Say what may be hidden from the login. `sees_any_group`: it may describe a made-up one. */
-void admin_rights(rd_kafka_t *client, bool sees_any_group, struct buf *remarks);
+/* Say what may be hidden from the login. `sees_any_group`: it may describe a made-up one.
+ * *has_acls remembers what earlier calls have found. */
+void admin_rights(rd_kafka_t *client, bool sees_any_group, bool *has_acls, struct buf *remarks);
 
 /* topics.c: ask for all topics, if that is due. The other calls need one success. */
 rd_kafka_resp_err_t topics_refresh(struct source *self, const struct source_list *list);

@@ -1,7 +1,6 @@
 /* topics: lists the wanted partitions, and knows their leaders and their topics' IDs. Kafka can
  * only list all topics, so a large cluster is asked seldom. Must not take a topic for deleted
  * unless Kafka says so. */
-#include <dlfcn.h>
 #include <poll.h>
 
 #include "common/base/bytes.h"
@@ -57,23 +56,16 @@ struct id_calls {
     int64_t (*low)(const void *id);
 };
 
-static bool find_call(void *ret_call, const char *name)
-{
-    void *call = dlsym(RTLD_DEFAULT, name);
-    memcpy(ret_call, (const void *) &call, sizeof(call));
-    return call != NULL;
-}
-
 static bool id_calls_find(struct id_calls *self)
 {
-    return find_call((void *) &self->names_new, "rd_kafka_TopicCollection_of_topic_names") &&
-           find_call((void *) &self->names_destroy, "rd_kafka_TopicCollection_destroy") &&
-           find_call((void *) &self->describe, "rd_kafka_DescribeTopics") &&
-           find_call((void *) &self->topics, "rd_kafka_DescribeTopics_result_topics") &&
-           find_call((void *) &self->name, "rd_kafka_TopicDescription_name") &&
-           find_call((void *) &self->id, "rd_kafka_TopicDescription_topic_id") &&
-           find_call((void *) &self->high, "rd_kafka_Uuid_most_significant_bits") &&
-           find_call((void *) &self->low, "rd_kafka_Uuid_least_significant_bits");
+    return admin_find((void *) &self->names_new, "rd_kafka_TopicCollection_of_topic_names") &&
+           admin_find((void *) &self->names_destroy, "rd_kafka_TopicCollection_destroy") &&
+           admin_find((void *) &self->describe, "rd_kafka_DescribeTopics") &&
+           admin_find((void *) &self->topics, "rd_kafka_DescribeTopics_result_topics") &&
+           admin_find((void *) &self->name, "rd_kafka_TopicDescription_name") &&
+           admin_find((void *) &self->id, "rd_kafka_TopicDescription_topic_id") &&
+           admin_find((void *) &self->high, "rd_kafka_Uuid_most_significant_bits") &&
+           admin_find((void *) &self->low, "rd_kafka_Uuid_least_significant_bits");
 }
 
 static rd_kafka_resp_err_t ids_read(struct source *source, const struct topics *topics)

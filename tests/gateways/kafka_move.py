@@ -111,7 +111,7 @@ def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
         wait_for(has_forgotten_the_tombstone)
         new.up()
         for said in planned, attempt(new, "mirror", "promote", "u"):
-            print(said)
+            assert "that group is missing" not in said, said
             for remark in (
                 "group 'secret' is not copied",
                 "group 'forgotten' still has members in Kafka: 'rdkafka' at 127.0.0.1",
