@@ -505,6 +505,7 @@ static int fill(struct copy *self)
     if (self->epoch == 0) {
         result = copy_tell(self, (struct copy_view){.begins = true});
         self->epoch = result == 0 ? self->info.epoch : 0;
+        self->watched_end = 0;
     }
     result = result == 0 ? attempt_begin(self) : result;
     bool is_listed = self->sight.end != 0;
@@ -542,11 +543,29 @@ static int plan(struct copy *self)
     return result;
 }
 
+/* The records that the source writes by itself are no split. */
+static int find_split(struct copy *self, bool *ret_is_split)
+{
+    uint64_t from = max_u64(self->info.fork, self->watched_end);
+    int result = attempt_begin(self);
+    if (result == 0) {
+        result = self->mirror->type->find_client(self->attempt.reader, from, self->sight.end,
+                                                 ret_is_split, &self->why);
+    }
+    self->watched_end = result == 0 && !*ret_is_split ? self->sight.end : from;
+    return result;
+}
+
 /* Report a split. After a forced promotion at the other site, this one has the outdated stream. */
 static int watch(struct copy *self)
 {
     LOCAL_BUF(advice);
     int result = self->info.has_fork ? 0 : copy_tell(self, (struct copy_view){0});
+    bool is_split = true;
+    if (result == 0 && self->mirror->type->find_client != NULL && !self->sight.is_unlisted &&
+        self->info.source_end <= self->info.fork) {
+        result = find_split(self, &is_split);
+    }
     if (settings_source_is_newer(self, self->info.encoded)) {
         buf_printf(
             &advice,
@@ -554,9 +573,10 @@ static int watch(struct copy *self)
             " on, and delete the stream",
             copy_info_view(buf_span(&self->attempt.info.copy)).fork);
     }
-    return result != 0 ? result
-                       : copy_tell(self, (struct copy_view){WITH(source_end, self->sight.end),
-                                                            WITH(warning, buf_span(&advice))});
+    return result != 0 || !is_split
+               ? result
+               : copy_tell(self, (struct copy_view){WITH(source_end, self->sight.end),
+                                                    WITH(warning, buf_span(&advice))});
 }
 
 static int do_job(struct copy *self)
@@ -656,5 +676,6 @@ void copy_reset(struct copy *self)
     buf_release(&self->why);
     buf_release(&self->refusal);
     buf_release(&self->remarks);
-    *self = (struct copy){.mirror = self->mirror, .name = self->name};
+    *self =
+        (struct copy){.mirror = self->mirror, .name = self->name, .watched_end = self->watched_end};
 }

@@ -94,6 +94,7 @@ struct copy {
     struct attempt attempt;
     bool is_compacted; /* now or earlier; see sweep.h for these two */
     bool has_all_deletions;
+    uint64_t watched_end; /* no client has written from the fork to here; copy_reset keeps it */
     bool is_behind;
     bool has_diverged;
     bool starts_anew;   /* with has_diverged: delete the copy, so that the stream is copied again */

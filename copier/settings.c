@@ -115,6 +115,13 @@ static uint64_t group_hash(const struct source_group_view *group)
     return hash_bytes(group->spec, hash_bytes(group->name, group->version));
 }
 
+/* Other systems have no such stream that could be copied. */
+static struct span dead_letters_of(const struct copy *self, const struct source_group_view *group)
+{
+    return self->mirror->type->is_railgun ? dlq_spec_view(group_spec_view(group->spec).dlq).stream
+                                          : span_of("");
+}
+
 static int group_delete(const struct copy *self, struct span name)
 {
     LOCAL_BUF(body);
@@ -181,9 +188,8 @@ static int groups_change(struct copy *self, struct view_list groups, const struc
     const struct span *item = NULL;
     for (size_t cursor = 0; result == 0 && (item = hash_next(unseen, &cursor)) != NULL;) {
         struct list_item_view ours = list_item_view(*item);
-        result = ours.copied && self->attempt.state.problem.size == 0
-                     ? group_delete(self, ours.group)
-                     : 0;
+        result =
+            ours.copied && !self->attempt.state.lacks_groups ? group_delete(self, ours.group) : 0;
     }
     hash_destroy(&unseen);
     mem_free(encoded);
@@ -220,7 +226,7 @@ int settings_remark_groups(const struct copy *self, struct buf *remarks)
         }
     }
     VIEW_EACH (source_group, group, groups) {
-        struct span dead = dlq_spec_view(group_spec_view(group.spec).dlq).stream;
+        struct span dead = dead_letters_of(self, &group);
         if (span_equal(group.name, previous)) {
             continue;
         }
@@ -247,14 +253,14 @@ int settings_apply_groups(struct copy *self)
     attempt->groups = hash64_new();
     buf_reset(&attempt->left_out);
     VIEW_EACH (source_group, group, groups) {
-        struct span dead = dlq_spec_view(group_spec_view(group.spec).dlq).stream;
+        struct span dead = dead_letters_of(self, &group);
         if (dead.size != 0 && !mirror_chooses(&self->mirror->choice, dead)) {
             buf_set(&attempt->left_out, dead);
         }
         (void) hash64_put(attempt->groups, group_hash(&group), self);
         is_same = is_same && hash64_get(known, group_hash(&group)) != NULL;
     }
-    if (attempt->state.problem.size != 0) { /* so the end of the problem counts as a change */
+    if (attempt->state.lacks_groups) { /* so the end of that counts as a change */
         (void) hash64_put(attempt->groups, 1, self);
     }
     is_same = is_same && hash64_count(known) == hash64_count(attempt->groups);

@@ -90,8 +90,8 @@ struct source_state {
     uint64_t frozen;       /* only Railgun: as in SourceState */
     uint64_t epochs_above; /* the same */
     struct buf remarks;    /* on its groups and clients, always in the same order */
-    /* Not empty: why `groups` lacks some. Then no group is deleted, and a promotion waits. */
-    struct buf problem;
+    bool lacks_groups;     /* then no group is deleted in the copy */
+    struct buf problem;    /* not empty: why a planned promotion must wait for one of those */
     /* Optional: a number that changes when clients publish or consume, but not with what the system
      * does by itself. Otherwise each change of `end` or `groups` delays a promotion. */
     uint64_t motion;

@@ -90,7 +90,7 @@ $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
 $(B)/tests/fuzz/store_fuzz $(B)/fuzz/store_fuzz: $(call archive,tierd)
 $(foreach t,copied_group summary txn,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,logd)
 $(foreach t,raft raft_packet,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call objects,examples/raft)
-$(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: $(B)/copier/nats/login.o $(B)/copier/nats/api.o $(B)/copier/remarks.o
+$(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: $(B)/copier/nats/login.o $(B)/copier/nats/api.o $(B)/copier/nats/relay.o $(B)/copier/remarks.o
 $(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: LIBS += -lnats
 $(B)/tests/fuzz/share_state_fuzz $(B)/fuzz/share_state_fuzz: $(B)/copier/kafka/share_state.o
 $(B)/tests/fuzz/push_fuzz $(B)/fuzz/push_fuzz: $(call archive,pushd)

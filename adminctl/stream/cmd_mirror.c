@@ -374,7 +374,7 @@ static bool check_report(struct survey *self, struct buf *why)
 
 static const struct option_spec ensure_specs[] = {
     {"from", 0, OPTION_TEXT, &given.from, "URL",
-     "the source: railgun://, kafka:// or nats://, and its hosts"},
+     "the source: railgun://, kafka://, nats:// or tls:// (NATS), and its hosts"},
     {"streams", 0, OPTION_TEXT, &given.streams, "MATCHERS",
      "the streams to copy, such as 'orders.#,audit' (at first: all)"},
     {"exclude", 0, OPTION_TEXTS, &given_excludes, "MATCHERS",

@@ -196,7 +196,8 @@ static void remarks_make(struct reader *self, const struct jet_object *info)
                     "first_seq is not copied: remove it from programs that declare the stream");
     }
     if (!jet_is_unused(jet_json(&config, "placement"))) {
-        remarks_add(&self->remarks, REMARK(CHANGED), "placement has no effect here");
+        remarks_add(&self->remarks, REMARK(CHANGED),
+                    "placement is not copied: remove it from programs that declare the stream");
     }
     if (jet_number(&config, "num_replicas") > 1) {
         remarks_add(&self->remarks, REMARK(CHANGED),

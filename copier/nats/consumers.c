@@ -2,6 +2,8 @@
  * each one has last answered. One consumer must never stop the others. */
 #include "copier/nats/private.h"
 
+static const char SILENT[] = "it does not answer; start its server, or delete the consumer";
+
 struct consumer {
     struct buf name;
     struct buf json; /* its last answer; empty: it is not copied */
@@ -16,6 +18,7 @@ struct census {
     struct hash *before;
     bool is_alone;
     bool has_watchers;
+    bool has_durable_down;
     size_t nameless; /* watchers whose server is down, and whose name only `missing` has */
 };
 
@@ -52,13 +55,32 @@ static bool has_client(const struct jet_object *info)
     return jet_number(info, "num_waiting") != 0 || jet_flag(info, "push_bound");
 }
 
-/* Its position would be lost, and in a queue also its messages. So that stops a promotion. */
-static void leave_behind(struct census *self, struct span name, const char *reason)
+/* Servers and libraries name ephemeral consumers with 8 or 22 random characters. */
+static bool is_random_name(struct span name)
+{
+    enum { SHORT_SIZE = 8, LONG_SIZE = 22 };
+    bool is_random = false;
+    for (struct span rest = name; rest.size != 0 && span_find(name, '-') == name.size;) {
+        struct span word = str_take(&rest, '_');
+        size_t capitals = 0;
+        for (size_t i = 1; i < word.size; i++) {
+            capitals += word.data[i] >= 'A' && word.data[i] <= 'Z';
+        }
+        is_random |=
+            ((word.size == SHORT_SIZE && word.size == name.size) || word.size == LONG_SIZE) &&
+            capitals != 0 && capitals != word.size - 1;
+    }
+    return is_random;
+}
+
+/* The position of a durable consumer must not be lost, so such a one stops a promotion. */
+static void leave_behind(struct census *self, struct span name, bool is_durable, const char *reason)
 {
     LOCAL_BUF(text);
     buf_printf(&text, "consumer '%.*s' is not copied: %s", (int) name.size, name.data, reason);
     remarks_add(&self->state->remarks, REMARK(LEFT_BEHIND), "%s", buf_text(&text));
-    if (self->state->problem.size == 0) {
+    self->state->lacks_groups = true;
+    if (is_durable && self->state->problem.size == 0) {
         buf_append(&self->state->problem, buf_span(&text));
     }
 }
@@ -151,7 +173,7 @@ static int group_add(struct census *self, struct consumer *one, struct buf *why)
     (void) jet_object_read(&config, buf_span(&text)); /* the next call checks it */
     if (!jet_group_spec(&spec, buf_span(&one->name), buf_span(&text), span_of(""), &problem)) {
         buf_append_text(&problem, "; change or delete the consumer");
-        leave_behind(self, buf_span(&one->name), buf_text(&problem));
+        leave_behind(self, buf_span(&one->name), true, buf_text(&problem));
         return 0;
     }
     struct consumer_facts facts = {&info, &config, group_spec_view(buf_span(&spec)).filter,
@@ -189,6 +211,7 @@ static int item_add(struct census *self, struct span json, struct buf *why)
     bool is_down = jet_text(&info, "name").size == 0;
     struct span name = jet_text(is_down ? &config : &info, "name");
     if (name.size == 0 || (is_down && !is_watcher(&config))) {
+        self->has_durable_down |= jet_text(&config, "durable_name").size != 0;
         self->nameless += is_watcher(&config);
         return 0;
     }
@@ -261,8 +284,9 @@ int consumers_add(struct reader *self, struct span items, struct span missing,
     }
     struct span rest = buf_span(&unknown);
     for (bool matters = count_of(rest) > census.nameless; matters && rest.size != 0;) {
-        leave_behind(&census, str_take(&rest, '\0'),
-                     "it does not answer; start its server, or delete the consumer");
+        struct span name = str_take(&rest, '\0');
+        state->motion++;
+        leave_behind(&census, name, census.has_durable_down || !is_random_name(name), SILENT);
     }
     if (census.has_watchers) {
         remarks_add(&state->remarks, REMARK(IN_USE),

@@ -44,8 +44,8 @@ static uint64_t expected(const struct reader *self)
     return stream_kept(self, self->first, self->end);
 }
 
-/* A promotion needs a copy that ends where its last state ends. So while only the server writes, the
- * stream is copied from state to state. */
+/* A promotion needs a copy that ends where its last state ends. So a stream to which the server
+ * writes is copied from state to state. */
 static uint64_t held_end(const struct reader *self)
 {
     return client_now_us() < self->held_until_us ? self->state_end : UINT64_MAX;
@@ -107,7 +107,8 @@ static int motion_note(struct reader *self, struct source_state *state, struct b
     }
     self->clients_end = has_client ? state->end : self->clients_end;
     state->motion += self->clients_end;
-    if (state->motion == self->motion && events_are_stored(self)) {
+    /* In a busy table, a key would vanish if its newer message were held back. */
+    if (events_are_stored(self) && (state->motion == self->motion || !self->traits.is_table)) {
         self->held_until_us = client_now_us() + HELD_US;
     }
     self->motion = state->motion;

@@ -73,6 +73,8 @@ void credentials_release(struct credentials *self);
 const char *relay_start(const char *hosts, struct credentials *login);
 /* Why the last connection has reached no server, or NULL. */
 const char *relay_problem(void);
+/* Learn the others from the INFO of one server, and change it so that it asks for no handshake. */
+void relay_info_take(struct buf *line, struct addresses *servers, size_t index);
 
 /* --- connect.c: `connect` and `connection` of source.h --- */
 int connection_open(const char *from, const char *secret, struct source **ret_source,

@@ -75,8 +75,7 @@ static bool names_expect(SSL *tls, size_t index)
     return has_name || X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(tls), server->host) == 1;
 }
 
-/* Learn the other servers, and keep libnats from a second handshake. */
-static void info_take(struct buf *line, size_t index)
+void relay_info_take(struct buf *line, struct addresses *servers, size_t index)
 {
     LOCAL_OBJECT(info);
     LOCAL_TEXTS(urls);
@@ -98,7 +97,7 @@ static void info_take(struct buf *line, size_t index)
     for (; count < urls.count && count < ADDRESSES_MAX; count++) {
         texts[count] = mem_text(urls.items[count].data, urls.items[count].size);
     }
-    addresses_learn(&relay.servers, texts, count, index);
+    addresses_learn(servers, texts, count, index);
     while (count != 0) {
         mem_free(texts[--count]);
     }
@@ -145,7 +144,7 @@ static bool target_serve(int local, size_t index, const struct sockaddr *target,
                        SSL_connect(tls) == 1 && info_read(tls, &info);
     if (has_greeted) {
         relay.problem = NULL;
-        info_take(&info, index);
+        relay_info_take(&info, &relay.servers, index);
         if (write(local, info.data, info.size) == (ssize_t) info.size) {
             bytes_pass(local, tls);
         }

@@ -14,6 +14,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void) login_apply(&login, buf_text(&text), options);
     natsOptions_Destroy(options);
     credentials_release(&login);
+    struct addresses servers = {0};
+    relay_info_take(&text, &servers, 0);
+    addresses_release(&servers);
     api_items(span_make(data, size), &text);
     if (jet_answer_read(&info, span_make(data, size))) {
         (void) api_keeps_created(&info);
