@@ -143,6 +143,8 @@ var accepted = map[string][]rule{
 	"acknowledging all": nil,
 	"new leaders":       nil,
 	"last message":      nil,
+	"connections":       nil,
+	"filtered purges":   nil,
 	"full streams":      nil,
 	"skipped jobs":      nil,
 	"missing features": {fields(`api\.level`, pair("4", "5")),
