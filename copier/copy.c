@@ -612,7 +612,7 @@ static void renew(struct copy *self)
     struct stream_spec_view spec = stream_spec_view(buf_span(&self->attempt.info.spec));
     LOCAL_BUF(why);
     LOCAL_BUF(body);
-    int result = self->starts_anew || self->sight.empty_end == self->next;
+    int result = self->sight.empty_end == self->next;
     if (result == 0 && mirror->type->has_deleted != NULL && !spec.restoring &&
         spec.restored_end == 0) {
         result = mirror->type->has_deleted(mirror->source, self->name, self->info.source_id, &why);
@@ -635,7 +635,7 @@ static void renew(struct copy *self)
 void copy_turn(struct copy *self)
 {
     buf_reset(&self->why);
-    self->has_diverged = self->starts_anew = false;
+    self->has_diverged = false;
     int result = do_job(self);
     bool is_orphaned = self->sight.is_unlisted && self->why.size != 0 && /* the source says so */
                        (result == ERR_NOT_FOUND || result == ERR_STREAM_DELETED);

@@ -97,7 +97,6 @@ struct copy {
     uint64_t watched_end; /* no client has written from the fork to here; copy_reset keeps it */
     bool is_behind;
     bool has_diverged;
-    bool starts_anew;   /* with has_diverged: delete the copy, so that the stream is copied again */
     unsigned failures;  /* turns in a row */
     struct buf why;     /* the last turn has failed */
     struct buf refusal; /* set like `sight`: source_item.problem */

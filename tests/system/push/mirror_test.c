@@ -79,7 +79,8 @@ TEST_WITH(site, a_copier_changes_only_its_own_copies_and_only_an_operator_change
         "$A pub a one; $A stream info b | grep copy_of");
 }
 
-/* Report an empty source. After the promotion, this is refused. */
+/* Report an empty source. After the promotion, this is refused. For the mirror itself, `frozen`
+ * means that its list is not complete. */
 static void report(struct raw *copier, const char *stream, uint64_t frozen)
 {
     (void) TRY(COPY, copy, .stream = span_of(stream), .begins = true);
@@ -87,7 +88,8 @@ static void report(struct raw *copier, const char *stream, uint64_t frozen)
     struct source_state_view state = {
         .end_offset = 1, .frozen = frozen, .epochs_above = UINT64_C(1) << 60};
     (void) TRY(COPY, copy, .stream = span_of(stream), .epoch = info.epoch, .state_us = info.now_us,
-               .complete_us = info.now_us, .state_view = stream[0] != '_' ? &state : NULL);
+               .complete_us = stream[0] == '_' && frozen != 0 ? 0 : info.now_us,
+               .state_view = stream[0] != '_' ? &state : NULL);
 }
 
 /* Run `mirror promote` while these streams get reports. Returns its exit code. */
@@ -116,6 +118,7 @@ TEST_WITH(site, a_planned_promotion_needs_a_fresh_frozen_state_of_all_streams)
     ck_assert_int_eq(PROMOTE("700ms", {"a", 1}, {"b", 0}, {"_mirror.east", 0}), 5);
     ck_assert_int_eq(PROMOTE("700ms", {"a", 1}, {"b", 1}), 5);
     ck_assert_int_eq(PROMOTE("700ms", {"a", 1}, {"_mirror.east", 0}), 5);
+    ck_assert_int_eq(PROMOTE("1500ms", {"a", 1}, {"b", 1}, {"_mirror.east", 1}), 5);
     RUN("$A stream info a | grep copy_of");
     ck_assert_int_eq(PROMOTE("1m", {"a", 1}, {"b", 1}, {"_mirror.east", 0}), 0);
     RUN("$A pub a one; $A pub b one");
