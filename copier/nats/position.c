@@ -149,8 +149,8 @@ static int until_search(struct reader *self, const struct consumer_facts *facts,
     return result;
 }
 
-/* A queue keeps a message that was given up, but the floor passes it. NATS counts it as redelivered,
- * unless max_deliver is 1. Other messages below the floor are kept for other consumers. */
+/* A queue keeps a given-up message, but the floor passes it. NATS counts it as redelivered, unless
+ * max_deliver is 1. Other messages below the floor are kept for other consumers. */
 static void given_up_keep(const struct reader *self, const struct consumer_facts *facts,
                           struct position_found *found)
 {

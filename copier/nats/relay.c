@@ -1,6 +1,6 @@
 /* relay: gives libnats before version 3.9 a server that wants the TLS handshake first. libnats
- * connects to a local port in plain text, and a thread passes the bytes on. Must never serve another
- * process, which would get the rights of our certificate. */
+ * connects to a local port in plain text, and a thread passes the bytes on. Must never serve
+ * another process, which would get the rights of our certificate. */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>

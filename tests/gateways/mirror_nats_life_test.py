@@ -16,7 +16,7 @@ def must(answer: Any) -> Any:
     return answer
 
 
-def stream(peer: Peer, name: str, verb: str = "CREATE", **more: object) -> None:
+def stream(peer: Peer, name: str, verb: str = "CREATE", **more: Any) -> None:
     must(peer.api(f"STREAM.{verb}.{name}", {"name": name, "subjects": [f"{name}.>"], **more}))
 
 
@@ -128,10 +128,11 @@ def move_consumers(program: str) -> None:
             new.adminctl("mirror", "ensure", "old", *source)
             said = attempt(new, "mirror", "promote", "old")
         assert said.startswith("0 ") and "diligent" not in said and "-dead" not in said, said
-        for words in "'late' will get up to 3", "'failing' may have given up", "'waiting' still has":
+        for words in "'late' will get up to 3", "'failing' may have given up", "'waiting' still":
             assert words in said, said
         copy = Peer(new.address("nats"))
-        got = [rest(copy, x) for x in ("prices.shop", "prices.late", "jobs.failing", "jobs.diligent")]
+        paths = "prices.shop", "prices.late", "jobs.failing", "jobs.diligent"
+        got = [rest(copy, path) for path in paths]
         assert got == [[5, 6, 7], [4, 5, 6, 7], [1], []], got
 
 

@@ -265,7 +265,13 @@ class NKey:
         return f"{text}.{encode(self.key.sign(text.encode()))}"
 
 
-def try_logins(new: Node, config: str, secrets: dict[str, str], host: str = "127.0.0.1", program: str = NATS_SERVER) -> None:
+def try_logins(
+    new: Node,
+    config: str,
+    secrets: dict[str, str],
+    host: str = "127.0.0.1",
+    program: str = NATS_SERVER,
+) -> None:
     (new.dir / "nats.conf").write_text(config)
     with nats_server("-c", str(new.dir / "nats.conf"), program=program) as address:
         for secret, reason in secrets.items():
