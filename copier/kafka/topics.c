@@ -70,7 +70,7 @@ static bool id_calls_find(struct id_calls *self)
 
 static rd_kafka_resp_err_t ids_read(struct source *source, const struct topics *topics)
 {
-    struct id_calls calls;
+    struct id_calls calls = {0};
     size_t count = 0;
     source->lacks_ids = !id_calls_find(&calls);
     if (source->lacks_ids || hash_count(topics->wanted) == 0) {
