@@ -70,11 +70,34 @@ void jet_member_end(struct jet_member *self, const char *status)
     mem_free(self);
 }
 
+static void start_at(struct jet_member *self, uint64_t offset)
+{
+    LOCAL_BUF(start);
+    LOCAL_BUF(spec);
+    VIEW_WRITE(&start, start, WITH(at, RAILGUN__START__AT__AT_OFFSET), WITH(offset, offset),
+               .allow_future = true);
+    jet_spec_replace(&spec, buf_span(&self->spec), GROUP_SPEC__START, buf_span(&start));
+    jet_member_set_spec(self, buf_span(&spec));
+}
+
+/* Is it a watcher or a download whose position this member knows? A freeze must not stop these. */
+static bool may_read_on(const struct jet_member *self)
+{
+    LOCAL_OBJECT(config);
+    jet_settings_read(&config, GATEWAY_GROUP, buf_span(&self->spec));
+    return jet_may_be_ordered(self) && self->has_flow_control && !self->is_new &&
+           jet_text(&config, "durable_name").size == 0 && self->state == MEMBER_OPEN;
+}
+
 /* The channel has ended. Try again unless that cannot help. */
 void jet_channel_lost(struct jet_member *self, int error, struct span detail, bool is_open)
 {
     const struct err_info *info = err_find(error);
     LOCAL_BUF(status);
+    if (error == ERR_READ_ONLY && may_read_on(self)) {
+        self->is_in_memory = self->is_unnamed = true;
+        start_at(self, self->attached_at); /* unless it has got messages since */
+    }
     jet_channel_close(self, is_open);
     if (error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED || error == ERR_STREAM_CHANGED) {
         jet_member_end(self, JET_DELETED);
@@ -92,16 +115,6 @@ void jet_channel_lost(struct jet_member *self, int error, struct span detail, bo
 
 /* --- attaching --- */
 
-static void start_at(struct jet_member *self, uint64_t offset)
-{
-    LOCAL_BUF(start);
-    LOCAL_BUF(spec);
-    VIEW_WRITE(&start, start, WITH(at, RAILGUN__START__AT__AT_OFFSET), WITH(offset, offset),
-               .allow_future = true);
-    jet_spec_replace(&spec, buf_span(&self->spec), GROUP_SPEC__START, buf_span(&start));
-    jet_member_set_spec(self, buf_span(&spec));
-}
-
 static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t channel,
                         jet_done_fn *done)
 {
@@ -109,7 +122,8 @@ static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t
     LOCAL_BUF(name);
     jet_copies_name(self, &name);
     VIEW_WRITE(&body, consume, WITH(stream, buf_span(&self->stream)),
-               WITH(group, buf_span(&self->group)), .consumer = buf_span(&name),
+               WITH(group, self->is_unnamed ? span_of("") : buf_span(&self->group)),
+               .consumer = buf_span(&name),
                .spec = self->is_new || self->is_in_memory ? buf_span(&self->spec) : span_of(""),
                WITH(ephemeral, self->is_in_memory),
                WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST), .takes_skips = true,
@@ -185,6 +199,7 @@ static void attached(struct jet_call *call, const struct gateway_answer *answer)
             return;
         }
     }
+    self->attached_at = next;
     if (self->pace.replay_end == 0) {
         self->pace.replay_end = ok.end_offset;
     }

@@ -71,6 +71,7 @@ struct jet_member {
     enum { MEMBER_CLOSED, MEMBER_OPENING, MEMBER_OPEN, MEMBER_DRAINING } state;
     bool is_new; /* a request is creating the group */
     bool is_in_memory;
+    bool is_unnamed;   /* in memory, because a freeze has closed its stored group */
     bool is_successor; /* of a lost ordered consumer; until its first pull request */
     bool is_pushing;   /* the channel was opened for a subscription */
     bool may_hold;     /* it may have messages that are not acknowledged */
@@ -124,6 +125,7 @@ struct jet_member {
     uint64_t queued_pulls;   /* as the group knows them */
     uint64_t sequence;
     uint64_t last_offset;
+    uint64_t attached_at; /* the offset at which the last channel began */
     uint64_t flow_bytes;  /* sent since the last flow control request */
     uint64_t flow_number; /* of the request that has no answer; 0: none */
     struct jet_pace {

@@ -140,11 +140,18 @@ def test_jetstream_acknowledges_on_a_new_connection(node: Node) -> None:
 def test_frozen_and_copied_buckets_can_be_read(node: Node) -> None:
     east, west = sites(node)
     node.javascript("buckets.mjs", "fillStill")
+    peer = Peer(node.address("nats"))
+    peer.send(f"SUB {peer.watch('KV_still', '$KV.still.b', 'all')[0]} watch")
+    assert peer.receive("watch").payload == "2"
     east.do("stream freeze KV_still,OBJ_still")
     for stream in "KV_still", "OBJ_still":
         west.wait(stream, state="frozen")
     for each in node, WEST:
         each.javascript("buckets.mjs", "readStill")
+    west.do("mirror promote m KV_still")
+    west.do("put KV_still $KV.still.b west")
+    change = peer.receive("watch")
+    assert (change.payload, change.delivery) == ("west", 2)
 
 
 def test_each_site_keeps_the_secrets_of_a_push(node: Node) -> None:
