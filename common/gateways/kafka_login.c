@@ -35,7 +35,8 @@ static bool is_skipped(struct span name)
 
 /* --- Module required username="name" password="word"; --- */
 
-/* Read a word, or a text in quotes. Returns what follows it; NULL: a quote is missing. */
+/* Read a word, or a text in quotes. Returns what follows it; NULL: a quote is missing. A backslash
+ * protects only a backslash or a quote, so that stored passwords keep their other backslashes. */
 static const char *jaas_word(const char *text, struct buf *word)
 {
     buf_erase(word);
@@ -45,7 +46,7 @@ static const char *jaas_word(const char *text, struct buf *word)
         return text + word->size + strspn(text + word->size, SPACES);
     }
     for (char quote = *text++; *text != quote; text++) {
-        text += text[0] == '\\';
+        text += text[0] == '\\' && strchr("\\\"'", text[1]) != NULL;
         if (*text == '\0') {
             return NULL;
         }

@@ -107,6 +107,7 @@ try "the node needs no library for Kafka or NATS, and a mirror names the package
      adminctl mirror delete old --yes old"
 try "all three copiers run under systemd, and reach their source" \
     "dpkg -i /deb/railgun-copier-*.deb
+     ldd /usr/bin/railgun-copier-kafka | grep lib/railgun/librdkafka
      for from in railgun://127.0.0.1:7470 kafka://127.0.0.1:9092 nats://127.0.0.1:4222; do
          adminctl mirror ensure old --from \$from --streams none; adminctl mirror delete old --yes old
      done; dpkg -r railgun-copier-kafka railgun-copier-nats"
