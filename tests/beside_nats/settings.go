@@ -112,6 +112,9 @@ func streamSettings(s *story) {
 	info := func() { exists = s.read(api("STREAM.INFO."+s.name, nil)).ok() }
 	send := func(verb string) {
 		changed, what := s.vary(config, streamValues)
+		if verb == "CREATE" && !strings.HasPrefix(what, "sealed=") {
+			delete(changed, "sealed") // it would be a second cause
+		}
 		if verb == "UPDATE" && s.round.nodes > 1 {
 			delete(changed, "placement") // even for an empty one, nats-server would move the stream
 		}
