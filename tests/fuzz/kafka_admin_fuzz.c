@@ -440,7 +440,7 @@ static struct catalog *catalog_make(uint32_t level)
         pb_append_varint(&changes, STREAM_SPEC__MAX_AGE_MS, 5);
         pb_append_varint(&changes, STREAM_SPEC__FROZEN, i == 4);
         pb_append_bytes(&changes, STREAM_SPEC__LABELS,
-                        span_of("kafka.partitions=2\n\nkafka.config.a=b\nother"));
+                        span_of(i == 4 ? "" : "kafka.partitions=2\n\nkafka.config.a=b\nother"));
         pb_end(&changes, spec);
         pb_end(&changes, item);
         item = pb_begin(&changes, CATALOG_CHANGES__GROUPS);
