@@ -48,6 +48,10 @@ struct catalog_client {
     /* a catalogue that went back has caught up, and its snapshot was asked for again */
     bool looks_again;
     bool lacks_some; /* that snapshot lacked streams or groups of this logd */
+    /* All that it has named since it went back; else NULL. If that snapshot omits one of these, it
+     * was deleted meanwhile. */
+    struct hash64 *known_streams;
+    struct hash64 *known_groups;
     /* while a snapshot arrives */
     struct hash64 *named_streams; /* a set of log groups */
     struct hash64 *named_groups;
@@ -103,6 +107,8 @@ static void catalog_client_on_end(void *ud)
     hash64_destroy(&self->named_streams);
     hash64_destroy(&self->named_groups);
     hash64_destroy(&self->named_ids);
+    hash64_destroy(&self->known_streams);
+    hash64_destroy(&self->known_groups);
     self->logd->catalog = NULL;
 }
 
@@ -337,6 +343,9 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         (void) hash64_put(self->named_streams, told.log_group, self); /* the set needs no value */
         (void) hash64_put(self->named_ids, hash_bytes(told.stream_id, 0), self);
     }
+    if (self->known_streams != NULL) {
+        (void) hash64_put(self->known_streams, told.log_group, self); /* a set, too */
+    }
     (void) hash64_put(self->progress->log_groups, told.log_group, self); /* a set, too */
     struct span path =
         name_path(told.has_namespace_ ? told.namespace_ : span_of(NAME_NAMESPACE), told.name, room);
@@ -440,6 +449,9 @@ static void catalog_take_group(struct catalog_client *self, struct span bytes, u
     if (self->progress->in_snapshot) {
         (void) hash64_put(self->named_groups, group.group_id, self); /* the set needs no value */
     }
+    if (self->known_groups != NULL) {
+        (void) hash64_put(self->known_groups, group.group_id, self); /* a set, too */
+    }
     struct stream *stream = streams_find(self->logd, group.log_group);
     if (stream != NULL) {
         group_index_put(self->logd->groups, group.group_id, stream, group.version);
@@ -511,18 +523,18 @@ static bool catalog_has_lost(const struct catalog_client *self, const struct str
            hash64_get(self->named_streams, stream->log_group) == NULL;
 }
 
-/* Does the snapshot have every stream and group of this logd? */
+/* Has the catalogue that went back named every stream and group of this logd? */
 static bool catalog_names_all(const struct catalog_client *self)
 {
     bool names_all = true;
     STREAM_EACH (self->logd, stream) {
         names_all &=
-            stream_is_deleted(stream) || hash64_get(self->named_streams, stream->log_group) != NULL;
+            stream_is_deleted(stream) || hash64_get(self->known_streams, stream->log_group) != NULL;
     }
     LOCAL_BUF(ids);
     group_index_list(self->logd->groups, &ids);
     for (size_t at = 0; at + 8 <= ids.size; at += 8) {
-        names_all &= hash64_get(self->named_groups, bytes_get_u64(ids.data + at)) != NULL;
+        names_all &= hash64_get(self->known_groups, bytes_get_u64(ids.data + at)) != NULL;
     }
     return names_all;
 }
@@ -570,7 +582,13 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
     self->lacks_some = self->looks_again && !self->progress->went_back && !catalog_names_all(self);
     self->looks_again = false;
     self->progress->went_back |= self->lacks_some;
-    if (!self->progress->went_back) {
+    hash64_destroy(&self->known_streams);
+    hash64_destroy(&self->known_groups);
+    if (self->progress->went_back && !self->lacks_some) {
+        self->known_streams = self->named_streams;
+        self->known_groups = self->named_groups;
+        self->named_streams = self->named_groups = NULL;
+    } else if (!self->progress->went_back) {
         catalog_drop_chunks(self);
         remote_keep(logd->remote_streams, self->named_streams);
         STREAM_EACH (logd, stream) {

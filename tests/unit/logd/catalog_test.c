@@ -343,6 +343,31 @@ TEST(an_older_catalogue_is_trusted_again_when_it_has_caught_up_and_lacks_nothing
     }
 }
 
+TEST(an_older_catalogue_is_trusted_again_if_it_has_deleted_what_it_lacks)
+{
+    for (int is_in_snapshot = 0; is_in_snapshot < 2; is_in_snapshot++) {
+        struct node node CLOSED_BY(node_end);
+        struct buf change CLOSED_BY(buf_release) = {0};
+        node_init(&node);
+        node_start(&node);
+        (void) node_publish(&node, NODE_STREAM, 1, 1, 10);
+        node_stop(&node);
+        node.revision = 6;
+        snapshot_begin(&node.changes, 6, false);
+        catalog_stream_append(is_in_snapshot ? &node.changes : &change, NODE_STREAM, 1,
+                              (struct span){0});
+        node_start(&node);
+        node_run_until(&node, revision_is, &node);
+        ck_assert(node.logd->catalog_progress.went_back);
+        node.revision = 8;
+        snapshot_begin(&node.changes, 8, false);
+        pb_append_varint(&change, CATALOG_CHANGES__REVISION, 7);
+        node_send_changes(&node, &change);
+        node_run_until(&node, has_second_snapshot, &node);
+        ck_assert(!node.logd->catalog_progress.went_back);
+    }
+}
+
 static bool has_watched(void *ud)
 {
     const struct node *node = ud;
