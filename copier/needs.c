@@ -2,7 +2,6 @@
  * messages that it calls finished. Records never wait, so copies cannot block each other. */
 #include "copier/needs.h"
 
-#include "common/base/minmax.h"
 #include "common/wire/mirror.h"
 #include "copier/copy.h"
 
@@ -12,7 +11,7 @@ void needs_begin(struct copy *self)
 {
     struct needs *needs = &self->attempt.needs;
     needs->rest = source_state_view(buf_span(&self->attempt.state.needs)).needs;
-    needs->read_us = needs->moved_us = client_now_us();
+    needs->read_us = needs->sound_us = client_now_us();
     needs->stamp_us = 0;
 }
 
@@ -48,6 +47,9 @@ static int look(struct copy *self, struct span stream, uint64_t *ret_end)
     struct copy_info_view copy = copy_info_view(info.copy);
     bool is_copy = spec.copy_of.size != 0;
     needs->stamp_us = needs->stamp_us != 0 ? needs->stamp_us : copy.now_us;
+    if (is_copy && copy.problem.size == 0) {
+        needs->sound_us = client_now_us();
+    }
     if (is_copy ? copy.diverged : spec.frozen == 0) { /* a frozen one is about to become a copy */
         if (!copy.has_fork) {
             give_up(needs, stream);
@@ -58,31 +60,26 @@ static int look(struct copy *self, struct span stream, uint64_t *ret_end)
     return 0;
 }
 
-/* What does not move may have been deleted at the source: a newer state would show that. */
-static enum needs_verdict wait_for(struct copy *self, struct span stream, uint64_t progress)
+/* A newer state would need even more, so this one is kept, except after a freeze. */
+static enum needs_verdict wait_on(struct copy *self)
 {
     struct needs *needs = &self->attempt.needs;
-    uint64_t now_us = client_now_us();
-    needs->is_late |= now_us > needs->read_us + STATE_US;
-    if (progress != needs->progress) {
-        needs->progress = progress;
-        needs->moved_us = now_us;
-        buf_reset(&needs->problem);
-    }
+    needs->is_late |= client_now_us() > needs->read_us + STATE_US;
+    return self->sight.change == self->attempt.state_sight.change ? NEEDS_WAIT : NEEDS_RENEW;
+}
+
+/* A stream whose copy is missing or stopped may have been deleted: a newer state shows that. */
+static enum needs_verdict wait_for(struct copy *self, struct span stream)
+{
+    struct needs *needs = &self->attempt.needs;
     /* A large state is read again later: a microsecond for each byte. */
-    if (now_us < needs->moved_us + STUCK_US + self->attempt.state.groups.size) {
-        return self->sight.change == self->attempt.state_sight.change ? NEEDS_WAIT : NEEDS_RENEW;
+    if (client_now_us() < needs->sound_us + STUCK_US + self->attempt.state.groups.size) {
+        return wait_on(self);
     }
     buf_reset(&needs->problem);
-    if (stream.size != 0) {
-        buf_printf(
-            &needs->problem,
-            "its groups wait for the copy of '%.*s', which has their outputs or dead letters",
-            (int) stream.size, (const char *) stream.data);
-    } else {
-        buf_append_text(&needs->problem,
-                        "its groups wait for the other copies, which may have their outputs");
-    }
+    buf_printf(&needs->problem,
+               "its groups wait for the copy of '%.*s', which has their outputs or dead letters",
+               (int) stream.size, (const char *) stream.data);
     return NEEDS_RENEW;
 }
 
@@ -103,13 +100,13 @@ enum needs_verdict needs_check(struct copy *self)
         }
         stream = need.stream;
         if (end < need.end) {
-            return wait_for(self, stream, end);
+            return wait_for(self, stream);
         }
         needs->stamp_us = 0;
     }
     /* A planned promotion waits for the streams of the pipeline itself, and for no others. */
     if (state->needs_all && state->frozen == 0 && self->mirror->lap.done_us < needs->read_us) {
-        return wait_for(self, span_of(""), self->mirror->lap.progress);
+        return wait_on(self);
     }
     buf_reset(&needs->problem);
     needs->is_late = false;
@@ -127,18 +124,15 @@ void lap_visit(struct lap *self, struct lap_goal *goal, const struct sight *sigh
     }
     bool will_come = item->copy_of.size != 0 ? !copy_info_view(item->copy).diverged
                                              : sight->since_us < goal->first_us + STUCK_US;
-    if (will_come) {
-        self->lacking += goal->end == 0 ? 1 : goal->end - min_u64(goal->end, item->next_offset);
-    }
+    self->is_open |= will_come && (goal->end == 0 || item->next_offset < goal->end);
 }
 
 void lap_end_round(struct lap *self, uint64_t since_us)
 {
     self->began_us = self->began_us != 0 ? self->began_us : since_us;
-    self->progress = self->began_us + self->lacking;
-    if (self->lacking == 0) {
+    if (!self->is_open) {
         self->done_us = self->began_us;
         self->began_us = 0;
     }
-    self->lacking = 0;
+    self->is_open = false;
 }

@@ -13,8 +13,7 @@ struct needs {
     uint64_t read_us;      /* when attempt.state had been read */
     struct view_list rest; /* its needs that are not met yet */
     uint64_t stamp_us;     /* the first CopyInfo.now_us of the awaited copy */
-    uint64_t progress;     /* a number that changes while that copy moves, */
-    uint64_t moved_us;     /* and when it last did */
+    uint64_t sound_us;     /* when that copy was last seen without a problem */
     bool is_late;          /* so the copy does not count as complete */
     struct buf problem;
     struct buf remarks; /* on streams that will not come */
@@ -29,10 +28,9 @@ enum needs_verdict needs_check(struct copy *self);
 /* In a lap, all copies reach the ends that their sources had at its beginning. @thread main */
 struct lap {
     uint64_t began_us; /* 0: the next one begins with this round */
-    uint64_t lacking;  /* offsets, in this round */
+    bool is_open;      /* this round has found a copy that is not there yet */
     /* for all threads */
     _Atomic uint64_t done_us; /* when the last complete one began */
-    _Atomic uint64_t progress;
 };
 
 struct lap_goal {

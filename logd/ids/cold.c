@@ -192,6 +192,16 @@ int ids_cold_find(struct ids *ids, const struct ids_key *key, struct ids_entry *
     return 0;
 }
 
+bool ids_cold_may_have(const struct ids *ids, const struct ids_key *key)
+{
+    LIST_EACH (const struct ids_run, run, &ids->runs, link) {
+        if (filter_has(run, key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void ids_cold_expire(struct ids *ids, uint64_t start_us)
 {
     while (!list_is_empty(&ids->runs)) {

@@ -26,6 +26,8 @@ void ids_cold_release(struct ids *ids);  /* the runs stay in the database */
 void ids_cold_drop_all(struct ids *ids); /* the runs are deleted */
 /* Returns 1 if the ID was found, 0 if not, or an error of the database. */
 int ids_cold_find(struct ids *ids, const struct ids_key *key, struct ids_entry *ret_entry);
+/* Asks only the filters, so it is quick, and seldom says true for an unknown ID. */
+bool ids_cold_may_have(const struct ids *ids, const struct ids_key *key);
 /* Remove the IDs whose window began at `start_us` or before. */
 void ids_cold_expire(struct ids *ids, uint64_t start_us);
 /* Remove the IDs of records below `offset`. */

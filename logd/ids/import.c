@@ -66,9 +66,26 @@ int ids_import_prepare(struct ids *self, struct span copied, struct buf *entry)
     return 0;
 }
 
+/* Recovery meets entries again. IDs enter the database in order, so one read is enough to tell. */
+static bool are_in_database(struct ids *self, struct span rows)
+{
+    struct ids_entry row = {0};
+    struct ids_entry known;
+    while (ids_block_next(&rows, &row)) {
+        if (!ids_cold_may_have(self, &row.key)) {
+            return false;
+        }
+    }
+    return ids_cold_find(self, &row.key, &known) == 1 && known.offset == row.offset &&
+           known.ts_us == row.ts_us;
+}
+
 void ids_import_rows(struct ids *self, struct span rows)
 {
     struct ids_entry row = {0};
+    if (are_in_database(self, rows)) {
+        return;
+    }
     while (ids_block_next(&rows, &row)) {
         if (is_new(self, &row)) {
             (void) ids_hot_remove(self->hot, &row.key); /* the ID may be missing */

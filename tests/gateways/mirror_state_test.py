@@ -1,6 +1,7 @@
 """What a copy gets besides records: the whole state of groups, and message IDs."""
 
-from gateway_node import Node, main
+from confluent_kafka import Consumer, Producer, TopicPartition  # type: ignore[import]
+from gateway_node import Node, main, wait_for
 from jetstream_peer import Peer
 from mirror_sites import Site
 
@@ -56,6 +57,32 @@ def test_a_job_comes_again_if_its_dead_letter_was_not_copied(node: Node) -> None
     west.do("mirror promote m jobs --accept-loss")
     assert west.do("consume jobs -g g -n 1") == "precious\n"
     west.do("mirror delete m --yes m")
+
+
+def test_a_position_waits_for_the_outputs_of_its_kafka_transaction(_: Node) -> None:
+    with Node() as node:
+        east, west = Site(node, "default"), Site(WEST, "kafka")
+        for stream in "in", "out":
+            east.do(f"stream ensure {stream}")
+        east.do("pub in x")
+        server = {"bootstrap.servers": node.address("kafka")}
+        slow, quick = (Producer({**server, "transactional.id": name}) for name in "sq")
+        for producer in slow, quick:
+            producer.init_transactions()
+            producer.begin_transaction()
+            producer.produce("out", b"x")
+            producer.flush()
+        group = Consumer({**server, "group.id": "g"}).consumer_group_metadata()
+        quick.send_offsets_to_transaction([TopicPartition("in", 0, 1)], group)
+        quick.commit_transaction()
+        west.mirror(east)
+        west.wait("in", end=2)
+        east.do("pub in y")
+        west.wait("in", end=3)
+        assert "NOT_FOUND" in west.error("group info in g")
+        slow.commit_transaction()
+        wait_for(lambda: not west.error("group info in g") and west.ask("group info in g")["floor"])
+        west.do("mirror delete m --yes m")
 
 
 def test_ids_of_removed_records_go_there_and_back(node: Node) -> None:
