@@ -67,32 +67,53 @@ static void append_dlqs(struct hosted *hosted, const struct dead_list *list, str
     hash64_destroy(&newest);
 }
 
-static void pack_state(struct hosted *hosted, uint64_t patch_after, const struct ranges *owed,
-                       struct news_parcel *parcel, struct buf *out)
+/* `sent` is only borrowed. */
+static void encode(struct hosted *hosted, struct group_state sent, struct news_parcel *parcel,
+                   struct buf *out)
+{
+    sent.spec = sent.incoming = (struct buf){0};
+    sent.holders = (struct group_holders){0};
+    sent.name = (char[]){""};
+    sent.copied_sum = 0;
+    group_state_encode(&sent, &parcel->bytes);
+    VIEW_WRITE(&parcel->bytes, group_state, WITH(key_seed, groups_key_seed(hosted->groups, &sent)));
+    append_dlqs(hosted, &sent.dead.dead, &parcel->head, out);
+    append_dlqs(hosted, &sent.dead.reopened, &parcel->head, out);
+    VIEW_WRITE(out, source_state, .needs_all = group_note_view(buf_span(&sent.note)).rank != 0);
+}
+
+static void pack_windows(struct hosted *hosted, const struct ranges *windows,
+                         const struct ranges *owed, struct news_parcel *parcel, struct buf *out)
 {
     const struct group_state *state = group_replicated(hosted->group);
-    struct ranges *windows = ranges_new();
     struct group_state sent;
-    bool is_patch = news_read(hosted, patch_after, windows);
-    RANGE_EACH (window, windows) {
-        range_append(&parcel->bytes, GROUP_STATE__WINDOWS, window.first, window.last);
-    }
-    if (!is_patch) {
-        ranges_set(windows, 1, GROUP_OFFSET_MAX, 0);
-    }
     group_state_init(&sent, state->id);
     group_patch_take(&sent, state, windows);
     RANGE_EACH (inputs, owed) {
         group_patch_undo(&sent, inputs.first, inputs.last);
         news_note(hosted, inputs.first, inputs.last); /* the next reading may find them stored */
     }
-    group_state_encode(&sent, &parcel->bytes);
-    VIEW_WRITE(&parcel->bytes, group_state, WITH(key_seed, groups_key_seed(hosted->groups, state)));
-    VIEW_WRITE(&parcel->head, copied_group, .is_patch = is_patch);
-    append_dlqs(hosted, &sent.dead.dead, &parcel->head, out);
-    append_dlqs(hosted, &sent.dead.reopened, &parcel->head, out);
-    VIEW_WRITE(out, source_state, .needs_all = group_note_view(buf_span(&sent.note)).rank != 0);
+    encode(hosted, sent, parcel, out);
     group_state_release(&sent);
+}
+
+static void pack_state(struct hosted *hosted, uint64_t patch_after, const struct ranges *owed,
+                       struct news_parcel *parcel, struct buf *out)
+{
+    const struct group_state *state = group_replicated(hosted->group);
+    struct ranges *windows = ranges_new();
+    if (news_read(hosted, patch_after, windows)) {
+        VIEW_WRITE(&parcel->head, copied_group, .is_patch = true);
+        RANGE_EACH (window, windows) {
+            range_append(&parcel->bytes, GROUP_STATE__WINDOWS, window.first, window.last);
+        }
+        pack_windows(hosted, windows, owed, parcel, out);
+    } else if (ranges_count(owed) != 0 || state->dead.dying.count != 0) {
+        ranges_set(windows, 1, GROUP_OFFSET_MAX, 0);
+        pack_windows(hosted, windows, owed, parcel, out);
+    } else {
+        encode(hosted, *state, parcel, out);
+    }
     ranges_destroy(&windows);
 }
 
