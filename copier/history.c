@@ -115,7 +115,9 @@ int history_check(struct copy *self, const struct page *page)
         buf_append_text(&self->why, "a former leader has answered at the source");
         return ERR_AGAIN;
     }
-    if (attempt->is_passed && id.size == 0 && now_us > self->info.agreed_us + PASSED_US_MAX) {
+    /* On the way back, a Railgun source is known by its fork before the copy has noted its ID. */
+    if (!is_railgun && attempt->is_passed && id.size == 0 &&
+        now_us > self->info.agreed_us + PASSED_US_MAX) {
         return diverge(self, "the source has no record of the copy any more, so it may be new");
     }
     if (is_railgun && attempt->agreed_us != 0) {
