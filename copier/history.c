@@ -116,7 +116,7 @@ int history_check(struct copy *self, const struct page *page)
         return ERR_AGAIN;
     }
     /* On the way back, a Railgun source is known by its fork before the copy has noted its ID. */
-    if (!is_railgun && attempt->is_passed && id.size == 0 &&
+    if (attempt->is_passed && !is_railgun && id.size == 0 &&
         now_us > self->info.agreed_us + PASSED_US_MAX) {
         return diverge(self, "the source has no record of the copy any more, so it may be new");
     }
