@@ -14,6 +14,7 @@
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/report.h"
 #include "adminctl/stream/mirror_remarks.h"
+#include "adminctl/stream/mirror_verbs.h"
 
 enum { READ_BYTES = 64 << 10, ENSURES_MAX = 5000 };
 

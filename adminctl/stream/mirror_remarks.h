@@ -23,7 +23,4 @@ int mirror_remarks_of_site(struct ctl *ctl, struct span copies, bool may_be_forc
  * partitions of a topic have in common comes once. */
 void mirror_remarks_show(struct output *out, struct span all);
 
-/* mirror_dry_run.c: show what this Ensure of a mirror would lead to. Returns an exit code. */
-int mirror_dry_run(struct ctl *ctl, const Railgun__Ensure *request);
-
 #endif

@@ -1,0 +1,123 @@
+/* mirror promote. Without --accept-loss, it must never open a copy before all chosen ones are known
+ * to equal their frozen sources. */
+#include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+#include "common/base/text.h"
+
+#include "adminctl/backup/rebuild.h"
+#include "adminctl/base/parallel.h"
+#include "adminctl/base/report.h"
+#include "adminctl/stream/mirror_survey.h"
+#include "adminctl/stream/mirror_verbs.h"
+
+static bool check_equal(struct survey *self, struct buf *why)
+{
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        struct copy_info_view copy = copy_info_view(item.copy);
+        bool is_equal = survey_is_fresh(self, &item, copy.state_us) && copy.frozen != 0;
+        if (item.copy_of.size == 0 || copy.orphaned || (is_equal && copy.problem.size == 0)) {
+            continue;
+        }
+        const char *reason = !item.has_copy ? "it has no leader"
+                             : item.next_offset < copy.source_end
+                                 ? "it lacks records: the source is busy, or in a transaction"
+                                 : "its source is not known to be frozen. Run `adminctl stream "
+                                   "freeze` there, or stop all clients of Kafka or NATS";
+        survey_blame(why, item.name, copy.problem.size != 0 ? copy.problem : span_of(reason));
+        if (copy.diverged) {
+            return false;
+        }
+    }
+    survey_check_listed(self, why);
+    return true;
+}
+
+static bool check_open(struct survey *self, struct buf *why)
+{
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        /* A frozen one was promoted earlier, and has not become a copy again. */
+        if (item.frozen != 0 || item.copy_of.size != 0) {
+            survey_blame(why, item.name,
+                         span_of(item.frozen != 0
+                                     ? "it is frozen: see `adminctl stream freeze --undo`"
+                                     : "it had no leader, or is new"));
+            return false;
+        }
+        if (!copy_info_view(item.copy).has_fork) {
+            survey_blame(why, item.name, span_of("it is not open yet"));
+        }
+    }
+    return true;
+}
+
+static int promote_copy(struct ctl *ctl, const struct list_item_view *item, void *ud)
+{
+    (void) ud;
+    LOCAL_BUF(name);
+    buf_append(&name, item->name);
+    Railgun__StreamSpec spec = {
+        MESSAGE(stream_spec), .copy_of = borrowed(""),
+        WITH(epochs_above, rebuild_epochs_above(copy_info_view(item->copy).epochs_above)),
+        WITH(restored_end, item->next_offset)};
+    Railgun__Ensure request = {MESSAGE(ensure), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               .name = borrowed(buf_text(&name)), .stream = &spec,
+                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY)};
+    /* Without a leader, its end and its epochs are not known. */
+    return item->copy_of.size != 0 && item->has_copy ? ASK(ctl, &request, ctl->what, NULL) : 0;
+}
+
+static void warn_of_savepoints(struct ctl *ctl, struct span warning)
+{
+    if (warning.size != 0) {
+        ctl_note("warning: %.*s", (int) warning.size, warning.data);
+    }
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    if (ask_describe(ctl, mirror_stream(ctl), NULL, NULL, &answer) == 0 &&
+        answer->stream->spec->mirror != NULL &&
+        span_begins_with(span_of(or_empty(answer->stream->spec->mirror->from)),
+                         span_of("kafka://"))) {
+        ctl_note(
+            "the outcomes of Kafka's transactions are not copied. Resume an exactly-once Flink "
+            "job with a new uid for its sink and with --allowNonRestoredState. That is safe "
+            "only if the job was stopped with a savepoint before this promotion");
+    }
+}
+
+int mirror_promote(struct ctl *ctl, bool accepts_loss, uint64_t timeout_ms)
+{
+    const char *matchers = ctl->arguments[1] != NULL ? ctl->arguments[1] : "#";
+    const char *problem = matchers[0] != '\0' ? key_filter_check(span_of(matchers)) : "is empty";
+    if (problem != NULL) {
+        return ctl_usage("STREAMS: %s", problem);
+    }
+    LOCAL_SURVEY(survey);
+    survey.timeout_ms = timeout_ms;
+    survey.filter = key_filter_new(span_of(matchers));
+    survey.has_wildcards = strpbrk(matchers, "#*") != NULL;
+    survey.skips_orphans = !accepts_loss;
+    const char *remedy =
+        "Nothing was changed. Remove the cause and try again, or name only the other streams.\n"
+        "To cancel the switch, run `adminctl stream freeze STREAMS --undo` at a Railgun source,\n"
+        "for the streams that are not promoted. If the source is lost for good, add --accept-loss.";
+    int result =
+        accepts_loss ? survey_look(ctl, &survey) : survey_wait(ctl, &survey, check_equal, remedy);
+    bool shows_loss = survey.copies.size != 0 && (result != 0 || accepts_loss);
+    int shown = shows_loss ? mirror_show_copies(&survey, "lost_from") : 0;
+    shown = shown != 0 ? shown : survey_show_remarks(NULL, &survey, shows_loss);
+    result = result != 0 ? result : shown;
+    if (result == 0 && survey.copies.size == 0) {
+        return ctl_refuse(ERR_NOT_FOUND, "cannot %s: no copy matches", ctl->what);
+    }
+    result =
+        result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), promote_copy, NULL);
+    remedy = "Other streams may be open. See `adminctl cluster status`, and run this again.";
+    result = result != 0 ? result : survey_wait(ctl, &survey, check_open, remedy);
+    if (result == 0) {
+        warn_of_savepoints(ctl, buf_span(&survey.warning));
+    }
+    if (result == 0 && accepts_loss) {
+        ctl_note("promoted. The source's records from lost_from on are not here");
+    }
+    return result != 0 || accepts_loss ? result : mirror_show_copies(&survey, "fork");
+}
