@@ -142,6 +142,21 @@ static bool has_open_entries(const struct groups *self)
            !list_is_empty(&stream->removes);
 }
 
+static void explain_dying(const struct hosted *hosted, struct buf *reason)
+{
+    const struct group_state *state = group_replicated(hosted->group);
+    LOCAL_BUF(target);
+    buf_append(&target, group_limits_dlq_stream(buf_span(&state->spec)));
+    buf_printf(reason, "dead letters of group '%s' to reach stream '%s'", state->name,
+               buf_text(&target));
+    if (hosted->progress.retry.at_ms != 0) {
+        buf_append_text(reason,
+                        hosted->progress.dlq_log_group == 0
+                            ? ", which is missing: undelete it, or create it with --dedup optional"
+                            : ", which refuses them: `adminctl events` says why");
+    }
+}
+
 bool groups_freeze_waits(const struct groups *self, struct buf *reason)
 {
     const struct stream *stream = self->stream;
@@ -157,7 +172,7 @@ bool groups_freeze_waits(const struct groups *self, struct buf *reason)
     if (stream->outbox.bytes != 0) {
         buf_append_text(reason, "outputs of transactions");
     } else if (!list_is_empty(&self->dying)) {
-        buf_append_text(reason, "dead letters");
+        explain_dying(LIST_ENTRY(self->dying.next, struct hosted, progress.node), reason);
     } else if (producer_txns_any(stream)) {
         buf_append_text(reason, "an open Kafka transaction");
     } else if (stream->wanted.size != 0 || has_open_entries(self)) {

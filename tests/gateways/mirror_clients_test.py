@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, TopicPartition  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, wait_for
 from jetstream_peer import SECOND, Peer
 from kafka_consumer_test import Member, create
-from kafka_share_client import ACCEPT, Worker
+from kafka_share_client import ACCEPT, REJECT, Worker
 from kafka_share_test import start
 from kafka_txn_test import begin
 from kafka_wire_test import Client
@@ -118,6 +118,17 @@ def test_a_share_group_finishes_what_it_holds(node: Node) -> None:
     assert worker.fetch() == other.fetch() == []
     west.do("mirror promote m shared")
     assert other.take(2) == [(0, 2, 1), (0, 3, 1)]
+
+
+def test_a_freeze_names_a_missing_stream_for_dead_letters(node: Node) -> None:
+    east, _ = sites(node)
+    worker = start(node, "mortal", 1)
+    east.do("group set mortal mortal --dlq grave")
+    east.do("stream delete grave --yes grave")
+    assert worker.acknowledge(REJECT, *worker.take(1)) == []
+    with freezing(east, "mortal,grave", "group 'mortal' to reach stream 'grave', which is missing"):
+        east.do("stream ensure grave --dedup optional")
+    assert east.ask("stream info grave")["records"] == 1
 
 
 def test_jetstream_acknowledges_on_a_new_connection(node: Node) -> None:
