@@ -30,8 +30,12 @@ lint) folders="sdk/js examples/receiver tests/gateways tests/lint" ;;
 *) folders= ;;
 esac
 [ -z "$folders" ] || command -v npm > /dev/null || packages="$packages npm"
-# Tests have no network, so nats.go is fetched and compiled now. go_build.sh can do without it.
-case $purpose in check-all | lint) timeout 300 go build github.com/nats-io/nats.go 2> /dev/null || true ;; esac
+# Tests have no network, so nats.go and the newest nats-server are fetched now. Both are optional.
+case $purpose in check-all | lint)
+    timeout 300 go build github.com/nats-io/nats.go 2> /dev/null || true
+    PYTHONPATH=bench python3 -Bc 'import peer_programs as p; p.nats_server()' 2> /dev/null || true
+    ;;
+esac
 from_npm() {
     command -v npm > /dev/null || return 0
     # A test installs sdk/js without a network, from the cache in build/npm.
