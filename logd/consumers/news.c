@@ -98,7 +98,7 @@ bool news_read(struct hosted *hosted, uint64_t clock, struct ranges *windows)
 
 struct news_parcel *news_find_parcel(struct news *self, uint64_t group_id, uint64_t sum)
 {
-    for (size_t i = 0; i < NEWS_PARCELS; i++) {
+    for (size_t i = 0; self->parcels != NULL && i < NEWS_PARCELS; i++) {
         if (self->parcels[i].group_id == group_id && self->parcels[i].sum == sum) {
             return &self->parcels[i];
         }
@@ -108,6 +108,9 @@ struct news_parcel *news_find_parcel(struct news *self, uint64_t group_id, uint6
 
 struct news_parcel *news_new_parcel(struct news *self)
 {
+    if (self->parcels == NULL) {
+        self->parcels = MEM_NEW_ARRAY(NEWS_PARCELS, struct news_parcel);
+    }
     struct news_parcel *oldest = &self->parcels[0];
     for (size_t i = 1; i < NEWS_PARCELS; i++) {
         oldest = self->parcels[i].read_ms < oldest->read_ms ? &self->parcels[i] : oldest;
@@ -125,9 +128,14 @@ void news_drop_parcel(struct news_parcel *parcel)
 
 void news_drop_parcels(struct news *self, uint64_t before_ms)
 {
-    for (size_t i = 0; i < NEWS_PARCELS; i++) {
+    bool is_any_left = false;
+    for (size_t i = 0; self->parcels != NULL && i < NEWS_PARCELS; i++) {
         if (self->parcels[i].read_ms < before_ms) {
             news_drop_parcel(&self->parcels[i]);
         }
+        is_any_left |= self->parcels[i].group_id != 0;
+    }
+    if (!is_any_left) {
+        MEM_FREE(self->parcels);
     }
 }

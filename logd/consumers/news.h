@@ -11,17 +11,19 @@ struct hosted;
 
 enum { NEWS_PARCELS = 4 };
 
+/* A state that is being read in parts, while its group goes on. */
+struct news_parcel {
+    uint64_t group_id; /* 0: it is free */
+    uint64_t sum;
+    uint64_t read_ms;
+    struct buf head; /* the fields of CopiedGroup that all parts have */
+    struct buf bytes;
+};
+
 struct news {
     uint64_t session; /* as in StateMark; 0: nobody has read yet */
     uint64_t clock;
-    /* The states that are being read in parts, while their groups go on. */
-    struct news_parcel {
-        uint64_t group_id; /* 0: it is free */
-        uint64_t sum;
-        uint64_t read_ms;
-        struct buf head; /* the fields of CopiedGroup that all parts have */
-        struct buf bytes;
-    } parcels[NEWS_PARCELS];
+    struct news_parcel *parcels; /* NEWS_PARCELS of them, or NULL */
 };
 
 struct group_news {
