@@ -115,13 +115,34 @@ struct round {
     bool has_source;
     bool lacks_outcomes;
     bool is_hung;
-    bool has_news;  /* an entry is not quiet */
-    size_t streams; /* at home */
+    bool has_copies;
+    bool has_originals; /* at the source, or promoted here */
+    bool has_news;      /* an entry is not quiet */
+    size_t streams;     /* at home */
     unsigned jobs;
     unsigned missing; /* streams that have no copy yet */
     unsigned refused; /* those of them with a problem */
     struct buf why;
 };
+
+/* The stream was a copy of this mirror. Only a frozen Railgun stream can become one again. */
+static bool is_promoted(const struct source_list *self, const struct list_item_view *item)
+{
+    return item->copy_of.size == 0 &&
+           span_equal(copy_info_view(item->copy).mirror, self->mirror.name) &&
+           (item->frozen == 0 || !self->mirror.type->is_railgun);
+}
+
+/* Without IDs, only a shorter stream is known to be another one. */
+static bool has_other_source(const struct entry *entry)
+{
+    struct copy_info_view info = copy_info_view(entry->item.copy);
+    if (!uuid_is_nil(&entry->source.id) && info.source_id.size != 0) {
+        return !span_equal(uuid_span(&entry->source.id), info.source_id);
+    }
+    return entry->source.end != 0 ? entry->source.end < info.fork
+                                  : entry->source.name != NULL && entry->is_replaced;
+}
 
 static enum job job_of(const struct source_list *self, const struct round *round,
                        const struct entry *entry)
@@ -130,17 +151,16 @@ static enum job job_of(const struct source_list *self, const struct round *round
     struct copy_info_view info = copy_info_view(item->copy);
     bool leads = item->has_copy && item->leader == round->node;
     if (span_equal(item->copy_of, self->mirror.name)) {
-        bool is_over = info.diverged || (info.orphaned && entry->source.name == NULL);
+        bool is_over = entry->source.name == NULL ? info.orphaned : info.diverged && !info.orphaned;
         return leads && !is_over ? JOB_FILL : JOB_NONE;
     }
-    /* Only a frozen Railgun stream can become a copy again. */
-    if (item->copy_of.size == 0 && span_equal(info.mirror, self->mirror.name) &&
-        (item->frozen == 0 || !self->mirror.type->is_railgun)) {
+    if (is_promoted(self, item) && !entry->is_replaced) {
         bool has_news = entry->source.end > max_u64(info.fork, info.source_end);
         has_news |= entry->source.name == NULL && info.source_end > info.fork; /* a split is over */
         return leads && info.has_fork && has_news ? JOB_WATCH : JOB_NONE;
     }
-    if (!round->own.has_name || entry->source.name == NULL) {
+    if (!round->own.has_name || entry->source.name == NULL ||
+        (entry->is_replaced && !entry->is_chosen)) {
         return JOB_NONE;
     }
     return !item->has_name ? JOB_CREATE : item->has_next_offset ? JOB_ADOPT : JOB_WAIT;
@@ -185,8 +205,22 @@ static bool entry_is_due(const struct source_list *self, const struct entry *ent
            sight->since_us >= copy->sight.since_us + idle_us || copy_needs_state(copy, sight);
 }
 
+/* Does the list show what the stream here does not show yet? A promotion must not miss it. */
+static bool entry_is_outdated(const struct source_list *self, const struct entry *entry)
+{
+    struct copy_info_view info = copy_info_view(entry->item.copy);
+    if (span_equal(entry->item.copy_of, self->mirror.name)) {
+        return entry->source.name != NULL && info.orphaned;
+    }
+    bool may_be_split = is_promoted(self, &entry->item) && !entry->is_replaced &&
+                        entry->source.end > info.fork && info.source_end <= info.fork;
+    return may_be_split && (self->mirror.type->find_client == NULL ||
+                            (entry->sight.job == JOB_WATCH && entry->tried_us < self->asked_us));
+}
+
 static void entry_plan(struct source_list *self, struct round *round, struct entry *entry)
 {
+    entry->is_replaced = is_promoted(self, &entry->item) && has_other_source(entry);
     enum job job = job_of(self, round, entry);
     if (job != entry->sight.job) {
         buf_reset(&entry->problem);
@@ -206,20 +240,21 @@ static void entry_plan(struct source_list *self, struct round *round, struct ent
                        .activity = activity_of(self, round, entry),
                        .asked_us = self->asked_us,
                        .empty_end = entry->item.records == 0 ? entry->item.next_offset : 0,
+                       .is_replaced = entry->is_replaced,
                        .is_unlisted = entry->source.name == NULL};
     (void) uuid_from_bytes(entry->item.stream_id, &entry->sight.id); /* or it stays nil */
     if (entry->period.since_us / STATE_US != round->since_us / STATE_US ||
         entry->period.since_us < self->asked_us) {
         entry->period = entry->sight;
     }
-    if (entry->source.name != NULL && entry->is_chosen) {
+    if (entry->source.name != NULL && (entry->is_chosen || entry->item.copy_of.size != 0)) {
         lap_visit(&self->mirror.lap, &entry->goal, &entry->sight, &entry->item);
     }
     round->jobs += job != JOB_NONE;
     round->has_news |= !entry_is_quiet(entry);
-    /* The source has it again, and a promotion must not pass over it. */
-    round->missing += span_equal(entry->item.copy_of, self->mirror.name) &&
-                      entry->source.name != NULL && copy_info_view(entry->item.copy).orphaned;
+    round->has_copies |= span_equal(entry->item.copy_of, self->mirror.name);
+    round->has_originals |= entry->source.name != NULL || is_promoted(self, &entry->item);
+    round->missing += entry_is_outdated(self, entry);
     if (job == JOB_CREATE || job == JOB_ADOPT || job == JOB_WAIT) {
         round->missing++;
         if (entry->problem.size != 0 && entry->tried_us >= self->asked_us &&
@@ -280,6 +315,11 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
 static void report(struct source_list *self, struct round *round)
 {
     LOCAL_BUF(body);
+    if (round->has_copies && !round->has_originals && round->why.size == 0) {
+        buf_append_text(&round->why,
+                        "the source has none of the copied streams. Check the address "
+                        "and the login. If the source was wiped, only the copies have the data");
+    }
     if (round->refused > 1) {
         buf_printf(&round->why, " (and %u more streams)", round->refused - 1);
     }

@@ -60,6 +60,22 @@ int copy_tell(struct copy *self, struct copy_view request)
     return result;
 }
 
+bool copy_has_fellow(const struct copy *self, struct span stream)
+{
+    LOCAL_BUF(body);
+    bool is_chosen = mirror_chooses(&self->mirror->choice, stream);
+    if (is_chosen || self->sight.job == JOB_PLAN) {
+        return is_chosen;
+    }
+    VIEW_WRITE(&body, describe, .kind = RAILGUN__KIND__KIND_STREAM, .name = stream);
+    int result = SITE_ASK(self->mirror->home, DESCRIBE, &body);
+    if (result != 0) { /* in doubt, the groups wait for it */
+        return result != ERR_NOT_FOUND && result != ERR_STREAM_DELETED && result != ERR_DENIED;
+    }
+    struct stream_info_view info = stream_info_view(describe_ok_view(buf_span(&body)).stream);
+    return span_equal(copy_info_view(info.copy).mirror, self->mirror->name);
+}
+
 static void info_release(struct source_info *info)
 {
     buf_release(&info->id);
@@ -486,7 +502,9 @@ static int report(struct copy *self, bool has_compared)
         buf_printf(&problem, "delete the groups of this site whose names the source also has:%s",
                    buf_text(&attempt->taken));
     } else if (attempt->left_out.size != 0) {
-        buf_printf(&problem, "its dead letters are not copied: add '%s' to the mirror's --streams",
+        buf_printf(&problem,
+                   "its dead letters are not copied: add '%s' to the mirror's --streams, "
+                   "and keep it out of --exclude",
                    buf_text(&attempt->left_out));
     } else if (attempt->state_failing_s == 0) {
         buf_set(&problem, buf_span(&attempt->state_why));
@@ -496,6 +514,14 @@ static int report(struct copy *self, bool has_compared)
     request.problem =
         copy_problem(attempt->state_failing_s > FAILING_QUIET_S ? &attempt->state_why : &problem);
     return copy_tell(self, request);
+}
+
+/* Ask whether the source has the stream: a read might only time out. A diverged copy ends here. */
+static int probe(struct copy *self)
+{
+    int result = describe(self);
+    self->has_diverged = result == 0 && self->info.diverged;
+    return self->has_diverged ? error_note(ERR_STREAM_CHANGED, "the copy has diverged") : result;
 }
 
 static int fill(struct copy *self)
@@ -508,6 +534,9 @@ static int fill(struct copy *self)
         self->watched_end = 0;
     }
     result = result == 0 ? attempt_begin(self) : result;
+    if (result == 0 && (self->info.diverged || self->sight.is_unlisted)) {
+        result = probe(self);
+    }
     bool is_listed = self->sight.end != 0;
     bool wants_state = attempt->state.end == 0 && copy_needs_state(self, &self->sight);
     bool reads = wants_state || attempt->state.end != 0 || self->is_behind ||
@@ -612,7 +641,9 @@ static void renew(struct copy *self)
     struct stream_spec_view spec = stream_spec_view(buf_span(&self->attempt.info.spec));
     LOCAL_BUF(why);
     LOCAL_BUF(body);
-    int result = self->sight.empty_end == self->next;
+    /* Without records, a copy from Railgun still has message IDs and lists of dead letters. */
+    int result =
+        self->sight.empty_end == self->next && (self->next == 1 || !mirror->type->is_railgun);
     if (result == 0 && mirror->type->has_deleted != NULL && !spec.restoring &&
         spec.restored_end == 0) {
         result = mirror->type->has_deleted(mirror->source, self->name, self->info.source_id, &why);
@@ -644,7 +675,8 @@ void copy_turn(struct copy *self)
         return;
     }
     if (is_orphaned) {
-        buf_set(&self->why, span_of("it was deleted at the source: delete the copy, too"));
+        buf_set(&self->why,
+                span_of("the source no longer has it. If that is intended, delete the copy"));
     } else if (self->has_diverged) {
         renew(self);
     }

@@ -44,6 +44,7 @@ struct sight {
     uint64_t activity;
     uint64_t asked_us;  /* see source_list_asked_us */
     uint64_t empty_end; /* the copy's end if it has no records, else 0 */
+    bool is_replaced;   /* as in struct entry */
     bool is_unlisted;   /* at the source */
 };
 
@@ -113,6 +114,9 @@ bool copy_needs_state(const struct copy *self, const struct sight *sight);
 void copy_reset(struct copy *self);
 /* Make a text, which may quote the source, short and printable. */
 struct span copy_problem(struct buf *why);
+
+/* Does the mirror bring that other stream here? A copy goes on when it is no longer chosen. */
+bool copy_has_fellow(const struct copy *self, struct span stream);
 
 /* Send a Copy, and learn from its answer where the copy stands. */
 int copy_tell(struct copy *self, struct copy_view request);

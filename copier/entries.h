@@ -12,6 +12,7 @@ struct entry {
     /* only for the main thread */
     struct list_item_view item; /* at home, in this round */
     struct source_item source;  /* in this round; no name: it is not listed */
+    bool is_replaced;           /* it was promoted, and the source has another stream of its name */
     uint64_t news;              /* stands for its last known end and settings, */
     uint64_t changed_us;        /* and when they or its job last changed */
     struct lap_goal goal;

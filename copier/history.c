@@ -11,7 +11,7 @@ static const char REPLACED[] = "the source was replaced, repaired or restored";
 static int diverge(struct copy *self, const char *reason)
 {
     self->has_diverged = true;
-    buf_printf(&self->why, "%s: promote the copy by force, or delete it to copy anew", reason);
+    buf_printf(&self->why, "%s: delete the copy to copy anew", reason);
     return ERR_STREAM_CHANGED;
 }
 

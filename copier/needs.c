@@ -33,7 +33,7 @@ static int look(struct copy *self, struct span stream, uint64_t *ret_end)
     struct needs *needs = &self->attempt.needs;
     LOCAL_BUF(body);
     *ret_end = UINT64_MAX;
-    if (!mirror_chooses(&self->mirror->choice, stream)) {
+    if (!copy_has_fellow(self, stream)) {
         give_up(needs, stream);
         return 0;
     }

@@ -82,7 +82,10 @@ int settings_adopt(struct copy *self)
     struct copy_info_view fork = copy_info_view(buf_span(&self->attempt.info.copy));
     struct span id = uuid_span(&self->sight.id);
     if (!fork.has_fork || !span_equal(fork.source_id, id)) {
-        buf_append_text(&self->why, MIRROR_NAME_TAKEN);
+        buf_append_text(&self->why, self->sight.is_replaced
+                                        ? "the source has another stream of this name than the one "
+                                          "that was promoted. Save its records, and delete it there"
+                                        : MIRROR_NAME_TAKEN);
         return ERR_DIFFERS;
     }
     LOCAL_BUF(head);
@@ -234,7 +237,7 @@ int settings_remark_groups(const struct copy *self, struct buf *remarks)
         if (!has_all && hash_get(copied, group.name) == NULL) {
             remarks_add(remarks, REMARK(LEFT_BEHIND), "group '%.*s' has no copy",
                         (int) group.name.size, group.name.data);
-        } else if (dead.size > 0 && !mirror_chooses(&self->mirror->choice, dead)) {
+        } else if (dead.size > 0 && !copy_has_fellow(self, dead)) {
             remarks_add(remarks, REMARK(LEFT_BEHIND),
                         "the mirror leaves out '%.*s', which has the dead letters of group '%.*s'",
                         (int) dead.size, dead.data, (int) group.name.size, group.name.data);
@@ -254,7 +257,7 @@ int settings_apply_groups(struct copy *self)
     buf_reset(&attempt->left_out);
     VIEW_EACH (source_group, group, groups) {
         struct span dead = dead_letters_of(self, &group);
-        if (dead.size != 0 && !mirror_chooses(&self->mirror->choice, dead)) {
+        if (dead.size != 0 && !copy_has_fellow(self, dead)) {
             buf_set(&attempt->left_out, dead);
         }
         (void) hash64_put(attempt->groups, group_hash(&group), self);

@@ -11,6 +11,7 @@
 #define COPIER_SOURCE_H
 
 #include "common/base/buf.h"
+#include "common/base/uuid.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/offset_set.h"
@@ -24,6 +25,7 @@ struct reader; /* one stream or partition there */
 /* A stream in a list. A copy whose item does not change is left alone until its next state. */
 struct source_item {
     const char *name;
+    struct uuid id;  /* optional: as in source_info */
     uint64_t end;    /* as in source_info, and asked for in this call; 0: not known now */
     uint64_t change; /* optional: a number that changes with its identity or settings */
     /* Optional: a number that changes with all that `state` returns. While it stays, `state` is

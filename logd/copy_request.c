@@ -129,6 +129,9 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
     info.source_end = is_source_gone ? info.fork : source_end;
     info.verified = ask->verified != 0 ? ask->verified : info.verified;
     info.warning = ask->has_warning ? ask->warning : info.warning;
+    if (stream->is_copy && ask->has_problem && logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES)) {
+        info.has_orphaned = info.orphaned = ask->orphaned;
+    }
     if (!stream->is_copy || info.diverged) {
         return copy_propose(stream, &info);
     }
@@ -150,10 +153,6 @@ static int propose_report(struct stream *stream, const struct copy_view *ask)
     }
     info.agreed_us = ask->agreed_us != 0 ? ask->agreed_us : info.agreed_us;
     info.problem = ask->has_problem || ask->has_skip ? ask->problem : info.problem;
-    if (ask->has_problem && logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES)) {
-        info.has_orphaned = info.orphaned = ask->orphaned;
-        info.problem = ask->orphaned ? span_of("") : info.problem;
-    }
     info.diverged = ask->diverged;
     return copy_propose(stream, &info);
 }

@@ -2,6 +2,7 @@
  * to equal their frozen sources. */
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 
@@ -11,12 +12,32 @@
 #include "adminctl/stream/mirror_survey.h"
 #include "adminctl/stream/mirror_verbs.h"
 
+/* Were all chosen streams of the last list promoted, and can the source not be listed again? */
+static bool is_over_without_source(const struct survey *self)
+{
+    struct copy_info_view report = copy_info_view(list_item_view(buf_span(&self->mirror)).copy);
+    LOCAL_BUF(missing);
+    bool is_over = self->copies.size != 0 && !survey_blame_missing(self, &missing);
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        is_over &= item.copy_of.size == 0;
+    }
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->orphans)).items) {
+        is_over &= item.copy_of.size != 0; /* the source may have taken over a frozen one */
+    }
+    bool is_lost = report.problem.size != 0 && report.agreed_us != 0 &&
+                   !span_begins_with(report.problem, span_of("stream '")) &&
+                   !span_begins_with(report.problem, span_of(MIRROR_LACKS_OUTCOMES)) &&
+                   ctl_now_ms() >= self->retried_ms;
+    return is_over && (is_lost || self->mirror.size == 0);
+}
+
 static bool check_equal(struct survey *self, struct buf *why)
 {
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
         struct copy_info_view copy = copy_info_view(item.copy);
         bool is_equal = survey_is_fresh(self, &item, copy.state_us) && copy.frozen != 0;
-        if (item.copy_of.size == 0 || copy.orphaned || (is_equal && copy.problem.size == 0)) {
+        struct span problem = survey_problem_of(&copy);
+        if (problem.size == 0 && (item.copy_of.size == 0 || copy.orphaned || is_equal)) {
             continue;
         }
         const char *reason = !item.has_copy ? "it has no leader"
@@ -24,13 +45,54 @@ static bool check_equal(struct survey *self, struct buf *why)
                                  ? "it lacks records: the source is busy, or in a transaction"
                                  : "its source is not known to be frozen. Run `adminctl stream "
                                    "freeze` there, or stop all clients of Kafka or NATS";
-        survey_blame(why, item.name, copy.problem.size != 0 ? copy.problem : span_of(reason));
-        if (copy.diverged) {
+        survey_blame(why, item.name, problem.size != 0 ? problem : span_of(reason));
+        if ((copy.diverged || copy.has_fork) && ctl_now_ms() >= self->retried_ms) {
             return false;
         }
     }
     survey_check_listed(self, why);
+    self->lacks_source = why->size != 0 && self->equal_looks != 0 && is_over_without_source(self);
+    if (self->lacks_source) {
+        buf_reset(why);
+    }
     return true;
+}
+
+static bool is_matched(const struct survey *self, struct span matcher)
+{
+    struct key_filter *filter = key_filter_new(matcher);
+    bool is_found = false;
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        is_found |= mirror_matches(filter, item.name) || span_equal(matcher, item.name);
+    }
+    VIEW_EACH (remark, remark, remarks_view(buf_span(&self->remarks)).items) {
+        is_found |= REMARK_IS(remark, MISSING) && span_equal(matcher, remark.stream);
+    }
+    key_filter_destroy(&filter);
+    return is_found;
+}
+
+/* A stream that is named must be opened, or be shown as lost. Returns an exit code. */
+static int check_matchers(const struct survey *self, struct span matchers)
+{
+    if (self->copies.size == 0) {
+        return ctl_refuse(ERR_NOT_FOUND, "cannot %s: no copy matches", self->ctl->what);
+    }
+    while (matchers.size != 0) {
+        struct span one = text_trim(str_take(&matchers, ','));
+        if (is_matched(self, one)) {
+            continue;
+        }
+        if (name_check(one) == NULL) {
+            return ctl_refuse(
+                ERR_NOT_FOUND,
+                "cannot %s: no copy matches '%.*s'\n"
+                "Nothing was changed. Check the name, and the mirror's --streams and --exclude.",
+                self->ctl->what, (int) one.size, one.data);
+        }
+        ctl_note("warning: no copy matches '%.*s'", (int) one.size, one.data);
+    }
+    return 0;
 }
 
 static bool check_open(struct survey *self, struct buf *why)
@@ -93,6 +155,7 @@ int mirror_promote(struct ctl *ctl, bool accepts_loss, uint64_t timeout_ms)
     }
     LOCAL_SURVEY(survey);
     survey.timeout_ms = timeout_ms;
+    survey.retried_ms = ctl_now_ms() + min_u64(COPIER_RETRY_MS, timeout_ms / 2);
     survey.filter = key_filter_new(span_of(matchers));
     survey.has_wildcards = strpbrk(matchers, "#*") != NULL;
     survey.skips_orphans = !accepts_loss;
@@ -106,15 +169,16 @@ int mirror_promote(struct ctl *ctl, bool accepts_loss, uint64_t timeout_ms)
     int shown = shows_loss ? mirror_show_copies(&survey, "lost_from") : 0;
     shown = shown != 0 ? shown : survey_show_remarks(NULL, &survey, shows_loss);
     result = result != 0 ? result : shown;
-    if (result == 0 && survey.copies.size == 0) {
-        return ctl_refuse(ERR_NOT_FOUND, "cannot %s: no copy matches", ctl->what);
-    }
+    result = result != 0 ? result : check_matchers(&survey, span_of(matchers));
     result =
         result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), promote_copy, NULL);
     remedy = "Other streams may be open. See `adminctl cluster status`, and run this again.";
     result = result != 0 ? result : survey_wait(ctl, &survey, check_open, remedy);
     if (result == 0) {
         warn_of_savepoints(ctl, buf_span(&survey.warning));
+    }
+    if (result == 0 && survey.lacks_source) {
+        ctl_note("these streams were promoted earlier. The source could not be asked for news");
     }
     if (result == 0 && accepts_loss) {
         ctl_note("promoted. The source's records from lost_from on are not here");

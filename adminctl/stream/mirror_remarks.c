@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/uuid.h"
 #include "common/wire/mirror.h"
 
 #include "adminctl/base/namespaces.h"
@@ -49,18 +50,58 @@ void mirror_remarks_of_mirror(struct ctl *ctl, const struct list_item_view *item
     }
 }
 
+/* Append a command for the namespace at hand, up to its stream. */
+static void command_begin(struct buf *text, const struct ctl *ctl, const char *verb,
+                          struct span stream)
+{
+    buf_printf(text, "`adminctl%s%s %s %.*s", ctl->namespace_ != NULL ? " -N " : "",
+               or_empty(ctl->namespace_), verb, (int) stream.size, stream.data);
+}
+
+/* With the ID, the command does no harm when it is repeated, or run at the other site. */
+static void advise_deleting(struct buf *text, const struct ctl *ctl,
+                            const struct list_item_view *item)
+{
+    struct uuid id = {{0}};
+    (void) uuid_from_bytes(item->stream_id, &id); /* the server sends it */
+    command_begin(text, ctl, "stream delete", item->name);
+    buf_printf(text, " --yes %.*s --id %s`", (int) item->name.size, item->name.data,
+               UUID_TEXT(&id));
+}
+
+/* Say what to do about a stream that no longer follows its source. */
+static void advise(const struct ctl *ctl, const struct list_item_view *item, struct buf *all)
+{
+    struct copy_info_view copy = copy_info_view(item->copy);
+    LOCAL_BUF(text);
+    if (item->copy_of.size == 0) {
+        buf_append_text(&text,
+                        item->frozen != 0
+                            ? "it was promoted earlier and is frozen now, so no promotion opens it"
+                            : "");
+    } else if (copy.orphaned) {
+        buf_append_text(
+            &text, "the source no longer has it, so a planned switch opens its copy only if you "
+                   "name it without wildcards. If it was deleted on purpose, delete the copy, too");
+    } else if (copy.diverged) {
+        buf_append_text(&text, "to get all that the source has now, run ");
+        advise_deleting(&text, ctl, item);
+        buf_append_text(
+            &text, ". If the source has lost data, promote this copy with --accept-loss instead");
+    }
+    if (text.size != 0) {
+        mirror_remarks_add(all, RAILGUN__REMARK__KIND__CHANGED, item->name, buf_span(&text));
+    }
+}
+
 void mirror_remarks_of_copies(struct ctl *ctl, struct span copies, struct buf *all)
 {
     uint64_t previous = 0;
     VIEW_EACH (list_item, item, list_ok_view(copies).items) {
         struct copy_info_view copy = copy_info_view(item.copy);
         uint64_t key = hash_bytes(mirror_topic(item.name), copy.remarks_sum);
-        if (copy.orphaned && !copy.has_fork) {
-            mirror_remarks_add(all, RAILGUN__REMARK__KIND__CHANGED, item.name,
-                               span_of("it was deleted at the source, so a planned switch opens "
-                                       "its copy only if you name it without wildcards. If you do "
-                                       "not need the copy, delete it"));
-        } else if (key != previous) {
+        advise(ctl, &item, all);
+        if ((!copy.orphaned || copy.has_fork) && key != previous) {
             fetch(ctl, &item, item.name, all);
             previous = key;
         }
@@ -70,6 +111,7 @@ void mirror_remarks_of_copies(struct ctl *ctl, struct span copies, struct buf *a
 struct search {
     struct hash *copies; /* their names */
     struct buf *all;
+    struct ctl *ctl;
 };
 
 static int take_group(void *ud, const Railgun__ListItem *item)
@@ -89,13 +131,32 @@ static int take_group(void *ud, const Railgun__ListItem *item)
     return 0;
 }
 
+static int take_push(void *ud, const Railgun__ListItem *item)
+{
+    const struct search *self = ud;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    LOCAL_BUF(text);
+    if (item->copied && hash_get(self->copies, span_of(item->name)) != NULL &&
+        ask_describe(self->ctl, item->name, item->group, NULL, &answer) == 0 &&
+        answer->group->push_secrets == 0) {
+        buf_printf(&text,
+                   "push '%s' has no secret at this site, and will send nothing until you run ",
+                   item->group);
+        command_begin(&text, self->ctl, "push rotate", span_of(item->name));
+        buf_printf(&text, " %s --secret-file FILE`", item->group);
+        mirror_remarks_add(self->all, RAILGUN__REMARK__KIND__LEFT_BEHIND, span_of(item->name),
+                           buf_span(&text));
+    }
+    return 0;
+}
+
 static void remark_deleted(const struct search *self, const Railgun__ListItem *item)
 {
     LOCAL_BUF(text);
     if (item->copy_of != NULL && hash_get(self->copies, span_of(item->name)) != NULL) {
         buf_printf(&text,
                    "it is copied anew. Until %s you can get the earlier copy back: use "
-                   "--exclude, delete the new copy, and run `adminctl stream undelete`",
+                   "--exclude, delete the new copy, and run `adminctl stream undelete --id`",
                    TIME_TEXT(item->undelete_until_us));
         mirror_remarks_add(self->all, RAILGUN__REMARK__KIND__CHANGED, span_of(item->name),
                            buf_span(&text));
@@ -105,10 +166,11 @@ static void remark_deleted(const struct search *self, const Railgun__ListItem *i
 int mirror_remarks_of_site(struct ctl *ctl, struct span copies, bool may_be_forced, struct buf *all)
 {
     Railgun__List groups = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_GROUP, WITH(counts, true)};
+    Railgun__List pushes = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_GROUP, WITH(pushes, true)};
     Railgun__List deleted = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                              WITH(deleted, true)};
     LOCAL_MESSAGE(Railgun__ListOk, answer);
-    struct search self = {hash_new(), all};
+    struct search self = {hash_new(), all, ctl};
     VIEW_EACH (list_item, item, list_ok_view(copies).items) {
         if (item.copy_of.size != 0) {
             (void) hash_put(self.copies, item.name, all); /* only a set */
@@ -117,6 +179,9 @@ int mirror_remarks_of_site(struct ctl *ctl, struct span copies, bool may_be_forc
     int result = copies.size != 0 ? ASK(ctl, &deleted, ctl->what, &answer) : 0;
     for (size_t i = 0; answer != NULL && i < answer->n_items; i++) {
         remark_deleted(&self, answer->items[i]);
+    }
+    if (result == 0 && copies.size != 0) {
+        result = namespaces_walk(ctl, &pushes, ctl->what, take_push, &self);
     }
     if (result == 0 && may_be_forced) {
         result = namespaces_walk(ctl, &groups, ctl->what, take_group, &self);

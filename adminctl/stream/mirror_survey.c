@@ -22,6 +22,7 @@ void survey_release(struct survey *self)
     buf_release(&self->orphans);
     buf_release(&self->remarks);
     buf_release(&self->warning);
+    hash64_destroy(&self->alive);
     hash64_destroy(&self->began);
 }
 
@@ -42,6 +43,31 @@ static bool is_named(const struct survey *self, struct span stream)
     return false;
 }
 
+/* A partition is an orphan only with its topic, which is listed before it. A frozen stream was
+ * promoted earlier: if the source has it, a remark says that it is missing. */
+static void take_copy(struct survey *self, Railgun__ListItem item)
+{
+    struct span name = span_of(item.name);
+    Railgun__CopyInfo surplus;
+    bool is_orphan = item.copy != NULL && item.copy->orphaned;
+    if (!is_orphan) {
+        (void) hash64_put(self->alive, hash_bytes(name, 0), self); /* only a set */
+    } else if (hash64_get(self->alive, hash_bytes(mirror_topic(name), 0)) != NULL) {
+        surplus = *item.copy;
+        surplus.orphaned = is_orphan = false;
+        surplus.has_diverged = surplus.diverged = true;
+        surplus.problem = borrowed("the source's topic no longer has this partition");
+        item.copy = &surplus;
+    }
+    bool is_skipped = self->skips_orphans &&
+                      (item.copy_of != NULL ? is_orphan : item.frozen != 0) &&
+                      !is_named(self, name);
+    struct buf *list = is_skipped ? &self->orphans : &self->copies;
+    size_t begin = pb_begin(list, LIST_OK__ITEMS);
+    scan_pack(list, &item.base);
+    pb_end(list, begin);
+}
+
 static int take_item(void *ud, const Railgun__ListItem *item)
 {
     struct survey *self = ud;
@@ -51,12 +77,7 @@ static int take_item(void *ud, const Railgun__ListItem *item)
         scan_pack(&self->mirror, &item->base);
     } else if (owner != NULL && strcmp(owner, self->name) == 0 &&
                mirror_matches(self->filter, span_of(item->name))) {
-        bool is_skipped = self->skips_orphans && item->copy_of != NULL && item->copy != NULL &&
-                          item->copy->orphaned && !is_named(self, span_of(item->name));
-        struct buf *list = is_skipped ? &self->orphans : &self->copies;
-        size_t begin = pb_begin(list, LIST_OK__ITEMS);
-        scan_pack(list, &item->base);
-        pb_end(list, begin);
+        take_copy(self, *item);
     }
     return 0;
 }
@@ -83,6 +104,8 @@ int survey_look(struct ctl *ctl, struct survey *self)
     buf_reset(&self->mirror);
     buf_reset(&self->copies);
     buf_reset(&self->orphans);
+    hash64_destroy(&self->alive);
+    self->alive = hash64_new();
     int result = namespaces_walk(ctl, &request, ctl->what, take_item, self);
     request.prefix = NULL;
     look_at_remarks(self);
@@ -170,7 +193,9 @@ struct span survey_problem_of(const struct copy_info_view *copy)
         return copy->has_fork ? span_of("") : copy->problem;
     }
     return copy->warning.size != 0 ? copy->warning
-                                   : span_of("the source has records that were not copied");
+                                   : span_of("the source has records that were not copied. "
+                                             "If your programs have left the source, "
+                                             "save them, and delete the stream there");
 }
 
 void survey_blame(struct buf *why, struct span stream, struct span reason)
@@ -180,8 +205,7 @@ void survey_blame(struct buf *why, struct span stream, struct span reason)
     buf_append(why, reason);
 }
 
-/* Returns false if no chosen stream of the source lacks its copy. */
-static bool blame_missing(const struct survey *self, struct buf *why)
+bool survey_blame_missing(const struct survey *self, struct buf *why)
 {
     VIEW_EACH (remark, remark, remarks_view(buf_span(&self->remarks)).items) {
         if (REMARK_IS(remark, MISSING)) {
@@ -216,7 +240,7 @@ void survey_check_listed(struct survey *self, struct buf *why)
     is_listed |= has_come && is_of_stream && report.agreed_us == 0 && !self->has_wildcards;
     if (report.problem.size != 0 && !is_listed && (!is_of_stream || report.agreed_us == 0)) {
         buf_set(why, report.problem);
-    } else if (!blame_missing(self, why) && (why->size == 0 ? !is_listed : is_silent)) {
+    } else if (!survey_blame_missing(self, why) && (why->size == 0 ? !is_listed : is_silent)) {
         bool is_held = report.state_us >
                        max_u64(report.complete_us, report.agreed_us) + UINT64_C(1000) * NOTE_MS;
         buf_set(why, span_of(is_silent             ? NO_REPORT

@@ -19,6 +19,7 @@ struct survey {
     struct buf mirror;    /* a ListItem; empty: the mirror does not exist */
     struct buf copies;    /* a ListOk, with the promoted ones */
     struct buf orphans;   /* the same for the copies that the command passes over */
+    struct hash64 *alive; /* hashes of the names of the streams that are no orphans */
     bool skips_orphans;   /* unless the filter has their very names */
     struct buf remarks;   /* of the mirror, on the chosen streams */
     struct buf warning;   /* of the mirror, when its copies were equal to their sources */
@@ -26,6 +27,7 @@ struct survey {
     uint64_t asked_ms;    /* when the copiers were last asked for news */
     struct hash64 *began; /* see survey_is_fresh */
     unsigned equal_looks; /* in a row, at which all copies were equal to their sources */
+    bool lacks_source;    /* a finished promotion was repeated without it */
     bool is_well;         /* as put_mirror has found */
     bool copies_outcomes; /* nothing else lacks, and the copier is at work */
 };
@@ -52,6 +54,8 @@ int survey_wait(struct ctl *ctl, struct survey *self, survey_check_fn *check, co
 struct span survey_problem_of(const struct copy_info_view *copy);
 /* Replace `why`. */
 void survey_blame(struct buf *why, struct span stream, struct span reason);
+/* Returns false if no chosen stream of the source lacks its copy. */
+bool survey_blame_missing(const struct survey *self, struct buf *why);
 /* Once `why` has nothing against the copies, the source must be listed again: it may have streams
  * without a copy, and outcomes follow the last record. */
 void survey_check_listed(struct survey *self, struct buf *why);

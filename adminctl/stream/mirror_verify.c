@@ -24,9 +24,9 @@ static void append_failure(const struct survey *self, const struct list_item_vie
 {
     struct copy_info_view copy = copy_info_view(item->copy);
     LOCAL_BUF(line);
-    if (copy.problem.size != 0 && (copy.diverged || ctl_now_ms() >= self->retried_ms)) {
-        survey_blame(&line, item->name, copy.problem);
-    } else if (copy.verified > MIRROR_VERIFIED) {
+    if (survey_problem_of(&copy).size != 0 && ctl_now_ms() >= self->retried_ms) {
+        survey_blame(&line, item->name, survey_problem_of(&copy));
+    } else if (!copy.has_fork && copy.verified > MIRROR_VERIFIED) {
         survey_blame(&line, item->name, span_of("it differs from its source at offset "));
         buf_printf(&line, "%" PRIu64, copy.verified - MIRROR_VERIFIED);
     }
@@ -39,13 +39,13 @@ static bool check_verified(struct survey *self, struct buf *why)
     LOCAL_BUF(failures);
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
         struct copy_info_view copy = copy_info_view(item.copy);
-        if (item.copy_of.size == 0 ||
-            (copy.verified == MIRROR_VERIFIED && copy.problem.size == 0)) {
+        struct span problem = survey_problem_of(&copy);
+        if (problem.size == 0 && (item.copy_of.size == 0 || copy.verified == MIRROR_VERIFIED)) {
             continue;
         }
         append_failure(self, &item, &failures);
-        survey_blame(why, item.name, copy.problem);
-        if (copy.problem.size == 0) {
+        survey_blame(why, item.name, problem);
+        if (problem.size == 0) {
             buf_printf(why, "it is equal below offset %" PRIu64, copy.verified);
         }
         if (item.has_copy && copy.verified == 0 && start_verifying(self->ctl, &item, NULL) != 0) {
@@ -77,9 +77,10 @@ int mirror_verify(struct ctl *ctl)
         result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), start_verifying, NULL);
     survey.timeout_ms = UINT64_MAX;
     survey.retried_ms = ctl_now_ms() + COPIER_RETRY_MS;
-    result = result != 0 ? result
-                         : survey_wait(ctl, &survey, check_verified,
-                                       "To copy a stream anew, delete its copy.");
+    result = result != 0
+                 ? result
+                 : survey_wait(ctl, &survey, check_verified,
+                               "If a copy differs from its source, delete the copy to start over.");
     int shown = survey_show_remarks(NULL, &survey, false);
     size_t count = 0;
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&survey.copies)).items) {

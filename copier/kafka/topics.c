@@ -259,7 +259,9 @@ void topics_list(struct source *self, struct source_list *list)
             self->has_failed = true;
             continue;
         }
+        const struct topic *topic = hash_get(self->topics->wanted, span_of(end->topic));
         const struct source_item item = {.name = stream_name(end->topic, end->partition, &name),
+                                         .id = topic->id,
                                          .end = (uint64_t) end->offset + 1};
         source_list_add(list, &item);
         sum += hash_bytes(buf_span(&name), item.end);

@@ -163,7 +163,10 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
                    strcmp(name, KAFKA_BROKER_STREAM) != 0) {
             uint64_t change = hash_bytes(item.stream_id, item.version) +
                               (item.waits_for.size == 0 ? item.frozen : 0);
+            struct uuid id = {{0}};
+            (void) uuid_from_bytes(item.stream_id, &id); /* or it stays nil */
             source_list_add(list, &(struct source_item){.name = name,
+                                                        .id = id,
                                                         .end = item.next_offset,
                                                         .change = change,
                                                         .activity = item.activity});

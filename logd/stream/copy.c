@@ -26,6 +26,7 @@ struct copy_info_view copy_info(const struct stream *stream)
     struct copy_info_view info = copy_info_view(buf_span(&stream->copy.applied));
     uint64_t since_us = info.complete_us != 0 ? info.complete_us : info.now_us;
     info.now_us = stream_wall_us(stream);
+    info.problem = info.orphaned ? span_of("") : info.problem;
     info.asked_us = stream->copy.asked_us;
     info.has_remarks_sum = true; /* with a wrong one, the copier sends them again */
     info.remarks_sum =

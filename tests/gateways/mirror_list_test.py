@@ -70,7 +70,7 @@ def test_deleted_and_recreated_streams_block_no_switch(node: Node) -> None:
         east.do("pub anew new")
         east.do("stream freeze #")
     told = run(west, "mirror promote m").stderr
-    assert "'gone': it was deleted" in told and "'anew': it is copied anew" in told, told
+    assert "'gone': the source no longer" in told and "'anew': it is copied anew" in told, told
     for stream in "back", "anew":
         assert west.records(stream) == east.records(stream)
         west.do(f"pub {stream} x")
