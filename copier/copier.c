@@ -428,6 +428,7 @@ int copier_main(int argc, char **argv, const struct source_type *type)
     if (is_dry) {
         _exit(dry_run(&self));
     }
+    self.has_parent = true;
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
     for (uint64_t pause_us = 0; poll(&input, 1, (int) (pause_us / 1000)) <= 0;) {
         uint64_t began_us = client_now_us();

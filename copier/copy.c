@@ -114,7 +114,7 @@ static void attempt_end(struct copy *self)
     buf_release(&attempt->left_out);
     buf_release(&attempt->state_why);
     page_release(&attempt->sample);
-    sweep_release(&attempt->sweep);
+    sweep_interrupt(&self->sweep);
     *attempt = (struct attempt){0};
     set_behind(self, false);
 }
@@ -364,7 +364,7 @@ static int store_remarks(struct copy *self)
 /* Only at the source's end: before it, the copy may lack a key's newer record. */
 static int store_swept(struct copy *self)
 {
-    const struct offset_set *gone = &self->attempt.sweep.gone;
+    const struct offset_set *gone = &self->sweep.gone;
     int result = 0;
     for (uint64_t at = 1; result == 0 && gone->total != 0 && at < self->next;) {
         LOCAL_BUF(removed);
@@ -704,6 +704,7 @@ struct span copy_problem(struct buf *why)
 void copy_reset(struct copy *self)
 {
     attempt_end(self);
+    sweep_release(&self->sweep);
     buf_release(&self->answer);
     buf_release(&self->why);
     buf_release(&self->refusal);

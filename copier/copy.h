@@ -80,7 +80,6 @@ struct attempt {
     uint64_t verify_end; /* the copy's end when `sampler` was opened */
     struct reader *sampler;
     struct page sample; /* records that wait to be verified, unless `from` is 0 */
-    struct sweep sweep;
 };
 
 struct copy {
@@ -93,6 +92,7 @@ struct copy {
     struct buf answer;          /* the last CopyOk */
     struct copy_info_view info; /* in it */
     struct attempt attempt;
+    struct sweep sweep;
     bool is_compacted; /* now or earlier; see sweep.h for these two */
     bool has_all_deletions;
     uint64_t watched_end; /* no client has written from the fork to here; copy_reset keeps it */

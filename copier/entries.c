@@ -1,6 +1,8 @@
 /* entries: see the header. Must never forget a stream because the source cannot be reached. */
 #include "copier/entries.h"
 
+#include <unistd.h>
+
 #include <stdlib.h>
 
 #include "client/base/to_wire.h"
@@ -103,6 +105,13 @@ const char *source_list_excluded(const struct source_list *list)
 uint64_t source_list_asked_us(const struct source_list *list)
 {
     return list->asked_us;
+}
+
+void source_list_beat(const struct source_list *list)
+{
+    if (list->has_parent && write(STDOUT_FILENO, ".", 1) != 1) {
+        _exit(0); /* pushd is gone */
+    }
 }
 
 struct buf *source_list_remarks(struct source_list *list)

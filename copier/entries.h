@@ -39,6 +39,7 @@ struct source_list {
     bool has_strays;   /* some copies are no longer chosen */
     bool has_listed;   /* since this node leads the mirror's stream */
     uint64_t ask;      /* CopyInfo.asked_us of that stream, */
+    bool has_parent;   /* pushd reads the standard output */
     uint64_t asked_us; /* and when we first saw it */
     struct outcomes outcomes;
     pthread_mutex_t lock;

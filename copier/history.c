@@ -89,7 +89,7 @@ static bool is_as_compared(struct copy *self, const struct page *page)
     uint64_t before = attempt->compared;
     attempt->compared =
         hash_bytes(span_make(facts, sizeof(facts)), hash_bytes(buf_span(&info->id), 0));
-    return attempt->compared == before && page->next == page->from && attempt->sweep.end == 0;
+    return attempt->compared == before && page->next == page->from && self->sweep.end == 0;
 }
 
 int history_check(struct copy *self, const struct page *page)

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/gateways/gateway_state.h"
 #include "common/wire/mirror.h"
 #include "copier/copy.h"
@@ -161,6 +162,12 @@ bool settings_name_is_taken(const struct copy *self, struct span group)
     return false;
 }
 
+static bool is_unread(struct source_state *state, struct span group)
+{
+    return state->lacks_groups &&
+           (state->unread.size == 0 || text_is_among(group, buf_text(&state->unread)));
+}
+
 /* `known`: the groups of the previous state, or NULL. */
 static int groups_change(struct copy *self, struct view_list groups, const struct hash64 *known)
 {
@@ -191,8 +198,9 @@ static int groups_change(struct copy *self, struct view_list groups, const struc
     const struct span *item = NULL;
     for (size_t cursor = 0; result == 0 && (item = hash_next(unseen, &cursor)) != NULL;) {
         struct list_item_view ours = list_item_view(*item);
-        result =
-            ours.copied && !self->attempt.state.lacks_groups ? group_delete(self, ours.group) : 0;
+        result = ours.copied && !is_unread(&self->attempt.state, ours.group)
+                     ? group_delete(self, ours.group)
+                     : 0;
     }
     hash_destroy(&unseen);
     mem_free(encoded);

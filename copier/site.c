@@ -155,6 +155,7 @@ void source_state_release(struct source_state *self)
     buf_release(&self->needs);
     buf_release(&self->groups);
     buf_release(&self->remarks);
+    buf_release(&self->unread);
     buf_release(&self->problem);
     *self = (struct source_state){0};
 }

@@ -47,6 +47,8 @@ const char *source_list_excluded(const struct source_list *list);
 /* When a command of the operator last asked for news, in CLOCK_MONOTONIC; 0: never. Names and
  * remarks must have been asked for after that. Otherwise they may be a minute old. */
 uint64_t source_list_asked_us(const struct source_list *list);
+/* A long `list` calls this after each step, on any thread. Otherwise pushd ends the copier. */
+void source_list_beat(const struct source_list *list);
 /* For remarks that belong to no single stream. It is empty before each `list`. */
 struct buf *source_list_remarks(struct source_list *list);
 
@@ -72,6 +74,7 @@ struct page {
     /* is_null, replaces and ttl_ms come from headers and from settings, which may change. */
     bool has_derived_fields;
     uint64_t refused; /* the first record whose subject is not valid here; 0: none */
+    int64_t replica;  /* only Kafka: the broker that has sent it, plus 1 */
     struct buf batch;
     uint32_t count;
     struct buf records; /* belongs to page_add */
@@ -93,6 +96,7 @@ struct source_state {
     uint64_t epochs_above; /* the same */
     struct buf remarks;    /* on its groups and clients, always in the same order */
     bool lacks_groups;     /* then no group is deleted in the copy */
+    struct buf unread;     /* optional: that holds only for these, with spaces between them */
     struct buf problem;    /* not empty: why a planned promotion must wait for one of those */
     /* Optional: a number that changes when clients publish or consume, but not with what the system
      * does by itself. Otherwise each change of `end` or `groups` delays a promotion. */

@@ -8,7 +8,10 @@
 #include "common/wire/mirror.h"
 #include "copier/copy.h"
 
-enum { REST_FACTOR = 10 }; /* if doubts keep coming, sweeps take only a part of the time */
+enum {
+    REST_FACTOR = 10, /* if doubts keep coming, sweeps take only a part of the time */
+    BLIND_MS = 60000, /* in a longer interruption, delete.retention.ms may have been lower */
+};
 
 bool sweep_is_in_doubt(const struct copy *copy)
 {
@@ -18,7 +21,7 @@ bool sweep_is_in_doubt(const struct copy *copy)
 bool sweep_is_due(const struct copy *copy)
 {
     const struct attempt *attempt = &copy->attempt;
-    const struct sweep *self = &attempt->sweep;
+    const struct sweep *self = &copy->sweep;
     uint64_t now_us = client_now_us();
     bool is_awaited = now_us >= attempt->still_us + STATE_US ||
                       (copy->info.verified != 0 && copy->info.verified < MIRROR_VERIFIED);
@@ -59,22 +62,43 @@ static void compare(struct sweep *self, const struct page *ours, const struct pa
     }
 }
 
+/* Returns false if the page is from another replica. Then nothing that is known holds. */
+static bool note_replica(struct sweep *self, const struct page *page)
+{
+    bool is_same = page->replica == 0 || self->replica == 0 || page->replica == self->replica;
+    if (!is_same) {
+        sweep_release(self);
+    }
+    self->replica = page->replica != 0 ? page->replica : self->replica;
+    return is_same;
+}
+
+static void note_read_all(struct copy *copy)
+{
+    uint64_t lag_max_ms = copy->attempt.info.lag_max_ms;
+    copy->sweep.read_all_us = copy->sight.since_us;
+    copy->sweep.tombstone_ms = lag_max_ms != 0 ? lag_max_ms : UINT64_MAX;
+}
+
 int sweep_read(struct copy *copy, size_t bytes_max)
 {
-    struct sweep *self = &copy->attempt.sweep;
+    struct sweep *self = &copy->sweep;
     if (!sweep_is_due(copy)) {
         return 0;
     }
     if (self->end == 0) {
-        self->at = max_u64(copy->attempt.info.first, 1);
+        self->at = self->done = max_u64(copy->attempt.info.first, 1);
         self->end = copy->next;
         self->began_us = client_now_us();
         self->has_new_doubt = false;
     }
     LOCAL_PAGE(theirs, self->at);
     int result = copy->mirror->type->read(copy->attempt.reader, bytes_max, &theirs, &copy->why);
+    if (result != 0 || !note_replica(self, &theirs)) {
+        return result;
+    }
     uint64_t end = min_u64(theirs.next, self->end);
-    if (result == 0 && theirs.is_at_end && end < self->end) {
+    if (theirs.is_at_end && end < self->end) {
         buf_append_text(&copy->why, "the source has changed while it was read");
         return ERR_AGAIN;
     }
@@ -88,32 +112,31 @@ int sweep_read(struct copy *copy, size_t bytes_max)
 
 void sweep_note_page(struct copy *copy, const struct page *page)
 {
-    struct sweep *self = &copy->attempt.sweep;
+    struct sweep *self = &copy->sweep;
     uint64_t lag_max_ms = copy->attempt.info.lag_max_ms;
-    uint64_t tombstone_ms = lag_max_ms != 0 ? lag_max_ms : UINT64_MAX;
-    copy->is_compacted |= lag_max_ms != 0;
+    (void) note_replica(self, page); /* the page itself counts anyway */
     if (copy->next == 1) {
         copy->has_all_deletions = true;
-        self->read_all_us = copy->sight.since_us;
-        self->tombstone_ms = tombstone_ms;
+        note_read_all(copy);
     }
-    self->tombstone_ms = min_u64(self->tombstone_ms, tombstone_ms);
+    if (lag_max_ms != 0) {
+        copy->is_compacted = true;
+        self->tombstone_ms = min_u64(self->tombstone_ms, lag_max_ms);
+    }
     if (page->next - page->from > page->count &&
         (client_now_us() - self->read_all_us) / 1000 >= self->tombstone_ms) {
         copy->has_all_deletions = false;
         self->has_new_doubt = true;
     }
     self->is_at_end = page->is_at_end;
-    if (page->is_at_end) {
-        self->read_all_us = copy->sight.since_us;
-        self->tombstone_ms = tombstone_ms;
-    }
 }
 
 void sweep_note_removed(struct copy *copy)
 {
-    struct sweep *self = &copy->attempt.sweep;
+    struct sweep *self = &copy->sweep;
     offset_set_release(&self->gone);
+    self->done = self->at;
+    note_read_all(copy);
     if (self->end == 0 || self->at < self->end) {
         return;
     }
@@ -127,8 +150,17 @@ void sweep_note_removed(struct copy *copy)
     hash64_destroy(&self->lacked);
 }
 
+void sweep_interrupt(struct sweep *self)
+{
+    offset_set_release(&self->gone);
+    self->at = self->done;
+    self->is_at_end = false;
+    self->tombstone_ms = min_u64(self->tombstone_ms, BLIND_MS);
+}
+
 void sweep_release(struct sweep *self)
 {
     offset_set_release(&self->gone);
     hash64_destroy(&self->lacked);
+    *self = (struct sweep){0};
 }

@@ -1,7 +1,7 @@
 /* sweep: Kafka forgets a tombstone after delete.retention.ms. A copy that comes later finds only a
  * gap, and would keep the deleted key. Such a copy is *in doubt*: records are still copied, but a
- * planned promotion waits. A *sweep* ends the doubt. It reads both sides from their start, on one
- * connection, and removes the values that the source no longer has.
+ * planned promotion waits. A *sweep* ends the doubt. It reads both sides from their start, at one
+ * replica, and removes the values that the source no longer has.
  *
  * A doubt is not stored. So a copier begins by doubting each compacted copy that has records. */
 #ifndef COPIER_SWEEP_H
@@ -11,8 +11,9 @@
 
 struct copy;
 
-/* What is known on one connection. */
+/* What is known of one replica at the source. */
 struct sweep {
+    int64_t replica;
     uint64_t read_all_us;  /* the copy has every tombstone from before this time; 0: unknown */
     uint64_t tombstone_ms; /* the lowest lag_max_ms since then */
     bool is_at_end;        /* as the last page was */
@@ -21,6 +22,7 @@ struct sweep {
 
     /* The sweep that is under way, unless `end` is 0. */
     uint64_t at;
+    uint64_t done; /* all removals below it are stored */
     uint64_t end;
     uint64_t began_us;
     bool has_new_doubt;
@@ -38,6 +40,8 @@ void sweep_note_page(struct copy *copy, const struct page *page);
 /* The copy has reached the source's end, and `gone` was removed from it. */
 void sweep_note_removed(struct copy *copy);
 
+/* After an error or a lost connection: forget what was read, but not stored. */
+void sweep_interrupt(struct sweep *self);
 void sweep_release(struct sweep *self);
 
 #endif

@@ -170,6 +170,14 @@ unsigned kafka_policy_of(struct span settings)
     return label_find(settings, span_of("cleanup.policy"), &list) ? kafka_policy_bits(list) : 2;
 }
 
+static uint64_t time_named(struct span settings, const char *name, uint64_t default_ms)
+{
+    struct span text;
+    uint64_t ms = 0;
+    bool is_set = label_find(settings, span_of(name), &text) && str_to_u64(text, &ms) == 0;
+    return is_set ? min_u64(ms, LIMITS[0].most) : default_ms;
+}
+
 static uint64_t segment_or(struct span text, uint64_t fallback)
 {
     uint64_t bytes = 0;
@@ -185,6 +193,12 @@ void kafka_segment_note(struct span settings, struct buf *lines)
 {
     struct span bytes;
     buf_printf(lines, KAFKA_NOTE_SEGMENT "=%" PRIu64 "\n", segment_of(settings));
+    if ((kafka_policy_of(settings) & 1) != 0) {
+        uint64_t open_ms = min_u64(time_named(settings, "segment.ms", UINT64_C(7) * DAY_MS),
+                                   time_named(settings, "max.compaction.lag.ms", UINT64_MAX));
+        buf_printf(lines, KAFKA_NOTE_DIRTY "=%" PRIu64 "\n",
+                   open_ms + time_named(settings, "min.compaction.lag.ms", 0));
+    }
     if (label_find(settings, span_of("retention.bytes"), &bytes)) {
         label_append(lines, "", span_of(KAFKA_NOTE_BYTES), bytes);
     }
@@ -248,14 +262,6 @@ void kafka_settings_to_limits(struct span settings, struct buf *spec)
     for (size_t i = 0; i < LIMIT_COUNT; i++) {
         pb_append_varint(spec, LIMITS[i].field, limit_value(settings, &LIMITS[i]));
     }
-}
-
-static uint64_t time_named(struct span settings, const char *name, uint64_t default_ms)
-{
-    struct span text;
-    uint64_t ms = 0;
-    bool is_set = label_find(settings, span_of(name), &text) && str_to_u64(text, &ms) == 0;
-    return is_set ? min_u64(ms, LIMITS[0].most) : default_ms;
 }
 
 void kafka_settings_to_compaction(struct span settings, uint64_t per_key, struct buf *spec)

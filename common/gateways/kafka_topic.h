@@ -26,6 +26,8 @@ enum { KAFKA_PARTITIONS_MAX_AT_LEVEL_4 = 1000 };
 #define KAFKA_NOTE_SEGMENT KAFKA_NOTE "segment"
 /* Its retention.bytes there. Until that setting changes, the limit is higher by a segment. */
 #define KAFKA_NOTE_BYTES KAFKA_NOTE "bytes"
+/* For so many ms, Kafka would not have compacted its newest records. */
+#define KAFKA_NOTE_DIRTY KAFKA_NOTE "dirty.ms"
 /* In the first partition: */
 #define KAFKA_NOTE_INHERITED KAFKA_NOTE "inherited" /* the settings that came from the brokers */
 /* The first message.timestamp.type, once that setting has changed. This note never changes. */
@@ -63,7 +65,7 @@ void kafka_settings_to_first(struct span settings, struct span old_spec, int64_t
 /* Add the notes of a new partition to the lines. `factor` may be 0, and `brokers` empty. */
 void kafka_notes_add(struct buf *lines, struct span topic, int64_t partition, int64_t factor,
                      struct span brokers);
-/* Append KAFKA_NOTE_SEGMENT and KAFKA_NOTE_BYTES for a topic with these settings. */
+/* Append KAFKA_NOTE_SEGMENT and the two notes after it, for a topic with these settings. */
 void kafka_segment_note(struct span settings, struct buf *lines);
 /* The value of the first; 0: the stream did not come from Kafka. */
 uint64_t kafka_segment_bytes(struct span stream_spec);

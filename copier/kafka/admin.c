@@ -52,18 +52,20 @@ struct entries {
     rd_kafka_resp_err_t error;
 };
 
-static struct entries entries_read(rd_kafka_t *client, rd_kafka_ResourceType_t type,
-                                   const char *name, int32_t broker)
+static rd_kafka_queue_t *entries_ask(rd_kafka_t *client, rd_kafka_ResourceType_t type,
+                                     const char *name, int32_t broker)
 {
     rd_kafka_ConfigResource_t *resource = rd_kafka_ConfigResource_new(type, name);
-    if (resource == NULL) { /* the name is empty */
-        return (struct entries){0};
-    }
     rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
     rd_kafka_AdminOptions_t *options = admin_options(client, broker);
     rd_kafka_DescribeConfigs(client, &resource, 1, options, queue);
     rd_kafka_AdminOptions_destroy(options);
     rd_kafka_ConfigResource_destroy(resource);
+    return queue;
+}
+
+static struct entries entries_take(rd_kafka_queue_t *queue)
+{
     struct entries self = {.answer = admin_answer(queue)};
     self.error = rd_kafka_event_error(self.answer);
     if (self.error == 0) {
@@ -116,8 +118,8 @@ int admin_settings(const struct reader *reader, int32_t leader, struct buf *sett
                    struct buf *remarks, struct buf *why)
 {
     LOCAL_BUF(inherited);
-    struct entries entries =
-        entries_read(reader->source->admin, RD_KAFKA_RESOURCE_TOPIC, reader->topic, leader);
+    struct entries entries = entries_take(
+        entries_ask(reader->source->admin, RD_KAFKA_RESOURCE_TOPIC, reader->topic, leader));
     for (size_t i = 0; i < entries.count; i++) {
         const rd_kafka_ConfigEntry_t *entry = entries.items[i];
         const char *name = rd_kafka_ConfigEntry_name(entry);
@@ -141,10 +143,15 @@ int admin_settings(const struct reader *reader, int32_t leader, struct buf *sett
     return kafka_check(entries.error, "read the topic's settings", why);
 }
 
-void admin_group_settings(rd_kafka_t *client, const char *group, struct buf *remarks)
+rd_kafka_queue_t *admin_ask_group(rd_kafka_t *client, const char *group)
+{
+    return entries_ask(client, RD_KAFKA_RESOURCE_GROUP, group, -1);
+}
+
+void admin_group_settings(rd_kafka_queue_t *queue, const char *group, struct buf *remarks)
 {
     LOCAL_BUF(given);
-    struct entries entries = entries_read(client, RD_KAFKA_RESOURCE_GROUP, group, -1);
+    struct entries entries = entries_take(queue);
     for (size_t i = 0; i < entries.count; i++) {
         const rd_kafka_ConfigEntry_t *entry = entries.items[i];
         const char *value = rd_kafka_ConfigEntry_value(entry);

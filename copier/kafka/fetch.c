@@ -179,6 +179,10 @@ static int set_size(struct reader *reader, size_t bytes_max, struct page *page, 
 int fetch_page(struct reader *reader, size_t bytes_max, struct page *page, struct buf *why)
 {
     int result = fetch(reader, UINT64_MAX, bytes_max, page, why);
+    page->replica =
+        reader->sender != 0
+            ? reader->sender
+            : (int64_t) topics_find(reader->source, reader->topic, reader->partition).leader + 1;
     if (page->from >= reader->gap_end) { /* a sweep goes back */
         uint64_t from = page->from == reader->gap_end ? reader->gap_from : page->from;
         reader->gap_from = page->count != 0 ? page_offset(page, page->count - 1) + 1 : from;

@@ -241,6 +241,7 @@ static rd_kafka_resp_err_t ask_some(const struct groups *self, struct group **gr
         groups[i]->asked_us = self->scan_us;
         first_error = first_error != 0 ? first_error : error;
     }
+    groups_beat(self);
     return first_error;
 }
 
@@ -296,6 +297,28 @@ static rd_kafka_resp_err_t probe(struct groups *self)
     return error;
 }
 
+static void ask_settings(const struct groups *self)
+{
+    struct group *asked[GROUPS_AT_ONCE];
+    rd_kafka_queue_t *queues[GROUPS_AT_ONCE];
+    for (size_t cursor = 0, count = GROUPS_AT_ONCE; count == GROUPS_AT_ONCE;) {
+        struct group *group = NULL;
+        for (count = 0;
+             count < GROUPS_AT_ONCE && (group = hash_next(self->all, &cursor)) != NULL;) {
+            buf_reset(&group->settings);
+            if (group->is_modern && group->is_relevant && group->is_listed &&
+                *group->name != '\0') {
+                asked[count] = group;
+                queues[count++] = admin_ask_group(self->client, group->name);
+            }
+        }
+        for (size_t i = 0; i < count; i++) {
+            admin_group_settings(queues[i], asked[i]->name, &asked[i]->settings);
+        }
+        groups_beat(self);
+    }
+}
+
 /* --- a scan --- */
 
 static bool has_wanted(const struct groups *self, const rd_kafka_topic_partition_list_t *list)
@@ -321,21 +344,19 @@ rd_kafka_resp_err_t groups_scan(struct groups *self, bool is_full)
         remarks_add(&self->rights, REMARK(LEFT_BEHIND), "the source does not show its groups");
         error = RD_KAFKA_RESP_ERR_NO_ERROR;
     }
-    error = error != 0 ? error : shares_read(self);
     if (error != 0) {
         return error;
     }
+    shares_read(self);
     HASH_EACH (struct group, group, self->all) {
         group->is_relevant =
             has_wanted(self, group->positions) || has_wanted(self, group->assigned);
         if (!group->is_consumer && !group->is_listed && group->positions->cnt == 0) {
             group_forget(self, group);
-        } else if (is_wide) {
-            buf_reset(&group->settings);
-            if (group->is_modern && group->is_relevant && group->is_listed) {
-                admin_group_settings(self->client, group->name, &group->settings);
-            }
         }
+    }
+    if (is_full) {
+        ask_settings(self);
     }
     self->wide_us = is_wide ? self->scan_us : self->wide_us;
     self->full_us = is_full ? self->scan_us : self->full_us;

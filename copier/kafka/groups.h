@@ -36,15 +36,26 @@ struct groups {
 
     rd_kafka_resp_err_t error; /* of the last scan */
     uint64_t scan_us;
-    uint64_t wide_us; /* the last scan that has listed groups of all types */
-    uint64_t full_us; /* the last one that has also asked for all positions */
+    uint64_t wide_us;       /* the last scan that has listed groups of all types */
+    uint64_t full_us;       /* the last one that has also asked for all positions */
+    uint64_t rest_until_us; /* a slow full scan is not repeated at once */
+    const struct source_list *_Atomic waiter; /* waits for a scan */
 
     struct hash *share_states;
     rd_kafka_topic_partition_list_t *share_next; /* how far they were read */
     const char *share_problem;                   /* why they cannot be read, or NULL */
 
     struct hash *streams; /* belongs to positions.c */
+    struct buf unread;    /* as in source_state */
 };
+
+static inline void groups_beat(const struct groups *self)
+{
+    const struct source_list *waiter = self->waiter;
+    if (waiter != NULL) {
+        source_list_beat(waiter);
+    }
+}
 
 static inline void partitions_reset(rd_kafka_topic_partition_list_t **list)
 {
@@ -57,7 +68,7 @@ rd_kafka_resp_err_t groups_scan(struct groups *self, bool is_full);
 /* All groups in an order of qsort, then NULL. Free the array with mem_free. */
 struct group **groups_sorted(const struct groups *self, int (*order)(const void *, const void *));
 
-/* shares.c */
-rd_kafka_resp_err_t shares_read(struct groups *self);
+/* shares.c: a failure only sets share_problem. */
+void shares_read(struct groups *self);
 
 #endif

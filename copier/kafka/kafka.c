@@ -90,7 +90,7 @@ static int list_partitions(struct source *self, struct source_list *list, struct
     }
     if (is_asked) {
         self->asked_us = source_list_asked_us(list);
-        positions_refresh(self->groups);
+        positions_refresh(self->groups, list);
     }
     topics_list(self, list);
     if (self->lacks_ids) {
@@ -189,7 +189,7 @@ static int reader_state(struct reader *self, uint64_t since_us, struct source_st
                         struct buf *why)
 {
     LOCAL_BUF(groups);
-    int result = positions_of(self, since_us, &groups, &ret_state->remarks, why);
+    int result = positions_of(self, since_us, &groups, ret_state, why);
     result = result != 0 ? result : reader_range(self, &ret_state->first, &ret_state->end, why);
     VIEW_EACH (source_group, group, source_state_view(buf_span(&groups)).groups) {
         group.floor = min_u64(group.floor, ret_state->end - 1);

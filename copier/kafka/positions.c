@@ -9,6 +9,7 @@
 
 /* Kafka's defaults for a share group. */
 enum { SHARE_LOCK_MS = 30000, SHARE_LOCKS = 2000, SHARE_DELIVERIES = 5 };
+enum { SLOW_SCAN_US = 5000000 };
 
 struct positions {
     struct buf stream;
@@ -105,7 +106,7 @@ static void remark_on_topics(struct groups *self, struct group *group,
     }
 }
 
-/* For a group whose topics are not known. */
+/* For a group whose topics are not all known. */
 static void remark_on_unplaced(const struct groups *self, struct group *group, struct buf *out)
 {
     bool is_unplaced = group->asked_us != 0 && !group->is_share && group->positions->cnt == 0 &&
@@ -114,6 +115,10 @@ static void remark_on_unplaced(const struct groups *self, struct group *group, s
         remarks_add(out, REMARK(LEFT_BEHIND),
                     "group '%s' is not copied: the login lacks the right Describe on it",
                     group->name);
+    } else if (group->is_share && group->is_relevant && self->share_problem != NULL) {
+        remarks_add(out, REMARK(REPEATS),
+                    "the positions of share group '%s' may be old or missing: %s", group->name,
+                    self->share_problem);
     } else if (is_unplaced && group->is_consumer) {
         remark_on_copied(group, true, out);
     } else if (is_unplaced && group->is_modern && self->share_problem != NULL) {
@@ -142,17 +147,42 @@ static void group_place(struct groups *self, struct group *group)
         const rd_kafka_topic_partition_t *each = &group->positions->elems[i];
         if (each->offset >= 0) {
             position_add(group, each, &stream_get(self, each->topic, each->partition)->groups);
+        } else if (group->is_share) {
+            remarks_add(&stream_get(self, each->topic, each->partition)->remarks,
+                        REMARK(LEFT_BEHIND),
+                        "share group '%s' has no position yet, so share.auto.offset.reset decides "
+                        "where it starts",
+                        group->name);
         }
     }
     remark_on_topics(self, group, group->assigned);
     remark_on_topics(self, group, group->positions);
 }
 
+static void note_if_unread(struct groups *self, const struct group *group)
+{
+    if (group->is_denied ||
+        (group->is_modern && !group->is_consumer && self->share_problem != NULL)) {
+        buf_append_text(&self->unread, self->unread.size != 0 ? " " : "");
+        kafka_group_native(&self->unread, span_of(group->name));
+    }
+}
+
+/* A command that waits asks again and again, which must leave time for the records. */
+static bool needs_full_scan(const struct groups *self)
+{
+    return self->full_us <= self->source->asked_us && client_now_us() >= self->rest_until_us;
+}
+
 static void scan(struct groups *self)
 {
     LOCAL_BUF(remarks);
     self->scan_us = client_now_us();
-    self->error = groups_scan(self, self->full_us <= self->source->asked_us);
+    self->error = groups_scan(self, needs_full_scan(self));
+    uint64_t took_us = client_now_us() - self->scan_us;
+    if (self->full_us == self->scan_us && took_us > SLOW_SCAN_US) {
+        self->rest_until_us = self->scan_us + 2 * took_us;
+    }
     if (self->error != 0) {
         self->source->has_failed = true;
         return;
@@ -164,10 +194,12 @@ static void scan(struct groups *self)
     }
     hash_destroy_all(&self->streams);
     self->streams = hash_new();
+    buf_reset(&self->unread);
     buf_append(&remarks, buf_span(&self->rights));
     struct group **sorted = groups_sorted(self, by_name);
     for (struct group **group = sorted; *group != NULL; group++) {
         remark_on_unplaced(self, *group, &remarks);
+        note_if_unread(self, *group);
         if ((*group)->is_relevant) {
             group_place(self, *group);
         }
@@ -178,17 +210,19 @@ static void scan(struct groups *self)
     lock_give(&self->source->lock);
 }
 
-void positions_refresh(struct groups *self)
+void positions_refresh(struct groups *self, const struct source_list *list)
 {
+    self->waiter = list;
     lock_take(&self->lock);
-    if (self->full_us <= self->source->asked_us) {
+    if (needs_full_scan(self)) {
         scan(self);
     }
+    self->waiter = NULL;
     lock_give(&self->lock);
 }
 
 int positions_of(const struct reader *reader, uint64_t since_us, struct buf *groups,
-                 struct buf *remarks, struct buf *why)
+                 struct source_state *state, struct buf *why)
 {
     struct groups *self = reader->source->groups;
     lock_take(&self->lock);
@@ -198,8 +232,10 @@ int positions_of(const struct reader *reader, uint64_t since_us, struct buf *gro
     const struct positions *known = hash_get(self->streams, span_of(reader->stream));
     if (known != NULL) {
         buf_append(groups, buf_span(&known->groups));
-        buf_append(remarks, buf_span(&known->remarks));
+        buf_append(&state->remarks, buf_span(&known->remarks));
     }
+    buf_append(&state->unread, buf_span(&self->unread));
+    state->lacks_groups = self->unread.size != 0;
     int result = kafka_check(self->error, "read the positions of the groups", why);
     lock_give(&self->lock);
     return result;

@@ -79,7 +79,9 @@ bool admin_find(void *ret_call, const char *name);
 /* Append a topic's settings as lines. */
 int admin_settings(const struct reader *reader, int32_t leader, struct buf *settings,
                    struct buf *remarks, struct buf *why);
-void admin_group_settings(rd_kafka_t *client, const char *group, struct buf *remarks);
+/* Ask for the settings of a group, whose name is not empty. Then make remarks of the answer. */
+rd_kafka_queue_t *admin_ask_group(rd_kafka_t *client, const char *group);
+void admin_group_settings(rd_kafka_queue_t *queue, const char *group, struct buf *remarks);
 /* Say what may be hidden from the login. `sees_any_group`: it may describe a made-up one.
  * *has_acls remembers what earlier calls have found. */
 void admin_rights(rd_kafka_t *client, bool sees_any_group, bool *has_acls, struct buf *remarks);
@@ -104,10 +106,10 @@ int topics_explain_missing(const struct reader *reader, struct buf *why);
 /* positions.c: takes `conf`. */
 struct groups *positions_new(struct source *source, rd_kafka_conf_t *conf);
 /* Make source.remarks newer than source.asked_us. If that fails, so does positions_of. */
-void positions_refresh(struct groups *self);
-/* Append a partition's groups as a SourceState. */
+void positions_refresh(struct groups *self, const struct source_list *list);
+/* Append a partition's groups as a SourceState. `state` gets what else is known of them. */
 int positions_of(const struct reader *reader, uint64_t since_us, struct buf *groups,
-                 struct buf *remarks, struct buf *why);
+                 struct source_state *state, struct buf *why);
 
 /* fetch.c */
 int fetch_page(struct reader *reader, size_t bytes_max, struct page *page, struct buf *why);

@@ -105,12 +105,13 @@ bool share_states_apply(struct hash *states, struct span key, struct span value)
         self->partition = (int32_t) take_number(&in, 4);
         self->start = -1;
     }
+    in.is_bad = in.is_bad || (value.size != 0 && !take_value(self, type == SNAPSHOT, value));
     if (in.is_bad || value.size == 0) {
         state_free(self);
         return !in.is_bad;
     }
     (void) hash_put(states, buf_span(&self->key), self);
-    return take_value(self, type == SNAPSHOT, value);
+    return true;
 }
 
 void share_states_destroy(struct hash **states)

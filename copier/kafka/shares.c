@@ -27,6 +27,7 @@ static rd_kafka_resp_err_t follow(struct groups *self, rd_kafka_topic_partition_
             }
         }
         next->offset = (int64_t) page.next - 1;
+        groups_beat(self);
     }
     return RD_KAFKA_RESP_ERR_NO_ERROR;
 }
@@ -35,19 +36,23 @@ static rd_kafka_resp_err_t follow_all(struct groups *self, int count)
 {
     rd_kafka_topic_partition_list_t *ends = rd_kafka_topic_partition_list_new(count);
     for (int i = 0; i < count; i++) {
-        rd_kafka_topic_partition_list_add(ends, SHARE_STATE_TOPIC, i)->offset = RD_KAFKA_OFFSET_END;
+        if (topics_find(self->source, SHARE_STATE_TOPIC, i).leader >= 0) {
+            rd_kafka_topic_partition_list_add(ends, SHARE_STATE_TOPIC, i)->offset =
+                RD_KAFKA_OFFSET_END;
+        }
         if (i == self->share_next->cnt) {
             rd_kafka_topic_partition_list_add(self->share_next, SHARE_STATE_TOPIC, i)->offset = 0;
         }
     }
     rd_kafka_resp_err_t error =
         rd_kafka_offsets_for_times(self->source->admin, ends, SOURCE_TIMEOUT_MS);
-    for (int i = 0; error == 0 && i < count; i++) {
+    for (int i = 0; error == 0 && i < ends->cnt; i++) {
         const rd_kafka_topic_partition_t *end = &ends->elems[i];
         error = end->offset < 0
                     ? RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE
                     : follow(self, &self->share_next->elems[end->partition], end->offset);
     }
+    error = error == 0 && ends->cnt < count ? RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE : error;
     rd_kafka_topic_partition_list_destroy(ends);
     return error;
 }
@@ -68,7 +73,7 @@ static void take_positions(const struct groups *self)
             continue;
         }
         group->is_share = true;
-        if (state->start >= 0 && topics_name_by_id(self->source, state->topic_id, &topic)) {
+        if (topics_name_by_id(self->source, state->topic_id, &topic)) {
             rd_kafka_topic_partition_list_add(group->positions, buf_text(&topic), state->partition)
                 ->offset = state->start;
             group->has_holes |= state->done.total != 0;
@@ -76,7 +81,7 @@ static void take_positions(const struct groups *self)
     }
 }
 
-rd_kafka_resp_err_t shares_read(struct groups *self)
+void shares_read(struct groups *self)
 {
     bool has_any = false;
     HASH_EACH (struct group, group, self->all) {
@@ -91,20 +96,18 @@ rd_kafka_resp_err_t shares_read(struct groups *self)
                           : count == 0            ? NEEDS_RIGHT
                                                   : NULL;
     if (!has_any || self->share_problem != NULL) {
-        return RD_KAFKA_RESP_ERR_NO_ERROR;
+        return;
     }
     rd_kafka_resp_err_t error = follow_all(self, count);
-    if (error == 0) {
-        take_positions(self);
-        return error;
+    if (error == RD_KAFKA_RESP_ERR__VALUE_DESERIALIZATION) {
+        self->share_problem = "this Kafka stores them in an unknown format";
+        return; /* each later call ends at the same record */
     }
-    share_states_destroy(&self->share_states);
-    self->share_states = hash_new();
-    partitions_reset(&self->share_next);
     if (error == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED) {
         self->share_problem = NEEDS_RIGHT;
-    } else if (error == RD_KAFKA_RESP_ERR__VALUE_DESERIALIZATION) {
-        self->share_problem = "this Kafka stores them in an unknown format";
+    } else if (error != 0) {
+        self->share_problem = "a partition of " SHARE_STATE_TOPIC " is not available";
+        self->source->has_failed = true;
     }
-    return self->share_problem != NULL ? RD_KAFKA_RESP_ERR_NO_ERROR : error;
+    take_positions(self);
 }

@@ -4,6 +4,7 @@
 
 #include "common/base/rand.h"
 #include "logd/stream/body.h"
+#include "logd/stream/segments.h"
 #include "logd/keys/key_table.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/visit.h"
@@ -145,7 +146,8 @@ static uint64_t ms_until_age(const struct stream *stream, uint64_t ts_us, uint64
 static uint64_t ms_until_expiry(const struct stream *stream, uint64_t swept_us)
 {
     return stream->spec.tombstone_ms != 0 && swept_us != 0 && !stream->is_copy
-               ? ms_until_age(stream, swept_us, stream->spec.tombstone_ms)
+               ? max_u64(ms_until_age(stream, swept_us, stream->spec.tombstone_ms),
+                         segments_tombstone_wait_ms(stream))
                : UINT64_MAX;
 }
 

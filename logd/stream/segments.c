@@ -2,6 +2,7 @@
  * nothing early. */
 #include "logd/stream/segments.h"
 
+#include "common/base/str.h"
 #include "common/gateways/kafka_topic.h"
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
@@ -39,4 +40,22 @@ uint64_t segments_cut(struct stream *stream, uint64_t cut)
     /* If a copied record stays, so must all that may have shared its segment. */
     bool is_copied = cut < min_u64(copy_info(stream).fork, stream->next_offset);
     return is_copied ? size_go_back(stream, cut, segment) : cut;
+}
+
+uint64_t segments_tombstone_wait_ms(const struct stream *stream)
+{
+    uint64_t dirty_ms = 0;
+    if (stream->copy.applied.size == 0) {
+        return 0;
+    }
+    struct span note =
+        gateway_setting(GATEWAY_STREAM, entry_config_view(buf_span(&stream->config)).spec,
+                        KAFKA_SETTING_PREFIX KAFKA_NOTE_DIRTY);
+    if (str_to_u64(note, &dirty_ms) != 0) {
+        return 0;
+    }
+    struct copy_info_view info = copy_info(stream);
+    uint64_t until_ms =
+        info.state_us / 1000 + min_u64(dirty_ms, INT64_MAX) + stream->spec.tombstone_ms;
+    return until_ms - min_u64(until_ms, info.now_us / 1000);
 }

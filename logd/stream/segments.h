@@ -11,5 +11,8 @@ struct stream;
 /* By their stored times, the records below `cut` have expired. Returns the first offset to keep.
  * It may be too low while records must be read: ask again later. */
 uint64_t segments_cut(struct stream *stream, uint64_t cut);
+/* For how long must all tombstones still stay? Kafka counts their time only from the first
+ * compaction after their segment was closed, which may be long after the promotion. */
+uint64_t segments_tombstone_wait_ms(const struct stream *stream);
 
 #endif

@@ -10,7 +10,7 @@ import confluent_kafka as rd  # type: ignore[import]
 from confluent_kafka import admin
 from gateway_node import HERE, PATIENCE, Node, Skipped, main, run, wait_for
 from kafka.protocol.admin import CreateAclsRequest  # type: ignore[import]
-from kafka_share_client import ACCEPT, REJECT, Worker, configure
+from kafka_share_client import ACCEPT, REJECT, Worker, ask, configure
 from kafka_wire_test import Client
 from mirror_kafka_test import attempt, mirror, records
 from real_kafka import ODD_PASSWORD, PASSWORD, QUICK_START, RealKafka, quoted
@@ -68,7 +68,7 @@ def write(topic: str, *pairs: str) -> None:
 
 
 def reserve(kind: int, name: str) -> None:
-    """Give a group (3) or the cluster (4) an ACL for another user, which hides it from ours."""
+    """Give a topic (2), a group (3) or the cluster (4) to another user, and so hide it."""
     request = CreateAclsRequest[1]([(kind, name, 3, "User:other", "*", 2, 3)])
     assert Client(cast(Node, kafka)).send(request).receive().creation_responses[0][0] == 0
 
@@ -93,7 +93,9 @@ def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
     jobs = worker.take(5)
     assert worker.acknowledge(ACCEPT, jobs[0], jobs[3]) == worker.acknowledge(REJECT, jobs[1]) == []
     worker.close()
-    assert Client(old).commit("secret", "u.jobs", 1).error() == 0
+    Worker(Client(old), "unbegun").join("u.jobs")
+    for group in "secret", "withdrawn", "deleted":
+        assert Client(old).commit(group, "u.jobs", 1).error() == 0
     reserve(3, "secret")
     forgotten = rd.Consumer({"bootstrap.servers": kafka.at["OPEN"], "group.id": "forgotten"})
     forgotten.subscribe(["u.jobs"])
@@ -105,17 +107,25 @@ def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
         ensure = *words.split(), "--streams", "u.#", "--exclude", "u.unwanted"
         planned = attempt(new, *ensure, "--dry-run")
         new.adminctl(*ensure)
-        wait_for(lambda: "2" in attempt(new, "read", "u.carts").split()[1:])
+        verified = attempt(new, "mirror", "verify", "u")
+        assert Client(new).position("deleted", "u.jobs")[0] == 1
         new.adminctl("down")
+        reserve(2, "__share_group_state")
+        reserve(3, "withdrawn")
+        assert ask(Client(old), "delete", ["deleted"]) == ([("deleted", 0)],)
         write("u.carts", "gone:")
         wait_for(has_forgotten_the_tombstone)
         new.up()
-        for said in planned, attempt(new, "mirror", "promote", "u"):
+        said = attempt(new, "mirror", "promote", "u")
+        assert said.startswith("0 ") and "'forgotten'" in said and "needs Read on" in said, said
+        assert [Client(new).position(g, "u.jobs")[0] for g in ("withdrawn", "deleted")] == [1, -1]
+        for said in planned, verified:
             assert "that group is missing" not in said, said
             for remark in (
                 "group 'secret' is not copied",
                 "group 'forgotten' still has members in Kafka: 'rdkafka' at 127.0.0.1",
                 "share group 'packers' gets all records again",
+                "share group 'unbegun' has no position yet",
                 "share.auto.offset.reset=earliest",
                 "max.message.bytes is 104857600",
                 "min.cleanable.dirty.ratio=0.0 has no effect",

@@ -118,6 +118,15 @@ def test_limits_remove_nothing_that_kafka_would_keep(old: Node) -> None:
     def count(topic: str) -> int:
         return len(records(new.address("kafka"), f"kept.{topic}", "-f", "%o\n"))
 
+    def has_tombstone(topic: str) -> bool:
+        address = new.address("kafka")
+        run("kcat", "-P", "-b", address, "-t", f"kept.{topic}", "-p1", "-kclock", stdin="tick")
+        return "gone" in records(address, f"kept.{topic}", "-f", "%k\n")
+
+    for topic, open_ms in ("open", 86400000), ("closed", 1):
+        compacted = "cleanup.policy=compact", "delete.retention.ms=1", f"segment.ms={open_ms}"
+        assert create(old, f"kept.{topic}", *compacted) == 0
+        run("kcat", "-PZK:", "-b", old.address("kafka"), f"-tkept.{topic}", "-p1", stdin="gone:")
     noise = random.Random(1)
     ages = {"mixed": [-48] * 9 + [0], "ahead": [9] * 10, "old": [-48]}
     ages["long"] = [*range(-60, -41), 0]
@@ -130,6 +139,11 @@ def test_limits_remove_nothing_that_kafka_would_keep(old: Node) -> None:
         source = f"kafka://{old.address('kafka')}"
         new.adminctl("mirror", "ensure", "kept", "--from", source, "--streams", "kept.#")
         new.adminctl("mirror", "promote", "kept")
+        assert change(new, "kept.open", "segment.ms=1") == 0
+        wait_for(lambda: not has_tombstone("closed"))
+        for _ in range(4):  # each is a compaction
+            assert has_tombstone("open")
+            wait_for(lambda: count("open") <= 2)
         wait_for(lambda: count("old") == 0 and count("long") < 10)
         write(new, "old", 0, 9, 0)
         for topic in "ahead", "old", "size":

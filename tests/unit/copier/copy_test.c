@@ -18,6 +18,7 @@ static struct {
     bool then_reconnects;
     const char *id;
     uint64_t first, floor, per_key, lag_max_ms, connection, since_us, peeks;
+    int64_t replica;
     uint64_t page_max; /* offsets */
     bool shows_removals, lacks_state;
 } far;
@@ -117,6 +118,7 @@ static int far_read(struct reader *reader, size_t bytes_max, struct page *page, 
 {
     (void) reader, (void) bytes_max, (void) why;
     far_fill(page, page->from + far.page_max, TEXT_SIZE);
+    page->replica = far.replica + 1;
     page->is_at_end = page->next >= end_of(far.text);
     if (far.after_read != NULL) {
         far.text = far.after_read;
@@ -443,7 +445,7 @@ TEST(no_tombstone_is_missed_without_a_gap_or_while_only_positions_lag)
 TEST(a_doubt_outlives_its_copier_and_delays_the_promotion)
 {
     copy_compacted("ab");
-    far.connection++;
+    far.replica++;
     turn(1, "a..c", "ab.c");
     ck_assert(sweep_is_in_doubt(&copy));
     copy_reset(&copy);
@@ -473,7 +475,7 @@ TEST(a_doubt_lasts_while_a_replica_has_a_tombstone_that_the_copy_lacks)
 {
     copy_compacted("a");
     turn(101, "..c", "a.c");
-    far.connection++;
+    far.replica++;
     for (int i = 0; i < 4; i++) {
         turn(10, "a1c", "a.c");
     }
@@ -486,14 +488,32 @@ TEST(a_sweep_that_is_slower_than_the_tombstones_is_repeated)
 {
     copy_compacted("a");
     turn(101, "..c", "a.c");
-    far.connection++;
+    far.replica++;
     far.page_max = 1;
     turn(1, "a1c", "a.c");
     turn(1, "a1c", "a.c");
+    ck_assert_uint_eq(copy.sweep.at, 2);
     far.page_max = TEXT_SIZE;
     turn(101, "..c", "a.c");
     turn(1, "..c", "..c");
     ck_assert(!sweep_is_in_doubt(&copy));
+}
+
+TEST(a_lost_connection_brings_no_doubt_and_does_not_restart_a_sweep)
+{
+    copy_compacted("ab");
+    far.connection++;
+    turn(1, "ab.c", "ab.c");
+    ck_assert(!sweep_is_in_doubt(&copy));
+    far.connection++;
+    turn(61, "a..c.d", "ab.c.d");
+    far.page_max = 1;
+    turn(1, "a..c.d", "ab.c.d");
+    far.after_read = "a..c.d";
+    far.then_reconnects = true;
+    turn(1, "a..c.d", "ab.c.d");
+    turn(1, "a..c.d", "ab.c.d");
+    turn(1, "a..c.d", "a..c.d");
 }
 
 TEST(verifying_waits_for_a_sweep)
