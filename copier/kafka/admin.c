@@ -187,6 +187,11 @@ static enum right cluster_right(rd_kafka_t *client)
         !admin_find((void *) &rights_of, "rd_kafka_DescribeCluster_result_authorized_operations")) {
         return RIGHT_UNKNOWN;
     }
+    char *cluster = rd_kafka_clusterid(client, 0);
+    if (cluster == NULL) { /* librdkafka would crash */
+        return RIGHT_UNKNOWN;
+    }
+    rd_kafka_mem_free(client, cluster);
     size_t count = 0;
     rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
     rd_kafka_AdminOptions_t *options = admin_options(client, -1);

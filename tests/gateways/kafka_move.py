@@ -87,6 +87,9 @@ def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
     create("u.jobs", "max.message.bytes=104857600")
     create("u.unwanted")
     write("u.carts", "gone:1", "kept:2")
+    forgotten = rd.Consumer({"bootstrap.servers": kafka.at["OPEN"], "group.id": "forgotten"})
+    forgotten.subscribe(["u.jobs"])
+    wait_for(lambda: forgotten.poll(0.1) or forgotten.assignment())
     assert configure(Client(old), "packers", share_auto_offset_reset="earliest") == 0
     write("u.jobs", *["job:x"] * 5)
     worker = Worker(Client(old), "packers").join("u.jobs")
@@ -97,9 +100,6 @@ def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
     for group in "secret", "withdrawn", "deleted":
         assert Client(old).commit(group, "u.jobs", 1).error() == 0
     reserve(3, "secret")
-    forgotten = rd.Consumer({"bootstrap.servers": kafka.at["OPEN"], "group.id": "forgotten"})
-    forgotten.subscribe(["u.jobs"])
-    wait_for(lambda: forgotten.poll(0.1) or forgotten.assignment())
 
     with Node() as new:
         (new.dir / "secret").write_text(login_of_the_manual())
