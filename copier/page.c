@@ -49,14 +49,15 @@ struct span page_bytes(const struct page *self, uint32_t first, uint32_t end)
                        : span_of("");
 }
 
-/* `batch` has one record. */
-static void derived_drop(struct buf *batch)
+/* `batch` has one record. Only some copiers note the type of a timestamp, so that always goes. */
+static void derived_drop(struct buf *batch, bool drops_all)
 {
-    static const uint32_t fields[] = {RECORD__IS_NULL, RECORD__REPLACES, RECORD__TTL_MS};
+    static const uint32_t fields[] = {RECORD__SHOWS_STORED_TIME, RECORD__IS_NULL, RECORD__REPLACES,
+                                      RECORD__TTL_MS};
     struct span rest = buf_span(batch);
     struct batch_record record;
     struct span raw = batch_next(&rest, &record) == 1 ? record.raw : rest;
-    for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
+    for (size_t i = 0; i < (drops_all ? sizeof(fields) / sizeof(fields[0]) : 1); i++) {
         LOCAL_BUF(kept);
         pb_append_without(&kept, raw, fields[i]);
         buf_set(batch, buf_span(&kept));
@@ -71,10 +72,10 @@ bool page_has_same(const struct page *self, uint32_t index, const struct page *o
     LOCAL_BUF(theirs);
     record_sizes_drop(page_bytes(self, index, index + 1), &ours);
     record_sizes_drop(page_bytes(other, other_index, other_index + 1), &theirs);
-    if ((self->has_derived_fields || other->has_derived_fields) &&
-        !span_equal(buf_span(&ours), buf_span(&theirs))) {
-        derived_drop(&ours);
-        derived_drop(&theirs);
+    if (!span_equal(buf_span(&ours), buf_span(&theirs))) {
+        bool drops_all = self->has_derived_fields || other->has_derived_fields;
+        derived_drop(&ours, drops_all);
+        derived_drop(&theirs, drops_all);
     }
     return span_equal(buf_span(&ours), buf_span(&theirs));
 }

@@ -48,6 +48,10 @@ static rd_kafka_resp_err_t add(struct page *page, const rd_kafka_message_t *mess
     }
     VIEW_WRITE(out, record, .has_event_ms = ms >= 0, .event_ms = ms >= 0 ? (uint64_t) ms : 0,
                .is_null = message->payload == NULL);
+    if (page->takes_sizes) { /* level 5; the topic's setting may change, or have changed */
+        pb_append_varint(out, RECORD__SHOWS_STORED_TIME,
+                         type == RD_KAFKA_TIMESTAMP_LOG_APPEND_TIME);
+    }
     pb_end(out, record);
     /* Each stored time takes a log entry. It is exact only if consumers get to see it. */
     uint64_t stored_ms = min_u64((uint64_t) ms, now_ms);
@@ -163,6 +167,7 @@ static int set_size(struct reader *reader, size_t bytes_max, struct page *page, 
     struct sample *sample = &reader->sample;
     if (page->from < sample->from || page->next > sample->end) {
         LOCAL_PAGE(larger, page->from);
+        larger.takes_sizes = true;
         bool is_cut = page->batch.size >= bytes_max && bytes_max < SAMPLE_BYTES;
         int result = is_cut ? fetch(reader, UINT64_MAX, SAMPLE_BYTES, &larger, why) : 0;
         if (result != 0) {

@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/wire/client.view.h"
+#include "common/gateways/kafka_group.h"
 #include "common/gateways/kafka_topic.h"
 #include "copier/kafka/private.h"
 
@@ -192,6 +193,13 @@ static int reader_state(struct reader *self, uint64_t since_us, struct source_st
     int result = positions_of(self, since_us, &groups, ret_state, why);
     result = result != 0 ? result : reader_range(self, &ret_state->first, &ret_state->end, why);
     VIEW_EACH (source_group, group, source_state_view(buf_span(&groups)).groups) {
+        if (group.floor >= ret_state->end) {
+            LOCAL_BUF(name);
+            kafka_group_name(&name, group.name, group.spec);
+            remarks_add(&ret_state->remarks, REMARK(CHANGED),
+                        "group '%s' has committed an offset beyond the end: here it is at the end",
+                        buf_text(&name));
+        }
         group.floor = min_u64(group.floor, ret_state->end - 1);
         VIEW_WRITE(&ret_state->groups, source_state, .groups_view = &group);
     }

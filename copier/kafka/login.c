@@ -1,5 +1,5 @@
 /* login: makes clients with a mirror's secret, a file of Kafka's properties. Must never show a
- * value. */
+ * value, except a path. */
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -23,6 +23,19 @@ static int store_load(const char *path, size_t size_max, struct buf *out)
     return error;
 }
 
+/* librdkafka would name neither the file nor the cause. */
+static bool check_path(const char *name, const char *value, struct buf *why)
+{
+    if (!str_ends_with(name, ".location") || *value == '\0' || strcmp(value, "probe") == 0 ||
+        access(value, R_OK) == 0) {
+        return true;
+    }
+    const char *cause = strerror(errno);
+    bool is_pem = strstr(value, "-----") != NULL; /* perhaps a key, given by mistake */
+    buf_printf(why, "cannot read %s (%s): %s", name, is_pem ? "it must be a path" : value, cause);
+    return false;
+}
+
 rd_kafka_conf_t *login_conf(const char *secret, struct buf *why)
 {
     LOCAL_SECRET(text);
@@ -39,6 +52,10 @@ rd_kafka_conf_t *login_conf(const char *secret, struct buf *why)
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     struct properties each = {.rest = buf_span(&login)};
     while (properties_next(&each, &name, &value)) {
+        if (!check_path(buf_text(&name), buf_text(&value), why)) {
+            rd_kafka_conf_destroy(conf);
+            return NULL;
+        }
         if (rd_kafka_conf_set(conf, buf_text(&name), buf_text(&value), NULL, 0) != 0) {
             buf_printf(why, "the secret file has a wrong value for %s", buf_text(&name));
             rd_kafka_conf_destroy(conf);

@@ -213,7 +213,8 @@ bool kafka_page_next(struct kafka_page *self, struct batch_record *ret_record, i
     page_advance(self, 1);
     self->is_append_time =
         ret_record->has_shows_stored_time ? ret_record->shows_stored_time : self->has_append_time;
-    *ret_ms = ret_record->has_event_ms && !self->is_append_time
+    /* A record with both fields was copied: event_ms says when Kafka stored it. */
+    *ret_ms = ret_record->has_event_ms && (!self->is_append_time || ret_record->shows_stored_time)
                   ? (int64_t) (ret_record->event_ms & INT64_MAX)
                   : self->stored_ms;
     return true;

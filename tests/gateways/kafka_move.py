@@ -4,6 +4,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import time
 from typing import cast
 
 import confluent_kafka as rd  # type: ignore[import]
@@ -11,6 +12,7 @@ from confluent_kafka import admin
 from gateway_node import HERE, PATIENCE, Node, Skipped, main, run, wait_for
 from kafka.protocol.admin import CreateAclsRequest  # type: ignore[import]
 from kafka_share_client import ACCEPT, REJECT, Worker, ask, configure
+from kafka_topics_test import change
 from kafka_wire_test import Client
 from mirror_kafka_test import attempt, mirror, records
 from real_kafka import ODD_PASSWORD, PASSWORD, QUICK_START, RealKafka, quoted
@@ -73,6 +75,25 @@ def reserve(kind: int, name: str) -> None:
     assert Client(cast(Node, kafka)).send(request).receive().creation_responses[0][0] == 0
 
 
+def timestamps(address: str) -> list[tuple[str, str]]:
+    printed = run("kcat", "-CqeJ", "-b", address, "-tu.times", "-Xfetch.wait.max.ms=10")
+    return re.findall(r'"tstype":"(\w+)","ts":(\d+)', printed)
+
+
+def write_both_types_of_timestamps() -> None:
+    def has_both() -> bool:
+        write("u.times", "k:v")
+        return timestamps(kafka.at["OPEN"])[-1][0] == "logappend"
+
+    create("u.times")
+    producer = rd.Producer({"bootstrap.servers": kafka.at["OPEN"]})
+    for ahead in -3000, -5000, 1000:
+        producer.produce("u.times", "v", timestamp=int(time.time() + ahead) * 1000 + 7)
+    assert producer.flush(PATIENCE) == 0
+    assert change(cast(Node, kafka), "u.times", "message.timestamp.type=LogAppendTime") == 0
+    wait_for(has_both)
+
+
 def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
     def keys(address: str) -> set[str]:
         return set(records(address, "u.carts", "-f", "%k\n"))
@@ -86,6 +107,9 @@ def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
     create("u.carts", "cleanup.policy=compact", *quick)
     create("u.jobs", "max.message.bytes=104857600")
     create("u.unwanted")
+    create("u.dropped")
+    write("u.dropped", "k:v")
+    write_both_types_of_timestamps()
     write("u.carts", "gone:1", "kept:2")
     forgotten = rd.Consumer({"bootstrap.servers": kafka.at["OPEN"], "group.id": "forgotten"})
     forgotten.subscribe(["u.jobs"])
@@ -99,6 +123,7 @@ def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
     Worker(Client(old), "unbegun").join("u.jobs")
     for group in "secret", "withdrawn", "deleted":
         assert Client(old).commit(group, "u.jobs", 1).error() == 0
+    assert Client(old).commit("ahead", "u.jobs", 50).error() == 0
     reserve(3, "secret")
 
     with Node() as new:
@@ -116,6 +141,8 @@ def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
         write("u.carts", "gone:")
         wait_for(has_forgotten_the_tombstone)
         new.up()
+        client = admin.AdminClient({"bootstrap.servers": kafka.at["OPEN"]})
+        client.delete_topics(["u.dropped"])["u.dropped"].result()
         said = attempt(new, "mirror", "promote", "u")
         assert said.startswith("0 ") and "'forgotten'" in said and "needs Read on" in said, said
         assert [Client(new).position(g, "u.jobs")[0] for g in ("withdrawn", "deleted")] == [1, -1]
@@ -126,12 +153,15 @@ def test_an_untidy_kafka_leaves_nothing_behind_in_silence(_: Node) -> None:
                 "group 'forgotten' still has members in Kafka: 'rdkafka' at 127.0.0.1",
                 "share group 'packers' gets all records again",
                 "share group 'unbegun' has no position yet",
+                "group 'ahead' has committed an offset beyond the end",
                 "share.auto.offset.reset=earliest",
                 "max.message.bytes is 104857600",
                 "min.cleanable.dirty.ratio=0.0 has no effect",
             ):
                 assert said.startswith("0 ") and remark in said, (remark, said)
         assert keys(new.address("kafka")) == {"kept", "clock"}
+        assert timestamps(new.address("kafka")) == timestamps(kafka.at["OPEN"])
+        assert re.search(r"u\.dropped .*orphaned", attempt(new, "mirror", "info", "u"))
         assert "u.unwanted" not in new.adminctl("stream", "ls")
         assert Worker(Client(new), "packers").join("u.jobs").take(3) == jobs[2:]
         reserve(4, "kafka-cluster")

@@ -274,6 +274,7 @@ def test_a_wrong_secret_is_explained(node: Node) -> None:
         "# first\nplugin.library.paths=hidden": "line 2: only security.protocol",
         "sasl.mechanism=GSSAPI": "line 1: the mechanism must be",
         f"security.protocol=SASL_PLAINTEXT\n{login}": "SASL authentication error",
+        "ssl.ca.location=/absent/ca.pem": "(/absent/ca.pem): No such file",
         "security.protocol=ssl": "certificate verify failed",
     }.items():
         file = node.dir / "secret"
