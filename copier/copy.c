@@ -7,7 +7,6 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
-#include "common/run/log.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 
@@ -625,42 +624,15 @@ static int do_job(struct copy *self)
                  : job == JOB_WATCH ? watch(self)
                                     : plan(self);
     }
-    if (site_explain(result, "at this site", &self->why) != 0 && job == JOB_CREATE &&
-        self->attempt.reader != NULL && self->failures % INSPECT_TURNS == 1) {
+    if (site_explain(result, "at this site", &self->why) == ERR_BAD_CONFIG && job == JOB_CREATE) {
+        outdated_name_rival(self);
+    }
+    if (result != 0 && job == JOB_CREATE && self->attempt.reader != NULL &&
+        self->failures % INSPECT_TURNS == 1) {
         (void) inspect(self, &self->attempt.state_why); /* the stream itself is named anyway */
     }
     attempt_end(self);
     return result;
-}
-
-/* Delete a diverged copy, so that it is made again, unless it may have what the source has lost.
- * If that cannot be decided now, the copy does not count as diverged yet. */
-static void renew(struct copy *self)
-{
-    const struct mirror *mirror = self->mirror;
-    struct stream_spec_view spec = stream_spec_view(buf_span(&self->attempt.info.spec));
-    LOCAL_BUF(why);
-    LOCAL_BUF(body);
-    /* Without records, a copy from Railgun still has message IDs and lists of dead letters. */
-    int result =
-        self->sight.empty_end == self->next && (self->next == 1 || !mirror->type->is_railgun);
-    if (result == 0 && mirror->type->has_deleted != NULL && !spec.restoring &&
-        spec.restored_end == 0) {
-        result = mirror->type->has_deleted(mirror->source, self->name, self->info.source_id, &why);
-    }
-    if (result <= 0) {
-        self->has_diverged = result == 0;
-        return;
-    }
-    VIEW_WRITE(&body, delete, .kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(self->name),
-               .stream_id = uuid_span(&self->sight.id), .copy_of = mirror->name,
-               .reads_unconfirmed = true);
-    result = SITE_ASK(mirror->home, DELETE, &body);
-    self->has_diverged = result == ERR_DENIED; /* below level 5 */
-    if (result == 0) {
-        log_warn("a copy cannot follow its source", "stream=%s action=\"it is copied anew\"",
-                 self->name);
-    }
 }
 
 void copy_turn(struct copy *self)
@@ -678,7 +650,7 @@ void copy_turn(struct copy *self)
         buf_set(&self->why,
                 span_of("the source no longer has it. If that is intended, delete the copy"));
     } else if (self->has_diverged) {
-        renew(self);
+        outdated_renew(self);
     }
     attempt_end(self);
     if (self->epoch != 0 && (self->has_diverged || is_orphaned || result == ERR_TOO_LARGE ||

@@ -150,6 +150,14 @@ int history_check(struct copy *self, const struct page *page);
  * offset at which they differ, or 0. */
 int history_verify(struct copy *self, uint64_t *ret_offset);
 
+/* --- outdated.c; the same --- */
+
+/* Delete a diverged copy, so that it is made again, unless it may have what the source has lost.
+ * If that cannot be decided now, the copy does not count as diverged yet. */
+void outdated_renew(struct copy *self);
+/* If an orphaned copy has the subjects that this new one needs, say so in `why`. */
+void outdated_name_rival(struct copy *self);
+
 /* --- settings.c; the same --- */
 
 /* Does the stream remove records by their keys? */

@@ -98,7 +98,7 @@ int settings_adopt(struct copy *self)
     if (result == 0 && !is_equal) {
         buf_append_text(&self->why,
                         settings_source_is_newer(self, ours.copy)
-                            ? "diverged: the stream has not been frozen since its copy was "
+                            ? "diverged: the stream was open after its copy was "
                               "promoted. At this site, read its last records, then delete it"
                             : "this site has the newer stream, and the other site's is no copy of "
                               "it: see `mirror info` there");
@@ -243,7 +243,7 @@ int settings_remark_groups(const struct copy *self, struct buf *remarks)
         }
         previous = group.name;
         if (!has_all && hash_get(copied, group.name) == NULL) {
-            remarks_add(remarks, REMARK(LEFT_BEHIND), "group '%.*s' has no copy",
+            remarks_add(remarks, REMARK(LEFT_BEHIND), "group '%.*s' has no copy yet",
                         (int) group.name.size, group.name.data);
         } else if (dead.size > 0 && !copy_has_fellow(self, dead)) {
             remarks_add(remarks, REMARK(LEFT_BEHIND),

@@ -4,6 +4,7 @@
 #include "adminctl/base/ctl.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -130,6 +131,38 @@ int ctl_refuse(int error, const char *format, ...)
     return exit_of(error);
 }
 
+static void note_write(struct buf *line, const char *message)
+{
+    if (error_format == OUTPUT_JSON) {
+        buf_append_text(line, "{\"note\": ");
+        json_string(line, span_of(message));
+        buf_append_text(line, "}\n");
+    } else {
+        buf_printf(line, "adminctl: %s\n", message);
+    }
+}
+
+static struct buf last_note;
+
+static void on_stop(int number)
+{
+    (void) !write(STDERR_FILENO, last_note.data, last_note.size); /* nobody else can be told */
+    (void) raise(number);                                         /* now it ends the program */
+}
+
+void ctl_note_if_stopped(const char *message)
+{
+    const int numbers[] = {SIGINT, SIGTERM};
+    const struct sigaction action = {.sa_handler = on_stop, .sa_flags = (int) SA_RESETHAND};
+    note_write(&last_note, message);
+    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+        struct sigaction old;
+        if (sigaction(numbers[i], NULL, &old) == 0 && old.sa_handler != SIG_IGN) {
+            (void) sigaction(numbers[i], &action, NULL); /* cannot fail */
+        }
+    }
+}
+
 void ctl_note(const char *format, ...)
 {
     LOCAL_BUF(message);
@@ -138,13 +171,7 @@ void ctl_note(const char *format, ...)
     va_start(arguments, format);
     append_formatted(&message, format, arguments);
     va_end(arguments);
-    if (error_format == OUTPUT_JSON) {
-        buf_append_text(&line, "{\"note\": ");
-        json_string(&line, buf_span(&message));
-        buf_append_text(&line, "}\n");
-    } else {
-        buf_printf(&line, "adminctl: %s\n", buf_text(&message));
-    }
+    note_write(&line, buf_text(&message));
     (void) fwrite(line.data, 1, line.size, stderr);
 }
 

@@ -63,6 +63,8 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
 int ctl_refuse(int error, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Print a hint that is no error; with -o json: {"note": TEXT}. */
 void ctl_note(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Print this hint if SIGINT or SIGTERM ends the program from now on. Call it only once. */
+void ctl_note_if_stopped(const char *message);
 /* Report wrong arguments and point to --help. Returns CTL_USAGE. */
 int ctl_usage(const char *format, ...) __attribute__((format(printf, 1, 2)));
 

@@ -4,9 +4,9 @@
 #include "common/base/err.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/namespaces.h"
 #include "adminctl/spec/ensure.h"
 #include "adminctl/stream/mirror_secret.h"
-#include "adminctl/base/report.h"
 #include "adminctl/stream/mirror_survey.h"
 #include "adminctl/stream/mirror_verbs.h"
 
@@ -66,12 +66,14 @@ static int start_mirror(struct ctl *ctl, Railgun__Ensure request)
     const char *remedy =
         "The mirror is stored, and keeps trying. To correct it, run this command again.";
     result = result != 0 ? result : survey_wait(ctl, &survey, check_report, remedy);
-    (void) survey_show_remarks(NULL, &survey, false); /* `mirror info` has them, too */
+    mirror_remarks_show(NULL, buf_span(&survey.remarks)); /* those of new copies change at once */
     if (result != 0) {
         return result;
     }
     if (survey.copies.size == 0) {
         ctl_note("no copies yet. If you expect some, check --streams and the login's rights");
+    } else { /* such a stream may come later */
+        (void) survey_warn_unmatched(&survey, span_or_empty(given.streams));
     }
     ensure_without_version(stored);
     return ensure_show(ctl, &(struct ensure_object){"mirror", NULL, survey.name},
@@ -94,6 +96,9 @@ static int mirror_ensure(struct ctl *ctl)
     for (size_t i = 0; i < given_excludes.count; i++) {
         buf_printf(&exclude, "%s%s", i != 0 ? "," : "", given_excludes.values[i]);
         given.exclude = borrowed(buf_text(&exclude));
+    }
+    if (strchr(or_empty(given.streams), '>') != NULL || strchr(buf_text(&exclude), '>') != NULL) {
+        ctl_note("warning: '>' matches no stream's name: use '#'");
     }
     given.has_max_lag_ms = given.max_lag_ms != 0;
     Railgun__StreamSpec spec = {MESSAGE(stream_spec), .mirror = &given, WITH(delete_grace_ms, 0)};
@@ -148,11 +153,32 @@ static int mirror_skip(struct ctl *ctl)
     return result != 0 ? result : report_result(ctl, "stream", info->name, "skipped");
 }
 
+struct tally {
+    const char *mirror;
+    size_t copies;
+};
+
+static int count_copy(void *ud, const Railgun__ListItem *item)
+{
+    struct tally *self = ud;
+    self->copies += strcmp(or_empty(item->copy_of), self->mirror) == 0 &&
+                    mirror_name(span_of(item->name)).size == 0;
+    return 0;
+}
+
 static int mirror_delete(struct ctl *ctl)
 {
     Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                                .name = mirror_stream(ctl)};
     int result = ASK(ctl, &request, ctl->what, NULL);
+    Railgun__List list = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM};
+    struct tally tally = {.mirror = ctl->arguments[0]};
+    if (result == 0 && namespaces_walk(ctl, &list, "list the copies", count_copy, &tally) == 0 &&
+        tally.copies != 0) {
+        ctl_note("copies that stay read-only: %zu. The cluster is degraded until you delete them, "
+                 "create the mirror again, or run `adminctl mirror promote %s --accept-loss`",
+                 tally.copies, tally.mirror);
+    }
     return result != 0 ? result : report_result(ctl, "mirror", ctl->arguments[0], "deleted");
 }
 

@@ -6,6 +6,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/parallel.h"
+#include "adminctl/stream/unmatched.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_group.h"
@@ -33,7 +34,7 @@ struct round {
     bool is_first;
     bool is_held; /* by members of a Kafka group */
     struct output *out;
-    uint64_t named;
+    struct buf named; /* for unmatched_warn */
     uint64_t unknown; /* other streams whose leaders do not answer */
     int error;        /* why the step is not complete; 0: it is */
     char detail[1000];
@@ -56,7 +57,7 @@ static void look_at_named(struct round *self, const Railgun__ListItem *item)
     /* At first, the catalogue may have another step than the leader. */
     bool has_step = !self->is_first && item->has_next_offset &&
                     (given_undo ? item->frozen == 0 : item->frozen >= self->step);
-    self->named++;
+    unmatched_add(&self->named, span_of(item->name));
     output_object(self->out, NULL);
     output_text(self->out, "stream", span_of(item->name));
     output_text(self->out, "state", span_of(given_undo ? "open" : "frozen"));
@@ -115,10 +116,15 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
         result =
             result != 0 ? result : parallel_each(ctl, buf_span(&round.lacking), set_step, &round);
         buf_release(&round.lacking);
-        if (result == 0 && round.named == 0) {
+        if (result == 0 && round.named.size == 0) {
             result = ctl_refuse(ERR_NOT_FOUND, "no stream matches '%s', other than copies",
                                 ctl->arguments[0]);
+        } else if (result == 0 && round.is_first &&
+                   step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES) {
+            /* The same list may be given again after a stream was deleted. */
+            (void) unmatched_warn(key_filter_text(filter), buf_span(&round.named), "stream");
         }
+        buf_release(&round.named);
         if (result == 0 && round.error == 0 &&
             step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING) {
             if (round.unknown != 0) {
@@ -155,6 +161,9 @@ static int stream_freeze(struct ctl *ctl)
         return ctl_usage("stream freeze: %s", problem);
     }
     struct key_filter *filter = key_filter_new(text);
+    ctl_note_if_stopped(given_undo ? "interrupted: some streams may still be frozen. Run this again"
+                                   : "interrupted: the groups stay closed, but the streams may "
+                                     "still take records. Run this again, or with --undo");
     /* A frozen stream takes no outputs, so all must finish their work before the first freezes. */
     int result = take_step(ctl, filter,
                            given_undo ? RAILGUN__STREAM_SPEC__FROZEN__FROZEN_NO

@@ -15,6 +15,7 @@
 #include "adminctl/base/report.h"
 #include "adminctl/stream/mirror_remarks.h"
 #include "adminctl/stream/mirror_verbs.h"
+#include "adminctl/stream/unmatched.h"
 
 enum { READ_BYTES = 64 << 10, ENSURES_MAX = 5000 };
 
@@ -84,7 +85,7 @@ static int ask_copier(struct ctl *ctl, const Railgun__Ensure *request, struct bu
 struct trial {
     struct ctl *ctl;
     const Railgun__Ensure *mirror;
-    struct hash64 *taken; /* hashes of the names that other streams have here */
+    struct hash64 *taken; /* by the hash of its name: why a stream here cannot be the copy */
     struct buf ensures;   /* an EnsureAll with the copies that are not tried yet */
     struct buf remarks;
     struct output *out;
@@ -96,8 +97,10 @@ static int take_stream(void *ud, const Railgun__ListItem *item)
     const char *owner =
         item->copy_of == NULL && item->copy != NULL ? item->copy->mirror : item->copy_of;
     /* A frozen stream may become a copy again. */
-    if (strcmp(or_empty(owner), self->ctl->arguments[0]) != 0 && item->frozen == 0) {
-        (void) hash64_put(self->taken, hash_bytes(span_of(item->name), 0), self); /* only a set */
+    bool is_taken = strcmp(or_empty(owner), self->ctl->arguments[0]) != 0 && item->frozen == 0;
+    if (is_taken || (item->copy_of != NULL && item->copy != NULL && item->copy->diverged)) {
+        const char *why = is_taken ? MIRROR_NAME_TAKEN : "its copy has diverged: delete the copy";
+        (void) hash64_put(self->taken, hash_bytes(span_of(item->name), 0), borrowed(why)); /* new */
     }
     return 0;
 }
@@ -119,15 +122,18 @@ static int try_ensures(struct trial *self)
     int result = ASK(self->ctl, request, self->ctl->what, &answer);
     for (size_t i = 0; result == 0 && i < answer->n_outcomes && i < request->n_ensures; i++) {
         const Railgun__Error *refusal = answer->outcomes[i]->refusal;
+        if (refusal != NULL && -(int) refusal->code == ERR_VERSION_CONFLICT) {
+            refusal = NULL; /* it exists, with other settings */
+        }
         struct span name = span_of(or_empty(request->ensures[i]->name));
+        const char *taken = hash64_get(self->taken, hash_bytes(name, 0));
         if (i == 0) {
             result = refusal != NULL ? ctl_refuse(-(int) refusal->code, "cannot %s: %s",
                                                   self->ctl->what, or_empty(refusal->detail))
                                      : 0;
-        } else if (refusal != NULL || hash64_get(self->taken, hash_bytes(name, 0)) != NULL) {
-            mirror_remarks_add(
-                &self->remarks, RAILGUN__REMARK__KIND__MISSING, name,
-                span_of(refusal != NULL ? or_empty(refusal->detail) : MIRROR_NAME_TAKEN));
+        } else if (refusal != NULL || taken != NULL) {
+            mirror_remarks_add(&self->remarks, RAILGUN__REMARK__KIND__MISSING, name,
+                               span_of(refusal != NULL ? or_empty(refusal->detail) : taken));
         } else {
             output_object(self->out, NULL);
             output_text(self->out, "stream", name);
@@ -140,6 +146,7 @@ static int try_ensures(struct trial *self)
 static int try_all(struct trial *self)
 {
     LOCAL_BUF(found);
+    LOCAL_BUF(names);
     Railgun__List list = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM, WITH(counts, true)};
     size_t count = 0;
     int result = try_ensures(self);
@@ -147,6 +154,7 @@ static int try_all(struct trial *self)
                          : namespaces_walk(self->ctl, &list, self->ctl->what, take_stream, self);
     result = result != 0 ? result : ask_copier(self->ctl, self->mirror, &found);
     VIEW_EACH (remark, remark, remarks_view(result == 0 ? buf_span(&found) : span_of("")).items) {
+        unmatched_add(&names, remark.stream);
         if (!REMARK_IS(remark, PLANNED)) {
             mirror_remarks_add(&self->remarks, remark.kind, remark.stream, remark.text);
             continue;
@@ -156,6 +164,10 @@ static int try_all(struct trial *self)
                                 .name = remark.stream, .stream = remark.spec,
                                 .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY));
         result = result == 0 && ++count % ENSURES_MAX == 0 ? try_ensures(self) : result;
+    }
+    if (result == 0) { /* such a stream may come later */
+        (void) unmatched_warn(span_or_empty(self->mirror->stream->mirror->streams),
+                              buf_span(&names), "stream");
     }
     return result != 0 ? result : try_ensures(self);
 }

@@ -2,9 +2,6 @@
  * to equal their frozen sources. */
 #include "common/base/err.h"
 #include "common/base/minmax.h"
-#include "common/base/name.h"
-#include "common/base/str.h"
-#include "common/base/text.h"
 
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/base/parallel.h"
@@ -58,39 +55,18 @@ static bool check_equal(struct survey *self, struct buf *why)
     return true;
 }
 
-static bool is_matched(const struct survey *self, struct span matcher)
-{
-    struct key_filter *filter = key_filter_new(matcher);
-    bool is_found = false;
-    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
-        is_found |= mirror_matches(filter, item.name) || span_equal(matcher, item.name);
-    }
-    VIEW_EACH (remark, remark, remarks_view(buf_span(&self->remarks)).items) {
-        is_found |= REMARK_IS(remark, MISSING) && span_equal(matcher, remark.stream);
-    }
-    key_filter_destroy(&filter);
-    return is_found;
-}
-
 /* A stream that is named must be opened, or be shown as lost. Returns an exit code. */
 static int check_matchers(const struct survey *self, struct span matchers)
 {
     if (self->copies.size == 0) {
         return ctl_refuse(ERR_NOT_FOUND, "cannot %s: no copy matches", self->ctl->what);
     }
-    while (matchers.size != 0) {
-        struct span one = text_trim(str_take(&matchers, ','));
-        if (is_matched(self, one)) {
-            continue;
-        }
-        if (name_check(one) == NULL) {
-            return ctl_refuse(
-                ERR_NOT_FOUND,
-                "cannot %s: no copy matches '%.*s'\n"
-                "Nothing was changed. Check the name, and the mirror's --streams and --exclude.",
-                self->ctl->what, (int) one.size, one.data);
-        }
-        ctl_note("warning: no copy matches '%.*s'", (int) one.size, one.data);
+    if (!survey_warn_unmatched(self, matchers)) {
+        return ctl_refuse(
+            ERR_NOT_FOUND,
+            "cannot %s: a stream that you have named has no copy\n"
+            "Nothing was changed. Check the name, and the mirror's --streams and --exclude.",
+            self->ctl->what);
     }
     return 0;
 }
@@ -100,10 +76,12 @@ static bool check_open(struct survey *self, struct buf *why)
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
         /* A frozen one was promoted earlier, and has not become a copy again. */
         if (item.frozen != 0 || item.copy_of.size != 0) {
-            survey_blame(why, item.name,
-                         span_of(item.frozen != 0
-                                     ? "it is frozen: see `adminctl stream freeze --undo`"
-                                     : "it had no leader, or is new"));
+            survey_blame(
+                why, item.name,
+                span_of(item.frozen != 0
+                            ? "it is frozen. To switch, promote its copy at the other site. Use "
+                              "`adminctl stream freeze --undo` only if that site has not taken over"
+                            : "it had no leader, or is new"));
             return false;
         }
         if (!copy_info_view(item.copy).has_fork) {
@@ -170,6 +148,8 @@ int mirror_promote(struct ctl *ctl, bool accepts_loss, uint64_t timeout_ms)
     shown = shown != 0 ? shown : survey_show_remarks(NULL, &survey, shows_loss);
     result = result != 0 ? result : shown;
     result = result != 0 ? result : check_matchers(&survey, span_of(matchers));
+    ctl_note_if_stopped("interrupted: some copies may be open already. Do not undo the freeze at "
+                        "the source: run this again");
     result =
         result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), promote_copy, NULL);
     remedy = "Other streams may be open. See `adminctl cluster status`, and run this again.";

@@ -75,14 +75,14 @@ static void advise(const struct ctl *ctl, const struct list_item_view *item, str
     struct copy_info_view copy = copy_info_view(item->copy);
     LOCAL_BUF(text);
     if (item->copy_of.size == 0) {
-        buf_append_text(&text,
-                        item->frozen != 0
-                            ? "it was promoted earlier and is frozen now, so no promotion opens it"
-                            : "");
+        buf_append_text(&text, item->frozen != 0 ? "it is frozen, and no copy. To switch, promote "
+                                                   "its copy at the other site, if it has one"
+                                                 : "");
     } else if (copy.orphaned) {
-        buf_append_text(
-            &text, "the source no longer has it, so a planned switch opens its copy only if you "
-                   "name it without wildcards. If it was deleted on purpose, delete the copy, too");
+        buf_append_text(&text,
+                        "the source no longer has it, so a planned switch opens its copy only if "
+                        "you name it without wildcards. If it was deleted on purpose, run ");
+        advise_deleting(&text, ctl, item);
     } else if (copy.diverged) {
         buf_append_text(&text, "to get all that the source has now, run ");
         advise_deleting(&text, ctl, item);
@@ -153,11 +153,17 @@ static int take_push(void *ud, const Railgun__ListItem *item)
 static void remark_deleted(const struct search *self, const Railgun__ListItem *item)
 {
     LOCAL_BUF(text);
-    if (item->copy_of != NULL && hash_get(self->copies, span_of(item->name)) != NULL) {
+    struct uuid id;
+    if (hash_get(self->copies, span_of(item->name)) != NULL &&
+        uuid_from_bytes(bytes_of(item->stream_id), &id) == 0) {
         buf_printf(&text,
-                   "it is copied anew. Until %s you can get the earlier copy back: use "
-                   "--exclude, delete the new copy, and run `adminctl stream undelete --id`",
+                   "%s. To get that back before %s, use --exclude, delete the new copy, and run ",
+                   item->copy_of != NULL
+                       ? "it is copied anew, in place of an earlier copy"
+                       : "it replaces a deleted stream of this site, which may have later records",
                    TIME_TEXT(item->undelete_until_us));
+        command_begin(&text, self->ctl, "stream undelete", span_of(item->name));
+        buf_printf(&text, " --id %s`", UUID_TEXT(&id));
         mirror_remarks_add(self->all, RAILGUN__REMARK__KIND__CHANGED, span_of(item->name),
                            buf_span(&text));
     }

@@ -11,6 +11,7 @@
 #include "common/base/text.h"
 
 #include "adminctl/base/namespaces.h"
+#include "adminctl/stream/unmatched.h"
 
 enum { POLL_MS = 100, NOTE_MS = 5000, ASK_MS = 10000, TIMEOUT_MS = 60000 };
 
@@ -185,6 +186,20 @@ int survey_wait(struct ctl *ctl, struct survey *self, survey_check_fn *check, co
             ctl_note("waiting: %s", buf_text(&why));
         }
     }
+}
+
+bool survey_warn_unmatched(const struct survey *self, struct span matchers)
+{
+    LOCAL_BUF(names);
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
+        unmatched_add(&names, item.name);
+    }
+    VIEW_EACH (remark, remark, remarks_view(buf_span(&self->remarks)).items) {
+        if (REMARK_IS(remark, MISSING)) {
+            unmatched_add(&names, remark.stream);
+        }
+    }
+    return unmatched_warn(matchers, buf_span(&names), "copy");
 }
 
 struct span survey_problem_of(const struct copy_info_view *copy)

@@ -50,6 +50,8 @@ typedef bool survey_check_fn(struct survey *self, struct buf *why);
 /* Look until nothing is missing, or the time is over. Returns an exit code. */
 int survey_wait(struct ctl *ctl, struct survey *self, survey_check_fn *check, const char *remedy);
 
+/* As unmatched_warn, for the copies and the streams that lack one. */
+bool survey_warn_unmatched(const struct survey *self, struct span matchers);
 /* Of a promoted stream: only a split. */
 struct span survey_problem_of(const struct copy_info_view *copy);
 /* Replace `why`. */

@@ -28,7 +28,8 @@ static void append_failure(const struct survey *self, const struct list_item_vie
         survey_blame(&line, item->name, survey_problem_of(&copy));
     } else if (!copy.has_fork && copy.verified > MIRROR_VERIFIED) {
         survey_blame(&line, item->name, span_of("it differs from its source at offset "));
-        buf_printf(&line, "%" PRIu64, copy.verified - MIRROR_VERIFIED);
+        buf_printf(&line, "%" PRIu64 ": delete the copy to copy anew",
+                   copy.verified - MIRROR_VERIFIED);
     }
     buf_append_text(failures, line.size != 0 && failures->size != 0 ? "\n" : "");
     buf_append(failures, buf_span(&line));
@@ -77,10 +78,9 @@ int mirror_verify(struct ctl *ctl)
         result != 0 ? result : parallel_each(ctl, buf_span(&survey.copies), start_verifying, NULL);
     survey.timeout_ms = UINT64_MAX;
     survey.retried_ms = ctl_now_ms() + COPIER_RETRY_MS;
-    result = result != 0
-                 ? result
-                 : survey_wait(ctl, &survey, check_verified,
-                               "If a copy differs from its source, delete the copy to start over.");
+    result = result != 0 ? result
+                         : survey_wait(ctl, &survey, check_verified,
+                                       "`adminctl mirror info` shows the state of each copy.");
     int shown = survey_show_remarks(NULL, &survey, false);
     size_t count = 0;
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&survey.copies)).items) {

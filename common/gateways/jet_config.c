@@ -46,6 +46,22 @@ bool jet_claims_memory(struct span spec)
     return span_is(jet_text(&config, "storage"), "memory");
 }
 
+bool jet_matchers_overlap(struct span one, struct span other)
+{
+    while (one.size != 0 || other.size != 0) {
+        struct span a = str_take(&one, '.');
+        struct span b = str_take(&other, '.');
+        if (span_is(a, "#") || span_is(b, "#")) {
+            return true;
+        }
+        if (a.size == 0 || b.size == 0 ||
+            !(span_is(a, "*") || span_is(b, "*") || span_equal(a, b))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes)
 {
     pb_append_without(out, spec, number);

@@ -17,8 +17,10 @@
 
 /* Read the settings that are kept in a specification. */
 void jet_settings_read(struct jet_object *self, enum gateway_kind kind, struct span spec);
-/* Has a client asked for `storage: memory`? Only statistics tell such a stream from others. */
+/* Has a client asked for `storage: memory`? Such a stream is stored like any other. */
 bool jet_claims_memory(struct span spec);
+/* Does a subject match both matchers? It may wrongly return true unless `#` is the last word. */
+bool jet_matchers_overlap(struct span one, struct span other);
 /* Append a specification in which one field has other bytes. */
 void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct span bytes);
 /* Can a longer topic than this one be valid? If not, `>` at its end is the same as `*`. */

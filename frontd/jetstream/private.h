@@ -366,8 +366,6 @@ bool jet_retention_is_acked(const struct jet_call *call);
 /* May the call's stream have a consumer with this GroupSpec? `old` is its stored one, or empty.
  * May add dead letters to it. Returns false after a refusal. */
 bool jet_retention_allows(struct jet_call *call, struct buf *spec, struct span old);
-/* Does a subject match both matchers? It may wrongly return true unless `#` is the last word. */
-bool jet_matchers_overlap(struct span one, struct span other);
 
 /* --- dead.c: NAME-dead, for the call's stream --- */
 bool jet_dead_exists(const struct jet *jet, struct span queue);

@@ -4,22 +4,6 @@
 
 enum { COMPARED_BYTES_MAX = 1 << 30, PAIR_BYTES = 64 };
 
-bool jet_matchers_overlap(struct span one, struct span other)
-{
-    while (one.size != 0 || other.size != 0) {
-        struct span a = str_take(&one, '.');
-        struct span b = str_take(&other, '.');
-        if (span_is(a, "#") || span_is(b, "#")) {
-            return true;
-        }
-        if (a.size == 0 || b.size == 0 ||
-            !(span_is(a, "*") || span_is(b, "*") || span_equal(a, b))) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* Also returns true when it has used up *bytes_left, which keeps long filters from stopping all
  * other clients. */
 static bool filters_overlap(struct span one, struct span other, int64_t *bytes_left)

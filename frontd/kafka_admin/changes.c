@@ -105,7 +105,8 @@ static void change_check(struct kafka_call *call, struct change *change, enum ac
             change_refuse(call, change, KAFKA_TOPIC_AUTHORIZATION_FAILED, stream,
                           span_of("no role or rule allows this change"));
         } else if (verb == ACCESS_ENSURE && is_read_only(stream_named(call, stream))) {
-            change_fail(change, KAFKA_POLICY_VIOLATION, "the topic is frozen, or a mirror's copy");
+            change_refuse(call, change, KAFKA_POLICY_VIOLATION, stream,
+                          span_of("this stream is frozen, or a mirror's copy"));
         }
     }
 }

@@ -245,7 +245,9 @@ const char *groups_why_closed(const struct groups *self, const struct hosted *ho
         return NULL;
     }
     if (stream_settings(self->stream)->frozen != 0) {
-        return STREAM_IS_FROZEN;
+        return stream_settings(self->stream)->frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES
+                   ? STREAM_IS_FROZEN
+                   : "the stream is being frozen: let `adminctl stream freeze` finish, or undo it";
     }
     bool is_copied = groups_is_copied(self, spec) ||
                      (hosted != NULL &&

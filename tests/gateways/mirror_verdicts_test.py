@@ -1,13 +1,14 @@
 """`verify` and `promote` succeed only if nothing is left behind, and their advice works."""
 
 import re
+import subprocess
 from collections.abc import Callable
 
 from confluent_kafka import admin  # type: ignore[import]
 from gateway_node import Node, main, wait_for
 from jetstream_peer import Peer, nats_server
 from mirror_list_test import WEST, ensure, run, sites
-from mirror_nats_life_test import must, publish, stream
+from mirror_nats_life_test import consumer, must, publish, stream
 from mirror_sites import Site
 
 
@@ -49,8 +50,12 @@ def test_a_wrong_source_is_a_problem_and_replaces_no_drained_copy(node: Node) ->
         west.wait("q", state="diverged", end=3)
         wrong.do("stream delete q --yes q")
         west.wait("q", state="orphaned", problem="")
-    west.do("mirror promote m q")
-    west.do("mirror delete m --yes m")
+    wrong.do("stream ensure q")
+    told = ensure(wrong, west, "--dry-run --streams q,typo.>")
+    assert told.returncode != 0 and "diverged" in told.stdout, told
+    assert "no stream matches 'typo.>'" in told.stderr and "use '#'" in told.stderr
+    assert "stay read-only: 1" in run(west, "mirror delete m --yes m").stderr
+    west.do("mirror promote m --accept-loss")
 
 
 def test_a_switch_names_what_it_leaves_and_can_be_repeated(node: Node) -> None:
@@ -88,6 +93,53 @@ def test_a_stream_that_was_deleted_between_two_switches_stays_frozen(node: Node)
     east.switch_to(west)
     west.do("pub a x")
     assert "READ_ONLY" in west.error("pub b x")
+    west.do("mirror delete m --yes m")
+
+
+def advice_in(site: Site, verb: str) -> str:
+    (command,) = re.findall(f"`adminctl (-N \\w+ stream {verb} .*?)`", site.do("mirror info m"))
+    return str(command)
+
+
+def test_a_promoted_stream_that_was_deleted_by_mistake_comes_back(node: Node) -> None:
+    east, west = mirrored(node, "mistake", "a")
+    east.switch_to(west)
+    west.do("pub a later")
+    west.do("stream delete a --yes a")
+    west.wait("a", state="frozen")
+    command = advice_in(west, "undelete")
+    ensure(east, west, "--exclude a")
+    west.do("stream delete a --yes a")
+    west.do(command)
+    assert "later" in west.do("read a")
+    west.do("mirror delete m --yes m")
+
+
+def test_a_freeze_tells_of_a_typo_and_of_an_interruption(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    stream(peer, "held")
+    consumer(peer, "held.g")
+    publish(peer, "held", "a")
+    peer.pull("held.g", 1)
+    command = node.command("stream", "freeze", "held,typo")
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as freeze:
+        assert freeze.stderr and "no stream matches 'typo'" in freeze.stderr.readline()
+        freeze.terminate()
+        assert "the groups stay closed" in freeze.stderr.read()
+    assert freeze.returncode < 0
+
+
+def test_the_orphan_that_has_the_subjects_of_a_new_stream_is_named(_: Node) -> None:
+    west = Site(WEST, "renamed")
+    with nats_server() as address:
+        old = Peer(address)
+        stream(old, "v1")
+        west.do(f"mirror ensure m --from nats://{address}")
+        must(old.api("STREAM.DELETE.v1"))
+        stream(old, "v2", subjects=["v1.*"])
+        wait_for(lambda: "those of 'v1'" in west.ask("mirror info m")["problem"])
+        west.do(advice_in(west, "delete"))
+        west.do("mirror verify m")
     west.do("mirror delete m --yes m")
 
 

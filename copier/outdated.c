@@ -1,0 +1,79 @@
+/* outdated: deals with a copy that stands in the way of a new stream of the source. Must never
+ * delete what the source has lost by accident. */
+#include "common/base/err.h"
+#include "common/gateways/jet_config.h"
+#include "common/run/log.h"
+#include "copier/copy.h"
+
+void outdated_renew(struct copy *self)
+{
+    const struct mirror *mirror = self->mirror;
+    struct stream_spec_view spec = stream_spec_view(buf_span(&self->attempt.info.spec));
+    LOCAL_BUF(why);
+    LOCAL_BUF(body);
+    /* Without records, a copy from Railgun still has message IDs and lists of dead letters. */
+    int result =
+        self->sight.empty_end == self->next && (self->next == 1 || !self->mirror->type->is_railgun);
+    if (result == 0 && mirror->type->has_deleted != NULL && !spec.restoring &&
+        spec.restored_end == 0) {
+        result = mirror->type->has_deleted(mirror->source, self->name, self->info.source_id, &why);
+    }
+    if (result <= 0) {
+        self->has_diverged = result == 0;
+        return;
+    }
+    VIEW_WRITE(&body, delete, .kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(self->name),
+               .stream_id = uuid_span(&self->sight.id), .copy_of = mirror->name,
+               .reads_unconfirmed = true);
+    result = SITE_ASK(mirror->home, DELETE, &body);
+    self->has_diverged = result == ERR_DENIED; /* below level 5 */
+    if (result == 0) {
+        log_warn("a copy cannot follow its source", "stream=%s action=\"it is copied anew\"",
+                 self->name);
+    }
+}
+
+/* The StreamSpec of a stream at this site, in `room`; empty if it is not known. */
+static struct span spec_here(const struct copy *self, struct span stream, struct buf *room)
+{
+    VIEW_WRITE(room, describe, .kind = RAILGUN__KIND__KIND_STREAM, .name = stream);
+    return SITE_ASK(self->mirror->home, DESCRIBE, room) == 0
+               ? stream_info_view(describe_ok_view(buf_span(room)).stream).spec
+               : span_of("");
+}
+
+static bool share_subjects(struct span spec, struct span other_spec)
+{
+    struct span others = stream_spec_view(other_spec).subjects;
+    for (struct span ours = stream_spec_view(spec).subjects; ours.size != 0;) {
+        struct span subject = str_take(&ours, ' ');
+        for (struct span rest = others; rest.size != 0;) {
+            if (jet_matchers_overlap(subject, str_take(&rest, ' '))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+void outdated_name_rival(struct copy *self)
+{
+    struct span spec = buf_span(&self->attempt.info.spec);
+    LOCAL_BUF(listed);
+    if (stream_spec_view(spec).subjects.size == 0 ||
+        site_list(self->mirror->home, span_of(""), &listed) != 0) {
+        return;
+    }
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&listed)).items) {
+        LOCAL_BUF(room);
+        if (item.copy_of.size != 0 && copy_info_view(item.copy).orphaned &&
+            share_subjects(spec, spec_here(self, item.name, &room))) {
+            buf_reset(&self->why);
+            buf_printf(&self->why,
+                       "its subjects overlap with those of '%.*s', which the source no longer has: "
+                       "delete that copy",
+                       (int) item.name.size, (const char *) item.name.data);
+            return;
+        }
+    }
+}
