@@ -83,10 +83,11 @@ int settings_adopt(struct copy *self)
     struct copy_info_view fork = copy_info_view(buf_span(&self->attempt.info.copy));
     struct span id = uuid_span(&self->sight.id);
     if (!fork.has_fork || !span_equal(fork.source_id, id)) {
-        buf_append_text(&self->why, self->sight.is_replaced
-                                        ? "the source has another stream of this name than the one "
-                                          "that was promoted. Save its records, and delete it there"
-                                        : MIRROR_NAME_TAKEN);
+        buf_append_text(&self->why,
+                        self->sight.is_replaced
+                            ? "the source has another stream of this name than the one that was "
+                              "promoted. Save the records of the unwanted one, and delete it"
+                            : MIRROR_NAME_TAKEN);
         return ERR_DIFFERS;
     }
     LOCAL_BUF(head);

@@ -124,6 +124,8 @@ static int describe(struct writing *self)
                            &backup->stream_id); /* the server sends it */
     if (stream->copy != NULL) {
         buf_append(&backup->source_id, bytes_of(stream->copy->source_id));
+        buf_set(&backup->mirror, span_or_empty(stream->copy->mirror));
+        backup->fork = stream->copy->fork;
     }
     backup->version = stream->version;
     self->records = stream->records;

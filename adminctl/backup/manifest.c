@@ -25,6 +25,7 @@ void backup_release(struct backup *self)
     }
     mem_free(self->groups);
     buf_release(&self->source_id);
+    buf_release(&self->mirror);
     mem_free(self->name);
     SCAN_FREE(&self->spec);
     *self = (struct backup){0};
@@ -80,6 +81,10 @@ void backup_write(const struct backup *self, struct buf *json)
         LOCAL_BUF(text);
         json_base64(&text, buf_span(&self->source_id));
         output_text(out, "source_id_base64", buf_span(&text));
+    }
+    if (self->fork != 0) {
+        output_text(out, "mirror", buf_span(&self->mirror));
+        output_number(out, "fork", self->fork);
     }
     put_spec(out, &self->spec->base);
     if (self->spec->epochs_above != 0) { /* it is not shown with the other settings */
@@ -237,6 +242,12 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         } else if (is(field, "source_id_base64")) {
             struct text id = parser_base64(parser);
             buf_append(&self.source_id, span_make(id.data, id.size));
+        } else if (is(field, "mirror")) {
+            char *text = take_value(parser);
+            buf_set(&self.mirror, span_of(text));
+            mem_free(text);
+        } else if (is(field, "fork")) {
+            self.fork = take_number(parser);
         } else if (is(field, "first_offset")) {
             self.first_offset = take_number(parser);
         } else if (is(field, "removed")) {

@@ -45,6 +45,8 @@ struct backup {
     uint64_t next_offset;  /* the backup has the records below it */
     uint64_t removed;      /* how many of these offsets are blanks */
     struct buf source_id;  /* as in CopyInfo; empty: none */
+    struct buf mirror;     /* the same */
+    uint64_t fork;         /* the same; 0: it is no promoted stream */
     Railgun__StreamSpec *spec;
     struct backup_group *groups;
     size_t group_count;

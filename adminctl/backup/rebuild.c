@@ -124,10 +124,12 @@ int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backu
         .stream = &spec,
     };
     int result = 0;
-    if (backup->spec->copy_of != NULL && backup->spec->copy_of[0] != '\0') {
+    bool is_promoted = backup->fork != 0 && strcmp(stream, backup->name) == 0;
+    if (is_promoted || or_empty(backup->spec->copy_of)[0] != '\0') {
         LOCAL_BUF(fields); /* so that the copy is never joined to another source */
         VIEW_WRITE(&fields, restore, .has_stream_id = true,
-                   WITH(source_id, buf_span(&backup->source_id)));
+                   WITH(source_id, buf_span(&backup->source_id)),
+                   .mirror = buf_span(&backup->mirror), .fork = backup->fork);
         result = rebuild_send(ctl, stream, &backup->stream_id, buf_span(&fields), &(uint64_t){1});
     }
     result = result == 0 ? ensure(ctl, stream, &request, &answer) : result;

@@ -133,7 +133,10 @@ static int read_stream(struct span bytes, struct lost_stream *stream)
     stream->path = mem_text(path.data, path.size);
     backup->name = mem_text(name.data, name.size);
     backup->version = config.version;
-    buf_append(&backup->source_id, copy_info_view(state.copy).source_id);
+    struct copy_info_view copy = copy_info_view(state.copy);
+    buf_append(&backup->source_id, copy.source_id);
+    buf_set(&backup->mirror, copy.mirror);
+    backup->fork = copy.fork;
     backup->first_offset = state.first_offset;
     backup->first_offset += backup->first_offset == 0;
     uint64_t end = state.next_offset;

@@ -4,6 +4,7 @@
  * a request may be repeated, and an interrupted restore can continue. */
 #include "logd/stream/restore.h"
 
+#include "common/base/name.h"
 #include "common/wire/large.h"
 #include "logd/chunk/chunks.h"
 #include "logd/ids/ids.h"
@@ -292,6 +293,14 @@ static int restore_propose(struct restoring *self)
         struct copy_info_view info = copy_latest(stream);
         info.source_id = self->ask.source_id;
         return copy_propose(stream, &info);
+    }
+    if (self->ask.fork != 0 && self->ask.fork <= stream->next_proposed && !stream->is_copy &&
+        name_check(self->ask.mirror) == NULL && self->ask.source_id.size <= sizeof(struct uuid) &&
+        logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES)) {
+        return copy_propose(stream, &(struct copy_info_view){.mirror = self->ask.mirror,
+                                                             .source_id = self->ask.source_id,
+                                                             .source_end = self->ask.fork,
+                                                             .fork = self->ask.fork});
     }
     if (self->ask.has_removed) {
         return restore_propose_removed(stream, self->ask.removed);

@@ -115,6 +115,31 @@ def test_a_promoted_stream_that_was_deleted_by_mistake_comes_back(node: Node) ->
     west.do("mirror delete m --yes m")
 
 
+def test_a_restored_stream_is_still_a_promoted_one(node: Node) -> None:
+    east = sites(node, "restored", "a", "b")[0]
+    with Node() as lost, Node() as new:
+        west, again = Site(lost, "default"), Site(new, "default")
+        (lost.dir / "store").mkdir()
+        west.do(f"store set dir:{lost.dir}/store")
+        (lost.dir / "key").write_text(west.do("store key"))
+        west.mirror(east)
+        east.switch_to(west)
+        west.do("pub a later")
+        west.do(f"stream backup b {lost.dir}/b.tar")
+        west.do("store ship --wait")
+        west.do("down")
+        with east.link.cut():
+            again.do(f"restore --from dir:{lost.dir}/store --key {lost.dir}/key")
+            again.do("stream delete b --yes b")
+            for name in "b", "own":
+                again.do(f"stream restore {lost.dir}/b.tar --as {name}")
+        again.do("down")
+        new.up()
+        again.mirror(east)
+        forks = {row["stream"]: row["fork"] for row in again.ask("mirror promote m")}
+        assert forks == {"a": 3, "b": 3} and "later" in again.do("read a")
+
+
 def test_a_freeze_tells_of_a_typo_and_of_an_interruption(node: Node) -> None:
     peer = Peer(node.address("nats"))
     stream(peer, "held")
