@@ -110,6 +110,7 @@ static void attempt_end(struct copy *self)
     buf_release(&attempt->needs.problem);
     buf_release(&attempt->needs.remarks);
     buf_release(&attempt->taken);
+    buf_release(&attempt->refused);
     buf_release(&attempt->left_out);
     buf_release(&attempt->state_why);
     page_release(&attempt->sample);
@@ -329,10 +330,18 @@ static int store_part(struct copy *self, struct buf *part, uint64_t state_us)
 {
     VIEW_WRITE(part, source_state, .end_offset = self->attempt.state.end,
                .age_ms = (client_now_us() - self->attempt.needs.read_us) / 1000);
-    int result = copy_tell(self, (struct copy_view){.source_id = buf_span(&self->attempt.info.id),
-                                                    .version = self->attempt.info.version,
-                                                    .state = buf_span(part),
-                                                    .state_us = state_us});
+    struct copy_view request = {.source_id = buf_span(&self->attempt.info.id),
+                                .version = self->attempt.info.version,
+                                .state = buf_span(part),
+                                .state_us = state_us};
+    int result = copy_tell(self, request);
+    if (result == ERR_BAD_REQUEST && source_state_view(request.state).groups.count != 0) {
+        LOCAL_BUF(rest); /* logd has taken the other groups, and nothing else */
+        (void) site_explain(result, "at this site", &self->attempt.refused); /* returns `result` */
+        pb_append_without(&rest, request.state, SOURCE_STATE__GROUPS);
+        request.state = VIEW_WRITE(&rest, source_state, WITH(frozen, 0));
+        result = copy_tell(self, request);
+    }
     buf_reset(part);
     return result;
 }
@@ -386,7 +395,7 @@ static int store_state(struct copy *self, bool removes)
     int result = settings_apply_groups(self);
     result = result == 0 ? store_remarks(self) : result;
     VIEW_EACH (source_group, group, source_state_view(buf_span(&state->groups)).groups) {
-        if (result == 0 && !group.unchanged && !settings_name_is_taken(self, group.name)) {
+        if (result == 0 && !group.unchanged && settings_has_group(self, &group)) {
             result = part.size >= STATE_PIECE_BYTES ? store_part(self, &part, 0) : 0;
             pb_append_bytes(&part, SOURCE_STATE__GROUPS, group.encoded);
         }
@@ -398,14 +407,17 @@ static int store_state(struct copy *self, bool removes)
         VIEW_WRITE(&part, source_state, .removed = buf_span(&removed));
         result = at < end ? store_part(self, &part, 0) : 0;
     }
-    bool is_whole = removes && attempt->taken.size == 0 && attempt->left_out.size == 0 &&
-                    attempt->info.end == state->end && !sweep_is_in_doubt(self);
-    /* A promotion waits for the next frozen state, or for ten still seconds. */
-    self->attempt.may_rest = is_whole && (state->frozen == 0) == self->mirror->type->is_railgun;
+    bool is_whole = removes && attempt->taken.size == 0 && attempt->refused.size == 0 &&
+                    attempt->left_out.size == 0 && attempt->info.end == state->end &&
+                    !sweep_is_in_doubt(self);
     VIEW_WRITE(&part, source_state, .first_offset = removes ? min_u64(state->first, end) : 0,
                .frozen = is_whole ? state->frozen : 0, .epochs_above = state->epochs_above);
+    result = result == 0 ? store_part(self, &part, attempt->state_sight.stamp_us) : result;
+    /* A promotion waits for the next frozen state, or for ten still seconds. */
+    self->attempt.may_rest = is_whole && attempt->refused.size == 0 &&
+                             (state->frozen == 0) == self->mirror->type->is_railgun;
     known_stored(self, removes && state->keep_from == 0); /* an error ends the attempt */
-    return result == 0 ? store_part(self, &part, attempt->state_sight.stamp_us) : result;
+    return result;
 }
 
 static int verify_sample(struct copy *self)
@@ -492,7 +504,7 @@ static int report(struct copy *self, bool has_compared)
         attempt->goal = self->sight;
     }
     if (attempt->goal.end != 0 && attempt->goal.end <= self->next && !attempt->needs.is_late &&
-        attempt->state_failing_s == 0) {
+        attempt->refused.size == 0 && attempt->state_failing_s == 0) {
         request.source_end = attempt->goal.end;
         request.complete_us = attempt->goal.stamp_us;
         attempt->goal = self->sight;
@@ -500,6 +512,8 @@ static int report(struct copy *self, bool has_compared)
     if (attempt->taken.size != 0) {
         buf_printf(&problem, "delete the groups of this site whose names the source also has:%s",
                    buf_text(&attempt->taken));
+    } else if (attempt->refused.size != 0) {
+        buf_set(&problem, buf_span(&attempt->refused));
     } else if (attempt->left_out.size != 0) {
         buf_printf(&problem,
                    "its dead letters are not copied: add '%s' to the mirror's --streams, "

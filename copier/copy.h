@@ -67,6 +67,7 @@ struct attempt {
     struct buf state_why;
     struct hash64 *groups; /* hashes of the groups that the copy has, with their settings */
     struct buf taken;      /* names of groups that cannot be copied, each after a space */
+    struct buf refused;    /* why this site has refused a group of the last state */
     struct buf left_out;   /* a dead-letter stream that the mirror does not copy */
     uint64_t still;        /* hash of the end and the positions, */
     uint64_t still_us;     /* and since when they have it */
@@ -174,7 +175,7 @@ bool settings_source_is_newer(const struct copy *self, struct span ours);
 int settings_remark_groups(const struct copy *self, struct buf *remarks);
 /* Create, change and delete groups, so that the copy has those of attempt.state. */
 int settings_apply_groups(struct copy *self);
-/* Has a group of this site the name of that group at the source? */
-bool settings_name_is_taken(const struct copy *self, struct span group);
+/* Has that call declared this group? Its name may be taken, or this site may have refused it. */
+bool settings_has_group(const struct copy *self, const struct source_group_view *group);
 
 #endif

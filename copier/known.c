@@ -54,7 +54,8 @@ void known_stored(struct copy *self, bool has_removed)
     struct attempt *attempt = &self->attempt;
     const struct source_state *state = &attempt->state;
     struct span previous = {0}; /* a large group has several parts */
-    attempt->known = attempt->taken.size == 0 ? state->mark : (struct state_mark_view){0};
+    bool has_all = attempt->taken.size == 0 && attempt->refused.size == 0;
+    attempt->known = has_all ? state->mark : (struct state_mark_view){0};
     attempt->known.removed = has_removed ? attempt->known.removed : 0;
     if (state->same_groups || state->mark.session == 0) {
         return;

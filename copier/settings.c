@@ -152,15 +152,30 @@ static int group_ensure(const struct copy *self, const struct source_group_view 
     return result;
 }
 
-bool settings_name_is_taken(const struct copy *self, struct span group)
+bool settings_has_group(const struct copy *self, const struct source_group_view *group)
 {
-    struct span rest = buf_span(&self->attempt.taken);
-    while (rest.size != 0) {
-        if (span_equal(str_take(&rest, ' '), group)) {
-            return true;
-        }
+    return hash64_get(self->attempt.groups, group_hash(group)) != NULL;
+}
+
+/* The next state tries it again. */
+static void group_skip(struct copy *self, const struct source_group_view *group)
+{
+    (void) hash64_remove(self->attempt.groups, group_hash(group)); /* only a set */
+}
+
+/* Returns 0 if the error concerns only this group. */
+static int group_refuse(struct copy *self, const struct source_group_view *group, int error)
+{
+    if (error != ERR_QUOTA && error != ERR_BAD_CONFIG && error != ERR_BAD_REQUEST &&
+        error != ERR_UNSUPPORTED && error != ERR_TOO_LARGE) {
+        return error;
     }
-    return false;
+    if (self->attempt.refused.size == 0) {
+        buf_printf(&self->attempt.refused, "group '%.*s' is not copied: %s at this site: %s",
+                   (int) group->name.size, group->name.data, err_name(error), rg_last_error(NULL));
+    }
+    group_skip(self, group);
+    return 0;
 }
 
 static bool is_unread(struct source_state *state, struct span group)
@@ -181,6 +196,7 @@ static int groups_change(struct copy *self, struct view_list groups, const struc
         (void) hash_put(unseen, list_item_view(*item).group, item);
     }
     buf_reset(&self->attempt.taken);
+    bool is_full = false;
     struct span previous = {0}; /* a large group has several parts */
     VIEW_EACH (source_group, group, groups) {
         if (result != 0 || span_equal(group.name, previous)) {
@@ -192,8 +208,13 @@ static int groups_change(struct copy *self, struct view_list groups, const struc
         if (item != NULL && !ours.copied) {
             buf_append_byte(&self->attempt.taken, ' ');
             buf_append(&self->attempt.taken, group.name);
+            group_skip(self, &group);
+        } else if (item == NULL && is_full) {
+            group_skip(self, &group);
         } else if (item == NULL || known == NULL || hash64_get(known, group_hash(&group)) == NULL) {
             result = group_ensure(self, &group, ours.version);
+            is_full |= result == ERR_QUOTA;
+            result = group_refuse(self, &group, result);
         }
     }
     const struct span *item = NULL;
@@ -261,7 +282,8 @@ int settings_apply_groups(struct copy *self)
     struct attempt *attempt = &self->attempt;
     struct view_list groups = source_state_view(buf_span(&attempt->state.groups)).groups;
     struct hash64 *known = attempt->groups;
-    bool is_same = known != NULL && attempt->taken.size == 0;
+    bool is_same = known != NULL && attempt->taken.size == 0 && attempt->refused.size == 0;
+    buf_reset(&attempt->refused);
     attempt->groups = hash64_new();
     buf_reset(&attempt->left_out);
     VIEW_EACH (source_group, group, groups) {

@@ -82,13 +82,13 @@ static int propose_copier(struct stream *stream, const struct copy_view *ask)
 }
 
 /* Groups come first, or the trim would be a gap for them. */
-static int propose_state(struct stream *stream, struct span bytes, const char **ret_detail)
+static int propose_state(struct stream *stream, struct span bytes, struct buf *detail)
 {
     struct source_state_view state = source_state_view(bytes);
     uint64_t index;
     int error = state.first_offset > RESTORE_OFFSET_MAX
                     ? ERR_BAD_REQUEST
-                    : groups_copy(stream->groups, state.groups, state.age_ms, &index, ret_detail);
+                    : groups_copy(stream->groups, state.groups, state.age_ms, &index, detail);
     error = error == 0 ? restore_propose_removed(stream, state.removed) : error;
     if (error == 0 && state.first_offset > stream->first_offset) {
         struct entry_trim_view trim = {.first_offset = state.first_offset, .skips = true};
@@ -163,11 +163,13 @@ void copy_request_handle(const struct request *request)
     const struct copy_view *ask = request->fields;
     struct answer_error refusal = check(stream, ask);
     uint64_t end = stream->next_proposed;
+    LOCAL_BUF(detail);
     if (refusal.error == 0) {
         refusal = refuse(stream->is_copy ? propose_copier(stream, ask) : 0, NULL);
     }
     if (refusal.error == 0 && ask->has_state) {
-        refusal.error = propose_state(stream, ask->state, &refusal.detail);
+        refusal.error = propose_state(stream, ask->state, &detail);
+        refusal.detail = detail.size != 0 ? buf_text(&detail) : NULL;
     } else if (refusal.error == 0 && ask->has_ids) {
         refusal.error = propose_ids(stream, ask->ids);
     } else if (refusal.error == 0 && ask->has_skip) {

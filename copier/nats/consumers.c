@@ -9,6 +9,9 @@ struct consumer {
     struct buf json; /* its last answer; empty: it is not copied */
     struct origin origin;
     uint64_t motion;
+    struct leftovers left;
+    uint64_t left_sum; /* of the facts for which they were found */
+    bool is_durable;
 };
 
 /* One call of consumers_add. */
@@ -19,7 +22,8 @@ struct census {
     bool is_alone;
     bool has_watchers;
     bool has_durable_down;
-    size_t nameless; /* watchers whose server is down, and whose name only `missing` has */
+    bool has_worker_down; /* an ephemeral one that acknowledges */
+    size_t ephemerals;    /* so many of the names in `missing` are known to be such */
 };
 
 void consumers_release(struct hash **all)
@@ -55,32 +59,44 @@ static bool has_client(const struct jet_object *info)
     return jet_number(info, "num_waiting") != 0 || jet_flag(info, "push_bound");
 }
 
-/* Servers and libraries name ephemeral consumers with 8 or 22 random characters. */
-static bool is_random_name(struct span name)
+/* Can a program come back to it after a move? */
+static bool is_durable(const struct jet_object *config)
 {
-    enum { SHORT_SIZE = 8, LONG_SIZE = 22 };
-    bool is_random = false;
-    for (struct span rest = name; rest.size != 0 && span_find(name, '-') == name.size;) {
-        struct span word = str_take(&rest, '_');
-        size_t capitals = 0;
-        for (size_t i = 1; i < word.size; i++) {
-            capitals += word.data[i] >= 'A' && word.data[i] <= 'Z';
-        }
-        is_random |=
-            ((word.size == SHORT_SIZE && word.size == name.size) || word.size == LONG_SIZE) &&
-            capitals != 0 && capitals != word.size - 1;
+    enum { BRIEF_MS = 300000 };
+    uint64_t idle_ms = jet_number(config, "inactive_threshold") / JET_NS_PER_MS;
+    return jet_text(config, "durable_name").size != 0 ||
+           (!is_watcher(config) && jet_text(config, "name").size != 0 &&
+            (idle_ms == 0 || idle_ms > BRIEF_MS));
+}
+
+/* For some minutes after a server has crashed, NATS tells only the names of its consumers. That of
+ * an ordered consumer ends with 22 random letters and digits, '_' and a serial number. */
+static bool is_ordered_name(struct span name)
+{
+    enum { RANDOM_SIZE = 22, CAPITALS_MIN = 6 };
+    struct span word = {0};
+    while (span_find(name, '_') < name.size) {
+        word = str_take(&name, '_');
     }
-    return is_random;
+    size_t capitals = 0;
+    size_t digits = 0;
+    for (size_t i = 0; i < word.size; i++) {
+        capitals += word.data[i] >= 'A' && word.data[i] <= 'Z';
+        digits += word.data[i] >= '0' && word.data[i] <= '9';
+    }
+    uint64_t serial;
+    return word.size == RANDOM_SIZE && span_find(word, '-') == word.size &&
+           capitals >= CAPITALS_MIN && digits != 0 && str_to_u64(name, &serial) == 0;
 }
 
 /* The position of a durable consumer must not be lost, so such a one stops a promotion. */
-static void leave_behind(struct census *self, struct span name, bool is_durable, const char *reason)
+static void leave_behind(struct census *self, struct span name, bool must_wait, const char *reason)
 {
     LOCAL_BUF(text);
     buf_printf(&text, "consumer '%.*s' is not copied: %s", (int) name.size, name.data, reason);
     remarks_add(&self->state->remarks, REMARK(LEFT_BEHIND), "%s", buf_text(&text));
     self->state->lacks_groups = true;
-    if (is_durable && self->state->problem.size == 0) {
+    if (must_wait && self->state->problem.size == 0) {
         buf_append(&self->state->problem, buf_span(&text));
     }
 }
@@ -159,6 +175,56 @@ static void remarks_make(struct census *self, struct consumer *one,
     }
 }
 
+/* A busy consumer is not examined: a promotion waits for it anyway. */
+static int leftovers_tell(struct census *self, struct consumer *one,
+                          const struct consumer_facts *facts, const struct position_found *found,
+                          struct buf *why)
+{
+    uint64_t motion = motion_of(self->reader, facts->info);
+    uint64_t sum = hash_bytes(jet_json(facts->info, "num_ack_pending"), motion + found->resumes);
+    if (one->motion != 0 && one->motion != motion) {
+        return 0;
+    }
+    int result = sum != one->left_sum
+                     ? position_find_leftovers(self->reader, facts, found, &one->left, why)
+                     : 0;
+    one->left_sum = result == 0 ? sum : 0;
+    if (one->left.has_passed_jobs && found->next < found->resumes && !found->may_have_given_up) {
+        remarks_add(&self->state->remarks, REMARK(REPEATS),
+                    "consumer '%s' will also get the stored jobs that it has passed at the source",
+                    buf_text(&one->name));
+    }
+    if (one->left.has_outside) {
+        LOCAL_BUF(text);
+        buf_printf(&text,
+                   "consumer '%s' would miss unacknowledged messages that its filter no longer "
+                   "matches: let it finish them, or widen the filter",
+                   buf_text(&one->name));
+        remarks_add(&self->state->remarks, REMARK(LEFT_BEHIND), "%s", buf_text(&text));
+        buf_set(&self->state->problem, buf_span(&text));
+    } else if (one->left.may_have_outside) {
+        remarks_add(&self->state->remarks, REMARK(CHANGED),
+                    "consumer '%s' will get only messages that match its current filter. If that "
+                    "was changed, let it finish its unacknowledged messages first",
+                    buf_text(&one->name));
+    }
+    return result;
+}
+
+/* Without a floor, a group begins where its settings say, even beyond the end. */
+static void floor_set(struct census *self, struct consumer *one, const struct jet_object *config,
+                      uint64_t next, struct source_group_view *group)
+{
+    uint64_t end = self->reader->end;
+    group->has_floor = next <= end || next != jet_number(config, "opt_start_seq");
+    group->floor = group->has_floor ? min_u64(next, end) - 1 : 0;
+    if (group->has_floor && next > end) {
+        remarks_add(&self->state->remarks, REMARK(CHANGED),
+                    "consumer '%s' is beyond the end of the stream, but will get all new messages",
+                    buf_text(&one->name));
+    }
+}
+
 static int group_add(struct census *self, struct consumer *one, struct buf *why)
 {
     struct reader *reader = self->reader;
@@ -180,6 +246,7 @@ static int group_add(struct census *self, struct consumer *one, struct buf *why)
                                    self->is_alone};
     struct position_found found = {0};
     int result = position_find(reader, &facts, &one->origin, &found, why);
+    result = result == 0 ? leftovers_tell(self, one, &facts, &found, why) : result;
     if (result != 0) {
         return result;
     }
@@ -195,9 +262,9 @@ static int group_add(struct census *self, struct consumer *one, struct buf *why)
         jet_dead_append(&spec, buf_span(&queue));
     }
     jet_group_name(&name, buf_span(&one->name));
-    VIEW_WRITE(&self->state->groups, source_state,
-               WITH_MESSAGE(groups, source_group, .name = buf_span(&name), .spec = buf_span(&spec),
-                            WITH(floor, min_u64(found.next, reader->end) - 1)));
+    struct source_group_view group = {.name = buf_span(&name), .spec = buf_span(&spec)};
+    floor_set(self, one, &config, found.next, &group);
+    VIEW_WRITE(&self->state->groups, source_state, .groups_view = &group);
     return 0;
 }
 
@@ -211,8 +278,9 @@ static int item_add(struct census *self, struct span json, struct buf *why)
     bool is_down = jet_text(&info, "name").size == 0;
     struct span name = jet_text(is_down ? &config : &info, "name");
     if (name.size == 0 || (is_down && !is_watcher(&config))) {
-        self->has_durable_down |= jet_text(&config, "durable_name").size != 0;
-        self->nameless += is_watcher(&config);
+        self->has_durable_down |= is_durable(&config);
+        self->has_worker_down |= !is_durable(&config) && !is_watcher(&config);
+        self->ephemerals += !is_durable(&config);
         return 0;
     }
     if (hash_get(self->reader->consumers, name) != NULL) {
@@ -220,6 +288,7 @@ static int item_add(struct census *self, struct span json, struct buf *why)
     }
     struct consumer *one = consumer_keep(self, name);
     buf_reset(&one->json);
+    one->is_durable = is_durable(&config);
     if (is_watcher(&config)) {
         self->has_watchers |= has_client(&info) && !span_begins_with(name, span_of(OWN_CONSUMER));
         return 0;
@@ -245,8 +314,8 @@ static int missing_add(struct census *self, struct span name, struct buf *unknow
         return 0;
     }
     struct consumer *one = consumer_keep(self, name);
+    self->ephemerals -= self->ephemerals != 0 && !one->is_durable;
     if (one->json.size == 0) {
-        self->nameless -= self->nameless != 0;
         return 0;
     }
     self->state->motion++; /* so a promotion outwaits an election */
@@ -283,10 +352,12 @@ int consumers_add(struct reader *self, struct span items, struct span missing,
         result = missing_add(&census, str_take(&missing, '\0'), &unknown, why);
     }
     struct span rest = buf_span(&unknown);
-    for (bool matters = count_of(rest) > census.nameless; matters && rest.size != 0;) {
+    bool is_in_doubt = count_of(rest) > census.ephemerals;
+    while ((is_in_doubt || census.has_worker_down) && rest.size != 0) {
         struct span name = str_take(&rest, '\0');
         state->motion++;
-        leave_behind(&census, name, census.has_durable_down || !is_random_name(name), SILENT);
+        leave_behind(&census, name,
+                     is_in_doubt && (census.has_durable_down || !is_ordered_name(name)), SILENT);
     }
     if (census.has_watchers) {
         remarks_add(&state->remarks, REMARK(IN_USE),

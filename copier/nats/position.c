@@ -7,6 +7,8 @@
 enum {
     CLOCKS_DIFFER_US = 1000000, /* between the servers of a cluster */
     PAGE_BYTES = 1 << 20,
+    COUNTED_MAX = 1024,
+    COUNTED_BYTES_MAX = 4 << 20,
     STRIDE_MIN = 1024,
     STRIDE_MAX = 1 << 20,
 };
@@ -106,13 +108,14 @@ static int start_search(struct reader *self, const struct consumer_facts *facts,
     struct span policy = jet_text(facts->config, "deliver_policy");
     bool is_last = span_is(policy, "last");
     bool is_by_time = span_is(policy, "by_start_time");
-    if (!is_last && !is_by_time && !span_is(policy, "new")) {
+    uint64_t wanted = jet_number(facts->config, "opt_start_seq");
+    if (wanted == 0 && !is_last && !is_by_time && !span_is(policy, "new")) {
         origin->start = 1;
         return 0;
     }
     uint64_t end = min_u64(api_number(info, "delivered", "stream_seq") + 1, self->end);
     uint64_t latest = end - min_u64(end, jet_number(info, "num_ack_pending")) + is_last;
-    bool has_time = is_by_time || self->keeps_created;
+    bool has_time = is_by_time || (self->keeps_created && wanted == 0);
     uint64_t low = self->first;
     int result = has_time ? search_time(self, info, facts->config, &low, latest + 1, why) : 0;
     if (result == 0 && has_time && low <= latest) {
@@ -120,7 +123,12 @@ static int start_search(struct reader *self, const struct consumer_facts *facts,
         origin->is_start_early = jet_json(info, "cluster").size != 0 && !is_by_time;
         return 0;
     }
-    return result == 0 ? start_count(self, facts, end, origin, why) : result;
+    result = result == 0 ? start_count(self, facts, end, origin, why) : result;
+    if (wanted != 0 && origin->start >= wanted) {
+        origin->start = wanted;
+        origin->is_start_early = false;
+    }
+    return result;
 }
 
 /* With last_per_subject, tell the gateway where the list of last messages ends. A restart of
@@ -141,7 +149,7 @@ static int until_search(struct reader *self, const struct consumer_facts *facts,
         origin->until == 0 ? search_time(self, info, facts->config, &until, self->end, why) : 0;
     origin->until = result == 0 ? until : 0;
     bool is_trusted = self->keeps_created && (jet_number(&delivered, "consumer_seq") == 0 ||
-                                                  jet_text(&delivered, "last_active").size != 0);
+                                              jet_text(&delivered, "last_active").size != 0);
     if (until > found->next) {
         found->until = is_trusted ? until : 0;
         found->may_get_replaced = !is_trusted;
@@ -150,9 +158,10 @@ static int until_search(struct reader *self, const struct consumer_facts *facts,
 }
 
 /* A queue keeps a given-up message, but the floor passes it. NATS counts it as redelivered, unless
- * max_deliver is 1. Other messages below the floor are kept for other consumers. */
-static void given_up_keep(const struct reader *self, const struct consumer_facts *facts,
-                          struct position_found *found)
+ * max_deliver is 1. An interest stream keeps other messages below the floor for other consumers.
+ * In a work queue, whatever is stored is unfinished. */
+static void unfinished_keep(const struct reader *self, const struct consumer_facts *facts,
+                            struct position_found *found)
 {
     uint64_t retention = stream_spec_view(buf_span(&self->spec)).retention;
     uint64_t redelivered = jet_number(facts->info, "num_redelivered");
@@ -164,9 +173,10 @@ static void given_up_keep(const struct reader *self, const struct consumer_facts
     bool has_limit = jet_may_give_up(facts->config);
     bool has_sign = has_limit ? redelivered != 0 || jet_number(facts->config, "max_deliver") == 1
                               : redelivered > jet_number(facts->info, "num_ack_pending");
-    if (has_sign || (has_limit && !is_shared)) {
-        found->may_have_given_up =
-            (has_sign || facts->filter.size == 0) && stream_kept(self, first, found->next) != 0;
+    if (has_sign || (has_limit && !is_shared) ||
+        retention == RAILGUN__STREAM_SPEC__RETENTION__ACKED) {
+        found->may_have_given_up = (has_sign || (has_limit && facts->filter.size == 0)) &&
+                                   stream_kept(self, first, found->next) != 0;
         found->next = first;
     }
 }
@@ -181,16 +191,66 @@ int position_find(struct reader *self, const struct consumer_facts *facts, struc
     }
     bool has_pending = jet_number(info, "num_ack_pending") != 0;
     uint64_t floor = api_number(info, has_pending ? "ack_floor" : "delivered", "stream_seq");
-    struct position_found found = {
-        .next = max_u64(floor + 1, jet_number(facts->config, "opt_start_seq"))};
+    /* Older servers move a start beyond the end back to the end. */
+    uint64_t start = jet_number(facts->config, "opt_start_seq");
+    bool is_obeyed =
+        self->keeps_created && api_number(info, "delivered", "stream_seq") + 1 >= start;
+    struct position_found found = {.next = max_u64(floor + 1, is_obeyed ? start : 0)};
     int result = 0;
     if (found.next == 1 && has_pending) {
         result = origin->start == 0 ? start_search(self, facts, origin, why) : 0;
         found.next = origin->start;
         found.may_start_early = origin->is_start_early;
     }
-    given_up_keep(self, facts, &found);
+    found.resumes = found.next;
+    unfinished_keep(self, facts, &found);
     result = result == 0 ? until_search(self, facts, origin, &found, why) : result;
     *ret_found = found;
+    return result;
+}
+
+/* Of the stored messages in a range. If those are too many to read, neither counts them. */
+struct tally {
+    uint64_t matches, others;
+};
+
+static int tally_make(struct reader *self, struct span matchers, uint64_t at, uint64_t end,
+                      struct tally *ret_tally, struct buf *why)
+{
+    uint64_t kept = stream_kept(self, at, end);
+    if (matchers.size == 0 || kept == 0 || kept > COUNTED_MAX ||
+        kept * (self->bytes / max_u64(self->messages, 1)) > COUNTED_BYTES_MAX) {
+        *ret_tally = (struct tally){.matches = matchers.size == 0 ? kept : 0};
+        return 0;
+    }
+    LOCAL_BUF(offsets);
+    struct key_filter *filter = key_filter_new(matchers);
+    int result = matches_list(self, filter, at, end, &offsets, why);
+    key_filter_destroy(&filter);
+    uint64_t matches = offsets.size / sizeof(at);
+    *ret_tally = (struct tally){matches, max_u64(stream_kept(self, at, end), matches) - matches};
+    return result;
+}
+
+int position_find_leftovers(struct reader *self, const struct consumer_facts *facts,
+                            const struct position_found *found, struct leftovers *ret_left,
+                            struct buf *why)
+{
+    const struct jet_object *info = facts->info;
+    uint64_t pending = jet_number(info, "num_ack_pending");
+    uint64_t at = found->resumes;
+    uint64_t end = pending != 0 ? max_u64(api_number(info, "delivered", "stream_seq") + 1, at) : at;
+    struct tally passed = {0};
+    struct tally open = {0};
+    int result = tally_make(self, facts->filter, found->next, at, &passed, why);
+    result = result == 0 ? tally_make(self, facts->filter, at, end, &open, why) : result;
+    uint64_t sent = api_number(info, "delivered", "consumer_seq");
+    sent -= min_u64(sent, api_number(info, "ack_floor", "consumer_seq") +
+                              jet_number(info, "num_redelivered"));
+    *ret_left =
+        (struct leftovers){.has_passed_jobs = passed.matches != 0,
+                           .may_have_outside = open.matches < min_u64(max_u64(sent, pending),
+                                                                      stream_kept(self, at, end)),
+                           .has_outside = open.others != 0 && open.others + pending > end - at};
     return result;
 }

@@ -146,8 +146,9 @@ struct origin {
     bool is_start_early; /* `start` may be before the true one */
 };
 struct position_found {
-    uint64_t next;  /* it has finished all messages below this one */
-    uint64_t until; /* JET_SETTING_UNTIL; 0: none */
+    uint64_t next;    /* it has finished all messages below this one */
+    uint64_t resumes; /* where nats-server would: `next`, or later */
+    uint64_t until;   /* JET_SETTING_UNTIL; 0: none */
     bool may_start_early, may_get_replaced, may_have_given_up;
 };
 struct consumer_facts {
@@ -157,6 +158,17 @@ struct consumer_facts {
 };
 int position_find(struct reader *self, const struct consumer_facts *facts, struct origin *origin,
                   struct position_found *ret_found, struct buf *why);
+
+/* What an earlier filter of a consumer has left. NATS tells only the current one. */
+struct leftovers {
+    bool has_passed_jobs;  /* they match now, but lie below its floor */
+    bool may_have_outside; /* unacknowledged messages that no longer match */
+    bool has_outside;      /* that is certain */
+};
+/* It reads messages, so keep the result for as long as the consumer stands still. */
+int position_find_leftovers(struct reader *self, const struct consumer_facts *facts,
+                            const struct position_found *found, struct leftovers *ret_left,
+                            struct buf *why);
 
 /* --- consumers.c --- */
 /* Add the groups, remarks, problem and motion for the results of api_list. */

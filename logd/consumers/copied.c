@@ -6,7 +6,7 @@
 #include "logd/group/copied.h"
 #include "logd/stream/body.h"
 
-enum { STATE_BYTES_MAX = 1 << 30 };
+enum { STATE_BYTES_MAX = 1 << 30, NAME_SHOWN_MAX = 255 };
 
 /* Write the CopiedGroup for the log, from the one that another cluster has sent. */
 static void part_from_state(struct groups *self, struct span state, uint64_t age_ms,
@@ -36,15 +36,40 @@ static int part_from_floor(struct groups *self, const struct source_group_view *
     int error = 0;
     LOCAL_BUF(state);
     if (source->has_floor) {
+        error = floor < self->stream->next_proposed ? 0 : ERR_BAD_REQUEST;
         VIEW_WRITE(&state, group_state,
                    WITH_MESSAGE(note, group_note, WITH(text, source->note), WITH(floor, floor),
                                 WITH(settled, floor)));
     } else if (start_of_spec(spec, &start) == 0) {
+        start.allow_future = true;
         error = groups_start_floor(self, &start, START_GAP_FIRST, &floor);
     }
     VIEW_WRITE(&state, group_state, WITH(floor, floor));
     VIEW_WRITE(out, copied_group, .sum = hash_bytes(buf_span(&state), 0), .part = buf_span(&state));
     return error;
+}
+
+/* A group may start or seek beyond the end, but no message there can be pending. */
+static bool has_pending_from(const struct group_state *state, uint64_t end)
+{
+    struct range acked;
+    return state->delivered >= max_u64(end, state->floor + 1) &&
+           (!ranges_find(state->acked, end, &acked) || acked.last < state->delivered);
+}
+
+/* A patch alone does not tell that. */
+static bool patch_leaves_pending(const struct group_state *state, struct span part, uint64_t end)
+{
+    struct group_state trial;
+    LOCAL_BUF(bytes);
+    group_state_encode(state, &bytes);
+    if (group_state_decode(&trial, buf_span(&bytes)) != 0) {
+        return true;
+    }
+    group_copied_apply(&trial, part);
+    bool has_pending = has_pending_from(&trial, end);
+    group_state_release(&trial);
+    return has_pending;
 }
 
 /* Returns 0 if the group needs this part, 1 if it has it, or an error. */
@@ -68,8 +93,12 @@ static int part_check(const struct groups *self, const struct group_state *state
     if (group_copied_join(state, &part, &whole) != 0) {
         return ERR_BAD_REQUEST;
     }
+    uint64_t end = self->stream->next_proposed;
+    bool is_ahead = part.is_patch && max_u64(whole.delivered, state->delivered) >= end
+                        ? patch_leaves_pending(state, bytes, end)
+                        : has_pending_from(&whole, end);
     /* Epochs must never wrap round: readers of the log refuse the epoch 0. */
-    bool is_ahead = whole.delivered >= self->stream->next_proposed || whole.epoch.epoch > INT64_MAX;
+    is_ahead |= whole.epoch.epoch > INT64_MAX;
     group_state_release(&whole);
     return is_ahead ? ERR_BAD_REQUEST : 0;
 }
@@ -109,7 +138,7 @@ static int copy_group(struct groups *self, const struct known_group *group,
 }
 
 int groups_copy(struct groups *self, struct view_list groups, uint64_t age_ms, uint64_t *index,
-                const char **ret_detail)
+                struct buf *detail)
 {
     struct known_group *all = groups_known(self);
     struct hash *by_name = hash_new();
@@ -121,11 +150,13 @@ int groups_copy(struct groups *self, struct view_list groups, uint64_t age_ms, u
     }
     VIEW_EACH (source_group, source, groups) {
         const struct known_group *group = hash_get(by_name, source.name);
-        error = group != NULL ? copy_group(self, group, &source, age_ms, index) : ERR_AGAIN;
-        if (error != 0) {
-            *ret_detail = group != NULL ? "the position of a group cannot be taken"
-                                        : "a group is not known as a copied one";
-            break;
+        int result = group != NULL ? copy_group(self, group, &source, age_ms, index) : ERR_AGAIN;
+        if (result != 0 && (error == 0 || error == ERR_BAD_REQUEST)) {
+            error = result;
+            buf_reset(detail);
+            buf_printf(detail, "the position of group '%.*s' cannot be taken%s",
+                       (int) min_u64(source.name.size, NAME_SHOWN_MAX), source.name.data,
+                       group != NULL ? "" : ": it is not known as a copied one");
         }
     }
     hash_destroy(&by_name);

@@ -154,9 +154,10 @@ void groups_append_freeze(const struct groups *self, struct buf *item);
 uint64_t groups_settings_sum(const struct groups *self);
 /* Propose the positions of these SourceGroups for the copied groups of the same names. Each entry
  * sets *index. Returns 0; ERR_AGAIN: repeat the call later; ERR_DIFFERS: an earlier part of a group
- * is missing; or another error. `age_ms` is as in SourceState. */
+ * is missing; or another error. `age_ms` is as in SourceState. A group that fails stops no other,
+ * and `detail` names it. After ERR_BAD_REQUEST, all valid positions were proposed. */
 int groups_copy(struct groups *self, struct view_list groups, uint64_t age_ms, uint64_t *index,
-                const char **ret_detail);
+                struct buf *detail);
 
 /* Requests from the bus (bus.proto). Each sends its own answer, now or when its entry is
  * applied. */

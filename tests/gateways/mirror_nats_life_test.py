@@ -177,13 +177,27 @@ def test_positions_are_copied_while_a_server_is_down(new: Node) -> None:
         consumer(old, "three.billing")
         publish(old, "three", "abc")
         work(old, "three.billing", "+ACK", "+ACK")
-        config = {"name": "aB3dE5gH", "ack_policy": "none", "inactive_threshold": 3600 * SECOND}
+        ordered = "aB3dE5gHiJ7LmN9pQrStUv_1"
+        config = {"name": ordered, "ack_policy": "none", "inactive_threshold": 3600 * SECOND}
         info = old.api("CONSUMER.CREATE.three", {"stream_name": "three", "config": config})
-        servers[int(info["cluster"]["leader"])].close()
-        mirror(new, "three", ",".join(addresses))
+        down = info["cluster"]["leader"]
+
+        def place_worker() -> bool:
+            old.api("CONSUMER.DELETE.other.myWorker")
+            consumer(old, "other.myWorker", num_replicas=1)
+            return bool(old.api("CONSUMER.INFO.other.myWorker")["cluster"]["leader"] == down)
+
+        stream(old, "other", num_replicas=3)
+        wait_for(place_worker)
+        servers[int(down)].close()
+        for name in "three", "other":
+            mirror(new, name, ",".join(addresses))
         wait_for(lambda: copy.api("CONSUMER.INFO.three.billing").get("num_pending") == 1)
         wait_for(lambda: "stopped" not in attempt(new, "mirror", "info", "three"))
-        assert "'aB3dE5gH' is not copied" in attempt(new, "mirror", "info", "three")
+        assert f"'{ordered}' is not copied" in attempt(new, "mirror", "info", "three")
+        command = "mirror", "info", "other", "-o", "json"
+        wait_for(lambda: "'myWorker'" in str(json.loads(new.adminctl(*command))["problem"]))
+    new.adminctl("mirror", "delete", "other", "--yes", "other")
     new.adminctl("mirror", "delete", "three", "--yes", "three")
 
 

@@ -139,7 +139,7 @@ static struct group_state_view group_in(struct source_state_view state)
 static int copy(struct source_state_view state)
 {
     uint64_t index = 0;
-    const char *detail = NULL;
+    LOCAL_BUF(detail);
     int error = groups_copy(led()->groups, state.groups, state.age_ms, &index, &detail);
     rig_settle();
     return error != 0 ? error : index != 0;
@@ -483,6 +483,41 @@ TEST(copied_group_takes_a_floor_but_a_local_one_does_not)
         copy_group((struct source_group_view){.name = span_of("group-71"), .floor = 2}), ERR_AGAIN);
     groups_trim(led()->groups, 5);
     ck_assert(group()->floor == 4 && group()->gap_records == 0);
+}
+
+TEST(copied_group_may_be_beyond_the_end_with_nothing_pending_there)
+{
+    publish_four();
+    become_copy(PLAIN);
+    const struct group_state_view pending = {.floor = 2, .delivered = 9};
+    const struct group_state_view ahead = {.floor = 9};
+    const struct group_state_view uncovered = {
+        WITH_MESSAGE(windows, offset_range, .first = 7, .last = 7)};
+    const struct copied_group_view whole = {.sum = 1};
+    const struct copied_group_view patch = {.sum = 2, .is_patch = true};
+    ck_assert_int_eq(copy_state(pending, whole), ERR_BAD_REQUEST);
+    ck_assert_int_eq(copy_state(ahead, whole), 1);
+    ck_assert_int_eq(copy_state(uncovered, patch), ERR_BAD_REQUEST);
+    ck_assert_int_eq(copy_state((struct group_state_view){.delivered = 9}, patch), 1);
+    fail_over(false);
+    ck_assert_uint_eq(group()->floor, 9);
+}
+
+TEST(copied_group_that_fails_is_named_and_stops_no_other)
+{
+    publish_four();
+    become_copy(PLAIN);
+    uint64_t index;
+    LOCAL_BUF(state);
+    LOCAL_BUF(detail);
+    VIEW_WRITE(&state, source_state, WITH_MESSAGE(groups, source_group, NAME, .floor = 5));
+    VIEW_WRITE(&state, source_state, WITH_MESSAGE(groups, source_group, .name = span_of("odd")));
+    VIEW_WRITE(&state, source_state, WITH_MESSAGE(groups, source_group, NAME, .floor = 2));
+    struct view_list groups = source_state_view(buf_span(&state)).groups;
+    ck_assert_int_eq(groups_copy(led()->groups, groups, 0, &index, &detail), ERR_AGAIN);
+    rig_settle();
+    ck_assert_ptr_nonnull(strstr(buf_text(&detail), "'odd'"));
+    ck_assert_uint_eq(group()->floor, 2);
 }
 
 TEST(copied_group_changes_only_with_its_last_part)
