@@ -512,7 +512,7 @@ static int report(struct copy *self, bool has_compared)
     if (attempt->taken.size != 0) {
         buf_printf(&problem, "delete the groups of this site whose names the source also has:%s",
                    buf_text(&attempt->taken));
-    } else if (attempt->refused.size != 0) {
+    } else if (attempt->refused.size != 0 && attempt->needs.problem.size == 0) {
         buf_set(&problem, buf_span(&attempt->refused));
     } else if (attempt->left_out.size != 0) {
         buf_printf(&problem,

@@ -47,10 +47,11 @@ def test_a_job_comes_again_if_its_dead_letter_was_not_copied(node: Node) -> None
     east.do("stream ensure jobs --retention acked --remove-acked")
     east.do("group ensure jobs g --dlq dead")
     east.do("pub jobs precious")
-    west.do("stream ensure dead")
+    west.do("stream ensure dead --set dedup.mode=optional")
     west.do("stream freeze dead")
     assert "taken" in west.error(f"mirror ensure m --from {east.url} --secret-file -", east.secret)
     west.wait("jobs", end=2)
+    wait_for(lambda: not west.error("group info jobs g"))
     east.do("consume jobs -g g -n 1 --reject")
     east.do("pub jobs next")
     assert "copy of 'dead'" in west.wait("jobs", end=3, state="stopped")["problem"]
