@@ -14,8 +14,8 @@ void mirror_remarks_add(struct buf *all, uint32_t kind, struct span stream, stru
 void mirror_remarks_of_mirror(struct ctl *ctl, const struct list_item_view *item, struct buf *all);
 /* Add those of each copy in a ListOk. */
 void mirror_remarks_of_copies(struct ctl *ctl, struct span copies, struct buf *all);
-/* Add what this site knows of these copies: their deleted forerunners, pushes without a secret, and perhaps the groups that
- * may get messages again after a forced promotion. Returns an exit code. */
+/* Add what this site knows of these copies: their deleted forerunners, pushes without a secret, and
+ * perhaps the groups that may get messages again after a forced promotion. Returns an exit code. */
 int mirror_remarks_of_site(struct ctl *ctl, struct span copies, bool may_be_forced,
                            struct buf *all);
 

@@ -37,7 +37,7 @@ def freezing(site: Site, stream: str, waits_for: str) -> Iterator[None]:
     """The freeze must wait until the block has run."""
     command = site.node.command("stream", "freeze", stream)
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as freeze:
-        assert freeze.stderr and waits_for in freeze.stderr.readline().decode()
+        assert freeze.stderr and any(waits_for in line.decode() for line in freeze.stderr)
         yield
         assert freeze.wait(PATIENCE) == 0
 
