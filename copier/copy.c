@@ -66,12 +66,11 @@ bool copy_has_fellow(const struct copy *self, struct span stream)
     if (is_chosen || self->sight.job == JOB_PLAN) {
         return is_chosen;
     }
-    VIEW_WRITE(&body, describe, .kind = RAILGUN__KIND__KIND_STREAM, .name = stream);
-    int result = SITE_ASK(self->mirror->home, DESCRIBE, &body);
+    struct stream_info_view info;
+    int result = site_describe(self->mirror->home, stream, &body, &info);
     if (result != 0) { /* in doubt, the groups wait for it */
         return result != ERR_NOT_FOUND && result != ERR_STREAM_DELETED && result != ERR_DENIED;
     }
-    struct stream_info_view info = stream_info_view(describe_ok_view(buf_span(&body)).stream);
     return span_equal(copy_info_view(info.copy).mirror, self->mirror->name);
 }
 

@@ -33,15 +33,6 @@ void outdated_renew(struct copy *self)
     }
 }
 
-/* The StreamSpec of a stream at this site, in `room`; empty if it is not known. */
-static struct span spec_here(const struct copy *self, struct span stream, struct buf *room)
-{
-    VIEW_WRITE(room, describe, .kind = RAILGUN__KIND__KIND_STREAM, .name = stream);
-    return SITE_ASK(self->mirror->home, DESCRIBE, room) == 0
-               ? stream_info_view(describe_ok_view(buf_span(room)).stream).spec
-               : span_of("");
-}
-
 static bool share_subjects(struct span spec, struct span other_spec)
 {
     struct span others = stream_spec_view(other_spec).subjects;
@@ -66,8 +57,10 @@ void outdated_name_rival(struct copy *self)
     }
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&listed)).items) {
         LOCAL_BUF(room);
+        struct stream_info_view rival;
         if (item.copy_of.size != 0 && copy_info_view(item.copy).orphaned &&
-            share_subjects(spec, spec_here(self, item.name, &room))) {
+            site_describe(self->mirror->home, item.name, &room, &rival) == 0 &&
+            share_subjects(spec, rival.spec)) {
             buf_reset(&self->why);
             buf_printf(&self->why,
                        "its subjects overlap with those of '%.*s', which the source no longer has: "

@@ -59,6 +59,16 @@ int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, s
     return result;
 }
 
+int site_describe(struct rg_client *client, struct span stream, struct buf *room,
+                  struct stream_info_view *ret_info)
+{
+    VIEW_WRITE(room, describe, .kind = RAILGUN__KIND__KIND_STREAM, .name = stream);
+    int result = SITE_ASK(client, DESCRIBE, room);
+    *ret_info =
+        stream_info_view(result == 0 ? describe_ok_view(buf_span(room)).stream : span_of(""));
+    return result;
+}
+
 int site_list_all(struct rg_client *client, struct list_view request, struct buf *out)
 {
     LOCAL_BUF(after);

@@ -15,6 +15,10 @@ int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct
 /* The same for many requests at once. Returns the first error. */
 int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, size_t count);
 
+/* *ret_info points into the empty buffer `room`. */
+int site_describe(struct rg_client *client, struct span stream, struct buf *room,
+                  struct stream_info_view *ret_info);
+
 /* Append all pages of the answer, as one ListOk. */
 int site_list_all(struct rg_client *client, struct list_view request, struct buf *out);
 /* Append a ListOk with all groups of the stream. Without a stream: all streams, with counts. */
