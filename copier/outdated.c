@@ -5,27 +5,51 @@
 #include "common/run/log.h"
 #include "copier/copy.h"
 
+/* Has the source ended the copied stream on purpose? */
+static int ask_if_ended(const struct copy *self, bool *ret_has_ended)
+{
+    const struct mirror *mirror = self->mirror;
+    struct span spec = buf_span(&self->attempt.info.spec);
+    LOCAL_BUF(room);
+    *ret_has_ended = false;
+    if (stream_spec_view(spec).restoring || stream_spec_view(spec).restored_end != 0) {
+        return 0;
+    }
+    if (mirror->type->is_railgun) {
+        return mirror->type->find_deleted(mirror->source, self->name, self->info.source_id,
+                                          ret_has_ended, &room);
+    }
+    if (!jet_claims_memory(spec)) {
+        return 0;
+    }
+    /* A stream that NATS keeps in memory is meant to begin again when its servers restart. */
+    struct stream_info_view ours;
+    int result = site_describe(mirror->home, span_of(self->name), &room, &ours);
+    *ret_has_ended = result == 0 && jet_claims_memory(ours.spec);
+    return result;
+}
+
 void outdated_renew(struct copy *self)
 {
     const struct mirror *mirror = self->mirror;
-    struct stream_spec_view spec = stream_spec_view(buf_span(&self->attempt.info.spec));
-    LOCAL_BUF(why);
     LOCAL_BUF(body);
-    /* Without records, a copy from Railgun still has message IDs and lists of dead letters. */
-    int result =
-        self->sight.empty_end == self->next && (self->next == 1 || !self->mirror->type->is_railgun);
-    if (result == 0 && mirror->type->has_deleted != NULL && !spec.restoring &&
-        spec.restored_end == 0) {
-        result = mirror->type->has_deleted(mirror->source, self->name, self->info.source_id, &why);
+    if (self->info.diverged) { /* whatever the source has deleted since, it was not all of this */
+        return;
     }
-    if (result <= 0) {
-        self->has_diverged = result == 0;
+    /* Without records, a copy from Railgun still has message IDs and lists of dead letters. */
+    bool may_go =
+        self->sight.empty_end == self->next && (self->next == 1 || !self->mirror->type->is_railgun);
+    if (!may_go && ask_if_ended(self, &may_go) != 0) {
+        self->has_diverged = false;
+        return;
+    }
+    if (!may_go) {
         return;
     }
     VIEW_WRITE(&body, delete, .kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(self->name),
                .stream_id = uuid_span(&self->sight.id), .copy_of = mirror->name,
                .reads_unconfirmed = true);
-    result = SITE_ASK(mirror->home, DELETE, &body);
+    int result = SITE_ASK(mirror->home, DELETE, &body);
     self->has_diverged = result == ERR_DENIED; /* below level 5 */
     if (result == 0) {
         log_warn("a copy cannot follow its source", "stream=%s action=\"it is copied anew\"",

@@ -128,9 +128,9 @@ struct source_type {
     int (*list)(struct source *source, struct source_list *list, struct buf *why);
     /* Only Railgun: the connection of the last `list`, and its whole ListOk. */
     struct rg_client *(*listed)(struct source *source, struct span *ret_list);
-    /* Optional. Returns 1 if the source proves that the stream with this name and ID was meant to
-     * end: a user has deleted it, or it is kept only in memory. Else 0, or an error. */
-    int (*has_deleted)(struct source *source, const char *name, struct span id, struct buf *why);
+    /* Only Railgun: can it still undelete the stream with this name and ID? */
+    int (*find_deleted)(struct source *source, const char *name, struct span id, bool *ret_is_found,
+                        struct buf *why);
 
     /* There may be thousands of readers, so one that is not read must cost next to nothing. */
     int (*open)(struct source *source, const char *name, struct reader **ret_reader,

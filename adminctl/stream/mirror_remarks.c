@@ -86,6 +86,8 @@ static void advise(const struct ctl *ctl, const struct list_item_view *item, str
     } else if (copy.diverged) {
         buf_append_text(&text, "to get all that the source has now, run ");
         advise_deleting(&text, ctl, item);
+    }
+    if (item->copy_of.size != 0 && copy.diverged) {
         buf_append_text(
             &text, ". If the source has lost data, promote this copy with --accept-loss instead");
     }

@@ -143,29 +143,11 @@ static int reader_state(struct reader *self, uint64_t since_us, struct source_st
     return result == 0 ? motion_note(self, ret_state, why) : result;
 }
 
-/* A stream in memory is meant to begin again when its servers restart. */
-static int stream_is_in_memory(struct source *source, const char *name, struct span id,
-                               struct buf *why)
-{
-    (void) id;
-    LOCAL_OBJECT(info);
-    LOCAL_OBJECT(config);
-    LOCAL_BUF(shown);
-    jet_show_name(&shown, span_of(name), false);
-    int result = api_ask(source->connection, "STREAM.INFO.", buf_text(&shown), "", &info, why);
-    if (result != 0) {
-        return result;
-    }
-    return jet_answer_read(&config, jet_json(&info, "config")) &&
-           span_is(jet_text(&config, "storage"), "memory");
-}
-
 int main(int argc, char **argv)
 {
     static const struct source_type type = {.threads = THREADS,
                                             .connect = connection_open,
                                             .list = streams_list,
-                                            .has_deleted = stream_is_in_memory,
                                             .open = reader_open,
                                             .close = reader_close,
                                             .connection = reader_connection,

@@ -182,15 +182,15 @@ static struct rg_client *railgun_listed(struct source *self, struct span *ret_li
     return self->lister;
 }
 
-static int railgun_has_deleted(struct source *self, const char *name, struct span id,
-                               struct buf *why)
+static int railgun_find_deleted(struct source *self, const char *name, struct span id,
+                                bool *ret_is_found, struct buf *why)
 {
     LOCAL_BUF(body);
     VIEW_WRITE(&body, list, .kind = RAILGUN__KIND__KIND_STREAM, .prefix = span_of(name),
                .deleted = true, .limit = UINT32_MAX);
     int result = explain(SITE_ASK(self->usual.client, LIST, &body), why);
     VIEW_EACH (list_item, item, list_ok_view(result == 0 ? buf_span(&body) : span_of("")).items) {
-        result |= span_equal(item.stream_id, id);
+        *ret_is_found |= span_equal(item.stream_id, id);
     }
     return result;
 }
@@ -464,7 +464,7 @@ int main(int argc, char **argv)
                                             .connect = railgun_connect,
                                             .list = railgun_list,
                                             .listed = railgun_listed,
-                                            .has_deleted = railgun_has_deleted,
+                                            .find_deleted = railgun_find_deleted,
                                             .open = railgun_open,
                                             .close = railgun_close,
                                             .connection = railgun_connection,

@@ -58,6 +58,23 @@ def test_a_wrong_source_is_a_problem_and_replaces_no_drained_copy(node: Node) ->
     west.do("mirror promote m --accept-loss")
 
 
+def test_a_copy_that_has_diverged_is_never_replaced(node: Node) -> None:
+    east, west = mirrored(node, "once", "a", "b")
+    records = west.records("a")
+    other = Site(node, "other")
+    other.do("stream ensure a")
+    ensure(other, west, "")
+    west.wait("a", state="diverged")
+    east.do("stream delete a --yes a")
+    ensure(east, west, "")
+    west.wait("a", state="orphaned")
+    assert "If the source has lost data" in west.do("mirror info m")
+    east.do("stream ensure a")
+    west.wait("a", state="diverged")
+    assert west.records("a") == records
+    west.do("mirror delete m --yes m")
+
+
 def test_a_switch_names_what_it_leaves_and_can_be_repeated(node: Node) -> None:
     east, west = mirrored(node, "names", "a")
     east.do("group ensure a g --dlq dead")
@@ -207,7 +224,7 @@ def test_the_advice_for_a_new_topic_with_fewer_partitions_loses_nothing(node: No
 def test_the_advice_for_a_new_stream_of_nats_loses_nothing(_: Node) -> None:
     def replace(count: int) -> None:
         must(old.api("STREAM.DELETE.t"))
-        stream(old, "t")
+        stream(old, "t", storage="memory")  # the old one was not
         publish(old, "t", "n" * count)
 
     with nats_server() as address:
