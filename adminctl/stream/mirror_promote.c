@@ -9,10 +9,14 @@
 #include "adminctl/stream/mirror_survey.h"
 #include "adminctl/stream/mirror_verbs.h"
 
-/* Were all chosen streams of the last list promoted, and can the source not be listed again? */
-static bool is_over_without_source(const struct survey *self)
+static const char ALL_PROMOTED[] =
+    "All known copies are promoted, so keep your programs away from their source.\n"
+    "It may have more to copy. Remove the cause and try again. If the source is gone for good,\n"
+    "name the streams without wildcards, or add --accept-loss.";
+
+/* Were all chosen streams of the last list promoted? */
+static bool is_all_promoted(const struct survey *self)
 {
-    struct copy_info_view report = copy_info_view(list_item_view(buf_span(&self->mirror)).copy);
     LOCAL_BUF(missing);
     bool is_over = self->copies.size != 0 && !survey_blame_missing(self, &missing);
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
@@ -21,11 +25,16 @@ static bool is_over_without_source(const struct survey *self)
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->orphans)).items) {
         is_over &= item.copy_of.size != 0; /* the source may have taken over a frozen one */
     }
-    bool is_lost = report.problem.size != 0 && report.agreed_us != 0 &&
-                   !span_begins_with(report.problem, span_of("stream '")) &&
-                   !span_begins_with(report.problem, span_of(MIRROR_LACKS_OUTCOMES)) &&
-                   ctl_now_ms() >= self->retried_ms;
-    return is_over && (is_lost || self->mirror.size == 0);
+    return is_over;
+}
+
+static bool is_source_lost(const struct survey *self)
+{
+    struct span problem = copy_info_view(list_item_view(buf_span(&self->mirror)).copy).problem;
+    return self->mirror.size == 0 ||
+           (problem.size != 0 && !span_begins_with(problem, span_of("stream '")) &&
+            !span_begins_with(problem, span_of(MIRROR_LACKS_OUTCOMES)) &&
+            ctl_now_ms() >= self->retried_ms);
 }
 
 static bool check_equal(struct survey *self, struct buf *why)
@@ -48,11 +57,18 @@ static bool check_equal(struct survey *self, struct buf *why)
         }
     }
     survey_check_listed(self, why);
-    self->lacks_source = why->size != 0 && self->equal_looks != 0 && is_over_without_source(self);
+    if (why->size == 0 || self->equal_looks == 0 || !is_all_promoted(self)) {
+        return true;
+    }
+    self->remedy = ALL_PROMOTED;
+    /* Only the source knows what a wildcard matches. */
+    self->lacks_source = !self->has_wildcards && is_source_lost(self);
     if (self->lacks_source) {
         buf_reset(why);
+    } else if (self->mirror.size == 0) {
+        buf_set(why, span_of("the mirror was deleted, so its source cannot be listed"));
     }
-    return true;
+    return self->mirror.size != 0;
 }
 
 /* A stream that is named must be opened, or be shown as lost. Returns an exit code. */

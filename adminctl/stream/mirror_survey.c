@@ -165,6 +165,7 @@ int survey_wait(struct ctl *ctl, struct survey *self, survey_check_fn *check, co
     uint64_t began_ms = ctl_now_ms();
     for (uint64_t noted_ms = began_ms;; (void) poll(NULL, 0, POLL_MS)) {
         LOCAL_BUF(why);
+        self->remedy = remedy;
         int result = survey_look(ctl, self);
         bool may_come = result == 0 && check(self, &why);
         if (why.size == 0) {
@@ -175,7 +176,7 @@ int survey_wait(struct ctl *ctl, struct survey *self, survey_check_fn *check, co
         }
         if (!may_come || ctl_now_ms() - began_ms >= timeout_ms) {
             return ctl_refuse(may_come ? ERR_TIMEOUT : ERR_IO, "cannot %s: %s\n%s", ctl->what,
-                              buf_text(&why), remedy);
+                              buf_text(&why), self->remedy);
         }
         if (self->asked_ms == 0 ||
             (self->equal_looks == 0 && ctl_now_ms() - self->asked_ms >= ASK_MS)) {

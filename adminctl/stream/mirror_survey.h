@@ -23,6 +23,7 @@ struct survey {
     bool skips_orphans;   /* unless the filter has their very names */
     struct buf remarks;   /* of the mirror, on the chosen streams */
     struct buf warning;   /* of the mirror, when its copies were equal to their sources */
+    const char *remedy;   /* as given to survey_wait, unless its check knows a better one */
     uint64_t retried_ms;  /* until then, a copier may report a problem that is over */
     uint64_t asked_ms;    /* when the copiers were last asked for news */
     struct hash64 *began; /* see survey_is_fresh */

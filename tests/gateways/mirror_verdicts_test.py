@@ -94,8 +94,12 @@ def test_a_switch_names_what_it_leaves_and_can_be_repeated(node: Node) -> None:
     assert re.findall(r"push rotate hooks (\w+)", done.stderr) == ["bare"]
     with east.link.cut():
         wait_for(lambda: west.ask("mirror info m")["problem"])
-        west.do("mirror promote m --timeout 1s")
+        said = west.error("mirror promote m --timeout 1s")
+        assert "All known copies are promoted" in said and "--undo" not in said, said
+        west.do("mirror promote m a,hooks --timeout 1s")
     west.do("mirror delete m --yes m")
+    assert "All known copies are promoted" in west.error("mirror promote m")
+    west.do("mirror promote m a,hooks")
 
 
 def test_a_stream_that_was_deleted_between_two_switches_stays_frozen(node: Node) -> None:
