@@ -154,9 +154,12 @@ static enum job job_of(const struct source_list *self, const struct round *round
         bool is_over = entry->source.name == NULL ? info.orphaned : info.diverged && !info.orphaned;
         return leads && !is_over ? JOB_FILL : JOB_NONE;
     }
+    if (is_promoted(self, item) && leads && info.has_fork && info.source_end > info.fork &&
+        (entry->source.name == NULL || entry->is_replaced)) {
+        return JOB_WATCH; /* a split is over */
+    }
     if (is_promoted(self, item) && !entry->is_replaced) {
         bool has_news = entry->source.end > max_u64(info.fork, info.source_end);
-        has_news |= entry->source.name == NULL && info.source_end > info.fork; /* a split is over */
         return leads && info.has_fork && has_news ? JOB_WATCH : JOB_NONE;
     }
     if (!round->own.has_name || entry->source.name == NULL ||

@@ -603,7 +603,7 @@ static int watch(struct copy *self)
     LOCAL_BUF(advice);
     int result = self->info.has_fork ? 0 : copy_tell(self, (struct copy_view){0});
     bool is_split = true;
-    if (result == 0 && self->mirror->type->find_client != NULL && !self->sight.is_unlisted &&
+    if (result == 0 && self->mirror->type->find_client != NULL &&
         self->info.source_end <= self->info.fork) {
         result = find_split(self, &is_split);
     }
@@ -626,7 +626,11 @@ static int do_job(struct copy *self)
     if (job == JOB_FILL || job == JOB_WAIT) {
         return job == JOB_FILL ? fill(self) : error_note(ERR_NO_QUORUM, "the stream has no leader");
     }
-    if (job == JOB_WATCH && (self->sight.is_unlisted || !self->mirror->type->is_railgun)) {
+    if (job == JOB_WATCH && (self->sight.is_unlisted || self->sight.is_replaced)) {
+        /* A split ends with the source's stream. */
+        return copy_tell(self, (struct copy_view){WITH(source_end, 0), WITH(warning, span_of(""))});
+    }
+    if (job == JOB_WATCH && !self->mirror->type->is_railgun) {
         return watch(self);
     }
     int result = attempt_begin(self);

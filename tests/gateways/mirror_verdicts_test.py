@@ -37,6 +37,21 @@ def test_a_promoted_stream_hides_nothing_that_the_source_gets_later(node: Node) 
     west.do("mirror delete m --yes m")
 
 
+def test_a_split_ends_if_its_source_is_replaced_between_two_lists(node: Node) -> None:
+    east, west = mirrored(node, "unseen", "a", "b")
+    west.do("mirror promote m a --accept-loss")
+    east.do("pub a late")
+    west.wait("a", state="split")
+    with east.link.cut():
+        east.do("stream delete a --yes a")
+        east.do("stream ensure a")
+    west.wait("a", state="promoted")
+    assert "another stream of this name" in west.error("mirror verify m")
+    assert ensure(east, west, "--exclude a").returncode == 0
+    east.switch_to(west)
+    west.do("mirror delete m --yes m")
+
+
 def test_a_wrong_source_is_a_problem_and_replaces_no_drained_copy(node: Node) -> None:
     east, west = mirrored(node, "right", "q")
     east.do("stream purge q --yes q")
