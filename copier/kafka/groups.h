@@ -44,6 +44,7 @@ struct groups {
     struct hash *share_states;
     rd_kafka_topic_partition_list_t *share_next; /* how far they were read */
     const char *share_problem;                   /* why they cannot be read, or NULL */
+    bool awaits_shares;                          /* that will pass, so a promotion waits */
 
     struct hash *streams; /* belongs to positions.c */
     struct buf unread;    /* as in source_state */
@@ -68,7 +69,7 @@ rd_kafka_resp_err_t groups_scan(struct groups *self, bool is_full);
 /* All groups in an order of qsort, then NULL. Free the array with mem_free. */
 struct group **groups_sorted(const struct groups *self, int (*order)(const void *, const void *));
 
-/* shares.c: a failure only sets share_problem. */
+/* shares.c: a failure only sets share_problem and awaits_shares. */
 void shares_read(struct groups *self);
 
 #endif

@@ -236,6 +236,10 @@ int positions_of(const struct reader *reader, uint64_t since_us, struct buf *gro
     }
     buf_append(&state->unread, buf_span(&self->unread));
     state->lacks_groups = self->unread.size != 0;
+    if (self->awaits_shares) { /* what was not read may be about any topic */
+        buf_printf(&state->problem, "cannot read the positions of share groups: %s",
+                   self->share_problem);
+    }
     int result = kafka_check(self->error, "read the positions of the groups", why);
     lock_give(&self->lock);
     return result;

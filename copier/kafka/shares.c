@@ -84,6 +84,7 @@ static void take_positions(const struct groups *self)
 void shares_read(struct groups *self)
 {
     bool has_any = false;
+    self->awaits_shares = false;
     HASH_EACH (struct group, group, self->all) {
         if (may_be_share(group)) {
             partitions_reset(&group->positions);
@@ -107,6 +108,7 @@ void shares_read(struct groups *self)
         self->share_problem = NEEDS_RIGHT;
     } else if (error != 0) {
         self->share_problem = "a partition of " SHARE_STATE_TOPIC " is not available";
+        self->awaits_shares = true;
         self->source->has_failed = true;
     }
     take_positions(self);

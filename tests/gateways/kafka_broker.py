@@ -53,6 +53,7 @@ class Brokers:
         self.aborted: list[tuple[int, int]] = []
         self.coordinator = self.position = self.fetch_error = 0
         self.offline = -1  # a partition of __consumer_offsets
+        self.is_share = False  # "g" is a share group, and __share_group_state has no leader
         self.requests = collections.Counter[int]()
         self.fetchers = set[socket.socket]()
         self.alive = {node: socket.create_server(("127.0.0.1", 0)) for node in (0, 1)}
@@ -120,19 +121,25 @@ class Brokers:
         if key == METADATA:
             brokers = array(*(self.broker(each) + text("") for each in list(self.alive)))
             parts = [pack("h6i", 0, i, 0, 1, 0, 1, 0) for i in range(self.partitions)]
-            return brokers + pack("i", 0) + array(pack("h", 0) + topic + b"\0" + array(*parts))
+            topics = [pack("h", 0) + topic + b"\0" + array(*parts)]
+            if self.is_share:
+                leaderless = array(pack("h5i", 5, 0, -1, 1, 0, 0))
+                topics.append(pack("h", 0) + text("__share_group_state") + b"\1" + leaderless)
+            return brokers + pack("i", 0) + array(*topics)
         group = request.read(take(request, "h")[0]) if key in (COORDINATOR, POSITIONS) else b"g"
         is_offline = partition_of(group) == self.offline
         coordinates = node == self.coordinator and not is_offline
+        kind, phase = ("share", "Dead") if self.is_share else ("consumer", "Empty")
         if key == COORDINATOR:
             return pack("h", NO_COORDINATOR * is_offline) + self.broker(self.coordinator)
         if key == GROUPS:
-            return pack("h", 0) + array(*[text("g") + text("consumer")] * coordinates)
+            return pack("h", 0) + array(*[text("g") + text(kind)] * coordinates)
         if key == DESCRIBE:
-            state = text("g") + text("Empty") + text("consumer") + text("") + array()
+            state = text("g") + text(phase) + text(kind) + text("") + array()
             return array(pack("h", 0 if coordinates else NOT_COORDINATOR) + state)
         if key == POSITIONS:
-            found = [topic + array(pack("iqhh", 0, self.position, 0, 0))] * (group == b"g")
+            has_any = group == b"g" and not self.is_share
+            found = [topic + array(pack("iqhh", 0, self.position, 0, 0))] * has_any
             return array(*found * coordinates) + pack("h", 0 if coordinates else NOT_COORDINATOR)
         if key == OFFSETS:
             asked = [take(request, "iq") for _ in range(take(request, "15xi")[0])]

@@ -241,6 +241,20 @@ def test_groups_that_are_offline_keep_their_positions(new: Node) -> None:
     forget(new, "real")
 
 
+def test_a_promotion_waits_for_the_positions_of_share_groups(new: Node) -> None:
+    old = Brokers()
+    old.append(b"a")
+    old.is_share = True
+    mirror(new, "real", old.address)
+    problem = "cannot read the positions of share groups"
+    wait_for(lambda: problem in attempt(new, "mirror", "info", "real"))
+    said = attempt(new, "mirror", "promote", "real", "--timeout", "1s")
+    assert said.startswith("5 ") and f"stream 'real': {problem}" in said, said
+    old.is_share = False
+    wait_for(lambda: problem not in attempt(new, "mirror", "info", "real"))
+    forget(new, "real")
+
+
 def test_a_new_topic_of_the_same_name_is_not_joined_to_the_copy(old: Node) -> None:
     old.adminctl("stream", "ensure", "again")
     old.adminctl("pub", "again", stdin="a\nb\n")
