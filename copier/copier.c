@@ -12,6 +12,7 @@
 #include "common/base/minmax.h"
 #include "common/run/log.h"
 #include "common/wire/mirror.h"
+#include "common/wire/mirror_problem.h"
 #include "common/wire/scan.h"
 #include "copier/entries.h"
 
@@ -262,7 +263,7 @@ static void entry_plan(struct source_list *self, struct round *round, struct ent
         round->missing++;
         if (entry->problem.size != 0 && entry->tried_us >= self->asked_us &&
             round->refused++ == 0) {
-            buf_printf(&round->why, "stream '%s': %s", entry->name, buf_text(&entry->problem));
+            mirror_problem_blame(&round->why, entry->name, buf_text(&entry->problem));
         }
     }
     if (entry->began_us != 0 || list_is_linked(&entry->queued)) {

@@ -152,8 +152,7 @@ static size_t page_bytes_max(const struct copy *self)
 
 static bool is_verifying(const struct copy *self)
 {
-    return self->info.verified != 0 && self->info.verified < MIRROR_VERIFIED &&
-           self->attempt.state_failing_s == 0;
+    return copy_awaits_verifying(self) && self->attempt.state_failing_s == 0;
 }
 
 /* A reader of its own leaves alone what the other one has fetched ahead. */
@@ -237,7 +236,7 @@ static int read_page(struct copy *self, struct page *page)
             min_u64((uint64_t) self->mirror->jobs * REST_US, REST_US_MAX)) {
         return 0;
     }
-    page->takes_sizes = copy_ok_view(buf_span(&self->answer)).takes_sizes;
+    page->has_level_5 = copy_has_level_5(self);
     int result =
         page->is_at_end ? 0 : type->read(attempt->reader, page_bytes_max(self), page, &self->why);
     result = result == 0 ? describe(self) : result;

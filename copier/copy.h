@@ -105,7 +105,7 @@ struct copy {
     struct buf remarks; /* on a stream without a copy */
 };
 
-/* --- copy.c --- */
+/* --- copy.c: the turns, and what all jobs use --- */
 
 /* Do the next step of sight.job. Afterwards, `is_behind` asks for another turn at once. */
 void copy_turn(struct copy *self);
@@ -122,25 +122,33 @@ bool copy_has_fellow(const struct copy *self, struct span stream);
 /* Send a Copy, and learn from its answer where the copy stands. */
 int copy_tell(struct copy *self, struct copy_view request);
 
+/* Has `mirror verify` asked for a comparison that is not over? */
+static inline bool copy_awaits_verifying(const struct copy *self)
+{
+    return self->info.verified != 0 && self->info.verified < MIRROR_VERIFIED;
+}
+
+/* logd takes sizes from that level on. */
 static inline bool copy_has_level_5(const struct copy *self)
 {
     return copy_ok_view(buf_span(&self->answer)).takes_sizes;
 }
 
-/* --- known.c: before attempt.state is read, after that, and when it is stored --- */
+/* --- known.c: lets the source leave out of a state what the copy already has --- */
 
+/* Before attempt.state is read: tell the source of the last one. */
 void known_ask(struct copy *self);
 /* Add the groups that the source has left out, as unchanged ones. */
 void known_complete(struct copy *self);
 /* `has_removed`: all that the source has removed is gone here, too. */
 void known_stored(struct copy *self, bool has_removed);
 
-/* --- inherit.c; after attempt.state and attempt.info were read --- */
+/* --- inherit.c: what no record carries. Needs attempt.state and attempt.info --- */
 
 /* Store the message IDs below the copy's end that its records lack, and the stream's former IDs. */
 int inherit(struct copy *self);
 
-/* --- history.c; after attempt.info was read --- */
+/* --- history.c: compares the copy with its source. Needs attempt.info --- */
 
 /* As site_read, from the copy. */
 int history_read_copy(const struct copy *self, struct read_view read, uint64_t below,
@@ -151,7 +159,7 @@ int history_check(struct copy *self, const struct page *page);
  * offset at which they differ, or 0. */
 int history_verify(struct copy *self, uint64_t *ret_offset);
 
-/* --- outdated.c; the same --- */
+/* --- outdated.c: copies in the way of a new stream. Needs attempt.info --- */
 
 /* Delete a diverged copy, so that it is made again, unless it may have what the source has lost.
  * If that cannot be decided now, the copy does not count as diverged yet. */
@@ -159,7 +167,7 @@ void outdated_renew(struct copy *self);
 /* If an orphaned copy has the subjects that this new one needs, say so in `why`. */
 void outdated_name_rival(struct copy *self);
 
-/* --- settings.c; the same --- */
+/* --- settings.c: declares the copy and its groups. Needs attempt.info --- */
 
 /* Does the stream remove records by their keys? */
 bool settings_are_keyed(const struct copy *self);

@@ -1,9 +1,8 @@
 /* entries: see the header. Must never forget a stream because the source cannot be reached. */
 #include "copier/entries.h"
 
-#include <unistd.h>
-
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "client/base/to_wire.h"
 #include "common/base/mem.h"

@@ -99,7 +99,7 @@ int history_check(struct copy *self, const struct page *page)
     bool is_railgun = self->mirror->type->is_railgun;
     uint64_t now_us = max_u64(self->sight.stamp_us, self->info.now_us);
     bool is_kafka = self->mirror->type->is_kafka;
-    if (is_kafka && !page->takes_sizes) { /* a copier of 0.3.0 would miss the ID, and stop */
+    if (is_kafka && !page->has_level_5) { /* a copier of 0.3.0 would miss the ID, and stop */
         buf_reset(&attempt->info.id);
     }
     attempt->is_passed = self->next > 1 && info->first > self->next;

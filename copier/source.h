@@ -70,7 +70,7 @@ struct page {
     uint64_t from; /* the engine sets both to the first offset that it wants */
     uint64_t next;
     bool is_at_end;   /* no record could be read beyond `next`, at some moment during the call */
-    bool takes_sizes; /* set by the engine: the source may call page_set_size */
+    bool has_level_5; /* of the copy; set by the engine. page_set_size needs it */
     /* is_null, replaces and ttl_ms come from headers and from settings, which may change. */
     bool has_derived_fields;
     uint64_t refused; /* the first record whose subject is not valid here; 0: none */
@@ -95,9 +95,9 @@ struct source_state {
     uint64_t frozen;       /* only Railgun: as in SourceState */
     uint64_t epochs_above; /* the same */
     struct buf remarks;    /* on its groups and clients, always in the same order */
-    bool lacks_groups;     /* then no group is deleted in the copy */
-    struct buf unread;     /* optional: that holds only for these, with spaces between them */
-    struct buf problem;    /* not empty: why a planned promotion must wait for one of those */
+    bool lacks_groups;     /* some could not be read, so the copy keeps those that `groups` lacks */
+    struct buf unread;     /* their names, with spaces between them; empty: it may be any group */
+    struct buf problem;    /* not empty: a planned promotion must wait, for this reason */
     /* Optional: a number that changes when clients publish or consume, but not with what the system
      * does by itself. Otherwise each change of `end` or `groups` delays a promotion. */
     uint64_t motion;

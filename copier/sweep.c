@@ -5,7 +5,6 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/batch.h"
-#include "common/wire/mirror.h"
 #include "copier/copy.h"
 
 enum {
@@ -23,8 +22,7 @@ bool sweep_is_due(const struct copy *copy)
     const struct attempt *attempt = &copy->attempt;
     const struct sweep *self = &copy->sweep;
     uint64_t now_us = client_now_us();
-    bool is_awaited = now_us >= attempt->still_us + STATE_US ||
-                      (copy->info.verified != 0 && copy->info.verified < MIRROR_VERIFIED);
+    bool is_awaited = now_us >= attempt->still_us + STATE_US || copy_awaits_verifying(copy);
     return sweep_is_in_doubt(copy) && self->is_at_end && attempt->sample.from == 0 &&
            (self->end != 0 || now_us >= self->rest_until_us || (is_awaited && self->lacked_none));
 }

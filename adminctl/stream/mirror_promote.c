@@ -2,6 +2,7 @@
  * to equal their frozen sources. */
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/wire/mirror_problem.h"
 
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/base/parallel.h"
@@ -31,10 +32,9 @@ static bool is_all_promoted(const struct survey *self)
 static bool is_source_lost(const struct survey *self)
 {
     struct span problem = copy_info_view(list_item_view(buf_span(&self->mirror)).copy).problem;
-    return self->mirror.size == 0 ||
-           (problem.size != 0 && !span_begins_with(problem, span_of("stream '")) &&
-            !span_begins_with(problem, span_of(MIRROR_LACKS_OUTCOMES)) &&
-            ctl_now_ms() >= self->retried_ms);
+    return self->mirror.size == 0 || (problem.size != 0 && !mirror_problem_is_of_stream(problem) &&
+                                      !span_begins_with(problem, span_of(MIRROR_LACKS_OUTCOMES)) &&
+                                      ctl_now_ms() >= self->retried_ms);
 }
 
 static bool check_equal(struct survey *self, struct buf *why)

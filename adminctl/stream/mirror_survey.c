@@ -9,6 +9,7 @@
 #include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/wire/mirror_problem.h"
 
 #include "adminctl/base/namespaces.h"
 #include "adminctl/stream/unmatched.h"
@@ -251,7 +252,7 @@ void survey_check_listed(struct survey *self, struct buf *why)
     bool is_listed = has_come && (survey_is_fresh(self, &item, report.complete_us) ||
                                   survey_is_fresh(self, &item, report.agreed_us));
     bool is_silent = report.now_us > report.state_us + UINT64_C(1000) * COPIER_RETRY_MS;
-    bool is_of_stream = span_begins_with(report.problem, span_of("stream '"));
+    bool is_of_stream = mirror_problem_is_of_stream(report.problem);
     /* Release 0.3.0 does not say which streams are missing. */
     is_listed |= has_come && is_of_stream && report.agreed_us == 0 && !self->has_wildcards;
     if (report.problem.size != 0 && !is_listed && (!is_of_stream || report.agreed_us == 0)) {

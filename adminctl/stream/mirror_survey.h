@@ -18,9 +18,9 @@ struct survey {
     uint64_t timeout_ms;  /* of each wait */
     struct buf mirror;    /* a ListItem; empty: the mirror does not exist */
     struct buf copies;    /* a ListOk, with the promoted ones */
-    struct buf orphans;   /* the same for the copies that the command passes over */
+    struct buf orphans;   /* a ListOk of orphans and frozen former copies, with skips_orphans */
     struct hash64 *alive; /* hashes of the names of the streams that are no orphans */
-    bool skips_orphans;   /* unless the filter has their very names */
+    bool skips_orphans;   /* keep those out of `copies`, unless the filter names them exactly */
     struct buf remarks;   /* of the mirror, on the chosen streams */
     struct buf warning;   /* of the mirror, when its copies were equal to their sources */
     const char *remedy;   /* as given to survey_wait, unless its check knows a better one */

@@ -103,9 +103,10 @@ struct listed topics_find(struct source *self, const char *name, int32_t partiti
 /* Returns the error for a partition that is not listed. */
 int topics_explain_missing(const struct reader *reader, struct buf *why);
 
-/* positions.c: takes `conf`. */
+/* positions.c: the result owns `conf`, from which it makes its clients. */
 struct groups *positions_new(struct source *source, rd_kafka_conf_t *conf);
-/* Make source.remarks newer than source.asked_us. If that fails, so does positions_of. */
+/* Scan all groups if the operator has asked for news since the last such scan. That renews
+ * source.remarks. If the scan fails, positions_of returns the error. */
 void positions_refresh(struct groups *self, const struct source_list *list);
 /* Append a partition's groups as a SourceState. `state` gets what else is known of them. */
 int positions_of(const struct reader *reader, uint64_t since_us, struct buf *groups,
