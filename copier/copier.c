@@ -206,7 +206,7 @@ static bool entry_is_due(const struct source_list *self, const struct entry *ent
     uint64_t quiet_us = entry_is_quiet(entry) ? (uint64_t) self->mirror.jobs * QUIET_IDLE_US : 0;
     uint64_t idle_us = max_u64(IDLE_US, quiet_pause_us(self, quiet_us, QUIET_IDLE_US_MAX));
     return (sight->end != 0 && sight->end != copy->next) || copy->attempt.state.end != 0 ||
-           sight->since_us >= copy->sight.since_us + idle_us || copy_needs_state(copy, sight);
+           sight->since_us >= copy->sight.since_us + idle_us || fill_needs_state(copy, sight);
 }
 
 /* Does the list show what the stream here does not show yet? A promotion must not miss it. */

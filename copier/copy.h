@@ -109,8 +109,6 @@ struct copy {
 
 /* Do the next step of sight.job. Afterwards, `is_behind` asks for another turn at once. */
 void copy_turn(struct copy *self);
-/* Would a turn with this sight read a state? */
-bool copy_needs_state(const struct copy *self, const struct sight *sight);
 /* Release all that turns have left. */
 void copy_reset(struct copy *self);
 /* Make a text, which may quote the source, short and printable. */
@@ -118,6 +116,8 @@ struct span copy_problem(struct buf *why);
 
 /* Does the mirror bring that other stream here? A copy goes on when it is no longer chosen. */
 bool copy_has_fellow(const struct copy *self, struct span stream);
+/* Append all remarks on attempt.info and attempt.state. */
+int copy_collect_remarks(const struct copy *self, struct buf *remarks);
 
 /* Send a Copy, and learn from its answer where the copy stands. */
 int copy_tell(struct copy *self, struct copy_view request);
@@ -133,6 +133,40 @@ static inline bool copy_has_level_5(const struct copy *self)
 {
     return copy_ok_view(buf_span(&self->answer)).takes_sizes;
 }
+
+/* --- attempt.c: the reader at the source, and what was read with it --- */
+
+/* Begin a new attempt, unless the last one still has its connection. */
+int attempt_begin(struct copy *self);
+void attempt_end(struct copy *self);
+/* Read attempt.info anew. */
+int attempt_describe(struct copy *self);
+void attempt_set_behind(struct copy *self, bool is_behind);
+void attempt_close_reader(const struct copy *self, struct reader **reader);
+
+/* --- fill.c: JOB_FILL --- */
+
+int fill_turn(struct copy *self);
+/* Would a turn with this sight read a state? */
+bool fill_needs_state(const struct copy *self, const struct sight *sight);
+
+/* --- put.c: stores in the copy what fill.c has read and checked --- */
+
+/* Remove what retention has removed at the source, below `end`. That may pass the copy. */
+int put_first(struct copy *self, uint64_t end);
+/* Store the records that the copy lacks. */
+int put_page(struct copy *self, const struct page *page);
+/* They come before their state, which may wait long, or fail, or allow a promotion. */
+int put_remarks(struct copy *self);
+/* Only at the source's end: before it, the copy may lack a key's newer record. */
+int put_swept(struct copy *self);
+/* Without `removes`, only the groups are stored. */
+int put_state(struct copy *self, bool removes);
+
+/* --- watch.c: JOB_WATCH. With a Railgun source, it needs attempt.info --- */
+
+/* Report a split. After a forced promotion at the other site, this one has the outdated stream. */
+int watch_turn(struct copy *self);
 
 /* --- known.c: lets the source leave out of a state what the copy already has --- */
 
