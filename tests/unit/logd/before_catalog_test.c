@@ -222,19 +222,13 @@ TEST(requests_wait_until_the_catalogue_was_read_or_raftd_stays_away)
     }
 }
 
-static bool has_no_lease(void *ud)
-{
-    const struct node *node = ud;
-    return !logd_catalog_is_leased(node->logd);
-}
-
 TEST_WITH(node, queues_need_the_lease_while_an_earlier_frontd_may_add_groups)
 {
     LOCAL_BUF(seen);
     node_run_until(node, is_current, node);
-    VIEW_WRITE(&seen, log_seen, .revision = node->revision + 100);
+    VIEW_WRITE(&seen, log_seen, .revision = node->revision + 100, .is_first = true);
     freshness_hear(node->logd->freshness, buf_span(&seen));
-    node_run_until(node, has_no_lease, node);
+    ck_assert(!logd_catalog_is_leased(node->logd)); /* raftd's next answer would renew it */
     ck_assert(!logd_catalog_is_complete(node->logd));
     ck_assert_int_eq(
         journal_raise_version(node->logd->journal, cluster_journal_version(CLUSTER_LEVEL_SIZES)),
