@@ -10,6 +10,7 @@
 
 /* Acknowledgements that waited for the channel go before its first Pull. */
 enum { ACKS_FIRST_MS = 20 };
+enum { RENEWALS_MAX = 3 };
 
 /* Later frames of the channel are dropped. The group takes back what the client holds. */
 void jet_channel_close(struct jet_member *self, bool is_open)
@@ -35,6 +36,9 @@ void jet_channel_close(struct jet_member *self, bool is_open)
 bool jet_member_is_attached(struct jet_member *self)
 {
     const struct channel *channel = session_find_channel(self->jet->session, self->channel);
+    if (self->is_new) { /* the request that creates it finds it by its channel */
+        return self->state >= MEMBER_OPEN && channel != NULL && channel->logd != NULL;
+    }
     if (self->state >= MEMBER_OPEN && (channel == NULL || channel->logd == NULL)) {
         jet_channel_close(self, true);
         jet_member_wake(self);
@@ -94,6 +98,9 @@ void jet_channel_lost(struct jet_member *self, int error, struct span detail, bo
 {
     const struct err_info *info = err_find(error);
     LOCAL_BUF(status);
+    if (error == ERR_EPHEMERAL_LOST && self->is_new && self->state == MEMBER_OPEN) {
+        return; /* it attaches again: in jet_channel_renew, or for its first pull */
+    }
     if (error == ERR_READ_ONLY && may_read_on(self)) {
         self->is_in_memory = self->is_unnamed = true;
         start_at(self, self->attached_at); /* unless it has got messages since */
@@ -255,15 +262,32 @@ static uint32_t channel_next(struct jet *jet)
     return JET_NUMBERS_FROM + ++jet->last_channel % JET_NUMBERS_FROM;
 }
 
+static void channel_begin(struct jet_member *self, struct jet_call *call)
+{
+    self->state = MEMBER_OPENING;
+    self->channel = call->channel = channel_next(self->jet);
+    (void) hash64_put(self->jet->channels, self->channel, self);
+}
+
+bool jet_channel_renew(struct jet_call *call)
+{
+    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    if (self == NULL || !self->is_new || !self->is_in_memory || self->renewals++ == RENEWALS_MAX) {
+        return false;
+    }
+    jet_channel_close(self, true);
+    channel_begin(self, call);
+    consume_ask(call, self, self->channel, attached);
+    return true;
+}
+
 void jet_channel_open(struct jet_member *self, struct jet_call *call)
 {
     if (self->is_in_memory && self->last_offset != 0) {
         start_at(self, self->last_offset + 1);
     }
     struct span filter = self->settings.filter;
-    self->state = MEMBER_OPENING;
-    self->channel = call->channel = channel_next(self->jet);
-    (void) hash64_put(self->jet->channels, self->channel, self);
+    channel_begin(self, call);
     self->is_pushing = self->deliver_subject.size != 0 && (self->is_new || self->pull_count != 0);
     struct stream_spec_view stream =
         stream_spec_view(jet_spec_of(self->jet, buf_span(&self->stream)));

@@ -182,7 +182,8 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
         jet_info_done(call);
         return;
     }
-    if (jet_has_failed(call, answer)) {
+    if ((answer->error == ERR_NOT_FOUND && jet_channel_renew(call)) ||
+        jet_has_failed(call, answer)) {
         return;
     }
     /* An in-memory group outlasts a crashed gateway for a while, but nobody can pull from it. */

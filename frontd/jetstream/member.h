@@ -69,7 +69,8 @@ struct jet_member {
     uint32_t channel;
     uint64_t attach_serial; /* of the channel */
     enum { MEMBER_CLOSED, MEMBER_OPENING, MEMBER_OPEN, MEMBER_DRAINING } state;
-    bool is_new; /* a request is creating the group */
+    bool is_new;      /* a request is creating the group */
+    uint8_t renewals; /* by jet_channel_renew */
     bool is_in_memory;
     bool is_unnamed;   /* in memory, because a freeze has closed its stored group */
     bool is_successor; /* of a lost ordered consumer; until its first pull request */
@@ -233,6 +234,9 @@ void jet_sample_end(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT
 
 /* --- channel.c --- */
 void jet_channel_open(struct jet_member *self, struct jet_call *call);
+/* A group in memory ends with its stream's leader. If this call is still creating one, make it at
+ * the new leader, and return true. */
+bool jet_channel_renew(struct jet_call *call);
 /* `is_open`: the session still has the channel. */
 void jet_channel_close(struct jet_member *self, bool is_open);
 /* This may free the member. */

@@ -142,6 +142,7 @@ var accepted = map[string][]rule{
 	"pending counts":    nil,
 	"acknowledging all": nil,
 	"new leaders":       nil,
+	"stalls":            nil,
 	"last message":      nil,
 	"connections":       nil,
 	"filtered purges":   nil,

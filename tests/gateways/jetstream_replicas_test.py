@@ -105,6 +105,22 @@ def check_a_pull_outlasts_step_downs(peer: Peer) -> None:
         worker.answer(job, "+ACK")
 
 
+def check_a_reader_is_created_during_step_downs(peer: Peer, other: Node) -> None:
+    assert peer.api("STREAM.CREATE.news", {"num_replicas": 3})["did_create"]
+    reader = Peer(other.address("nats"))
+    config = {"ack_policy": "none", "mem_storage": True, "num_replicas": 1}
+    config |= {"deliver_policy": "last_per_subject", "filter_subject": "news"}
+    config |= {"inactive_threshold": 300 * 10**9}
+    for number in range(25):
+        name = f"r{number}_1"
+        peer.request("news", name)
+        peer.send("PUB $JS.API.STREAM.LEADER.STEPDOWN.news ignored 0\r\n")
+        answer = reader.api(f"CONSUMER.CREATE.news.{name}", {"config": config | {"name": name}})
+        assert "error" not in answer, answer
+        first = reader.request(f"$JS.API.CONSUMER.MSG.NEXT.news.{name}", "1")
+        assert (first.status, first.payload) == ("", name), first
+
+
 def check_a_pull_outlasts_a_dead_leader(peer: Peer, second: Node) -> None:
     peer.api("STREAM.LEADER.STEPDOWN.jobs", {"placement": {"preferred": "railgun-2"}})
     assert cluster_of(peer, "jobs")["leader"] == "railgun-2"
@@ -182,6 +198,7 @@ def test_replicas_and_leaders_are_shown_and_changed(first: Node) -> None:
             check_replicas_change(peer)
             check_leaders_step_down(peer)
         check_a_pull_outlasts_step_downs(peer)
+        check_a_reader_is_created_during_step_downs(peer, others[0])
         check_a_pull_outlasts_a_dead_leader(peer, others[0])
         check_answers_are_those_of_a_cluster(peer)
         check_both_need_manage(first)
