@@ -54,7 +54,7 @@ class Differs(Enum):
     PENDING = "the pending count"
     FLOOR = "`ack_floor` and `delivered`"
     FAR_PURGE = "Purging beyond the last sequence"
-    ADVISORIES = "when a stream limit removes a message"
+    ADVISORIES = "A purge by subject publishes `MSG_TERMINATED`"
     TOMBSTONE = "treats a deleted key as absent"
 
 

@@ -47,7 +47,9 @@ class Raw:
         """Send a request with JSON, and return its answer. The connection must be idle."""
         text = json.dumps(body or {})
         self.send(f"SUB _INBOX.api r\r\nPUB {subject} _INBOX.api {len(text)}\r\n{text}\r\n")
-        assert self.line().startswith("MSG _INBOX.api r ")
+        while (line := self.line()).startswith("INFO "):  # the list of nodes has changed
+            pass
+        assert line.startswith("MSG _INBOX.api r "), line
         return json.loads(self.line())
 
     def line(self) -> str:
