@@ -62,6 +62,8 @@ TEST_WITHIN(a_replica_that_moves_away_first_uploads_what_the_store_has_lost, 240
 {
     struct cluster cluster CLOSED_BY(cluster_close);
     evict_on_two(&cluster, 4);
+    /* as the leader, node 3 would give all its records to node 4, and not have the last copy */
+    RUN(&cluster, 0, "$A node drain 3");
     damage_oldest_object(&cluster);
     cluster_hang(&cluster, 2, "tierd-0");
     move(&cluster, "1,2,4");
