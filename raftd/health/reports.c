@@ -166,7 +166,8 @@ bool reports_logd_is_up(const struct reports *self, uint32_t node)
 
 bool report_lacks_logd(const struct report *self)
 {
-    return self->logd == REPORT_LOGD_SILENT || (self->is_up && self->logd == REPORT_LOGD_DOWN);
+    bool runs = self->is_up || self->has_session;
+    return self->logd == REPORT_LOGD_SILENT || (runs && self->logd == REPORT_LOGD_DOWN);
 }
 
 bool reports_can_take_replicas(const struct reports *self, uint32_t node)

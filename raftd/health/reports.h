@@ -23,6 +23,7 @@ struct report {
     size_t index; /* of its node in the catalogue's table */
     uint32_t node;
     bool is_drained;
+    bool has_session;                  /* with its raftd, when the round began */
     bool is_up;                        /* its raftd has answered */
     struct buf message;                /* NodeReport; empty: it is down, or too old to report */
     char version[REPORT_VERSION_SIZE]; /* of its raftd; empty: not known */
@@ -81,7 +82,8 @@ struct span daemon_report_why(const struct daemon_report_view *self,
 /* Does another node reach this daemon? */
 bool reports_reach(const struct reports *self, uint32_t node, struct span name);
 bool reports_logd_is_up(const struct reports *self, uint32_t node);
-/* Does the node run, although its logd has not reported? logd may hang, restart, or be late. */
+/* Does the node run, although its logd has not reported? logd may hang, restart, or be late.
+ * So may the answers of its raftd, and of all who could say that they reach it. */
 bool report_lacks_logd(const struct report *self);
 /* Is its logd up, and is nothing known against its disk or its catalogue? */
 bool reports_can_take_replicas(const struct reports *self, uint32_t node);

@@ -221,6 +221,7 @@ static void question_ask(struct question *self, struct span ask)
         str_copy(self->report->version, REPORT_VERSION_SIZE, version) != 0) {
         self->report->version[0] = '\0';
     }
+    self->report->has_session = link != NULL;
     if (is_own) {
         reporter_collect(survey->raftd, survey->context, ask, on_report, self);
     } else if ((self->round->reports->has_only_voters &&

@@ -551,6 +551,23 @@ TEST_WITH(world, a_node_is_not_removed_while_it_may_have_the_last_copy_of_upload
     }
 }
 
+TEST_WITH(world, a_node_is_not_removed_because_all_answers_about_it_are_late)
+{
+    world->nodes[4].is_down = true;
+    for (uint32_t node = 1; node < NODES; node++) {
+        world->nodes[node].states[FRONTD] = "hung";
+    }
+    for (int has_session = 0; has_session <= 1; has_session++) {
+        struct plan plan CLOSED_BY(plan_io_release) = {0};
+        collect(world);
+        world->reports->nodes[3].has_session = has_session;
+        plan_io_read(&plan, world->catalog, world->reports, 0);
+        plan.is_old_level = false;
+        plan.nodes[3].is_removing = true;
+        ck_assert_int_eq(plan_forgets(&plan, &plan.nodes[3]), !has_session);
+    }
+}
+
 /* In a large cluster, most nodes never try to reach it. */
 TEST_WITH(world, a_silent_logd_that_its_near_nodes_miss_is_down)
 {
