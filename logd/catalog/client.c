@@ -52,6 +52,9 @@ struct catalog_client {
      * was deleted meanwhile. */
     struct hash64 *known_streams;
     struct hash64 *known_groups;
+    /* It also knows the groups below this number, from before it went back. A stream's log brings
+     * deleted ones back while it is replayed. */
+    uint64_t known_groups_end;
     /* while a snapshot arrives */
     struct hash64 *named_streams; /* a set of log groups */
     struct hash64 *named_groups;
@@ -471,6 +474,9 @@ static void catalog_take_group(struct catalog_client *self, struct span bytes, u
 
 static void catalog_delete_group(struct catalog_client *self, uint64_t group_id)
 {
+    if (self->known_groups != NULL) {
+        (void) hash64_put(self->known_groups, group_id, self); /* a set */
+    }
     struct stream *stream = group_index_find(self->logd->groups, group_id);
     if (stream != NULL) {
         group_index_remove(self->logd->groups, group_id);
@@ -534,16 +540,21 @@ static bool catalog_names_all(const struct catalog_client *self)
     LOCAL_BUF(ids);
     group_index_list(self->logd->groups, &ids);
     for (size_t at = 0; at + 8 <= ids.size; at += 8) {
-        names_all &= hash64_get(self->known_groups, bytes_get_u64(ids.data + at)) != NULL;
+        uint64_t id = bytes_get_u64(ids.data + at);
+        names_all &=
+            hash64_get(self->known_groups, id) != NULL ||
+            (id < self->known_groups_end && !cluster_skipped_has(&self->logd->mode.group_ids, id));
     }
     return names_all;
 }
 
 /* After a crash, raftd may begin a few revisions behind. When it has caught up, it is trusted again
- * if it lacks nothing. A catalogue that was really set back must still delete nothing. */
+ * if it lacks nothing. A catalogue that was really set back must still delete nothing. What it
+ * lacks may go later, when a stream's log deletes it. */
 static void catalog_look_again(struct catalog_client *self, uint64_t revision)
 {
-    if (self->progress->went_back && !self->looks_again && !self->lacks_some &&
+    if (self->progress->went_back && !self->looks_again &&
+        (!self->lacks_some || catalog_names_all(self)) &&
         revision >=
             max_u64(database_revision(self->logd->database), self->progress->revision_heard)) {
         self->looks_again = true;
@@ -582,9 +593,12 @@ static void catalog_end_snapshot(struct catalog_client *self, uint64_t revision,
     self->lacks_some = self->looks_again && !self->progress->went_back && !catalog_names_all(self);
     self->looks_again = false;
     self->progress->went_back |= self->lacks_some;
-    hash64_destroy(&self->known_streams);
-    hash64_destroy(&self->known_groups);
+    if (!self->lacks_some) {
+        hash64_destroy(&self->known_streams);
+        hash64_destroy(&self->known_groups);
+    }
     if (self->progress->went_back && !self->lacks_some) {
+        self->known_groups_end = next_group_id;
         self->known_streams = self->named_streams;
         self->known_groups = self->named_groups;
         self->named_streams = self->named_groups = NULL;

@@ -7,6 +7,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/catalog/client.h"
+#include "logd/stream/group_index.h"
 #include "logd/recovery/database.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/node_lib.h"
@@ -365,6 +366,43 @@ TEST(an_older_catalogue_is_trusted_again_if_it_has_deleted_what_it_lacks)
         node_send_changes(&node, &change);
         node_run_until(&node, has_second_snapshot, &node);
         ck_assert(!node.logd->catalog_progress.went_back);
+    }
+}
+
+static bool is_trusted(void *ud)
+{
+    const struct node *node = ud;
+    return !node->logd->catalog_progress.went_back;
+}
+
+TEST(a_replayed_group_keeps_an_older_catalogue_distrusted_only_while_it_may_be_lost)
+{
+    for (uint64_t group = 49; group <= 50; group++) {
+        struct node node CLOSED_BY(node_end);
+        LOCAL_BUF(change);
+        node_init(&node);
+        node_start(&node);
+        (void) node_publish(&node, NODE_STREAM, 1, 1, 10);
+        node_stop(&node);
+        node.revision = 6;
+        snapshot_begin(&node.changes, 6, false);
+        pb_append_varint(&node.changes, CATALOG_CHANGES__NEXT_GROUP_ID, 50);
+        node_start(&node);
+        node_run_until(&node, revision_is, &node);
+        group_index_put(node.logd->groups, group, streams_find(node.logd, NODE_STREAM), 0);
+        node.revision = 8;
+        snapshot_begin(&node.changes, 8, false);
+        catalog_stream_append(&node.changes, NODE_STREAM, 1, (struct span){0});
+        pb_append_varint(&change, CATALOG_CHANGES__REVISION, 7);
+        node_send_changes(&node, &change);
+        node_run_until(&node, has_second_snapshot, &node);
+        ck_assert_int_eq(is_trusted(&node), group < 50);
+
+        group_index_remove(node.logd->groups, group);
+        buf_reset(&change);
+        pb_append_varint(&change, CATALOG_CHANGES__REVISION, 8);
+        node_send_changes(&node, &change);
+        node_run_until(&node, is_trusted, &node);
     }
 }
 
