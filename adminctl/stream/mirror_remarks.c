@@ -174,9 +174,10 @@ static void remark_deleted(const struct search *self, const Railgun__ListItem *i
 int mirror_remarks_of_site(struct ctl *ctl, struct span copies, bool may_be_forced, struct buf *all)
 {
     Railgun__List groups = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_GROUP, WITH(counts, true)};
-    Railgun__List pushes = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_GROUP, WITH(pushes, true)};
-    Railgun__List deleted = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                             WITH(deleted, true)};
+    Railgun__List of_pushes = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_GROUP,
+                               WITH(pushes, true)};
+    Railgun__List of_deleted = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                WITH(deleted, true)};
     LOCAL_MESSAGE(Railgun__ListOk, answer);
     struct search self = {hash_new(), all, ctl};
     VIEW_EACH (list_item, item, list_ok_view(copies).items) {
@@ -184,12 +185,12 @@ int mirror_remarks_of_site(struct ctl *ctl, struct span copies, bool may_be_forc
             (void) hash_put(self.copies, item.name, all); /* only a set */
         }
     }
-    int result = copies.size != 0 ? ASK(ctl, &deleted, ctl->what, &answer) : 0;
+    int result = copies.size != 0 ? ASK(ctl, &of_deleted, ctl->what, &answer) : 0;
     for (size_t i = 0; answer != NULL && i < answer->n_items; i++) {
         remark_deleted(&self, answer->items[i]);
     }
     if (result == 0 && copies.size != 0) {
-        result = namespaces_walk(ctl, &pushes, ctl->what, take_push, &self);
+        result = namespaces_walk(ctl, &of_pushes, ctl->what, take_push, &self);
     }
     if (result == 0 && may_be_forced) {
         result = namespaces_walk(ctl, &groups, ctl->what, take_group, &self);

@@ -264,8 +264,8 @@ static rd_kafka_resp_err_t ask_due(const struct groups *self, bool is_full)
     size_t bytes = 0;
     for (struct group **next = sorted; error == 0 && *next != NULL && bytes < TURN_BYTES;) {
         size_t count = 0;
-        while (next[count] != NULL &&
-               count < (is_full || next[count]->is_relevant ? GROUPS_AT_ONCE : TURN_AT_ONCE)) {
+        while (count < GROUPS_AT_ONCE && next[count] != NULL &&
+               (count < TURN_AT_ONCE || is_full || next[count]->is_relevant)) {
             count++;
         }
         error = ask_some(self, next, count);

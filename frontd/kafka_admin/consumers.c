@@ -245,8 +245,11 @@ static void heartbeat_begin(struct kafka_call *call)
     /* librdkafka reads the ID up to a zero byte, which the high epochs after a promotion or a restore
      * do not begin with. Since version 1, members choose their IDs. */
     bool omits_id = call->in.version >= 1 && member != NULL && member->epoch >= 1 << 24;
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, 0), PUT(NULLABLE, 0),
-                PUT_BYTES(NULLABLE, omits_id ? (struct span){0} : self->who.member),
+    struct span id = {0};
+    if (!omits_id) {
+        id = self->who.member;
+    }
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, 0), PUT(NULLABLE, 0), PUT_BYTES(NULLABLE, id),
                 PUT(I32, member != NULL ? member->epoch : self->who.generation),
                 PUT(I32, group_setting_or(
                              call, self->who.group, CONSUMER_HEARTBEAT_MS,
