@@ -99,7 +99,7 @@ void jet_channel_lost(struct jet_member *self, int error, struct span detail, bo
     const struct err_info *info = err_find(error);
     LOCAL_BUF(status);
     if (error == ERR_EPHEMERAL_LOST && self->is_new && self->state == MEMBER_OPEN) {
-        return; /* it attaches again: in jet_channel_renew, or for its first pull */
+        return; /* it attaches again: in new_described, or for its first pull */
     }
     if (error == ERR_READ_ONLY && may_read_on(self)) {
         self->is_in_memory = self->is_unnamed = true;
@@ -166,6 +166,8 @@ static void count_take(struct jet_member *self, const struct jet_scan *scan)
     self->counted_end = scan->end;
 }
 
+static jet_done_fn new_described;
+
 static void opened(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct jet_member *self = member_after(call, answer);
@@ -179,7 +181,7 @@ static void opened(struct jet_call *call, const struct gateway_answer *answer)
     self->retry_ms = self->ack_by_ms != 0 ? jet_now(self) + ACKS_FIRST_MS : 0;
     self->ack_by_ms = 0;
     if (self->is_new) {
-        jet_consumer_info(call, (struct span){0});
+        jet_consumer_describe(call, new_described);
     } else {
         jet_member_wake(self);
     }
@@ -269,16 +271,18 @@ static void channel_begin(struct jet_member *self, struct jet_call *call)
     (void) hash64_put(self->jet->channels, self->channel, self);
 }
 
-bool jet_channel_renew(struct jet_call *call)
+/* A group in memory ends with its stream's leader. A new one is made again at the next leader. */
+static void new_described(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct jet_member *self = hash64_get(call->jet->channels, call->channel);
-    if (self == NULL || !self->is_new || !self->is_in_memory || self->renewals++ == RENEWALS_MAX) {
-        return false;
+    if (answer->error != ERR_NOT_FOUND || self == NULL || !self->is_in_memory ||
+        self->renewals++ == RENEWALS_MAX) {
+        jet_consumer_described(call, answer);
+        return;
     }
     jet_channel_close(self, true);
     channel_begin(self, call);
     consume_ask(call, self, self->channel, attached);
-    return true;
 }
 
 void jet_channel_open(struct jet_member *self, struct jet_call *call)

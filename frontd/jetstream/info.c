@@ -175,15 +175,14 @@ static bool has_time(struct jet_call *call)
     return !(is_list && is_late);
 }
 
-static void described(struct jet_call *call, const struct gateway_answer *answer)
+void jet_consumer_described(struct jet_call *call, const struct gateway_answer *answer)
 {
     uint64_t until = 0;
     if (call->describe_item != NULL && answer->error == ERR_NOT_FOUND) {
         jet_info_done(call);
         return;
     }
-    if ((answer->error == ERR_NOT_FOUND && jet_channel_renew(call)) ||
-        jet_has_failed(call, answer)) {
+    if (jet_has_failed(call, answer)) {
         return;
     }
     /* An in-memory group outlasts a crashed gateway for a while, but nobody can pull from it. */
@@ -217,5 +216,5 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
 void jet_consumer_info(struct jet_call *call, struct span json)
 {
     (void) json;
-    jet_consumer_describe(call, described);
+    jet_consumer_describe(call, jet_consumer_described);
 }

@@ -70,7 +70,7 @@ struct jet_member {
     uint64_t attach_serial; /* of the channel */
     enum { MEMBER_CLOSED, MEMBER_OPENING, MEMBER_OPEN, MEMBER_DRAINING } state;
     bool is_new;      /* a request is creating the group */
-    uint8_t renewals; /* by jet_channel_renew */
+    uint8_t renewals; /* how often that request has made it again */
     bool is_in_memory;
     bool is_unnamed;   /* in memory, because a freeze has closed its stored group */
     bool is_successor; /* of a lost ordered consumer; until its first pull request */
@@ -192,6 +192,8 @@ struct group_counts_view jet_counts_of(const struct group_info_view *info,
 /* Append members that tell of a pause, and a comma. */
 void jet_pause_append(struct buf *out, struct span spec, bool is_group_paused);
 void jet_consumer_info(struct jet_call *call, struct span json);
+/* The same, from the answer to jet_consumer_describe on. */
+void jet_consumer_described(struct jet_call *call, const struct gateway_answer *answer);
 
 /* --- copies.c --- */
 /* Decide whether the member takes turns and copies, and append its name in the group. */
@@ -234,9 +236,6 @@ void jet_sample_end(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT
 
 /* --- channel.c --- */
 void jet_channel_open(struct jet_member *self, struct jet_call *call);
-/* A group in memory ends with its stream's leader. If this call is still creating one, make it at
- * the new leader, and return true. */
-bool jet_channel_renew(struct jet_call *call);
 /* `is_open`: the session still has the channel. */
 void jet_channel_close(struct jet_member *self, bool is_open);
 /* This may free the member. */
