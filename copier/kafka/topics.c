@@ -82,7 +82,11 @@ static rd_kafka_resp_err_t ids_read(struct source *source, const struct topics *
     }
     void *request = calls.names_new(names, count);
     rd_kafka_queue_t *queue = rd_kafka_queue_new(source->admin);
-    rd_kafka_AdminOptions_t *options = admin_options(source->admin, topics->all->orig_broker_id);
+    /* A bootstrap address has no ID. Without one, the request would wait for a controller. */
+    const rd_kafka_metadata_t *all = topics->all;
+    bool needs_other = all->orig_broker_id < 0 && all->broker_cnt != 0;
+    rd_kafka_AdminOptions_t *options =
+        admin_options(source->admin, needs_other ? all->brokers[0].id : all->orig_broker_id);
     calls.describe(source->admin, request, options, queue);
     rd_kafka_AdminOptions_destroy(options);
     calls.names_destroy(request);
