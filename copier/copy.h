@@ -139,7 +139,7 @@ static inline bool copy_has_level_5(const struct copy *self)
 /* Begin a new attempt, unless the last one still has its connection. */
 int attempt_begin(struct copy *self);
 void attempt_end(struct copy *self);
-/* Read attempt.info anew. */
+/* Refresh attempt.info. */
 int attempt_describe(struct copy *self);
 void attempt_set_behind(struct copy *self, bool is_behind);
 void attempt_close_reader(const struct copy *self, struct reader **reader);

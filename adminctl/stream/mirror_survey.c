@@ -135,7 +135,7 @@ static void forget_first_look(struct survey *self, const struct list_item_view *
     }
 }
 
-/* Make the copiers look at the source anew. If that fails, the next look tries again. */
+/* Make the copiers list the source again. After a failure, the next survey repeats the request. */
 static void ask_for_news(struct survey *self)
 {
     struct list_item_view item = list_item_view(buf_span(&self->mirror));

@@ -79,7 +79,7 @@ static struct entries entries_take(rd_kafka_queue_t *queue)
     return self;
 }
 
-/* Is the setting copied? It is if somebody gave it, or if its default is not ours. */
+/* Returns true if the setting is copied: it was set explicitly, or has another default here. */
 static bool setting_judge(const rd_kafka_ConfigEntry_t *entry, struct buf *remarks)
 {
     const char *name = rd_kafka_ConfigEntry_name(entry);

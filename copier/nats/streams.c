@@ -1,5 +1,5 @@
-/* streams: lists the source's streams, and asks where the wanted ones end. The longer a stream has
- * had no new message, the less often it is asked. */
+/* streams: lists the source's streams, and asks where the wanted ones end. Idle streams are asked
+ * less and less often. */
 #include <unistd.h>
 
 #include "copier/nats/private.h"

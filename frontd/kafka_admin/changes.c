@@ -449,7 +449,7 @@ static void add_in_turn(struct kafka_call *call)
     changes_ensure(call, false);
 }
 
-/* Requests that add partitions to the same topic, or under the same quota, take turns. Otherwise the
+/* Requests that add partitions to one topic, or under one quota, take turns. Otherwise the
  * loser would leave partitions behind, or give its settings to those of the winner. */
 static void changes_add(struct kafka_call *call, int64_t only_validates)
 {

@@ -242,7 +242,7 @@ static void heartbeat_begin(struct kafka_call *call)
         return;
     }
     bool assigns = member != NULL && (self->has_owned || !member->is_confirmed);
-    /* librdkafka reads the ID up to a zero byte, which the high epochs after a promotion or a restore
+    /* librdkafka reads the ID up to a zero byte, which the high epochs after a promotion or restore
      * do not begin with. Since version 1, members choose their IDs. */
     bool omits_id = call->in.version >= 1 && member != NULL && member->epoch >= 1 << 24;
     struct span id = {0};
@@ -259,7 +259,7 @@ static void heartbeat_begin(struct kafka_call *call)
         incremental_write(&call->out, member, WITH_IDS);
         KAFKA_WRITE(&call->out, PUT_TAGS());
     }
-    /* The next coordinator must also know of a leave, or it would refuse a static member's return. */
+    /* The next coordinator must know of a leave, or it would refuse a static member's return. */
     if (assigns || member == NULL || !member->knows_epoch) {
         handover_reply(admin_handover(call), self->who.group, call, begin, heartbeat_fail);
     } else {

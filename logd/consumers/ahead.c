@@ -10,7 +10,7 @@
 
 enum {
     PAGES_MAX = 64,         /* that one count reads */
-    NEAR_RECORDS = 256,     /* so near the end, each delivery counts anew */
+    NEAR_RECORDS = 256,     /* a shorter backlog is counted for each delivery */
     FAR_RECORDS = 32768,    /* a longer backlog is not counted, */
     FAR_BYTES = 8 << 20,    /* nor is a larger one */
     RECOUNTED_PER_MS = 256, /* records, after removals */

@@ -8,7 +8,7 @@
 
 enum {
     CLOSE_AGAIN_MS = 10,
-    /* So long we wait for a word from a consumer that is no member. Kafka's clients commit every 5 s,
+    /* How long to wait for a consumer that is no member. Kafka's clients commit every 5 s,
      * and those of NATS connect again after 2 s. */
     SILENCE_MS = 6000,
     ALONE_MS = 300000, /* a reader that has committed nothing for so long counts as gone */

@@ -30,7 +30,7 @@ static int open_problem(struct stream *stream, struct transact_request *self,
         *ret_detail = "too many transactions are open in the stream";
         return ERR_OVERLOADED;
     }
-    /* From level 5 on, the gateways decide during the first step: they know who must still finish. */
+    /* From level 5 on, the gateways decide in the first step: they know who must still finish. */
     bool is_closed = logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES) ? stream->frozen_index != 0
                                                                        : stream->spec.frozen != 0;
     if (is_closed && (known.open == NULL || known.open->is.number != self->is.number)) {

@@ -1,5 +1,5 @@
 /* The rules of copying, with a source like Kafka and a copy in memory. A stream is a text: each
- * letter is a record with that key, and a dot is an offset without a record. A digit is a tombstone:
+ * letter is a record with that key. A dot is an offset without a record. A digit is a tombstone:
  * 1 for the key a, 2 for b. */
 #include "client/conn/call.h"
 #include "common/base/err.h"
