@@ -8,18 +8,12 @@
 #include "common/base/err.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
-#include "common/base/topic.h"
 #include "common/daemon/freshness.h"
-#include "common/gateways/folded.h"
-#include "common/gateways/kafka_share.h"
-#include "common/gateways/kafka_topic.h"
-#include "common/gateways/kafka_txn.h"
 
 #include "frontd/catalog/kept_users.h"
 #include "frontd/conn/listener.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/away.h"
-#include "frontd/session/named_rules.h"
 
 enum {
     KEEP_AT_ONCE_BYTES = 64 << 10,
@@ -253,113 +247,6 @@ int auth_renew(struct session *session, const Railgun__Auth *credential)
     }
     identity_take(session, user, token);
     return 0;
-}
-
-/* --- permissions --- */
-
-bool auth_deny(struct session *session, const struct frame_view *view,
-               const struct rules_wish *wish, const char *reason)
-{
-    audit_denial(session, wish, reason);
-    (void) session_refuse(session, view, ERR_DENIED, reason); /* returns 0 */
-    return false;
-}
-
-bool auth_allows(struct session *session, const struct frame_view *view, enum access_verb verb)
-{
-    char reason[64];
-    char detail[128];
-    if ((session->who.verbs & verb) != 0) {
-        return true;
-    }
-    (void) snprintf(reason, sizeof(reason), "this needs the role %s", role_with(verb));
-    (void) snprintf(
-        detail, sizeof(detail), "%s: %s",
-        protobuf_c_message_descriptor_get_field(&railgun__frame__descriptor, view->field)->name,
-        reason);
-    audit_denial(session, NULL, detail);
-    (void) session_refuse(session, view, ERR_DENIED, reason); /* returns 0 */
-    return false;
-}
-
-bool auth_may(const struct session *session, const struct rules_wish *wish)
-{
-    return named_rules_allow(named_rules_of(session), session->who.verbs, wish, NULL);
-}
-
-/* Why the client may not do this; NULL: it may. Valid until the next call. */
-static const char *wish_problem(const struct session *session, const struct rules_wish *wish)
-{
-    struct auth *self = session->frontd->auth;
-    const char *reason = NULL;
-    if (wish->kind == RULES_STREAM && span_is(wish->name, KAFKA_TXN_TABLE) &&
-        (wish->verb & (ACCESS_PUB | ACCESS_ENSURE | ACCESS_MANAGE)) != 0 &&
-        (session->who.verbs & ACCESS_OPERATE) == 0) {
-        return "only operators may change the state of Kafka's transactions";
-    }
-    if (wish->kind == RULES_STREAM &&
-        (span_is(wish->name, KAFKA_GROUP_SETTINGS) || span_is(wish->name, KAFKA_BROKER_STREAM)) &&
-        (wish->verb & (ACCESS_PUB | ACCESS_CONSUME | ACCESS_ENSURE | ACCESS_MANAGE)) != 0 &&
-        (session->who.verbs & ACCESS_OPERATE) == 0) {
-        return "only operators may change the stored settings of Kafka's groups and brokers";
-    }
-    if (wish->kind == RULES_TOPIC && session->who.rules != NULL && folded_has_hash(wish->name)) {
-        return "the topic stands for a longer subject, so rules cannot judge it";
-    }
-    if (named_rules_allow(named_rules_of(session), session->who.verbs, wish, &reason)) {
-        return NULL;
-    }
-    if (session->who.rules != NULL) {
-        return reason != NULL ? reason : "no rule allows it";
-    }
-    (void) snprintf(self->detail, sizeof(self->detail), "this needs the role %s",
-                    role_with(wish->verb));
-    return self->detail;
-}
-
-bool auth_allows_wish(struct session *session, const struct frame_view *view,
-                      const struct rules_wish *wish)
-{
-    const char *problem = wish_problem(session, wish);
-    return problem == NULL || auth_deny(session, view, wish, problem);
-}
-
-bool auth_allows_topic(const struct session *session, enum access_verb verb, struct span matcher)
-{
-    if (session->who.rules == NULL && (session->who.verbs & verb) != 0) {
-        return true;
-    }
-    enum { INBOX_ID_SIZE_MIN = 22 }; /* what NATS libraries generate */
-    struct rules_wish wish = {verb, RULES_TOPIC, matcher, {0}};
-    if (topic_is_inbox(matcher) && matcher.size >= strlen(TOPIC_INBOX) + INBOX_ID_SIZE_MIN &&
-        rules_allow(session->who.rules, verb, &wish, NULL)) {
-        return true; /* its ID is the secret, so only a deny rule refuses it */
-    }
-    const char *problem = wish_problem(session, &wish);
-    if (problem != NULL) {
-        audit_denial(session, &wish, problem);
-    }
-    return problem == NULL;
-}
-
-bool auth_allows_routed(const struct session *session, enum access_verb verb, struct span matcher)
-{
-    return (session->who.rules != NULL && folded_has_hash(matcher) &&
-            strcmp(session->outlet->protocol, "nats") == 0) ||
-           auth_allows_topic(session, verb, matcher);
-}
-
-bool auth_sees(const struct session *session, struct span stream)
-{
-    return session->who.rules == NULL ||
-           named_rules_verbs(named_rules_of(session), session->who.verbs, stream) != 0;
-}
-
-bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream)
-{
-    return auth_sees(session, stream) ||
-           auth_deny(session, view, &(struct rules_wish){ACCESS_FREE, RULES_STREAM, stream, {0}},
-                     "no rule is about this stream");
 }
 
 /* --- changes --- */
