@@ -36,7 +36,7 @@ LINK_debug  = $(FAST_LINKER)
 LINK_asan   = $(FAST_LINKER) -no-pie
 LDFLAGS_ALL := $(filter -fsanitize=%,$(FLAGS_$(BUILD):fuzzer-no-link%=address%)) $(LINK_$(BUILD)) -Wl,-z,relro,-z,now,-z,noexecstack $(LDFLAGS)
 LDFLAGS_fuzz := -fsanitize=fuzzer,address,undefined
-LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -lmicrohttpd -lhttp_parser -lwslay -lcares -lhiredis -lcurl -lssl -lcrypto -lzstd -llz4 -lsnappy -lpcre2-8 -lz
+LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -lmicrohttpd -lhttp_parser -lwslay -lcares -lhiredis -lcurl -lcjose -ljansson -lcrypt -lssl -lcrypto -lzstd -llz4 -lsnappy -lpcre2-8 -lz
 
 DAEMONS  := frontd routerd logd raftd tierd pushd
 PROGRAMS := $(DAEMONS) adminctl

@@ -13,7 +13,7 @@ RUN make -j2 BUILD=release programs
 FROM $DEBIAN AS base
 RUN apt-get update \
     && apt-get install -y --no-install-recommends \
-        ca-certificates curl libc-ares2 '^libconfig[0-9]+$' libcurl4 libczmq4 libdb5.3 '^libhiredis[0-9.]+$' libhttp-parser2.9 liblz4-1 libmicrohttpd12 libpcre2-8-0 libprotobuf-c1 libsnappy1v5 libssl3 libwslay1 libxxhash0 libzmq5 libzstd1 zlib1g \
+        ca-certificates curl libc-ares2 libcjose0 '^libconfig[0-9]+$' libcrypt1 libcurl4 libczmq4 libdb5.3 '^libhiredis[0-9.]+$' libhttp-parser2.9 libjansson4 liblz4-1 libmicrohttpd12 libpcre2-8-0 libprotobuf-c1 libsnappy1v5 libssl3 libwslay1 libxxhash0 libzmq5 libzstd1 zlib1g \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt /var/log/*.log /var/log/apt
 # Volumes that are mounted here belong to this user when they are new.
 RUN install -d -o 7470 -g 7470 -m 750 /run/railgun /var/lib/railgun

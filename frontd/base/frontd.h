@@ -82,6 +82,7 @@ struct frontd {
     struct wheel_timer hourly_timer;  /* repeats the warning about insecure_listen */
     struct audit_log *audit;
     struct auth *auth;
+    struct issuer *issuer; /* NULL without oidc.issuer or the Kafka gateway */
     struct away *away;
     struct removal *removal;
     struct shares *shares;

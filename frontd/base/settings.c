@@ -91,6 +91,25 @@ static const struct conf_key keys[] = {
     {"tls.lifetime", CONF_DURATION, AT(tls_life_ms), "30 days", 1000, UINT64_C(31536000000), false,
      "How long the certificates that the cluster makes are valid. Each is renewed after a third "
      "of this time."},
+    {"tls.client_ca", CONF_STRING, AT(tls_client_ca), "", 0, 4096, false,
+     "File with the authorities that sign the certificates of clients. Empty: clients are not "
+     "asked for a certificate."},
+    {"oidc.issuer", CONF_STRING, AT(oidc.issuer), "", 0, 1024, false,
+     "URL of the OpenID Connect issuer whose tokens Kafka clients may use, exactly as in their "
+     "claim iss. Empty: OAUTHBEARER is not offered."},
+    {"oidc.audience", CONF_STRING, AT(oidc.audience), "", 0, 2048, false,
+     "A token must have one of these names, separated by commas, in its claim aud."},
+    {"oidc.subject_claim", CONF_STRING, AT(oidc.subject_claim), "sub", 1, 256, false,
+     "The claim that has the SUBJECT of a binding oidc:SUBJECT."},
+    {"oidc.ca_file", CONF_STRING, AT(oidc.ca_file), "", 0, 4096, false,
+     "PEM file with the authority of the issuer's certificate. Empty: those of the system."},
+    {"oidc.proxy", CONF_STRING, AT(oidc.proxy), "", 0, 1024, false,
+     "Proxy for HTTPS to the issuer, such as http://proxy.example:3128. Empty: as https_proxy and "
+     "no_proxy in the environment say."},
+    {"oidc.refresh", CONF_DURATION, AT(oidc.refresh_ms), "1h", 100, 86400000, false,
+     "How often the issuer's keys are fetched. A key that it has withdrawn works until then."},
+    {"oidc.keep", CONF_DURATION, AT(oidc.keep_ms), "24h", 1000, UINT64_C(30) * 86400000, false,
+     "How long fetched keys are used if the issuer cannot be reached."},
     {"limits.connections", CONF_NUMBER, AT(connections_max), "10000", 1, 1000000, true,
      "Maximum number of connections."},
     {"limits.connections_per_address", CONF_NUMBER, AT(address_connections_max), "100", 1, 1000000,

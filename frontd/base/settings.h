@@ -15,6 +15,17 @@ struct gateway_settings {
     char *advertise;
 };
 
+/* The issuer of the tokens with which Kafka clients log in. */
+struct oidc_settings {
+    char *issuer; /* "": none */
+    char *audience;
+    char *subject_claim;
+    char *ca_file;
+    char *proxy;
+    uint64_t refresh_ms;
+    uint64_t keep_ms;
+};
+
 struct settings {
     struct daemon_conf daemon;
 
@@ -26,6 +37,8 @@ struct settings {
     char *tls_key;
     char *tls_names;
     uint64_t tls_life_ms;
+    char *tls_client_ca; /* a file; "": clients are not asked for certificates */
+    struct oidc_settings oidc;
     char *listen_local;           /* the role of local clients without a token, or "none" */
     char *listen_trusted_proxies; /* addresses and networks */
     char *http_origins;           /* separated by commas or spaces */
