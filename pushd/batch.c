@@ -170,7 +170,7 @@ static void wrap_records(struct batch *self, const struct target *target)
 {
     struct buf body = {0};
     buf_append_text(&body, "{\"stream\": ");
-    json_string(&body, span_of(target->entry->stream));
+    json_quoted(&body, span_of(target->entry->stream));
     buf_printf(&body,
                ", \"stream_id\": \"%s\", \"epoch\": %" PRIu64 ", \"from\": %" PRIu64
                ", \"next\": %" PRIu64 ", \"records\": [",

@@ -82,10 +82,10 @@ static void say(int error, const struct buf *message, const char *remedy)
     if (error_format == OUTPUT_JSON) {
         buf_printf(&line, "{\"error\": \"%s\", \"code\": %d, \"message\": ", err_name(error),
                    error < 0 ? -error : error);
-        json_string(&line, buf_span(message));
+        json_quoted(&line, buf_span(message));
         if (remedy != NULL) {
             buf_append_text(&line, ", \"remedy\": ");
-            json_string(&line, span_of(remedy));
+            json_quoted(&line, span_of(remedy));
         }
         buf_append_text(&line, "}\n");
     } else {
@@ -135,7 +135,7 @@ static void note_write(struct buf *line, const char *message)
 {
     if (error_format == OUTPUT_JSON) {
         buf_append_text(line, "{\"note\": ");
-        json_string(line, span_of(message));
+        json_quoted(line, span_of(message));
         buf_append_text(line, "}\n");
     } else {
         buf_printf(line, "adminctl: %s\n", message);

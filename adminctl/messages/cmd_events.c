@@ -12,7 +12,7 @@ static void json_text(struct buf *out, const char *name, const char *text)
 {
     if (text[0] != '\0') {
         buf_printf(out, ",\"%s\":", name);
-        json_string(out, span_of(text));
+        json_quoted(out, span_of(text));
     }
 }
 

@@ -87,7 +87,7 @@ void json_unsigned(struct buf *out, uint64_t number)
     buf_append(out, span_make(digits + at, sizeof(digits) - at));
 }
 
-void json_string(struct buf *out, struct span text)
+void json_quoted(struct buf *out, struct span text)
 {
     buf_append_byte(out, '"');
     while (text.size != 0) {

@@ -10,7 +10,7 @@
 
 /* Append a JSON string with its quotes. Bytes that are not UTF-8 become the replacement character
  * (U+FFFD). */
-void json_string(struct buf *out, struct span text);
+void json_quoted(struct buf *out, struct span text);
 void json_unsigned(struct buf *out, uint64_t number);
 
 /* Append bytes in base64, without quotes. */

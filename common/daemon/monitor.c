@@ -63,7 +63,7 @@ static void monitor_ready(void *ud, struct http_request *request)
     if (is_verbose) {
         buf_printf(&text, "{\"daemon\": \"%s\", \"state\": \"%s\", \"detail\": ", status.daemon,
                    status.state);
-        json_string(&text, span_of(status.detail));
+        json_quoted(&text, span_of(status.detail));
         buf_printf(&text, ", \"version\": \"%s\", \"uptime_ms\": %" PRIu64 "}\n", RAILGUN_VERSION,
                    status.uptime_ms);
     } else {

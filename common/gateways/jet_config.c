@@ -139,7 +139,7 @@ static void subjects_append(struct buf *out, const char *name, struct span match
     while (matchers.size != 0) {
         struct span matcher = str_trim(str_take(&matchers, separator));
         size_t start = out->size;
-        json_string(out, matcher);
+        json_quoted(out, matcher);
         if (str_ends_with(buf_text(out) + start, "*.#\"")) {
             out->size -= strlen("*.#\"");
             buf_append_text(out, ">\"");
@@ -220,7 +220,7 @@ static void object_begin(struct buf *out, struct span json, struct span name)
     const uint8_t *end = is_empty ? NULL : memrchr(json.data, '}', json.size);
     buf_append(out, end != NULL ? span_make(json.data, (size_t) (end - json.data)) : span_of("{"));
     buf_printf(out, "%s\"name\":", is_empty ? "" : ",");
-    json_string(out, name);
+    json_quoted(out, name);
 }
 
 void jet_config_set(struct buf *json, const char *name, int64_t number)
@@ -229,7 +229,7 @@ void jet_config_set(struct buf *json, const char *name, int64_t number)
     (void) jet_object_read(&object, buf_span(json)); /* the caller has checked it */
     buf_set(json, span_of("{"));
     for (size_t i = 0; i < object.count; i++) {
-        json_string(json, object.members[i].name);
+        json_quoted(json, object.members[i].name);
         buf_append_byte(json, ':');
         buf_append(json, object.members[i].json);
         buf_append_byte(json, ',');
@@ -275,7 +275,7 @@ static void description_append(struct buf *out, const struct jet_object *stored,
 {
     if (!span_equal(description_of(stored), native)) {
         buf_append_text(out, ",\"description\":");
-        json_string(out, native);
+        json_quoted(out, native);
     }
 }
 
@@ -658,7 +658,7 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
     if (old.size != 0) { /* only a pause request changes this */
         jet_settings_read(&config, GATEWAY_GROUP, old);
         buf_append_text(&given, ",\"pause_until\":");
-        json_string(&given, jet_text(&config, "pause_until"));
+        json_quoted(&given, jet_text(&config, "pause_until"));
         buf_release(&config.bytes);
     }
     bool is_valid = object_end(&kept, GATEWAY_GROUP, &given, problem);
@@ -697,7 +697,7 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
     object_begin(&all, is_native ? span_of("{\"ack_policy\":\"explicit\"}") : kept, name);
     if (is_native) {
         buf_append_text(&all, ",\"durable_name\":");
-        json_string(&all, name);
+        json_quoted(&all, name);
     }
     description_append(&all, &stored, native.description);
     if (wait_ms != 0 &&
@@ -737,7 +737,7 @@ void jet_group_pause(struct buf *spec, struct span name, struct span old, struct
     jet_group_config(&json, name, old);
     json.size--; /* the closing brace */
     buf_append_text(&json, ",\"pause_until\":");
-    json_string(&json, until);
+    json_quoted(&json, until);
     (void) object_end(&kept, GATEWAY_GROUP, &json, NULL);
     pb_append_without(spec, old, GROUP_SPEC__GATEWAY);
     config_append(spec, GATEWAY_GROUP, buf_span(&kept), old);
@@ -761,8 +761,8 @@ static void metadata_meaning(struct buf *out, struct span json)
     jet_texts_sort(&pairs);
     for (size_t i = 0; i + 1 < pairs.count; i += 2) {
         if (!text_is_among(pairs.items[i], "_nats.ver _nats.level _nats.req.level")) {
-            json_string(out, pairs.items[i]);
-            json_string(out, pairs.items[i + 1]);
+            json_quoted(out, pairs.items[i]);
+            json_quoted(out, pairs.items[i + 1]);
         }
     }
 }
@@ -771,11 +771,11 @@ static void subjects_meaning(struct buf *out, const struct jet_field *member)
 {
     LOCAL_TEXTS(subjects);
     if (!jet_texts_read(&subjects, member->json, false) && !span_is(member->text, ">")) {
-        json_string(out, member->text);
+        json_quoted(out, member->text);
     }
     jet_texts_sort(&subjects);
     for (size_t i = 0; i < subjects.count; i++) {
-        json_string(out, subjects.items[i]);
+        json_quoted(out, subjects.items[i]);
     }
 }
 

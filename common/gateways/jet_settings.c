@@ -234,7 +234,7 @@ static bool texts_append(struct buf *out, struct span json, bool is_object)
     buf_append_byte(out, is_object ? '{' : '[');
     for (size_t i = 0; i < texts.count; i++) {
         buf_append_text(out, i == 0 ? "" : is_object && i % 2 == 1 ? ":" : ",");
-        json_string(out, texts.items[i]);
+        json_quoted(out, texts.items[i]);
     }
     buf_append_byte(out, is_object ? '}' : ']');
     return is_valid;
@@ -308,7 +308,7 @@ static bool placement_append(struct buf *out, struct span json)
     buf_append_byte(out, '{');
     if (cluster.size != 0) {
         buf_append_text(out, "\"cluster\":");
-        json_string(out, cluster);
+        json_quoted(out, cluster);
     }
     if (!jet_is_unused(tags)) {
         buf_printf(out, "%s\"tags\":", cluster.size != 0 ? "," : "");
@@ -338,7 +338,7 @@ static enum jet_validity value_append(struct buf *out, const struct setting *set
         is_valid = span_is(json, "true");
         break;
     case TEXT:
-        json_string(out, text);
+        json_quoted(out, text);
         is_valid = text.size != 0 && (is_supported || span_is(text, "flow_control"));
         break;
     case TEXTS:

@@ -134,7 +134,7 @@ void output_real(struct output *self, const char *name, double value, unsigned d
 static void json_node(struct buf *out, const struct node *node, unsigned depth)
 {
     if (node->type == NODE_TEXT) {
-        json_string(out, buf_span(&node->text));
+        json_quoted(out, buf_span(&node->text));
         return;
     }
     if (node->type == NODE_RAW) {
@@ -147,7 +147,7 @@ static void json_node(struct buf *out, const struct node *node, unsigned depth)
         /* Print each element of an outer list on its own line, so that grep works. */
         buf_append_text(out, is_list && depth < 2 ? "\n  " : child == node->first ? "" : " ");
         if (!is_list) {
-            json_string(out, span_or_empty(child->name));
+            json_quoted(out, span_or_empty(child->name));
             buf_append_text(out, ": ");
         }
         json_node(out, child, depth + 1);

@@ -15,7 +15,7 @@ void record_json_field(struct buf *out, const char *name, struct span bytes)
     buf_append_text(out, name);
     if (utf8_is_valid(bytes)) {
         buf_append(out, LITERAL("\": "));
-        json_string(out, bytes);
+        json_quoted(out, bytes);
         return;
     }
     buf_append(out, LITERAL("_base64\": \""));

@@ -39,7 +39,7 @@ static void put_enum(struct buf *out, const ProtobufCEnumDescriptor *type, int32
 {
     const ProtobufCEnumValue *value = protobuf_c_enum_descriptor_get_value(type, number);
     if (value != NULL) {
-        json_string(out, span_of(value->name));
+        json_quoted(out, span_of(value->name));
     } else {
         buf_printf(out, "%" PRId32, number);
     }
@@ -49,7 +49,7 @@ static void put_enum(struct buf *out, const ProtobufCEnumDescriptor *type, int32
 static void put_bytes(struct buf *out, struct span bytes)
 {
     if (utf8_is_valid(bytes)) {
-        json_string(out, bytes);
+        json_quoted(out, bytes);
         return;
     }
     buf_append_byte(out, '"');
@@ -64,7 +64,7 @@ static void put_value(struct buf *out, const ProtobufCFieldDescriptor *field, co
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         message_json(out, value.message);
     } else if (field->type == PROTOBUF_C_TYPE_STRING) {
-        json_string(out, span_of(value.text));
+        json_quoted(out, span_of(value.text));
     } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
         put_bytes(out, bytes_of(value.bytes));
     } else if (field->type == PROTOBUF_C_TYPE_BOOL) {

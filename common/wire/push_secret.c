@@ -28,7 +28,7 @@ int push_secret_read(struct span text, struct buf *key)
         return ERR_BAD_FORMAT;
     }
     LOCAL_SECRET(quoted); /* the decoder reads a JSON string */
-    json_string(&quoted, span_make(text.data + PREFIX_SIZE, text.size - PREFIX_SIZE));
+    json_quoted(&quoted, span_make(text.data + PREFIX_SIZE, text.size - PREFIX_SIZE));
     struct parser parser = {.at = quoted.data, .end = quoted.data + quoted.size};
     struct text bytes = parser_base64(&parser);
     bool is_valid = parser.problem == NULL && bytes.size >= KEY_MIN && bytes.size <= KEY_MAX;

@@ -150,7 +150,7 @@ void api_config(const struct jet_object *outer, const char *part, struct buf *ou
             continue;
         }
         buf_append_text(out, kept++ != 0 ? "," : "");
-        json_string(out, name);
+        json_quoted(out, name);
         buf_append_byte(out, ':');
         if (is_config && span_is(name, "metadata")) {
             api_config(&object, "metadata", out);

@@ -84,7 +84,7 @@ static const char *escape(const char *text, struct buf *room)
     if (text == NULL) {
         return NULL;
     }
-    json_string(room, span_of(text));
+    json_quoted(room, span_of(text));
     room->size--; /* without the quotes */
     return buf_text(room) + 1;
 }

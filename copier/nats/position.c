@@ -27,7 +27,7 @@ static int search_time(struct reader *self, const struct jet_object *info,
     api_items(jet_json(config, "filter_subjects"), &filters);
     if (filters.size == 0) {
         struct span only = jet_text(config, "filter_subject");
-        json_string(&filters, only.size != 0 ? only : span_of(">"));
+        json_quoted(&filters, only.size != 0 ? only : span_of(">"));
     }
     int result = 0;
     for (struct span rest = buf_span(&filters); rest.size != 0;) {

@@ -74,7 +74,7 @@ static void note_unknown(void *ud, struct span field, bool is_of_header)
     struct api_lines *self = ud;
     (void) is_of_header;
     if (self->ignored.size == 0) {
-        json_string(&self->ignored, span_make(field.data, min_u64(field.size, 64)));
+        json_quoted(&self->ignored, span_make(field.data, min_u64(field.size, 64)));
     }
 }
 

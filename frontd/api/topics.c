@@ -184,13 +184,13 @@ static void append_event(struct buf *out, struct span event)
     if (type == RAILGUN__GROUP_EVENT__TYPE__EVENT_DROPPED) {
         buf_printf(out,
                    "event: dropped\ndata: {\"count\":%" PRIu64 ",\"first_topic\":", view.count);
-        json_string(out, view.first_topic);
+        json_quoted(out, view.first_topic);
         buf_append_text(out, ",\"last_topic\":");
-        json_string(out, view.last_topic);
+        json_quoted(out, view.last_topic);
         buf_append_text(out, "}\n\n");
     } else if (type == RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED) {
         buf_append_text(out, "event: missed\ndata: {\"detail\":");
-        json_string(out, view.detail);
+        json_quoted(out, view.detail);
         buf_append_text(out, "}\n\n");
     }
 }

@@ -78,7 +78,7 @@ static void forward_js(void *ud, struct http_request *request)
     const struct frontd *frontd = ud;
     LOCAL_BUF(out);
     buf_printf(&out, "%sforward(", page_forward_js);
-    json_string(&out, span_of(frontd->settings->listen_address));
+    json_quoted(&out, span_of(frontd->settings->listen_address));
     buf_printf(&out, ", %u, %s);\n", listener_port(frontd->listener),
                frontd->settings->insecure_listen ? "true" : "false");
     http_answer(request, STATUS_OK, TYPE_js, buf_span(&out));

@@ -35,10 +35,10 @@ void jet_advisory_begin(struct buf *out, const struct frontd *frontd, const char
 static void names_append(struct buf *out, struct span key)
 {
     buf_append_text(out, ",\"stream\":");
-    json_string(out, str_take(&key, '.'));
+    json_quoted(out, str_take(&key, '.'));
     if (key.size != 0) {
         buf_append_text(out, ",\"consumer\":");
-        json_string(out, key);
+        json_quoted(out, key);
     }
 }
 
@@ -125,7 +125,7 @@ static void text_append(struct buf *out, const struct frontd *frontd, struct spa
     }
     if (advisory->reason.size != 0 && advisory->reason.size <= REASON_SIZE_MAX) {
         buf_append_text(out, ",\"reason\":");
-        json_string(out, advisory->reason);
+        json_quoted(out, advisory->reason);
     }
     buf_printf(out, ",\"stream_seq\":%" PRIu64 ",\"deliveries\":%" PRIu64 "}", advisory->offset,
                advisory->deliveries);

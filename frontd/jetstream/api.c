@@ -91,7 +91,7 @@ static void list_page(struct jet_call *call, uint64_t offset, struct span matche
         } else if (total >= offset && total - offset < limit) {
             buf_reset(&shown);
             jet_show_name(&shown, name, call->lists_groups);
-            json_string(&names, buf_span(&shown));
+            json_quoted(&names, buf_span(&shown));
             buf_append_byte(&names, ',');
         }
         total++;

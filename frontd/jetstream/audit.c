@@ -44,7 +44,7 @@ static void text_append(struct buf *out, const char *name, struct span text)
 {
     if (text.size != 0) {
         buf_printf(out, ",\"%s\":", name);
-        json_string(out, span_make(text.data, min_u64(text.size, SHOWN_BYTES_MAX)));
+        json_quoted(out, span_make(text.data, min_u64(text.size, SHOWN_BYTES_MAX)));
     }
 }
 

@@ -163,7 +163,7 @@ static void error_append(struct buf *out, struct jet *self, enum jet_code code, 
     }
     buf_printf(out, "{\"error\":{\"code\":%d,\"err_code\":%d,\"description\":", status_of(code),
                (int) code);
-    json_string(out, span_of(text));
+    json_quoted(out, span_of(text));
     buf_append_byte(out, '}');
 }
 

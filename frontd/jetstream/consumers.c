@@ -240,7 +240,7 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
         buf_append_byte(&call->data, '{');
         jet_pause_append(&call->data, buf_span(&spec), false);
         buf_append_text(&call->data, "\"pause_until\":");
-        json_string(&call->data, until_us != 0 ? until : span_of("0001-01-01T00:00:00Z"));
+        json_quoted(&call->data, until_us != 0 ? until : span_of("0001-01-01T00:00:00Z"));
         buf_append_byte(&call->data, '}');
         update(call, group, buf_span(&spec));
     }

@@ -17,7 +17,7 @@ static void json_answer(struct jet_call *call, const struct jet_walk *walk)
     LOCAL_BUF(stream);
     jet_show_name(&stream, buf_span(&call->stream), false);
     buf_append_text(out, "{\"message\":{\"subject\":");
-    json_string(out, jet_subject_of(&walk->record, buf_span(&stream)));
+    json_quoted(out, jet_subject_of(&walk->record, buf_span(&stream)));
     buf_printf(out, ",\"seq\":%" PRIu64, walk->offset);
     if (headers.size != 0 && !call->get->omits_headers) {
         buf_append_text(out, ",\"hdrs\":\"");

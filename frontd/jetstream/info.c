@@ -129,7 +129,7 @@ static void info_answer(struct jet_call *call, uint64_t pending)
     buf_append_text(out, "\"stream_name\":\"");
     jet_show_name(out, buf_span(&call->stream), false);
     buf_append_text(out, "\",\"name\":");
-    json_string(out, buf_span(&name));
+    json_quoted(out, buf_span(&name));
     buf_append_text(out, ",\"created\":\"");
     jet_time_append(out, group != NULL    ? group->created_us
                          : member != NULL ? member->created_us

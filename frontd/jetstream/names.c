@@ -73,6 +73,6 @@ void jet_domain_append(struct buf *out, const struct frontd *frontd)
 {
     if (frontd->settings->nats_domain[0] != '\0') {
         buf_append_text(out, ",\"domain\":");
-        json_string(out, span_of(frontd->settings->nats_domain));
+        json_quoted(out, span_of(frontd->settings->nats_domain));
     }
 }

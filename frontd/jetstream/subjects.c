@@ -75,7 +75,7 @@ void jet_subjects_append(struct jet_call *call)
     qsort(all, total, sizeof(void *), subject_compare);
     for (size_t i = call->offset; i < total && i - call->offset < PAGE; i++) {
         buf_append_text(out, i == call->offset ? ",\"subjects\":{" : ",");
-        json_string(out, span_of(all[i]->name));
+        json_quoted(out, span_of(all[i]->name));
         buf_printf(out, ":%" PRIu64, all[i]->count);
     }
     buf_printf(out, "}},\"total\":%zu,\"offset\":%" PRIu64 ",\"limit\":%d", total, call->offset,

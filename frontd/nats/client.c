@@ -136,9 +136,9 @@ static void send_info(struct nats_client *self)
                "\"max_payload\":%" PRIu64 ",\"client_id\":%" PRIu64 ",\"port\":%u,\"host\":",
                self->nats->id, frontd->node, self->nats->payload_max, session->publisher,
                listener_port(ports_listener(frontd, module->name)));
-    json_string(&line, span_of(frontd->settings->listen_address));
+    json_quoted(&line, span_of(frontd->settings->listen_address));
     buf_append_text(&line, ",\"client_ip\":");
-    json_string(&line, nats_host_of(session->address_text, &port));
+    json_quoted(&line, nats_host_of(session->address_text, &port));
     buf_printf(&line, ",\"api_lvl\":%d", JET_API_LEVEL);
     if (frontd->peers->node_count > 1) {
         buf_append_text(&line, ",\"cluster\":\"" NATS_CLUSTER_NAME "\"");
@@ -155,7 +155,7 @@ static void send_info(struct nats_client *self)
             self->socket != NULL ? frontd->peers->nats_websocket[i] : frontd->peers->nats[i];
         if (url[0] != '\0') {
             buf_append_text(&line, line.data[line.size - 1] != '[' ? "," : "");
-            json_string(&line, span_of(url));
+            json_quoted(&line, span_of(url));
         }
     }
     buf_append_text(&line, "]}\r\n");

@@ -21,7 +21,7 @@ static void answer(struct web_call *call, unsigned status, const char *type, con
         buf_printf(&out, "\"errors\":[{\"type\":\"%s\",", type);
     }
     buf_append_text(&out, "\"error\":");
-    json_string(&out, span_of(problem));
+    json_quoted(&out, span_of(problem));
     buf_append_text(&out, has_details ? "}]}" : "}");
     web_respond(call, status, WEB_JSON, buf_span(&out));
 }

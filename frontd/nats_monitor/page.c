@@ -88,7 +88,7 @@ void page_text(struct buf *out, const char *name, struct span text)
 {
     if (text.size != 0) {
         page_json(out, name, "");
-        json_string(out, text);
+        json_quoted(out, text);
     }
 }
 

@@ -39,7 +39,7 @@ static unsigned status_of(const struct err_info *info)
 static void add_text(struct buf *out, const char *name, const char *text)
 {
     buf_printf(out, ",\"%s\":", name);
-    json_string(out, span_of(text));
+    json_quoted(out, span_of(text));
 }
 
 static void add_number(struct buf *out, const char *name, bool is_there, uint64_t number)
@@ -143,7 +143,7 @@ static void problem_make(struct web_client *self, unsigned status, struct span m
     buf_printf(&out, "{\"status\":%u,\"error\":\"%s\",\"code\":%d", status, info->name,
                info->number);
     buf_append_text(&out, ",\"title\":");
-    json_string(&out, span_make(title, strcspn(title, ";"))); /* the rest is about one frame */
+    json_quoted(&out, span_make(title, strcspn(title, ";"))); /* the rest is about one frame */
     add_text(&out, "detail", error->detail != NULL ? error->detail : info->meaning);
     add_text(&out, "remedy", remedy);
     add_facts(&out, error);
