@@ -53,6 +53,7 @@
 #include "frontd/conn/listener.h"
 #include "frontd/responses/asked.h"
 #include "frontd/rgp/frames.h"
+#include "frontd/rgp/rights_changed.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
@@ -399,6 +400,7 @@ static void frontd_build(struct frontd *self)
         .loop = self->loop, .bus = self->bus, .on_change = freshness_changed, .ud = self});
     self->audit = audit_log_new(self);
     self->auth = auth_new(self);
+    self->rights_changed = rights_changed;
     self->away = away_new(self);
     self->removal = removal_new(self);
     self->shares = shares_new(self);

@@ -28,6 +28,11 @@ struct outlet {
     bool knows_packed;  /* it makes and reads packed batches (common/wire/packed_summary.h) */
     /* The words with which all keys begin that a new subscription wants. May be NULL. */
     struct span (*key_start)(const struct session *session, uint32_t channel);
+    /* The NATS subject of a subscription. May be NULL. */
+    struct span (*subject_of)(const struct session *session, uint32_t channel);
+    /* End what the gateway has allowed by itself, if it is no longer allowed. It is called before
+     * the session's channels are checked, and must not pass frames. May be NULL. */
+    void (*on_rights_changed)(struct session *session);
 };
 
 #endif

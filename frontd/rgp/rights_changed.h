@@ -1,0 +1,11 @@
+/* rights_changed: applies new rights to what a session has open. Only what they no longer allow
+ * ends, with DENIED. Lower rooms call it through frontd->rights_changed. */
+#ifndef FRONTD_RGP_RIGHTS_CHANGED_H
+#define FRONTD_RGP_RIGHTS_CHANGED_H
+
+#include "frontd/session/session.h"
+
+/* Call it when session->who has other roles or rules. It may close the connection. */
+void rights_changed(struct session *session);
+
+#endif
