@@ -125,7 +125,9 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
     LOCAL_MESSAGE(Railgun__Error, refusal);
     int error = ASK_QUIETLY(ctl, request, NULL, &refusal);
     if ((error == ERR_DIFFERS || error == ERR_QUOTA) && refusal != NULL) {
-        const char *remedy = error == ERR_DIFFERS
+        const char *remedy = request->binding != NULL
+                                 ? "`adminctl user bindings` shows what is bound"
+                             : error == ERR_DIFFERS
                                  ? "change it with `adminctl user set` or `adminctl user token`"
                                  : "`adminctl user ls` and `adminctl quota ls` show what there is";
         return ctl_fail_with(error, refusal->detail, remedy, "cannot %s", what);

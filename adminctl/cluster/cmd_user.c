@@ -210,6 +210,8 @@ static void put_user(struct output *out, const Railgun__User *user)
     output_text(out, "namespace", span_of(user->namespace_));
     output_number(out, "tokens", user->n_tokens);
     output_text(out, "created", span_of(TIME_TEXT(user->created_us)));
+    output_number(out, "bindings", user->n_bindings);
+    output_number(out, "acls", user->n_acls);
     output_end(out);
 }
 

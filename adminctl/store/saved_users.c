@@ -37,14 +37,37 @@ static void put_token(Railgun__Access *request, Railgun__UserToken *token, uint6
     request->ttl_ms = token->expires_us != 0 ? (token->expires_us - now_us) / 1000 : 0;
 }
 
+/* A user is also refused as DIFFERS if another one has taken an identity of it. */
+static int check_exists(struct ctl *ctl, const Railgun__User *user)
+{
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS),
+                               .user = user->name};
+    int error = ASK_QUIETLY(ctl, &request, NULL, NULL);
+    return error != ERR_NOT_FOUND
+               ? ask_explain(ctl, error, NULL, "restore a user")
+               : ctl_fail_with(ERR_DIFFERS,
+                               "its name or one of its identities is bound to another user",
+                               "find that with `adminctl user bindings`, and unbind it",
+                               "cannot restore user '%s'", user->name);
+}
+
 static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
 {
     uint64_t now_us = timesource_real_us(timesource_system());
     Railgun__Access request = {
-        MESSAGE(access),      WITH(op, RAILGUN__ACCESS__OP__ADD_USER),
-        .user = user->name,   .namespace_ = user->namespace_,
-        .roles = user->roles, .n_roles = user->n_roles,
-        .rules = user->rules, .n_rules = user->n_rules,
+        MESSAGE(access),
+        WITH(op, RAILGUN__ACCESS__OP__ADD_USER),
+        .user = user->name,
+        .namespace_ = user->namespace_,
+        .roles = user->roles,
+        .n_roles = user->n_roles,
+        .rules = user->rules,
+        .n_rules = user->n_rules,
+        .acls = user->acls,
+        .n_acls = user->n_acls,
+        .bindings = user->bindings,
+        .n_bindings = user->n_bindings,
+        WITH(earlier_rules, !user->current_rules),
     };
     bool is_new = false;
     size_t next = 0;
@@ -55,6 +78,9 @@ static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
         put_token(&request, user->tokens[next], now_us);
     }
     int result = change(ctl, &request, "restore a user", &is_new);
+    if (result == 0 && !is_new) {
+        result = check_exists(ctl, user);
+    }
     *made += is_new;
     for (size_t i = next + 1; result == 0 && is_new && i < user->n_tokens; i++) {
         bool is_added = false;

@@ -2,6 +2,7 @@
  * order as older releases do, because daemons at level 2 compare checksums of the encoded table. */
 #include "common/access/users.h"
 
+#include "common/access/binding.h"
 #include "common/access/roles.h"
 #include "common/access/token.h"
 #include "common/base/crc32c.h"
@@ -13,6 +14,11 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+struct bound {
+    const Railgun__User *user;
+    const Railgun__UserBinding *binding;
+};
+
 /* A user or a quota. */
 struct entry {
     Railgun__User *user;
@@ -21,6 +27,7 @@ struct entry {
     uint8_t *field;   /* encoded as a field of UserTable */
     size_t size;
     size_t index;
+    struct bound *bound; /* one for each binding */
 };
 
 struct entries {
@@ -33,7 +40,8 @@ struct entries {
 struct users {
     struct entries users;
     struct entries quotas;
-    struct hash *by_token; /* the users, by the names of their tokens */
+    struct hash *by_token;   /* the users, by the names of their tokens */
+    struct hash *by_binding; /* struct bound */
     size_t size;
     uint32_t checksum; /* the sum of those of all entries */
     uint64_t quota_serial;
@@ -66,6 +74,11 @@ static bool user_is_valid(const Railgun__User *user)
             return false;
         }
     }
+    for (size_t i = 0; i < user->n_bindings; i++) {
+        if (user->bindings[i]->name == NULL) {
+            return false;
+        }
+    }
     return user->name != NULL && user->namespace_ != NULL;
 }
 
@@ -73,6 +86,7 @@ static void entry_free(struct entry *self)
 {
     SCAN_FREE(&self->user);
     SCAN_FREE(&self->quota);
+    mem_free(self->bound);
     mem_free(self->field);
     mem_free(self);
 }
@@ -118,6 +132,7 @@ struct users *users_new(void)
     self->users.by_name = hash_new();
     self->quotas.by_name = hash_new();
     self->by_token = hash_new();
+    self->by_binding = hash_new();
     self->bytes = MEM_NEW(struct buf);
     return self;
 }
@@ -139,6 +154,7 @@ void users_destroy(struct users **self)
     entries_release(&(*self)->users);
     entries_release(&(*self)->quotas);
     hash_destroy(&(*self)->by_token);
+    hash_destroy(&(*self)->by_binding);
     buf_release((*self)->bytes);
     mem_free((*self)->bytes);
     MEM_FREE(*self);
@@ -147,6 +163,28 @@ void users_destroy(struct users **self)
 static struct entries *entries_of(struct users *self, const struct entry *entry)
 {
     return entry->user != NULL ? &self->users : &self->quotas;
+}
+
+static void bindings_enter(struct users *self, struct entry *entry)
+{
+    size_t count = entry->user != NULL ? entry->user->n_bindings : 0;
+    entry->bound = count != 0 ? MEM_NEW_ARRAY(count, struct bound) : NULL;
+    for (size_t i = 0; i < count; i++) {
+        struct span name = span_of(entry->user->bindings[i]->name);
+        entry->bound[i] = (struct bound){entry->user, entry->user->bindings[i]};
+        (void) hash_remove(self->by_binding, name); /* its key would belong to another user */
+        (void) hash_put(self->by_binding, name, &entry->bound[i]); /* the key is free now */
+    }
+}
+
+static void bindings_leave(struct users *self, const struct entry *entry)
+{
+    for (size_t i = 0; entry->user != NULL && i < entry->user->n_bindings; i++) {
+        struct span name = span_of(entry->user->bindings[i]->name);
+        if (hash_get(self->by_binding, name) == &entry->bound[i]) {
+            (void) hash_remove(self->by_binding, name); /* returns what was found */
+        }
+    }
 }
 
 /* Make the entry known, without giving it a place in the order. The name of a token that has
@@ -164,6 +202,7 @@ static void users_enter(struct users *self, struct entry *entry)
             (void) hash_put(self->by_token, id, entry); /* the key is free now */
         }
     }
+    bindings_enter(self, entry);
     self->size += entry->size;
     self->checksum += crc32c_extend(0, span_make(entry->field, entry->size));
     buf_release(self->bytes);
@@ -179,6 +218,7 @@ static void users_leave(struct users *self, struct entry *entry)
             (void) hash_remove(self->by_token, id); /* returns the entry */
         }
     }
+    bindings_leave(self, entry);
     self->size -= entry->size;
     self->checksum -= crc32c_extend(0, span_make(entry->field, entry->size));
     buf_release(self->bytes);
@@ -324,6 +364,30 @@ const Railgun__User *users_find_token(const struct users *self, struct span toke
     }
     *ret_token = token;
     return entry->user;
+}
+
+const Railgun__User *users_find_binding(const struct users *self, struct span name,
+                                        const Railgun__UserBinding **ret_binding)
+{
+    LOCAL_BUF(stored);
+    const struct bound *bound = hash_get(self->by_binding, name);
+    if (bound == NULL && binding_kind_of(name, NULL) == BINDING_CERT &&
+        binding_normalize(name, &stored) == NULL) {
+        bound = hash_get(self->by_binding, buf_span(&stored));
+    }
+    if (bound != NULL && ret_binding != NULL) {
+        *ret_binding = bound->binding;
+    }
+    return bound != NULL ? bound->user : NULL;
+}
+
+const Railgun__User *users_find_identity(const struct users *self, const char *kind,
+                                         struct span name, const Railgun__UserBinding **ret_binding)
+{
+    LOCAL_BUF(whole);
+    buf_printf(&whole, "%s:", kind);
+    buf_append(&whole, name);
+    return users_find_binding(self, buf_span(&whole), ret_binding);
 }
 
 uint32_t user_verbs(const Railgun__User *user)

@@ -22,6 +22,8 @@ enum {
     USERS_LEVEL_2_BYTES_MAX = 256 << 10,
     USER_TOKENS_MAX = 16,
     USER_ROLES_MAX = 8,
+    USER_BINDINGS_MAX = 1000,
+    USER_BARRED_MAX = 3000, /* in addition */
 };
 
 struct users;
@@ -46,6 +48,14 @@ const Railgun__User *users_find(const struct users *self, struct span name); /* 
 /* Find a token by its name. Returns its user; NULL: there is no such token, or it has expired. */
 const Railgun__User *users_find_token(const struct users *self, struct span token_id,
                                       uint64_t now_us, const Railgun__UserToken **ret_token);
+/* Find "KIND:NAME" (binding.h), in any spelling. Returns its user, or NULL. Barred keys are found
+ * too. `ret_binding` may be NULL. */
+const Railgun__User *users_find_binding(const struct users *self, struct span name,
+                                        const Railgun__UserBinding **ret_binding);
+/* The same, with the kind and the name apart. */
+const Railgun__User *users_find_identity(const struct users *self, const char *kind,
+                                         struct span name,
+                                         const Railgun__UserBinding **ret_binding);
 /* All verbs of the user's roles (common/access/roles.h). */
 uint32_t user_verbs(const Railgun__User *user);
 bool user_token_is_valid(const Railgun__UserToken *token);
@@ -60,7 +70,8 @@ uint64_t users_quota_serial(const struct users *self);
 bool quota_has_limits(const Railgun__Quota *quota);
 
 /* Decide the change that a request asks for at this level of the cluster, and append it to `out` as
- * a UserChange. Returns 0 or an error. *ret_detail: a text for people, never freed. */
+ * a UserChange. Returns 0 or an error. *ret_detail: a text for people, never freed; if a
+ * higher level would accept the request, it names the feature. */
 int users_decide(const struct users *self, const Railgun__Access *request, uint64_t now_us,
                  uint32_t level, struct buf *out, const char **ret_detail);
 

@@ -1,17 +1,20 @@
 /* users_decide: turns a request into a change of the table of users (users.h). Owns nothing. Must
- * decide below level 4 as older releases do, because each replica of the catalogue decides for
+ * decide below level 5 as older releases do, because each replica of the catalogue decides for
  * itself. */
 #include "common/access/users.h"
 
 #include <string.h>
 
+#include "common/access/draft.h"
 #include "common/access/roles.h"
 #include "common/access/rules.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/mode.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -55,32 +58,57 @@ static int check_size(const struct users *self, const struct room *room,
     return fits ? 0 : ERR_QUOTA;
 }
 
-/* What is needed to change a user. */
-struct draft {
-    Railgun__User user;
-    Railgun__UserToken token; /* the new token */
-    Railgun__UserToken *tokens[USER_TOKENS_MAX];
-    bool keeps_scram;
-};
+/* --- drafts --- */
 
-static int set_roles(Railgun__User *user, const Railgun__Access *change, const char **ret_detail)
+void *draft_memory(struct draft *self, size_t size)
 {
+    MEM_GROW(self->blocks, self->block_count, self->block_capacity, 8);
+    self->blocks[self->block_count] = mem_new(size);
+    return self->blocks[self->block_count++];
+}
+
+void *draft_array(struct draft *self, size_t count)
+{
+    return draft_memory(self, (count + 1) * sizeof(void *));
+}
+
+int draft_refuse(struct draft *self, int error, const char *detail)
+{
+    self->detail = detail;
+    return error;
+}
+
+static void draft_release(struct draft *self)
+{
+    for (size_t i = 0; i < self->block_count; i++) {
+        mem_free(self->blocks[i]);
+    }
+    mem_free(self->blocks);
+}
+
+/* --- rights and tokens --- */
+
+static int set_roles(struct draft *draft, const Railgun__Access *change)
+{
+    Railgun__User *user = &draft->user;
     uint32_t verbs = 0;
-    bool is_valid = change->n_roles <= USER_ROLES_MAX && change->n_roles + change->n_rules > 0;
+    bool is_level_5 = draft->level >= CLUSTER_LEVEL_SIZES;
+    bool may_have_none = is_level_5 && change->has_earlier_rules; /* a restore */
+    bool is_valid = change->n_roles <= USER_ROLES_MAX &&
+                    (change->n_roles + change->n_rules > 0 || may_have_none);
+    user->has_current_rules = user->current_rules = is_level_5 && !change->earlier_rules;
     for (size_t i = 0; is_valid && i < change->n_roles; i++) {
         is_valid = role_find(span_of(change->roles[i]), &verbs) == 0;
     }
     if (!is_valid) {
-        *ret_detail = "roles: give one or more of " ROLES_TEXT;
-        return ERR_BAD_REQUEST;
+        return draft_refuse(draft, ERR_BAD_REQUEST, "roles: give one or more of " ROLES_TEXT);
     }
     if (change->n_rules > RULES_MAX) {
-        *ret_detail = "a user can have 16 rules";
-        return ERR_QUOTA;
+        return draft_refuse(draft, ERR_QUOTA, "a user can have 16 rules");
     }
     for (size_t i = 0; i < change->n_rules; i++) {
-        *ret_detail = rule_problem(span_of(change->rules[i]));
-        if (*ret_detail != NULL) {
+        draft->detail = rule_problem(span_of(change->rules[i]));
+        if (draft->detail != NULL) {
             return ERR_BAD_REQUEST;
         }
     }
@@ -91,116 +119,147 @@ static int set_roles(Railgun__User *user, const Railgun__Access *change, const c
     return 0;
 }
 
-/* Keep the tokens that have not expired. Returns ERR_QUOTA if there is no room for one more. */
-static int keep_tokens(struct draft *draft, uint64_t now_us)
+/* Keep the tokens that have not expired, in an array with room for one more. */
+static void keep_tokens(struct draft *draft)
 {
+    Railgun__UserToken **tokens = draft_array(draft, draft->user.n_tokens + 1);
     size_t count = 0;
     for (size_t i = 0; i < draft->user.n_tokens; i++) {
-        if (!user_token_is_over(draft->user.tokens[i], now_us)) {
-            if (count + 1 == USER_TOKENS_MAX) {
-                return ERR_QUOTA;
-            }
-            draft->tokens[count++] = draft->user.tokens[i];
+        if (!user_token_is_over(draft->user.tokens[i], draft->now_us)) {
+            tokens[count++] = draft->user.tokens[i];
         }
     }
     draft->user.n_tokens = count;
-    draft->user.tokens = draft->tokens;
-    return 0;
+    draft->user.tokens = tokens;
 }
 
-static int add_token(const struct users *self, struct draft *draft, const Railgun__Access *change,
-                     uint64_t now_us, const char **ret_detail)
+static int add_token(struct draft *draft, const Railgun__Access *change)
 {
+    const Railgun__UserToken *given = change->token;
     const Railgun__UserToken *known = NULL;
-    if (change->token == NULL || !user_token_is_valid(change->token)) {
-        *ret_detail = "token: an id of 8 characters and a hash of 32 bytes are needed";
-        return ERR_BAD_REQUEST;
+    if (given == NULL || !user_token_is_valid(given)) {
+        return draft_refuse(draft, ERR_BAD_REQUEST,
+                            "token: an id of 8 characters and a hash of 32 bytes are needed");
     }
     if (change->has_ttl_ms && (change->ttl_ms == 0 || change->ttl_ms > TTL_MS_MAX)) {
-        *ret_detail = "ttl_ms: from 1 ms to 100 years";
-        return ERR_BAD_REQUEST;
+        return draft_refuse(draft, ERR_BAD_REQUEST, "ttl_ms: from 1 ms to 100 years");
     }
-    if (users_find_token(self, span_of(change->token->token_id), now_us, &known) != NULL) {
-        *ret_detail = "this token exists already: make another one";
-        return ERR_DIFFERS;
+    if (users_find_token(draft->users, span_of(given->token_id), draft->now_us, &known) != NULL) {
+        return draft_refuse(draft, ERR_DIFFERS, "this token exists already: make another one");
     }
-    if (keep_tokens(draft, now_us) != 0) {
-        *ret_detail = "a user can have 16 tokens: revoke one first";
-        return ERR_QUOTA;
+    keep_tokens(draft);
+    if (draft->user.n_tokens >= USER_TOKENS_MAX) {
+        return draft_refuse(draft, ERR_QUOTA, "a user can have 16 tokens: revoke one first");
     }
-    draft->token.token_id = change->token->token_id;
-    draft->token.has_hash = 1;
-    draft->token.hash = change->token->hash;
-    draft->token.has_scram = draft->keeps_scram && change->token->scram.len == SCRAM_VERIFIERS_SIZE;
-    draft->token.scram = change->token->scram;
-    draft->token.has_created_us = 1;
-    draft->token.created_us = now_us;
-    draft->token.has_expires_us = change->has_ttl_ms;
-    draft->token.expires_us = change->has_ttl_ms ? now_us + change->ttl_ms * 1000 : 0;
-    draft->tokens[draft->user.n_tokens++] = &draft->token;
+    Railgun__UserToken *token = draft_memory(draft, sizeof(*token));
+    *token = (Railgun__UserToken){MESSAGE(user_token), .token_id = given->token_id,
+                                  WITH(hash, given->hash), WITH(created_us, draft->now_us)};
+    token->has_scram =
+        draft->level >= CLUSTER_LEVEL_JOBS && given->scram.len == SCRAM_VERIFIERS_SIZE;
+    token->scram = given->scram;
+    token->has_expires_us = change->has_ttl_ms;
+    token->expires_us = change->has_ttl_ms ? draft->now_us + change->ttl_ms * 1000 : 0;
+    draft->user.tokens[draft->user.n_tokens++] = token;
     return 0;
 }
 
-static int revoke_token(struct draft *draft, const Railgun__Access *change, const char **ret_detail)
+static int revoke_token(struct draft *draft, const Railgun__Access *change)
 {
     const char *id = change->token != NULL ? change->token->token_id : NULL;
+    Railgun__UserToken **tokens = draft_array(draft, draft->user.n_tokens);
     size_t count = 0;
-    for (size_t i = 0; i < draft->user.n_tokens && i < USER_TOKENS_MAX; i++) {
+    for (size_t i = 0; i < draft->user.n_tokens; i++) {
         if (id == NULL || strcmp(draft->user.tokens[i]->token_id, id) != 0) {
-            draft->tokens[count++] = draft->user.tokens[i];
+            tokens[count++] = draft->user.tokens[i];
         }
     }
     if (count == draft->user.n_tokens) {
-        *ret_detail = "the user has no such token";
-        return ERR_NOT_FOUND;
+        return draft_refuse(draft, ERR_NOT_FOUND, "the user has no such token");
     }
     draft->user.n_tokens = count;
-    draft->user.tokens = draft->tokens;
+    draft->user.tokens = tokens;
     return 0;
 }
 
-/* Set everything of a new user except roles and tokens. */
-static int name_user(const Railgun__Access *change, Railgun__User *user, uint64_t now_us,
-                     const char **ret_detail)
+/* --- requests --- */
+
+int draft_name_user(struct draft *self, char *name, char *namespace_)
 {
-    *ret_detail = name_check(span_or_empty(change->user));
-    if (*ret_detail != NULL) {
+    self->detail = name_check(span_or_empty(name));
+    if (self->detail != NULL) {
         return ERR_BAD_REQUEST;
     }
-    if (change->namespace_ == NULL || name_check(span_of(change->namespace_)) != NULL) {
-        *ret_detail = "namespace: no valid name";
-        return ERR_BAD_REQUEST;
+    if (namespace_ == NULL || name_check(span_of(namespace_)) != NULL) {
+        return draft_refuse(self, ERR_BAD_REQUEST, "namespace: no valid name");
     }
-    user->name = change->user;
-    user->namespace_ = change->namespace_;
-    user->has_created_us = 1;
-    user->created_us = now_us;
+    if (users_find_identity(self->users, "password", span_of(name), NULL) != NULL) {
+        return draft_refuse(self, ERR_DIFFERS,
+                            "another user logs in with this name and a password");
+    }
+    self->user = (Railgun__User){MESSAGE(user), .name = name, .namespace_ = namespace_,
+                                 WITH(created_us, self->now_us)};
     return 0;
 }
 
-static int draft_change(const struct users *self, const Railgun__Access *change,
-                        struct draft *draft, uint64_t now_us, const char **ret_detail)
+static int add_user(struct draft *draft, const Railgun__Access *change)
 {
-    int result = 0;
+    int result = draft_name_user(draft, change->user, change->namespace_);
+    if (result == 0 && draft->level >= CLUSTER_LEVEL_SIZES) { /* older releases ignore these */
+        draft->user.acls = change->acls;
+        draft->user.n_acls = change->n_acls;
+        result = draft_restore_bindings(draft, change);
+    }
+    result = result != 0 ? result : set_roles(draft, change);
+    return result != 0 || change->token == NULL ? result : add_token(draft, change);
+}
+
+static int draft_change(struct draft *draft, const Railgun__Access *change)
+{
+    const Railgun__User *before = users_find(draft->users, span_or_empty(change->user));
+    if (change->op == RAILGUN__ACCESS__OP__ADD_USER) {
+        return before == NULL ? add_user(draft, change)
+                              : draft_refuse(draft, ERR_DIFFERS, "there is a user of this name");
+    }
+    if (change->op >= RAILGUN__ACCESS__OP__BIND && draft->level < CLUSTER_LEVEL_SIZES) {
+        return draft_refuse(draft, ERR_UNSUPPORTED, "a user with an outside identity or an ACL");
+    }
+    if (before == NULL) {
+        return draft_refuse(draft, ERR_NOT_FOUND, "there is no user of this name");
+    }
+    draft->user = *before;
     switch ((int) change->op) {
-    case RAILGUN__ACCESS__OP__ADD_USER:
-        result = name_user(change, &draft->user, now_us, ret_detail);
-        result = result != 0 ? result : set_roles(&draft->user, change, ret_detail);
-        return result != 0 || change->token == NULL
-                   ? result
-                   : add_token(self, draft, change, now_us, ret_detail);
     case RAILGUN__ACCESS__OP__SET_ROLES:
-        return set_roles(&draft->user, change, ret_detail);
+        return set_roles(draft, change);
     case RAILGUN__ACCESS__OP__ADD_TOKEN:
-        return add_token(self, draft, change, now_us, ret_detail);
+        return add_token(draft, change);
     case RAILGUN__ACCESS__OP__REVOKE_TOKEN:
-        return revoke_token(draft, change, ret_detail);
+        return revoke_token(draft, change);
+    case RAILGUN__ACCESS__OP__BIND:
+        return draft_bind(draft, change->binding);
+    case RAILGUN__ACCESS__OP__UNBIND:
+        return draft_unbind(draft, change->binding);
+    case RAILGUN__ACCESS__OP__SET_SCRAM:
+        return draft_set_scram(draft, change->binding);
     case RAILGUN__ACCESS__OP__DELETE_USER:
         return 0;
     default:
-        *ret_detail = "op: this is no change";
-        return ERR_BAD_REQUEST;
+        return draft_refuse(draft, ERR_BAD_REQUEST, "op: this is no change");
     }
+}
+
+/* Append the user as a change, if the table has room for it. */
+static int draft_finish(struct draft *draft, const struct room *room, struct buf *out)
+{
+    const Railgun__User *before = users_find(draft->users, span_of(draft->user.name));
+    if (before == NULL && users_count(draft->users) >= room->users) {
+        return draft_refuse(draft, ERR_QUOTA, room->users_text);
+    }
+    int result = check_size(draft->users, room, before != NULL ? &before->base : NULL,
+                            &draft->user.base, &draft->detail);
+    if (result == 0) {
+        scan_pack_field(out, USER_CHANGE__USER, &draft->user.base);
+    }
+    return result;
 }
 
 static int set_quota(const struct users *self, const struct room *room, const Railgun__Quota *quota,
@@ -232,35 +291,14 @@ int users_decide(const struct users *self, const Railgun__Access *request, uint6
     if (request->op == RAILGUN__ACCESS__OP__SET_QUOTA) {
         return set_quota(self, room, request->quota, out, ret_detail);
     }
-    const char *name = or_empty(request->user);
-    const Railgun__User *before = users_find(self, span_of(name));
-    struct draft draft = {.user = RAILGUN__USER__INIT, .token = RAILGUN__USER_TOKEN__INIT};
-    draft.keeps_scram = level >= CLUSTER_LEVEL_JOBS;
-    bool is_new = request->op == RAILGUN__ACCESS__OP__ADD_USER;
-    *ret_detail = NULL;
-    if ((before == NULL) != is_new) {
-        *ret_detail = is_new ? "there is a user of this name" : "there is no user of this name";
-        return is_new ? ERR_DIFFERS : ERR_NOT_FOUND;
+    struct draft draft = {.users = self, .level = level, .now_us = now_us};
+    int result = draft_change(&draft, request);
+    if (result == 0 && request->op == RAILGUN__ACCESS__OP__DELETE_USER) {
+        pb_append_bytes(out, USER_CHANGE__DELETED, span_of(draft.user.name));
+    } else if (result == 0) {
+        result = draft_finish(&draft, room, out);
     }
-    if (before != NULL) {
-        draft.user = *before;
-    }
-    int result = draft_change(self, request, &draft, now_us, ret_detail);
-    if (result != 0) {
-        return result;
-    }
-    if (request->op == RAILGUN__ACCESS__OP__DELETE_USER) {
-        pb_append_bytes(out, USER_CHANGE__DELETED, span_of(name));
-        return 0;
-    }
-    if (is_new && users_count(self) >= room->users) {
-        *ret_detail = room->users_text;
-        return ERR_QUOTA;
-    }
-    result =
-        check_size(self, room, before != NULL ? &before->base : NULL, &draft.user.base, ret_detail);
-    if (result == 0) {
-        scan_pack_field(out, USER_CHANGE__USER, &draft.user.base);
-    }
+    *ret_detail = draft.detail;
+    draft_release(&draft);
     return result;
 }

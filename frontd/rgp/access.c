@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/access/binding.h"
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -13,6 +14,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
@@ -28,17 +30,40 @@
 #include "frontd/session/quotas.h"
 #include "frontd/stream/stored.h"
 
-enum { PAGE_BYTES = 1 << 20, ITEM_BYTES_MAX = 16 << 10 };
+enum { PAGE_BYTES = 1 << 20, FRAME_HEAD_BYTES = 256 };
 
 /* --- answers --- */
 
-/* Append a user without the hashes and verifiers of the tokens. */
+/* Only what is named here leaves the node: no salt, key or hash. */
+static void put_binding(struct buf *out, const Railgun__UserBinding *binding)
+{
+    size_t whole = pb_begin(out, USER__BINDINGS);
+    Railgun__UserBinding shown = {MESSAGE(user_binding),
+                                  .name = binding->name,
+                                  WITH(created_us, binding->created_us),
+                                  .bcrypt = binding->bcrypt != NULL ? borrowed("") : NULL,
+                                  .issuer = binding->issuer,
+                                  WITH(barred, binding->barred)};
+    scan_pack(out, &shown.base);
+    for (size_t i = 0; i < binding->n_scram; i++) {
+        Railgun__UserScram scram = {MESSAGE(user_scram), WITH(bits, binding->scram[i]->bits),
+                                    WITH(iterations, binding->scram[i]->iterations)};
+        scan_pack_field(out, USER_BINDING__SCRAM, &scram.base);
+    }
+    pb_end(out, whole);
+}
+
+/* Append a user without its hashes and verifiers. */
 static void put_user(struct buf *out, uint32_t field, const Railgun__User *user)
 {
     size_t whole = pb_begin(out, field);
     Railgun__User head = *user;
     head.n_tokens = 0;
+    head.n_bindings = 0;
     scan_pack(out, &head.base);
+    for (size_t i = 0; i < user->n_bindings; i++) {
+        put_binding(out, user->bindings[i]);
+    }
     for (size_t i = 0; i < user->n_tokens; i++) {
         Railgun__UserToken token = *user->tokens[i];
         size_t part = pb_begin(out, USER__TOKENS);
@@ -63,7 +88,9 @@ static int tell_who(struct session *self, const struct frame_view *view)
     VIEW_WRITE(&body, access_ok, .ca = span_of_field(pin),
                .refusal = span_of_field(removal_reason(frontd->removal)));
     if (user != NULL) {
-        put_user(&body, ACCESS_OK__USER, user);
+        Railgun__User own = *user;
+        own.n_bindings = 0; /* only root learns who else logs in as this user */
+        put_user(&body, ACCESS_OK__USER, &own);
         return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
     }
     size_t local = pb_begin(&body, ACCESS_OK__USER);
@@ -120,23 +147,31 @@ static int list(struct session *self, const struct frame_view *view, const Railg
 {
     const struct users *users = catalog_users(self->frontd->catalog);
     bool is_users = request->op == RAILGUN__ACCESS__OP__USERS;
-    uint64_t room = self->frontd->settings->frame_bytes_max - ITEM_BYTES_MAX;
+    uint64_t room = self->frontd->settings->frame_bytes_max - FRAME_HEAD_BYTES;
     LOCAL_BUF(body);
     size_t count = 0;
     size_t done = 0;
     if (is_users && request->user != NULL && users_find(users, span_of(request->user)) == NULL) {
         return session_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
-    room = request->after != NULL && room > PAGE_BYTES ? PAGE_BYTES : room;
     const char **names = list_names(users, request, &count);
-    for (; done < count && body.size < room; done++) {
+    for (; done < count && (request->after == NULL || body.size < PAGE_BYTES); done++) {
+        size_t size_before = body.size;
         if (is_users) {
             put_user(&body, ACCESS_OK__USERS, users_find(users, span_of(names[done])));
         } else {
             put_quota(&body, self->frontd, users_quota(users, span_of(names[done])));
         }
+        if (body.size > room) {
+            body.size = size_before;
+            break;
+        }
     }
     mem_free(names);
+    if (done == 0 && count != 0) {
+        return session_refuse(self, view, ERR_TOO_LARGE,
+                              "a user does not fit into limits.frame: raise it in frontd.conf");
+    }
     if (done < count && request->after == NULL) {
         return session_refuse(self, view, ERR_TOO_LARGE,
                               "the list does not fit into limits.frame: use a newer adminctl");
@@ -221,10 +256,31 @@ static void describe_change(const Railgun__Access *change, struct buf *out)
         /* The client may have sent the whole token as its name: log only the name. */
         buf_printf(out, ", token %.*s", TOKEN_ID_SIZE, change->token->token_id);
     }
+    if (change->binding != NULL) {
+        LOCAL_BUF(name);
+        bool is_valid = binding_normalize(span_or_empty(change->binding->name), &name) == NULL;
+        buf_printf(out, ", identity %s", is_valid ? buf_text(&name) : "?");
+    }
+    if (change->n_bindings != 0) {
+        buf_printf(out, ", %zu identities", change->n_bindings);
+    }
     for (size_t i = 0; i < change->n_roles + change->n_rules; i++) {
         buf_printf(out, "%s %s", i == 0 ? ":" : ";",
                    i < change->n_roles ? change->roles[i] : change->rules[i - change->n_roles]);
     }
+}
+
+/* Encode the request for raftd. A binding gets this node's issuer, which only `oidc:` keeps. */
+static void put_change(const struct frontd *frontd, const Railgun__Access *change, struct buf *out)
+{
+    Railgun__Access whole = *change;
+    Railgun__UserBinding binding;
+    if (change->op == RAILGUN__ACCESS__OP__BIND && change->binding != NULL) {
+        binding = *change->binding;
+        binding.issuer = borrowed(frontd->settings->oidc.issuer);
+        whole.binding = &binding;
+    }
+    scan_pack(out, &whole.base);
 }
 
 static int access_change(struct session *self, const struct frame_view *view,
@@ -232,6 +288,7 @@ static int access_change(struct session *self, const struct frame_view *view,
 {
     struct request *request = NULL;
     LOCAL_BUF(detail);
+    LOCAL_BUF(body);
     if (!to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
@@ -242,7 +299,9 @@ static int access_change(struct session *self, const struct frame_view *view,
     request->answer = RAILGUN__FRAME__BODY_ACCESS_OK;
     describe_change(change, &detail);
     audit_change(self, request, "change of users", NULL, buf_text(&detail));
-    to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS, view->body);
+    put_change(self->frontd, change, &body);
+    to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS,
+                 buf_span(&body));
     return 0;
 }
 

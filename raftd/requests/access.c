@@ -10,6 +10,15 @@
 
 static const char KEY[] = "users"; /* changes of users wait for each other */
 
+/* Does a restore bring what the levels below 5 would leave out? */
+static bool restores_level_5(const Railgun__Access *request)
+{
+    bool has_current_rules =
+        request->n_rules != 0 && request->has_earlier_rules && !request->earlier_rules;
+    return request->op == RAILGUN__ACCESS__OP__ADD_USER &&
+           (request->n_bindings + request->n_acls != 0 || has_current_rules);
+}
+
 /* Would the request be refused? Then do not write it to the log: older versions, which do not know
  * users, can read the log only while it contains no such request. */
 static int access_try(struct raftd *self, const Railgun__Access *request, struct buf *problem)
@@ -17,17 +26,24 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
     const struct users *users = catalog_users(raftd_catalog(self));
     uint64_t now_us = timesource_real_us(timesource_system());
     LOCAL_BUF(change);
-    const char *detail = NULL;
+    const char *feature = NULL; /* why the level before this one is not enough */
     uint32_t level = catalog_level(raftd_catalog(self));
-    uint32_t next = level == CLUSTER_LEVEL_OLDEST ? CLUSTER_LEVEL_GROUPS : level;
-    int error = users_decide(users, request, now_us, next, &change, &detail);
-    if (error != 0) {
-        buf_append_text(problem, detail);
-    } else if (level != next &&
-               users_decide(users, request, now_us, level, &change, &detail) != 0) {
-        error = level_need(self, CLUSTER_LEVEL_GROUPS, detail, problem);
+    if (level < CLUSTER_LEVEL_SIZES && restores_level_5(request)) {
+        level = CLUSTER_LEVEL_SIZES;
+        feature = "a user that was saved at level 5";
     }
-    return error;
+    for (;; level++) {
+        const char *detail = NULL;
+        int error = users_decide(users, request, now_us, level, &change, &detail);
+        if (error == 0) {
+            return feature != NULL ? level_need(self, level, feature, problem) : 0;
+        }
+        if (level >= CLUSTER_LEVEL_SIZES) {
+            buf_append_text(problem, detail);
+            return error;
+        }
+        feature = detail;
+    }
 }
 
 int handle_access(struct raftd *self, struct call *call)
