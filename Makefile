@@ -59,12 +59,12 @@ objects  = $(patsubst %.c,$(B)/%.o,$(wildcard $(1)/*.c))
 modules  = $(if $(filter $(PROGRAMS) client,$(1)),$(call objects,$(1)/*))
 archive  = $(B)/lib/$(subst /,_,$(1)).a
 # In link order: an archive comes before those that it uses.
-DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/chunk common/packed common/store common/gateways common/show common/access common/wire common/base,$(call archive,$(a)))
+DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/chunk common/packed common/store common/access common/gateways common/show common/wire common/base,$(call archive,$(a)))
 COMMON_LIBS := $(call archive,client) $(DAEMON_LIBS)
 # The archives with which a folder is linked: only those that its layer may use.
 under_common/base  := common/base
 under_common/wire  := common/wire common/base
-under_common/access := common/access common/wire common/base
+under_common/access := common/access common/gateways common/show common/wire common/base
 under_common/show  := common/show common/wire common/base
 under_common/gateways := common/gateways common/show common/wire common/base
 under_common/packed := common/packed common/wire common/base

@@ -1,451 +1,502 @@
-/* rules: see the header. Patterns are split into words once, when the rules are read. */
+/* rules: see the header. Makes a user's rules, and decides by them. A name is looked up in an
+ * index; only a wish with wildcards is compared with each rule. */
 #include "common/access/rules.h"
 
+#include "common/access/reserved.h"
+#include "common/access/rule.h"
+#include "common/access/rule_names.h"
 #include "common/base/mem.h"
-#include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/gateways/kafka_topic.h"
+#include "common/wire/fields.h"
+#include "common/wire/scan.h"
 
-struct pattern {
-    struct span text;
-    struct span words[TOPIC_WORDS_MAX];
-    size_t count;
-};
+/* --- making --- */
 
-struct rule {
-    char *text; /* owned; the patterns point into it */
-    bool is_deny;
-    uint32_t verbs;
-    enum rules_kind kind;
-    struct pattern name;
-    struct pattern group;
-    bool has_group;
-};
-
-struct rules {
-    struct rule items[RULES_MAX];
-    size_t count;
-    bool is_unreadable; /* this version cannot read one of the rules */
-};
-
-/* --- patterns --- */
-
-static bool is_hash(struct span word)
+static void rules_add(struct rules *self, struct span text)
 {
-    return word.size == 1 && word.data[0] == '#';
+    struct rule *rule = &self->items[self->count];
+    if (rule_read(text, rule) != NULL) {
+        self->is_unreadable = true;
+        return;
+    }
+    struct rules_of_kind *kind = &self->kinds[rule->kind];
+    struct pattern_index **index =
+        (rule->verbs & ACCESS_PUB) != 0 ? &kind->publishing : &kind->others;
+    if (*index == NULL) {
+        *index = pattern_index_new();
+    }
+    (void) pattern_index_add(*index, &rule->name); /* it is never removed */
+    *(rule->is_deny ? &kind->denied : &kind->allowed) |= rule->verbs;
+    self->count++;
 }
 
-/* Does `self` begin with a '$' word, and `other` with a wildcard? No wildcard matches a '$'
- * word. */
-static bool is_hidden_from(const struct pattern *self, const struct pattern *other)
+static struct rules *rules_make(char *const *texts, size_t count, const Railgun__User *user)
 {
-    return self->count > 0 && self->words[0].data[0] == '$' && other->count > 0 &&
-           topic_word_is_wildcard(other->words[0]);
-}
-
-/* Does `all` match every name that `part` matches? May wrongly return false, but never wrongly
- * true. Bit j of reached[i]: the first i words of `all` cover the first j words of `part`. */
-static bool pattern_covers(const struct pattern *all, const struct pattern *part)
-{
-    uint32_t reached[TOPIC_WORDS_MAX + 1] = {1};
-    if (is_hidden_from(part, all)) {
-        return false;
+    struct rules *self = MEM_NEW(struct rules);
+    self->references = 1;
+    self->is_current = user->current_rules;
+    self->items = MEM_NEW_ARRAY(count + 1, struct rule);
+    for (size_t i = 0; i < count; i++) {
+        buf_append(&self->source, span_make(texts[i], strlen(texts[i]) + 1));
     }
-    for (size_t i = 0; i < all->count; i++) {
-        struct span word = all->words[i];
-        for (size_t j = 0; j <= part->count; j++) {
-            if ((reached[i] >> j & 1) == 0) {
-                continue;
-            }
-            if (is_hash(word)) {
-                reached[i + 1] |= UINT32_C(1) << j;
-                reached[i] |= j < part->count ? UINT32_C(2) << j : 0;
-            } else if (j < part->count && !is_hash(part->words[j]) &&
-                       (topic_word_is_wildcard(word) || span_equal(word, part->words[j]))) {
-                reached[i + 1] |= UINT32_C(2) << j;
-            }
-        }
+    for (size_t i = 0; i < user->n_acls; i++) {
+        scan_pack_field(&self->source, USER__ACLS, &user->acls[i]->base);
     }
-    return (reached[all->count] >> part->count & 1) != 0;
-}
-
-/* Is there a name that both match? Always exact. The bits are as in pattern_covers. */
-static bool pattern_meets(const struct pattern *a, const struct pattern *b)
-{
-    uint32_t reached[TOPIC_WORDS_MAX + 2] = {1};
-    if (is_hidden_from(a, b) || is_hidden_from(b, a)) {
-        return false;
+    for (size_t i = 0, at = 0; i < count; i++) {
+        struct span text = span_of((const char *) self->source.data + at);
+        rules_add(self, text);
+        at += text.size + 1;
     }
-    for (size_t i = 0; i <= a->count; i++) {
-        for (size_t j = 0; j <= b->count; j++) {
-            if ((reached[i] >> j & 1) == 0) {
-                continue;
-            }
-            bool has_a = i < a->count;
-            bool has_b = j < b->count;
-            if (has_a && is_hash(a->words[i])) {
-                reached[i + 1] |= UINT32_C(1) << j;
-                reached[i] |= has_b ? UINT32_C(2) << j : 0;
-            }
-            if (has_b && is_hash(b->words[j])) {
-                reached[i] |= UINT32_C(2) << j;
-                reached[i + 1] |= has_a ? UINT32_C(1) << j : 0;
-            }
-            if (has_a && has_b &&
-                (topic_word_is_wildcard(a->words[i]) || topic_word_is_wildcard(b->words[j]) ||
-                 span_equal(a->words[i], b->words[j]))) {
-                reached[i + 1] |= UINT32_C(2) << j;
-            }
-        }
-    }
-    return (reached[a->count] >> b->count & 1) != 0;
-}
-
-/* --- reading --- */
-
-/* Cut off the part before `end`. If there is no `end`, returns false and cuts nothing. */
-static bool cut(struct span *rest, char end, struct span *ret_part)
-{
-    if (span_find(*rest, end) == rest->size) {
-        return false;
-    }
-    *ret_part = str_take(rest, end);
-    return true;
-}
-
-/* In the order of enum access_verb. */
-static const char *const verb_names[] = {"pub", "sub", "consume", "ensure", "manage"};
-enum { VERB_COUNT = sizeof(verb_names) / sizeof(verb_names[0]) };
-
-static uint32_t verb_find(struct span name)
-{
-    for (size_t i = 0; i < VERB_COUNT; i++) {
-        if (span_is(name, verb_names[i])) {
-            return UINT32_C(1) << i;
-        }
-    }
-    return 0;
-}
-
-const char *rules_verb_name(enum access_verb verb)
-{
-    for (size_t i = 0; i < VERB_COUNT; i++) {
-        if (verb == UINT32_C(1) << i) {
-            return verb_names[i];
-        }
-    }
-    return "describe";
-}
-
-/* A word such as `orders*` is refused: it would be no wildcard, and a rule to deny would miss. */
-static bool pattern_is_valid(struct span text, enum rules_kind kind)
-{
-    struct span words[TOPIC_WORDS_MAX];
-    if (text.size == 0 || topic_check_matcher(text) != NULL) {
-        return false;
-    }
-    for (size_t i = topic_split(text, words); i-- > 0;) {
-        if (!topic_word_is_wildcard(words[i]) &&
-            (memchr(words[i].data, '*', words[i].size) != NULL ||
-             memchr(words[i].data, '#', words[i].size) != NULL)) {
-            return false;
-        }
-    }
-    return topic_is_plain(text) ||
-           (kind == RULES_TOPIC && memchr(text.data, '>', text.size) == NULL);
-}
-
-/* Read "stream:PATTERN[@GROUP]" or "topic:PATTERN". */
-static const char *resource_read(struct span text, enum rules_kind *ret_kind, struct span *ret_name,
-                                 struct span *ret_group)
-{
-    struct span kind;
-    if (!cut(&text, ':', &kind) || (!span_is(kind, "stream") && !span_is(kind, "topic"))) {
-        return "a resource is stream:PATTERN or topic:PATTERN";
-    }
-    *ret_kind = span_is(kind, "stream") ? RULES_STREAM : RULES_TOPIC;
-    *ret_group = (struct span){0};
-    *ret_name = text;
-    if (*ret_kind == RULES_STREAM && cut(&text, '@', ret_name)) {
-        *ret_group = text;
-        if (!pattern_is_valid(text, RULES_STREAM)) {
-            return "the group after @ is no valid pattern";
-        }
-    }
-    return !pattern_is_valid(*ret_name, *ret_kind)
-               ? "the pattern is not valid: it has words, * and #, separated by dots"
-               : NULL;
-}
-
-static struct pattern pattern_read(struct span matcher)
-{
-    struct pattern self;
-    self.text = matcher;
-    self.count = topic_split(matcher, self.words);
+    reserved_add(&self->reserved, user);
     return self;
 }
 
-static const char *rule_read(struct span text, struct rule *ret_rule)
+struct rules *rules_of_user(const Railgun__User *user)
 {
-    struct rule rule = {.text = NULL};
-    struct span word;
-    struct span verbs;
-    struct span verb;
-    struct span name;
-    struct span group;
-    if (text.size > RULE_SIZE_MAX) {
-        return "a rule is too long";
-    }
-    if (!cut(&text, ' ', &word) || (!span_is(word, "allow") && !span_is(word, "deny")) ||
-        !cut(&text, ' ', &verbs)) {
-        return "a rule is: allow|deny VERB[,VERB] stream:PATTERN[@GROUP]|topic:PATTERN";
-    }
-    rule.is_deny = span_is(word, "deny");
-    for (bool more = true; more;) {
-        more = cut(&verbs, ',', &verb);
-        uint32_t found = verb_find(more ? verb : verbs);
-        if (found == 0) {
-            return "the verbs are pub, sub, consume, ensure and manage";
-        }
-        rule.verbs |= found;
-    }
-    const char *problem = resource_read(text, &rule.kind, &name, &group);
-    if (problem == NULL) {
-        rule.name = pattern_read(name);
-        rule.group = pattern_read(group);
-        rule.has_group = group.size != 0;
-        if (rule.is_deny && rule.kind == RULES_STREAM && (rule.verbs & ACCESS_SUB) != 0) {
-            rule.verbs |= ACCESS_CONSUME; /* a consumer gets the same records */
-        }
-        *ret_rule = rule;
-    }
-    return problem;
-}
-
-const char *rule_problem(struct span text)
-{
-    struct rule rule;
-    return rule_read(text, &rule);
-}
-
-const char *rules_read_wish(struct span verb, struct span resource, struct rules_wish *ret_wish)
-{
-    struct rules_wish wish = {.verb = (enum access_verb) verb_find(verb)};
-    if (wish.verb == ACCESS_FREE) {
-        return "the verbs are pub, sub, consume, ensure and manage";
-    }
-    const char *problem = resource_read(resource, &wish.kind, &wish.name, &wish.group);
-    *ret_wish = wish;
-    /* every topic may be asked for, also one that is no valid pattern of a rule */
-    return wish.kind == RULES_TOPIC && wish.name.size != 0 && topic_check_subject(wish.name) == NULL
-               ? NULL
-               : problem;
+    bool has_only_roles = user->n_roles != 0 && user->n_rules + user->n_acls == 0;
+    return has_only_roles ? NULL : rules_make(user->rules, user->n_rules, user);
 }
 
 struct rules *rules_new(char *const *texts, size_t count)
 {
-    if (count == 0) {
-        return NULL;
+    return count != 0 ? rules_make(texts, count, &(Railgun__User){.current_rules = true}) : NULL;
+}
+
+struct rules *rules_narrow(struct rules *base, struct rules *limit)
+{
+    if (limit == NULL) {
+        return rules_ref(base);
     }
     struct rules *self = MEM_NEW(struct rules);
-    for (size_t i = 0; i < count && !self->is_unreadable; i++) {
-        char *text = mem_strdup(texts[i]);
-        if (self->count == RULES_MAX ||
-            rule_read(span_of(text), &self->items[self->count]) != NULL) {
-            self->is_unreadable = true;
-            mem_free(text);
-        } else {
-            self->items[self->count++].text = text;
-        }
+    self->references = 1;
+    self->base = rules_ref(base);
+    self->limit = rules_ref(limit);
+    return self;
+}
+
+struct rules *rules_ref(struct rules *self)
+{
+    if (self != NULL) {
+        self->references++;
     }
     return self;
 }
 
-void rules_destroy(struct rules **self)
+static void rules_unref(struct rules *self)
 {
-    if (*self == NULL) {
+    if (self == NULL || --self->references != 0) {
         return;
     }
-    for (size_t i = 0; i < (*self)->count; i++) {
-        mem_free((*self)->items[i].text);
+    for (size_t i = 0; i < RULE_KIND_COUNT; i++) {
+        pattern_index_destroy(&self->kinds[i].publishing);
+        pattern_index_destroy(&self->kinds[i].others);
     }
-    MEM_FREE(*self);
+    reserved_destroy(&self->reserved);
+    buf_release(&self->source);
+    mem_free(self->items);
+    mem_free(self);
 }
 
-bool rules_are(const struct rules *self, char *const *texts, size_t count)
+void rules_destroy(struct rules **self)
 {
-    if (self == NULL || self->is_unreadable) {
-        return self == NULL && count == 0;
+    if (*self != NULL && (*self)->references == 1) {
+        rules_unref((*self)->base);
+        rules_unref((*self)->limit);
     }
-    bool is_same = self->count == count;
-    for (size_t i = 0; is_same && i < count; i++) {
-        is_same = strcmp(self->items[i].text, texts[i]) == 0;
+    rules_unref(*self);
+    *self = NULL;
+}
+
+static const struct rules *limit_of(const struct rules *self)
+{
+    return self != NULL ? self->limit : NULL;
+}
+
+/* The user's own rules. */
+static const struct rules *base_of(const struct rules *self)
+{
+    return limit_of(self) != NULL ? self->base : self;
+}
+
+static bool has_same_source(const struct rules *a, const struct rules *b)
+{
+    return a == b || (a != NULL && b != NULL && a->is_current == b->is_current &&
+                      span_equal(buf_span(&a->source), buf_span(&b->source)));
+}
+
+bool rules_equal(const struct rules *a, const struct rules *b)
+{
+    return has_same_source(base_of(a), base_of(b)) && has_same_source(limit_of(a), limit_of(b));
+}
+
+/* --- finding the rules that apply --- */
+
+/* Which rules are compared with a name. */
+enum {
+    SEES_PLAIN = 1 << 0, /* those without a prefix */
+    SEES_PREFIX = 1 << 1,
+    SEES_ALL = SEES_PLAIN | SEES_PREFIX,
+};
+
+struct search {
+    const struct rules *rules;
+    const struct rules_wish *wish;
+    struct group_names group;
+    bool is_for_any_group;
+    bool is_dead_letters; /* the name is that of their queue */
+    unsigned allows_see;
+    unsigned denies_see;
+
+    /* The results. Each rule is the first of its kind. */
+    uint32_t allowed;
+    uint32_t denied;
+    const struct rule *allow;
+    const struct rule *deny;
+    const struct rule *deny_of_all;
+    const struct rule *queue_allow;
+    bool names_queues; /* an allow rule for the subject does */
+};
+
+static bool group_fits(const struct search *self, const struct rule *rule)
+{
+    const struct pattern *pattern = &rule->group;
+    const struct group_names *group = &self->group;
+    const struct pattern wanted = {group->stored, pattern->syntax, false};
+    if (self->is_for_any_group || group->stored.size == 0) {
+        return self->is_for_any_group && !rule->is_deny;
     }
-    return is_same;
+    if (rule->kind == RULES_SUBJECT) {
+        return pattern_covers(pattern, &wanted);
+    }
+    if (topic_has_wildcard(group->stored)) {
+        return (rule->is_deny ? pattern_meets : pattern_covers)(pattern, &wanted);
+    }
+    if (!pattern->is_prefix && pattern_matches(pattern, group->stored)) {
+        return true;
+    }
+    if (!self->rules->is_current) {
+        return false;
+    }
+    if (!group->is_cut) {
+        return pattern_matches(pattern, group->written);
+    }
+    return rule->is_deny ? pattern_matches(pattern, group->written) ||
+                               span_begins_with(pattern->text, group->written)
+                         : pattern->is_prefix && pattern_matches(pattern, group->written);
+}
+
+static void keep_first(const struct rule **first, const struct rule *rule)
+{
+    *first = *first == NULL || rule < *first ? rule : *first;
+}
+
+/* The rule's name fits the wish: all of it, or a part. */
+static void search_note(struct search *self, const struct rule *rule, bool is_whole)
+{
+    unsigned sees = rule->is_deny ? self->denies_see : self->allows_see;
+    bool allows_group = !rule->is_deny && rule->has_group;
+    if ((rule->verbs & self->wish->verb) == 0 || (allows_group && self->is_dead_letters) ||
+        (sees & (rule->name.is_prefix ? SEES_PREFIX : SEES_PLAIN)) == 0) {
+        return;
+    }
+    bool allows_queue = allows_group && rule->kind == RULES_SUBJECT;
+    self->names_queues |= allows_queue;
+    if (rule->has_group && !group_fits(self, rule)) {
+        return;
+    }
+    if (!rule->is_deny) {
+        self->allowed |= rule->verbs;
+        keep_first(allows_queue ? &self->queue_allow : &self->allow, rule);
+        return;
+    }
+    self->denied |= rule->verbs;
+    keep_first(&self->deny, rule);
+    if (is_whole) {
+        keep_first(&self->deny_of_all, rule);
+    }
+}
+
+static void search_visit(void *ud, const struct pattern *pattern)
+{
+    search_note(ud, (const struct rule *) pattern, true);
+}
+
+static void search_name(struct search *self, struct span name, unsigned allows_see,
+                        unsigned denies_see)
+{
+    const struct rules_of_kind *kind = &self->rules->kinds[self->wish->kind];
+    self->allows_see = allows_see;
+    self->denies_see = denies_see;
+    pattern_index_find(kind->publishing, name, search_visit, self);
+    if (self->wish->verb != ACCESS_PUB) {
+        pattern_index_find(kind->others, name, search_visit, self);
+    }
+}
+
+static void search_pattern(struct search *self, const struct pattern *wanted, unsigned allows_see)
+{
+    self->allows_see = allows_see;
+    self->denies_see = SEES_ALL;
+    for (size_t i = 0; i < self->rules->count; i++) {
+        const struct rule *rule = &self->rules->items[i];
+        if (rule->kind != self->wish->kind || (rule->verbs & self->wish->verb) == 0) {
+            continue;
+        }
+        bool is_whole = pattern_covers(&rule->name, wanted);
+        if (is_whole ||
+            (rule->is_deny && !self->is_for_any_group && pattern_meets(&rule->name, wanted))) {
+            search_note(self, rule, is_whole);
+        }
+    }
+}
+
+/* A deny counts under each name, but an allow from below level 5 only where it always did. A prefix
+ * is never compared with a name that a gateway made up. */
+static void search_names(struct search *self, struct span stream, struct span spec)
+{
+    LOCAL_BUF(room);
+    const struct stream_names names = stream_names_of(stream, spec, &room);
+    unsigned current = self->rules->is_current ? SEES_ALL : 0;
+    unsigned always = self->is_dead_letters ? current : SEES_ALL;
+    bool is_partition = names.first.size != names.stored.size;
+    bool is_made_up = names.written.data != names.first.data;
+    if (!is_partition && !is_made_up) {
+        search_name(self, stream, always, SEES_ALL);
+        return;
+    }
+    search_name(self, names.stored, always & SEES_PLAIN, is_made_up ? SEES_PLAIN : SEES_ALL);
+    search_name(self, names.written, current, SEES_ALL);
+    if (is_partition && is_made_up) {
+        search_name(self, names.first, current & SEES_PLAIN, SEES_PLAIN);
+    }
+}
+
+/* The topics of the partitions that a matcher's last words stand for: "a" for "a.*". */
+static struct span topics_of(struct span matcher)
+{
+    struct span topics;
+    while (matcher.size > 2 && span_is(span_after(matcher, matcher.size - 2), ".#")) {
+        matcher.size -= 2;
+    }
+    if (matcher.size > 2 && span_is(span_after(matcher, matcher.size - 2), ".*")) {
+        return span_make(matcher.data, matcher.size - 2);
+    }
+    return kafka_partition_of(matcher, &topics) != 0 ? topics : span_of("");
+}
+
+static void search_stream(struct search *self, struct span spec)
+{
+    struct span stream = self->wish->name;
+    if (topic_has_wildcard(stream)) {
+        const struct pattern topics = {topics_of(stream), PATTERN_MATCHER, false};
+        search_pattern(self, &(struct pattern){stream, PATTERN_MATCHER, false}, SEES_ALL);
+        if (topics.text.size != 0) {
+            search_pattern(self, &topics, 0);
+        }
+        return;
+    }
+    search_names(self, stream, spec);
+    struct span queue = stream_names_queue(stream, spec);
+    if (queue.size != 0) {
+        self->is_dead_letters = true;
+        search_names(self, queue, span_of(""));
+    }
 }
 
 /* --- deciding --- */
 
-/* `name` is NULL for a subject that is too long for a topic. */
-static bool rule_applies(const struct rule *self, const struct rules_wish *wish,
-                         const struct pattern *name, const struct pattern *group)
+struct verdict {
+    enum rules_reach reach;
+    const char *reason;
+    const char *denial;
+};
+
+/* Why no rule can allow the wish, or NULL. */
+static const char *wish_problem(const struct rules *self, const struct rules_wish *wish)
 {
-    bool (*compare)(const struct pattern *, const struct pattern *) =
-        self->is_deny ? pattern_meets : pattern_covers;
-    return (self->verbs & wish->verb) != 0 && self->kind == wish->kind &&
-           (name != NULL ? compare(&self->name, name)
-                         : topic_matches(self->name.text, wish->name)) &&
-           (!self->has_group || (wish->group.size != 0 && compare(&self->group, group)));
+    if (self->is_unreadable) {
+        return "this version cannot read one of the user's rules";
+    }
+    if (wish->kind != RULES_SUBJECT && rules_have(self, RULES_SUBJECT)) {
+        return "a user with subject: rules can use only NATS";
+    }
+    bool is_valid = wish->kind == RULES_SUBJECT || wish->kind == RULES_TXN ||
+                    ((topic_check_matcher(wish->name) == NULL ||
+                      (wish->kind == RULES_TOPIC && topic_check_subject(wish->name) == NULL)) &&
+                     topic_check_matcher(wish->group) == NULL);
+    return is_valid ? NULL : "the name is not valid";
+}
+
+struct question {
+    const struct rules_wish *wish;
+    struct span spec;
+    bool is_pattern; /* for subjects: `*` and `>` in the name are wildcards */
+};
+
+static struct verdict verdict_of(const struct search *found, uint32_t verbs)
+{
+    /* As in NATS, rules that name queues replace the others for a member of a queue. */
+    const struct rule *allow =
+        found->names_queues && found->wish->group.size != 0 ? found->queue_allow : found->allow;
+    bool has_role = (verbs & found->wish->verb) != 0;
+    if (found->deny != NULL) {
+        bool has_rest = found->deny_of_all == NULL && (has_role || allow != NULL);
+        const char *text = (found->deny_of_all != NULL ? found->deny_of_all : found->deny)->text;
+        return (struct verdict){has_rest ? RULES_SOME : RULES_NONE, text, text};
+    }
+    return (struct verdict){has_role || allow != NULL ? RULES_ALL : RULES_NONE,
+                            !has_role && allow != NULL ? allow->text : NULL, NULL};
+}
+
+/* `self` is not narrowed. */
+static struct verdict judge_by(const struct rules *self, uint32_t verbs,
+                               const struct question *question)
+{
+    const struct rules_wish *wish = question->wish;
+    if (self == NULL) {
+        return (struct verdict){.reach = (verbs & wish->verb) != 0 ? RULES_ALL : RULES_NONE};
+    }
+    const char *problem = wish_problem(self, wish);
+    if (problem != NULL) {
+        return (struct verdict){RULES_NONE, NULL, problem};
+    }
+    LOCAL_BUF(room);
+    struct search search = {.rules = self, .wish = wish, .group.stored = wish->group};
+    bool is_subject = wish->kind == RULES_SUBJECT;
+    const struct pattern wanted = {wish->name, is_subject ? PATTERN_SUBJECT : PATTERN_MATCHER,
+                                   false};
+    if (wish->kind == RULES_STREAM) {
+        search.group = group_names_of(wish->group, &room);
+        search_stream(&search, question->spec);
+    } else if ((is_subject ? question->is_pattern : wish->kind == RULES_TOPIC) &&
+               pattern_has_wildcard(&wanted)) {
+        search_pattern(&search, &wanted, SEES_ALL);
+    } else {
+        search_name(&search, wish->name, SEES_ALL, SEES_ALL);
+    }
+    return verdict_of(&search, verbs);
+}
+
+static struct verdict judge(const struct rules *self, uint32_t verbs,
+                            const struct question *question)
+{
+    if (question->wish->kind != RULES_SUBJECT) {
+        return judge_by(base_of(self), verbs, question);
+    }
+    struct verdict own =
+        judge_by(base_of(self), rules_have(self, RULES_SUBJECT) ? 0 : RULE_VERBS, question);
+    if (limit_of(self) == NULL) {
+        return own;
+    }
+    struct verdict limit = judge_by(limit_of(self), 0, question);
+    struct verdict both = limit.reach < own.reach ? limit : own;
+    both.denial = own.denial != NULL ? own.denial : limit.denial;
+    return both;
+}
+
+static enum rules_reach tell(struct verdict verdict, const char **ret_reason)
+{
+    if (ret_reason != NULL) {
+        *ret_reason = verdict.reason;
+    }
+    return verdict.reach;
+}
+
+bool rules_allow_stream(const struct rules *self, uint32_t verbs, const struct rules_wish *wish,
+                        struct span spec, const char **ret_reason)
+{
+    const struct question question = {wish, spec, wish->verb != ACCESS_PUB};
+    return tell(judge(self, verbs, &question), ret_reason) == RULES_ALL;
 }
 
 bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wish *wish,
                  const char **ret_reason)
 {
-    bool is_allowed = (verbs & wish->verb) != 0;
-    const char *reason = NULL;
-    bool is_short = topic_check_matcher(wish->name) == NULL;
-    bool is_valid =
-        (is_short || (wish->kind == RULES_TOPIC && topic_check_subject(wish->name) == NULL)) &&
-        topic_check_matcher(wish->group) == NULL;
-    if (self != NULL && (self->is_unreadable || !is_valid)) {
-        is_allowed = false;
-    } else if (self != NULL) {
-        struct pattern name = pattern_read(is_short ? wish->name : span_of(""));
-        struct pattern group = pattern_read(wish->group);
-        for (size_t i = 0; i < self->count; i++) {
-            const struct rule *rule = &self->items[i];
-            if ((rule->is_deny || !is_allowed) &&
-                rule_applies(rule, wish, is_short ? &name : NULL, &group)) {
-                is_allowed = !rule->is_deny;
-                reason = rule->text;
-                if (rule->is_deny) {
-                    break;
-                }
-            }
-        }
+    return rules_allow_stream(self, verbs, wish, span_of(""), ret_reason);
+}
+
+const char *rules_denial(const struct rules *self, const struct rules_wish *wish)
+{
+    return judge(self, 0, &(struct question){wish, span_of(""), wish->verb != ACCESS_PUB}).denial;
+}
+
+enum rules_reach rules_reach(const struct rules *self, uint32_t verbs,
+                             const struct rules_wish *wish, const char **ret_reason)
+{
+    return tell(judge(self, verbs, &(struct question){wish, span_of(""), true}), ret_reason);
+}
+
+uint32_t rules_verbs(const struct rules *self, uint32_t verbs, struct span stream, struct span spec)
+{
+    const struct rules_wish wish = {
+        .verb = (enum access_verb) RULE_VERBS, .kind = RULES_STREAM, .name = stream};
+    struct search search = {.rules = base_of(self), .wish = &wish, .is_for_any_group = true};
+    if (search.rules == NULL) {
+        return verbs;
     }
-    if (ret_reason != NULL) {
-        *ret_reason = reason;
+    if (wish_problem(search.rules, &wish) != NULL) {
+        return 0;
     }
-    return is_allowed;
+    search_stream(&search, spec);
+    return ((verbs & RULE_VERBS) | search.allowed) & ~search.denied;
+}
+
+/* --- what kinds of rules there are --- */
+
+static const struct rules_of_kind *kind_of(const struct rules *self, enum rules_kind kind)
+{
+    static const struct rules_of_kind none = {0};
+    const struct rules *base = base_of(self);
+    return base != NULL && !base->is_unreadable ? &base->kinds[kind] : &none;
 }
 
 uint32_t rules_stream_verbs(const struct rules *self)
 {
+    return kind_of(self, RULES_STREAM)->allowed;
+}
+
+uint32_t rules_group_verbs(const struct rules *self, struct span group)
+{
+    LOCAL_BUF(room);
+    const struct search search = {.rules = base_of(self), .group = group_names_of(group, &room)};
+    uint32_t most = topic_check_matcher(group) == NULL ? rules_stream_verbs(self) : 0;
     uint32_t verbs = 0;
-    for (size_t i = 0; self != NULL && !self->is_unreadable && i < self->count; i++) {
-        const struct rule *rule = &self->items[i];
-        verbs |= rule->kind == RULES_STREAM && !rule->is_deny ? rule->verbs : 0;
+    for (size_t i = 0; verbs != most && i < search.rules->count; i++) {
+        const struct rule *rule = &search.rules->items[i];
+        if (rule->kind == RULES_STREAM && !rule->is_deny && (rule->verbs & ~verbs) != 0 &&
+            (!rule->has_group || group_fits(&search, rule))) {
+            verbs |= rule->verbs;
+        }
     }
     return verbs;
 }
 
-uint32_t rules_verbs(const struct rules *self, uint32_t verbs, struct span stream)
+uint32_t rules_open_txn_verbs(const struct rules *self, uint32_t verbs)
 {
-    uint32_t denied = 0;
-    if (self == NULL) {
-        return verbs;
-    }
-    verbs &= (UINT32_C(1) << VERB_COUNT) - 1; /* the others are not about streams */
-    if (self->is_unreadable || topic_check_matcher(stream) != NULL) {
+    verbs |= rules_stream_verbs(self);
+    if ((kind_of(self, RULES_TXN)->allowed & ACCESS_PUB) != 0) {
         return 0;
     }
-    struct pattern name = pattern_read(stream);
-    for (size_t i = 0; i < self->count; i++) {
-        const struct rule *rule = &self->items[i];
-        if (rule->kind != RULES_STREAM || (rule->is_deny && rule->has_group) ||
-            !pattern_covers(&rule->name, &name)) {
-            continue;
-        }
-        verbs |= rule->is_deny ? 0 : rule->verbs;
-        denied |= rule->is_deny ? rule->verbs : 0;
-    }
-    return verbs & ~denied;
+    return (verbs & ACCESS_PUB) != 0 ? verbs | ACCESS_SUB : verbs;
 }
 
-/* --- rules that do not do what they seem to --- */
-
-/* Does the deny rule refuse all that the allow rule allows with this verb? */
-static bool rule_overrides(const struct rule *deny, const struct rule *allow, uint32_t verb)
+bool rules_have(const struct rules *self, enum rules_kind kind)
 {
-    return deny->is_deny && (deny->verbs & verb) != 0 && deny->kind == allow->kind &&
-           pattern_covers(&deny->name, &allow->name) &&
-           (!deny->has_group || (allow->has_group && pattern_covers(&deny->group, &allow->group)));
+    return (kind_of(self, kind)->allowed | kind_of(self, kind)->denied) != 0;
 }
 
-static bool is_overridden(const struct rules *self, const struct rule *allow)
+bool rules_have_deny(const struct rules *self, enum rules_kind kind)
 {
-    uint32_t left = allow->verbs;
-    for (size_t i = 0; i < self->count; i++) {
-        for (uint32_t verb = 1; verb < UINT32_C(1) << VERB_COUNT; verb <<= 1) {
-            left &= rule_overrides(&self->items[i], allow, verb) ? ~verb : UINT32_MAX;
-        }
-    }
-    return left == 0;
+    return kind_of(self, kind)->denied != 0;
 }
 
-/* May the user read some of the streams that this deny rule names? */
-static bool is_still_read(const struct rules *self, uint32_t verbs, const struct rule *deny)
+bool rules_judge_subjects(const struct rules *self)
 {
-    bool is_read = (verbs & ACCESS_SUB) != 0;
-    for (size_t i = 0; i < self->count; i++) {
-        const struct rule *other = &self->items[i];
-        if (!other->has_group && rule_overrides(other, deny, ACCESS_SUB)) {
-            return false;
-        }
-        is_read = is_read || (!other->is_deny && (other->verbs & ACCESS_SUB) != 0 &&
-                              other->kind == RULES_STREAM && !other->has_group &&
-                              pattern_meets(&other->name, &deny->name));
-    }
-    return is_read;
+    return limit_of(self) != NULL || rules_have(self, RULES_SUBJECT);
 }
 
-static bool allows_nothing(const struct rules *self, uint32_t verbs)
+const struct reserved *rules_reserved(const struct rules *self)
 {
-    for (size_t i = 0; i < self->count; i++) {
-        verbs |= self->items[i].is_deny ? 0 : self->items[i].verbs;
-    }
-    return verbs == 0;
-}
-
-static const char *deny_warning(const struct rules *self, uint32_t verbs, const struct rule *rule)
-{
-    if ((verbs & ACCESS_OPERATE) != 0) {
-        return (verbs & ACCESS_ROOT) != 0
-                   ? "a user with the role root can change its own rules"
-                   : "it does not limit what the role operator does with nodes and replicas";
-    }
-    if (allows_nothing(self, verbs)) {
-        return "the user may do nothing at all: give it a role, or a rule that allows something";
-    }
-    if ((rule->verbs & ACCESS_CONSUME) != 0 && !rule->has_group &&
-        is_still_read(self, verbs, rule)) {
-        return "the user can still read these records without a group: `deny sub` stops both";
-    }
-    return NULL;
-}
-
-const char *rules_warning(const struct rules *self, uint32_t verbs, size_t index)
-{
-    const struct rule *rule = &self->items[index];
-    if (rule->kind == RULES_TOPIC && (rule->verbs & ~(uint32_t) (ACCESS_PUB | ACCESS_SUB)) != 0) {
-        return "only pub and sub apply to topics; a subscriber in a group needs sub";
-    }
-    if (rule->has_group && (rule->verbs & ACCESS_PUB) != 0) {
-        return "pub does not apply to a group: leave out the part from @ on";
-    }
-    if (rule->has_group && (rule->verbs & ACCESS_SUB) != 0 &&
-        (rule->is_deny ? is_still_read(self, verbs, rule) : (rule->verbs & ACCESS_CONSUME) == 0)) {
-        return rule->is_deny ? "the user can still read these records without a group"
-                             : "with a group, sub allows only its events: a member needs consume";
-    }
-    if (rule->is_deny) {
-        return deny_warning(self, verbs, rule);
-    }
-    if (is_overridden(self, rule)) {
-        return "it allows nothing, because a deny rule covers it and always wins; `deny sub` also "
-               "denies consume";
-    }
-    return (rule->verbs & verbs) != 0 ? "it limits nothing, because a role allows the same for all "
-                                        "streams and topics: leave out the role"
-                                      : NULL;
+    return base_of(self) != NULL ? base_of(self)->reserved : NULL;
 }

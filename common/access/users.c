@@ -3,6 +3,7 @@
 #include "common/access/users.h"
 
 #include "common/access/binding.h"
+#include "common/access/reserved.h"
 #include "common/access/roles.h"
 #include "common/access/token.h"
 #include "common/base/crc32c.h"
@@ -27,6 +28,7 @@ struct entry {
     uint8_t *field;   /* encoded as a field of UserTable */
     size_t size;
     size_t index;
+    struct rules *rules; /* NULL until they are needed */
     struct bound *bound; /* one for each binding */
 };
 
@@ -45,6 +47,7 @@ struct users {
     size_t size;
     uint32_t checksum; /* the sum of those of all entries */
     uint64_t quota_serial;
+    struct reserved *reserved;
     struct buf *bytes; /* the encoded table; empty until it is needed */
 };
 
@@ -84,6 +87,7 @@ static bool user_is_valid(const Railgun__User *user)
 
 static void entry_free(struct entry *self)
 {
+    rules_destroy(&self->rules);
     SCAN_FREE(&self->user);
     SCAN_FREE(&self->quota);
     mem_free(self->bound);
@@ -155,6 +159,7 @@ void users_destroy(struct users **self)
     entries_release(&(*self)->quotas);
     hash_destroy(&(*self)->by_token);
     hash_destroy(&(*self)->by_binding);
+    reserved_destroy(&(*self)->reserved);
     buf_release((*self)->bytes);
     mem_free((*self)->bytes);
     MEM_FREE(*self);
@@ -203,6 +208,9 @@ static void users_enter(struct users *self, struct entry *entry)
         }
     }
     bindings_enter(self, entry);
+    if (entry->user != NULL) {
+        reserved_add(&self->reserved, entry->user);
+    }
     self->size += entry->size;
     self->checksum += crc32c_extend(0, span_make(entry->field, entry->size));
     buf_release(self->bytes);
@@ -219,6 +227,9 @@ static void users_leave(struct users *self, struct entry *entry)
         }
     }
     bindings_leave(self, entry);
+    if (entry->user != NULL) {
+        reserved_remove(&self->reserved, entry->user);
+    }
     self->size -= entry->size;
     self->checksum -= crc32c_extend(0, span_make(entry->field, entry->size));
     buf_release(self->bytes);
@@ -388,6 +399,20 @@ const Railgun__User *users_find_identity(const struct users *self, const char *k
     buf_printf(&whole, "%s:", kind);
     buf_append(&whole, name);
     return users_find_binding(self, buf_span(&whole), ret_binding);
+}
+
+struct rules *users_rules(const struct users *self, const Railgun__User *user)
+{
+    struct entry *entry = hash_get(self->users.by_name, span_of(user->name));
+    if (entry->rules == NULL) {
+        entry->rules = rules_of_user(entry->user);
+    }
+    return entry->rules;
+}
+
+const struct reserved *users_reserved(const struct users *self)
+{
+    return self->reserved;
 }
 
 uint32_t user_verbs(const Railgun__User *user)

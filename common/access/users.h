@@ -56,6 +56,10 @@ const Railgun__User *users_find_binding(const struct users *self, struct span na
 const Railgun__User *users_find_identity(const struct users *self, const char *kind,
                                          struct span name,
                                          const Railgun__UserBinding **ret_binding);
+/* The rules of a user of this table, made at the first call. Borrowed until the table changes. */
+struct rules *users_rules(const struct users *self, const Railgun__User *user);
+/* What all users have reserved (reserved.h). Borrowed in the same way. */
+const struct reserved *users_reserved(const struct users *self);
 /* All verbs of the user's roles (common/access/roles.h). */
 uint32_t user_verbs(const Railgun__User *user);
 bool user_token_is_valid(const Railgun__UserToken *token);

@@ -103,19 +103,19 @@ static int set_roles(struct draft *draft, const Railgun__Access *change)
     if (!is_valid) {
         return draft_refuse(draft, ERR_BAD_REQUEST, "roles: give one or more of " ROLES_TEXT);
     }
-    if (change->n_rules > RULES_MAX) {
-        return draft_refuse(draft, ERR_QUOTA, "a user can have 16 rules");
-    }
-    for (size_t i = 0; i < change->n_rules; i++) {
-        draft->detail = rule_problem(span_of(change->rules[i]));
-        if (draft->detail != NULL) {
-            return ERR_BAD_REQUEST;
-        }
-    }
     user->roles = change->roles;
     user->n_roles = change->n_roles;
     user->rules = change->rules;
     user->n_rules = change->n_rules;
+    const char *problem = rules_problem(user);
+    if (problem != NULL) {
+        return draft_refuse(draft, user->n_rules > RULES_MAX ? ERR_QUOTA : ERR_BAD_REQUEST,
+                            problem);
+    }
+    if (!user->current_rules && rules_need_level_5(user->rules, user->n_rules)) {
+        return draft_refuse(draft, ERR_UNSUPPORTED,
+                            "a user with over 16 rules, a prefix, txn: or subject:");
+    }
     return 0;
 }
 

@@ -91,14 +91,9 @@ static void denied_learn(struct jet_events *self, const struct users *users)
     denied_forget(self);
     for (size_t i = 0; i < users_count(users); i++) {
         const Railgun__User *user = users_at(users, i);
-        bool is_denied = false;
-        for (size_t k = 0; k < user->n_rules; k++) {
-            is_denied |=
-                strstr(user->rules[k], "deny") != NULL && strstr(user->rules[k], "stream:") != NULL;
-        }
-        if (is_denied) {
+        if (rules_have_deny(users_rules(users, user), RULES_STREAM)) {
             struct denied *one = MEM_NEW(struct denied);
-            *one = (struct denied){.user = user, .rules = rules_new(user->rules, user->n_rules)};
+            *one = (struct denied){.user = user, .rules = rules_ref(users_rules(users, user))};
             list_push_back(&self->denied, &one->link);
         }
     }

@@ -210,7 +210,8 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     if (name != NULL && user == NULL) {
         return session_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
-    struct rules *rules = user != NULL ? rules_new(user->rules, user->n_rules) : NULL;
+    const struct rules *rules =
+        user != NULL ? users_rules(catalog_users(self->frontd->catalog), user) : NULL;
     uint32_t verbs = user != NULL ? user_verbs(user) : self->who.verbs;
     const struct named_rules named = {rules, self->frontd->catalog,
                                       user != NULL ? span_of_field(user->namespace_)
@@ -227,7 +228,6 @@ static int tell_whether(struct session *self, const struct frame_view *view,
         buf_append_text(&text, reason != NULL ? reason : "no role and no rule allows it");
     }
     VIEW_WRITE(&body, access_ok, WITH(allowed, is_allowed), WITH(reason, buf_span(&text)));
-    rules_destroy(&rules);
     return session_reply(self, view, RAILGUN__FRAME__BODY_ACCESS_OK, buf_span(&body));
 }
 

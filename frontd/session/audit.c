@@ -121,7 +121,7 @@ static void put_line(struct buf *out, const struct session *session, const struc
     }
     if (about != NULL) {
         buf_printf(out, " verb=%s", rules_verb_name(about->verb));
-        put_text(out, about->kind == RULES_TOPIC ? "topic" : "stream", about->name, NAME_TEXT_SIZE);
+        put_text(out, rules_kind_name(about->kind), about->name, NAME_TEXT_SIZE);
     }
     if (about != NULL && about->group.size != 0) {
         put_text(out, "group", about->group, NAME_TEXT_SIZE);

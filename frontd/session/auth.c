@@ -115,7 +115,7 @@ static void identity_take(struct session *session, const Railgun__User *user,
     who->user = mem_strdup(user->name);
     who->verbs = user_verbs(user);
     rules_destroy(&who->rules);
-    who->rules = rules_new(user->rules, user->n_rules);
+    who->rules = rules_ref(users_rules(catalog_users(session->frontd->catalog), user));
     who->expires_us = token->expires_us;
     /* cannot fail: the ID fits */
     (void) str_copy(who->token_id, sizeof(who->token_id), span_of(token->token_id));
@@ -276,7 +276,7 @@ static void auth_visit(void *ud, struct conn *conn)
         return;
     }
     if ((who->verbs & ~user_verbs(user)) != 0 ||
-        !rules_are(who->rules, user->rules, user->n_rules)) {
+        !rules_equal(who->rules, users_rules(catalog_users(self->frontd->catalog), user))) {
         /* the client may have consumers or subscriptions that are no longer allowed */
         conn_fail(conn, ERR_AUTH_EXPIRED, "the user has other roles or rules now: connect again");
         return;

@@ -39,6 +39,8 @@ bool auth_may(const struct session *session, const struct rules_wish *wish);
 bool auth_allows_topic(const struct session *session, enum access_verb verb, struct span matcher);
 /* The same for a topic in a frame. If the NATS gateway has folded it, that has checked the right. */
 bool auth_allows_routed(const struct session *session, enum access_verb verb, struct span matcher);
+/* Has another user reserved this transactional ID or inbox, and the client's user has not? */
+bool auth_is_reserved(const struct session *session, enum rules_kind kind, struct span name);
 /* May the client do anything with this stream? If not, the stream is not shown to it. */
 bool auth_sees(const struct session *session, struct span stream);
 /* Like auth_sees. If not, the frame is refused with DENIED, whether the stream exists or not. */

@@ -2,59 +2,56 @@
  * each publish of a user with rules passes here. */
 #include "frontd/session/named_rules.h"
 
-#include "common/base/str.h"
-#include "common/base/topic.h"
-#include "common/gateways/kafka_topic.h"
+#include "common/access/reserved.h"
+#include "common/access/users.h"
 
 struct named_rules named_rules_of(const struct session *session)
 {
     return (struct named_rules){session->who.rules, session->frontd->catalog, session->namespace_};
 }
 
-/* Set `out` to the topic's name, if the stream has another. No pattern can name an empty word, or a
- * 17th one, so a word that no topic has stands for these. */
-static bool find_topic(struct named_rules self, struct span name, struct buf *out)
+static struct span spec_of(struct named_rules self, struct span name)
 {
-    if (self.rules == NULL || name.size == 0 ||
-        memmem(name.data, name.size, "._t", strlen("._t")) == NULL) {
-        return false;
+    const struct catalog_stream *stream =
+        self.rules != NULL && rules_need_spec(name)
+            ? catalog_find_stream(self.catalog, self.namespace_, name)
+            : NULL;
+    return stream != NULL ? stream->spec : span_of("");
+}
+
+bool named_rules_is_reserved(struct named_rules self, enum rules_kind kind, struct span name)
+{
+    return reserved_has(users_reserved(catalog_users(self.catalog)), self.namespace_, kind, name) &&
+           !reserved_has(rules_reserved(self.rules), self.namespace_, kind, name);
+}
+
+static bool allow_txn(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
+                      const char **ret_reason)
+{
+    if ((verbs & ACCESS_OPERATE) != 0) {
+        return rules_allow(self.rules, verbs, wish, ret_reason);
     }
-    const struct catalog_stream *stream = catalog_find_stream(self.catalog, self.namespace_, name);
-    struct span rest;
-    (void) kafka_partition_in(name, stream != NULL ? stream->spec : span_of(""), &rest); /* any */
-    bool has_more = rest.data != name.data; /* it is from the specification */
-    for (int words = 1; has_more && words <= TOPIC_WORDS_MAX; words++) {
-        has_more = span_find(rest, '.') != rest.size;
-        struct span word = str_take(&rest, '.');
-        buf_append_text(out, words > 1 ? "." : "");
-        buf_append(out,
-                   word.size == 0 || (has_more && words == TOPIC_WORDS_MAX) ? span_of("~") : word);
+    bool is_reserved = named_rules_is_reserved(self, RULES_TXN, wish->name);
+    bool is_allowed = rules_allow(
+        self.rules, is_reserved ? 0 : rules_open_txn_verbs(self.rules, verbs), wish, ret_reason);
+    if (ret_reason != NULL && *ret_reason == NULL && (is_allowed || is_reserved)) {
+        *ret_reason =
+            is_allowed ? "nobody has reserved the ID" : "another user has reserved the ID";
     }
-    return out->size != 0 && topic_check_matcher(buf_span(out)) == NULL;
+    return is_allowed;
 }
 
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason)
 {
-    LOCAL_BUF(topic);
-    if (wish->kind != RULES_STREAM || !find_topic(self, wish->name, &topic)) {
-        return rules_allow(self.rules, verbs, wish, ret_reason);
+    if (wish->kind == RULES_TXN) {
+        return allow_txn(self, verbs, wish, ret_reason);
     }
-    const struct rules_wish other = {wish->verb, RULES_STREAM, buf_span(&topic), wish->group};
-    return rules_allow(self.rules, wish->verb, wish, ret_reason) && /* only a deny refuses these */
-           rules_allow(self.rules, wish->verb, &other, ret_reason) &&
-           (rules_allow(self.rules, verbs, wish, ret_reason) ||
-            rules_allow(self.rules, verbs, &other, ret_reason));
+    struct span spec = wish->kind == RULES_STREAM ? spec_of(self, wish->name) : span_of("");
+    return rules_allow_stream(self.rules, verbs, wish, spec, ret_reason);
 }
 
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream)
 {
-    LOCAL_BUF(topic);
-    if (!find_topic(self, stream, &topic)) {
-        return rules_verbs(self.rules, verbs, stream);
-    }
-    verbs =
-        rules_verbs(self.rules, verbs, stream) | rules_verbs(self.rules, verbs, buf_span(&topic));
-    return rules_verbs(self.rules, verbs, stream) &
-           rules_verbs(self.rules, verbs, buf_span(&topic));
+    return rules_verbs(self.rules, verbs, stream, spec_of(self, stream));
 }

@@ -1,5 +1,5 @@
-/* named_rules: a user's rules, applied to both names of a stream. If the stream of a Kafka topic has
- * a mapped name, rules about the topic's name count, too. A deny for either name wins. */
+/* named_rules: a user's rules, together with what the catalogue knows about a name: what a stream
+ * belongs to, and who has reserved an ID or an inbox. */
 #ifndef FRONTD_SESSION_NAMED_RULES_H
 #define FRONTD_SESSION_NAMED_RULES_H
 
@@ -19,5 +19,7 @@ struct named_rules named_rules_of(const struct session *session);
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason);
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream);
+/* Has another user reserved this ID or inbox, and this user has not? */
+bool named_rules_is_reserved(struct named_rules self, enum rules_kind kind, struct span name);
 
 #endif

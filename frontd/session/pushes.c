@@ -61,12 +61,10 @@ static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
         return false; /* deleted; somebody else may have the name now */
     }
     uint32_t verbs = user_verbs(user);
-    struct rules *rules = rules_new(user->rules, user->n_rules);
-    bool may = ((verbs & ACCESS_OPERATE) != 0 || span_is(namespace_, user->namespace_)) &&
-               may_read((struct named_rules){rules, frontd->catalog, namespace_}, verbs,
-                        group->stream, group->name);
-    rules_destroy(&rules);
-    return may;
+    const struct rules *rules = users_rules(catalog_users(frontd->catalog), user);
+    return ((verbs & ACCESS_OPERATE) != 0 || span_is(namespace_, user->namespace_)) &&
+           may_read((struct named_rules){rules, frontd->catalog, namespace_}, verbs, group->stream,
+                    group->name);
 }
 
 /* Why a push must not be served, as its state; NULL: it may. */

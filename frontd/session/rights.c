@@ -41,6 +41,11 @@ bool auth_may(const struct session *session, const struct rules_wish *wish)
     return named_rules_allow(named_rules_of(session), session->who.verbs, wish, NULL);
 }
 
+bool auth_is_reserved(const struct session *session, enum rules_kind kind, struct span name)
+{
+    return named_rules_is_reserved(named_rules_of(session), kind, name);
+}
+
 /* Why the client may not do this; NULL: it may. Valid until the next call. */
 static const char *wish_problem(const struct session *session, const struct rules_wish *wish)
 {
@@ -63,7 +68,7 @@ static const char *wish_problem(const struct session *session, const struct rule
     if (named_rules_allow(named_rules_of(session), session->who.verbs, wish, &reason)) {
         return NULL;
     }
-    if (session->who.rules != NULL) {
+    if (session->who.rules != NULL || reason != NULL) {
         return reason != NULL ? reason : "no rule allows it";
     }
     (void) snprintf(detail, sizeof(detail), "this needs the role %s", role_with(wish->verb));

@@ -55,7 +55,6 @@ static void fuzz_rule(struct span text)
     struct span resource = span_make(end + 1, text.size - first.size - 1);
     char *rule = mem_text(first.data, first.size);
     struct rules *rules = rules_new(&rule, 1);
-    INVARIANT(rules_are(rules, &rule, 1) == (rule_problem(first) == NULL));
     if (rules_read_wish(span_of("pub"), resource, &wish) == NULL) {
         bool is_allowed = rules_allow(rules, 0, &wish, NULL);
         INVARIANT(rules_allow(rules, 0, &wish, NULL) == is_allowed);

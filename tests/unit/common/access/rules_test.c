@@ -77,8 +77,9 @@ TEST(a_name_that_is_none_is_never_allowed)
                               .kind = RULES_STREAM,
                               .name = span_of("a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a")};
     ck_assert(!rules_allow(rules, 0, &wish, NULL));
-    ck_assert_uint_eq(rules_verbs(rules, 0, wish.name), 0);
-    ck_assert_uint_eq(rules_verbs(rules, ACCESS_SUB, span_of("a")), ACCESS_PUB | ACCESS_SUB);
+    ck_assert_uint_eq(rules_verbs(rules, 0, wish.name, span_of("")), 0);
+    ck_assert_uint_eq(rules_verbs(rules, ACCESS_SUB, span_of("a"), span_of("")),
+                      ACCESS_PUB | ACCESS_SUB);
     rules_destroy(&rules);
 }
 
@@ -161,7 +162,7 @@ TEST(denying_sub_for_a_stream_denies_consume_too)
     struct rules *rules CLOSED_BY(rules_destroy) = rules_new(texts, 1);
     struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, span_of("pay"), span_of("g")};
     ck_assert(!rules_allow(rules, ACCESS_SUB | ACCESS_CONSUME, &wish, NULL));
-    ck_assert_uint_eq(rules_verbs(rules, ACCESS_SUB | ACCESS_CONSUME, wish.name), 0);
+    ck_assert_uint_eq(rules_verbs(rules, ACCESS_SUB | ACCESS_CONSUME, wish.name, span_of("")), 0);
     wish.name = span_of("orders");
     ck_assert(rules_allow(rules, ACCESS_SUB | ACCESS_CONSUME, &wish, NULL));
 }

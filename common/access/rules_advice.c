@@ -1,0 +1,113 @@
+/* rules_advice: what people should know about their rules. The functions are declared in rules.h. */
+#include "common/access/rule.h"
+#include "common/base/str.h"
+
+/* --- rules that do not do what they seem to --- */
+
+/* Does the deny rule refuse all that the allow rule allows with this verb? */
+static bool rule_overrides(const struct rule *deny, const struct rule *allow, uint32_t verb)
+{
+    return deny->is_deny && (deny->verbs & verb) != 0 && deny->kind == allow->kind &&
+           pattern_covers(&deny->name, &allow->name) &&
+           (!deny->has_group || (allow->has_group && pattern_covers(&deny->group, &allow->group)));
+}
+
+static bool is_overridden(const struct rules *self, const struct rule *allow)
+{
+    uint32_t left = allow->verbs;
+    for (size_t i = 0; i < self->count; i++) {
+        for (uint32_t verb = 1; verb < UINT32_C(1) << RULE_VERB_COUNT; verb <<= 1) {
+            left &= rule_overrides(&self->items[i], allow, verb) ? ~verb : UINT32_MAX;
+        }
+    }
+    return left == 0;
+}
+
+/* May the user read some of the streams that this deny rule names? */
+static bool is_still_read(const struct rules *self, uint32_t verbs, const struct rule *deny)
+{
+    bool is_read = (verbs & ACCESS_SUB) != 0;
+    for (size_t i = 0; i < self->count; i++) {
+        const struct rule *other = &self->items[i];
+        if (!other->has_group && rule_overrides(other, deny, ACCESS_SUB)) {
+            return false;
+        }
+        is_read = is_read || (!other->is_deny && (other->verbs & ACCESS_SUB) != 0 &&
+                              other->kind == RULES_STREAM && !other->has_group &&
+                              pattern_meets(&other->name, &deny->name));
+    }
+    return is_read;
+}
+
+static bool allows_nothing(const struct rules *self, uint32_t verbs)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        verbs |= self->items[i].is_deny ? 0 : self->items[i].verbs;
+    }
+    return verbs == 0;
+}
+
+static const char *deny_warning(const struct rules *self, uint32_t verbs, const struct rule *rule)
+{
+    if ((verbs & ACCESS_OPERATE) != 0) {
+        return (verbs & ACCESS_ROOT) != 0
+                   ? "a user with the role root can change its own rules"
+                   : "it does not limit what the role operator does with nodes and replicas";
+    }
+    if (allows_nothing(self, verbs)) {
+        return "the user may do nothing at all: give it a role, or a rule that allows something";
+    }
+    if ((rule->verbs & ACCESS_CONSUME) != 0 && !rule->has_group &&
+        is_still_read(self, verbs, rule)) {
+        return "the user can still read these records without a group: `deny sub` stops both";
+    }
+    return NULL;
+}
+
+static const char *subject_warning(const struct rules *self, const struct rule *rule)
+{
+    for (struct span rest = rule->name.text; rest.size != 0;) {
+        struct span word = str_take(&rest, '.');
+        if (span_is(word, "#") || (word.size > 1 && span_find(word, '*') != word.size)) {
+            return "as in NATS, only the whole words * and > are wildcards in a subject";
+        }
+    }
+    if (rule->is_deny && (self->kinds[RULES_SUBJECT].allowed & rule->verbs) == 0) {
+        return "no rule allows this verb: for all other subjects, allow it for subject:>";
+    }
+    return !rule->is_deny && is_overridden(self, rule)
+               ? "it allows nothing, because a deny rule covers it and always wins"
+               : NULL;
+}
+
+const char *rules_warning(const struct rules *self, uint32_t verbs, size_t index)
+{
+    const struct rule *rule = &self->items[index];
+    if (rule->kind == RULES_TXN) {
+        return rule->is_deny ? deny_warning(self, verbs, rule) : NULL;
+    }
+    if (rule->kind == RULES_SUBJECT) {
+        return subject_warning(self, rule);
+    }
+    if (rule->kind == RULES_TOPIC && (rule->verbs & ~(uint32_t) (ACCESS_PUB | ACCESS_SUB)) != 0) {
+        return "only pub and sub apply to topics; a subscriber in a group needs sub";
+    }
+    if (rule->has_group && (rule->verbs & ACCESS_PUB) != 0) {
+        return "pub does not apply to a group: leave out the part from @ on";
+    }
+    if (rule->has_group && (rule->verbs & ACCESS_SUB) != 0 &&
+        (rule->is_deny ? is_still_read(self, verbs, rule) : (rule->verbs & ACCESS_CONSUME) == 0)) {
+        return rule->is_deny ? "the user can still read these records without a group"
+                             : "with a group, sub allows only its events: a member needs consume";
+    }
+    if (rule->is_deny) {
+        return deny_warning(self, verbs, rule);
+    }
+    if (is_overridden(self, rule)) {
+        return "it allows nothing, because a deny rule covers it and always wins; `deny sub` also "
+               "denies consume";
+    }
+    return (rule->verbs & verbs) != 0 ? "it limits nothing, because a role allows the same for all "
+                                        "streams and topics: leave out the role"
+                                      : NULL;
+}
