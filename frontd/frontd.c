@@ -32,6 +32,7 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/certificates.h"
 #include "frontd/catalog/kept_users.h"
+#include "frontd/login/passwords.h"
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/routers/routers.h"
 #include "frontd/stream/attach.h"
@@ -158,6 +159,7 @@ static void frontd_catalog_changed(struct frontd *self)
                  ? "the cluster is on hold after a recovery, until `adminctl cluster resume`"
                  : NULL);
     auth_catalog_changed(self->auth);
+    passwords_catalog_changed(self->passwords);
     attach_check_pushes(self);
     quotas_catalog_changed(self->quotas);
     stored_catalog_changed(self->stored);
@@ -400,6 +402,7 @@ static void frontd_build(struct frontd *self)
         .loop = self->loop, .bus = self->bus, .on_change = freshness_changed, .ud = self});
     self->audit = audit_log_new(self);
     self->auth = auth_new(self);
+    self->passwords = passwords_new(self);
     self->rights_changed = rights_changed;
     self->away = away_new(self);
     self->removal = removal_new(self);

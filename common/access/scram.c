@@ -12,19 +12,22 @@
 #include "common/base/str.h"
 
 enum {
-    SALT_SIZE = 18, /* its base64 has no padding */
+    NONCE_SIZE = 18,
     MESSAGE_SIZE_MAX = 2048,
 };
 
 struct mechanism {
-    const char *name;
     const EVP_MD *(*digest)(void);
     size_t size; /* of a key */
     size_t at;   /* in the verifiers */
 };
-static const struct mechanism MECHANISMS[] = {{"SCRAM-SHA-256", EVP_sha256, 32, 0},
-                                              {"SCRAM-SHA-512", EVP_sha512, 64, 64}};
-enum { MECHANISM_COUNT = sizeof(MECHANISMS) / sizeof(MECHANISMS[0]) };
+
+static const struct mechanism *mechanism_of(uint32_t bits)
+{
+    static const struct mechanism mechanisms[] = {{EVP_sha256, 32, 0}, {EVP_sha512, 64, 64}};
+    INVARIANT(bits == 256 || bits == 512);
+    return &mechanisms[bits == 512];
+}
 
 struct scram {
     const struct mechanism *mechanism;
@@ -53,24 +56,51 @@ static void sign(const struct mechanism *mechanism, const uint8_t *key, struct s
     INVARIANT(done != NULL);
 }
 
+struct scram_keys scram_keys_of_salted(uint32_t bits, const uint8_t *salted)
+{
+    const struct mechanism *mechanism = mechanism_of(bits);
+    struct scram_keys keys = {0};
+    uint8_t client_key[EVP_MAX_MD_SIZE];
+    sign(mechanism, salted, span_of("Client Key"), client_key);
+    hash(mechanism, span_make(client_key, mechanism->size), keys.stored);
+    sign(mechanism, salted, span_of("Server Key"), keys.server);
+    explicit_bzero(client_key, sizeof(client_key));
+    return keys;
+}
+
+struct scram_keys scram_keys_of(uint32_t bits, struct span password, struct span salt,
+                                uint32_t iterations)
+{
+    const struct mechanism *mechanism = mechanism_of(bits);
+    uint8_t salted[EVP_MAX_MD_SIZE];
+    int is_done = PKCS5_PBKDF2_HMAC((const char *) password.data, (int) password.size, salt.data,
+                                    (int) salt.size, (int) iterations, mechanism->digest(),
+                                    (int) mechanism->size, salted);
+    INVARIANT(is_done == 1);
+    struct scram_keys keys = scram_keys_of_salted(bits, salted);
+    explicit_bzero(salted, sizeof(salted));
+    return keys;
+}
+
+void scram_token_salt(uint32_t bits, struct span user, uint8_t ret_salt[SCRAM_SALT_SIZE])
+{
+    uint8_t digest[EVP_MAX_MD_SIZE];
+    hash(mechanism_of(bits), user, digest);
+    memcpy(ret_salt, digest, SCRAM_SALT_SIZE);
+}
+
 void scram_make_verifiers(struct span user, struct span token,
                           uint8_t ret_verifiers[SCRAM_VERIFIERS_SIZE])
 {
-    uint8_t salt[EVP_MAX_MD_SIZE];
-    uint8_t salted[EVP_MAX_MD_SIZE];
-    uint8_t client_key[EVP_MAX_MD_SIZE];
-    for (const struct mechanism *each = MECHANISMS; each < MECHANISMS + MECHANISM_COUNT; each++) {
-        hash(each, user, salt);
-        int is_done =
-            PKCS5_PBKDF2_HMAC((const char *) token.data, (int) token.size, salt, SALT_SIZE,
-                              SCRAM_ITERATIONS, each->digest(), (int) each->size, salted);
-        INVARIANT(is_done == 1);
-        sign(each, salted, span_of("Client Key"), client_key);
-        hash(each, span_make(client_key, each->size), ret_verifiers + each->at);
-        sign(each, salted, span_of("Server Key"), ret_verifiers + each->at + each->size);
+    for (uint32_t bits = 256; bits <= 512; bits *= 2) {
+        const struct mechanism *each = mechanism_of(bits);
+        uint8_t salt[SCRAM_SALT_SIZE];
+        scram_token_salt(bits, user, salt);
+        struct scram_keys keys =
+            scram_keys_of(bits, token, span_make(salt, sizeof(salt)), SCRAM_ITERATIONS);
+        memcpy(ret_verifiers + each->at, keys.stored, each->size);
+        memcpy(ret_verifiers + each->at + each->size, keys.server, each->size);
     }
-    explicit_bzero(salted, sizeof(salted));
-    explicit_bzero(client_key, sizeof(client_key));
 }
 
 /* --- messages --- */
@@ -82,36 +112,56 @@ static struct span take_attribute(struct span *rest, const char *name)
     return span_is(str_take(&value, '='), name) ? value : span_of("");
 }
 
-/* "n,[a=USER],n=USER,r=NONCE", and extensions. With "y", the client could bind the channel. */
-static bool take_first(struct scram *self, struct span message, struct buf *answer)
+/* In a name, "=2C" stands for a comma and "=3D" for "=". Any other "=" is an error. */
+static bool read_name(struct span text, struct buf *name)
 {
-    uint8_t bytes[EVP_MAX_MD_SIZE];
+    while (text.size != 0) {
+        bool is_comma = span_begins_with(text, span_of("=2C"));
+        bool is_escape = is_comma || span_begins_with(text, span_of("=3D"));
+        if (text.data[0] == '\0' || (text.data[0] == '=' && !is_escape)) {
+            return false;
+        }
+        buf_append_byte(name, is_comma ? ',' : text.data[0]);
+        text = span_after(text, is_escape ? 3 : 1);
+    }
+    return name->size != 0;
+}
+
+/* "n,[a=USER],n=USER,r=NONCE", and extensions. With "y", the client could bind the channel. */
+bool scram_take_first(struct scram *self, struct span message)
+{
     struct span bare = message;
     struct span flag = str_take(&bare, ',');
-    struct span identity = take_attribute(&bare, "a");
+    struct span acts_as = str_take(&bare, ',');
     struct span rest = bare;
     struct span user = take_attribute(&rest, "n");
     struct span nonce = take_attribute(&rest, "r");
-    if (!(span_is(flag, "n") || span_is(flag, "y")) || user.size == 0 || nonce.size == 0 ||
-        (identity.size != 0 && !span_equal(identity, user))) {
+    bool is_itself = acts_as.size == 0 || span_is(acts_as, "a=") ||
+                     span_equal(take_attribute(&acts_as, "a"), user);
+    if (message.size > MESSAGE_SIZE_MAX || !(span_is(flag, "n") || span_is(flag, "y")) ||
+        nonce.size == 0 || !is_itself || !read_name(user, &self->user)) {
+        buf_reset(&self->user);
         return false;
     }
-    buf_append(&self->user, user);
     json_base64(&self->binding, span_make(message.data, message.size - bare.size));
-    entropy_fill(bytes, SALT_SIZE);
     buf_append(&self->nonce, nonce);
-    json_base64(&self->nonce, span_make(bytes, SALT_SIZE));
-    hash(self->mechanism, user, bytes);
+    buf_append(&self->said, bare);
+    return true;
+}
+
+void scram_challenge(struct scram *self, struct span salt, uint32_t iterations, struct buf *answer)
+{
+    uint8_t bytes[NONCE_SIZE];
+    entropy_fill(bytes, sizeof(bytes));
+    json_base64(&self->nonce, span_make(bytes, sizeof(bytes)));
     buf_append_text(answer, "r=");
     buf_append(answer, buf_span(&self->nonce));
     buf_append_text(answer, ",s=");
-    json_base64(answer, span_make(bytes, SALT_SIZE));
-    buf_printf(answer, ",i=%d", SCRAM_ITERATIONS);
-    buf_append(&self->said, bare);
+    json_base64(answer, salt);
+    buf_printf(answer, ",i=%u", iterations);
     buf_append_byte(&self->said, ',');
     buf_append(&self->said, buf_span(answer));
     buf_append_byte(&self->said, ',');
-    return true;
 }
 
 /* "c=BINDING,r=NONCE", extensions, and ",p=PROOF". Before version 2.6.1, librdkafka repeats its own
@@ -139,16 +189,11 @@ static bool take_last(struct scram *self, struct span message)
 
 /* --- one login --- */
 
-struct scram *scram_new(struct span mechanism)
+struct scram *scram_new(uint32_t bits)
 {
-    for (size_t i = 0; i < MECHANISM_COUNT; i++) {
-        if (span_is(mechanism, MECHANISMS[i].name)) {
-            struct scram *self = MEM_NEW(struct scram);
-            self->mechanism = &MECHANISMS[i];
-            return self;
-        }
-    }
-    return NULL;
+    struct scram *self = MEM_NEW(struct scram);
+    self->mechanism = mechanism_of(bits);
+    return self;
 }
 
 void scram_destroy(struct scram **self)
@@ -164,14 +209,10 @@ void scram_destroy(struct scram **self)
     }
 }
 
-bool scram_take(struct scram *self, struct span message, struct buf *answer)
+void scram_take_last(struct scram *self, struct span message)
 {
-    bool fits = message.size <= MESSAGE_SIZE_MAX;
-    if (self->nonce.size == 0) {
-        return fits && take_first(self, message, answer);
-    }
-    self->has_proof = fits && take_last(self, message);
-    return false;
+    self->has_proof =
+        self->nonce.size != 0 && message.size <= MESSAGE_SIZE_MAX && take_last(self, message);
 }
 
 struct span scram_user(const struct scram *self)
@@ -179,29 +220,38 @@ struct span scram_user(const struct scram *self)
     return self->user.size != 0 ? buf_span(&self->user) : span_of("");
 }
 
-bool scram_verify(struct scram *self, struct span verifiers)
+bool scram_verify(struct scram *self, struct span stored_key, struct span server_key)
 {
     const struct mechanism *mechanism = self->mechanism;
     uint8_t key[EVP_MAX_MD_SIZE];
     uint8_t result[EVP_MAX_MD_SIZE];
-    if (!self->has_proof || verifiers.size != SCRAM_VERIFIERS_SIZE) {
+    if (!self->has_proof || stored_key.size != mechanism->size ||
+        server_key.size != mechanism->size) {
         return false;
     }
-    const uint8_t *stored_key = verifiers.data + mechanism->at;
-    sign(mechanism, stored_key, buf_span(&self->said), key);
+    sign(mechanism, stored_key.data, buf_span(&self->said), key);
     for (size_t i = 0; i < mechanism->size; i++) {
         key[i] ^= self->proof[i];
     }
     hash(mechanism, span_make(key, mechanism->size), result);
     explicit_bzero(key, sizeof(key));
-    if (CRYPTO_memcmp(result, stored_key, mechanism->size) != 0) {
+    if (CRYPTO_memcmp(result, stored_key.data, mechanism->size) != 0) {
         return false;
     }
-    sign(mechanism, stored_key + mechanism->size, buf_span(&self->said), result);
+    sign(mechanism, server_key.data, buf_span(&self->said), result);
     buf_reset(&self->signature);
     buf_append_text(&self->signature, "v=");
     json_base64(&self->signature, span_make(result, mechanism->size));
     return true;
+}
+
+bool scram_verify_token(struct scram *self, struct span verifiers)
+{
+    size_t at = self->mechanism->at;
+    size_t size = self->mechanism->size;
+    return verifiers.size == SCRAM_VERIFIERS_SIZE &&
+           scram_verify(self, span_make(verifiers.data + at, size),
+                        span_make(verifiers.data + at + size, size));
 }
 
 struct span scram_signature(const struct scram *self)

@@ -1,9 +1,8 @@
-/* scram: the server's side of SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802), with a token as the
- * password. Whoever makes a token also makes its verifiers, from which nobody can log in.
+/* scram: the server's side of SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677), for passwords
+ * and tokens. Whoever makes one of these also makes its verifiers, from which nobody can log in.
  *
- * The salt must be sent before the token is known, and a user has several tokens. So it follows
- * from the user's name alone, and is the same if there is no such user. Tokens are random, so they
- * need no other salt. No I/O. */
+ * The salt must be sent before a token is known, and a user has several tokens. So their salt
+ * follows from the user's name alone. Tokens are random, so they need no other salt. No I/O. */
 #ifndef COMMON_ACCESS_SCRAM_H
 #define COMMON_ACCESS_SCRAM_H
 
@@ -13,28 +12,49 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 
-/* StoredKey and ServerKey for SHA-256, then for SHA-512. */
-enum { SCRAM_VERIFIERS_SIZE = 2 * 32 + 2 * 64 };
-enum { SCRAM_ITERATIONS = 4096 }; /* the fewest that clients accept */
+enum {
+    /* Of a token: StoredKey and ServerKey for SHA-256, then for SHA-512. */
+    SCRAM_VERIFIERS_SIZE = 2 * 32 + 2 * 64,
+    SCRAM_ITERATIONS = 4096,      /* the fewest that clients accept */
+    SCRAM_ITERATIONS_MAX = 16384, /* as in Kafka */
+    SCRAM_SALT_SIZE = 18,         /* of those that we make; its base64 has no padding */
+    SCRAM_SALT_SIZE_MAX = 256,
+    SCRAM_KEY_SIZE_MAX = 64,
+};
 
-/* Takes some milliseconds: not for the loop of a daemon. */
+/* --- keys. `bits` names the hash: 256 or 512. Each key has so many bits. --- */
+
+struct scram_keys {
+    uint8_t stored[SCRAM_KEY_SIZE_MAX];
+    uint8_t server[SCRAM_KEY_SIZE_MAX];
+};
+
+struct scram_keys scram_keys_of_salted(uint32_t bits, const uint8_t *salted);
+/* These two take some milliseconds: not for the loop of a daemon. */
+struct scram_keys scram_keys_of(uint32_t bits, struct span password, struct span salt,
+                                uint32_t iterations);
 void scram_make_verifiers(struct span user, struct span token,
                           uint8_t ret_verifiers[SCRAM_VERIFIERS_SIZE]);
+void scram_token_salt(uint32_t bits, struct span user, uint8_t ret_salt[SCRAM_SALT_SIZE]);
 
-/* One login. */
+/* --- one login: call these in order, and stop after `false` --- */
+
 struct scram;
-/* Returns NULL for any other mechanism. */
-struct scram *scram_new(struct span mechanism);
+struct scram *scram_new(uint32_t bits);
 void scram_destroy(struct scram **self); /* accepts NULL */
 
-/* Take the client's next message. Returns true if it was the first one, and `answer` has got the
- * reply. Otherwise the exchange is over, or malformed: scram_verify decides. */
-bool scram_take(struct scram *self, struct span message, struct buf *answer);
-/* The name that the client has given. It may be any bytes. */
+/* Returns false if the client's first message is malformed. */
+bool scram_take_first(struct scram *self, struct span message);
+/* The name that the client has given, without its escapes. It may be any bytes but NUL. */
 struct span scram_user(const struct scram *self);
-/* Has the client proved that it has the token of these verifiers? */
-bool scram_verify(struct scram *self, struct span verifiers);
-/* The server's last message, after scram_verify has returned true. */
+/* Write the server's first message to the empty `answer`. */
+void scram_challenge(struct scram *self, struct span salt, uint32_t iterations, struct buf *answer);
+void scram_take_last(struct scram *self, struct span message);
+/* Has the client proved that it has the password of these keys, or the token of these verifiers?
+ * They may be called at any time, and several times. */
+bool scram_verify(struct scram *self, struct span stored_key, struct span server_key);
+bool scram_verify_token(struct scram *self, struct span verifiers);
+/* The server's last message, after one of them has returned true. */
 struct span scram_signature(const struct scram *self);
 
 #endif

@@ -82,6 +82,7 @@ struct frontd {
     struct wheel_timer hourly_timer;  /* repeats the warning about insecure_listen */
     struct audit_log *audit;
     struct auth *auth;
+    struct passwords *passwords;
     void (*rights_changed)(struct session *session); /* see rgp/rights_changed.h */
     struct inboxes *inboxes;
     struct issuer *issuer; /* NULL without oidc.issuer or the Kafka gateway */

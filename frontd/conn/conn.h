@@ -168,6 +168,8 @@ void conn_retry(struct conn *self);
 
 /* For a protocol whose frame was answered with ERR_AGAIN: call on_input at the next conn_retry. */
 void conn_block(struct conn *self);
+/* The same, but conn_set_retry leaves it out: thousands may wait without a cost for the others. */
+void conn_park(struct conn *self);
 /* For a protocol: call on_input soon. */
 void conn_wake(struct conn *self);
 /* A protocol now keeps this many bytes of input. Returns false if that is more than before, and

@@ -21,6 +21,7 @@ struct conn_set {
     struct list dirty;   /* connections with output to write at the end of this turn */
     struct list blocked; /* connections that wait for conn_retry */
     size_t blocked_count;
+    struct list parked; /* blocked, too: see conn_park */
     struct list resume; /* connections whose waiting frames go to the session in the next turn */
     struct wheel_timer resume_timer;
     struct wheel_timer write_timer; /* runs while `dirty` is not empty */

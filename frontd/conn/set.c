@@ -59,6 +59,7 @@ struct conn_set *conn_set_new(struct loop *loop, const struct conn_options *opti
     list_init(&self->all);
     list_init(&self->dirty);
     list_init(&self->blocked);
+    list_init(&self->parked);
     list_init(&self->resume);
     list_init(&self->dead);
     list_init(&self->handshakes);
@@ -167,6 +168,14 @@ void conn_block(struct conn *self)
         self->is_blocked = true;
         self->set->blocked_count++;
         list_push_back(&self->set->blocked, &self->of_stop);
+    }
+}
+
+void conn_park(struct conn *self)
+{
+    conn_block(self);
+    if (self->is_blocked) {
+        list_move_back(&self->set->parked, &self->of_stop);
     }
 }
 

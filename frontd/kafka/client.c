@@ -2,7 +2,6 @@
  * Owns the calls. Must never reserve memory for a length that was only announced. */
 #include "frontd/kafka/private.h"
 
-#include "common/access/scram.h"
 #include "common/base/rand.h"
 
 #include "frontd/kafka/brokers.h"
@@ -305,7 +304,6 @@ static void client_closed(void *ud)
     hash64_destroy(&self->seen);
     kafka_fetched_free(self);
     kafka_fetch_session_free(self);
-    scram_destroy(&self->gateway.session->scram);
     gateway_free(&self->gateway);
 }
 

@@ -1,63 +1,27 @@
-/* login: SASL PLAIN and SCRAM, whose password is the token. PLAIN does not use the user name. Turns
- * the login into the session's Hello, which also checks the proof. Must never log a token. */
+/* login: SASL. Turns a login into the session's Hello, which checks the token or the proof, and a
+ * later one into an Auth. Must never log a secret. */
 #include "frontd/kafka/private.h"
 
-#include "common/access/scram.h"
+#include "common/base/clock.h"
 #include "common/base/str.h"
 
+#include "frontd/login/passwords.h"
 #include "frontd/session/auth.h"
 
-static void say_hello(struct kafka_client *client, struct open_call *call, struct span client_id,
-                      const struct span *token, kafka_answer_fn *answer)
+struct sasl_mechanism {
+    const char *name;
+    /* Take a message of the client, and call send_message or log_in. */
+    void (*take)(struct kafka_call *call, struct span message);
+    const char *refusal;
+    uint32_t scram_bits; /* 0: it is not SCRAM */
+};
+
+static struct kafka_client *client_of(const struct kafka_call *call)
 {
-    struct buf hello = {0};
-    gateway_put_hello(&hello, client_id, token);
-    client->login = LOGIN_ASKED;
-    if (call != NULL) {
-        kafka_ask(&call->call, BODY(HELLO), buf_span(&hello), answer, NULL);
-    } else {
-        gateway_send(&client->gateway, 0, ++client->gateway.corr, BODY(HELLO), buf_span(&hello));
-    }
-    buf_erase(&hello);
+    return open_call_of(call)->client;
 }
 
-/* A Hello that is refused closes the connection, and a client would only try again and again. So
- * ask first. Without a login it stays, and each of its requests says what is wrong. */
-void kafka_log_in_locally(struct kafka_client *client, struct span client_id)
-{
-    const Railgun__Hello hello = RAILGUN__HELLO__INIT;
-    const char *detail = NULL;
-    if (auth_greet(client->gateway.session, &hello, &detail) == 0) {
-        say_hello(client, NULL, client_id, NULL, NULL);
-    } else {
-        client->login = LOGIN_LACKING;
-        client->gateway.session->who.verbs = 0;
-    }
-}
-
-void kafka_sasl_handshake(struct kafka_call *call)
-{
-    struct kafka_client *client = open_call_of(call)->client;
-    struct span mechanism = {0};
-    enum kafka_error error = KAFKA_OK;
-    KAFKA_READ(&call->in, GET_BYTES(STRING, &mechanism));
-    struct scram *scram = scram_new(mechanism);
-    if (scram == NULL && !span_is(mechanism, "PLAIN")) {
-        error = KAFKA_UNSUPPORTED_SASL_MECHANISM;
-    } else if (client->login == LOGIN_ASKED) {
-        error = KAFKA_ILLEGAL_SASL_STATE;
-    } else {
-        client->login = call->in.version == 0 ? LOGIN_EXPECTS_BYTES : LOGIN_EXPECTS_REQUEST;
-        struct scram *earlier = client->gateway.session->scram;
-        client->gateway.session->scram = scram;
-        scram = earlier;
-    }
-    scram_destroy(&scram);
-    KAFKA_WRITE(&call->out, PUT(I16, error), PUT(ARRAY, 3), PUT_BYTES(STRING, span_of("PLAIN")),
-                PUT_BYTES(STRING, span_of("SCRAM-SHA-256")),
-                PUT_BYTES(STRING, span_of("SCRAM-SHA-512")));
-    kafka_reply(call);
-}
+/* --- replies --- */
 
 /* After SaslHandshake 0, the messages of SASL have no header, and so no error code. */
 static bool has_header(const struct kafka_call *call)
@@ -65,69 +29,173 @@ static bool has_header(const struct kafka_call *call)
     return call->out.bytes.size > 4;
 }
 
-static void refuse_password(struct kafka_call *call, enum kafka_error error, const char *text)
+static void send_refusal(struct kafka_call *call, enum kafka_error error, const char *text)
 {
     KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(NULLABLE, span_of(text)), PUT(BYTES, 0),
                 PUT(I64, 0, .since = 1));
     kafka_reply(call);
 }
 
-static void send_message(struct kafka_call *call, struct span message)
+static void send_message(struct kafka_call *call, struct span message, int64_t lifetime_ms)
 {
     if (has_header(call)) {
         KAFKA_WRITE(&call->out, PUT(I16, KAFKA_OK), PUT_BYTES(NULLABLE, (struct span){0}),
-                    PUT_BYTES(BYTES, message), PUT(I64, 0, .since = 1));
+                    PUT_BYTES(BYTES, message), PUT(I64, lifetime_ms, .since = 1));
     } else {
         buf_append(&call->out.bytes, message);
     }
     kafka_reply(call);
 }
 
-/* Clients give up for good after error 58. So a failure that may pass only ends the connection. */
-static void on_hello(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
+/* The time within which the client must log in again; 0: it must not. A client with one of our
+ * tokens would only bring the same one. */
+static int64_t time_left_ms(const struct identity *who)
 {
-    const struct scram *scram = call->session->scram;
+    uint64_t left_us = who->expires_us - min_u64(who->expires_us, clock_real_us());
+    /* clients count in nanoseconds, or use timers of 31 bits */
+    uint64_t left_ms = min_u64(max_u64(left_us / 1000, 1), INT32_MAX);
+    return who->binding != NULL && who->expires_us != 0 ? (int64_t) left_ms : 0;
+}
+
+/* Clients give up for good after error 58. So a failure that may pass only ends the connection. */
+static void log_in_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
+{
+    struct kafka_client *client = client_of(call);
     (void) ud;
     if (answer->error == 0) {
-        send_message(call, scram != NULL ? scram_signature(scram) : span_of(""));
+        bool signs = client->mechanism->scram_bits != 0;
+        send_message(call, signs ? passwords_scram_signature(call->session) : span_of(""),
+                     time_left_ms(&call->session->who));
     } else if (answer->error != ERR_AUTH_FAILED || !has_header(call)) {
         kafka_call_end(call, REPLY_CLOSE);
-    } else if (scram != NULL) {
-        refuse_password(call, KAFKA_SASL_AUTHENTICATION_FAILED,
-                        "the password must be a token (rgt1...) of this user; it is wrong, expired "
-                        "or revoked, or it came without TLS. After an upgrade from 0.2.0, run "
-                        "`adminctl cluster upgrade`, then make a new token for SCRAM");
     } else {
-        refuse_password(call, KAFKA_SASL_AUTHENTICATION_FAILED,
-                        "the password must be a token (rgt1...); this one is wrong, expired or "
-                        "revoked, or it came without TLS");
+        send_refusal(call, KAFKA_SASL_AUTHENTICATION_FAILED, client->mechanism->refusal);
+        client->is_leaving = true;
+    }
+    proof_offer(call->session, NULL);
+}
+
+/* --- logging in --- */
+
+/* With a token, or else with the proof that the session was offered. */
+static void log_in(struct kafka_call *call, const struct span *token)
+{
+    struct kafka_client *client = client_of(call);
+    LOCAL_SECRET(hello);
+    if (client->logs_in_again) {
+        client->logs_in_again = false;
+        kafka_ask(call, BODY(AUTH), span_of(""), log_in_done, NULL);
+    } else {
+        client->login = LOGIN_ASKED;
+        gateway_put_hello(&hello, call->client_id, token);
+        kafka_ask(call, BODY(HELLO), buf_span(&hello), log_in_done, NULL);
     }
 }
 
-/* The message of PLAIN is: identity, NUL, user, NUL, password. */
+/* A Hello that is refused closes the connection, and a client would only try again and again. So
+ * ask first. Without a login it stays, and each of its requests says what is wrong. */
+void kafka_log_in_locally(struct kafka_client *client, struct span client_id)
+{
+    const Railgun__Hello empty = RAILGUN__HELLO__INIT;
+    const char *detail = NULL;
+    LOCAL_BUF(hello);
+    if (auth_greet(client->gateway.session, &empty, &detail) == 0) {
+        client->login = LOGIN_ASKED;
+        gateway_put_hello(&hello, client_id, NULL);
+        gateway_send(&client->gateway, 0, ++client->gateway.corr, BODY(HELLO), buf_span(&hello));
+    } else {
+        client->login = LOGIN_LACKING;
+        client->gateway.session->who.verbs = 0;
+    }
+}
+
+/* --- mechanisms --- */
+
+/* RFC 4616: the name to act as, NUL, the own name, NUL, the password. A token needs no name. */
+static void take_plain(struct kafka_call *call, struct span message)
+{
+    struct span acts_as = str_take(&message, '\0');
+    struct span name = str_take(&message, '\0');
+    bool is_password = (acts_as.size == 0 || span_equal(acts_as, name)) &&
+                       passwords_offer(call->session, name, message);
+    log_in(call, is_password ? NULL : &message);
+}
+
+static void take_scram(struct kafka_call *call, struct span message)
+{
+    uint32_t bits = client_of(call)->mechanism->scram_bits;
+    LOCAL_BUF(answer);
+    if (passwords_take_scram(call->session, bits, message, &answer)) {
+        send_message(call, buf_span(&answer), 0);
+    } else {
+        log_in(call, NULL);
+    }
+}
+
+static const char PLAIN_REFUSAL[] =
+    "the password must be a token (rgt1...), or be bound to this name; this one is wrong, expired "
+    "or revoked, or it came without TLS";
+static const char SCRAM_REFUSAL[] =
+    "the password must be a token (rgt1...) of this user, or be bound to this name; it is wrong, "
+    "expired or revoked, or it came without TLS. After an upgrade from 0.2.0, run `adminctl "
+    "cluster upgrade`, then make a new token for SCRAM";
+
+static const struct sasl_mechanism MECHANISMS[] = {
+    {"PLAIN", take_plain, PLAIN_REFUSAL, 0},
+    {"SCRAM-SHA-256", take_scram, SCRAM_REFUSAL, 256},
+    {"SCRAM-SHA-512", take_scram, SCRAM_REFUSAL, 512},
+};
+
+/* --- requests --- */
+
+static enum kafka_error begin_login(struct kafka_call *call, const struct sasl_mechanism *mechanism)
+{
+    struct kafka_client *client = client_of(call);
+    if (client->login != LOGIN_ASKED) {
+        client->login = call->in.version == 0 ? LOGIN_EXPECTS_BYTES : LOGIN_EXPECTS_REQUEST;
+    } else if (mechanism == client->mechanism && call->in.version != 0 &&
+               time_left_ms(&call->session->who) != 0) {
+        client->logs_in_again = true;
+    } else {
+        return KAFKA_ILLEGAL_SASL_STATE;
+    }
+    client->mechanism = mechanism;
+    proof_offer(call->session, NULL);
+    return KAFKA_OK;
+}
+
+void kafka_sasl_handshake(struct kafka_call *call)
+{
+    size_t count = sizeof(MECHANISMS) / sizeof(MECHANISMS[0]);
+    struct span name = {0};
+    enum kafka_error error = KAFKA_UNSUPPORTED_SASL_MECHANISM;
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
+    for (size_t i = 0; i < count; i++) {
+        error = span_is(name, MECHANISMS[i].name) ? begin_login(call, &MECHANISMS[i]) : error;
+    }
+    KAFKA_WRITE(&call->out, PUT(I16, error), PUT(ARRAY, (int64_t) count));
+    for (size_t i = 0; i < count; i++) {
+        KAFKA_WRITE(&call->out, PUT_BYTES(STRING, span_of(MECHANISMS[i].name)));
+    }
+    kafka_reply(call);
+}
+
 void kafka_take_password(struct kafka_call *call, struct span message)
 {
-    struct open_call *self = open_call_of(call);
-    struct scram *scram = call->session->scram;
-    LOCAL_BUF(answer);
-    if (scram != NULL && scram_take(scram, message, &answer)) {
-        send_message(call, buf_span(&answer));
-    } else {
-        (void) str_take(&message, '\0');
-        (void) str_take(&message, '\0');
-        say_hello(self->client, self, call->client_id, &message, on_hello);
-    }
+    const struct open_call *self = open_call_of(call);
+    self->client->mechanism->take(call, message);
     explicit_bzero(self->request.data, self->request.size);
 }
 
 void kafka_sasl_authenticate(struct kafka_call *call)
 {
+    const struct kafka_client *client = client_of(call);
     struct span message = {0};
     KAFKA_READ(&call->in, GET_BYTES(BYTES, &message));
-    if (open_call_of(call)->client->login == LOGIN_EXPECTS_REQUEST && message.size != 0) {
+    if ((client->login == LOGIN_EXPECTS_REQUEST || client->logs_in_again) && message.size != 0) {
         kafka_take_password(call, message);
     } else {
-        refuse_password(call, KAFKA_ILLEGAL_SASL_STATE,
-                        "a password must follow SaslHandshake, and only once");
+        send_refusal(call, KAFKA_ILLEGAL_SASL_STATE,
+                     "a password must follow SaslHandshake, and only once");
     }
 }

@@ -76,9 +76,11 @@ struct kafka_client {
     struct kafka *kafka;
     struct kafka_consumers *consumers;
     enum login login;
-    uint64_t connection; /* as in its calls */
-    int64_t last_key;    /* of its newest call */
-    struct list calls;   /* struct open_call, in the order of the requests */
+    const struct sasl_mechanism *mechanism; /* of its last SaslHandshake; or NULL */
+    bool logs_in_again;                     /* meanwhile, the earlier login holds */
+    uint64_t connection;                    /* as in its calls */
+    int64_t last_key;                       /* of its newest call */
+    struct list calls;                      /* struct open_call, in the order of the requests */
     size_t call_count;
     struct hash64 *producers; /* see producers.h */
     struct hash64 *beyond;    /* log groups: see note_beyond */

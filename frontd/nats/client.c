@@ -16,6 +16,7 @@
 
 #include "frontd/catalog/peers.h"
 #include "frontd/conn/listener.h"
+#include "frontd/login/passwords.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/to_logd.h"
@@ -162,6 +163,12 @@ static void send_info(struct nats_client *self)
     send_text(self, buf_text(&line));
 }
 
+/* Returns false if the client has a token, or nothing. */
+static bool offer_proof(struct nats_client *self, const struct nats_options *options)
+{
+    return passwords_offer(self->gateway.session, options->user, options->token);
+}
+
 static void log_in(struct nats_client *self, struct span text)
 {
     struct nats_options options = self->options;
@@ -181,13 +188,15 @@ static void log_in(struct nats_client *self, struct span text)
                       "no token, from a web page, proxy or host name that needs one");
         conn_fail(self->gateway.conn, ERR_AUTH_FAILED, NULL);
     } else {
+        bool has_token = !offer_proof(self, &options) && options.token.size != 0;
         nats_figures_name(self, &options);
         gateway_put_hello(&hello, options.name.size != 0 ? options.name : options.language,
-                          options.token.size != 0 ? &options.token : NULL);
+                          has_token ? &options.token : NULL);
         gateway_send(&self->gateway, 0, HELLO_CORR, BODY(HELLO), buf_span(&hello));
         buf_erase(&hello);
     }
-    options.token = options.name = options.language = options.version = (struct span){0};
+    options.token = options.user = (struct span){0};
+    options.name = options.language = options.version = (struct span){0};
     options.takes_no_responders &= options.takes_headers;
     self->options = options;
 }
@@ -418,6 +427,7 @@ static void client_frame(void *ud, const struct gateway_answer *frame)
         gateway_send(gateway, 0, frame->corr, BODY(PONG), frame->body);
     } else if (frame->type == BODY(HELLO_OK)) {
         self->is_logged_in = true;
+        proof_offer(gateway->session, NULL);
         nats_figures_begin(self);
         self->jet = jet_new(self->nats->jetstream, gateway, &nats_jet_host);
     } else if (frame->corr == HELLO_CORR) { /* the session then finishes the connection */

@@ -151,6 +151,7 @@ bool nats_options_read(struct buf *json, struct nats_options *self)
         {"protocol", &self->takes_info, NULL},
         {"sig", &self->has_signature, NULL},
         {"auth_token", NULL, &self->token},
+        {"user", NULL, &self->user},
         {"pass", NULL, &self->token},
         {"name", NULL, &self->name},
         {"lang", NULL, &self->language},

@@ -37,7 +37,8 @@ struct nats_options {
     bool takes_no_responders;
     bool takes_info;
     bool has_signature; /* it logs in with an NKey or a JWT */
-    struct span token;
+    struct span token;  /* or the password */
+    struct span user;
     struct span name;
     struct span language;
     struct span version;

@@ -266,8 +266,7 @@ static void session_free(struct session *self)
     mem_free(self->namespace_text);
     mem_free(self->mirror);
     list_marks_destroy(&self->marks);
-    mem_free(self->who.user);
-    rules_destroy(&self->who.rules);
+    auth_release(self);
     mem_free(self);
 }
 

@@ -153,7 +153,7 @@ int handle_auth(struct session *self, const struct frame_view *view, const Railg
     LOCAL_BUF(body);
     int result = auth_renew(self, credential);
     if (result != 0) {
-        return session_refuse(self, view, result, NULL);
+        return result == ERR_AGAIN ? result : session_refuse(self, view, result, NULL);
     }
     pb_append_varint(&body, AUTH_OK__EXPIRES_US, self->who.expires_us);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_AUTH_OK, buf_span(&body));

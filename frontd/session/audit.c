@@ -110,6 +110,16 @@ static void put_text(struct buf *out, const char *key, struct span text, size_t 
     buf_printf(out, " %s=\"%s\"", key, str_escape(text, escaped, capacity));
 }
 
+static void put_identity(struct buf *out, struct span binding, struct span holder)
+{
+    if (binding.size != 0) {
+        put_text(out, "identity", binding, NAME_TEXT_SIZE);
+    }
+    if (holder.size != 0) {
+        put_text(out, "holder", holder, NAME_TEXT_SIZE);
+    }
+}
+
 /* Names of users and namespaces were checked, and need no quotes. */
 static void put_line(struct buf *out, const struct session *session, const struct rules_wish *about,
                      const char *detail)
@@ -119,6 +129,7 @@ static void put_line(struct buf *out, const struct session *session, const struc
         buf_printf(out, " namespace=%.*s", (int) session->namespace_.size,
                    (const char *) session->namespace_.data);
     }
+    put_identity(out, span_of_field(session->who.binding), span_of_field(session->who.holder));
     if (about != NULL) {
         buf_printf(out, " verb=%s", rules_verb_name(about->verb));
         put_text(out, rules_kind_name(about->kind), about->name, NAME_TEXT_SIZE);
@@ -129,14 +140,32 @@ static void put_line(struct buf *out, const struct session *session, const struc
     put_text(out, "detail", span_of(detail), DETAIL_TEXT_SIZE);
 }
 
+static bool has_room_for_refusal(const struct session *session)
+{
+    bool is_stranger = conn_state(session->conn) == CONN_CONNECTED;
+    return has_room(session->frontd->audit, is_stranger ? STRANGER : user_of(session),
+                    LINE_REFUSAL);
+}
+
 void audit_refusal(const struct session *session, const char *event, const struct rules_wish *about,
                    const char *detail)
 {
-    bool is_stranger = conn_state(session->conn) == CONN_CONNECTED;
     LOCAL_BUF(text);
-    if (has_room(session->frontd->audit, is_stranger ? STRANGER : user_of(session), LINE_REFUSAL)) {
+    if (has_room_for_refusal(session)) {
         put_line(&text, session, about, detail);
         log_info(event, "%s", buf_text(&text));
+    }
+}
+
+void audit_login_refusal(const struct session *session, struct proved *proved)
+{
+    LOCAL_BUF(text);
+    if (has_room_for_refusal(session)) {
+        put_line(&text, session, NULL, buf_text(&proved->why));
+        if (session->who.binding == NULL) {
+            put_identity(&text, buf_span(&proved->binding), buf_span(&proved->holder));
+        }
+        log_info("login refused", "%s", buf_text(&text));
     }
 }
 

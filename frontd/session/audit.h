@@ -6,7 +6,7 @@
 
 #include "common/access/rules.h"
 
-#include "frontd/session/session.h"
+#include "frontd/session/proof.h"
 
 struct audit_log;
 struct audit_log *audit_log_new(struct frontd *frontd);
@@ -16,6 +16,7 @@ void audit_refusal(const struct session *session, const char *event, const struc
                    const char *detail);
 void audit_denial(const struct session *session, const struct rules_wish *about,
                   const char *detail);
+void audit_login_refusal(const struct session *session, struct proved *proved);
 
 /* Log a change as soon as its outcome is known, even if its client has gone by then. */
 void audit_change(const struct session *session, struct request *request, const char *event,

@@ -2,7 +2,7 @@
  * credential expires. */
 #include "frontd/session/auth.h"
 
-#include "common/access/scram.h"
+#include "common/access/password.h"
 #include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
@@ -14,6 +14,7 @@
 #include "frontd/conn/listener.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/away.h"
+#include "frontd/session/proof.h"
 
 enum {
     KEEP_AT_ONCE_BYTES = 64 << 10,
@@ -56,71 +57,161 @@ static void auth_fire(struct wheel_timer *timer, void *ud)
 
 /* --- credentials --- */
 
-/* Returns the user, or NULL if the credential is not valid. */
-static const Railgun__User *credential_user(const struct frontd *frontd,
-                                            const Railgun__Auth *credential,
-                                            const Railgun__UserToken **ret_token)
+/* The outcome of a check. If it has succeeded, it has a user, and a token or a binding. */
+struct credential {
+    const Railgun__User *user;
+    const Railgun__UserToken *token;
+    const Railgun__UserBinding *binding;
+    struct proved proved;
+};
+
+static void credential_release(struct credential *self)
+{
+    buf_release(&self->proved.binding);
+    buf_release(&self->proved.holder);
+    buf_release(&self->proved.verifier);
+    buf_release(&self->proved.token_id);
+    buf_release(&self->proved.why);
+    rules_destroy(&self->proved.narrowing);
+}
+
+/* `why` is for the log: the client is not told. */
+static int refuse(struct credential *self, const char *why)
+{
+    buf_set(&self->proved.why, span_of(why));
+    return ERR_AUTH_FAILED;
+}
+
+static int check_token(const struct users *users, const Railgun__Auth *auth,
+                       struct credential *self)
 {
     uint8_t hash[TOKEN_HASH_SIZE];
-    struct span token = span_make(credential->data.data, credential->data.len);
+    struct span token = span_make(auth->data.data, auth->data.len);
     struct span id;
-    const Railgun__UserToken *found = NULL;
-    if (credential->mechanism == NULL || strcmp(credential->mechanism, "token") != 0 ||
-        token_id(token, &id) != 0) {
-        return NULL;
+    if (!span_is(span_of_field(auth->mechanism), "token") || token_id(token, &id) != 0) {
+        return refuse(self, "no whole token");
     }
     token_hash(token, hash);
-    const Railgun__User *user =
-        users_find_token(catalog_users(frontd->catalog), id, clock_real_us(), &found);
-    if (user == NULL || !token_hash_equal(found->hash.data, hash)) {
-        return NULL;
+    self->user = users_find_token(users, id, clock_real_us(), &self->token);
+    if (self->user == NULL || !token_hash_equal(self->token->hash.data, hash)) {
+        return refuse(self, STR_FORMAT(64, "token %.*s is wrong, expired or revoked", (int) id.size,
+                                       id.data));
     }
-    *ret_token = found;
-    return user;
+    return 0;
 }
 
-/* Like credential_user, for the proof of a SCRAM login. *ret_why is for the log. */
-static const Railgun__User *proved_user(const struct session *session,
-                                        const Railgun__UserToken **ret_token, const char **ret_why)
+static bool is_barred(const struct users *users, struct span name)
 {
-    struct auth *self = session->frontd->auth;
-    const Railgun__User *user =
-        users_find(catalog_users(session->frontd->catalog), scram_user(session->scram));
-    bool has_verifiers = false;
-    *ret_why = "SCRAM without the name of a user"; /* the name may be a token: never log it */
-    if (user == NULL) {
-        return NULL;
-    }
-    for (size_t i = 0; i < user->n_tokens; i++) {
-        const Railgun__UserToken *token = user->tokens[i];
-        has_verifiers = has_verifiers || token->has_scram;
-        if (!user_token_is_over(token, clock_real_us()) &&
-            scram_verify(session->scram, span_make(token->scram.data, token->scram.len))) {
-            *ret_token = token;
-            return user;
-        }
-    }
-    (void) snprintf(self->detail, sizeof(self->detail), "SCRAM for user %s: %s", user->name,
-                    has_verifiers ? "the token is wrong, expired or revoked"
-                                  : "it needs a new token, made at level 4");
-    *ret_why = self->detail;
-    return NULL;
+    const Railgun__UserBinding *binding = NULL;
+    return name.size != 0 && users_find_binding(users, name, &binding) != NULL && binding->barred;
 }
 
-static void identity_take(struct session *session, const Railgun__User *user,
-                          const Railgun__UserToken *token)
+static bool is_over(uint64_t expires_us)
+{
+    return expires_us != 0 && clock_real_us() >= expires_us;
+}
+
+static int check_proof(struct session *session, const struct users *users, struct credential *self)
+{
+    struct proved *proved = &self->proved;
+    int result = session->proof->check(session->proof, session, proved);
+    if (result != 0) {
+        return result;
+    }
+    if (proved->token_id.size != 0) {
+        self->user =
+            users_find_token(users, buf_span(&proved->token_id), clock_real_us(), &self->token);
+        return self->user != NULL ? 0 : refuse(self, "the token has expired");
+    }
+    self->user = users_find_binding(users, buf_span(&proved->binding), &self->binding);
+    if (self->user == NULL) {
+        return refuse(self, "it is not bound to a user");
+    }
+    if (self->binding->barred || is_barred(users, buf_span(&proved->holder))) {
+        return refuse(self, "it is barred");
+    }
+    return is_over(proved->expires_us) ? refuse(self, "it has expired") : 0;
+}
+
+/* --- the identity --- */
+
+static char *text_or_null(struct span text)
+{
+    return text.size != 0 ? mem_text(text.data, text.size) : NULL;
+}
+
+static void forget_credential(struct identity *who)
+{
+    MEM_FREE(who->user);
+    MEM_FREE(who->binding);
+    MEM_FREE(who->holder);
+    MEM_FREE(who->issuer);
+    buf_release(&who->verifier);
+    rules_destroy(&who->narrowing);
+    who->token_id[0] = '\0';
+}
+
+static void take_rights(struct session *session, const Railgun__User *user)
 {
     struct identity *who = &session->who;
-    mem_free(who->user);
-    who->user = mem_strdup(user->name);
-    who->verbs = user_verbs(user);
+    struct rules *rules =
+        rules_narrow(users_rules(catalog_users(session->frontd->catalog), user), who->narrowing);
+    bool is_same = who->verbs == user_verbs(user) && rules_equal(who->rules, rules);
     rules_destroy(&who->rules);
-    who->rules = rules_ref(users_rules(catalog_users(session->frontd->catalog), user));
-    who->expires_us = token->expires_us;
-    /* cannot fail: the ID fits */
-    (void) str_copy(who->token_id, sizeof(who->token_id), span_of(token->token_id));
-    auth_expect(session->frontd->auth, who->expires_us);
+    who->rules = rules;
+    who->verbs = user_verbs(user);
+    if (!is_same && conn_state(session->conn) != CONN_CONNECTED) {
+        session->frontd->rights_changed(session);
+    }
 }
+
+static void identity_take(struct session *session, struct credential *credential)
+{
+    struct identity *who = &session->who;
+    struct proved *proved = &credential->proved;
+    forget_credential(who);
+    who->user = mem_strdup(credential->user->name);
+    if (credential->token != NULL) {
+        who->expires_us = credential->token->expires_us;
+        /* cannot fail: the ID fits */
+        (void) str_copy(who->token_id, sizeof(who->token_id), span_of(credential->token->token_id));
+    } else {
+        who->expires_us = proved->expires_us;
+        who->binding = mem_strdup(credential->binding->name);
+        who->holder = text_or_null(buf_span(&proved->holder));
+        who->issuer = text_or_null(span_of_field(credential->binding->issuer));
+        buf_set(&who->verifier, buf_span(&proved->verifier));
+        who->narrowing = proved->narrowing;
+        proved->narrowing = NULL;
+    }
+    auth_expect(session->frontd->auth, who->expires_us);
+    take_rights(session, credential->user);
+}
+
+/* Whose is the credential of this login now? NULL: it was revoked or replaced. */
+static const Railgun__User *identity_user(const struct identity *who, const struct users *users)
+{
+    const Railgun__UserToken *token = NULL;
+    const Railgun__UserBinding *binding = NULL;
+    if (who->binding == NULL) {
+        return users_find_token(users, span_of(who->token_id), clock_real_us(), &token);
+    }
+    const Railgun__User *user = users_find_binding(users, span_of(who->binding), &binding);
+    bool holds =
+        user != NULL && !binding->barred && !is_barred(users, span_of_field(who->holder)) &&
+        span_equal(span_of_field(binding->issuer), span_of_field(who->issuer)) &&
+        (who->verifier.size == 0 || password_has_verifier(binding, buf_span(&who->verifier)));
+    return holds ? user : NULL;
+}
+
+void auth_release(struct session *session)
+{
+    proof_offer(session, NULL);
+    forget_credential(&session->who);
+    rules_destroy(&session->who.rules);
+}
+
+/* --- logins --- */
 
 int auth_users_known(const struct frontd *frontd)
 {
@@ -150,44 +241,45 @@ static bool may_use_namespace(uint32_t verbs, const char *namespace_, const char
            (verbs & ACCESS_OPERATE) != 0;
 }
 
-/* Greet a client that sent a token. *ret_why is for the log: the client is not told. */
-static int greet_user(struct session *session, const Railgun__Hello *hello, const char **ret_why)
+/* Check the session's proof, or else the token in `auth`. */
+static int check_credential(struct session *session, const Railgun__Auth *auth,
+                            struct credential *credential)
 {
-    struct auth *self = session->frontd->auth;
-    const Railgun__UserToken *token = NULL;
-    struct span id;
-    if (!session_is_private(session)) {
-        *ret_why = "a token that came unencrypted"; /* others may have read it */
-        return ERR_AUTH_FAILED;
+    const struct frontd *frontd = session->frontd;
+    const struct users *users = catalog_users(frontd->catalog);
+    if (!session_is_private(session)) { /* others may have read it */
+        return refuse(credential, session->proof != NULL ? "a login that came unencrypted"
+                                                         : "a token that came unencrypted");
     }
-    int result = auth_users_known(session->frontd);
+    int result = auth_users_known(frontd);
     if (result != 0) {
         return result;
     }
-    if (freshness_lacks_users(session->frontd->freshness)) {
-        return freshness_is_stuck(session->frontd->freshness) ? ERR_GOING_AWAY : ERR_AGAIN;
+    if (freshness_lacks_users(frontd->freshness)) {
+        return freshness_is_stuck(frontd->freshness) ? ERR_GOING_AWAY : ERR_AGAIN;
     }
-    *ret_why = "no whole token";
-    const Railgun__User *user = session->scram != NULL
-                                    ? proved_user(session, &token, ret_why)
-                                    : credential_user(session->frontd, hello->auth, &token);
-    if (user == NULL) {
-        if (token_id(span_make(hello->auth->data.data, hello->auth->data.len), &id) == 0) {
-            (void) snprintf(self->detail, sizeof(self->detail),
-                            "token %.*s is wrong, expired or revoked", (int) id.size, id.data);
-            *ret_why = self->detail;
-        }
-        return ERR_AUTH_FAILED;
+    return session->proof != NULL ? check_proof(session, users, credential)
+                                  : check_token(users, auth, credential);
+}
+
+/* Greet a client that has a token or a proof. */
+static int greet_user(struct session *session, const Railgun__Hello *hello,
+                      struct credential *credential)
+{
+    struct auth *self = session->frontd->auth;
+    int result = check_credential(session, hello->auth, credential);
+    if (result != 0) {
+        return result;
     }
+    const Railgun__User *user = credential->user;
     if (!may_use_namespace(user_verbs(user), hello->namespace_, user->namespace_)) {
         (void) snprintf(self->detail, sizeof(self->detail), "user %s may use only the namespace %s",
                         user->name, user->namespace_);
-        *ret_why = self->detail;
-        return ERR_AUTH_FAILED;
+        return refuse(credential, self->detail);
     }
     /* if Hello names a namespace, the caller sets that one afterwards */
     session_set_namespace(session, user->namespace_);
-    identity_take(session, user, token);
+    identity_take(session, credential);
     return 0;
 }
 
@@ -225,28 +317,46 @@ static int greet_local(struct session *session, const char *namespace_, const ch
 
 int auth_greet(struct session *session, const Railgun__Hello *hello, const char **ret_detail)
 {
-    const char *why = "no token";
+    struct credential credential = {0};
+    int result = 0;
     *ret_detail = NULL;
-    int result = hello->auth != NULL ? greet_user(session, hello, &why)
-                                     : greet_local(session, hello->namespace_, ret_detail);
+    if (hello->auth != NULL || session->proof != NULL) {
+        result = greet_user(session, hello, &credential);
+    } else if (greet_local(session, hello->namespace_, ret_detail) != 0) {
+        result = refuse(&credential, "no token");
+    }
     if (result == ERR_AUTH_FAILED) {
-        audit_refusal(session, "login refused", NULL, why);
+        audit_login_refusal(session, &credential.proved);
     } else if (result == ERR_GOING_AWAY) {
         *ret_detail = OUTDATED;
     }
+    credential_release(&credential);
     return result;
 }
 
-int auth_renew(struct session *session, const Railgun__Auth *credential)
+static bool is_same_client(const struct identity *who, const struct credential *credential)
 {
-    const Railgun__UserToken *token = NULL;
-    const Railgun__User *user = credential_user(session->frontd, credential, &token);
-    if (user == NULL || session->who.user == NULL || strcmp(user->name, session->who.user) != 0) {
-        audit_refusal(session, "login refused", NULL, "another token");
-        return ERR_AUTH_FAILED;
+    return strcmp(credential->user->name, who->user) == 0 &&
+           span_is(span_of_field(who->binding),
+                   credential->binding != NULL ? credential->binding->name : "");
+}
+
+int auth_renew(struct session *session, const Railgun__Auth *auth)
+{
+    struct credential credential = {0};
+    int result = session->who.user != NULL ? check_credential(session, auth, &credential)
+                                           : refuse(&credential, "another token");
+    if (result == 0 && !is_same_client(&session->who, &credential)) {
+        result =
+            refuse(&credential, credential.token != NULL ? "another token" : "another identity");
     }
-    identity_take(session, user, token);
-    return 0;
+    if (result == 0) {
+        identity_take(session, &credential);
+    } else if (result == ERR_AUTH_FAILED) {
+        audit_login_refusal(session, &credential.proved);
+    }
+    credential_release(&credential);
+    return result;
 }
 
 /* --- changes --- */
@@ -255,8 +365,7 @@ static void auth_visit(void *ud, struct conn *conn)
 {
     struct auth *self = ud;
     struct session *session = conn_ud(conn);
-    struct identity *who = &session->who;
-    const Railgun__UserToken *token = NULL;
+    const struct identity *who = &session->who;
     if (who->user == NULL) {
         return;
     }
@@ -264,25 +373,20 @@ static void auth_visit(void *ud, struct conn *conn)
         conn_fail(conn, ERR_GOING_AWAY, OUTDATED);
         return;
     }
-    if (who->expires_us != 0 && clock_real_us() >= who->expires_us) {
+    if (is_over(who->expires_us)) {
         conn_fail(conn, ERR_AUTH_EXPIRED, NULL);
         return;
     }
-    const Railgun__User *user = users_find_token(catalog_users(self->frontd->catalog),
-                                                 span_of(who->token_id), clock_real_us(), &token);
+    const Railgun__User *user = identity_user(who, catalog_users(self->frontd->catalog));
     if (user == NULL || strcmp(user->name, who->user) != 0) {
-        audit_refusal(session, "connection ended", NULL, "its token was revoked");
+        audit_refusal(session, "connection ended", NULL,
+                      who->binding != NULL ? "its binding was removed or changed"
+                                           : "its token was revoked");
         conn_fail(conn, ERR_AUTH_EXPIRED, "the token was revoked, or its user was deleted");
         return;
     }
-    if ((who->verbs & ~user_verbs(user)) != 0 ||
-        !rules_equal(who->rules, users_rules(catalog_users(self->frontd->catalog), user))) {
-        /* the client may have consumers or subscriptions that are no longer allowed */
-        conn_fail(conn, ERR_AUTH_EXPIRED, "the user has other roles or rules now: connect again");
-        return;
-    }
-    who->verbs = user_verbs(user);
     auth_expect(self, who->expires_us);
+    take_rights(session, user);
 }
 
 static void auth_look(struct auth *self)

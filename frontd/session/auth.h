@@ -17,11 +17,15 @@ struct auth *auth_new(struct frontd *frontd);
 int auth_users_known(const struct frontd *frontd);
 
 /* Decide who sent this Hello, and set session->who and its namespace. Returns 0, an error of
- * auth_users_known, ERR_GOING_AWAY if the users here are outdated, or ERR_AUTH_FAILED. Then only
- * programs on this machine are told the reason: for others *ret_detail is NULL. */
+ * auth_users_known or of the session's proof, ERR_GOING_AWAY if the users here are outdated, or
+ * ERR_AUTH_FAILED. Then only programs on this machine are told the reason: for others *ret_detail is
+ * NULL. */
 int auth_greet(struct session *session, const Railgun__Hello *hello, const char **ret_detail);
-/* Replace the credential by another one of the same user. Returns 0 or ERR_AUTH_FAILED. */
-int auth_renew(struct session *session, const Railgun__Auth *credential);
+/* Replace the token by another one of the same user, or take a new proof of the same binding.
+ * Returns like auth_greet. */
+int auth_renew(struct session *session, const Railgun__Auth *auth);
+/* Free the identity and the proof of a session that ends. */
+void auth_release(struct session *session);
 
 /* May the client do this? If not, the frame is refused with DENIED. */
 bool auth_allows(struct session *session, const struct frame_view *view, enum access_verb verb);
@@ -46,8 +50,8 @@ bool auth_sees(const struct session *session, struct span stream);
 /* Like auth_sees. If not, the frame is refused with DENIED, whether the stream exists or not. */
 bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream);
 
-/* The catalogue has changed: end the connections whose token was revoked, or whose user lost a
- * role or has other rules. */
+/* The catalogue has changed: end the connections whose credential was revoked, and give the others
+ * their new rights. */
 void auth_catalog_changed(struct auth *self);
 /* While the users are known to have changed, but not how, no token is valid here. */
 void auth_freshness_changed(struct auth *self);

@@ -29,6 +29,12 @@ struct identity {
     struct rules *rules; /* owned; NULL: only the roles count */
     char token_id[TOKEN_ID_SIZE + 1];
     uint64_t expires_us; /* 0: never */
+    /* After a login with a proof (proof.h). All are owned, and may be NULL. */
+    char *binding;           /* "KIND:NAME", instead of token_id */
+    char *holder;            /* the connection ends if this name is barred */
+    char *issuer;            /* that the binding had */
+    struct buf verifier;     /* of the password */
+    struct rules *narrowing; /* `rules` includes them: see rules_narrow */
 };
 
 /* Bits of a corr, which count only with `has_marked_corrs`. OWN: the frame is the server's own
@@ -58,7 +64,7 @@ struct session {
     uint64_t mirror_version;              /* that the mirror had at the copier's first request */
     struct list_marks *marks;             /* owned; the client is a copier of another site */
     struct identity who;
-    struct scram *scram;     /* of a Kafka client that logs in with it; the gateway owns it */
+    struct proof *proof;     /* owned; see proof.h. Usually NULL */
     char client[48];         /* the beginning of Hello.client */
     uint64_t greeted_ms;     /* when its first Hello was accepted; 0: not yet */
     uint64_t leaves_by_ms;   /* it was sent away, and is closed at this time; 0: it was not */

@@ -68,19 +68,20 @@ static void fuzz_rule(struct span text)
 static void fuzz_scram(struct span text)
 {
     static const uint8_t verifiers[SCRAM_VERIFIERS_SIZE] = {0};
-    struct scram *scram = scram_new(span_of(text.size % 2 ? "SCRAM-SHA-256" : "SCRAM-SHA-512"));
+    struct scram *scram = scram_new(text.size % 2 ? 256 : 512);
     struct buf answer = {0};
     struct buf last = {0};
-    if (scram_take(scram, str_take(&text, '\n'), &answer)) {
+    if (scram_take_first(scram, str_take(&text, '\n'))) {
+        scram_challenge(scram, span_of("salt"), SCRAM_ITERATIONS, &answer);
         struct span rest = buf_span(&answer);
         buf_append(&last, str_take(&text, '%'));
         buf_append(&last, str_take(&rest, ','));
         buf_append(&last, text);
         uint8_t *copy = mem_copy(last.data, last.size);
-        INVARIANT(!scram_take(scram, span_make(copy, last.size), &answer));
+        scram_take_last(scram, span_make(copy, last.size));
         mem_free(copy);
     }
-    INVARIANT(!scram_verify(scram, span_make(verifiers, sizeof(verifiers))));
+    INVARIANT(!scram_verify_token(scram, span_make(verifiers, sizeof(verifiers))));
     scram_destroy(&scram);
     buf_release(&answer);
     buf_release(&last);

@@ -1,0 +1,24 @@
+/* passwords: the proofs of PLAIN, SCRAM and NATS's user and password.
+ *
+ * After failures, all passwords from that address pause before they are looked at. If only wrong
+ * ones did, a guesser would not wait for the answer. Tokens never pause. */
+#ifndef FRONTD_LOGIN_PASSWORDS_H
+#define FRONTD_LOGIN_PASSWORDS_H
+
+#include "frontd/session/proof.h"
+
+struct passwords *passwords_new(struct frontd *frontd);
+void passwords_catalog_changed(struct passwords *self);
+
+/* Offer the session a name and a password. Returns false instead if they cannot be that, such as a
+ * token: then the password belongs into Hello. */
+bool passwords_offer(struct session *session, struct span name, struct span password);
+
+/* Take a message of SCRAM. The first one offers a proof to the session, which must have none.
+ * Returns true if `answer` has got a challenge. Otherwise the exchange is over, or malformed. */
+bool passwords_take_scram(struct session *session, uint32_t bits, struct span message,
+                          struct buf *answer);
+/* The server's last message, after that proof was accepted. */
+struct span passwords_scram_signature(const struct session *session);
+
+#endif
