@@ -4,6 +4,7 @@
 
 #include "common/access/binding.h"
 #include "common/access/nkey.h"
+#include "common/access/password.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/wire/message.h"
@@ -53,7 +54,7 @@ static int binding_begin(struct draft *self, const Railgun__UserBinding *given,
 static int take_password(struct draft *self, const Railgun__UserBinding *given,
                          Railgun__UserBinding *binding)
 {
-    self->detail = given->n_scram == 0 && given->bcrypt == NULL ? "it needs a verifier" : NULL;
+    self->detail = password_problem(given);
     if (self->detail != NULL) {
         return ERR_BAD_REQUEST;
     }
