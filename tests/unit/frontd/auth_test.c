@@ -96,7 +96,7 @@ TEST(a_user_who_loses_a_role_connects_again_and_one_who_gets_more_stays)
     users_destroy(&member.users);
 }
 
-/* What docs/operate/security.md says: which roles may send which frames. */
+/* What docs/operate/rights.md says: which roles may send which frames. */
 static const struct permission {
     Railgun__Frame__BodyCase frame;
     /* "-": only root; "*": all roles; anything else: these roles, operator and root */
