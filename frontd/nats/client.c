@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
@@ -140,7 +141,7 @@ static void send_info(struct nats_client *self)
     json_quoted(&line, span_of(frontd->settings->listen_address));
     buf_append_text(&line, ",\"client_ip\":");
     json_quoted(&line, nats_host_of(session->address_text, &port));
-    buf_printf(&line, ",\"api_lvl\":%d", JET_API_LEVEL);
+    buf_printf(&line, ",\"api_lvl\":%d,\"nonce\":\"%s\"", JET_API_LEVEL, self->nonce);
     if (frontd->peers->node_count > 1) {
         buf_append_text(&line, ",\"cluster\":\"" NATS_CLUSTER_NAME "\"");
     }
@@ -163,9 +164,25 @@ static void send_info(struct nats_client *self)
     send_text(self, buf_text(&line));
 }
 
+static bool shows_key(const struct nats_options *options)
+{
+    return options->signature.size != 0 || options->nkey.size != 0 || options->jwt.size != 0;
+}
+
 /* Returns false if the client has a token, or nothing. */
 static bool offer_proof(struct nats_client *self, const struct nats_options *options)
 {
+    if (options->token.size == 0 && shows_key(options)) {
+        struct nkey_login login = {
+            .nonce = span_of(self->nonce),
+            .signature = options->signature,
+            .key = options->nkey,
+            .jwt = options->jwt,
+            .use = {clock_real_us(), self->nats->payload_max, self->socket != NULL},
+        };
+        nkey_offer(self->gateway.session, &login);
+        return true;
+    }
     return passwords_offer(self->gateway.session, options->user, options->token);
 }
 
@@ -180,10 +197,7 @@ static void log_in(struct nats_client *self, struct span text)
         conn_fail(self->gateway.conn, ERR_PROTOCOL, "Parser Error");
     } else if (nats_needs_tls(self->gateway.session) && !conn_is_encrypted(self->gateway.conn)) {
         conn_fail(self->gateway.conn, ERR_PROTOCOL, "Secure Connection - TLS Required");
-    } else if (options.has_signature) {
-        conn_fail(self->gateway.conn, ERR_PROTOCOL,
-                  "Authorization Violation: Railgun takes tokens, no NKeys or JWTs");
-    } else if (self->needs_token && options.token.size == 0) {
+    } else if (self->needs_token && options.token.size == 0 && !shows_key(&options)) {
         audit_refusal(self->gateway.session, "login refused", NULL,
                       "no token, from a web page, proxy or host name that needs one");
         conn_fail(self->gateway.conn, ERR_AUTH_FAILED, NULL);
@@ -195,7 +209,8 @@ static void log_in(struct nats_client *self, struct span text)
         gateway_send(&self->gateway, 0, HELLO_CORR, BODY(HELLO), buf_span(&hello));
         buf_erase(&hello);
     }
-    options.token = options.user = (struct span){0};
+    options.token = options.user = options.nkey = options.jwt = options.signature =
+        (struct span){0};
     options.name = options.language = options.version = (struct span){0};
     options.takes_no_responders &= options.takes_headers;
     self->options = options;
@@ -478,6 +493,7 @@ void nats_client_begin(struct session *session, struct nats_socket *socket, bool
     self->nats = session->frontd->nats;
     self->socket = socket;
     self->needs_token = needs_token;
+    nkey_make_nonce(self->nonce);
     self->gateway.has_begun = socket != NULL;
     self->nats->connections++;
     list_push_back(&self->nats->clients, &self->link);

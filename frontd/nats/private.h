@@ -7,6 +7,7 @@
 
 #include "frontd/nats_wire/nats_wire.h"
 #include "frontd/jetstream/jetstream.h"
+#include "frontd/login/nkey_proof.h"
 #include "frontd/nats/figures.h"
 #include "frontd/nats/nats.h"
 
@@ -37,6 +38,7 @@ struct nats_client {
     struct jet *jet;             /* NULL before the login */
     struct nats_options options; /* without its texts */
     size_t needed; /* bytes of the incomplete command, at least; 0: it is whole, and waits */
+    char nonce[NKEY_NONCE_SIZE + 1];
     bool has_connected;
     bool is_logged_in;
     bool is_ended;     /* the peer sends no more */

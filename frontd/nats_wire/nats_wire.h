@@ -36,8 +36,10 @@ struct nats_options {
     bool takes_headers;
     bool takes_no_responders;
     bool takes_info;
-    bool has_signature; /* it logs in with an NKey or a JWT */
-    struct span token;  /* or the password */
+    struct span nkey;
+    struct span jwt;
+    struct span signature; /* of the nonce */
+    struct span token;     /* or the password */
     struct span user;
     struct span name;
     struct span language;

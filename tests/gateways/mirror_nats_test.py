@@ -1,17 +1,15 @@
 """Mirrors from JetStream. The source is nats-server, or our own gateway."""
 
 import base64
-import binascii
 import json
 import re
 import shlex
 import subprocess
 from typing import Any
 
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
 from jetstream_peer import NATS_SERVER, Peer, nats_server, recent_server
+from nats_keys import NKey
 
 
 def attempt(node: Node, *words: str) -> str:
@@ -239,30 +237,6 @@ def test_a_refused_setting_is_named(new: Node) -> None:
         Peer(address).api("STREAM.CREATE.loud", config)
         assert "republish is not supported" in mirror(new, "loud", address)
     new.adminctl("mirror", "delete", "loud", "--yes", "loud")
-
-
-class NKey:
-    """The key of an operator (O), an account (A) or a user (U)."""
-
-    def __init__(self, kind: str, serial: int = 0) -> None:
-        def encode(*parts: int) -> str:
-            checked = bytes(parts) + binascii.crc_hqx(bytes(parts), 0).to_bytes(2, "little")
-            return base64.b32encode(checked).decode().rstrip("=")
-
-        number, secret = ord(kind) - ord("A"), f"{kind}{serial}".encode() * 16
-        self.key = Ed25519PrivateKey.from_private_bytes(secret)
-        public = self.key.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
-        self.name = encode(number << 3, *public)
-        self.seed = encode(18 << 3 | number >> 2, number << 6 & 255, *secret)
-
-    def jwt(self, subject: str, **claims: object) -> str:
-        def encode(data: bytes) -> str:
-            return base64.urlsafe_b64encode(data).decode().rstrip("=")
-
-        body = {"iss": self.name, "sub": subject, "nats": claims | {"version": 2}}
-        parts = {"typ": "JWT", "alg": "ed25519-nkey"}, body
-        text = ".".join(encode(json.dumps(part).encode()) for part in parts)
-        return f"{text}.{encode(self.key.sign(text.encode()))}"
 
 
 def try_logins(

@@ -29,6 +29,8 @@ class Raw:
             self.socket = context.wrap_socket(self.socket, server_hostname="localhost")
             self.file = self.socket.makefile("rb")
         usual = {"verbose": False, "headers": True, "no_responders": True, "protocol": 1}
+        if callable(sign := options.get("sig")):
+            options["sig"] = sign(self.info["nonce"])
         self.send(f"CONNECT {json.dumps(usual | options)}\r\n")
 
     def send(self, text: str) -> None:
@@ -250,7 +252,7 @@ def test_a_request_that_nobody_takes_has_no_responders(node: Node) -> None:
 
 def test_tokens_roles_and_rules_apply(node: Node) -> None:
     assert Raw(node, auth_token="wrong").ask() == "-ERR 'Authorization Violation'\r\n"
-    assert "NKeys" in Raw(node, sig="x").ask()
+    assert "Authorization Violation" in Raw(node, sig="x").ask()
     writer = Raw(node, auth_token=token_of(node, "w", "--role", "write"), name="the writer")
     reader = Raw(node, "", **{"user": "any", "pass": token_of(node, "r", "--role", "read")})
     assert "Subscription to" in writer.ask("SUB s 1\r\n")

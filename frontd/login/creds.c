@@ -1,0 +1,224 @@
+/* creds: see the header. cjose does not know NATS's kind of signature, so it only decodes. */
+#include "frontd/login/creds.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#include <cjose/base64.h>
+#include <jansson.h>
+
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+
+#define US_PER_SECOND UINT64_C(1000000)
+
+/* Returns NULL if it is malformed. */
+static json_t *decode(struct span part)
+{
+    uint8_t *bytes = NULL;
+    size_t size = 0;
+    for (size_t i = 0; i < part.size; i++) { /* cjose aborts at wrong padding */
+        if (!isalnum(part.data[i]) && part.data[i] != '-' && part.data[i] != '_') {
+            return NULL;
+        }
+    }
+    if (part.size == 0 || part.size % 4 == 1 ||
+        !cjose_base64url_decode((const char *) part.data, part.size, &bytes, &size, NULL)) {
+        return NULL;
+    }
+    json_t *value = json_loadb((const char *) bytes, size, JSON_REJECT_DUPLICATES, NULL);
+    free(bytes);
+    return value;
+}
+
+static struct span text_of(const json_t *object, const char *name)
+{
+    return span_or_empty(json_string_value(json_object_get(object, name)));
+}
+
+static bool is_empty(const json_t *value)
+{
+    return value == NULL || json_is_null(value) || json_is_false(value) ||
+           (json_is_array(value) && json_array_size(value) == 0) ||
+           (json_is_object(value) && json_object_size(value) == 0) ||
+           (json_is_string(value) && json_string_length(value) == 0);
+}
+
+static bool read_key(struct span text, char kind, char ret_key[NKEY_SIZE + 1])
+{
+    return nkey_kind(text) == kind && str_copy(ret_key, NKEY_SIZE + 1, text) == 0;
+}
+
+static bool read_time(const json_t *value, uint64_t *ret_us)
+{
+    json_int_t seconds = json_integer_value(value);
+    *ret_us = min_u64((uint64_t) seconds, INT64_MAX / US_PER_SECOND) * US_PER_SECOND;
+    return is_empty(value) || (json_is_integer(value) && seconds >= 0);
+}
+
+/* --- restrictions --- */
+
+static bool lists_text(const json_t *array, const char *text)
+{
+    for (size_t i = 0; i < json_array_size(array); i++) {
+        if (str_is_any_case(span_or_empty(json_string_value(json_array_get(array, i))), text)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Does this login keep to a member of `nats`? */
+static bool keeps_to(const char *name, const json_t *value, const struct creds_use *use)
+{
+    static const char *const KNOWN[] = {
+        "pub", "sub", "bearer_token", "issuer_account", "tags", "type", "version", "times_location",
+    };
+    json_int_t limit = json_integer_value(value);
+    for (size_t i = 0; i < sizeof(KNOWN) / sizeof(KNOWN[0]); i++) {
+        if (strcmp(name, KNOWN[i]) == 0) {
+            return true;
+        }
+    }
+    if (strcmp(name, "allowed_connection_types") == 0) {
+        return is_empty(value) || lists_text(value, use->is_websocket ? "WEBSOCKET" : "STANDARD");
+    }
+    if (strcmp(name, "payload") == 0 && limit > 0) {
+        return (uint64_t) limit >= use->payload_max;
+    }
+    return limit == -1 || (is_empty(value) && !json_is_object(value));
+}
+
+/* Returns the name of a restriction that this login would break, or NULL. */
+static const char *find_broken(json_t *nats, bool is_version_1, const struct creds_use *use)
+{
+    for (void *at = json_object_iter(nats); at != NULL; at = json_object_iter_next(nats, at)) {
+        if (!keeps_to(json_object_iter_key(at), json_object_iter_value(at), use)) {
+            return json_object_iter_key(at);
+        }
+    }
+    /* Since version 2, an absent limit is 0. But a file of a scoped signing key has none at all. */
+    bool has_subs = json_object_get(nats, "subs") != NULL;
+    bool has_payload = json_object_get(nats, "payload") != NULL;
+    bool is_scoped = !has_subs && !has_payload && json_object_get(nats, "data") == NULL &&
+                     text_of(nats, "issuer_account").size != 0;
+    if (is_version_1 || is_scoped || (has_subs && has_payload)) {
+        return NULL;
+    }
+    return has_subs ? "payload" : "subs";
+}
+
+/* --- permissions --- */
+
+/* Append rules to `texts`, each with a NUL. */
+static bool add_rules(const json_t *permission, const char *effect, const char *verb,
+                      struct buf *texts)
+{
+    const json_t *subjects = json_object_get(permission, effect);
+    for (size_t i = 0; i < json_array_size(subjects); i++) {
+        size_t start = texts->size;
+        buf_printf(texts, "%s %s subject:%s", effect, verb,
+                   or_empty(json_string_value(json_array_get(subjects, i))));
+        if (rule_problem(span_after(buf_span(texts), start)) != NULL) {
+            return false;
+        }
+        buf_append_byte(texts, 0);
+    }
+    return is_empty(subjects) || json_is_array(subjects);
+}
+
+static bool add_permission(const json_t *nats, const char *verb, struct buf *texts)
+{
+    json_t *permission = json_object_get(nats, verb);
+    json_t *allowed = NULL;
+    json_t *denied = NULL;
+    if (!is_empty(permission) &&
+        json_unpack(permission, "{s?o s?o !}", "allow", &allowed, "deny", &denied) != 0) {
+        return false;
+    }
+    if (is_empty(allowed)) {
+        buf_printf(texts, "allow %s subject:>", verb);
+        buf_append_byte(texts, 0);
+    }
+    return add_rules(permission, "allow", verb, texts) &&
+           add_rules(permission, "deny", verb, texts);
+}
+
+static bool read_rules(const json_t *nats, struct rules **ret_rules)
+{
+    char *starts[RULES_MAX] = {0};
+    size_t count = 0;
+    LOCAL_BUF(texts);
+    if (is_empty(json_object_get(nats, "pub")) && is_empty(json_object_get(nats, "sub"))) {
+        return true;
+    }
+    if (!add_permission(nats, "pub", &texts) || !add_permission(nats, "sub", &texts)) {
+        return false;
+    }
+    for (size_t at = 0; at < texts.size; count++) {
+        if (count == RULES_MAX) {
+            return false;
+        }
+        starts[count] = (char *) texts.data + at;
+        at += strlen(starts[count]) + 1;
+    }
+    *ret_rules = rules_new(starts, count);
+    return true;
+}
+
+/* --- the whole JWT --- */
+
+static bool refuse(struct buf *why, const char *text)
+{
+    buf_append_text(why, text);
+    return false;
+}
+
+static bool read_claims(const json_t *claims, bool is_version_1, const struct creds_use *use,
+                        struct creds *self, struct buf *why)
+{
+    json_t *nats = json_object_get(claims, "nats");
+    uint64_t begins_us = 0;
+    char name[64];
+    if (!read_key(text_of(claims, "iss"), 'A', self->issuer) ||
+        !read_key(text_of(claims, "sub"), 'U', self->key) || !json_is_object(nats) ||
+        !span_is(text_of(is_version_1 ? claims : nats, "type"), "user") ||
+        (!is_version_1 && json_integer_value(json_object_get(nats, "version")) != 2) ||
+        !read_time(json_object_get(claims, "exp"), &self->expires_us) ||
+        !read_time(json_object_get(claims, "nbf"), &begins_us)) {
+        return refuse(why, "the JWT is not that of a NATS user");
+    }
+    if (use->now_us < begins_us) {
+        return refuse(why, "the file is not valid yet");
+    }
+    const char *broken = find_broken(nats, is_version_1, use);
+    if (broken != NULL) {
+        buf_printf(why, "the file's restriction %s is not met, or cannot be enforced",
+                   str_escape(span_of(broken), name, sizeof(name)));
+        return false;
+    }
+    self->is_bearer = json_is_true(json_object_get(nats, "bearer_token"));
+    return read_rules(nats, &self->rules) || refuse(why, "the file's permissions are malformed");
+}
+
+bool creds_read(struct span jwt, const struct creds_use *use, struct creds *ret_creds,
+                struct buf *why)
+{
+    struct span rest = jwt;
+    struct span first = str_take(&rest, '.');
+    struct span second = str_take(&rest, '.');
+    json_t *header = decode(first);
+    json_t *claims = decode(second);
+    bool is_version_1 = str_is_any_case(text_of(header, "alg"), "ed25519");
+    *ret_creds = (struct creds){.signature = rest};
+    bool is_good = is_version_1 || str_is_any_case(text_of(header, "alg"), "ed25519-nkey")
+                       ? read_claims(claims, is_version_1, use, ret_creds, why)
+                       : refuse(why, "the JWT is not signed with an NKey");
+    if (is_good) {
+        ret_creds->signed_part =
+            is_version_1 ? second : span_make(jwt.data, first.size + 1 + second.size);
+    }
+    json_decref(header);
+    json_decref(claims);
+    return is_good;
+}

@@ -1,0 +1,135 @@
+"""NATS clients log in with NKeys and credentials files."""
+
+import base64
+import time
+from typing import Any
+
+from gateway_node import HERE, Node, main, run, wait_for
+from nats_keys import NKey
+from nats_test import Raw
+
+REFUSED = "-ERR 'Authorization Violation'\r\n"
+ENDED = "-ERR 'User Authentication Expired'\r\n"
+USUAL = {"type": "user", "version": 2, "pub": {}, "sub": {}, "subs": -1, "data": -1, "payload": -1}
+HOLDER = NKey("U", 9)
+
+
+def bound(node: Node, key: NKey, *rights: str) -> NKey:
+    node.adminctl("user", "add", key.name, *(rights or ("--role", "write,read")))
+    node.adminctl("user", "bind", key.name, f"nkey:{key.name}")
+    return key
+
+
+def with_jwt(node: Node, jwt: str, holder: NKey = HOLDER) -> Raw:
+    return Raw(node, jwt=jwt, sig=holder.sign)
+
+
+def with_file(node: Node, account: NKey, holder: NKey = HOLDER, **claims: object) -> Raw:
+    return with_jwt(node, account.jwt(holder.name, **(USUAL | claims)), holder)
+
+
+def test_the_recipe_of_the_manual(node: Node) -> None:
+    account, key, lost = NKey("A"), NKey("U"), NKey("U", 1)
+    page = (HERE.parents[1] / "docs/operate/logins.md").read_text()
+    recipe = page.split("\n## NATS keys")[1].split("```")[1].partition("\n")[2]
+    env = {"USER_KEY": key.name, "ACCOUNT_KEY": account.name, "LOST_KEY": lost.name}
+    run("sh", "-ec", recipe.replace("adminctl", " ".join(node.command())), env=env)
+    assert Raw(node, nkey=key.name, sig=key.sign).ask("PUB a 0\r\n\r\n") == ""
+    assert with_file(node, account).ask("PUB a 0\r\n\r\n") == ""
+    assert with_file(node, account, lost).ask() == REFUSED
+    assert Raw(node, nkey=lost.name, sig=lost.sign).ask() == REFUSED
+
+
+def test_only_the_bound_key_of_a_user_signs_this_nonce(node: Node) -> None:
+    key, account = bound(node, NKey("U", 2)), bound(node, NKey("A", 2))
+    first = Raw(node, nkey=key.name, sig=lambda n: base64.b64encode(key.key.sign(n.encode())).decode())
+    assert first.ask() == ""
+    for name, signature in [
+        (key.name, key.sign(first.info["nonce"])),
+        (key.name, ""),
+        (key.name, HOLDER.sign),
+        (key.name.lower(), key.sign),
+        (key.seed, key.sign),
+        (HOLDER.name, HOLDER.sign),
+        (account.name, account.sign),
+    ]:
+        assert Raw(node, nkey=name, sig=signature).ask() == REFUSED, name
+    assert with_file(node, key).ask() == REFUSED
+    assert key.seed not in node.log()
+
+
+def test_a_file_must_be_genuine_and_valid_now(node: Node) -> None:
+    account, other = bound(node, NKey("A", 3)), NKey("A", 4)
+    body: dict[str, object] = {"sub": HOLDER.name, "nats": USUAL}
+    now = int(time.time())
+    for jwt in [
+        account.issue(body | {"nbf": now - 600, "exp": 2**62}),
+        account.issue(body | {"type": "user", "nats": {}}, "ed25519"),
+        account.jwt(HOLDER.name, type="user", issuer_account=other.name),  # of a scoped key
+    ]:
+        assert with_jwt(node, jwt).ask() == "", jwt
+    for jwt in [
+        other.issue(body),
+        other.issue(body | {"iss": account.name}),
+        other.jwt(HOLDER.name, **USUAL, issuer_account=account.name),
+        account.issue(body, "none"),
+        account.issue(body | {"sub": NKey("U", 8).name}),
+        account.issue(body | {"exp": now - 600}),
+        account.issue(body | {"exp": "never"}),
+        account.issue(body | {"nbf": now + 600}),
+        account.jwt(HOLDER.name, type="user"),  # all limits are 0
+        "A===.A===.",
+    ]:
+        assert with_jwt(node, jwt).ask() == REFUSED, jwt
+    assert Raw(node, jwt=account.issue(body)).ask() == REFUSED
+    assert Raw(node, jwt=account.jwt(HOLDER.name, **USUAL, bearer_token=True)).ask() == ""
+
+
+def test_no_restriction_is_passed_over(node: Node) -> None:
+    account = bound(node, NKey("A", 5))
+    restrictions: dict[str, Any] = {
+        "src": ["10.0.0.0/8"],
+        "times": [{"start": "08:00:00", "end": "17:00:00"}],
+        "subs": 5,
+        "payload": 100,
+        "proxy_required": True,
+        "allowed_connection_types": ["WEBSOCKET"],
+        "pub": {"deny": "a"},
+        "type": "account",
+        "unheard_of": 1,
+    }
+    for name, value in restrictions.items():
+        assert with_file(node, account, **{name: value}).ask() == REFUSED, name
+    assert not with_file(node, account, allowed_connection_types=["STANDARD"], payload=2**30).ask()
+
+
+def test_a_file_only_narrows_the_rights_of_its_user(node: Node) -> None:
+    account = bound(node, NKey("A", 6), "--rule", "allow pub,sub topic:shop.#")
+    may = {"allow": ["shop.a", "shop.b", "pay"]}
+    client = with_file(node, account, pub=may, sub={"deny": ["shop.b"]})
+    assert client.ask("SUB shop.* 1\r\nPUB shop.b 0\r\n\r\nPUB shop.a 0\r\n\r\n") == (
+        "MSG shop.a 1 0\r\n\r\n"
+    )
+    for command in "PUB shop.c 0\r\n\r\n", "PUB pay 0\r\n\r\n", "SUB shop.b 2\r\n", "SUB pay 3\r\n":
+        assert "Permissions Violation" in client.ask(command), command
+
+
+def test_a_connection_ends_with_its_file(node: Node) -> None:
+    account, lost = bound(node, NKey("A", 7)), NKey("U", 7)
+    barred, other = with_file(node, account, lost), with_file(node, account)
+    assert barred.ask() == other.ask() == ""
+    node.adminctl("user", "unbind", account.name, f"nkey:{lost.name}")
+    assert barred.line() == ENDED
+
+    def expires() -> bool:  # on a slow machine, the login may come too late
+        body: dict[str, object] = {"sub": HOLDER.name, "nats": USUAL, "exp": int(time.time()) + 2}
+        return with_jwt(node, account.issue(body)).line() == ENDED
+
+    wait_for(expires)
+    assert other.ask() == ""
+    node.adminctl("user", "unbind", account.name, f"nkey:{account.name}")
+    assert other.line() == ENDED
+
+
+if __name__ == "__main__":
+    main(globals())
