@@ -127,7 +127,7 @@ static int topics_find(struct kafka_call *call, struct heartbeat *self, bool is_
         }
         for (first = kafka_next_topic(call, span_of("")); first != NULL && work <= PATTERN_WORK_MAX;
              first = kafka_next_topic(call, first->name)) {
-            if (pattern_matches(pattern, kafka_topic_name(first), &work)) {
+            if (pattern_accepts(pattern, kafka_topic_name(first), &work)) {
                 topic_add(self, first);
             }
         }

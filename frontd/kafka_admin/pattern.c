@@ -69,7 +69,7 @@ static int count_step(pcre2_callout_block *block, void *ud)
     return ++*work > PATTERN_WORK_MAX ? PCRE2_ERROR_CALLOUT : 0;
 }
 
-bool pattern_matches(struct pattern *self, struct span name, uint64_t *work)
+bool pattern_accepts(struct pattern *self, struct span name, uint64_t *work)
 {
     (void) pcre2_set_callout(self->context, count_step, work); /* always returns 0 */
     /* 0 is a match, too: shorter ones have found no room */

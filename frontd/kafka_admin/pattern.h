@@ -15,6 +15,6 @@ struct pattern *pattern_new(struct span text);
 void pattern_destroy(struct pattern **self);
 /* Does the whole name match? The steps taken are added to *work. If that exceeds
  * PATTERN_WORK_MAX, the result means nothing. */
-bool pattern_matches(struct pattern *self, struct span name, uint64_t *work);
+bool pattern_accepts(struct pattern *self, struct span name, uint64_t *work);
 
 #endif

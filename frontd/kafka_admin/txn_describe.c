@@ -174,7 +174,7 @@ static bool list_wants(struct query *self, const struct kafka_txn_view *row)
                  (hash64_count(self->producers) == 0 ||
                   hash64_get(self->producers, row->producer) != NULL) &&
                  (self->duration_ms < 0 || now_ms - start_ms_of(row) > self->duration_ms) &&
-                 (self->pattern == NULL || pattern_matches(self->pattern, row->id, &self->work));
+                 (self->pattern == NULL || pattern_accepts(self->pattern, row->id, &self->work));
     self->error = self->work > PATTERN_WORK_MAX ? KAFKA_INVALID_REGULAR_EXPRESSION : self->error;
     return wants;
 }

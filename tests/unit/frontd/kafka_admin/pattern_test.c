@@ -13,7 +13,7 @@ static bool matches(const char *text, const char *name)
     uint64_t work = 0;
     struct pattern *pattern = pattern_new(span_of(text));
     ck_assert_msg(pattern != NULL, "%s", text);
-    bool result = pattern_matches(pattern, span_of(name), &work);
+    bool result = pattern_accepts(pattern, span_of(name), &work);
     pattern_destroy(&pattern);
     return result;
 }
@@ -71,7 +71,7 @@ TEST(a_match_does_not_backtrack)
     uint64_t work = 0;
     memset(name, 'a', sizeof(name));
     struct pattern *pattern = pattern_new(span_of("((a+)+|(.*)*)*b"));
-    ck_assert(!pattern_matches(pattern, span_make(name, sizeof(name)), &work));
+    ck_assert(!pattern_accepts(pattern, span_make(name, sizeof(name)), &work));
     ck_assert_uint_lt(work, 20 * sizeof(name));
     pattern_destroy(&pattern);
 }
@@ -80,7 +80,7 @@ TEST(a_match_ends_when_its_work_is_used_up)
 {
     uint64_t work = PATTERN_WORK_MAX - 1;
     struct pattern *pattern = pattern_new(span_of("(a|b)*"));
-    ck_assert(!pattern_matches(pattern, span_of("abab"), &work));
+    ck_assert(!pattern_accepts(pattern, span_of("abab"), &work));
     ck_assert_uint_eq(work, PATTERN_WORK_MAX + 1);
     pattern_destroy(&pattern);
 }
@@ -116,7 +116,7 @@ TEST(random_patterns_match_as_in_the_c_library)
             for (uint64_t at = prng_below(&prng, 7); at > 0; at--) {
                 name[at - 1] = "abc"[prng_below(&prng, 3)];
             }
-            if (pattern_matches(ours, span_of(name), &work) !=
+            if (pattern_accepts(ours, span_of(name), &work) !=
                 (regexec(&theirs, name, 0, NULL, 0) == 0)) {
                 ck_abort_msg("%s with %s", buf_text(&text), name);
             }
