@@ -478,7 +478,7 @@ uint32_t rules_open_txn_verbs(const struct rules *self, uint32_t verbs)
     if ((kind_of(self, RULES_TXN)->allowed & ACCESS_PUB) != 0) {
         return 0;
     }
-    return (verbs & ACCESS_PUB) != 0 ? verbs | ACCESS_SUB : verbs;
+    return (verbs & ACCESS_PUB) | ((verbs & (ACCESS_PUB | ACCESS_MANAGE)) != 0 ? ACCESS_SUB : 0);
 }
 
 bool rules_have(const struct rules *self, enum rules_kind kind)

@@ -60,6 +60,7 @@ struct kafka_call {
     struct kafka_out out;
     void *state;               /* for the handler */
     uint64_t kept_bytes;       /* memory that is freed with the call, without the request */
+    size_t looks;              /* at streams, for kafka_may_group */
     bool is_catalog_confirmed; /* see kafka_confirm_catalog */
     /* If set, it is called once before the call is freed: after the reply, or without a reply if
      * the connection has closed. Whoever keeps a pointer to the call forgets it here. */

@@ -105,7 +105,7 @@ void kafka_offset_for_epoch(struct kafka_call *call)
             int64_t wanted = partition->wanted_epoch;
             bool is_unknown = wanted < 0 || is_next_epoch(partition, wanted);
             partition->offset = is_unknown ? -1 : kafka_epoch_end(call, stream, wanted);
-            kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_end_known);
+            kafka_partition_ask_ends(call, partition, on_end_known);
         }
     }
     kafka_then(call, ends_reply);

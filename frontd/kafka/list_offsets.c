@@ -3,6 +3,7 @@
 #include "frontd/kafka/private.h"
 
 #include "frontd/kafka/epochs.h"
+#include "frontd/kafka/needs.h"
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
 
@@ -24,7 +25,12 @@ static void search(struct kafka_call *call, struct kafka_partition *partition, u
                    uint64_t from)
 {
     bool is_highest = partition->wanted_ms == TIME_HIGHEST;
-    if (kafka_partition_begin(call->state, call, partition) == NULL) {
+    const struct catalog_stream *stream = kafka_partition_begin(call->state, call, partition);
+    if (stream == NULL) {
+        return;
+    }
+    if (!kafka_allows(call, NEED_SEARCH, stream->name)) {
+        partition->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
         return;
     }
     /* If a topic began with LogAppendTime and has changed, neither search of logd fits all its
@@ -36,7 +42,8 @@ static void search(struct kafka_call *call, struct kafka_partition *partition, u
         pb_append_varint(&call->kafka->scratch, is_highest ? READ__HIGHEST : READ__REACHES_MS,
                          is_highest ? 1 : (uint64_t) partition->wanted_ms);
     }
-    kafka_partition_ask(call, partition, at, from, SEARCH_PAGE_BYTES, on_searched);
+    struct span read = kafka_partition_read(call, partition, at, from, SEARCH_PAGE_BYTES);
+    kafka_ask_as_server(call, BODY(READ), read, on_searched, partition);
 }
 
 /* The logd of version 0.2.0 does not search, but sends all records. */
@@ -150,7 +157,7 @@ void kafka_list_offsets(struct kafka_call *call)
         if (partition->wanted_ms >= 0 || partition->wanted_ms == TIME_HIGHEST) {
             search(call, partition, AT(FIRST), 0);
         } else if (partition->wanted_ms >= TIME_FIRST_LOCAL) { /* to clients, all is local */
-            kafka_partition_ask(call, partition, AT(LAST_N), 0, 1, on_offsets);
+            kafka_partition_ask_ends(call, partition, on_offsets);
         }
     }
     kafka_then(call, offsets_reply);

@@ -15,8 +15,10 @@ enum {
     MAY_WRITE = 1 << 4,
     MAY_CREATE = 1 << 5,
     MAY_DELETE = 1 << 6,
-    MAY_ALTER = 1 << 7 | 1 << 11,    /* also the settings */
-    MAY_DESCRIBE = 1 << 8 | 1 << 10, /* the same */
+    MAY_ALTER = 1 << 7,
+    MAY_DESCRIBE = 1 << 8,
+    MAY_SEE_SETTINGS = 1 << 10,
+    MAY_CONFIGURE = 1 << 11,
 };
 
 struct metadata {
@@ -27,19 +29,21 @@ struct metadata {
     struct hash64 *nodes; /* see kafka_node_states */
 };
 
-static bool may(const struct kafka_call *call, enum access_verb verb, struct span topic)
+static bool may(const struct kafka_call *call, enum kafka_need need, struct span topic)
 {
     char room[NAME_SIZE_MAX];
-    struct span stream = kafka_partition_name(topic, 0, room);
-    return auth_may(call->session, &(struct rules_wish){verb, RULES_STREAM, stream, {0}});
+    return kafka_may(call, need, kafka_partition_name(topic, 0, room));
 }
 
 static int64_t topic_rights(const struct kafka_call *call, struct span topic)
 {
-    return MAY_DESCRIBE | (may(call, ACCESS_SUB, topic) ? MAY_READ : 0) |
-           (may(call, ACCESS_PUB, topic) ? MAY_WRITE : 0) |
-           (may(call, ACCESS_ENSURE, topic) ? MAY_CREATE | MAY_ALTER : 0) |
-           (may(call, ACCESS_MANAGE, topic) ? MAY_DELETE : 0);
+    return MAY_DESCRIBE | (may(call, NEED_READ, topic) ? MAY_READ : 0) |
+           (may(call, NEED_WRITE, topic) ? MAY_WRITE : 0) |
+           (may(call, NEED_CREATE, topic) ? MAY_CREATE : 0) |
+           (may(call, NEED_GROW, topic) ? MAY_ALTER : 0) |
+           (may(call, NEED_DELETE, topic) ? MAY_DELETE : 0) |
+           (may(call, NEED_SEE_SETTINGS, topic) ? MAY_SEE_SETTINGS : 0) |
+           (may(call, NEED_CONFIGURE, topic) ? MAY_CONFIGURE : 0);
 }
 
 static void write_topic(struct kafka_call *call, const struct kafka_wanted *wanted)
@@ -107,7 +111,8 @@ static void metadata_reply(struct kafka_call *call)
     }
     hash64_destroy(&self->nodes);
     kafka_end_array(out, begin, count);
-    int64_t rights = MAY_DESCRIBE | ((call->session->who.verbs & ACCESS_ENSURE) ? MAY_CREATE : 0);
+    int64_t rights = MAY_DESCRIBE | MAY_SEE_SETTINGS |
+                     ((call->session->who.verbs & ACCESS_ENSURE) ? MAY_CREATE : 0);
     KAFKA_WRITE(out, PUT(I32, self->wants_cluster_rights != 0 ? rights : INT32_MIN, .since = 8,
                          .before = 11));
     kafka_reply(call);
@@ -181,7 +186,7 @@ void kafka_metadata(struct kafka_call *call)
             continue;
         }
         wanted->is_to_create =
-            creates != 0 && may(call, ACCESS_ENSURE, wanted->name) &&
+            creates != 0 && may(call, NEED_CREATE, wanted->name) &&
             (settings->kafka_partitions > 1 || !has_second_partition(call, wanted->name));
         has_new |= wanted->is_to_create;
         if (!wanted->is_to_create) {

@@ -155,6 +155,17 @@ void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partit
               partition);
 }
 
+void kafka_partition_ask_ends(struct kafka_call *call, struct kafka_partition *partition,
+                              kafka_answer_fn *answer)
+{
+    struct span read = kafka_partition_read(call, partition, AT(LAST_N), 0, 1);
+    if (kafka_may(call, NEED_SEE, read_view(read).stream)) {
+        kafka_ask_as_server(call, BODY(READ), read, answer, partition);
+    } else {
+        kafka_ask(call, BODY(READ), read, answer, partition);
+    }
+}
+
 int64_t kafka_offset_in(const struct gateway_answer *answer, uint64_t offset)
 {
     return answer->error == 0 ? (int64_t) offset - 1 : -1;

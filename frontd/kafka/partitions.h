@@ -90,6 +90,9 @@ struct span kafka_partition_read(struct kafka_call *call, const struct kafka_par
 /* The same, and send it. */
 void kafka_partition_ask(struct kafka_call *call, struct kafka_partition *partition, unsigned at,
                          uint64_t from, uint64_t bytes_max, kafka_answer_fn *answer);
+/* The same for only the first offset and the end. Whoever sees a stream may know these. */
+void kafka_partition_ask_ends(struct kafka_call *call, struct kafka_partition *partition,
+                              kafka_answer_fn *answer);
 /* One of our offsets in a ReadOk, as Kafka's; -1 after an error. */
 int64_t kafka_offset_in(const struct gateway_answer *answer, uint64_t offset);
 

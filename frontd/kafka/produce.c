@@ -8,6 +8,7 @@
 
 #include "common/base/invariant.h"
 #include "common/base/label.h"
+#include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
 
 #include "frontd/kafka/limits.h"
@@ -43,6 +44,7 @@ struct produce {
     struct step step; /* while the pool has `work`, it also has this and the conversions */
     struct work work;
     int64_t acks;
+    struct span transactional_id;
     uint64_t bad_records;
     bool must_close;
     struct wheel_timer timer;
@@ -86,6 +88,20 @@ static void append_numbers(struct buf *body, const struct kafka_batch *batch, bo
                WITH(number, (uint64_t) batch->epoch << HOT_EPOCH_SHIFT | number),
                WITH(oldest, is_oldest ? number : after), WITH(after, after),
                .transactional = batch->is_transactional);
+}
+
+/* The stream then checks that the producer has this ID. Without one, a batch could enter any
+ * transaction, so only an operator without rules may leave it out. */
+static bool append_transactional_id(const struct kafka_call *call, struct buf *body)
+{
+    const struct produce *self = call->state;
+    const struct identity *who = &call->session->who;
+    LOCAL_BUF(key);
+    if (self->transactional_id.size == 0) {
+        return (who->verbs & ACCESS_OPERATE) != 0 && who->rules == NULL;
+    }
+    VIEW_WRITE(body, publish, .transaction_id = kafka_txn_key(self->transactional_id, &key));
+    return kafka_allows(call, NEED_TRANSACT, self->transactional_id);
 }
 
 /* --- Produce --- */
@@ -196,6 +212,8 @@ static void publish(struct kafka_call *call, struct kafka_partition *partition,
         partition->error = conversion->error;
         partition->problem = span_of(batch->problem);
         name_bad_records(call, partition, buf_span(&conversion->bad_records));
+    } else if (batch->is_transactional && !append_transactional_id(call, &conversion->publish)) {
+        partition->error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     } else {
         kafka_ask_owned(call, BODY(PUBLISH), &conversion->publish, on_published, partition);
     }
@@ -343,7 +361,8 @@ void kafka_produce(struct kafka_call *call)
     self->work = (struct work){.run = step_run, .done = step_done, .ud = call};
     call->on_end = produce_end;
     open_call_of(call)->is_produce = true;
-    KAFKA_READ(&call->in, SKIP(NULLABLE, .since = 3), GET(I16, &self->acks), SKIP(I32));
+    KAFKA_READ(&call->in, GET_BYTES(NULLABLE, &self->transactional_id, .since = 3),
+               GET(I16, &self->acks), SKIP(I32));
     kafka_partitions_read(&self->partitions, call, read_partition);
     self->conversions = KAFKA_NEW(call, (int64_t) self->partitions.count, struct kafka_conversion);
     if (call->in.is_bad) {

@@ -85,8 +85,9 @@ static bool sees(const struct session *session, struct span stream)
     return conn_state(session->conn) != CONN_CONNECTED && auth_sees(session, stream);
 }
 
-enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span topic,
-                                      int64_t partition, const struct catalog_stream **ret_stream)
+enum kafka_error kafka_find_any_partition(const struct kafka_call *call, struct span topic,
+                                          int64_t partition,
+                                          const struct catalog_stream **ret_stream)
 {
     const struct catalog *catalog = call->frontd->catalog;
     struct span namespace_ = call->session->namespace_;
@@ -95,9 +96,6 @@ enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span
         return KAFKA_INVALID_TOPIC;
     }
     struct span name = kafka_partition_name(topic, 0, room);
-    if (!sees(call->session, name)) {
-        return KAFKA_TOPIC_AUTHORIZATION_FAILED;
-    }
     const struct catalog_stream *stream =
         is_hidden(name) ? NULL : catalog_find_stream(catalog, namespace_, name);
     if (stream != NULL && !span_equal(kafka_topic_name(stream), topic)) {
@@ -111,6 +109,28 @@ enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span
     }
     *ret_stream = stream;
     return stream != NULL ? KAFKA_OK : KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
+}
+
+enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span topic,
+                                      int64_t partition, const struct catalog_stream **ret_stream)
+{
+    char room[NAME_SIZE_MAX];
+    if (kafka_topic_problem(topic) == NULL &&
+        !sees(call->session, kafka_partition_name(topic, 0, room))) {
+        return KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    }
+    return kafka_find_any_partition(call, topic, partition, ret_stream);
+}
+
+enum kafka_error kafka_find_topic_for(const struct kafka_call *call, enum kafka_need need,
+                                      struct span topic, const struct catalog_stream **ret_first)
+{
+    char room[NAME_SIZE_MAX];
+    if (kafka_topic_problem(topic) == NULL &&
+        !kafka_allows(call, need, kafka_partition_name(topic, 0, room))) {
+        return KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    }
+    return kafka_find_any_partition(call, topic, 0, ret_first);
 }
 
 static bool is_topic(const struct session *session, const struct catalog_stream *stream)

@@ -4,7 +4,7 @@
 
 #include "common/gateways/kafka_topic.h"
 
-#include "frontd/kafka/call.h"
+#include "frontd/kafka/needs.h"
 
 /* `first` is the topic's first stream. A setting that it lacks is empty. */
 struct span kafka_setting(const struct catalog_stream *first, const char *name);
@@ -33,6 +33,13 @@ bool kafka_is_reserved(struct span topic);
  * KAFKA_UNKNOWN_TOPIC_OR_PARTITION. */
 enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span topic,
                                       int64_t partition, const struct catalog_stream **ret_stream);
+/* The same, whatever the user may see. */
+enum kafka_error kafka_find_any_partition(const struct kafka_call *call, struct span topic,
+                                          int64_t partition,
+                                          const struct catalog_stream **ret_stream);
+/* The same for partition 0, if the user has this right. Not each ACL lets it see the topic. */
+enum kafka_error kafka_find_topic_for(const struct kafka_call *call, enum kafka_need need,
+                                      struct span topic, const struct catalog_stream **ret_first);
 /* The first stream of the topic with this ID, or NULL. */
 const struct catalog_stream *kafka_find_topic_id(const struct kafka_call *call, struct span id);
 /* The first stream of the next topic that the user may see, in order of name; or NULL. Begin with

@@ -35,6 +35,7 @@ typedef void partition_step_fn(struct kafka_call *call, struct change *change, i
 struct changes {
     struct change *items;
     int64_t count;
+    enum kafka_need need;
     change_write_fn *write;
     kafka_step_fn *end;
     /* for changes of settings, which begin again if they are overtaken */
@@ -93,7 +94,7 @@ static bool is_read_only(const struct catalog_stream *stream)
 }
 
 /* The change must be allowed for all streams of the topic. Otherwise only a part would be done. */
-static void change_check(struct kafka_call *call, struct change *change, enum access_verb verb)
+static void change_check(struct kafka_call *call, struct change *change, enum kafka_need need)
 {
     for (int64_t i = 0; i < change->count && change->error == 0; i++) {
         char room[NAME_SIZE_MAX];
@@ -101,10 +102,10 @@ static void change_check(struct kafka_call *call, struct change *change, enum ac
         if (i >= (change->version != 0 ? change->old_count : 0) &&
             kafka_is_mapped(change->name, i) && !settings_have_notes(call->frontd)) {
             change_refuse(call, change, KAFKA_INVALID_TOPIC, change->name, span_of(NEEDS_NOTES));
-        } else if (!admin_allows(call, verb, stream, span_of(""))) {
+        } else if (!kafka_allows(call, need, stream)) {
             change_refuse(call, change, KAFKA_TOPIC_AUTHORIZATION_FAILED, stream,
                           span_of("no role or rule allows this change"));
-        } else if (verb == ACCESS_ENSURE && is_read_only(stream_named(call, stream))) {
+        } else if (need != NEED_DELETE && is_read_only(stream_named(call, stream))) {
             change_refuse(call, change, KAFKA_POLICY_VIOLATION, stream,
                           span_of("this stream is frozen, or a mirror's copy"));
         }
@@ -115,7 +116,8 @@ static void change_check(struct kafka_call *call, struct change *change, enum ac
 static void change_find(struct kafka_call *call, struct change *change)
 {
     const struct catalog_stream *first = NULL;
-    int error = kafka_find_partition(call, change->name, 0, &first);
+    const struct changes *all = call->state;
+    int error = kafka_find_topic_for(call, all->need, change->name, &first);
     bool is_unknown = error == KAFKA_INVALID_TOPIC && change->resource == 0; /* as in Kafka */
     change_fail(change, is_unknown ? KAFKA_UNKNOWN_TOPIC_OR_PARTITION : error, NULL);
     if (change->error == 0) {
@@ -272,8 +274,12 @@ static void ensure_stream(struct kafka_call *call, struct change *change, int64_
     size_t spec = pb_begin(&body, ENSURE__STREAM);
     spec_write(call, change, index, stream, &body);
     pb_end(&body, spec);
-    kafka_ask(call, BODY(ENSURE), buf_span(&body),
-              is_first && version == 0 ? created_answer : ensure_answer, change);
+    kafka_answer_fn *answer = is_first && version == 0 ? created_answer : ensure_answer;
+    if (kafka_may(call, NEED_CONFIGURE, name) && !kafka_may(call, NEED_SHORTEN, name)) {
+        kafka_ask(call, BODY(ENSURE), buf_span(&body), answer, change); /* it refuses a loss */
+    } else {
+        kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), answer, change);
+    }
 }
 
 static void leftover_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
@@ -325,12 +331,13 @@ static void changes_refuse_repeats(const struct changes *all)
 
 /* Read the array of a request, and check the rights. */
 static void changes_read(struct kafka_call *call, change_read_fn *read, change_write_fn *write,
-                         enum access_verb verb)
+                         enum kafka_need need)
 {
     struct changes *all = call->state = KAFKA_NEW(call, 1, struct changes);
     int64_t room = KAFKA_ITEMS_MAX;
     KAFKA_READ(&call->in, GET(ARRAY, &all->count));
     all->items = KAFKA_NEW(call, all->count, struct change);
+    all->need = need;
     all->write = write;
     all->end = changes_reply;
     for (int64_t i = 0; i < all->count && !call->in.is_bad; i++) {
@@ -351,10 +358,10 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
         }
         room -= change->error == 0 ? change->count : 1;
         if (change->resource != RESOURCE_BROKER && change->resource != RESOURCE_GROUP) {
-            change_check(call, change, verb);
+            change_check(call, change, need);
         }
     }
-    if (verb == ACCESS_ENSURE) {
+    if (need != NEED_DELETE) {
         changes_refuse_repeats(all);
     }
 }
@@ -578,7 +585,7 @@ static void create_read(struct kafka_call *call, struct change *change)
     change_check_name(change);
     const struct catalog_stream *first =
         change->error == 0 ? kafka_first_stream(call, change->name) : NULL;
-    if (first != NULL && admin_may(call, ACCESS_ENSURE, first->name, span_of(""))) {
+    if (first != NULL && kafka_may(call, NEED_CREATE, first->name)) {
         change_refuse(call, change, KAFKA_TOPIC_ALREADY_EXISTS, change->name,
                       span_of("this topic already exists"));
     }
@@ -618,7 +625,7 @@ static void create_write(struct kafka_call *call, const struct change *change)
 static void create_begin(struct kafka_call *call)
 {
     int64_t only_validates = 0;
-    changes_read(call, create_read, create_write, ACCESS_ENSURE);
+    changes_read(call, create_read, create_write, NEED_CREATE);
     KAFKA_READ(&call->in, SKIP(I32), GET(I8, &only_validates, .since = 1));
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 2));
     changes_add(call, only_validates);
@@ -668,7 +675,7 @@ void admin_create_wanted(struct kafka_call *call, struct kafka_wanted *topics, i
             change_fail(change, KAFKA_LEADER_NOT_AVAILABLE, NULL);
         }
         change_check_name(change);
-        change_check(call, change, ACCESS_ENSURE);
+        change_check(call, change, NEED_CREATE);
     }
     changes_add(call, false);
 }
@@ -695,7 +702,7 @@ static void grow_write(struct kafka_call *call, const struct change *change)
 static void grow_begin(struct kafka_call *call)
 {
     int64_t only_validates = 0;
-    changes_read(call, grow_read, grow_write, ACCESS_ENSURE);
+    changes_read(call, grow_read, grow_write, NEED_GROW);
     KAFKA_READ(&call->in, SKIP(I32), GET(I8, &only_validates));
     KAFKA_WRITE(&call->out, PUT(I32, 0));
     changes_add(call, only_validates);
@@ -715,7 +722,7 @@ static void broker_find(struct kafka_call *call, struct change *change)
     change->version = stream != NULL ? stream->version : 0;
     if (!settings_is_broker(change->name)) {
         change_fail(change, KAFKA_INVALID_REQUEST, "the name must be a broker's number, or empty");
-    } else if (!admin_allows(call, ACCESS_ENSURE, span_of("#"), span_of(""))) {
+    } else if (!kafka_allows(call, NEED_CONFIGURE, span_of("#"))) {
         change_fail(change, KAFKA_CLUSTER_AUTHORIZATION_FAILED,
                     "this needs the right to change all topics");
     } else if (change->error == 0) {
@@ -787,7 +794,7 @@ static void alter_begin(struct kafka_call *call)
     const struct changes *last = call->state;
     int64_t only_validates = 0;
     call->in = last->request;
-    changes_read(call, last->read, alter_write, ACCESS_ENSURE);
+    changes_read(call, last->read, alter_write, NEED_CONFIGURE);
     KAFKA_READ(&call->in, GET(I8, &only_validates));
     struct changes *all = call->state;
     all->request = last->request;
@@ -860,7 +867,7 @@ static void delete_first(struct kafka_call *call)
 
 static void delete_begin(struct kafka_call *call)
 {
-    changes_read(call, delete_read, delete_write, ACCESS_MANAGE);
+    changes_read(call, delete_read, delete_write, NEED_DELETE);
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1));
     if (call->in.is_bad) {
         kafka_reply(call);

@@ -37,9 +37,8 @@ void admin_describe_cluster(struct kafka_call *call)
                     PUT(I32, brokers[i].port), PUT_BYTES(NULLABLE, brokers[i].rack),
                     PUT(I8, wants_fenced && brokers[i].is_out_of_reach, .since = 2), PUT_TAGS());
     }
-    int64_t operations =
-        (admin_has_rights(call) ? DESCRIBE | IDEMPOTENT_WRITE : 0) |
-        (admin_may(call, ACCESS_ENSURE, span_of("#"), span_of("")) ? CREATE | ALTER : 0);
+    int64_t operations = (admin_has_rights(call) ? DESCRIBE | IDEMPOTENT_WRITE : 0) |
+                         (kafka_may(call, NEED_CREATE, span_of("#")) ? CREATE | ALTER : 0);
     KAFKA_WRITE(&call->out, PUT(I32, wants_operations ? operations : OPERATIONS_NOT_ASKED));
     kafka_reply(call);
 }
@@ -55,8 +54,7 @@ void admin_describe_acls(struct kafka_call *call)
 /* No filter matches: quotas belong to namespaces, and never to a user, a client ID or an address. */
 void admin_describe_quotas(struct kafka_call *call)
 {
-    KAFKA_WRITE(&call->out, PUT(I32, 0),
-                PUT(I16, admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED),
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, kafka_check_cluster(call, NEED_SEE_SETTINGS)),
                 PUT(NULLABLE, 0), PUT(ARRAY, 0));
     kafka_reply(call);
 }

@@ -242,8 +242,7 @@ static struct hash *keys_read(struct kafka_in *in)
     return keys;
 }
 
-/* All resources of a request share `looks`: see groups_may_use. */
-static void describe_resource(struct kafka_call *call, int64_t wants_synonyms, size_t *looks)
+static void describe_resource(struct kafka_call *call, int64_t wants_synonyms)
 {
     const struct catalog_stream *first = NULL;
     struct listing listing = {.out = &call->out, .wants_synonyms = wants_synonyms};
@@ -256,17 +255,15 @@ static void describe_resource(struct kafka_call *call, int64_t wants_synonyms, s
     if (call->out.bytes.size > ADMIN_REPLY_BYTES) {
         message = span_of("ask for fewer resources");
     } else if (type == RESOURCE_TOPIC) {
-        error = kafka_find_partition(call, name, 0, &first);
+        error = kafka_find_topic_for(call, NEED_SEE_SETTINGS, name, &first);
     } else if (type == RESOURCE_GROUP) {
-        error = groups_may_use(call, groups_native_name(call, name), looks)
-                    ? group_settings_check(call, name, false)
-                    : KAFKA_GROUP_AUTHORIZATION_FAILED;
+        error = group_settings_check(call, name, false);
     } else if (type != RESOURCE_BROKER) {
         message = span_of("this kind of resource has no settings in Railgun");
     } else if (!settings_is_broker(name)) {
         message = span_of("the name must be a broker's number, or empty");
     } else {
-        error = admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+        error = kafka_check_cluster(call, NEED_SEE_SETTINGS);
     }
     KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(NULLABLE, message), PUT(I8, type),
                 PUT_BYTES(STRING, name));
@@ -288,7 +285,6 @@ static void describe_resources(struct kafka_call *call)
 {
     int64_t count = 0;
     int64_t wants_synonyms = 0;
-    size_t looks = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &count));
     struct kafka_in ahead = call->in;
     for (int64_t i = 0; i < count && !ahead.is_bad; i++) {
@@ -299,7 +295,7 @@ static void describe_resources(struct kafka_call *call)
     KAFKA_READ(&ahead, GET(I8, &wants_synonyms, .since = 1));
     KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(ARRAY, count));
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
-        describe_resource(call, wants_synonyms, &looks);
+        describe_resource(call, wants_synonyms);
     }
     kafka_reply(call);
 }
@@ -338,7 +334,7 @@ static void list_resources(struct kafka_call *call)
     enum { TYPE_MAX = 32 }; /* each type is a bit */
     int64_t asked = 0;
     int64_t count = 0;
-    int error = admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+    int error = kafka_check_cluster(call, NEED_SEE_SETTINGS);
     KAFKA_READ(&call->in, GET(ARRAY, &asked, .since = 1));
     /* Version 0 lists only subscriptions to telemetry, and there are none. */
     int64_t types = asked > 0 || call->in.version == 0 ? 0 : INT8_MAX;

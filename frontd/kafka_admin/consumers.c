@@ -160,13 +160,11 @@ static int sender_find(struct kafka_call *call, struct heartbeat *self,
 {
     struct coordinator *coordinator = admin_coordinator(call);
     bool may_mix = handover_is_level_5(call->frontd);
-    struct span native;
-    int error = groups_check_caller(call, &self->who, &native);
-    error = error != 0 ? error : incremental_find(coordinator, &self->who, ret_member);
-    int denial = error != 0 ? groups_check_member(call, &self->who) : 0;
-    if (denial != 0) {
-        return denial;
+    int error = groups_check_member(call, &self->who);
+    if (error != 0) {
+        return error;
     }
+    error = incremental_find(coordinator, &self->who, ret_member);
     if (error == KAFKA_GROUP_ID_NOT_FOUND && may_mix) {
         mixed_upgrade(coordinator, self->who.group, &(struct topic_finder){find_any, &self->closed},
                       loop_now_ms(call->frontd->loop));
@@ -205,9 +203,8 @@ static int heartbeat_apply(struct kafka_call *call, struct heartbeat *self,
         join->rebalance_ms =
             join->rebalance_ms >= 0 ? join->rebalance_ms : known->join.rebalance_ms;
     }
-    if (looks || self->who.generation < 0) {
-        error = groups_check_member(call, &self->who);
-        error = error != 0 || self->who.generation < 0 ? error : topics_find(call, self, has_names);
+    if (looks && self->who.generation >= 0) {
+        error = topics_find(call, self, has_names);
     }
     error = error != 0 ? error
                        : incremental_heartbeat(coordinator, &self->who, join, self->owned,

@@ -126,7 +126,11 @@ static void reassign(struct kafka_call *call, struct partition *partition)
     factor_to_spec(call->frontd, stream, partition->number, &body);
     kafka_lines_to_spec(buf_span(&lines), stream->spec, &body);
     pb_end(&body, spec);
-    kafka_ask(call, BODY(ENSURE), buf_span(&body), reassigned, partition);
+    if (kafka_may(call, NEED_ALTER_ALL, span_of("#"))) {
+        kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), reassigned, partition);
+    } else {
+        kafka_ask(call, BODY(ENSURE), buf_span(&body), reassigned, partition);
+    }
 }
 
 static void reassignment_read(struct kafka_call *call, struct span topic, bool may_change_factor)
@@ -217,8 +221,7 @@ static void moves_reply(struct kafka_call *call)
             buf_release(&nodes.bytes);
         }
     }
-    KAFKA_WRITE(&call->out, PUT(I32, 0),
-                PUT(I16, admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED),
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, kafka_check_cluster(call, NEED_SEE)),
                 PUT(NULLABLE, 0));
     partitions_write(&call->out, &moving, move_write);
     kafka_reply(call);
@@ -253,8 +256,7 @@ void admin_elect_leaders(struct kafka_call *call)
             partitions_add(call, outcomes, each->topic, each->index)->error = error;
         }
     }
-    KAFKA_WRITE(
-        &call->out, PUT(I32, 0),
-        PUT(I16, admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED, .since = 1));
+    KAFKA_WRITE(&call->out, PUT(I32, 0),
+                PUT(I16, kafka_check_cluster(call, NEED_ELECT), .since = 1));
     outcomes_reply(call);
 }

@@ -170,12 +170,11 @@ void group_settings_put(struct span name, struct span stored, struct buf *spec)
 int group_settings_check(struct kafka_call *call, struct span name, bool changes)
 {
     struct span native = groups_native_name(call, name);
-    size_t looks = 0;
     if (name.size == 0 || name.size > INT16_MAX) {
         return KAFKA_INVALID_REQUEST;
     }
-    bool may = changes ? admin_allows(call, ACCESS_MANAGE, span_of("#"), native)
-                       : groups_may_use(call, native, &looks);
+    bool may = changes ? kafka_allows_in(call, NEED_CONFIGURE_GROUP, span_of("#"), native)
+                       : kafka_allows_group(call, NEED_SEE_GROUP_SETTINGS, native);
     return may ? 0 : KAFKA_GROUP_AUTHORIZATION_FAILED;
 }
 
@@ -209,10 +208,11 @@ static const char *dead_topic_problem(struct kafka_call *call, struct span name,
         return SHARE_DEAD_TOPIC ": no topic for dead letters can have this name";
     }
     struct span stream = kafka_partition_name(topic, 0, room);
-    bool may = admin_allows(call, ACCESS_ENSURE, stream, span_of("")) &&
-               (call->session->who.rules == NULL ||
-                (admin_allows(call, ACCESS_PUB, stream, span_of("")) &&
-                 admin_allows(call, ACCESS_CONSUME, span_of("#"), groups_native_name(call, name))));
+    bool may =
+        kafka_allows(call, NEED_CREATE, stream) &&
+        (call->session->who.rules == NULL ||
+         (kafka_allows(call, NEED_WRITE, stream) &&
+          kafka_allows_in(call, NEED_CONSUME_ALL, span_of("#"), groups_native_name(call, name))));
     if (!may) {
         return SHARE_DEAD_TOPIC ": the user may not send this group's records there";
     }
@@ -322,7 +322,7 @@ void group_settings_mark_share(struct kafka_call *call, struct span name, bool i
     if (share_is_native(entry_of(call, native)) == is_share) {
         return;
     }
-    if (!admin_may(call, ACCESS_MANAGE, span_of("#"), native)) {
+    if (!kafka_may_in(call, NEED_DELETE, span_of("#"), native)) {
         *error = is_share ? *error : KAFKA_GROUP_AUTHORIZATION_FAILED;
     } else {
         uint64_t version = group_settings_read(call, name, &settings);
@@ -336,7 +336,6 @@ size_t group_settings_list(struct kafka_call *call)
     const struct span stream = span_of(KAFKA_GROUP_SETTINGS);
     const struct catalog_group *entry = NULL;
     size_t count = 0;
-    size_t looks = 0;
     for (struct span after = span_of("");
          (entry = catalog_next_group(call->frontd->catalog, call->session->namespace_, stream,
                                      after, stream, span_of(""))) != NULL;
@@ -345,7 +344,7 @@ size_t group_settings_list(struct kafka_call *call)
         LOCAL_BUF(settings);
         kafka_group_name(&name, entry->name, entry->spec);
         if (group_settings_read(call, buf_span(&name), &settings) != 0 && settings.size != 0 &&
-            groups_may_use(call, entry->name, &looks)) {
+            kafka_may_group(call, NEED_SEE_GROUP_SETTINGS, entry->name)) {
             KAFKA_WRITE(&call->out, PUT_BYTES(STRING, buf_span(&name)), PUT(I8, RESOURCE_GROUP),
                         PUT_TAGS());
             count++;

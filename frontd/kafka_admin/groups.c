@@ -10,11 +10,8 @@
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka_admin/group_settings.h"
 #include "frontd/kafka_admin/share.h"
-#include "frontd/session/audit.h"
 #include "frontd/session/pushes.h"
 #include "frontd/session/auth.h"
-
-enum { LOOKS_MAX = 200000 }; /* then a user with rules sees groups only after their first commit */
 
 /* --- coordinators and rights --- */
 
@@ -79,6 +76,16 @@ int groups_check(struct kafka_call *call, struct span group, struct span *ret_na
     return 0;
 }
 
+int groups_check_for(struct kafka_call *call, enum kafka_need need, struct span group,
+                     struct span *ret_native)
+{
+    int error = groups_check(call, group, ret_native);
+    return (error == 0 || error == KAFKA_NOT_COORDINATOR) &&
+                   !kafka_allows_group(call, need, *ret_native)
+               ? KAFKA_GROUP_AUTHORIZATION_FAILED
+               : error;
+}
+
 static bool is_in_doubt(struct kafka_call *call, const struct group_caller *who)
 {
     return who->member.size != 0 && !handover_is_claimed(admin_handover(call), who->group);
@@ -96,7 +103,7 @@ void groups_await(struct kafka_call *call, const struct group_caller *who, kafka
 int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
                         struct span *ret_native)
 {
-    int error = groups_check(call, who->group, ret_native);
+    int error = groups_check_for(call, NEED_CONSUME, who->group, ret_native);
     if ((error == 0 || error == KAFKA_NOT_COORDINATOR) &&
         coordinator_find(admin_coordinator(call), who->group) == NULL &&
         share_exists(call, who->group, *ret_native)) {
@@ -108,58 +115,10 @@ int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
                : error;
 }
 
-/* May the user do this with the group in at least one stream? Counts the streams in *looks. */
-static bool may_somewhere(const struct kafka_call *call, enum access_verb verb, struct span native,
-                          size_t *looks)
-{
-    const struct catalog_stream *stream = NULL;
-    size_t cursor = 0;
-    bool may = admin_may(call, verb, span_of("#"), native);
-    const struct rules *rules = call->session->who.rules;
-    if (may || rules == NULL ||
-        ((call->session->who.verbs | rules_stream_verbs(rules)) & verb) == 0) {
-        return may;
-    }
-    const struct catalog_group **likely =
-        catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
-    for (size_t i = 0; !may && likely[i] != NULL; i++) {
-        may = admin_may(call, verb, likely[i]->stream, native);
-    }
-    mem_free(likely);
-    if (*looks >= LOOKS_MAX) {
-        return may;
-    }
-    while (!may && (stream = catalog_walk_streams(call->frontd->catalog, &cursor)) != NULL) {
-        ++*looks;
-        may = span_equal(stream->namespace_, call->session->namespace_) &&
-              admin_may(call, verb, stream->name, native);
-    }
-    return may;
-}
-
 int groups_check_member(struct kafka_call *call, const struct group_caller *who)
 {
     struct span native;
-    int error =
-        who->group.size != 0 ? groups_check_caller(call, who, &native) : KAFKA_INVALID_GROUP_ID;
-    return error == 0 ? groups_check_right(call, native) : error;
-}
-
-int groups_check_right(struct kafka_call *call, struct span native)
-{
-    size_t looks = 0;
-    if (!may_somewhere(call, ACCESS_CONSUME, native, &looks)) {
-        const struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, span_of("#"), native};
-        audit_denial(call->session, &wish, "the user may consume no stream in this group");
-        return KAFKA_GROUP_AUTHORIZATION_FAILED;
-    }
-    return 0;
-}
-
-bool groups_may_use(const struct kafka_call *call, struct span native, size_t *looks)
-{
-    return may_somewhere(call, ACCESS_CONSUME, native, looks) ||
-           may_somewhere(call, ACCESS_MANAGE, native, looks);
+    return who->group.size != 0 ? groups_check_caller(call, who, &native) : KAFKA_INVALID_GROUP_ID;
 }
 
 int groups_error_of(int error)
@@ -175,22 +134,28 @@ int groups_error_of(int error)
     return error == ERR_DENIED ? KAFKA_GROUP_AUTHORIZATION_FAILED : code;
 }
 
+/* Anybody may find the broker of a group: librdkafka asks even if it only reads partitions. */
 void admin_find_coordinator(struct kafka_call *call)
 {
+    enum { TRANSACTION = 1 };
+    const struct kafka_broker nobody = {.id = -1, .port = -1};
+    int64_t type = 0;
     const struct span nothing = {0};
     struct span key = {0};
     int64_t count = 1;
-    KAFKA_READ(&call->in, GET_BYTES(STRING, &key, .before = 4), SKIP(I8, .since = 1),
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &key, .before = 4), GET(I8, &type, .since = 1),
                GET(ARRAY, &count, .since = 4));
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 1), PUT(ARRAY, count, .since = 4));
     for (int64_t i = 0; i < count && !call->in.is_bad; i++) {
         KAFKA_READ(&call->in, GET_BYTES(STRING, &key, .since = 4));
-        const struct kafka_broker *broker = coordinator_of(call, key);
-        KAFKA_WRITE(&call->out, PUT(I16, 0, .before = 4),
+        bool may = type != TRANSACTION || kafka_allows(call, NEED_SEE_TXN, key);
+        int error = may ? 0 : KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+        const struct kafka_broker *broker = may ? coordinator_of(call, key) : &nobody;
+        KAFKA_WRITE(&call->out, PUT(I16, error, .before = 4),
                     PUT_BYTES(NULLABLE, nothing, .since = 1, .before = 4),
                     PUT_BYTES(STRING, key, .since = 4), PUT(I32, broker->id),
                     PUT_BYTES(STRING, broker->host), PUT(I32, broker->port),
-                    PUT(I16, 0, .since = 4), PUT_BYTES(NULLABLE, nothing, .since = 4),
+                    PUT(I16, error, .since = 4), PUT_BYTES(NULLABLE, nothing, .since = 4),
                     PUT_TAGS(.since = 4));
     }
     kafka_reply(call);
@@ -199,8 +164,13 @@ void admin_find_coordinator(struct kafka_call *call)
 /* --- ListGroups and DescribeGroups --- */
 
 /* In order of stream, so that the partitions of a topic follow each other. */
-static void positions_find(struct kafka_call *call, struct known_group *self, bool needs_one)
+static void positions_find(struct kafka_call *call, struct known_group *self,
+                           const struct known_groups *known)
 {
+    bool needs_one = known->needs_one_position;
+    /* One position only shows that the group exists. */
+    bool sees_all = known->sees_all ||
+                    (needs_one && kafka_may_in(call, NEED_SEE_GROUP, span_of("#"), self->name));
     const struct catalog_group **all =
         catalog_find_groups(call->frontd->catalog, call->session->namespace_, self->name);
     for (size_t i = 0; all[i] != NULL && !(needs_one && self->positions.first != NULL); i++) {
@@ -209,10 +179,9 @@ static void positions_find(struct kafka_call *call, struct known_group *self, bo
             catalog_find_stream(call->frontd->catalog, call->session->namespace_, all[i]->stream);
         int64_t index = kafka_topic_of(stream, &topic);
         if (!pushes_is_in_spec(all[i]->spec) &&
-            (admin_may(call, ACCESS_CONSUME, all[i]->stream, self->name) ||
-             admin_may(call, ACCESS_MANAGE, all[i]->stream, self->name)) &&
-            kafka_find_partition(call, topic, index, &stream) == KAFKA_OK) {
-            (void) partitions_add(call, &self->positions, kafka_keep(call, topic), index);
+            (sees_all || kafka_may_in(call, NEED_SEE_GROUP, all[i]->stream, self->name)) &&
+            kafka_find_any_partition(call, topic, index, &stream) == KAFKA_OK) {
+            partitions_add_stream(call, &self->positions, stream);
         }
     }
     mem_free(all);
@@ -230,11 +199,11 @@ static struct known_group *known_find(struct kafka_call *call, struct known_grou
         group->foreign = kafka_keep(call, name);
         group->past = empty_find(call->frontd, call->session->namespace_, native);
         (void) hash_put(known->by_native, native, group);
-        positions_find(call, group, known->needs_one_position);
+        positions_find(call, group, known);
         group->is_share = members == NULL && share_exists(call, name, native);
         group->is_usable = group->positions.first != NULL ||
                            ((members != NULL || group->past.is_recent || group->is_share) &&
-                            groups_may_use(call, native, &known->looks));
+                            (known->sees_all || kafka_may_group(call, NEED_SEE_GROUP, native)));
     }
     group->members = members;
     return group->is_usable ? group : NULL;
@@ -276,6 +245,7 @@ static struct hash *known_find_all(struct kafka_call *call)
     struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
     const struct catalog_group *stored = NULL;
     const struct catalog_stream *stream = NULL;
+    known.sees_all = kafka_may(call, NEED_LIST_ALL, span_of("#"));
     rosters_take(call, &known);
     WALK_EACH (const struct kafka_group, live, coordinator_walk, admin_coordinator(call)) {
         struct span name = buf_span(&live->name);
@@ -441,13 +411,13 @@ static void describe(struct kafka_call *call, bool is_classic)
         struct span name = {0};
         struct span native;
         KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
-        int error = groups_check(call, name, &native);
+        int error = groups_check_for(call, NEED_SEE_GROUP, name, &native);
         error = call->out.bytes.size > ADMIN_REPLY_BYTES ? KAFKA_INVALID_REQUEST : error;
         const struct known_group *group = error != 0   ? NULL
                                           : is_classic ? known_find(call, &known, name, native)
                                                        : groups_take(call, &known, name, native);
         group = group != NULL && group->is_share ? NULL : group;
-        bool may_delete = error == 0 && admin_may(call, ACCESS_MANAGE, span_of("#"), native);
+        bool manages = error == 0 && kafka_may_in(call, NEED_DELETE, span_of("#"), native);
         if (is_classic) {
             classic_write(call, name, group, error);
         } else {
@@ -455,7 +425,7 @@ static void describe(struct kafka_call *call, bool is_classic)
         }
         /* version 3 always has them: kafka-python fails on OPERATIONS_NOT_ASKED */
         int64_t operations = wants_operations || call->in.version == 3
-                                 ? READ_AND_DESCRIBE | (may_delete ? DELETE_AND_ALTER : 0)
+                                 ? READ_AND_DESCRIBE | (manages ? DELETE_AND_ALTER : 0)
                                  : OPERATIONS_NOT_ASKED;
         KAFKA_WRITE(&call->out, PUT(I32, operations, .since = is_classic ? 3 : 0), PUT_TAGS());
     }
@@ -592,6 +562,17 @@ static bool is_in_unseen_stream(const struct kafka_call *call, struct span nativ
     return is_in;
 }
 
+/* For a user who may delete the group only in some streams. */
+static bool may_delete(const struct kafka_call *call, const struct known_group *group)
+{
+    for (const struct partition *each = group->positions.first; each != NULL; each = each->next) {
+        if (!kafka_allows_in(call, NEED_DELETE, each->stream, group->name)) {
+            return false;
+        }
+    }
+    return group->positions.first != NULL || !is_in_unseen_stream(call, group->name);
+}
+
 void admin_delete_groups(struct kafka_call *call)
 {
     struct deletions *all = call->state = KAFKA_NEW(call, 1, struct deletions);
@@ -602,7 +583,8 @@ void admin_delete_groups(struct kafka_call *call)
         struct deletion *deletion = &all->items[i];
         struct span native;
         KAFKA_READ(&call->in, GET_BYTES(STRING, &deletion->name));
-        deletion->error = groups_check(call, deletion->name, &native);
+        deletion->error = groups_check_for(call, NEED_DELETE, deletion->name, &native);
+        known.sees_all = kafka_may_in(call, NEED_DELETE, span_of("#"), native);
         deletion->group =
             deletion->error == 0 ? groups_take(call, &known, deletion->name, native) : NULL;
         if (deletion->error == 0 && deletion->group == NULL) {
@@ -610,9 +592,7 @@ void admin_delete_groups(struct kafka_call *call)
         } else if (deletion->error == 0 &&
                    (deletion->group->members != NULL || share_has_members(call, deletion->name))) {
             deletion->error = KAFKA_NON_EMPTY_GROUP;
-        } else if (deletion->error == 0 && deletion->group->positions.first == NULL &&
-                   (!may_somewhere(call, ACCESS_MANAGE, native, &known.looks) ||
-                    is_in_unseen_stream(call, native))) {
+        } else if (deletion->error == 0 && !known.sees_all && !may_delete(call, deletion->group)) {
             deletion->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
         }
     }
@@ -682,7 +662,7 @@ void admin_offset_delete(struct kafka_call *call)
     struct span native;
     KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
     (void) partitions_read(call, list, NULL);
-    int error = groups_check(call, name, &native);
+    int error = groups_check_for(call, NEED_DELETE, name, &native);
     struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
     const struct known_group *group = error == 0 ? groups_take(call, &known, name, native) : NULL;
     hash_destroy(&known.by_native);
@@ -692,6 +672,7 @@ void admin_offset_delete(struct kafka_call *call)
     }
     KAFKA_WRITE(&call->out, PUT(I16, error), PUT(I32, 0));
     list->first = error == 0 ? list->first : NULL;
+    partitions_check(call, list, NEED_DELETE, native);
     if (error == 0 && group->members != NULL) {
         refuse_subscribed(group->members, list);
     }

@@ -4,8 +4,6 @@
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka_admin/share.h"
-#include "frontd/session/audit.h"
-#include "frontd/session/auth.h"
 #include "frontd/stream/to_logd.h"
 
 enum {
@@ -159,24 +157,6 @@ bool admin_has_rights(const struct kafka_call *call)
     return call->session->who.verbs != 0 || call->session->who.rules != NULL;
 }
 
-bool admin_may(const struct kafka_call *call, enum access_verb verb, struct span stream,
-               struct span group)
-{
-    const struct rules_wish wish = {verb, RULES_STREAM, stream, group};
-    return auth_may(call->session, &wish);
-}
-
-bool admin_allows(const struct kafka_call *call, enum access_verb verb, struct span stream,
-                  struct span group)
-{
-    const struct rules_wish wish = {verb, RULES_STREAM, stream, group};
-    bool may = auth_may(call->session, &wish);
-    if (!may) {
-        audit_denial(call->session, &wish, "no role or rule allows it");
-    }
-    return may;
-}
-
 /* The fields of Delete have the same numbers as those of Describe. */
 void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream, struct span group,
                      kafka_answer_fn *answer, void *ud)
@@ -185,7 +165,7 @@ void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream,
     VIEW_WRITE(&body, describe,
                WITH(kind, group.size != 0 ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
                WITH(name, stream), .group = group);
-    kafka_ask(call, type, buf_span(&body), answer, ud);
+    kafka_ask_as_server(call, type, buf_span(&body), answer, ud);
 }
 
 static const struct kafka_api APIS[] = {

@@ -1,5 +1,5 @@
-/* members: JoinGroup, SyncGroup, Heartbeat and LeaveGroup, between the wire and the coordinator. A
- * member's ID is its credential: only who may join or describe the group learns it. */
+/* members: JoinGroup, SyncGroup, Heartbeat and LeaveGroup, between the wire and the coordinator.
+ * All need the right to consume in the group. */
 #include "frontd/kafka_admin/private.h"
 
 #include "frontd/kafka_admin/closed.h"
@@ -174,9 +174,7 @@ static struct group_caller caller_read(struct kafka_in *in)
 /* In SyncGroup and Heartbeat, Java does not expect COORDINATOR_LOAD_IN_PROGRESS. */
 static int caller_check(struct kafka_call *call, const struct group_caller *who)
 {
-    struct span native;
-    int error =
-        who->group.size != 0 ? groups_check_caller(call, who, &native) : KAFKA_INVALID_GROUP_ID;
+    int error = groups_check_member(call, who);
     return error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS ? KAFKA_COORDINATOR_NOT_AVAILABLE : error;
 }
 

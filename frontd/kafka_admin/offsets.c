@@ -459,12 +459,13 @@ static void commit_create(struct kafka_call *call, kafka_step_fn *next)
     LOCAL_BUF(line);
     int error = groups_check(call, self->who.group, &native);
     kafka_group_line(&line, self->who.group);
+    partitions_check(call, &self->txn.list, NEED_CONSUME, native);
     for (struct partition *each = self->txn.list.first; each != NULL; each = each->next) {
         each->group = native;
         bool is_new = (error == 0 || error == KAFKA_NOT_COORDINATOR) && each->error == 0 &&
                       !is_in_catalog(call, each);
         self->is_first |= is_new;
-        if (is_new && line.size != 0 && admin_may(call, ACCESS_CONSUME, each->stream, native)) {
+        if (is_new && line.size != 0) {
             LOCAL_BUF(body);
             VIEW_WRITE(&body, ensure, .kind = RAILGUN__KIND__KIND_GROUP, .name = each->stream,
                        .group = native, .version = 1,
@@ -543,8 +544,13 @@ static void txn_commit_stored(struct kafka_call *call)
 static void txn_commit_store(struct kafka_call *call)
 {
     const struct commit *self = call->state;
+    int error = self->txn.change.error;
+    bool is_refused = error == KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED ||
+                      error == KAFKA_GROUP_AUTHORIZATION_FAILED;
     for (struct partition *each = self->txn.list.first; each != NULL; each = each->next) {
-        each->error = self->txn.change.error != 0 ? self->txn.change.error : each->error;
+        if (error != 0 && (is_refused || each->error != KAFKA_TOPIC_AUTHORIZATION_FAILED)) {
+            each->error = error;
+        }
         if (each->error == 0 && names_member(self)) {
             commit_describe(call, each);
         } else if (each->error == 0) {
@@ -560,12 +566,6 @@ static void txn_commit_begin(struct kafka_call *call)
     struct span native = {0};
     int error = groups_check_caller(call, &self->who, &native);
     self->txn.change.error = error != KAFKA_NOT_COORDINATOR ? error : 0;
-    for (struct partition *each = self->txn.list.first; each != NULL; each = each->next) {
-        each->group = native;
-        if (each->error == 0 && !admin_allows(call, ACCESS_CONSUME, each->stream, native)) {
-            each->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
-        }
-    }
     closed_refuse_txn(call, &self->txn.list, KAFKA_GROUP_AUTHORIZATION_FAILED);
     txn_add_positions(call, txn_commit_store);
 }
@@ -700,6 +700,7 @@ static void fetch_reply(struct kafka_call *call)
 static void fetch_ask(struct kafka_call *call, struct fetched_group *group, struct span native,
                       size_t *room)
 {
+    partitions_check(call, &group->list, NEED_SEE_GROUP, native);
     for (struct partition *each = group->list.first; each != NULL; each = each->next) {
         each->epoch = -1;
         if (group->error != 0) {
@@ -708,9 +709,6 @@ static void fetch_ask(struct kafka_call *call, struct fetched_group *group, stru
             each->error = 0;
         } else if (each->error != 0) {
             continue;
-        } else if (!admin_may(call, ACCESS_CONSUME, each->stream, native) &&
-                   !admin_may(call, ACCESS_MANAGE, each->stream, native)) {
-            each->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
         } else if (*room == 0) {
             each->error = group->error = KAFKA_INVALID_REQUEST;
         } else {
@@ -742,7 +740,7 @@ static void fetch_begin(struct kafka_call *call)
         who.group = group->name;
         group->wants_all = !partitions_read(call, &group->list, NULL);
         KAFKA_READ(&call->in, SKIP(TAGS, .since = 8));
-        group->error = groups_check(call, group->name, &native);
+        group->error = groups_check_for(call, NEED_SEE_GROUP, group->name, &native);
         if (group->error == 0 && who.generation >= 0 && call->is_catalog_confirmed) {
             group->error = incremental_check(admin_coordinator(call), &who, span_of(""), 0);
         }

@@ -22,6 +22,29 @@ struct partition *partitions_add(struct kafka_call *call, struct partitions *sel
     return partition;
 }
 
+void partitions_add_stream(struct kafka_call *call, struct partitions *self,
+                           const struct catalog_stream *stream)
+{
+    struct span topic;
+    int64_t index = kafka_topic_of(stream, &topic);
+    struct partition *partition = partitions_add(call, self, kafka_keep(call, topic), index);
+    if (partition->error != 0) {
+        partition->error = 0;
+        partition->stream = kafka_keep(call, stream->name);
+        partition->id = stream->id;
+    }
+}
+
+void partitions_check(const struct kafka_call *call, struct partitions *self, enum kafka_need need,
+                      struct span group)
+{
+    for (struct partition *each = self->first; each != NULL; each = each->next) {
+        if (each->error == 0 && !kafka_allows_in(call, need, each->stream, group)) {
+            each->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+        }
+    }
+}
+
 void partitions_add_all(struct kafka_call *call, struct partitions *self)
 {
     for (const struct catalog_stream *first = kafka_next_topic(call, span_of("")); first != NULL;
@@ -132,7 +155,7 @@ static void purge_begin(struct kafka_call *call, void *ud, const struct gateway_
         LOCAL_BUF(body);
         VIEW_WRITE(&body, purge, WITH(stream, partition->stream), WITH(before, before),
                    WITH(stream_id, info.stream_id));
-        kafka_ask(call, BODY(PURGE), buf_span(&body), purge_done, partition);
+        kafka_ask_as_server(call, BODY(PURGE), buf_span(&body), purge_done, partition);
     }
 }
 
@@ -147,6 +170,7 @@ void admin_delete_records(struct kafka_call *call)
 {
     call->state = KAFKA_NEW(call, 1, struct partitions);
     (void) partitions_read(call, call->state, purge_read);
+    partitions_check(call, call->state, NEED_DELETE, span_of(""));
     describe_all(call, purge_begin, purge_reply);
 }
 
@@ -191,7 +215,7 @@ static void sizes_reply(struct kafka_call *call)
             link = &(*link)->next;
         }
     }
-    bool may = admin_has_rights(call);
+    bool may = kafka_check_cluster(call, NEED_SEE) == 0;
     KAFKA_WRITE(&call->out, PUT(I32, 0),
                 PUT(I16, may ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED, .since = 3),
                 PUT(ARRAY, may));
@@ -216,5 +240,6 @@ void admin_describe_log_dirs(struct kafka_call *call)
             each->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
         }
     }
+    partitions_check(call, list, NEED_SEE, span_of(""));
     describe_all(call, size_done, sizes_reply);
 }

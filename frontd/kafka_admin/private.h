@@ -29,12 +29,8 @@ struct txn_tables *admin_txn_tables(const struct kafka_call *call);
 struct span admin_client_host(const struct kafka_call *call);
 /* False for a client that had to log in and did not. */
 bool admin_has_rights(const struct kafka_call *call);
-bool admin_may(const struct kafka_call *call, enum access_verb verb, struct span stream,
-               struct span group);
-/* Like admin_may, and a refusal is written to the audit log. */
-bool admin_allows(const struct kafka_call *call, enum access_verb verb, struct span stream,
-                  struct span group);
-/* Send a Describe or Delete about a stream, or about its group if `group` is not empty. */
+/* Send a Describe or Delete about a stream, or about its group if `group` is not empty. The
+ * caller has checked the user's rights. */
 void admin_ask_about(struct kafka_call *call, uint32_t type, struct span stream, struct span group,
                      kafka_answer_fn *answer, void *ud);
 
@@ -64,11 +60,17 @@ typedef void partition_write_fn(struct kafka_out *out, const struct partition *p
 /* Sets `error` if the user cannot see such a partition. */
 struct partition *partitions_add(struct kafka_call *call, struct partitions *self,
                                  struct span topic, int64_t index);
+/* Add the partition of this stream, whatever the user may see. */
+void partitions_add_stream(struct kafka_call *call, struct partitions *self,
+                           const struct catalog_stream *stream);
 /* Add all that the user may see. */
 void partitions_add_all(struct kafka_call *call, struct partitions *self);
 /* Read an array of topics with their partitions. `read` takes what follows a partition's index, and
  * may be NULL. Returns false if the array is null. */
 bool partitions_read(struct kafka_call *call, struct partitions *self, partition_read_fn *read);
+/* Give an error to those for which the user lacks this right. `group` may be empty. */
+void partitions_check(const struct kafka_call *call, struct partitions *self, enum kafka_need need,
+                      struct span group);
 /* Write such an array. `write` adds what follows the index, without the tags. */
 void partitions_write(struct kafka_out *out, const struct partitions *self,
                       partition_write_fn *write);
@@ -90,8 +92,8 @@ struct known_group {
  * are freed with the call. */
 struct known_groups {
     struct hash *by_native;
-    size_t looks;            /* at streams, for the user's rights */
     bool needs_one_position; /* and not all */
+    bool sees_all;           /* also the groups and positions that the user has no right to */
 };
 /* Call it after groups_check. Returns NULL if the user may use no such group, or if it was taken
  * before: a short request could name a large group again and again. */
@@ -108,17 +110,16 @@ struct span groups_problem(struct kafka_call *call, struct span name,
 bool groups_is_coordinator(struct kafka_call *call, struct span key);
 /* Can this broker answer about the group? Returns an error, or 0 and the native name. */
 int groups_check(struct kafka_call *call, struct span group, struct span *ret_native);
+/* The same, and the user must have this right for the group. Each request begins with that. */
+int groups_check_for(struct kafka_call *call, enum kafka_need need, struct span group,
+                     struct span *ret_native);
 /* Call `next`, now or later, when this broker can tell whether the caller is a member. */
 void groups_await(struct kafka_call *call, const struct group_caller *who, kafka_step_fn *next);
-/* Like groups_check, for the `next` of groups_await. */
+/* Like groups_check_for with NEED_CONSUME, for the `next` of groups_await. */
 int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
                         struct span *ret_native);
-/* The same, and the user must be allowed to consume some stream in this group. */
+/* The same, and the group must have a name. */
 int groups_check_member(struct kafka_call *call, const struct group_caller *who);
-/* Only the check of that right. */
-int groups_check_right(struct kafka_call *call, struct span native);
-/* May the user consume or manage the group in some stream? Counts the streams in *looks. */
-bool groups_may_use(const struct kafka_call *call, struct span native, size_t *looks);
 /* It is freed with the call. */
 struct span groups_native_name(struct kafka_call *call, struct span group);
 /* Like kafka_error_of, with the codes that clients expect from a coordinator. */
@@ -141,8 +142,6 @@ struct txn_request {
 
 /* The table of the client's namespace, or NULL. */
 const struct catalog_stream *txn_find_table(const struct kafka_call *call);
-/* Returns an error unless the user has one of these verbs for some streams. */
-int txn_check_rights(const struct kafka_call *call, uint32_t verbs);
 /* Add the partitions of a TxnOffsetCommit to the row, unless change.error is set. */
 void txn_add_positions(struct kafka_call *call, kafka_step_fn *next);
 /* The IDs of the streams to which the row's transaction may write records. */

@@ -146,7 +146,7 @@ static void part_resolve(struct share_request *self, struct share_part *part)
 {
     const struct catalog_stream *stream = NULL;
     part->error = find_stream(self->call, uuid_span(&part->topic), part->index, &stream);
-    if (part->error == 0 && !admin_allows(self->call, ACCESS_CONSUME, stream->name, self->group)) {
+    if (part->error == 0 && !kafka_allows_in(self->call, NEED_CONSUME, stream->name, self->group)) {
         part->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }
     if (part->error == 0 && part->consumer != NULL) {
@@ -487,7 +487,9 @@ static int session_enter(struct share_request *self, bool has_acks)
         !pb_is_text(self->member)) {
         return KAFKA_INVALID_REQUEST;
     }
-    if (!admin_has_rights(self->call)) {
+    /* Later requests of a session are checked for each partition. */
+    if ((session->epoch == 0 || self->epoch == EPOCH_OPENS) &&
+        !kafka_allows_group(self->call, NEED_CONSUME, self->group)) {
         return KAFKA_GROUP_AUTHORIZATION_FAILED;
     }
     if (!share_has_level(self->call)) {

@@ -315,9 +315,8 @@ void share_heartbeat(struct kafka_call *call)
         (who->generation == JOINS && count <= 0)) {
         self->error = KAFKA_INVALID_REQUEST;
     } else {
-        self->error = groups_check(call, who->group, &self->native);
+        self->error = groups_check_for(call, NEED_CONSUME, who->group, &self->native);
     }
-    self->error = self->error == 0 ? groups_check_right(call, self->native) : self->error;
     if (self->error == 0) {
         share_check_type(call, who->group, self->native, &self->error);
     }
@@ -375,7 +374,7 @@ static void describe(struct kafka_call *call)
         struct span native;
         size_t begin = call->out.bytes.size;
         KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
-        int error = groups_check(call, name, &native);
+        int error = groups_check_for(call, NEED_SEE_GROUP, name, &native);
         const struct known_group *group =
             error == 0 ? groups_take(call, &known, name, native) : NULL;
         error =
@@ -383,7 +382,7 @@ static void describe(struct kafka_call *call)
         for (int late = 0; (late = group_write(call, name, error)) != 0; error = late) {
             call->out.bytes.size = begin;
         }
-        bool manages = error == 0 && admin_may(call, ACCESS_MANAGE, span_of("#"), native);
+        bool manages = error == 0 && kafka_may_in(call, NEED_DELETE, span_of("#"), native);
         int64_t operations = READ_AND_DESCRIBE | (manages ? DELETE_AND_CONFIGURE : 0);
         KAFKA_WRITE(&call->out,
                     PUT(I32, wants_operations && error == 0 ? operations : OPERATIONS_NOT_ASKED),

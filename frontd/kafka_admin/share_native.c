@@ -277,7 +277,7 @@ static void adopt(struct kafka_call *call, struct share_native *self,
 {
     struct group_spec_view spec = group_spec_view(group->spec);
     if (dlq_spec_view(spec.dlq).stream.size == 0 &&
-        !admin_allows(call, ACCESS_MANAGE, group->stream, self->group)) {
+        !kafka_allows_in(call, NEED_CONFIGURE_GROUP, group->stream, self->group)) {
         fail(call, self, ERR_DENIED,
              span_of("as a share group, this group would discard messages: give it dead letters"));
     } else {

@@ -120,10 +120,6 @@ static void describe_ask(struct kafka_call *call, const struct offsets *self)
     for (struct partition *each = self->list.first; each != NULL; each = each->next) {
         if (each->error == KAFKA_UNKNOWN_TOPIC_OR_PARTITION) {
             each->error = 0;
-        } else if (each->error == 0 &&
-                   !admin_may(call, ACCESS_CONSUME, each->stream, self->native) &&
-                   !admin_may(call, ACCESS_MANAGE, each->stream, self->native)) {
-            each->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
         } else if (has_offset(call, each, self->native)) {
             admin_ask_about(call, BODY(DESCRIBE), each->stream, self->native, on_described, each);
         }
@@ -144,12 +140,13 @@ static void describe(struct kafka_call *call)
         KAFKA_READ(&call->in, GET_BYTES(STRING, &self->name));
         bool wants_all = !partitions_read(call, &self->list, NULL);
         KAFKA_READ(&call->in, SKIP(TAGS));
-        self->error = groups_check(call, self->name, &self->native);
+        self->error = groups_check_for(call, NEED_SEE_GROUP, self->name, &self->native);
         if (self->error == 0 && wants_all) {
             const struct known_group *found = groups_take(call, &known, self->name, self->native);
             self->list = found != NULL && found->is_share ? found->positions : self->list;
         }
         if (self->error == 0) {
+            partitions_check(call, &self->list, NEED_SEE_GROUP, self->native);
             describe_ask(call, self);
         }
     }
@@ -175,14 +172,13 @@ static void on_looked(struct kafka_call *call, void *ud, const struct gateway_an
     }
 }
 
-static void change_check(struct kafka_call *call, struct offsets *self)
+static void change_check(struct kafka_call *call, struct offsets *self, enum kafka_need need)
 {
-    self->error = groups_check(call, self->name, &self->native);
+    self->error = groups_check_for(call, need, self->name, &self->native);
+    partitions_check(call, &self->list, need, self->native);
     for (struct partition *each = self->list.first; each != NULL && self->error == 0;
          each = each->next) {
-        if (each->error == 0 && !admin_allows(call, ACCESS_MANAGE, each->stream, self->native)) {
-            self->error = KAFKA_GROUP_AUTHORIZATION_FAILED;
-        } else if (has_offset(call, each, self->native)) {
+        if (has_offset(call, each, self->native)) {
             admin_ask_about(call, BODY(DESCRIBE), each->stream, self->native, on_looked, each);
         }
     }
@@ -229,7 +225,7 @@ static void alter_seek(struct kafka_call *call)
                        .on_gap = RAILGUN__CONSUME__ON_GAP__GAP_FIRST,
                        WITH_MESSAGE(to, start, .at = RAILGUN__START__AT__AT_OFFSET,
                                     .offset = (uint64_t) each->number + 1, .allow_future = true));
-            kafka_ask(call, BODY(GROUP_CONTROL), buf_span(&body), on_done, each);
+            kafka_ask_as_server(call, BODY(GROUP_CONTROL), buf_span(&body), on_done, each);
         }
     }
     if (deletes) {
@@ -271,7 +267,7 @@ static void alter(struct kafka_call *call)
     struct offsets *self = call->state = KAFKA_NEW(call, 1, struct offsets);
     KAFKA_READ(&call->in, GET_BYTES(STRING, &self->name));
     (void) partitions_read(call, &self->list, alter_read); /* null is taken as empty */
-    change_check(call, self);
+    change_check(call, self, NEED_SEEK);
     if (self->error == 0) {
         share_check_type(call, self->name, self->native, &self->error);
     }
@@ -348,7 +344,7 @@ static void delete_begin(struct kafka_call *call)
         KAFKA_READ(&call->in, GET_BYTES(STRING, &topic), SKIP(TAGS));
         delete_add(call, self, topic);
     }
-    change_check(call, self);
+    change_check(call, self, NEED_DELETE);
     if (self->error == 0 && !share_exists(call, self->name, self->native)) {
         self->error = KAFKA_GROUP_ID_NOT_FOUND;
     }

@@ -14,7 +14,6 @@
 #include "common/run/log.h"
 
 #include "frontd/kafka_admin/closed.h"
-#include "frontd/session/audit.h"
 #include "frontd/stream/to_logd.h"
 
 enum {
@@ -29,17 +28,6 @@ const struct catalog_stream *txn_find_table(const struct kafka_call *call)
 {
     return catalog_find_stream(call->frontd->catalog, call->session->namespace_,
                                span_of(KAFKA_TXN_TABLE));
-}
-
-int txn_check_rights(const struct kafka_call *call, uint32_t verbs)
-{
-    const struct identity *who = &call->session->who;
-    const struct rules_wish wish = {ACCESS_PUB, RULES_STREAM, span_of("#"), {0}};
-    if (((who->verbs | rules_stream_verbs(who->rules)) & verbs) != 0) {
-        return 0;
-    }
-    audit_denial(call->session, &wish, "only writers may use Kafka's transactions");
-    return KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 }
 
 static void table_ensured(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
@@ -85,7 +73,6 @@ static void ensure_table(struct kafka_call *call, bool is_on_disk)
 static void txn_begin(struct kafka_call *call, txn_decide_fn *decide, kafka_step_fn *next)
 {
     struct txn_change *change = call->state;
-    int refusal = txn_check_rights(call, ACCESS_PUB);
     bool is_on_disk = catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
     LOCAL_BUF(key);
     change->key = kafka_keep(call, kafka_txn_key(change->id, &key));
@@ -93,8 +80,10 @@ static void txn_begin(struct kafka_call *call, txn_decide_fn *decide, kafka_step
     change->next = next;
     if (call->in.is_bad || change->id.size == 0 || (key.size != 0 && !is_on_disk)) {
         change->error = KAFKA_INVALID_REQUEST;
-    } else if (refusal != 0 || to_logd_is_cut_off(call->frontd->logd)) {
-        change->error = refusal != 0 ? refusal : KAFKA_NOT_COORDINATOR;
+    } else if (!kafka_allows(call, NEED_TRANSACT, change->id)) {
+        change->error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+    } else if (to_logd_is_cut_off(call->frontd->logd)) {
+        change->error = KAFKA_NOT_COORDINATOR;
     } else if (change->error == 0) {
         ensure_table(call, is_on_disk);
     }
@@ -187,7 +176,7 @@ void admin_init_producer_id(struct kafka_call *call)
         return;
     }
     if (self->change.id.size == 0) { /* it is only idempotent; release 0.3.0 also takes "" */
-        self->change.error = admin_has_rights(call) ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+        self->change.error = kafka_check_cluster(call, NEED_PRODUCER_ID);
         self->change.row.producer = entropy_u64();
         init_reply(call);
         return;
@@ -311,7 +300,9 @@ static void add_open(struct kafka_call *call)
     const struct txn_request *self = call->state;
     struct transaction_view transaction = txn_for_stream(&self->change);
     for (struct partition *each = self->list.first; each != NULL; each = each->next) {
-        each->error = each->error != 0 ? each->error : self->change.error;
+        if (each->error == 0 || self->change.error == KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED) {
+            each->error = self->change.error;
+        }
         if (each->error == 0) {
             LOCAL_BUF(body);
             VIEW_WRITE(&body, transact, .stream = each->stream, .stream_id = uuid_span(&each->id),
@@ -328,19 +319,19 @@ void admin_add_partitions(struct kafka_call *call)
 {
     struct txn_request *self = txn_read(call);
     (void) partitions_read(call, &self->list, NULL); /* null is like empty */
-    for (struct partition *each = self->list.first; each != NULL; each = each->next) {
-        if (each->error == 0 && !admin_allows(call, ACCESS_PUB, each->stream, span_of(""))) {
-            each->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
-        }
-    }
+    partitions_check(call, &self->list, NEED_WRITE, span_of(""));
     closed_refuse_txn(call, &self->list, KAFKA_TOPIC_AUTHORIZATION_FAILED);
     txn_begin(call, add_decide, add_open);
 }
 
 void admin_add_offsets(struct kafka_call *call)
 {
-    (void) txn_read(call); /* it is call->state */
-    KAFKA_READ(&call->in, SKIP(STRING));
+    struct txn_request *self = txn_read(call);
+    struct span group = {0};
+    KAFKA_READ(&call->in, GET_BYTES(STRING, &group));
+    if (!kafka_allows_group(call, NEED_CONSUME, groups_native_name(call, group))) {
+        self->change.error = KAFKA_GROUP_AUTHORIZATION_FAILED;
+    }
     txn_begin(call, add_decide, txn_reply);
 }
 

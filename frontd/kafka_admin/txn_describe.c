@@ -21,6 +21,7 @@ struct query {
     int error;
     int64_t count;
     struct span id; /* that is being described */
+    bool is_allowed;
     /* ListTransactions */
     uint32_t states;          /* a bit for each of STATES */
     struct hash64 *producers; /* empty: all */
@@ -81,7 +82,6 @@ static bool query_read(struct kafka_call *call, kafka_answer_fn *answer)
 static struct query *query_new(struct kafka_call *call)
 {
     struct query *self = call->state = KAFKA_NEW(call, 1, struct query);
-    self->error = txn_check_rights(call, ACCESS_PUB | ACCESS_MANAGE);
     KAFKA_READ(&call->in, GET(ARRAY, &self->count));
     KAFKA_WRITE(&call->out, PUT(I32, 0));
     return self;
@@ -135,6 +135,7 @@ static void describe_row(struct kafka_call *call, void *ud, const struct gateway
     self->error = answer->error != 0 ? KAFKA_COORDINATOR_LOAD_IN_PROGRESS : self->error;
     int missing = self->id.size != 0 ? KAFKA_TRANSACTIONAL_ID_NOT_FOUND : KAFKA_INVALID_REQUEST;
     int error = self->error == 0 && row.producer == 0 ? missing : self->error;
+    error = self->is_allowed ? error : KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     KAFKA_WRITE(&call->out, PUT(I16, error), PUT_BYTES(STRING, self->id),
                 PUT_BYTES(STRING, span_of(error == 0 ? STATES[state_of(&row)] : "")),
                 PUT(I32, (int64_t) row.timeout_ms), PUT(I64, start_ms_of(&row)),
@@ -151,7 +152,8 @@ static void describe_next(struct kafka_call *call)
         return;
     }
     KAFKA_READ(&call->in, GET_BYTES(STRING, &self->id));
-    if (self->id.size == 0 || !query_read(call, describe_row)) {
+    self->is_allowed = kafka_allows(call, NEED_SEE_TXN, self->id);
+    if (!self->is_allowed || self->id.size == 0 || !query_read(call, describe_row)) {
         describe_row(call, self, &(struct gateway_answer){0});
     }
     kafka_then(call, describe_next);
@@ -192,7 +194,8 @@ static void list_page(struct kafka_call *call, void *ud, const struct gateway_an
     self->work = 0;
     for (struct batch_record record; batch_next(&batch, &record) == 1;) {
         struct kafka_txn_view row = row_of(call, record.key, answer, record.payload);
-        if (list_wants(self, &row) && groups_is_coordinator(call, row.id) &&
+        if (kafka_may(call, NEED_SEE_TXN, row.id) && list_wants(self, &row) &&
+            groups_is_coordinator(call, row.id) &&
             hash64_put(self->listed, row.producer, self) == NULL) {
             KAFKA_WRITE(&call->out, PUT_BYTES(STRING, row.id),
                         PUT(I64, (int64_t) (row.producer & INT64_MAX)),
@@ -252,6 +255,7 @@ void admin_list_transactions(struct kafka_call *call)
     int64_t unknown = 0;
     self->states = self->count > 0 ? 0 : UINT32_MAX;
     self->duration_ms = -1;
+    self->error = admin_has_rights(call) ? 0 : KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     self->error_at = call->out.bytes.size;
     KAFKA_WRITE(&call->out, PUT(I16, 0));
     size_t begin = kafka_begin_array(&call->out);

@@ -3,6 +3,8 @@
  * transactions of other jobs. Must never abort only a part of a transaction. */
 #include "frontd/kafka_admin/private.h"
 
+#include "frontd/session/auth.h"
+
 enum { PRODUCERS_BYTES_MAX = 256 << 20 }; /* of one reply */
 
 /* Both requests work on one partition after the other. */
@@ -101,6 +103,7 @@ static void describe_begin(struct kafka_call *call)
     self->producers.is_flexible = true;
     call->on_end = describe_end;
     (void) partitions_read(call, &self->request.list, NULL); /* null is like empty */
+    partitions_check(call, &self->request.list, NEED_SEE_PRODUCERS, span_of(""));
     describe_next(call);
 }
 
@@ -148,15 +151,28 @@ static void abort_in_stream(struct kafka_call *call)
         VIEW_WRITE(&body, transact, .stream = self->at->stream,
                    .stream_id = uuid_span(&self->at->id), .op = RAILGUN__TRANSACT__OP__ABORT,
                    .transaction = self->open.encoded);
-        kafka_ask(call, BODY(TRANSACT), buf_span(&body), visit_note, self);
+        kafka_ask_as_server(call, BODY(TRANSACT), buf_span(&body), visit_note, self);
     }
     kafka_then(call, abort_next);
+}
+
+/* An abort fences the producer. Managing the stream is enough only if nothing protects its ID. */
+static bool may_fence(const struct kafka_call *call, struct span id)
+{
+    const struct rules_wish wish = {.verb = ACCESS_PUB, .kind = RULES_TXN, .name = id};
+    bool is_open = !auth_is_reserved(call->session, RULES_TXN, id) &&
+                   rules_denial(call->session->who.rules, &wish) == NULL;
+    return is_open || kafka_may(call, NEED_ALTER_ALL, span_of("#")) ||
+           kafka_allows(call, NEED_TRANSACT, id);
 }
 
 static void abort_in_row(struct kafka_call *call)
 {
     struct visit *self = call->state;
     const struct catalog_stream *table = txn_find_table(call);
+    if (self->open.producer != 0 && !may_fence(call, self->open.id)) {
+        self->at->error = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+    }
     if (self->at->error != 0 || self->open.producer == 0) {
         abort_next(call);
         return;
@@ -196,14 +212,15 @@ void admin_write_txn_markers(struct kafka_call *call)
 {
     struct visit *self = call->state = KAFKA_NEW(call, 1, struct visit);
     struct txn_request *request = &self->request;
+    bool may_all = kafka_may(call, NEED_ALTER_ALL, span_of("#"));
     int64_t markers = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &markers), GET(I64, &request->producer),
                GET(I16, &request->epoch), GET(I8, &request->commits));
     call->in.is_bad |= markers != 1;
     (void) partitions_read(call, &request->list, NULL); /* null is like empty */
     for (struct partition *each = request->list.first; each != NULL; each = each->next) {
-        if (each->error == 0 && (request->commits != 0 ||
-                                 !admin_allows(call, ACCESS_MANAGE, each->stream, span_of("")))) {
+        if (each->error == 0 &&
+            (request->commits != 0 || !(may_all || kafka_allows(call, NEED_ABORT, each->stream)))) {
             each->error = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
         }
     }

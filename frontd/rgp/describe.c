@@ -264,7 +264,9 @@ int handle_describe(struct session *self, const struct frame_view *view,
         return 0; /* answered */
     }
     if (kind == RAILGUN__KIND__KIND_STREAM || kind == RAILGUN__KIND__KIND_GROUP) {
-        return auth_allows_look(self, view, name) ? describe_ask(self, view, describe) : 0;
+        bool is_own = session_is_marked(self, view->corr, SESSION_CORR_OWN);
+        return is_own || auth_allows_look(self, view, name) ? describe_ask(self, view, describe)
+                                                            : 0;
     }
     bool is_cluster = kind == RAILGUN__KIND__KIND_CLUSTER;
     if (kind == RAILGUN__KIND__KIND_NODE || is_cluster) {

@@ -3,6 +3,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/key_filter.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -48,6 +49,9 @@ static const char *publish_problem(const struct session *self, const struct publ
         (publish->producer == 0 || number == 0 || number == publish->after ||
          (number | publish->after | publish->oldest) > UINT32_MAX || !publish->atomic)) {
         return "after: needs an atomic publish with a producer and another number, below 2^32";
+    }
+    if (publish->transaction_id.size > KEY_READ_SIZE_MAX) {
+        return "transaction_id is too long";
     }
     if (publish->transactional && !publish->has_after) {
         return "transactional: needs `after`";

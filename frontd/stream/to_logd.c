@@ -271,7 +271,8 @@ void to_logd_publish(struct to_logd *self, struct request *request,
         pb_append_varint(meta, LOG_PUBLISH__LARGE, 1);
     }
     VIEW_WRITE(meta, log_publish, WITH(revision, catalog_revision(self->frontd->catalog)),
-               WITH(stream_id, uuid_span(&stream->id)), .transactional = publish->transactional);
+               WITH(stream_id, uuid_span(&stream->id)), .transactional = publish->transactional,
+               .transaction_id = publish->transaction_id);
     bool is_led = has_leader(self, stream);
     if (!is_led && publish->number != 0) {
         /* A stream with one replica has no use for this yet. But it may have more replicas when the

@@ -408,7 +408,8 @@ int publish_admit(struct append *self, struct publish *publish, const struct scr
         refusal->detail = "replaces and ttl_ms need a stream with the setting `table`";
         return ERR_BAD_REQUEST;
     }
-    int error = producer_txns_admit(stream, &publish->origin, publish->is_transactional);
+    int error = producer_txns_admit(stream, &publish->origin, publish->is_transactional,
+                                    buf_span(&publish->transaction_id));
     if (error != 0) {
         refusal->detail = "the batch does not belong to the producer's open transaction";
         return error;

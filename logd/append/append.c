@@ -72,6 +72,7 @@ void publish_free(struct append *self, struct publish *publish)
     list_remove(&publish->link);
     slice_release(&publish->batch);
     buf_release(&publish->expect_bytes);
+    buf_release(&publish->transaction_id);
     MEM_FREE(publish->newest);
     buf_release(&publish->picked);
     buf_release(&publish->exceptions);
@@ -601,6 +602,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->atomic = meta.ask.atomic;
     publish->is_large = meta.ask.large;
     publish->is_transactional = meta.ask.transactional;
+    buf_append(&publish->transaction_id, meta.ask.transaction_id);
     publish->origin = meta.origin;
     publish->chained = meta.chained;
     publish->fence_version = stream->fence_version;

@@ -51,6 +51,7 @@ struct publish {
     uint32_t with_id;
     bool atomic;
     bool is_transactional;
+    struct buf transaction_id;
     bool is_urgent;
     bool deletes;         /* as in LogPublish */
     bool is_needed;       /* publishers wait for the space that it frees */

@@ -54,7 +54,7 @@ uint64_t producer_txns_highest_rank(const struct stream *stream, uint64_t group_
 }
 
 int producer_txns_admit(const struct stream *stream, const struct origin *origin,
-                        bool is_transactional)
+                        bool is_transactional, struct span id)
 {
     const struct transact_request *request =
         stream->txns.request_count != 0 ? hash64_get(stream->txns.current, origin->producer) : NULL;
@@ -64,7 +64,11 @@ int producer_txns_admit(const struct stream *stream, const struct origin *origin
     const struct producer_txn *open = producer_txns_find(stream, origin->producer);
     uint64_t epoch = origin->number >> HOT_EPOCH_SHIFT;
     if (!is_transactional) {
-        return open != NULL ? ERR_STALE_DELIVERY : 0;
+        bool has_id = open != NULL || origins_txn(stream->origins, origin->producer).ended != 0;
+        return has_id ? ERR_STALE_DELIVERY : 0;
+    }
+    if (open != NULL && id.size != 0 && !span_equal(id, open->is.id)) {
+        return ERR_STALE_DELIVERY;
     }
     if (epoch < origins_txn(stream->origins, origin->producer).epoch) {
         return ERR_FENCED;

@@ -57,9 +57,10 @@ bool producer_txns_has_position(const struct stream *stream, uint64_t group_id);
 /* Among these positions; 0: none has a rank. */
 uint64_t producer_txns_highest_rank(const struct stream *stream, uint64_t group_id);
 /* May the batch be proposed? Returns 0, ERR_FENCED, ERR_STALE_DELIVERY, or ERR_AGAIN if that
- * depends on an entry in flight. */
+ * depends on an entry in flight. `id` is the transactional ID for which the gateway has checked the
+ * rights, or empty. Others can learn a producer's number, so that alone must not be enough. */
 int producer_txns_admit(const struct stream *stream, const struct origin *origin,
-                        bool is_transactional);
+                        bool is_transactional, struct span id);
 /* Append the stable offset and the oldest transactions to a StreamInfo. */
 void producer_txns_append_info(const struct stream *stream, struct buf *info);
 /* Append a TransactOk with a page of the producers above `after`. */

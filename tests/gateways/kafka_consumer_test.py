@@ -223,7 +223,7 @@ def test_a_member_gets_only_what_its_user_may_see(node: Node) -> None:
     assert Member(Client(node), "theirs", "a").beat(topics=["pay"]) == 0
     assert [Member(ruled, "theirs", "a").beat(i, topics=["pay"]) for i in (0, 1, -1)] == [30] * 3
     assert Member(ruled, "theirs", "unknown").beat(1) == 30
-    assert describe(ruled, "theirs") == describe(gamer, "theirs") == 69
+    assert (describe(ruled, "theirs"), describe(gamer, "theirs")) == (30, 69)
     assert Member(ruled, "mine", "a").beat(topics=["payroll"]) == 29
     for client, topic in (ruled, b"pay"), (gamer, b"payout"):
         assert Member(client, "mine", "a").beat(pattern="pay.*") == 0

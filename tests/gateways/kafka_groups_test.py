@@ -192,7 +192,8 @@ def test_rights_and_namespaces_apply(node: Node) -> None:
         refused(topic_denied, lambda: other.create_topics([admin.NewTopic("new", 2, 1)]))
     with administrator(node, ruled) as limited, administrator(node) as owner:
         assert ("theirs", "") not in limited.list_consumer_groups()
-        assert offsets(limited, "theirs") == {} and offsets(owner, "theirs") == {"pay": (2, "note")}
+        refused(denied, lambda: offsets(limited, "theirs"))
+        assert offsets(owner, "theirs") == {"pay": (2, "note")}
 
 
 if __name__ == "__main__":

@@ -335,7 +335,7 @@ def test_a_consumer_may_only_consume(node: Node) -> None:
     assert worker.fetch() == [] and worker.errors == [29]
     worker.client = Client(node).log_in(node.adminctl("user", "add", "sender", "--role", "write"))
     worker.session, worker.group = 0, "rights"
-    assert worker.beat("rights") == 30 and worker.fetch() == [] and worker.errors == [29]
+    assert worker.beat("rights") == 30 and worker.fetch() == [] and worker.errors == [30]
 
 
 def test_a_restored_stream_keeps_its_share_group(node: Node) -> None:

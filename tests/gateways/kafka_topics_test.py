@@ -256,7 +256,8 @@ def test_one_request_searches_a_limited_number_of_streams_for_rights(node: Node)
         return int(client.send(admin.DescribeConfigsRequest[0](asked)).receive().resources[-1][0])
 
     Client(node).send(admin.CreateTopicsRequest[0]([("wide", 50, 1, [], [])], 60000)).receive()
-    user = node.adminctl("user", "add", "narrow", "--rule", "allow consume stream:wide@mine")
+    rules = "allow consume stream:wide", "deny consume stream:wide@theirs", "deny consume stream:x"
+    user = node.adminctl("user", "add", "narrow", *(f"--rule={each}" for each in rules))
     client = Client(node).log_in(user)
     assert [error_after(10), error_after(4100)] == [0, 30]
 

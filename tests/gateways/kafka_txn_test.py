@@ -55,7 +55,7 @@ class Producer:
         at = self.sequences.get(topic, 0)
         builder = default_records.DefaultRecordBatchBuilder(2, 0, 1, self.id, self.epoch, at, 9999)
         builder.append(0, 1000, None, value, [])
-        error = self.client.produce(topic, bytes(builder.build()))[0]
+        error = self.client.produce(topic, bytes(builder.build()), txn=self.name)[0]
         self.sequences[topic] = at + (error == 0)
         return error
 

@@ -50,9 +50,11 @@ class Client:
     def receive(self) -> Any:
         return self.sent.pop(0).RESPONSE_TYPE.decode(self.receive_bytes())
 
-    def produce(self, topic: str, records: bytes, acks: int = -1) -> tuple[int, int]:
+    def produce(
+        self, topic: str, records: bytes, acks: int = -1, txn: str | None = None
+    ) -> tuple[int, int]:
         """Return the error and the offset."""
-        self.send(produce.ProduceRequest[7](None, acks, 1000, [(topic, [(0, records)])]))
+        self.send(produce.ProduceRequest[7](txn, acks, 1000, [(topic, [(0, records)])]))
         _, error, offset, *_ = self.receive().topics[0][1][0]
         return error, offset
 

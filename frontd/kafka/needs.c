@@ -1,0 +1,158 @@
+/* needs: see the header. Must never remember a decision: rights change on open connections. */
+#include "frontd/kafka/needs.h"
+
+#include "common/access/acls.h"
+
+#include "frontd/kafka/topics.h"
+#include "frontd/session/audit.h"
+#include "frontd/session/auth.h"
+
+enum {
+    ONLY_ACLS = 1 << 30, /* no role and no rule has this verb */
+    LOOKS_MAX = 200000,  /* then a request finds groups only in streams where they have committed */
+};
+
+struct need {
+    uint32_t verbs; /* one of them is enough; ACCESS_FREE: any right is */
+    enum acl_operation operation;
+    enum rules_kind kind;
+};
+
+static const struct need NEEDS[] = {
+    [NEED_WRITE] = {ACCESS_PUB, ACL_WRITE, RULES_STREAM},
+    [NEED_READ] = {ACCESS_SUB, ACL_READ, RULES_STREAM},
+    [NEED_SEARCH] = {ACCESS_SUB, ACL_DESCRIBE, RULES_STREAM},
+    [NEED_CREATE] = {ACCESS_ENSURE, ACL_CREATE, RULES_STREAM},
+    [NEED_GROW] = {ACCESS_ENSURE, ACL_ALTER, RULES_STREAM},
+    [NEED_CONFIGURE] = {ACCESS_ENSURE, ACL_ALTER_CONFIGS, RULES_STREAM},
+    [NEED_SHORTEN] = {ACCESS_MANAGE, ACL_ALTER_CONFIGS, RULES_STREAM},
+    [NEED_DELETE] = {ACCESS_MANAGE, ACL_DELETE, RULES_STREAM},
+    [NEED_ABORT] = {ACCESS_MANAGE, ACL_ALL, RULES_STREAM},
+    [NEED_SEE] = {ACCESS_FREE, ACL_DESCRIBE, RULES_STREAM},
+    [NEED_SEE_SETTINGS] = {ACCESS_FREE, ACL_DESCRIBE_CONFIGS, RULES_STREAM},
+    [NEED_SEE_PRODUCERS] = {ACCESS_FREE, ACL_READ, RULES_STREAM},
+    [NEED_CONSUME] = {ACCESS_CONSUME, ACL_READ, RULES_STREAM},
+    [NEED_CONSUME_ALL] = {ACCESS_CONSUME, ACL_BY_VERB, RULES_STREAM},
+    [NEED_SEEK] = {ACCESS_MANAGE, ACL_READ, RULES_STREAM},
+    [NEED_CONFIGURE_GROUP] = {ACCESS_MANAGE, ACL_ALTER_CONFIGS, RULES_STREAM},
+    [NEED_SEE_GROUP] = {ACCESS_CONSUME | ACCESS_MANAGE, ACL_DESCRIBE, RULES_STREAM},
+    [NEED_SEE_GROUP_SETTINGS] = {ACCESS_CONSUME | ACCESS_MANAGE, ACL_DESCRIBE_CONFIGS,
+                                 RULES_STREAM},
+    [NEED_ELECT] = {ACCESS_FREE, ACL_ALTER, RULES_STREAM},
+    [NEED_PRODUCER_ID] = {ACCESS_FREE, ACL_IDEMPOTENT_WRITE, RULES_STREAM},
+    [NEED_ALTER_ALL] = {ONLY_ACLS, ACL_ALTER, RULES_STREAM},
+    [NEED_LIST_ALL] = {ONLY_ACLS, ACL_DESCRIBE, RULES_STREAM},
+    [NEED_TRANSACT] = {ACCESS_PUB, ACL_WRITE, RULES_TXN},
+    [NEED_SEE_TXN] = {ACCESS_SUB, ACL_DESCRIBE, RULES_TXN},
+};
+
+/* The wish for the lowest of these verbs. */
+static struct rules_wish wish_of(enum kafka_need need, uint32_t verbs, struct span name,
+                                 struct span group)
+{
+    return (struct rules_wish){.verb = (enum access_verb)(verbs & (~verbs + 1)),
+                               .kind = NEEDS[need].kind,
+                               .name = name,
+                               .group = group};
+}
+
+static bool judge(const struct session *session, const struct rules_wish *wish)
+{
+    if (wish->verb != ACCESS_FREE) {
+        return auth_may(session, wish);
+    }
+    return (session->who.verbs != 0 || session->who.rules != NULL) &&
+           (span_is(wish->name, "#") || auth_sees(session, wish->name));
+}
+
+/* Returns false. */
+static bool refuse(const struct kafka_call *call, enum kafka_need need, struct span name,
+                   struct span group)
+{
+    const struct rules_wish wish = wish_of(need, NEEDS[need].verbs, name, group);
+    audit_denial(call->session, &wish, "no role, rule or ACL allows it");
+    return false;
+}
+
+bool kafka_may_in(const struct kafka_call *call, enum kafka_need need, struct span stream,
+                  struct span group)
+{
+    uint32_t verbs = NEEDS[need].verbs;
+    do {
+        const struct rules_wish wish = wish_of(need, verbs, stream, group);
+        if (judge(call->session, &wish)) {
+            return true;
+        }
+        verbs -= wish.verb;
+    } while (verbs != 0);
+    return false;
+}
+
+bool kafka_allows_in(const struct kafka_call *call, enum kafka_need need, struct span stream,
+                     struct span group)
+{
+    return kafka_may_in(call, need, stream, group) || refuse(call, need, stream, group);
+}
+
+bool kafka_may(const struct kafka_call *call, enum kafka_need need, struct span name)
+{
+    return kafka_may_in(call, need, name, span_of(""));
+}
+
+bool kafka_allows(const struct kafka_call *call, enum kafka_need need, struct span name)
+{
+    return kafka_allows_in(call, need, name, span_of(""));
+}
+
+enum kafka_error kafka_check_cluster(const struct kafka_call *call, enum kafka_need need)
+{
+    return kafka_allows(call, need, span_of("#")) ? KAFKA_OK : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+}
+
+/* --- groups --- */
+
+static bool may_in_a_stream(struct kafka_call *call, enum kafka_need need, struct span group)
+{
+    const struct catalog *catalog = call->frontd->catalog;
+    const struct catalog_group **likely =
+        catalog_find_groups(catalog, call->session->namespace_, group);
+    const struct catalog_stream *stream = NULL;
+    bool may = false;
+    for (size_t i = 0; !may && likely[i] != NULL; i++) {
+        may = !kafka_is_reserved(likely[i]->stream) &&
+              kafka_may_in(call, need, likely[i]->stream, group);
+    }
+    mem_free(likely);
+    if (call->looks >= LOOKS_MAX) {
+        return may;
+    }
+    for (size_t at = 0; !may && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
+        call->looks++;
+        may = span_equal(stream->namespace_, call->session->namespace_) &&
+              !kafka_is_reserved(stream->name) && kafka_may_in(call, need, stream->name, group);
+    }
+    return may;
+}
+
+/* The stream need not exist, since a consumer may start before its topic. But if something denies
+ * the group anywhere, only a stream can show that a right is left. */
+bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span group)
+{
+    const struct identity *who = &call->session->who;
+    if (kafka_may_in(call, need, span_of("#"), group)) {
+        return true;
+    }
+    uint32_t given = (who->verbs | rules_group_verbs(who->rules, group)) & NEEDS[need].verbs;
+    for (uint32_t verbs = given; verbs != 0; verbs &= verbs - 1) {
+        const struct rules_wish wish = wish_of(need, verbs, span_of("#"), group);
+        if (rules_allow(who->rules, wish.verb, &wish, NULL)) { /* only a deny refuses this */
+            return true;
+        }
+    }
+    return given != 0 && may_in_a_stream(call, need, group);
+}
+
+bool kafka_allows_group(struct kafka_call *call, enum kafka_need need, struct span group)
+{
+    return kafka_may_group(call, need, group) || refuse(call, need, span_of("#"), group);
+}
