@@ -58,6 +58,7 @@
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
+#include "frontd/session/inboxes.h"
 #include "frontd/session/quotas.h"
 #include "frontd/session/removal.h"
 #include "frontd/session/session.h"
@@ -160,7 +161,10 @@ static void frontd_catalog_changed(struct frontd *self)
                  : NULL);
     auth_catalog_changed(self->auth);
     passwords_catalog_changed(self->passwords);
-    attach_check_pushes(self);
+    if (channels_users_have_changed(self->channels)) {
+        attach_check_pushes(self);
+        rights_check_reservations(self);
+    }
     quotas_catalog_changed(self->quotas);
     stored_catalog_changed(self->stored);
     exchanges_catalog_changed(self->exchanges);
@@ -404,6 +408,7 @@ static void frontd_build(struct frontd *self)
     self->auth = auth_new(self);
     self->passwords = passwords_new(self);
     self->rights_changed = rights_changed;
+    self->inboxes = inboxes_new(self);
     self->away = away_new(self);
     self->removal = removal_new(self);
     self->shares = shares_new(self);

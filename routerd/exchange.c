@@ -77,6 +77,11 @@ bool subscription_next(const struct subscription *self, uint32_t *at, struct spa
     return true;
 }
 
+struct span subscription_exclusions(const struct subscription *self)
+{
+    return span_make(self->matchers + self->matcher_size, self->exclusion_size);
+}
+
 struct group *subscription_group(const struct subscription *self)
 {
     return self->home->is_group ? (struct group *) (void *) self->home : NULL;
@@ -120,7 +125,7 @@ int exchange_subscribe(struct exchanges *self, struct exchange *exchange,
         (spec->exchange_max != 0 && exchange->subscriptions >= spec->exchange_max)) {
         return ERR_QUOTA;
     }
-    uint8_t *matchers = (uint8_t *) mem_try_new(spec->matchers.size);
+    uint8_t *matchers = (uint8_t *) mem_try_new(spec->matchers.size + spec->exclusions.size);
     if (has_group && matchers != NULL) {
         group = group_get(self, exchange, spec->group, spec->is_sticky);
     }
@@ -136,6 +141,8 @@ int exchange_subscribe(struct exchanges *self, struct exchange *exchange,
         return ERR_NO_MEMORY;
     }
     memcpy(matchers, spec->matchers.data, spec->matchers.size);
+    span_copy(matchers + spec->matchers.size, spec->exclusions);
+    subscription->exclusion_size = (uint16_t) spec->exclusions.size;
     subscription->matchers = matchers;
     subscription->matcher_size = (uint16_t) spec->matchers.size;
     subscription->home = group != NULL ? &group->home : &exchange->home;
@@ -172,7 +179,8 @@ bool exchange_is_same(const struct exchange *self, const struct subscription *su
                       const struct subscription_spec *spec)
 {
     struct span matchers = span_make(subscription->matchers, subscription->matcher_size);
-    if (subscription->home->exchange != self || !span_equal(matchers, spec->matchers)) {
+    if (subscription->home->exchange != self || !span_equal(matchers, spec->matchers) ||
+        !span_equal(subscription_exclusions(subscription), spec->exclusions)) {
         return false;
     }
     const struct group *group = subscription_group(subscription);

@@ -47,6 +47,7 @@ struct exchange {
 
 /* Iterate over the matchers of a subscription: start with *at = 0; returns false at the end. */
 bool subscription_next(const struct subscription *self, uint32_t *at, struct span *ret_matcher);
+struct span subscription_exclusions(const struct subscription *self);
 /* Returns the subscription's group, or NULL. */
 struct group *subscription_group(const struct subscription *self);
 
@@ -76,7 +77,8 @@ struct subscription_spec {
     uint32_t generation;
     /* in the form of subscription.matchers: valid, at least one, at most MATCHERS_SIZE_MAX bytes */
     struct span matchers;
-    struct span group; /* empty: none; at most 255 bytes */
+    struct span exclusions; /* have passed exclusions_are_sound */
+    struct span group;      /* empty: none; at most 255 bytes */
     bool is_sticky;
     uint64_t exchange_max; /* limit of this exchange, in addition to `limits`; 0: none */
 };

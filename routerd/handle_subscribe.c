@@ -2,6 +2,7 @@
  * subscription again in a new session changes nothing. A refusal is sent at once, so it arrives
  * before the confirmation of the same serial. */
 
+#include "common/base/exclusions.h"
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
 #include "common/wire/route.h"
@@ -37,11 +38,13 @@ static int one_read(const struct route_subscription_view *asked, struct buf *set
     ret_one->spec = (struct subscription_spec){
         .id = asked->id,
         .matchers = buf_span(set),
+        .exclusions = asked->exclusions,
         .group = asked->group,
         .is_sticky = asked->sticky_by_key,
         .exchange_max = asked->exchange_max,
     };
-    return set->size != 0 && asked->group.size <= NAME_BYTES_MAX ? 0 : ERR_PROTOCOL;
+    bool is_sound = asked->group.size <= NAME_BYTES_MAX && exclusions_are_sound(asked->exclusions);
+    return set->size != 0 && is_sound ? 0 : ERR_PROTOCOL;
 }
 
 static void subscribe_reject(struct router *self, struct frontd *frontd, const struct one *one,

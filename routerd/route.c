@@ -6,6 +6,7 @@
 #include "common/base/bits.h"
 #include "common/base/bytes.h"
 #include "common/base/err.h"
+#include "common/base/exclusions.h"
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "common/wire/router.view.h"
@@ -46,6 +47,9 @@ struct route_maker {
     struct touched *touched;
     uint32_t touched_count;
     size_t touched_capacity;
+    struct span topic;
+    struct span exclusions; /* the last ones that were compared with the topic */
+    bool is_excluded;       /* by these */
     uint64_t mark;
     uint64_t entities;
     uint64_t entities_max;
@@ -147,6 +151,19 @@ static void route_put_member(struct route_maker *self, struct group *group, unsi
     touched->last = at;
 }
 
+/* The members of a group often have the same exclusions. */
+static bool route_excludes(struct route_maker *self, const struct subscription *subscription)
+{
+    enum { BYTES_PER_STEP = 16 };
+    struct span exclusions = subscription_exclusions(subscription);
+    if (!span_equal(exclusions, self->exclusions)) {
+        self->exclusions = exclusions;
+        self->is_excluded = exclusions_cover(exclusions, self->topic);
+        self->looked_at += exclusions.size / BYTES_PER_STEP;
+    }
+    return self->is_excluded;
+}
+
 static void route_on_found(void *ud, uint64_t slot)
 {
     struct route_maker *self = (struct route_maker *) ud;
@@ -155,7 +172,8 @@ static void route_on_found(void *ud, uint64_t slot)
     }
     const struct subscription *subscription = table_at(self->table, (uint32_t) slot);
     self->looked_at++;
-    if (table_is_dead(self->table, subscription)) {
+    if (table_is_dead(self->table, subscription) ||
+        (subscription->exclusion_size != 0 && route_excludes(self, subscription))) {
         return;
     }
     unsigned frontd = subscription_frontd(subscription);
@@ -216,6 +234,8 @@ static void route_write_group(struct route_maker *self, const struct touched *to
 uint64_t route_make(struct route_maker *self, struct exchange *exchange, struct span topic,
                     uint64_t entities_max, struct buf *out)
 {
+    self->topic = topic;
+    self->exclusions = (struct span){0};
     self->mark++;
     self->member_count = 0;
     self->touched_count = 0;

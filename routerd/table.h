@@ -26,8 +26,9 @@ struct subscription {
     struct home *home; /* the group of the subscription, or its exchange */
     uint32_t next;     /* next in the list of its frontd; for a free slot: the next free one */
     uint32_t previous;
-    uint32_t owner;        /* generation << TABLE_FRONTD_BITS | frontd */
-    uint16_t matcher_size; /* size of all matchers */
+    uint32_t owner;          /* generation << TABLE_FRONTD_BITS | frontd */
+    uint16_t matcher_size;   /* size of all matchers */
+    uint16_t exclusion_size; /* of the exclusions, which are stored after the matchers */
 };
 
 static inline unsigned subscription_frontd(const struct subscription *self)

@@ -147,6 +147,8 @@ struct search {
     bool is_dead_letters; /* the name is that of their queue */
     unsigned allows_see;
     unsigned denies_see;
+    rules_denial_fn *on_denial; /* may be NULL */
+    void *ud;
 
     /* The results. Each rule is the first of its kind. */
     uint32_t allowed;
@@ -209,6 +211,9 @@ static void search_note(struct search *self, const struct rule *rule, bool is_wh
         self->allowed |= rule->verbs;
         keep_first(allows_queue ? &self->queue_allow : &self->allow, rule);
         return;
+    }
+    if (self->on_denial != NULL) {
+        self->on_denial(self->ud, rule->name.text, rule->name.is_prefix);
     }
     self->denied |= rule->verbs;
     keep_first(&self->deny, rule);
@@ -419,6 +424,23 @@ bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wi
 const char *rules_denial(const struct rules *self, const struct rules_wish *wish)
 {
     return judge(self, 0, &(struct question){wish, span_of(""), wish->verb != ACCESS_PUB}).denial;
+}
+
+void rules_each_denial(const struct rules *self, const struct rules_wish *wish,
+                       rules_denial_fn *visit, void *ud)
+{
+    const struct rules *layers[] = {base_of(self), limit_of(self)};
+    enum pattern_syntax syntax = wish->kind == RULES_SUBJECT ? PATTERN_SUBJECT : PATTERN_MATCHER;
+    for (size_t i = 0; i < sizeof(layers) / sizeof(layers[0]); i++) {
+        struct search search = {.rules = layers[i],
+                                .wish = wish,
+                                .group.stored = wish->group,
+                                .on_denial = visit,
+                                .ud = ud};
+        if (layers[i] != NULL && wish_problem(layers[i], wish) == NULL) {
+            search_pattern(&search, &(struct pattern){wish->name, syntax, false}, 0);
+        }
+    }
 }
 
 enum rules_reach rules_reach(const struct rules *self, uint32_t verbs,

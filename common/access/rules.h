@@ -78,6 +78,10 @@ bool rules_allow_stream(const struct rules *self, uint32_t verbs, const struct r
 bool rules_need_spec(struct span stream);
 /* The text of a rule that denies any part of the wish, or NULL. */
 const char *rules_denial(const struct rules *self, const struct rules_wish *wish);
+/* Visit the patterns of all such rules, for topics or subjects. A prefix comes without its `*`. */
+typedef void rules_denial_fn(void *ud, struct span pattern, bool is_prefix);
+void rules_each_denial(const struct rules *self, const struct rules_wish *wish,
+                       rules_denial_fn *visit, void *ud);
 
 /* How much a subscription to topics or subjects may get. Only here may a subject for `pub` have
  * wildcards: elsewhere they are plain words, as in NATS. */

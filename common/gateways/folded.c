@@ -5,6 +5,8 @@
 
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/wire/batch.h"
+#include "common/wire/es.h"
 
 #define HASH_START "#~"
 
@@ -53,6 +55,21 @@ void folded_matcher_append(struct buf *out, struct span pattern)
     fold(out, pattern, true);
 }
 
+void folded_words_append(struct buf *out, struct span matcher)
+{
+    for (bool is_first = true; matcher.size != 0; is_first = false) {
+        struct span word = str_take(&matcher, '.');
+        buf_append_text(out, is_first ? "" : ".");
+        if (topic_word_is_wildcard(word)) {
+            buf_append(out, word);
+        } else if (is_first) {
+            folded_topic_append(out, word);
+        } else {
+            word_append(out, word);
+        }
+    }
+}
+
 bool folded_has_hash(struct span matcher)
 {
     if (span_find(matcher, '~') == matcher.size) {
@@ -66,4 +83,28 @@ bool folded_has_hash(struct span matcher)
         }
     }
     return false;
+}
+
+struct span folded_take_subject(struct es_message *message)
+{
+    struct span rest = message->raw;
+    struct span name;
+    struct span subject;
+    if (batch_header_next(&rest, &name, &subject) != 1 || !span_is(name, FOLDED_HEADER) ||
+        subject.size > SUBJECT_SIZE_MAX) {
+        return (struct span){0};
+    }
+    for (size_t i = 0; i < subject.size; i++) {
+        if (subject.data[i] <= ' ') { /* a native publisher can send any header */
+            return (struct span){0};
+        }
+    }
+    LOCAL_BUF(topic);
+    folded_topic_append(&topic, subject);
+    if (!span_equal(buf_span(&topic), message->topic)) {
+        return (struct span){0};
+    }
+    message->raw = rest;
+    message->headers--;
+    return subject;
 }

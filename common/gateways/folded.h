@@ -13,7 +13,13 @@
 void folded_topic_append(struct buf *out, struct span subject);
 /* Append a matcher for the topics of all subjects that a valid subject of a SUB matches. */
 void folded_matcher_append(struct buf *out, struct span pattern);
+/* Append a matcher with the hashes of its long words. */
+void folded_words_append(struct buf *out, struct span matcher);
 /* Has this topic or matcher a word that looks like such a hash? Rules cannot judge it. */
 bool folded_has_hash(struct span matcher);
+
+struct es_message;
+/* Take FOLDED_HEADER from a message. Returns the subject; empty: it is not folded. */
+struct span folded_take_subject(struct es_message *message);
 
 #endif

@@ -276,7 +276,7 @@ static void on_events(struct web_call *call, const struct gateway_answer *answer
     if (answer->type == BODY(WATCH_OK)) {
         web_begin(call, WEB_EVENTS);
     } else if (answer->type == BODY(CANCEL)) {
-        web_fail(call, ERR_GOING_AWAY, "the watch has ended");
+        web_fail(call, -(int) cancel_view(answer->body).code, "the watch has ended");
     } else if (answer->type == BODY(EVENTS) && !web_has_room(call)) {
         web_fail(call, ERR_OVERLOADED, "the events are read too slowly");
     } else if (answer->type == BODY(EVENTS)) {

@@ -131,6 +131,7 @@ void nats_unsubscribe(struct nats_client *self, const struct nats_command *comma
 struct span nats_subject_of(const struct nats_client *self, struct span sid);
 /* As in struct outlet. */
 struct span nats_key_start(const struct session *session, uint32_t channel);
+struct span nats_channel_subject(const struct session *session, uint32_t channel);
 /* As in struct jet_host. */
 bool nats_is_bound(struct gateway_client *client, struct span subject, struct span queue);
 /* Handle a frame on a subscription's channel. */

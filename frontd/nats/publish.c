@@ -4,6 +4,7 @@
 #include "frontd/nats/private.h"
 
 #include "common/base/topic.h"
+#include "common/gateways/folded.h"
 #include "common/gateways/jet_message.h"
 #include "common/wire/fields.h"
 
@@ -80,7 +81,8 @@ static const char *subject_problem(const struct nats_client *self, struct span s
         catalog_mode(self->nats->frontd->catalog)->level < CLUSTER_LEVEL_GROUPS) {
         problem = routes_topic_problem(self->nats->frontd, topic);
     }
-    if (problem == NULL && !auth_allows_topic(self->gateway.session, ACCESS_PUB, topic)) {
+    if (problem == NULL && !inboxes_await_answer(self->gateway.session, topic, key) &&
+        !auth_allows_topic(self->gateway.session, ACCESS_PUB, topic)) {
         return "no role or rule allows it";
     }
     return problem;
@@ -297,7 +299,7 @@ static void tell_no_responders(struct nats_client *self, struct es_message_view 
     bool is_system = span_begins_with(request.topic, span_of("$SYS."));
     LOCAL_BUF(block);
     struct es_message native = {.topic = request.topic, .raw = request.encoded, .headers = 1};
-    struct span whole = nats_unfold(&native);
+    struct span whole = folded_take_subject(&native);
     buf_printf(&block, "NATS/1.0 503%s\r\nNats-Subject: ", is_system ? " " NATS_NO_SYS : "");
     buf_append(&block, whole.size != 0 ? whole : request.topic);
     buf_append_text(&block, request.key.size != 0 ? "." : "");

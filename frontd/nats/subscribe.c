@@ -269,6 +269,13 @@ void nats_each_subscription(const struct nats_client *self, nats_interest_fn *vi
     }
 }
 
+struct span nats_channel_subject(const struct session *session, uint32_t channel)
+{
+    const struct nats_client *self = session->outlet_ud;
+    const struct nats_subscription *one = hash64_get(self->by_channel, channel);
+    return one != NULL && !one->is_ended ? one->subject : span_of("");
+}
+
 struct span nats_key_start(const struct session *session, uint32_t channel)
 {
     const struct nats_client *self = session->outlet_ud;
@@ -379,7 +386,7 @@ static void deliver(struct nats_client *self, struct nats_subscription *one, str
     (void) buf_reserve(&self->nats->out, min_u64(messages.size * 2, OUT_BYTES));
     while (!one->is_ended && es_next(&messages, &limits, &native) == 1) {
         struct nats_message message = {native.topic, native.reply_to, {0}, native.payload};
-        struct span whole = native.headers != 0 ? nats_unfold(&native) : (struct span){0};
+        struct span whole = native.headers != 0 ? folded_take_subject(&native) : (struct span){0};
         bool is_inbox = topic_is_inbox(native.topic);
         if (is_inbox || whole.size != 0) {
             message.subject = is_inbox ? inbox_subject(&native, room) : whole;
@@ -485,7 +492,7 @@ void nats_channel_frame(struct nats_client *self, const struct gateway_answer *f
         deliver(self, one, frame->body);
     } else if (frame->type == BODY(ES_SUBSCRIBE_OK)) {
         confirm(self, one);
-    } else if (frame->type == BODY(ERROR) || frame->type == BODY(CANCEL)) {
+    } else if (!one->is_ended && (frame->type == BODY(ERROR) || frame->type == BODY(CANCEL))) {
         const struct err_info *info = err_find((int) error_view(frame->body).code);
         if (frame->type == BODY(CANCEL) || info == NULL || info->class_ == ERR_CLASS_RETRY) {
             conn_finish(self->gateway.conn); /* only then do clients subscribe again */

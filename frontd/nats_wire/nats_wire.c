@@ -303,27 +303,3 @@ void nats_fold(struct span subject, struct buf *topic, struct buf *fields)
     folded_topic_append(topic, subject);
     es_header_append(fields, span_of(FOLDED_HEADER), subject);
 }
-
-struct span nats_unfold(struct es_message *message)
-{
-    struct span rest = message->raw;
-    struct span name;
-    struct span subject;
-    if (batch_header_next(&rest, &name, &subject) != 1 || !span_is(name, FOLDED_HEADER) ||
-        subject.size > SUBJECT_SIZE_MAX) {
-        return (struct span){0};
-    }
-    for (size_t i = 0; i < subject.size; i++) {
-        if (subject.data[i] <= ' ') { /* a native publisher can send any header */
-            return (struct span){0};
-        }
-    }
-    LOCAL_BUF(topic);
-    folded_topic_append(&topic, subject);
-    if (!span_equal(buf_span(&topic), message->topic)) {
-        return (struct span){0};
-    }
-    message->raw = rest;
-    message->headers--;
-    return subject;
-}

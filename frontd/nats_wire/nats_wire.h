@@ -62,7 +62,5 @@ const char *nats_matcher(struct span subject, struct buf *matcher);
 bool nats_matches(struct span pattern, struct span subject);
 /* Append the folded topic for a subject, and its header (common/gateways/folded.h). */
 void nats_fold(struct span subject, struct buf *topic, struct buf *fields);
-/* The reverse: take that header from a message. Returns the subject; empty: it is not folded. */
-struct span nats_unfold(struct es_message *message);
 
 #endif

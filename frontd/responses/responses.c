@@ -268,6 +268,7 @@ static void take_returned(struct responses *self, uint64_t request, struct span 
         .origin = ROUTE_LOCAL,
         .timeout_ms = (uint32_t) (asked->due_ms - now_ms),
         .detours = returned.detours,
+        .is_barred = returned.detours >= REROUTE_DETOURS_MAX, /* no other comes back so often */
     };
     reroute_add(frontd, returned.member, exchange, returned.group);
     if (reroute_take(frontd, returned.member, &run, false)) {

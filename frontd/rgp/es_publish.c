@@ -48,6 +48,7 @@ struct publish {
     struct span messages;
     struct buf *runs;       /* array of struct publish_run */
     struct span topic;      /* the topic of the last run */
+    bool is_answer;         /* the last message was allowed only with its key */
     uint32_t count;         /* number of all messages, or of those before `waiting` */
     uint32_t bad_count;     /* messages that are not published */
     const char *bad_reason; /* the reason for the first of them, or NULL */
@@ -119,7 +120,8 @@ static int publish_other(struct publish *self, const struct es_message *message)
         publish_bad(self, ERR_BAD_REQUEST, "reply_to: clients may only set '>' and a topic");
         return 0;
     }
-    if (!session_is_marked(self->session, self->view->corr, SESSION_CORR_OWN) &&
+    self->is_answer = inboxes_await_answer(self->session, message->topic, message->key);
+    if (!self->is_answer && !session_is_marked(self->session, self->view->corr, SESSION_CORR_OWN) &&
         !auth_allows_routed(self->session, ACCESS_PUB, message->topic)) {
         publish_bad(self, ERR_DENIED, "no rule allows this topic");
         return 0;
@@ -206,7 +208,7 @@ static int publish_walk(struct publish *self)
             if (self->waiting != NULL) {
                 return publish_look_ahead(self, messages, &limits);
             }
-            last = self->runs->size != 0 ? publish_last(self) : NULL;
+            last = self->runs->size != 0 && !self->is_answer ? publish_last(self) : NULL;
         }
         self->count++;
         if (is_asking && self->bad_reason != NULL) {

@@ -22,6 +22,7 @@
 #include "frontd/responses/reply_to.h"
 #include "frontd/session/auth.h"
 #include "frontd/switch/screen.h"
+#include "frontd/switch/sieve.h"
 #include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/switch/subscription_queue.h"
@@ -186,6 +187,18 @@ static bool subscribe_options(const struct session *self, const struct frame_vie
     return true;
 }
 
+static bool subscribe_sieve(const struct session *self, struct span matchers,
+                            struct subscription_options *options, struct problem *problem)
+{
+    options->sieve = sieve_new(self, options->number, matchers, options->group);
+    const char *reason = sieve_problem(options->sieve, self->frontd);
+    if (reason != NULL) {
+        sieve_destroy(&options->sieve);
+        return problem_set(problem, ERR_DENIED, "%s", reason);
+    }
+    return true;
+}
+
 static int subscribe_open(struct session *self, const struct frame_view *view,
                           const Railgun__EsSubscribe *subscribe)
 {
@@ -218,7 +231,8 @@ static int subscribe_open(struct session *self, const struct frame_view *view,
         return result == ERR_AGAIN ? result
                                    : session_refuse(self, view, result, exchanges_problem(result));
     }
-    if (!subscribe_quota(self, exchange, &problem)) {
+    if (!subscribe_quota(self, exchange, &problem) ||
+        !subscribe_sieve(self, buf_span(&matchers), &options, &problem)) {
         exchanges_unref(self->frontd->exchanges, &exchange);
         return session_refuse(self, view, problem.error, problem.text);
     }

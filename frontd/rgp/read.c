@@ -162,6 +162,7 @@ int handle_read(struct session *self, const struct frame_view *view, const Railg
     if (result != 0) {
         return result;
     }
+    request->answer = RAILGUN__FRAME__BODY_READ_OK; /* for rights_changed */
     request->reply_bytes = bytes + READ_OVERHEAD_BYTES;
     self->reply_bytes += request->reply_bytes;
     read->has_max_bytes = true;

@@ -6,6 +6,7 @@
 #include "common/base/topic.h"
 
 #include "frontd/session/auth.h"
+#include "frontd/session/inboxes.h"
 
 /* The NATS gateway may replace such a subject by another, which no rule has judged. */
 static inline bool reply_may_be_mapped(const struct session *session, struct span subject)
@@ -20,8 +21,10 @@ static inline bool reply_may_be_mapped(const struct session *session, struct spa
 static inline bool reply_subject_is_allowed(const struct session *session, struct span subject)
 {
     struct span key;
+    struct span topic = topic_split_inbox(subject, &key);
     return (session->who.rules == NULL || !reply_may_be_mapped(session, subject)) &&
-           auth_allows_topic(session, ACCESS_PUB, topic_split_inbox(subject, &key));
+           (inboxes_await_answer(session, topic, key) ||
+            auth_allows_topic(session, ACCESS_PUB, topic));
 }
 
 /* May the client send a message with this reply_to, which has passed topic_check_reply? */

@@ -36,14 +36,10 @@ void router_register_reset(struct router *self)
 
 /* --- from the owner --- */
 
-void routers_add(struct routers *self, struct registration *registration)
+static void registry_append(struct routers *self, struct registration *registration)
 {
     registration->serial = ++self->serial_last;
-    registration->is_confirmed = false;
     list_push_back(&self->registry, &registration->of_registry);
-    list_push_back(&self->unconfirmed, &registration->of_unconfirmed);
-    self->unconfirmed_count++;
-    (void) hash64_put(self->by_id, registration->id, registration);
     for (unsigned i = 0; i < self->known_count; i++) {
         if (self->known[i]->cursor == &self->registry) {
             self->known[i]->cursor = &registration->of_registry;
@@ -52,9 +48,39 @@ void routers_add(struct routers *self, struct registration *registration)
     routers_defer(self);
 }
 
+static void registry_remove(struct routers *self, struct registration *registration)
+{
+    for (unsigned i = 0; i < self->known_count; i++) {
+        if (self->known[i]->cursor == &registration->of_registry) {
+            self->known[i]->cursor = registration->of_registry.next;
+        }
+    }
+    list_remove(&registration->of_registry);
+}
+
+void routers_add(struct routers *self, struct registration *registration)
+{
+    registration->is_confirmed = false;
+    list_push_back(&self->unconfirmed, &registration->of_unconfirmed);
+    self->unconfirmed_count++;
+    (void) hash64_put(self->by_id, registration->id, registration);
+    registry_append(self, registration);
+}
+
+void routers_renew(struct routers *self, struct registration *registration)
+{
+    registration->was_renewed = true;
+    if (!registration->is_confirmed) {
+        list_move_back(&self->unconfirmed, &registration->of_unconfirmed);
+    }
+    registry_remove(self, registration);
+    registry_append(self, registration);
+}
+
 static bool router_was_told(const struct router *self, const struct registration *registration)
 {
-    return self->sm.state >= ROUTER_TELLING && registration->serial <= self->told;
+    return self->sm.state >= ROUTER_TELLING &&
+           (registration->serial <= self->told || registration->was_renewed);
 }
 
 /* Remove a registration from all lists. Tells every routerd that knows the registration, except
@@ -64,9 +90,6 @@ static void routers_take_out(struct routers *self, struct registration *registra
 {
     for (unsigned i = 0; i < self->known_count; i++) {
         struct router *router = self->known[i];
-        if (router->cursor == &registration->of_registry) {
-            router->cursor = registration->of_registry.next;
-        }
         if (router != refused_by && router_was_told(router, registration)) {
             bytes_put_u64(buf_reserve(&router->removals, ID_SIZE), registration->id);
             buf_advance(&router->removals, ID_SIZE);
@@ -76,7 +99,7 @@ static void routers_take_out(struct routers *self, struct registration *registra
         list_remove(&registration->of_unconfirmed);
         self->unconfirmed_count--;
     }
-    list_remove(&registration->of_registry);
+    registry_remove(self, registration);
     (void) hash64_remove(self->by_id, registration->id);
     routers_defer(self);
 }
@@ -130,7 +153,9 @@ static void registration_encode(const struct registration *self, uint32_t exchan
     buf_append(out, self->matchers);
     /* Send the limit only for new subscriptions: a lowered limit does not end existing ones. */
     VIEW_WRITE(out, route_subscription, .group = self->group, .sticky_by_key = self->sticky_by_key,
-               .exchange_max = self->is_confirmed ? 0 : self->exchange->subscriptions_max);
+               .exchange_max = self->is_confirmed ? 0 : self->exchange->subscriptions_max,
+               .exclusions =
+                   self->exclusions != NULL ? buf_span(self->exclusions) : (struct span){0});
 }
 
 /* Send the registrations after the cursor, as many as fit into one message. */

@@ -27,7 +27,9 @@ struct registration {
      * registration */
     struct span matchers;
     struct span group;
+    const struct buf *exclusions; /* see RouteSubscription; NULL: none */
     bool sticky_by_key;
+    bool was_renewed;  /* routerds may know it under an earlier serial */
     bool is_confirmed; /* all routerds and frontds know the registration */
 };
 
@@ -58,6 +60,8 @@ void routers_nodes_changed(struct routers *self);
 void routers_note_missed(struct routers *self, uint32_t node);
 
 void routers_add(struct routers *self, struct registration *registration);
+/* Its exclusions have changed. Routerds replace it without a gap. */
+void routers_renew(struct routers *self, struct registration *registration);
 /* Remove a registration, confirmed or not. Does nothing if it was rejected. After this call, its
  * memory may be freed. */
 void routers_remove(struct routers *self, struct registration *registration);

@@ -38,8 +38,12 @@ bool auth_deny(struct session *session, const struct frame_view *view,
                const struct rules_wish *wish, const char *reason);
 /* Like auth_allows_wish, but the client gets no answer, and nothing is logged. */
 bool auth_may(const struct session *session, const struct rules_wish *wish);
-/* May the client do this with all topics that the matcher matches? If not, that is logged, but the
- * caller must answer. */
+/* May the client go on with this, after its rights have changed? If not, that is logged. */
+bool auth_still_allows(const struct session *session, enum access_verb verb, struct span stream,
+                       struct span group);
+#define AUTH_RIGHT_LOST "the user's rights no longer allow it"
+/* May the client publish to this topic, or subscribe to this matcher? If not, that is logged, but
+ * the caller must answer. */
 bool auth_allows_topic(const struct session *session, enum access_verb verb, struct span matcher);
 /* The same for a topic in a frame. If the NATS gateway has folded it, that has checked the right. */
 bool auth_allows_routed(const struct session *session, enum access_verb verb, struct span matcher);

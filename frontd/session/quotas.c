@@ -55,10 +55,11 @@ static const Railgun__Quota *quota_limits(struct quota *self)
     return self->limits;
 }
 
-int quotas_enter(struct quotas *self, struct session *session)
+void quotas_rights_changed(struct quotas *self, struct session *session)
 {
+    quotas_leave(session);
     if (session->who.user == NULL || (session->who.verbs & ACCESS_OPERATE) != 0) {
-        return 0;
+        return;
     }
     struct quota *quota = hash_get(self->by_namespace, session->namespace_);
     if (quota == NULL) {
@@ -70,7 +71,13 @@ int quotas_enter(struct quotas *self, struct session *session)
     }
     session->quota = quota;
     quota->connections++;
-    const Railgun__Quota *limits = quota_limits(quota);
+}
+
+int quotas_enter(struct quotas *self, struct session *session)
+{
+    quotas_rights_changed(self, session);
+    struct quota *quota = session->quota;
+    const Railgun__Quota *limits = quota != NULL ? quota_limits(quota) : NULL;
     if ((limits != NULL && limits->connections != 0 && quota->connections > limits->connections) ||
         (session->use.is_viewer && !quotas_allow_viewer(session))) {
         quotas_leave(session);

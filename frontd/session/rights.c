@@ -9,6 +9,7 @@
 
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/inboxes.h"
 #include "frontd/session/named_rules.h"
 
 bool auth_deny(struct session *session, const struct frame_view *view,
@@ -82,22 +83,29 @@ bool auth_allows_wish(struct session *session, const struct frame_view *view,
     return problem == NULL || auth_deny(session, view, wish, problem);
 }
 
+static bool allows_or_logs(const struct session *session, const struct rules_wish *wish)
+{
+    const char *problem = wish_problem(session, wish);
+    if (problem != NULL) {
+        audit_denial(session, wish, problem);
+    }
+    return problem == NULL;
+}
+
+bool auth_still_allows(const struct session *session, enum access_verb verb, struct span stream,
+                       struct span group)
+{
+    struct rules_wish wish = {.verb = verb, .kind = RULES_STREAM, .name = stream, .group = group};
+    return allows_or_logs(session, &wish);
+}
+
 bool auth_allows_topic(const struct session *session, enum access_verb verb, struct span matcher)
 {
     if (session->who.rules == NULL && (session->who.verbs & verb) != 0) {
         return true;
     }
-    enum { INBOX_ID_SIZE_MIN = 22 }; /* what NATS libraries generate */
-    struct rules_wish wish = {verb, RULES_TOPIC, matcher, {0}};
-    if (topic_is_inbox(matcher) && matcher.size >= strlen(TOPIC_INBOX) + INBOX_ID_SIZE_MIN &&
-        rules_allow(session->who.rules, verb, &wish, NULL)) {
-        return true; /* its ID is the secret, so only a deny rule refuses it */
-    }
-    const char *problem = wish_problem(session, &wish);
-    if (problem != NULL) {
-        audit_denial(session, &wish, problem);
-    }
-    return problem == NULL;
+    struct rules_wish wish = {.verb = verb, .kind = RULES_TOPIC, .name = matcher};
+    return inboxes_is_open(session, verb, matcher) || allows_or_logs(session, &wish);
 }
 
 bool auth_allows_routed(const struct session *session, enum access_verb verb, struct span matcher)

@@ -295,9 +295,6 @@ void channel_attach(struct channel *self)
 
 void attach_check_pushes(struct frontd *frontd)
 {
-    if (!channels_users_have_changed(frontd->channels)) {
-        return;
-    }
     WALK_EACH (struct channel, channel, channels_next, frontd->channels) {
         const struct catalog_stream *stream = NULL;
         const struct catalog_group *group = NULL;

@@ -15,7 +15,7 @@ unsigned attach_differs(struct buf *out, uint32_t number, struct span wanted, st
  * Cancel. Removes the channel without telling logd. */
 void attach_refuse(struct channel *channel, int error, const char *detail);
 
-/* The catalogue has changed: close the channels of pushes whose makers may no longer read. */
+/* Users have changed: close the channels of pushes whose makers may no longer read. */
 void attach_check_pushes(struct frontd *frontd);
 
 #endif

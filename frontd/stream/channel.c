@@ -101,6 +101,7 @@ struct channel *channel_open(struct session *session, uint32_t number, uint64_t 
     self->number = number;
     self->consumer = ++channels->last_consumer;
     self->corr = corr;
+    self->is_servers_own = session_is_marked(session, corr, SESSION_CORR_OWN);
     self->since_ms = loop_now_ms(session->frontd->loop);
     sm_init(&self->sm, "channel", channel_states, CHANNEL_ENSURING);
     buf_append(&self->consume_bytes, consume);

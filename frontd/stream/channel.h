@@ -98,6 +98,7 @@ struct channel {
     uint64_t log_group;     /* log group of the stream; 0: not attached yet */
     bool is_replicated;     /* the stream has several replicas */
     uint64_t attach_serial; /* number of the last attempt: answers to earlier ones are ignored */
+    bool is_servers_own;    /* its Consume had SESSION_CORR_OWN */
     bool created;           /* the group was created for this consumer */
     bool is_ephemeral; /* its group is in logd's memory only, and ends with the session to logd */
     /* for in-memory groups: everything up to this offset is acknowledged, according to logd */

@@ -8,6 +8,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/session/auth.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/base/upstream.h"
 
@@ -19,6 +20,7 @@ struct watcher {
     uint32_t channel;
     uint64_t number; /* number for logd; never reused */
     struct buf watch;
+    uint64_t corr; /* of the Watch */
     bool is_open;  /* WatchOk was sent */
     uint64_t lost; /* events lost since the client was last told */
 };
@@ -133,6 +135,7 @@ int watchers_open(struct watchers *self, struct session *session, const struct f
     list_init(&watcher->node);
     watcher->session = session;
     watcher->channel = view->channel;
+    watcher->corr = view->corr;
     watcher->number = ++self->last_number;
     buf_append(&watcher->watch, view->body);
     /* This replaces a namespace that the client has sent: the last value of a field counts. */
@@ -166,6 +169,34 @@ void watchers_session_closed(struct watchers *self, struct session *session)
 {
     LIST_EACH (struct watcher, watcher, &self->all, node) {
         if (watcher->session == session) {
+            watcher_remove(self, watcher);
+        }
+    }
+}
+
+static void watcher_deny(const struct watcher *self)
+{
+    if (!self->is_open) {
+        session_send_error(self->session, self->channel, self->corr, ERR_DENIED, AUTH_RIGHT_LOST);
+        return;
+    }
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, cancel, WITH(code, (uint32_t) -ERR_DENIED),
+               WITH(detail, span_of(AUTH_RIGHT_LOST)));
+    session_send(self->session, self->channel, 0, RAILGUN__FRAME__BODY_CANCEL, buf_span(&body));
+}
+
+void watchers_check_rights(struct watchers *self, const struct session *session)
+{
+    LIST_EACH (struct watcher, watcher, &self->all, node) {
+        if (watcher->session != session ||
+            session_is_marked(session, watcher->corr, SESSION_CORR_OWN)) {
+            continue;
+        }
+        struct watch_view watch = watch_view(buf_span(&watcher->watch));
+        struct span streams = watch.stream.size != 0 ? watch.stream : span_of("#");
+        if (!auth_still_allows(session, ACCESS_SUB, streams, watch.group)) {
+            watcher_deny(watcher);
             watcher_remove(self, watcher);
         }
     }

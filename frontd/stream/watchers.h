@@ -22,6 +22,8 @@ int watchers_open(struct watchers *self, struct session *session, const struct f
 /* The client cancels. Returns false if there is no watcher on this channel. */
 bool watchers_cancel(struct watchers *self, struct session *session, uint32_t channel);
 void watchers_session_closed(struct watchers *self, struct session *session);
+/* End the watchers that the session's rights no longer allow. */
+void watchers_check_rights(struct watchers *self, const struct session *session);
 
 /* For a NATS gateway: ask all logds for BUS_LOG_GIVEN_UP from now on. NULL: ignore these. */
 typedef void watchers_given_up_fn(void *ud, const struct bus_message *message);

@@ -52,6 +52,18 @@ static bool pick_member(struct frontd *frontd, const struct route_members *membe
     return true;
 }
 
+/* The same for the first of these messages. */
+static bool pick_member_for(struct frontd *frontd, const struct route_members *members, uint64_t id,
+                            struct span messages, struct switch_pick *ret_pick)
+{
+    if (!pick_member(frontd, members, id, ret_pick)) {
+        return false;
+    }
+    bool is_barred = ret_pick->local != NULL && !subscription_may_get(ret_pick->local, messages);
+    frontd->switching->has_barred |= is_barred;
+    return !is_barred;
+}
+
 static bool has_room(struct frontd *frontd, const struct route_members *members)
 {
     return members->is_local || neighbours_has_room(frontd->neighbours, members->frontd);
@@ -204,7 +216,8 @@ static bool tour_next(struct frontd *frontd, struct tour *self, const struct run
             place -= members->count;
         }
         uint64_t id = members->ids[place];
-        if (id != run->refused_by && pick_member(frontd, members, id, ret_pick)) {
+        if (id != run->refused_by &&
+            pick_member_for(frontd, members, id, run->messages, ret_pick)) {
             self->is_near = members->has_near && (id & NEAR_ID_BIT) != 0;
             return true;
         }
@@ -295,12 +308,12 @@ static uint64_t weight(uint64_t key, uint64_t id)
     return mixed ^ mixed >> 32;
 }
 
-/* Choose the member with credit that has the highest weight for this key. Searches the whole route,
- * which may have more members than there are picks. */
-static bool choose_sticky(struct frontd *frontd, const struct route_group *group, struct span key,
-                          uint64_t refused_by, struct switch_pick *ret_pick)
+/* Choose the member with credit that has the highest weight for the first message's key. Searches
+ * the whole route, which may have more members than there are picks. */
+static bool choose_sticky(struct frontd *frontd, const struct route_group *group,
+                          struct span messages, uint64_t refused_by, struct switch_pick *ret_pick)
 {
-    uint64_t hashed = hash_bytes(key, STICKY_SEED);
+    uint64_t hashed = hash_bytes(messages_key(messages), STICKY_SEED);
     uint64_t most = 0;
     bool is_found = false;
     for (uint32_t i = 0; i < group->count; i++) {
@@ -309,7 +322,7 @@ static bool choose_sticky(struct frontd *frontd, const struct route_group *group
             struct switch_pick pick;
             uint64_t heavy = weight(hashed, members->ids[k]);
             if ((is_found && heavy <= most) || members->ids[k] == refused_by ||
-                !pick_member(frontd, members, members->ids[k], &pick)) {
+                !pick_member_for(frontd, members, members->ids[k], messages, &pick)) {
                 continue;
             }
             is_found = true;
@@ -329,7 +342,7 @@ static void give_sticky(struct frontd *frontd, const struct route_group *group, 
         struct switch_pick pick;
         struct switch_pick next;
         struct span key = messages_key(run->messages);
-        if (key.size == 0 || !choose_sticky(frontd, group, key, run->refused_by, &pick)) {
+        if (key.size == 0 || !choose_sticky(frontd, group, run->messages, run->refused_by, &pick)) {
             return;
         }
         uint32_t one = 0;
@@ -340,7 +353,7 @@ static void give_sticky(struct frontd *frontd, const struct route_group *group, 
             struct span next_key = messages_key(rest);
             if (!span_equal(next_key, key) &&
                 (next_key.size == 0 ||
-                 !choose_sticky(frontd, group, next_key, run->refused_by, &next) ||
+                 !choose_sticky(frontd, group, rest, run->refused_by, &next) ||
                  next.id != pick.id)) {
                 break;
             }
@@ -353,26 +366,59 @@ static void give_sticky(struct frontd *frontd, const struct route_group *group, 
     }
 }
 
+/* --- after many detours --- */
+
+/* Chance has found no member that may get the first message. Try each in the order of their ids. */
+static void give_in_turn(struct frontd *frontd, const struct route_group *group, struct run *run,
+                         struct switch_result *result)
+{
+    struct switch_pick next = {0};
+    uint64_t nearest = UINT64_MAX; /* the distance of `refused_by` itself: ids wrap around */
+    for (uint32_t i = 0; i < group->count; i++) {
+        const struct route_members *members = &group->members[i];
+        for (uint32_t k = 0; k < members->count; k++) {
+            struct switch_pick pick;
+            uint64_t distance = members->ids[k] - run->refused_by - 1;
+            if (distance < nearest &&
+                pick_member_for(frontd, members, members->ids[k], run->messages, &pick)) {
+                nearest = distance;
+                next = pick;
+            }
+        }
+    }
+    if (nearest != UINT64_MAX && run->detours <= REROUTE_DETOURS_MAX + group->member_count) {
+        (void) give_part(frontd, &next, run, 1, result); /* the caller sees what is left */
+    }
+}
+
 void switch_group(struct frontd *frontd, struct exchange *exchange, const struct route_group *group,
                   struct run *run, struct switch_result *result)
 {
     struct run rest = *run;
+    uint32_t skipped = 0;
     rest.copy = NULL;
     rest.is_shared = false;
     while (rest.count != 0) {
         uint32_t before = rest.count;
-        if (group->sticky_by_key && messages_key(rest.messages).size != 0) {
+        frontd->switching->has_barred = false;
+        if (rest.detours > REROUTE_DETOURS_MAX) {
+            give_in_turn(frontd, group, &rest, result);
+        } else if (group->sticky_by_key && messages_key(rest.messages).size != 0) {
             give_sticky(frontd, group, &rest, result);
         } else {
             give_evenly(frontd, group, &rest, group->sticky_by_key ? 1 : rest.count, result);
         }
-        if (rest.count == before) {
+        if (rest.count == before && frontd->switching->has_barred) {
+            uint32_t one = 0; /* the next message may be allowed */
+            run_behind(&rest, messages_prefix(rest.messages, 1, UINT64_MAX, &one), 1);
+            skipped++;
+        } else if (rest.count == before) {
             break; /* no member has credit */
         }
     }
     run_release(&rest);
     if (!is_foreign_request(run)) { /* that goes back to its frontd */
-        exchange->counts.matched += rest.count;
-        exchange->counts.dropped += rest.count;
+        exchange->counts.matched += rest.count + skipped;
+        exchange->counts.dropped += rest.count + skipped;
     }
 }

@@ -38,7 +38,8 @@ struct switch_state {
     /* ids of removed members that other frontds still think busy: uint64_t each */
     struct buf gone;
     struct wheel_timer timer;
-    bool is_urgent; /* the timer runs for switch_tell_soon */
+    bool is_urgent;  /* the timer runs for switch_tell_soon */
+    bool has_barred; /* group.c has left out a member that may not get the message */
     struct bits cut_nodes;
     struct buf scratch;
     struct switch_pick picks[SWITCH_PICKS_MAX];

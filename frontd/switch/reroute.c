@@ -214,7 +214,7 @@ bool reroute_take(struct frontd *frontd, uint64_t member, const struct run *run,
 {
     struct reroute *self = frontd->switching->reroute;
     struct refuser *refuser = hash64_get(self->by_id, member);
-    if (refuser == NULL || run->detours >= REROUTE_DETOURS_MAX ||
+    if (refuser == NULL || (run->detours >= REROUTE_DETOURS_MAX && !run->is_barred) ||
         self->waiting_bytes > WAITING_BYTES_MAX) {
         return false;
     }

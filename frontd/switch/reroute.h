@@ -7,6 +7,7 @@
 #include "common/run/owner.h"
 #include "frontd/switch/subscription.h"
 
+/* Members that may not get a message pass it on more often, until each member was tried. */
 enum { REROUTE_DETOURS_MAX = 8 };
 
 struct reroute;

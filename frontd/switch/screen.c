@@ -7,8 +7,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/router.view.h"
 
-#include "frontd/switch/messages.h"
-
 #define EVENT "$JS.EVENT."
 
 static bool may_watch_clients(const struct session *session)
@@ -62,7 +60,7 @@ bool screen_allows_event(struct named_rules rules, uint32_t verbs, struct span s
             named_rules_allow(rules, ACCESS_SUB, &wish, NULL));
 }
 
-static bool allows_topic(const struct session *session, struct span topic)
+bool screen_allows(const struct session *session, struct span topic)
 {
     if (screen_is_request(topic) || span_is(topic, ADVISORY_OF_API)) {
         return may_watch_clients(session);
@@ -71,13 +69,4 @@ static bool allows_topic(const struct session *session, struct span topic)
         return screen_allows_event(named_rules_of(session), session->who.verbs, topic);
     }
     return !span_begins_with(topic, span_of(SCREEN_MARK));
-}
-
-bool screen_allows(const struct session *session, struct span messages)
-{
-    uint32_t count = 0;
-    while (messages.size != 0 && allows_topic(session, messages_topic(messages))) {
-        messages = span_after(messages, messages_prefix(messages, 1, UINT64_MAX, &count));
-    }
-    return messages.size == 0;
 }

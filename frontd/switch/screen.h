@@ -30,7 +30,7 @@ static inline bool screen_is_request(struct span subject)
 bool screen_mark(const struct session *session, struct buf *matchers);
 /* May a user with these rules and verbs learn of the stream that this advisory or metric names? */
 bool screen_allows_event(struct named_rules rules, uint32_t verbs, struct span subject);
-/* May the client get all messages of this run? */
-bool screen_allows(const struct session *session, struct span messages);
+/* May the client get messages with this topic? */
+bool screen_allows(const struct session *session, struct span topic);
 
 #endif

@@ -9,9 +9,11 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
+#include "frontd/session/inboxes.h"
 #include "frontd/switch/messages.h"
 #include "frontd/switch/reroute.h"
 #include "frontd/switch/screen.h"
+#include "frontd/switch/sieve.h"
 #include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/subscription_private.h"
 #include "frontd/switch/switch.h"
@@ -140,6 +142,7 @@ static void subscription_account_out(struct subscription *self, size_t size, uin
 static void subscription_send(struct subscription *self, struct span messages,
                               struct payload *owner)
 {
+    inboxes_note_requests(self->session, messages);
     self->session->outlet->send_messages(self->session, self->number, messages, owner);
 }
 
@@ -344,17 +347,44 @@ static bool is_unwanted_echo(const struct subscription *self, const struct run *
     return run->publisher == self->session && (self->no_echo || self->session->refuses_echo);
 }
 
-static __attribute__((noinline)) uint32_t offer_screened(struct subscription *self,
-                                                         const struct run *run)
+static bool is_checked(const struct subscription *self)
+{
+    return self->is_screened || self->sieve != NULL;
+}
+
+bool subscription_may_get(const struct subscription *self, struct span messages)
+{
+    return (!self->is_screened || screen_allows(self->session, messages_topic(messages))) &&
+           (self->sieve == NULL || sieve_passes(self->sieve, self->session, messages));
+}
+
+struct run subscription_sort_out(const struct subscription *self, const struct run *run,
+                                 struct span *rest)
+{
+    if (!is_checked(self)) {
+        rest->size = 0;
+        return *run;
+    }
+    struct run part = run_take_one(run, rest);
+    part.is_barred = !subscription_may_get(self, part.messages);
+    while (rest->size != 0 && subscription_may_get(self, *rest) != part.is_barred) {
+        part.messages.size += run_take_one(run, rest).messages.size;
+        part.count++;
+    }
+    return part;
+}
+
+static __attribute__((noinline)) uint32_t offer_checked(struct subscription *self,
+                                                        const struct run *run)
 {
     uint32_t taken = 0;
     for (struct span rest = run->messages; rest.size != 0;) {
-        struct run one = run_take_one(run, &rest);
-        if (screen_allows(self->session, one.messages)) {
-            self->registration.exchange->counts.matched++;
-            taken += subscription_offer_slowly(self, &one);
+        struct run part = subscription_sort_out(self, run, &rest);
+        if (!part.is_barred) {
+            self->registration.exchange->counts.matched += part.count;
+            taken += subscription_offer_slowly(self, &part);
         }
-        run_release(&one);
+        run_release(&part);
     }
     return taken;
 }
@@ -364,8 +394,8 @@ uint32_t subscription_offer(struct subscription *self, struct run *run)
     if (is_unwanted_echo(self, run)) {
         return 0;
     }
-    if (self->is_screened) {
-        return offer_screened(self, run);
+    if (is_checked(self)) {
+        return offer_checked(self, run);
     }
     self->registration.exchange->counts.matched += run->count;
     if (self->queue == NULL && self->credit == NULL &&
@@ -408,12 +438,11 @@ bool subscription_has_credit(const struct subscription *self)
     return self->state == SUBSCRIPTION_OPEN && subscription_is_willing(self);
 }
 
-uint32_t subscription_take(struct subscription *self, struct run *run)
+static uint32_t take_allowed(struct subscription *self, struct run *run)
 {
     uint32_t put = 0;
     size_t size = 0;
-    if (!subscription_is_receiving(self) || is_unwanted_echo(self, run) ||
-        (self->is_screened && !screen_allows(self->session, run->messages))) {
+    if (!subscription_is_receiving(self) || is_unwanted_echo(self, run)) {
         return 0;
     }
     health_watch(self);
@@ -442,6 +471,18 @@ uint32_t subscription_take(struct subscription *self, struct run *run)
     }
     subscription_check_load(self);
     return put + queued;
+}
+
+uint32_t subscription_take(struct subscription *self, struct run *run)
+{
+    if (!is_checked(self)) {
+        return take_allowed(self, run);
+    }
+    struct span rest = run->messages;
+    struct run part = subscription_sort_out(self, run, &rest);
+    uint32_t taken = part.is_barred ? 0 : take_allowed(self, &part);
+    run_release(&part);
+    return taken;
 }
 
 uint64_t subscription_queued_bytes(const struct subscription *self)

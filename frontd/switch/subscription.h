@@ -51,7 +51,8 @@ struct subscription_options {
     struct span group; /* copied */
     bool sticky_by_key;
     bool prefer_near;
-    bool is_screened; /* see screen.h */
+    bool is_screened;    /* see screen.h */
+    struct sieve *sieve; /* taken; see sieve.h */
     bool no_echo;
     unsigned policy; /* enum subscription_policy */
     uint32_t messages_max;
@@ -83,6 +84,7 @@ struct run {
     uint32_t timeout_ms;
     uint32_t detours;          /* so many members have not taken it (reroute.h) */
     uint64_t refused_by;       /* the last of them, if this frontd knows it; else 0 */
+    bool is_barred;            /* that one may not get it, so the limit of detours is higher */
     struct session *publisher; /* NULL: not on this frontd, or not known any more */
     bool is_shared;            /* the run goes to several subscriptions, which may share the copy */
     const uint8_t *last;       /* start of the last message; NULL: not known yet */
@@ -90,6 +92,12 @@ struct run {
 void run_release(struct run *run);
 /* Returns the first message of *rest as a run of its own, which must be released. */
 struct run run_take_one(const struct run *run, struct span *rest);
+/* May the subscriber get the first of these messages? */
+bool subscription_may_get(const struct subscription *self, struct span messages);
+/* Like run_take_one, for the first messages that the subscriber may get, or the first that it may
+ * not get. `is_barred` of the result tells which. */
+struct run subscription_sort_out(const struct subscription *self, const struct run *run,
+                                 struct span *rest);
 /* Give a run to a subscription without a group. Returns how many of its messages were sent or
  * queued. Dropped messages are counted here, including older ones that were dropped to make
  * room. */
@@ -113,6 +121,11 @@ void subscription_grant(struct subscription *self, uint64_t messages, uint64_t b
 void subscription_cancel(struct subscription *self);
 /* The connection is closed: remove its subscriptions. */
 void subscriptions_session_closed(struct session *session);
+/* The session has other rights: end the subscriptions that they do not allow, and give the others
+ * new sieves. Messages that are queued for these stay. */
+void subscriptions_check_rights(struct session *session);
+/* Does the session listen to an inbox that another user has reserved? */
+bool subscriptions_use_reserved_inbox(const struct session *session);
 /* The exchange was deleted: end its subscriptions with Cancel and this error. */
 void subscriptions_exchange_gone(struct subscriptions *self, struct exchange *exchange, int error);
 

@@ -57,6 +57,7 @@ struct subscription {
     struct subscription_credit *credit;   /* NULL: unlimited */
     struct subscription_pending *pending; /* NULL in state OPEN */
     struct member *member;                /* NULL: its load is not tracked */
+    struct sieve *sieve;                  /* NULL: no rule denies any of its topics */
     uint32_t number;
     uint32_t messages_max;
     uint32_t bytes_max;
@@ -95,6 +96,7 @@ struct subscriptions {
     struct hash *groups;          /* table of struct member_group */
     struct tombstone *tombstones; /* ring; NULL until needed */
     uint32_t next_tombstone;
+    uint32_t sieve_count;
     struct subscriptions_counts counts;
 };
 

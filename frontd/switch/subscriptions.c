@@ -7,12 +7,17 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
+#include "common/base/topic.h"
 #include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/router.view.h"
 
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/routes/tags.h"
+#include "frontd/session/auth.h"
+#include "frontd/switch/screen.h"
+#include "frontd/switch/sieve.h"
 #include "frontd/switch/slow_subscriber.h"
 #include "frontd/switch/private.h"
 #include "frontd/switch/subscription_private.h"
@@ -219,7 +224,8 @@ void subscription_allow_reroute(const struct subscription *self)
 {
     const struct registration *member = &self->registration;
     struct frontd *frontd = self->session->frontd;
-    if (member->group.size != 0 && neighbours_count(frontd->neighbours) != 0) {
+    if (member->group.size != 0 &&
+        (neighbours_count(frontd->neighbours) != 0 || frontd->subscriptions->sieve_count != 0)) {
         reroute_add(frontd, member->id, member->exchange, member->group);
     }
 }
@@ -337,6 +343,17 @@ static uint64_t pending_end(struct subscription *self)
     return corr;
 }
 
+/* Takes the sieve, which may be NULL. */
+static void subscription_use_sieve(struct subscription *self, struct sieve *sieve)
+{
+    struct subscriptions *table = self->session->frontd->subscriptions;
+    table->sieve_count -= self->sieve != NULL;
+    table->sieve_count += sieve != NULL;
+    sieve_destroy(&self->sieve);
+    self->sieve = sieve;
+    self->registration.exclusions = sieve != NULL ? &sieve->exclusions : NULL;
+}
+
 void subscription_open(struct session *session, struct exchange *exchange,
                        const struct subscription_options *options)
 {
@@ -362,6 +379,7 @@ void subscription_open(struct session *session, struct exchange *exchange,
     self->bytes_max = options->bytes_max;
     self->policy = (uint8_t) options->policy;
     self->is_screened = options->is_screened;
+    subscription_use_sieve(self, options->sieve);
     self->no_echo = options->no_echo;
     self->state = SUBSCRIPTION_REGISTERING;
     list_init(&self->of_session);
@@ -397,6 +415,7 @@ void subscription_remove(struct subscription *self)
     table->counts.count--;
     self->registration.exchange->subscriptions--;
     exchanges_unref(frontd->exchanges, &self->registration.exchange);
+    subscription_use_sieve(self, NULL);
     mem_free(self->credit);
     mem_free(self);
 }
@@ -467,6 +486,72 @@ void subscriptions_exchange_gone(struct subscriptions *self, struct exchange *ex
             subscription_end(subscription, error, "the exchange was deleted");
         }
     }
+}
+
+/* --- changed rights --- */
+
+static bool subscription_is_allowed(const struct subscription *self)
+{
+    if (self->session->outlet->subject_of != NULL) {
+        /* The gateway has judged the subject, and shows none if it has ended the subscription. */
+        return self->session->outlet->subject_of(self->session, self->number).size != 0;
+    }
+    struct view_list matchers = route_subscription_view(self->registration.matchers).matchers;
+    for (struct span matcher; view_next_bytes(&matchers, &matcher);) {
+        bool is_mark = self->is_screened && span_begins_with(matcher, span_of(SCREEN_MARK));
+        if (!is_mark && !auth_allows_topic(self->session, ACCESS_SUB, matcher)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static struct span exclusions_of(const struct sieve *sieve)
+{
+    return sieve != NULL ? buf_span(&sieve->exclusions) : span_of("");
+}
+
+static void subscription_renew_sieve(struct subscription *self)
+{
+    struct registration *registration = &self->registration;
+    struct sieve *sieve =
+        sieve_new(self->session, self->number, registration->matchers, registration->group);
+    if (!span_equal(exclusions_of(sieve), exclusions_of(self->sieve))) {
+        routers_renew(self->session->frontd->routers, registration);
+    }
+    subscription_use_sieve(self, sieve);
+}
+
+void subscriptions_check_rights(struct session *session)
+{
+    /* A member that ends passes its queue on. That reorders the list, and no other member that ends
+     * may take any of it. */
+    struct list denied;
+    list_init(&denied);
+    LIST_EACH (struct subscription, self, &session->subscriptions, of_session) {
+        subscription_renew_sieve(self);
+        if (!subscription_is_allowed(self) || sieve_problem(self->sieve, session->frontd) != NULL) {
+            self->state = SUBSCRIPTION_GONE;
+            list_move_back(&denied, &self->of_session);
+        }
+    }
+    while (!list_is_empty(&denied)) {
+        subscription_end(LIST_ENTRY(denied.next, struct subscription, of_session), ERR_DENIED,
+                         AUTH_RIGHT_LOST);
+    }
+}
+
+bool subscriptions_use_reserved_inbox(const struct session *session)
+{
+    LIST_EACH (struct subscription, self, &session->subscriptions, of_session) {
+        struct view_list matchers = route_subscription_view(self->registration.matchers).matchers;
+        for (struct span matcher; view_next_bytes(&matchers, &matcher);) {
+            if (topic_is_inbox(matcher) && auth_is_reserved(session, RULES_TOPIC, matcher)) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 /* --- routerds' answers --- */

@@ -154,9 +154,12 @@ static void switch_inbox_groups(struct frontd *frontd, struct exchange *exchange
         buf_reset(&served);
         for (uint32_t i = 0; i < route->group_count; i++) {
             const struct route_group *group = &route->groups[(first + i) % route->group_count];
+            uint32_t receivers = result->receivers;
+            size_t size = served.size;
             if (!is_repeat(group, messages_key(one.messages), &served)) {
                 switch_group(frontd, exchange, group, &one, result);
             }
+            served.size = result->receivers != receivers ? served.size : size;
         }
         run_release(&one);
     }
@@ -211,7 +214,7 @@ void switch_to_group(struct frontd *frontd, struct exchange *exchange, const str
 
 /* Give the run to the member it was sent to, or else to others of its group. Returns how many
  * messages were taken. */
-static uint32_t forward_group(struct frontd *frontd, uint64_t id, struct run *run)
+static uint32_t forward_to_member(struct frontd *frontd, uint64_t id, const struct run *run)
 {
     struct exchange *exchange = subscriptions_exchange_of(frontd->subscriptions, id);
     struct subscription *meant = subscriptions_find(frontd->subscriptions, id);
@@ -245,6 +248,21 @@ static uint32_t forward_group(struct frontd *frontd, uint64_t id, struct run *ru
     if (exchange != NULL) {
         exchange->counts.matched += rest.count;
         exchange->counts.dropped += rest.count;
+    }
+    return taken;
+}
+
+/* What the member may not get must not take the other messages with it on its detour. */
+static uint32_t forward_group(struct frontd *frontd, uint64_t id, const struct run *run)
+{
+    const struct subscription *meant = subscriptions_find(frontd->subscriptions, id);
+    if (meant == NULL) {
+        return forward_to_member(frontd, id, run);
+    }
+    uint32_t taken = 0;
+    for (struct span rest = run->messages; rest.size != 0;) {
+        struct run part = subscription_sort_out(meant, run, &rest);
+        taken += forward_to_member(frontd, id, &part);
     }
     return taken;
 }

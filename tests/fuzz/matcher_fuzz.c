@@ -3,6 +3,7 @@
  * that few bytes give many equal words. */
 #include "routerd/matcher/matcher.h"
 
+#include "common/base/exclusions.h"
 #include "common/base/invariant.h"
 #include "common/base/topic.h"
 
@@ -136,6 +137,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct both both;
     struct span rest = span_make(data, size);
+    if (exclusions_are_sound(rest)) {
+        (void) exclusions_cover(rest, span_of("_INBOX.a")); /* it must not read too far */
+    }
     both.matcher = matcher_new(7);
     both.count = 0;
     while (rest.size > 0) {

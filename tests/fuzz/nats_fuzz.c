@@ -53,7 +53,7 @@ static void check_folding(struct span subject, struct span pattern)
     nats_fold(subject, &topic, &fields);
     INVARIANT(topic_check(buf_span(&topic)) == NULL);
     struct es_message message = {.topic = buf_span(&topic), .raw = buf_span(&fields), .headers = 1};
-    struct span back = nats_unfold(&message);
+    struct span back = folded_take_subject(&message);
     if (topic_check_subject(subject) == NULL && jet_matcher_append(&matcher, pattern)) {
         buf_reset(&matcher);
         folded_matcher_append(&matcher, pattern);

@@ -11,6 +11,7 @@ from advisories_test import check_a_cluster_announces_once, check_another_gatewa
 from gateway_node import PATIENCE, Node, main, node_command, wait_for
 from jetstream_peer import SECOND, Peer
 from nats_test import Raw, check_a_shared_inbox
+from topic_rights_test import check_a_group_loses_nothing_to_denied_members
 
 
 def count_messages(members: list[Raw], total: int) -> list[int]:
@@ -150,6 +151,7 @@ def test_messages_cross_nodes_and_clients_outlive_them(first: Node) -> None:
         check_a_shared_inbox(first, nodes[1])
         check_requests_cross_nodes(nodes[1], nodes[2])
         check_a_queue_group_spreads_over_all_nodes(nodes)
+        check_a_group_loses_nothing_to_denied_members(nodes)
         check_a_new_stream_takes_messages_on_another_node(first, nodes[1])
         check_a_job_stays_with_its_worker_when_the_leader_hands_over(nodes)
         check_a_cluster_announces_once(nodes)

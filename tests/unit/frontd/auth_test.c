@@ -74,7 +74,7 @@ TEST(a_revoked_token_ends_its_connections)
     users_destroy(&member.users);
 }
 
-TEST(a_user_who_loses_a_role_connects_again_and_one_who_gets_more_stays)
+TEST(other_roles_apply_to_an_open_connection)
 {
     struct front front CLOSED_BY(front_close);
     struct client client CLOSED_BY(client_close);
@@ -91,8 +91,8 @@ TEST(a_user_who_loses_a_role_connects_again_and_one_who_gets_more_stays)
     SCAN_FREE(&frame);
     member_change(&member, RAILGUN__ACCESS__OP__SET_ROLES, "read");
     member_tell(&member, &front);
-    client_expect_error(&client, 0, AUTH_EXPIRED);
-    client_expect_end(&client);
+    client_publish(&client, "orders", 40, 1, 10);
+    client_expect_error(&client, 40, DENIED);
     users_destroy(&member.users);
 }
 
@@ -298,8 +298,8 @@ TEST(rules_limit_a_user_to_some_streams_and_hide_the_others)
     client_expect_error(&client, 6, DENIED);
     list_streams(&client, 1);
     set_rule(&member, &front, other);
-    client_expect_error(&client, 0, AUTH_EXPIRED);
-    client_expect_end(&client);
+    client_publish(&client, "orders", 40, 1, 10);
+    client_expect_error(&client, 40, DENIED);
     users_destroy(&member.users);
 }
 

@@ -1,0 +1,147 @@
+/* sieve: see the header. Must judge the whole subject of a message, never its folded topic. */
+#include "frontd/switch/sieve.h"
+
+#include "common/base/exclusions.h"
+#include "common/base/foreign_name.h"
+#include "common/base/str.h"
+#include "common/base/topic.h"
+#include "common/gateways/folded.h"
+#include "common/wire/es.h"
+#include "common/wire/router.view.h"
+
+#include "frontd/catalog/peers.h"
+
+static struct rules_wish wish_of(const struct sieve *self, enum rules_kind kind, struct span name)
+{
+    struct span queue = kind == RULES_SUBJECT ? buf_span(&self->queue) : span_of("");
+    return (struct rules_wish){.verb = ACCESS_SUB, .kind = kind, .name = name, .group = queue};
+}
+
+static bool is_denied(const struct sieve *self, const struct session *session, enum rules_kind kind,
+                      struct span name)
+{
+    struct rules_wish wish = wish_of(self, kind, name);
+    return rules_denial(session->who.rules, &wish) != NULL;
+}
+
+/* --- making --- */
+
+static void exclude_topics(void *ud, struct span pattern, bool is_prefix)
+{
+    struct sieve *self = ud;
+    LOCAL_BUF(folded);
+    exclusions_add(&self->exclusions, pattern, is_prefix);
+    if (!is_prefix) {
+        folded_words_append(&folded, pattern);
+    }
+    if (!is_prefix && !span_equal(buf_span(&folded), pattern)) {
+        exclusions_add(&self->exclusions, buf_span(&folded), false);
+    }
+}
+
+static void exclude_subjects(void *ud, struct span pattern, bool is_prefix)
+{
+    LOCAL_BUF(matcher);
+    while (pattern.size != 0) {
+        struct span word = str_take(&pattern, '.');
+        if (span_is(word, "#")) {
+            return; /* it is no wildcard in a subject */
+        }
+        buf_append(&matcher, span_is(word, ">") ? span_of("*.#") : word);
+        buf_append_text(&matcher, pattern.size != 0 ? "." : "");
+    }
+    exclude_topics(ud, buf_span(&matcher), is_prefix);
+}
+
+/* Returns true if a rule denies a part of the pattern. */
+static bool add_pattern(struct sieve *self, const struct session *session, enum rules_kind kind,
+                        struct span pattern)
+{
+    if (!is_denied(self, session, kind, pattern)) {
+        return false;
+    }
+    if (self->has_group) {
+        struct rules_wish wish = wish_of(self, kind, pattern);
+        rules_each_denial(session->who.rules, &wish,
+                          kind == RULES_TOPIC ? exclude_topics : exclude_subjects, self);
+    }
+    return true;
+}
+
+static void add_matchers(struct sieve *self, const struct session *session, struct span matchers)
+{
+    struct view_list all = route_subscription_view(matchers).matchers;
+    for (struct span matcher; view_next_bytes(&all, &matcher);) {
+        struct span words[TOPIC_WORDS_MAX];
+        /* such a matcher does not show which subjects it stands for */
+        bool is_vague = folded_has_hash(matcher) || topic_split(matcher, words) == TOPIC_WORDS_MAX;
+        self->judges_topics |=
+            add_pattern(self, session, RULES_TOPIC, is_vague ? span_of("#") : matcher) || is_vague;
+    }
+}
+
+struct sieve *sieve_new(const struct session *session, uint32_t channel, struct span matchers,
+                        struct span group)
+{
+    const struct rules *rules = session->who.rules;
+    if (rules == NULL) {
+        return NULL;
+    }
+    struct sieve *self = MEM_NEW(struct sieve);
+    self->has_group = group.size != 0;
+    if (rules_have_deny(rules, RULES_TOPIC)) {
+        add_matchers(self, session, matchers);
+    }
+    if (rules_judge_subjects(rules) && session->outlet->subject_of != NULL) {
+        foreign_name_decode(&self->queue, group);
+        self->queue.size = span_find(buf_span(&self->queue), ' '); /* see is_repeat in switch.c */
+        self->judges_subjects = add_pattern(self, session, RULES_SUBJECT,
+                                            session->outlet->subject_of(session, channel));
+    }
+    if (!self->judges_topics && !self->judges_subjects) {
+        sieve_destroy(&self);
+    }
+    return self;
+}
+
+void sieve_destroy(struct sieve **self)
+{
+    if (*self != NULL) {
+        buf_release(&(*self)->queue);
+        buf_release(&(*self)->exclusions);
+        MEM_FREE(*self);
+    }
+}
+
+/* Nodes of version 0.3.0 ignore exclusions, and lose the requests that come back to them. */
+const char *sieve_problem(const struct sieve *self, const struct frontd *frontd)
+{
+    return self != NULL && self->exclusions.size != 0 && frontd->peers->node_count > 1 &&
+                   catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_SIZES
+               ? "matcher: a rule denies some of its topics; in a group, that needs cluster level 5"
+               : NULL;
+}
+
+/* --- judging --- */
+
+bool sieve_passes(const struct sieve *self, const struct session *session, struct span messages)
+{
+    struct es_limits limits = es_limits_accepted();
+    struct es_message message;
+    LOCAL_BUF(joined);
+    if (es_next(&messages, &limits, &message) != 1) {
+        return false;
+    }
+    struct span name = message.headers != 0 ? folded_take_subject(&message) : span_of("");
+    name = name.size != 0 ? name : message.topic;
+    if (self->judges_topics && is_denied(self, session, RULES_TOPIC, name)) {
+        return false;
+    }
+    if (self->judges_subjects && message.key.size != 0 && topic_is_inbox(message.topic)) {
+        buf_append(&joined, message.topic);
+        buf_append_byte(&joined, '.');
+        buf_append(&joined, message.key);
+        name = buf_span(&joined);
+    }
+    return !self->judges_subjects || !is_denied(self, session, RULES_SUBJECT, name);
+}

@@ -1,0 +1,30 @@
+/* sieve: keeps denied topics from a subscription with a wildcard. Only a subscription that overlaps
+ * a deny rule has a sieve, which judges each of its messages.
+ *
+ * Other frontds must not choose a member of a group for a message that it may not get. So routerds
+ * get the sieve's exclusions. These cannot express every rule, and arrive a moment after a change.
+ * What reaches the wrong member all the same is passed on (reroute.h). */
+#ifndef FRONTD_SWITCH_SIEVE_H
+#define FRONTD_SWITCH_SIEVE_H
+
+#include "frontd/session/session.h"
+
+struct sieve {
+    struct buf queue;      /* as a NATS client has named the group */
+    struct buf exclusions; /* see common/base/exclusions.h; empty without a group */
+    bool judges_topics;
+    bool judges_subjects;
+    bool has_group;
+};
+
+/* `matchers`: the fields of a RouteSubscription. Returns NULL if the subscription needs no sieve
+ * with the rules that the session has now. */
+struct sieve *sieve_new(const struct session *session, uint32_t channel, struct span matchers,
+                        struct span group);
+void sieve_destroy(struct sieve **self); /* accepts NULL */
+/* Why this cluster cannot serve the subscription, or NULL. `self` may be NULL. */
+const char *sieve_problem(const struct sieve *self, const struct frontd *frontd);
+/* May the client get the first of these messages? */
+bool sieve_passes(const struct sieve *self, const struct session *session, struct span messages);
+
+#endif
