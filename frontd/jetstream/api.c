@@ -157,6 +157,20 @@ static void get_direct(struct jet_call *call, struct span json)
     jet_get(call, json, buf_span(&call->info));
 }
 
+static void create_consumer(struct jet_call *call, struct span json)
+{
+    if (jet_consumer_agrees(call, json, false)) {
+        jet_consumer_create(call, json);
+    }
+}
+
+static void create_durable(struct jet_call *call, struct span json)
+{
+    if (jet_consumer_agrees(call, json, true)) {
+        jet_consumer_create(call, json);
+    }
+}
+
 /* What follows the words of a route. The names are those of things that exist, unless NEW. */
 enum names { NO_NAME, NEW_STREAM, STREAM, NEW_CONSUMER, CONSUMER };
 
@@ -181,8 +195,8 @@ static const struct route {
     {"API.DIRECT.GET.", "stream_msg_get", STREAM, get_direct},
     {"API.CONSUMER.NAMES.", "consumer_names", STREAM, list_names},
     {"API.CONSUMER.LIST.", "consumer_list", STREAM, list_infos},
-    {"API.CONSUMER.CREATE.", "consumer_create", NEW_CONSUMER, jet_consumer_create},
-    {"API.CONSUMER.DURABLE.CREATE.", "consumer_create", NEW_CONSUMER, jet_consumer_create},
+    {"API.CONSUMER.CREATE.", "consumer_create", NEW_CONSUMER, create_consumer},
+    {"API.CONSUMER.DURABLE.CREATE.", "consumer_create", NEW_CONSUMER, create_durable},
     {"API.CONSUMER.INFO.", "consumer_info", CONSUMER, jet_consumer_info},
     {"API.CONSUMER.PAUSE.", "consumer_pause", CONSUMER, jet_consumer_pause},
     {"API.CONSUMER.RESET.", "consumer_reset", CONSUMER, jet_consumer_reset},
@@ -202,10 +216,20 @@ static bool works_offline(const struct route *route)
            route->start == jet_consumer_pause;
 }
 
+/* How many words may follow those of the route. Two requests may end with a filter. */
+static size_t words_max_of(const struct route *route)
+{
+    if (route->start == get_direct || route->start == create_consumer) {
+        return SIZE_MAX;
+    }
+    return route->names >= NEW_CONSUMER ? 2 : 1;
+}
+
 static void route_start(struct jet_call *call, const struct route *route, struct span rest,
                         struct span json)
 {
     struct jet *jet = call->jet;
+    bool is_exact = route->names == NO_NAME || jet_names_are_exact(jet, rest, words_max_of(route));
     jet_stream_name(&call->stream, str_take(&rest, '.'));
     if (route->names >= NEW_CONSUMER) {
         jet_group_name(&call->group, str_take(&rest, '.'));
@@ -214,6 +238,8 @@ static void route_start(struct jet_call *call, const struct route *route, struct
     struct span stream = buf_span(&call->stream);
     if (!catalog_is_known(jet->frontd->catalog)) {
         route_fail(call, ERR_NO_QUORUM, "");
+    } else if (!is_exact) {
+        route_fail(call, ERR_DENIED, "this form of the subject");
     } else if (route->names != NO_NAME && !auth_sees(jet->session, stream)) {
         route_fail(call, ERR_DENIED, "this stream");
     } else if (route->names >= STREAM && jet_find_stream(jet, stream) == NULL) {

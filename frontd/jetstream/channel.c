@@ -291,6 +291,7 @@ void jet_channel_open(struct jet_member *self, struct jet_call *call)
         start_at(self, self->last_offset + 1);
     }
     struct span filter = self->settings.filter;
+    call->scan.is_own = jet_may_consume(self->jet, buf_span(&self->stream), buf_span(&self->group));
     channel_begin(self, call);
     self->is_pushing = self->deliver_subject.size != 0 && (self->is_new || self->pull_count != 0);
     struct stream_spec_view stream =

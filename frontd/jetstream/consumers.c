@@ -7,8 +7,6 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 
-#include "frontd/session/auth.h"
-
 static void updated(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (jet_has_failed(call, answer)) {
@@ -141,9 +139,7 @@ static void create(struct jet_call *call, struct span json, struct span action, 
 
 static bool may_consume(const struct jet_call *call)
 {
-    struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, buf_span(&call->stream),
-                              buf_span(&call->group)};
-    return auth_may(call->jet->session, &wish);
+    return jet_may_consume(call->jet, buf_span(&call->stream), buf_span(&call->group));
 }
 
 /* Is it ephemeral, and without acknowledgements? */

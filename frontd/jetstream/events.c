@@ -112,7 +112,7 @@ struct span jet_event_stream(struct jetstream *shared, struct span namespace_, s
         denied_learn(self, catalog_users(catalog));
     }
     LIST_EACH (const struct denied, one, &self->denied, link) {
-        struct named_rules rules = {one->rules, catalog, namespace_};
+        struct named_rules rules = {one->rules, catalog, namespace_, false};
         uint32_t verbs = user_verbs(one->user);
         const char *home = or_empty(one->user->namespace_);
         if (((verbs & ACCESS_OPERATE) != 0 ||

@@ -183,6 +183,19 @@ void jet_interest(struct jet *self, struct span subject)
     jet_index_attach(self, subject);
 }
 
+void jet_rights_changed(struct jet *self)
+{
+    HASH_EACH (struct jet_member, member, self->members) {
+        if (member->deliver_subject.size == 0 &&
+            !jet_may_request(self, "CONSUMER.MSG.NEXT", buf_span(&member->key))) {
+            LIST_EACH (struct jet_pull, pull, &member->pulls, link) {
+                jet_pull_end(member, pull, "400 no permission");
+            }
+            jet_member_wake(member);
+        }
+    }
+}
+
 /* --- life cycle --- */
 
 static void push_attach(struct jet *jet, struct span subject, struct span stream, struct span group)

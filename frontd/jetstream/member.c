@@ -85,6 +85,9 @@ struct jet_member *jet_member_join_key(struct jet *jet, struct span key)
 {
     LOCAL_BUF(stream);
     LOCAL_BUF(group);
+    if (!jet_names_are_exact(jet, key, 2)) {
+        return NULL;
+    }
     jet_stream_name(&stream, str_take(&key, '.'));
     jet_group_name(&group, key);
     return jet_member_join(jet, buf_span(&stream), buf_span(&group));

@@ -3,9 +3,9 @@
  *
  * A file calls only the files that come before it in this list:
  *
- *   names index events announcer advisory audit changes call wishes publish this header
- *   records dead retention direct get remove subjects totals account        this header
- *   checks replicas                                                         this header
+ *   names index events announcer advisory audit changes call records dead   this header
+ *   retention rights wishes publish direct get remove subjects totals       this header
+ *   account checks replicas                                                 this header
  *   settings info reset copies pace samples deliver channel member acks     member.h
  *   consumers streams api jetstream                                         the requests */
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
@@ -146,6 +146,7 @@ struct jet_call {
         uint32_t retries;
         uint32_t laps;    /* how often `end` has moved */
         bool only_counts; /* level 4: logd sends no records */
+        bool is_own;      /* it serves a consumer that the user may use: `sub` is not needed */
         bool is_subject;  /* the filter is one matcher, even if it has a comma */
         bool keeps_offsets;
         bool needs_one; /* it ends at the first match */
@@ -233,6 +234,18 @@ struct span jet_index_stream(struct jet *jet, struct span subject, bool is_match
 struct span jet_index_event(struct jetstream *self, struct span namespace_, struct span subject);
 /* Attach the push consumers that deliver to this subject. */
 void jet_index_attach(struct jet *jet, struct span subject);
+
+/* --- rights.c --- */
+bool jet_may_consume(const struct jet *self, struct span stream, struct span group);
+/* The others return true for a client without `subject:` rules. */
+/* May it publish to $JS.API.WORDS.SHOWN? */
+bool jet_may_request(const struct jet *self, const char *words, struct span shown);
+/* `names` is a subject from a stream's name on. Is it the only way to write what it names? */
+bool jet_names_are_exact(const struct jet *self, struct span names, size_t words_max);
+/* May it replace all messages: may it purge the stream, or publish to all its subjects? */
+bool jet_may_roll_up(const struct jet *self, struct span stream);
+/* call->info is the filter in the request's subject. Returns false after a refusal. */
+bool jet_consumer_agrees(struct jet_call *call, struct span json, bool is_durable);
 
 /* --- wishes.c --- */
 /* Also fills jet->headers, for batch_append. `self` is zeroed. */

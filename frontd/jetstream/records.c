@@ -112,7 +112,7 @@ static void scan_from(struct jet_call *call, uint64_t from)
                             WITH(offset, from)));
     buf_append(&body, buf_span(&call->scan.read));
     call->scan.from = from;
-    if (call->scan.only_counts) { /* for a consumer, whose user may lack the right to read */
+    if (call->scan.only_counts || call->scan.is_own) { /* the client gets none of the records */
         jet_ask_own(call, BODY(READ), buf_span(&body), scanned);
     } else {
         jet_ask(call, 0, BODY(READ), buf_span(&body), scanned);

@@ -5,6 +5,7 @@
 
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/subject_rights.h"
 
 static void wildcards_read(struct jet_wishes *self, struct jet *jet)
 {
@@ -101,6 +102,10 @@ void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span strea
         audit_denial(jet->session, &purge, "Nats-Rollup: all needs manage");
         jet_wish_refuse(self, JET_NO_ROLLUP, span_of("no permission"),
                         ": Nats-Rollup: all needs manage, like a purge");
+    } else if (self->rolls_up_all && self->code == 0 && !jet_may_roll_up(jet, stream)) {
+        audit_denial(jet->session, &purge, "Nats-Rollup: all would remove other subjects");
+        jet_wish_refuse(self, JET_NO_ROLLUP, span_of("no permission"),
+                        ": Nats-Rollup: all needs all subjects of the stream, or its purge");
     }
     if (jet->traits.is_sealed) {
         jet_wish_refuse(self, JET_SEALED, span_of(JET_IS_SEALED), "");
@@ -112,7 +117,7 @@ void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span strea
     }
     struct rules_wish topic = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
     /* storing needs no right for the topic, but a deny rule counts; the second call logs it */
-    if (jet->session->who.rules != NULL &&
+    if (jet->session->who.rules != NULL && !subject_rights_stand_alone(jet->session) &&
         !rules_allow(jet->session->who.rules, ACCESS_PUB, &topic, NULL) &&
         !auth_allows_topic(jet->session, ACCESS_PUB, message->subject)) {
         jet_wish_refuse(self, JET_BAD_REQUEST, span_of("no permission"),

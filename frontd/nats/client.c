@@ -20,6 +20,7 @@
 #include "frontd/login/passwords.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/subject_rights.h"
 #include "frontd/stream/to_logd.h"
 
 #define HELLO_CORR UINT64_MAX
@@ -279,6 +280,7 @@ static bool take(struct nats_client *self, const struct nats_command *command)
     if (must_wait(self, command)) {
         return false;
     }
+    self->is_denied = false;
     switch (command->op) {
     case NATS_PUB:
         if (!nats_publish(self, &command->message)) {
@@ -303,7 +305,7 @@ static bool take(struct nats_client *self, const struct nats_command *command)
     case NATS_EMPTY:
         return true;
     }
-    if (self->options.is_verbose) {
+    if (self->options.is_verbose && !self->is_denied) {
         send_text(self, "+OK\r\n");
     }
     return true;
@@ -443,6 +445,7 @@ static void client_frame(void *ud, const struct gateway_answer *frame)
     } else if (frame->type == BODY(HELLO_OK)) {
         self->is_logged_in = true;
         proof_offer(gateway->session, NULL);
+        self->has_subject_rules = subject_rights_stand_alone(gateway->session);
         nats_figures_begin(self);
         self->jet = jet_new(self->nats->jetstream, gateway, &nats_jet_host);
     } else if (frame->corr == HELLO_CORR) { /* the session then finishes the connection */
@@ -461,6 +464,24 @@ static void client_frame(void *ud, const struct gateway_answer *frame)
         self->is_leaving |= frame->type == BODY(GO_AWAY);
         send_info(self);
     }
+}
+
+static void client_rights_changed(struct session *session)
+{
+    struct nats_client *self = session->outlet_ud;
+    bool had_subject_rules = self->has_subject_rules;
+    self->has_subject_rules = subject_rights_stand_alone(session);
+    if (!self->is_logged_in) {
+        return;
+    }
+    if (self->has_subject_rules && !had_subject_rules && self->gateway.queued_bytes != 0) {
+        /* no subject was checked for these frames, and the session would check nothing now */
+        conn_fail(self->gateway.conn, ERR_GOING_AWAY, NULL);
+        return;
+    }
+    nats_flush(self); /* a batch remembers that its subject is allowed */
+    nats_subscriptions_check(self);
+    jet_rights_changed(self->jet);
 }
 
 /* --- life cycle --- */
@@ -484,7 +505,7 @@ void nats_client_begin(struct session *session, struct nats_socket *socket, bool
 {
     static const struct gateway_protocol protocol = {
         .outlet = {GATEWAY_OUTLET("nats"), .checks_limits = true, .key_start = nats_key_start,
-                   .subject_of = nats_channel_subject},
+                   .subject_of = nats_channel_subject, .on_rights_changed = client_rights_changed},
         .conn = {client_input, client_end, client_last, client_ping, .on_closed = client_closed},
         .step = client_step,
         .steps_max = STEPS_PER_TURN,

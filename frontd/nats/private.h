@@ -1,5 +1,5 @@
 /* private: a NATS connection, shared by client.c (commands, login, errors), publish.c,
- * subscribe.c, isolated.c, socket.c and figures.c. */
+ * subscribe.c, permissions.c, isolated.c, socket.c and figures.c. */
 #ifndef FRONTD_NATS_PRIVATE_H
 #define FRONTD_NATS_PRIVATE_H
 
@@ -41,13 +41,15 @@ struct nats_client {
     char nonce[NKEY_NONCE_SIZE + 1];
     bool has_connected;
     bool is_logged_in;
-    bool is_ended;     /* the peer sends no more */
-    bool is_done;      /* and all that it has sent was passed on */
-    bool is_leaving;   /* it was told to use another server */
-    bool has_had_turn; /* this isolated node has sent it away, or lets it stay */
-    bool has_missed;   /* it has needed a stream that this isolated node does not reach */
-    uint64_t warn_ms;  /* no warning about the isolation before this time */
-    unsigned pings;    /* sent since the last command */
+    bool is_ended;          /* the peer sends no more */
+    bool is_done;           /* and all that it has sent was passed on */
+    bool is_leaving;        /* it was told to use another server */
+    bool has_had_turn;      /* this isolated node has sent it away, or lets it stay */
+    bool has_missed;        /* it has needed a stream that this isolated node does not reach */
+    bool is_denied;         /* the current command gets no +OK */
+    bool has_subject_rules; /* as subject_rights_stand_alone was before a change of rights */
+    uint64_t warn_ms;       /* no warning about the isolation before this time */
+    unsigned pings;         /* sent since the last command */
     struct wheel_timer timer;
     uint32_t last_number; /* corrs and channels come from one sequence */
 
@@ -112,6 +114,15 @@ void nats_warn_if_isolated(struct nats_client *self, struct span subject);
 void nats_isolation_look(struct wheel_timer *timer, void *ud);
 void nats_departures_free(void *nats);
 
+/* --- permissions.c --- */
+
+/* Tell the client that it may not publish or subscribe. `sid` is that of an ended subscription. */
+void nats_deny(struct nats_client *self, const struct rules_wish *wish, struct span sid);
+/* Returns false after a refusal. */
+bool nats_permits_publish(struct nats_client *self, struct span subject);
+/* What `subject:` rules leave of a subscription. RULES_NONE is logged. */
+enum rules_reach nats_reach(const struct nats_client *self, const struct rules_wish *wish);
+
 /* --- publish.c --- */
 
 extern const struct jet_host nats_jet_host;
@@ -139,6 +150,8 @@ void nats_channel_frame(struct nats_client *self, const struct gateway_answer *f
 /* Write a message for this connection's subscriptions that match `to`. Returns false if there is
  * none. If `message` is NULL, it only looks. */
 bool nats_send_here(struct nats_client *self, struct span to, const struct nats_message *message);
+/* End the subscriptions that the rights no longer allow. */
+void nats_subscriptions_check(struct nats_client *self);
 /* Close the channels of ended subscriptions. */
 void nats_subscriptions_sweep(struct nats_client *self);
 void nats_subscriptions_free(struct nats_client *self);

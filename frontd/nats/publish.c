@@ -12,6 +12,7 @@
 #include "frontd/responses/reply_to.h"
 #include "frontd/routes/routes.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/subject_rights.h"
 #include "frontd/rgp/reply_rights.h"
 #include "frontd/switch/screen.h"
 
@@ -259,9 +260,21 @@ static bool must_wait(struct nats_client *self, struct span subject)
            (self->unconfirmed != self->unconfirmed_inboxes || !jet_stores(self->jet, subject));
 }
 
+/* Whoever got a native request may answer it. Its address is a secret, which no rule can name. */
+static bool is_permitted(struct nats_client *self, const struct nats_message *message)
+{
+    struct reply_to address;
+    return (reply_to_read(message->subject, &address) == 0 &&
+            !jet_stores(self->jet, message->subject)) ||
+           nats_permits_publish(self, message->subject);
+}
+
 static bool take(struct nats_client *self, const struct nats_message *message)
 {
     struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
+    if (subject_rights_apply(self->gateway.session) && !is_permitted(self, message)) {
+        return true;
+    }
     enum jet_result result =
         must_wait(self, message->subject) ? JET_AGAIN : jet_publish(self->jet, message);
     *self->nats->received += result != JET_AGAIN;

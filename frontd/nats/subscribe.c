@@ -24,13 +24,15 @@ struct nats_subscription {
     struct list of_index; /* `ended` of the client, or the ring of those with the same key */
     struct span sid;
     struct span subject;
+    struct span queue;
     struct span key; /* the subject up to its first wildcard */
     struct buf group;
     struct buf unused; /* messages for its group that came after the end */
     uint64_t sent;
     uint64_t max; /* 0: no limit */
     uint32_t channel;
-    bool is_long; /* its matcher is wider than its subject */
+    bool is_long;    /* its matcher is wider than its subject */
+    bool has_denied; /* a `subject:` rule denies some of its subjects */
     bool is_confirmed;
     bool is_ended;
     uint8_t texts[];
@@ -218,15 +220,26 @@ void nats_subscribe(struct nats_client *self, const struct nats_command *command
 {
     struct span subject = command->message.subject;
     struct span sid = command->sid;
+    struct span queue = command->queue;
+    const struct rules_wish wish = {ACCESS_SUB, RULES_SUBJECT, subject, queue};
+    enum rules_reach reach = nats_reach(self, &wish);
+    if (reach == RULES_NONE) {
+        nats_deny(self, &wish, (struct span){0});
+        return;
+    }
     LOCAL_BUF(matchers);
     const char *problem =
         sid.size > SID_SIZE_MAX ? "the sid is too long" : matchers_append(self, subject, &matchers);
     if (problem != NULL) {
         nats_refuse(self, "Subscription", subject, span_of(problem));
     } else if (hash_get(self->by_sid, sid) == NULL) { /* NATS ignores a repeated sid, too */
-        struct nats_subscription *one = mem_new(sizeof(*one) + subject.size + sid.size);
+        struct nats_subscription *one =
+            mem_new(sizeof(*one) + subject.size + sid.size + queue.size);
         one->subject = span_make(memcpy(one->texts, subject.data, subject.size), subject.size);
         one->sid = span_make(memcpy(one->texts + subject.size, sid.data, sid.size), sid.size);
+        one->queue = span_make(one->texts + subject.size + sid.size, queue.size);
+        span_copy(one->texts + subject.size + sid.size, queue);
+        one->has_denied = reach == RULES_SOME;
         one->is_long = has_many_words(subject);
         one->channel = nats_next_number(self);
         if (command->queue.size != 0) {
@@ -252,6 +265,25 @@ void nats_unsubscribe(struct nats_client *self, const struct nats_command *comma
     }
 }
 
+void nats_subscriptions_check(struct nats_client *self)
+{
+    HASH64_EACH (struct nats_subscription, one, self->by_channel) {
+        const struct rules_wish wish = {ACCESS_SUB, RULES_SUBJECT, one->subject, one->queue};
+        LOCAL_BUF(matchers);
+        if (one->is_ended) {
+            continue;
+        }
+        enum rules_reach reach = nats_reach(self, &wish);
+        one->has_denied = reach == RULES_SOME;
+        if (reach == RULES_NONE || matchers_append(self, one->subject, &matchers) != NULL) {
+            nats_deny(self, &wish, one->sid);
+            end(self, one);
+        } else {
+            jet_interest(self->jet, one->subject); /* its push consumer may be allowed now */
+        }
+    }
+}
+
 struct span nats_subject_of(const struct nats_client *self, struct span sid)
 {
     const struct nats_subscription *one = hash_get(self->by_sid, sid);
@@ -261,11 +293,7 @@ struct span nats_subject_of(const struct nats_client *self, struct span sid)
 void nats_each_subscription(const struct nats_client *self, nats_interest_fn *visit, void *ud)
 {
     HASH_EACH (const struct nats_subscription, one, self->by_sid) {
-        LOCAL_BUF(name);
-        foreign_name_decode(&name, buf_span(&one->group));
-        struct span words = span_of(buf_text(&name)); /* see name_group */
-        visit(ud, &(struct nats_interest){one->subject, str_take(&words, ' '), one->sid, one->sent,
-                                          one->max});
+        visit(ud, &(struct nats_interest){one->subject, one->queue, one->sid, one->sent, one->max});
     }
 }
 
@@ -424,6 +452,10 @@ static void send_if_free(struct nats_client *self, struct list *node, struct sen
 {
     struct nats_subscription *one = LIST_ENTRY(node, struct nats_subscription, of_index);
     if (one->key.size != one->subject.size && !nats_matches(one->subject, sending->to)) {
+        return;
+    }
+    const struct rules_wish wish = {ACCESS_SUB, RULES_SUBJECT, sending->to, one->queue};
+    if (one->has_denied && rules_denial(self->gateway.session->who.rules, &wish) != NULL) {
         return;
     }
     sending->is_found = true;

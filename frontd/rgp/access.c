@@ -213,9 +213,9 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     const struct rules *rules =
         user != NULL ? users_rules(catalog_users(self->frontd->catalog), user) : NULL;
     uint32_t verbs = user != NULL ? user_verbs(user) : self->who.verbs;
-    const struct named_rules named = {rules, self->frontd->catalog,
-                                      user != NULL ? span_of_field(user->namespace_)
-                                                   : self->namespace_};
+    const struct named_rules named = {
+        rules, self->frontd->catalog,
+        user != NULL ? span_of_field(user->namespace_) : self->namespace_, false};
     bool is_allowed = named_rules_allow(named, verbs, &wish, &reason);
     LOCAL_BUF(text);
     if (reason == NULL && is_allowed) {

@@ -5,9 +5,12 @@
 #include "common/access/reserved.h"
 #include "common/access/users.h"
 
+#include "frontd/session/subject_rights.h"
+
 struct named_rules named_rules_of(const struct session *session)
 {
-    return (struct named_rules){session->who.rules, session->frontd->catalog, session->namespace_};
+    return (struct named_rules){session->who.rules, session->frontd->catalog, session->namespace_,
+                                subject_rights_stand_alone(session)};
 }
 
 static struct span spec_of(struct named_rules self, struct span name)
@@ -52,9 +55,23 @@ static bool allow_subscription(struct named_rules self, uint32_t verbs,
     return reach != RULES_NONE;
 }
 
+static bool allow_step(struct named_rules self, const struct rules_wish *wish,
+                       const char **ret_reason)
+{
+    bool is_allowed =
+        wish->kind == RULES_TOPIC || (named_rules_verbs(self, 0, wish->name) & wish->verb) != 0;
+    if (ret_reason != NULL) {
+        *ret_reason = is_allowed ? NULL : "subject: rules reach only the streams of JetStream";
+    }
+    return is_allowed;
+}
+
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason)
 {
+    if (self.has_checked_subjects && (wish->kind == RULES_STREAM || wish->kind == RULES_TOPIC)) {
+        return allow_step(self, wish, ret_reason);
+    }
     if (wish->kind == RULES_TXN) {
         return allow_txn(self, verbs, wish, ret_reason);
     }
@@ -67,5 +84,8 @@ bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rul
 
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream)
 {
+    if (self.has_checked_subjects) {
+        return subject_rights_stream_verbs(self.catalog, self.namespace_, stream);
+    }
     return rules_verbs(self.rules, verbs, stream, spec_of(self, stream));
 }

@@ -12,6 +12,7 @@ struct named_rules {
     const struct rules *rules; /* may be NULL */
     const struct catalog *catalog;
     struct span namespace_;
+    bool has_checked_subjects; /* see subject_rights_stand_alone */
 };
 
 struct named_rules named_rules_of(const struct session *session);

@@ -63,8 +63,8 @@ static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
     uint32_t verbs = user_verbs(user);
     const struct rules *rules = users_rules(catalog_users(frontd->catalog), user);
     return ((verbs & ACCESS_OPERATE) != 0 || span_is(namespace_, user->namespace_)) &&
-           may_read((struct named_rules){rules, frontd->catalog, namespace_}, verbs, group->stream,
-                    group->name);
+           may_read((struct named_rules){rules, frontd->catalog, namespace_, false}, verbs,
+                    group->stream, group->name);
 }
 
 /* Why a push must not be served, as its state; NULL: it may. */
