@@ -72,7 +72,8 @@ static bool lists_text(const json_t *array, const char *text)
 static bool keeps_to(const char *name, const json_t *value, const struct creds_use *use)
 {
     static const char *const KNOWN[] = {
-        "pub", "sub", "bearer_token", "issuer_account", "tags", "type", "version", "times_location",
+        "pub",  "sub",  "resp",    "bearer_token",   "issuer_account",
+        "tags", "type", "version", "times_location",
     };
     json_int_t limit = json_integer_value(value);
     for (size_t i = 0; i < sizeof(KNOWN) / sizeof(KNOWN[0]); i++) {
@@ -127,7 +128,8 @@ static bool add_rules(const json_t *permission, const char *effect, const char *
     return is_empty(subjects) || json_is_array(subjects);
 }
 
-static bool add_permission(const json_t *nats, const char *verb, struct buf *texts)
+/* `is_open`: without a list of allowed subjects, all are allowed. */
+static bool add_permission(const json_t *nats, const char *verb, bool is_open, struct buf *texts)
 {
     json_t *permission = json_object_get(nats, verb);
     json_t *allowed = NULL;
@@ -136,7 +138,7 @@ static bool add_permission(const json_t *nats, const char *verb, struct buf *tex
         json_unpack(permission, "{s?o s?o !}", "allow", &allowed, "deny", &denied) != 0) {
         return false;
     }
-    if (is_empty(allowed)) {
+    if (is_open && is_empty(allowed)) {
         buf_printf(texts, "allow %s subject:>", verb);
         buf_append_byte(texts, 0);
     }
@@ -144,15 +146,34 @@ static bool add_permission(const json_t *nats, const char *verb, struct buf *tex
            add_rules(permission, "deny", verb, texts);
 }
 
-static bool read_rules(const json_t *nats, struct rules **ret_rules)
+/* In the file, 0 is the default, and a negative number is no limit. */
+static bool read_responses(json_t *resp, struct creds_responses *ret_responses)
+{
+    enum { NS_PER_MS = 1000000 };
+    json_int_t count = 0;
+    json_int_t ns = 0;
+    if (resp == NULL || json_is_null(resp)) {
+        return true;
+    }
+    if (json_unpack(resp, "{s?I s?I !}", "max", &count, "ttl", &ns) != 0) {
+        return false;
+    }
+    ret_responses->count = count != 0 ? (uint64_t) count : CREDS_RESPONSES_COUNT;
+    ret_responses->ms = ns != 0 ? (uint64_t) ns / NS_PER_MS : CREDS_RESPONSES_MS;
+    return true;
+}
+
+static bool read_rules(const json_t *nats, bool responds, struct rules **ret_rules)
 {
     char *starts[RULES_MAX] = {0};
     size_t count = 0;
     LOCAL_BUF(texts);
-    if (is_empty(json_object_get(nats, "pub")) && is_empty(json_object_get(nats, "sub"))) {
+    if (!responds && is_empty(json_object_get(nats, "pub")) &&
+        is_empty(json_object_get(nats, "sub"))) {
         return true;
     }
-    if (!add_permission(nats, "pub", &texts) || !add_permission(nats, "sub", &texts)) {
+    if (!add_permission(nats, "pub", !responds, &texts) ||
+        !add_permission(nats, "sub", true, &texts)) {
         return false;
     }
     for (size_t at = 0; at < texts.size; count++) {
@@ -198,7 +219,9 @@ static bool read_claims(const json_t *claims, bool is_version_1, const struct cr
         return false;
     }
     self->is_bearer = json_is_true(json_object_get(nats, "bearer_token"));
-    return read_rules(nats, &self->rules) || refuse(why, "the file's permissions are malformed");
+    return (read_responses(json_object_get(nats, "resp"), &self->responses) &&
+            read_rules(nats, self->responses.count != 0, &self->rules)) ||
+           refuse(why, "the file's permissions are malformed");
 }
 
 bool creds_read(struct span jwt, const struct creds_use *use, struct creds *ret_creds,

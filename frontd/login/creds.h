@@ -13,6 +13,13 @@ struct creds_use {
     bool is_websocket;
 };
 
+/* Whatever its permissions say, the client may answer each message so often, and for so long. */
+struct creds_responses {
+    uint64_t count;
+    uint64_t ms;
+};
+enum { CREDS_RESPONSES_COUNT = 1, CREDS_RESPONSES_MS = 120000 }; /* the defaults of nats-server */
+
 struct creds {
     char issuer[NKEY_SIZE + 1];
     char key[NKEY_SIZE + 1]; /* of the file's user */
@@ -21,6 +28,7 @@ struct creds {
     struct rules *rules;     /* owned; NULL: it allows all subjects */
     struct span signed_part; /* these two are parts of the JWT */
     struct span signature;
+    struct creds_responses responses;
 };
 
 /* Does not check the signature. If it returns false, `why` has the reason, and there are no rules;

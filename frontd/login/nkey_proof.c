@@ -19,6 +19,7 @@ struct nkey_proof {
     struct buf key;
     struct buf jwt;
     struct creds_use use;
+    struct creds_responses *responses;
 };
 
 void nkey_make_nonce(char ret_nonce[NKEY_NONCE_SIZE + 1])
@@ -66,6 +67,7 @@ static int check_file(struct proof *proof, struct session *session, struct prove
     struct creds creds;
     bool is_good = creds_read(buf_span(&self->jwt), &self->use, &creds, &proved->why);
     proved->narrowing = creds.rules;
+    *self->responses = creds.responses;
     proved->expires_us = creds.expires_us;
     if (creds.key[0] != '\0') {
         buf_printf(&proved->binding, "nkey:%s", creds.issuer);
@@ -97,6 +99,7 @@ void nkey_offer(struct session *session, const struct nkey_login *login)
 {
     struct nkey_proof *self = MEM_NEW(struct nkey_proof);
     self->proof = (struct proof){login->jwt.size != 0 ? check_file : check_key, destroy};
+    self->responses = login->responses;
     self->use = login->use;
     buf_append(&self->nonce, login->nonce);
     buf_append(&self->signature, login->signature);

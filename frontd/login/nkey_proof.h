@@ -16,6 +16,7 @@ struct nkey_login {
     struct span key;
     struct span jwt; /* if it is not empty, `key` does not count */
     struct creds_use use;
+    struct creds_responses *responses; /* gets those of the file; must outlive the proof */
 };
 
 /* Offer the session a proof with copies of these texts (proof.h). */

@@ -180,6 +180,7 @@ static bool offer_proof(struct nats_client *self, const struct nats_options *opt
             .key = options->nkey,
             .jwt = options->jwt,
             .use = {clock_real_us(), self->nats->payload_max, self->socket != NULL},
+            .responses = &self->responses,
         };
         nkey_offer(self->gateway.session, &login);
         return true;
@@ -446,6 +447,7 @@ static void client_frame(void *ud, const struct gateway_answer *frame)
         self->is_logged_in = true;
         proof_offer(gateway->session, NULL);
         self->has_subject_rules = subject_rights_stand_alone(gateway->session);
+        nats_answers_follow_rules(self);
         nats_figures_begin(self);
         self->jet = jet_new(self->nats->jetstream, gateway, &nats_jet_host);
     } else if (frame->corr == HELLO_CORR) { /* the session then finishes the connection */
@@ -480,6 +482,7 @@ static void client_rights_changed(struct session *session)
         return;
     }
     nats_flush(self); /* a batch remembers that its subject is allowed */
+    nats_answers_follow_rules(self);
     nats_subscriptions_check(self);
     jet_rights_changed(self->jet);
 }
@@ -494,6 +497,7 @@ static void client_closed(void *ud)
     jet_destroy(&self->jet);
     nats_figures_end(self);
     nats_socket_destroy(&self->socket);
+    nats_answers_free(self);
     nats_batches_free(self);
     nats_subscriptions_free(self);
     list_remove(&self->link);

@@ -1,5 +1,5 @@
 /* private: a NATS connection, shared by client.c (commands, login, errors), publish.c,
- * subscribe.c, permissions.c, isolated.c, socket.c and figures.c. */
+ * subscribe.c, permissions.c, answers.c, isolated.c, socket.c and figures.c. */
 #ifndef FRONTD_NATS_PRIVATE_H
 #define FRONTD_NATS_PRIVATE_H
 
@@ -57,6 +57,9 @@ struct nats_client {
     bool needs_token;           /* because of its web page or proxy */
     struct nats_figures figures;
     struct list of_account;
+
+    struct creds_responses responses; /* of its login */
+    struct nats_answers *answers;     /* NULL: it has no special right to answer */
 
     struct batch *batch; /* NULL: none is open */
     struct list batches; /* sent, and not answered yet */
@@ -122,6 +125,16 @@ void nats_deny(struct nats_client *self, const struct rules_wish *wish, struct s
 bool nats_permits_publish(struct nats_client *self, struct span subject);
 /* What `subject:` rules leave of a subscription. RULES_NONE is logged. */
 enum rules_reach nats_reach(const struct nats_client *self, const struct rules_wish *wish);
+
+/* --- answers.c --- */
+
+/* Call it after the login, and when the rights have changed. */
+void nats_answers_follow_rules(struct nats_client *self);
+void nats_answers_free(struct nats_client *self);
+/* These need `answers`. The client gets a reply subject, asks to publish, and has published. */
+void nats_answers_await(struct nats_client *self, struct span subject);
+bool nats_answers_allow(const struct nats_client *self, struct span subject);
+void nats_answers_count(struct nats_client *self, struct span subject);
 
 /* --- publish.c --- */
 

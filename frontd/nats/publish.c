@@ -266,6 +266,7 @@ static bool is_permitted(struct nats_client *self, const struct nats_message *me
     struct reply_to address;
     return (reply_to_read(message->subject, &address) == 0 &&
             !jet_stores(self->jet, message->subject)) ||
+           (self->answers != NULL && nats_answers_allow(self, message->subject)) ||
            nats_permits_publish(self, message->subject);
 }
 
@@ -278,6 +279,9 @@ static bool take(struct nats_client *self, const struct nats_message *message)
     enum jet_result result =
         must_wait(self, message->subject) ? JET_AGAIN : jet_publish(self->jet, message);
     *self->nats->received += result != JET_AGAIN;
+    if (self->answers != NULL && result != JET_AGAIN) {
+        nats_answers_count(self, message->subject);
+    }
     if (result == JET_NONE || (result == JET_STORED && auth_may(self->gateway.session, &wish))) {
         publish(self, message, result == JET_STORED);
     }

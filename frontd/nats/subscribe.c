@@ -380,6 +380,9 @@ static void write_message(struct nats_client *self, struct nats_subscription *on
         buf_append(out, message->payload);
     }
     buf_append(out, span_make("\r\n", 2));
+    if (self->answers != NULL && message->reply.size != 0) {
+        nats_answers_await(self, message->reply);
+    }
     ++*self->nats->sent;
     self->figures.traffic.out_messages++;
     self->figures.traffic.out_bytes += headers.size + message->payload.size;

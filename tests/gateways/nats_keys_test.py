@@ -114,6 +114,27 @@ def test_a_file_only_narrows_the_rights_of_its_user(node: Node) -> None:
         assert "Permissions Violation" in client.ask(command), command
 
 
+def test_a_file_may_allow_responses_but_not_beyond_its_user(node: Node) -> None:
+    rules = "--rule=allow sub subject:ask", "--rule=allow pub subject:back.*"
+    service = with_file(node, bound(node, NKey("A", 8), *rules), resp={"max": 2, "ttl": 0})
+    assert "Violation" in service.ask("SUB ask 1\r\nPUB back.1 0\r\n\r\n")
+    for reply, refused in ("back.1", 1), ("elsewhere", 3):
+        Raw(node).ask(f"PUB ask {reply} 0\r\n\r\n")
+        assert reply in service.line()
+        assert service.ask(f"PUB {reply} 0\r\n\r\n" * 3).count("Violation") == refused
+
+
+def test_a_file_divides_a_stream_of_its_user(node: Node) -> None:
+    create = "$JS.API.CONSUMER.CREATE.F.c.f.red"
+    account = bound(node, NKey("A", 9), "--role=operator")
+    client = with_file(node, account, pub={"allow": ["f.red", create]})
+    Raw(node).request("$JS.API.STREAM.CREATE.F", {"name": "F", "subjects": ["f.*"]})
+    assert client.ask("PUB f.blue 0\r\n\r\nPUB $JS.API.STREAM.DELETE.F 0\r\n\r\n").count("ERR") == 2
+    assert client.request("f.red")["seq"] == 1
+    assert client.request(create, {"config": {}})["error"]["err_code"] == 10131
+    assert client.request(create, {"config": {"filter_subject": "f.red"}})["num_pending"] == 1
+
+
 def test_a_connection_ends_with_its_file(node: Node) -> None:
     account, lost = bound(node, NKey("A", 7)), NKey("U", 7)
     barred, other = with_file(node, account, lost), with_file(node, account)

@@ -5,11 +5,12 @@ import subprocess
 from collections.abc import Callable
 
 from gateway_node import Node, main, run
-from jetstream_peer import SECOND, nats_server
+from jetstream_peer import SECOND, nats_server, recent_server
 from nats_link import Link, is_refusal, is_success
 from nats_test import token_of
 
 INBOXES = "allow sub _INBOX.>"
+ANSWERS = "allow pub $REPLY"
 VIOLATION = "-ERR 'Permissions Violation for "
 Story = Callable[[Link, Link], None]
 
@@ -28,14 +29,15 @@ def on_both(*rules: str) -> Callable[[Story], Callable[[Node], None]]:
     permissions: dict[str, dict[str, list[str]]] = {"pub": {}, "sub": {}}
     for effect, verb, subject in (rule.split(" ", 2) for rule in rules):
         permissions[verb].setdefault(effect, []).append(subject)
-    limited = {"user": "limited", "password": "p", "permissions": permissions}
+    answers = {"allow_responses": ANSWERS in rules}
+    limited = {"user": "limited", "password": "p", "permissions": {**permissions, **answers}}
     config = {"authorization": {"users": [{"user": "free", "password": "p"}, limited]}}
 
     def run_both(story: Story, node: Node) -> None:
-        (node.dir / "peer.conf").write_text(json.dumps(config, indent=1))
-        with nats_server("-c", str(node.dir / "peer.conf")) as address:
-            story(Link(address, "p", "free"), Link(address, "p", "limited"))
         story(*links(node, story.__name__[:40], *rules))
+        (node.dir / "peer.conf").write_text(json.dumps(config, indent=1))
+        with nats_server("-c", str(node.dir / "peer.conf"), program=recent_server()) as address:
+            story(Link(address, "p", "free"), Link(address, "p", "limited"))
 
     return lambda story: lambda node: run_both(story, node)
 
@@ -64,6 +66,17 @@ def test_refusals_have_the_words_of_nats_server(free: Link, user: Link) -> None:
     assert free.next() == "MSG a.ask.me 1 any.reply 0\r\n"
     free.ask("PUB a.hidden 0", "", "PUB a.seen 0", "")
     assert user.next() == "MSG a.seen 5 0\r\n"
+
+
+@on_both("allow sub service", ANSWERS)
+def test_a_service_answers_once_and_only_what_it_got(free: Link, service: Link) -> None:
+    assert is_refusal(service.ask("SUB service 1", "PUB back.1 0", "")[0])
+    free.ask("SUB back.* 1", "PUB service back.1 0", "")
+    assert service.next() == "MSG service 1 back.1 0\r\n"
+    assert service.ask("PUB back.2 0", "", "PUB back.1 1", "a", "PUB back.1 1", "b") == [
+        f"{VIOLATION}Publish to \"back.{number}\"'" for number in (2, 1)
+    ]
+    assert free.next() == "MSG back.1 1 1\r\na"
 
 
 @on_both("allow pub long.>", "deny pub long.*.no", "allow sub long.>", "deny sub long.*.hidden")
@@ -100,7 +113,7 @@ def test_a_bucket_is_divided_by_keys(free: Link, red: Link) -> None:
     watcher = {"deliver_subject": "_INBOX.red", "deliver_policy": "last_per_subject"}
     succeed(red.add_consumer(names, filter_subject="$KV.teams.red.>", **watcher))
     red.send("SUB _INBOX.red 1")
-    assert red.next().endswith("mine")
+    assert (first := red.next()).endswith("mine"), first
 
 
 @on_both("allow pub $JS.API.CONSUMER.CREATE.N", "allow pub $JS.API.CONSUMER.*.N.own", INBOXES)
