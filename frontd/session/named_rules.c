@@ -44,17 +44,6 @@ static bool allow_txn(struct named_rules self, uint32_t verbs, const struct rule
     return is_allowed;
 }
 
-/* The denied topics are left out at delivery (frontd/switch/sieve.h). */
-static bool allow_subscription(struct named_rules self, uint32_t verbs,
-                               const struct rules_wish *wish, const char **ret_reason)
-{
-    enum rules_reach reach = rules_reach(self.rules, verbs, wish, ret_reason);
-    if (ret_reason != NULL && reach == RULES_SOME) {
-        *ret_reason = "without the topics that a rule denies";
-    }
-    return reach != RULES_NONE;
-}
-
 static bool allow_step(struct named_rules self, const struct rules_wish *wish,
                        const char **ret_reason)
 {
@@ -74,9 +63,6 @@ bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rul
     }
     if (wish->kind == RULES_TXN) {
         return allow_txn(self, verbs, wish, ret_reason);
-    }
-    if (wish->kind == RULES_TOPIC && wish->verb == ACCESS_SUB) {
-        return allow_subscription(self, verbs, wish, ret_reason);
     }
     struct span spec = wish->kind == RULES_STREAM ? spec_of(self, wish->name) : span_of("");
     return rules_allow_stream(self.rules, verbs, wish, spec, ret_reason);

@@ -105,6 +105,10 @@ bool auth_allows_topic(const struct session *session, enum access_verb verb, str
         return true;
     }
     struct rules_wish wish = {.verb = verb, .kind = RULES_TOPIC, .name = matcher};
+    if (verb == ACCESS_SUB && !folded_has_hash(matcher) &&
+        rules_reach(session->who.rules, session->who.verbs, &wish, NULL) != RULES_NONE) {
+        return true; /* denied topics are left out at delivery (switch/sieve.h) */
+    }
     return inboxes_is_open(session, verb, matcher) || allows_or_logs(session, &wish);
 }
 

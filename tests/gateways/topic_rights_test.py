@@ -147,7 +147,16 @@ def test_a_wildcard_leaves_out_denied_topics(node: Node) -> None:
     assert [next_message(events)["topic"] for _ in allowed][::3] == ["e.first", "e.last"]
     for subject in "e.pay", f"e.{word}.>", ">":
         assert "Subscription to" in board.ask(f"SUB {subject} 2\r\n")
-    assert b"NO_RESPONDERS" in http(node, user(node, "asker", "allow pub topic:#"), "requests/e.pay", "").read()
+    asker = user(node, "asker", "allow pub topic:#")
+    assert b"NO_RESPONDERS" in http(node, asker, "requests/e.pay", "").read()
+
+
+def test_a_stream_cannot_store_a_wildcard_with_a_denied_topic(node: Node) -> None:
+    rules = "allow ensure stream:all", "allow sub topic:s.#", "deny sub topic:s.pay"
+    token = user(node, "keeper", *rules)
+    for subjects, code in ("s.*", 6), ("s.open.*", 0):
+        with program(node, token, "stream", "ensure", "all", "--subjects", subjects) as ensure:
+            assert ensure.wait() == code
 
 
 def check_a_group_loses_nothing_to_denied_members(nodes: list[Node]) -> None:
@@ -212,7 +221,7 @@ def test_only_what_is_no_longer_allowed_ends(node: Node) -> None:
     def start(name: str) -> list["subprocess.Popen[str]"]:
         node.adminctl("stream", "ensure", name)
         node.adminctl("pub", name, "first")
-        lines = f"consume {name} g", f"read {name} --follow", f"es sub {name}", f"events {name}"
+        lines = f"consume {name} -g g", f"read {name} --follow", f"es sub {name}", f"events {name}"
         started = [stack.enter_context(program(node, token, *line.split())) for line in lines]
         for process, text in zip(started, ("first", "first", "subscribed", ""), strict=True):
             expect(process, text)
@@ -222,7 +231,8 @@ def test_only_what_is_no_longer_allowed_ends(node: Node) -> None:
     with ExitStack() as stack:
         kept, lost = start("kept"), start("lost")
         paths = "streams/{}/records", "topics/{}"
-        kept_http, lost_http = ([http(node, token, p.format(n)) for p in paths] for n in ("kept", "lost"))
+        kept_http = [http(node, token, path.format("kept")) for path in paths]
+        lost_http = [http(node, token, path.format("lost")) for path in paths]
         assert next_message(kept_http[0])["payload"] == "first"
         node.adminctl("user", "set", "worker", *options_for(*rules_for("kept")))
         for name in "lost", "kept":
@@ -237,7 +247,7 @@ def test_only_what_is_no_longer_allowed_ends(node: Node) -> None:
             expect(process, "second")
         assert [next_message(events)["payload"] for events in kept_http] == ["second"] * 2
         assert kept[3].poll() is None
-    assert "second" in node.adminctl("consume", "lost", "g", "--idle", "500ms")
+    assert "second" in node.adminctl("consume", "lost", "-g", "g", "--idle", "500ms")
 
 
 def test_a_former_operator_leaves_other_namespaces_and_counts_for_the_quota(node: Node) -> None:
