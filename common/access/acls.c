@@ -2,11 +2,11 @@
  * prefix has. Must never allow more than Kafka does. */
 #include "common/access/acls.h"
 
-#include "common/base/foreign_name.h"
+#include "common/access/rule_names.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
-#include "common/base/name.h"
 #include "common/base/search.h"
+#include "common/gateways/kafka_group.h"
 
 #define BIT(operation) (UINT32_C(1) << (operation))
 
@@ -19,6 +19,7 @@ struct grant {
 struct entry {
     struct grant literal;
     struct grant prefixed;
+    struct grant hashed; /* `name` is the native name of a long group */
     char name[];
 };
 
@@ -67,7 +68,6 @@ static bool is_name(struct span text)
 const char *acl_problem(const Railgun__UserAcl *acl)
 {
     struct span resource = span_or_empty(acl->resource);
-    LOCAL_BUF(native);
     if (!is_name(resource) || (acl->principal != NULL && !is_name(span_of(acl->principal)))) {
         return "the name of a resource or a principal must be 1 to 1,024 bytes of printable text";
     }
@@ -77,12 +77,7 @@ const char *acl_problem(const Railgun__UserAcl *acl)
     if (acl->resource_type == ACL_CLUSTER && !span_is(resource, ACL_CLUSTER_NAME)) {
         return "the name of the cluster must be " ACL_CLUSTER_NAME;
     }
-    if (acl->resource_type == ACL_GROUP) {
-        foreign_name_encode(&native, resource);
-    }
-    return native.size > NAME_SIZE_MAX
-               ? "the name of the group is too long for an ACL: use a prefix of up to 45 bytes"
-               : numbers_problem(acl);
+    return numbers_problem(acl);
 }
 
 void acl_describe(const Railgun__UserAcl *acl, struct buf *out)
@@ -160,6 +155,11 @@ static void index_add(struct index *self, const Railgun__UserAcl *acl)
         grant_add(&self->all, grant_of(acl));
         return;
     }
+    LOCAL_BUF(native);
+    if (acl->resource_type == ACL_GROUP && !is_prefix && kafka_group_is_long(name)) {
+        kafka_group_native(&native, name);
+        name = buf_span(&native);
+    }
     self->entries = self->entries != NULL ? self->entries : hash_new();
     struct entry *entry = hash_get(self->entries, name);
     if (entry == NULL) {
@@ -167,7 +167,8 @@ static void index_add(struct index *self, const Railgun__UserAcl *acl)
         span_copy(entry->name, name);
         (void) hash_put(self->entries, span_of(entry->name), entry); /* the name is free */
     }
-    grant_add(is_prefix ? &entry->prefixed : &entry->literal, grant_of(acl));
+    struct grant *whole = native.size != 0 ? &entry->hashed : &entry->literal;
+    grant_add(is_prefix ? &entry->prefixed : whole, grant_of(acl));
     if (is_prefix && !search_u32(self->lengths, self->length_count, (uint32_t) name.size)) {
         MEM_GROW(self->lengths, self->length_count, self->length_capacity, 4);
         self->lengths[self->length_count++] = (uint32_t) name.size;
@@ -243,18 +244,17 @@ static struct grant find_matcher(const struct index *self, struct span name)
  * prefix that might match denies, but only those that surely match allow. */
 static struct grant find_group(const struct index *self, struct span native)
 {
-    struct span word = span_make(native.data, span_find(native, '.'));
-    LOCAL_BUF(name);
-    foreign_name_decode(&name, word);
-    if (is_matcher(native) || span_equal(buf_span(&name), word)) {
-        return find_matcher(self, native);
+    LOCAL_BUF(room);
+    const struct group_names names = group_names_of(native, &room);
+    if (!names.is_cut) {
+        return is_matcher(native) ? find_matcher(self, native) : find_name(self, names.written);
     }
-    if (word.size == native.size) {
-        return find_name(self, buf_span(&name));
-    }
-    struct grant grant = find_prefixes(self, buf_span(&name));
+    struct grant grant = find_prefixes(self, names.written);
     HASH_EACH (const struct entry, entry, self->entries) {
-        if (span_begins_with(span_of(entry->name), buf_span(&name))) {
+        if (span_is(native, entry->name)) {
+            grant_add(&grant, entry->hashed);
+        }
+        if (span_begins_with(span_of(entry->name), names.written)) {
             grant.denied |= entry->prefixed.denied;
         }
     }
@@ -307,6 +307,11 @@ static enum acl_verdict judge_operation(const struct acls *self, enum acl_operat
         enum acl_operation needed = operation == ACL_DESCRIBE ? ACL_DESCRIBE : ACL_READ;
         return span_is(topic, "#") ? verdict : both(verdict, grant_judge(of_topic, needed));
     }
+    if (operation == ACL_IDEMPOTENT_WRITE && ask_cluster(self, operation) != ACL_ALLOWS) {
+        const struct index *topics = &self->types[ACL_TOPIC];
+        bool writes = (topics->some.allowed & ~topics->all.denied & BIT(ACL_WRITE)) != 0;
+        return writes ? ACL_ALLOWS : ACL_SILENT;
+    }
     if (span_is(topic, "#")) {
         return ask_cluster(self, operation);
     }
@@ -353,12 +358,8 @@ enum acl_verdict acls_judge(const struct acls *self, enum access_verb verb,
                    ret_reason);
 }
 
-bool acls_may_produce(const struct acls *self)
+bool acls_have_deny(const struct acls *self)
 {
-    if (self == NULL) {
-        return false;
-    }
-    const struct index *topics = &self->types[ACL_TOPIC];
-    return ask_cluster(self, ACL_IDEMPOTENT_WRITE) == ACL_ALLOWS ||
-           (topics->some.allowed & ~topics->all.denied & BIT(ACL_WRITE)) != 0;
+    return self != NULL &&
+           (self->types[ACL_TOPIC].some.denied | self->types[ACL_GROUP].some.denied) != 0;
 }

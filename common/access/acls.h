@@ -41,6 +41,14 @@ enum acl_operation {
     ACL_TWO_PHASE_COMMIT,
 };
 
+/* The verb of a wish (rules.h) for one of Kafka's requests. Roles and rules judge it by `verb`, and
+ * ACLs by the operation. For ACCESS_FREE, any role is enough, or any rule that allows the stream. */
+enum { ACL_VERB_SHIFT = 8, ACL_VERB_MASK = 0xf << ACL_VERB_SHIFT };
+static inline enum access_verb acl_verb(uint32_t verb, enum acl_operation operation)
+{
+    return (enum access_verb)(verb | (uint32_t) operation << ACL_VERB_SHIFT);
+}
+
 /* --- one ACL --- */
 
 /* Returns NULL if the ACL can be enforced, otherwise a short reason for people. */
@@ -70,14 +78,14 @@ enum acl_verdict acls_ask(const struct acls *self, enum acl_resource type, struc
  *     name    empty   the topic; Create may also be allowed for the cluster
  *     name    name    the group; the topic needs Read, or Describe if that is the operation
  *     "#"     name    the group
- *     "#"     empty   the cluster
+ *     "#"     empty   the cluster; Write on any topic stands in for IdempotentWrite
  *
  * Only ACL_BY_VERB looks at `verb`: pub is Write, sub and consume are Read, and ACCESS_FREE is
  * Describe. The others can do more than any one operation, so they need All. */
 enum acl_verdict acls_judge(const struct acls *self, enum access_verb verb,
                             enum acl_operation operation, struct span topic, struct span group,
                             const char **ret_reason);
-/* May the user get the ID of an idempotent producer? */
-bool acls_may_produce(const struct acls *self);
+/* Is anything denied for topics or groups? */
+bool acls_have_deny(const struct acls *self);
 
 #endif

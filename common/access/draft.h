@@ -10,6 +10,7 @@ struct draft {
     uint32_t level;
     uint64_t now_us;
     Railgun__User user;
+    bool is_deleted;
     const char *detail; /* why the change is refused; if the level is too low, the feature */
     void **blocks;
     size_t block_count;
@@ -30,5 +31,9 @@ int draft_unbind(struct draft *self, const Railgun__UserBinding *given);
 int draft_set_scram(struct draft *self, const Railgun__UserBinding *given);
 /* Give a new user the bindings that were saved. */
 int draft_restore_bindings(struct draft *self, const Railgun__Access *request);
+
+/* In draft_acls.c. The first one decides ADD_ACLS, DELETE_ACLS and SET_SCRAM, and sets `user`. */
+int draft_for_kafka(struct draft *self, const Railgun__Access *request);
+int draft_add_acls(struct draft *self, const Railgun__Access *request);
 
 #endif

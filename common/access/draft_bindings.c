@@ -5,6 +5,7 @@
 #include "common/access/binding.h"
 #include "common/access/nkey.h"
 #include "common/access/password.h"
+#include "common/access/principal.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/wire/message.h"
@@ -137,6 +138,12 @@ int draft_bind(struct draft *self, const Railgun__UserBinding *given)
     result = result != 0 ? result : binding_fill(self, given, binding);
     if (result != 0) {
         return result;
+    }
+    if (principal_is_taken(self->users, &self->user, span_of(given->name)) ||
+        principal_is_taken(self->users, &self->user, span_of(binding->name))) {
+        return draft_refuse(self, ERR_DIFFERS,
+                            "another user has the Kafka ACLs of this name: find it with `adminctl "
+                            "user acls`, and bind the name to that user");
     }
     bool is_same = before != NULL && before->barred == binding->barred &&
                    binding_kind_of(span_of(binding->name), NULL) != BINDING_PASSWORD &&

@@ -1,6 +1,7 @@
 /* reserved: see the header. Owns one copy of each pattern, however many rules name it. */
 #include "common/access/reserved.h"
 
+#include "common/access/acls.h"
 #include "common/access/rule.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
@@ -85,6 +86,14 @@ static void count_user(struct reserved **self, const Railgun__User *user, bool a
         struct pattern pattern;
         if (rule_read(span_of(user->rules[i]), &rule) == NULL && rule_reserves(&rule, &pattern)) {
             count_pattern(self, namespace_, rule.kind == RULES_TXN ? IDS : INBOXES, &pattern, adds);
+        }
+    }
+    for (size_t i = 0; i < user->n_acls; i++) {
+        const Railgun__UserAcl *acl = user->acls[i];
+        if (acl_reserves(acl)) {
+            const struct pattern ids = {span_of(acl->resource), PATTERN_TEXT,
+                                        acl->pattern_type == ACL_PREFIXED};
+            count_pattern(self, namespace_, IDS, &ids, adds);
         }
     }
 }

@@ -42,6 +42,7 @@ struct rules {
         uint32_t denied;
     } kinds[RULE_KIND_COUNT];
     struct reserved *reserved; /* by this user */
+    struct acls *acls;
 };
 
 #endif

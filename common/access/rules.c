@@ -2,6 +2,7 @@
  * index; only a wish with wildcards is compared with each rule. */
 #include "common/access/rules.h"
 
+#include "common/access/acls.h"
 #include "common/access/reserved.h"
 #include "common/access/rule.h"
 #include "common/access/rule_names.h"
@@ -49,6 +50,7 @@ static struct rules *rules_make(char *const *texts, size_t count, const Railgun_
         at += text.size + 1;
     }
     reserved_add(&self->reserved, user);
+    self->acls = acls_new(user);
     return self;
 }
 
@@ -92,6 +94,7 @@ static void rules_unref(struct rules *self)
         pattern_index_destroy(&self->kinds[i].publishing);
         pattern_index_destroy(&self->kinds[i].others);
     }
+    acls_destroy(&self->acls);
     reserved_destroy(&self->reserved);
     buf_release(&self->source);
     mem_free(self->items);
@@ -383,11 +386,83 @@ static struct verdict judge_by(const struct rules *self, uint32_t verbs,
     return verdict_of(&search, verbs);
 }
 
+/* Like rules_verbs, without the ACLs. `self` is not narrowed. */
+static struct search search_verbs(const struct rules *self, uint32_t verbs, struct span stream,
+                                  struct span spec)
+{
+    const struct rules_wish wish = {
+        .verb = (enum access_verb) RULE_VERBS, .kind = RULES_STREAM, .name = stream};
+    struct search search = {.rules = self, .wish = &wish, .is_for_any_group = true};
+    if (wish_problem(self, &wish) != NULL) {
+        return (struct search){.denied = RULE_VERBS};
+    }
+    search_stream(&search, spec);
+    return (struct search){.allowed = ((verbs & RULE_VERBS) | search.allowed) & ~search.denied,
+                           .denied = search.denied};
+}
+
+/* For a request that any right allows. "#" is the cluster. */
+static struct verdict judge_any(const struct rules *self, uint32_t verbs, struct span stream,
+                                struct span spec)
+{
+    if (self == NULL || span_is(stream, "#")) {
+        bool has_any =
+            verbs != 0 || (self != NULL && self->count != 0 && !rules_have(self, RULES_SUBJECT));
+        return (struct verdict){.reach = has_any ? RULES_ALL : RULES_NONE};
+    }
+    const struct search found = search_verbs(self, verbs, stream, spec);
+    return (struct verdict){.reach = found.allowed != 0 ? RULES_ALL : RULES_NONE,
+                            .denial = found.denied == RULE_VERBS ? "rules deny all verbs" : NULL};
+}
+
+static enum acl_verdict ask_acls(const struct acls *acls, const struct rules_wish *wish,
+                                 enum acl_operation operation, struct span spec,
+                                 const char **ret_reason)
+{
+    LOCAL_BUF(room);
+    if (wish->kind == RULES_TXN) {
+        return acls_ask(acls, ACL_TRANSACTIONAL_ID, wish->name,
+                        wish->verb == ACCESS_SUB ? ACL_DESCRIBE : ACL_WRITE, ret_reason);
+    }
+    if (wish->kind != RULES_STREAM) {
+        return ACL_SILENT;
+    }
+    const struct stream_names names = stream_names_of(wish->name, spec, &room);
+    struct span topic = names.first; /* Kafka's clients do not see the name that NATS has for it */
+    if (names.written.data != names.first.data && rules_need_spec(wish->name)) {
+        topic = names.written;
+    }
+    return acls_judge(acls, wish->verb, operation, topic, wish->group, ret_reason);
+}
+
+/* The ACLs count like one more rule. */
+static struct verdict judge_with_acls(const struct rules *self, uint32_t verbs,
+                                      struct question question)
+{
+    struct rules_wish wish = *question.wish;
+    enum acl_operation operation = (wish.verb & ACL_VERB_MASK) >> ACL_VERB_SHIFT;
+    const char *reason = NULL;
+    wish.verb &= ~(uint32_t) ACL_VERB_MASK;
+    question.wish = &wish;
+    struct verdict own = wish.verb == ACCESS_FREE && operation != ACL_BY_VERB
+                             ? judge_any(self, verbs, wish.name, question.spec)
+                             : judge_by(self, verbs, &question);
+    if (self == NULL || self->acls == NULL) {
+        return own;
+    }
+    enum acl_verdict verdict = ask_acls(self->acls, &wish, operation, question.spec, &reason);
+    if (verdict == ACL_DENIES) {
+        return (struct verdict){RULES_NONE, reason, reason};
+    }
+    return verdict == ACL_ALLOWS && own.denial == NULL ? (struct verdict){RULES_ALL, reason, NULL}
+                                                       : own;
+}
+
 static struct verdict judge(const struct rules *self, uint32_t verbs,
                             const struct question *question)
 {
     if (question->wish->kind != RULES_SUBJECT) {
-        return judge_by(base_of(self), verbs, question);
+        return judge_with_acls(base_of(self), verbs, *question);
     }
     struct verdict own =
         judge_by(base_of(self), rules_have(self, RULES_SUBJECT) ? 0 : RULE_VERBS, question);
@@ -451,17 +526,18 @@ enum rules_reach rules_reach(const struct rules *self, uint32_t verbs,
 
 uint32_t rules_verbs(const struct rules *self, uint32_t verbs, struct span stream, struct span spec)
 {
-    const struct rules_wish wish = {
-        .verb = (enum access_verb) RULE_VERBS, .kind = RULES_STREAM, .name = stream};
-    struct search search = {.rules = base_of(self), .wish = &wish, .is_for_any_group = true};
-    if (search.rules == NULL) {
+    const struct rules *base = base_of(self);
+    if (base == NULL) {
         return verbs;
     }
-    if (wish_problem(search.rules, &wish) != NULL) {
-        return 0;
+    struct search found = search_verbs(base, verbs, stream, spec);
+    for (uint32_t verb = 1; base->acls != NULL && verb < RULE_VERBS; verb <<= 1) {
+        const struct rules_wish wish = {.verb = verb, .kind = RULES_STREAM, .name = stream};
+        enum acl_verdict verdict = ask_acls(base->acls, &wish, ACL_BY_VERB, spec, NULL);
+        found.allowed |= verdict == ACL_ALLOWS ? verb : 0;
+        found.denied |= verdict == ACL_DENIES ? verb : 0;
     }
-    search_stream(&search, spec);
-    return ((verbs & RULE_VERBS) | search.allowed) & ~search.denied;
+    return found.allowed & ~found.denied;
 }
 
 /* --- what kinds of rules there are --- */
@@ -510,7 +586,8 @@ bool rules_have(const struct rules *self, enum rules_kind kind)
 
 bool rules_have_deny(const struct rules *self, enum rules_kind kind)
 {
-    return kind_of(self, kind)->denied != 0;
+    return kind_of(self, kind)->denied != 0 ||
+           (kind == RULES_STREAM && base_of(self) != NULL && acls_have_deny(base_of(self)->acls));
 }
 
 bool rules_judge_subjects(const struct rules *self)

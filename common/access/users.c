@@ -42,8 +42,9 @@ struct entries {
 struct users {
     struct entries users;
     struct entries quotas;
-    struct hash *by_token;   /* the users, by the names of their tokens */
-    struct hash *by_binding; /* struct bound */
+    struct hash *by_token;     /* the users, by the names of their tokens */
+    struct hash *by_binding;   /* struct bound */
+    struct hash *by_principal; /* Railgun__User */
     size_t size;
     uint32_t checksum; /* the sum of those of all entries */
     uint64_t quota_serial;
@@ -137,6 +138,7 @@ struct users *users_new(void)
     self->quotas.by_name = hash_new();
     self->by_token = hash_new();
     self->by_binding = hash_new();
+    self->by_principal = hash_new();
     self->bytes = MEM_NEW(struct buf);
     return self;
 }
@@ -159,6 +161,7 @@ void users_destroy(struct users **self)
     entries_release(&(*self)->quotas);
     hash_destroy(&(*self)->by_token);
     hash_destroy(&(*self)->by_binding);
+    hash_destroy(&(*self)->by_principal);
     reserved_destroy(&(*self)->reserved);
     buf_release((*self)->bytes);
     mem_free((*self)->bytes);
@@ -192,6 +195,18 @@ static void bindings_leave(struct users *self, const struct entry *entry)
     }
 }
 
+static void principals_note(struct users *self, const struct entry *entry, bool enters)
+{
+    for (size_t i = 0; entry->user != NULL && i < entry->user->n_acls; i++) {
+        struct span name = span_or_empty(entry->user->acls[i]->principal);
+        if (name.size != 0 && enters) {
+            (void) hash_put(self->by_principal, name, entry->user); /* many ACLs may name it */
+        } else if (name.size != 0) {
+            (void) hash_remove(self->by_principal, name); /* the same */
+        }
+    }
+}
+
 /* Make the entry known, without giving it a place in the order. The name of a token that has
  * expired may be used again: then the one that expires later counts. */
 static void users_enter(struct users *self, struct entry *entry)
@@ -208,6 +223,7 @@ static void users_enter(struct users *self, struct entry *entry)
         }
     }
     bindings_enter(self, entry);
+    principals_note(self, entry, true);
     if (entry->user != NULL) {
         reserved_add(&self->reserved, entry->user);
     }
@@ -227,6 +243,7 @@ static void users_leave(struct users *self, struct entry *entry)
         }
     }
     bindings_leave(self, entry);
+    principals_note(self, entry, false);
     if (entry->user != NULL) {
         reserved_remove(&self->reserved, entry->user);
     }
@@ -413,6 +430,11 @@ struct rules *users_rules(const struct users *self, const Railgun__User *user)
 const struct reserved *users_reserved(const struct users *self)
 {
     return self->reserved;
+}
+
+const Railgun__User *users_find_principal(const struct users *self, struct span principal)
+{
+    return hash_get(self->by_principal, principal);
 }
 
 uint32_t user_verbs(const Railgun__User *user)

@@ -60,6 +60,8 @@ const Railgun__User *users_find_identity(const struct users *self, const char *k
 struct rules *users_rules(const struct users *self, const Railgun__User *user);
 /* What all users have reserved (reserved.h). Borrowed in the same way. */
 const struct reserved *users_reserved(const struct users *self);
+/* The user that has an ACL with this UserAcl.principal, or NULL. See also principal.h. */
+const Railgun__User *users_find_principal(const struct users *self, struct span principal);
 /* All verbs of the user's roles (common/access/roles.h). */
 uint32_t user_verbs(const Railgun__User *user);
 bool user_token_is_valid(const Railgun__UserToken *token);

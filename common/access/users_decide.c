@@ -205,9 +205,8 @@ static int add_user(struct draft *draft, const Railgun__Access *change)
 {
     int result = draft_name_user(draft, change->user, change->namespace_);
     if (result == 0 && draft->level >= CLUSTER_LEVEL_SIZES) { /* older releases ignore these */
-        draft->user.acls = change->acls;
-        draft->user.n_acls = change->n_acls;
         result = draft_restore_bindings(draft, change);
+        result = result != 0 ? result : draft_add_acls(draft, change);
     }
     result = result != 0 ? result : set_roles(draft, change);
     return result != 0 || change->token == NULL ? result : add_token(draft, change);
@@ -222,6 +221,10 @@ static int draft_change(struct draft *draft, const Railgun__Access *change)
     }
     if (change->op >= RAILGUN__ACCESS__OP__BIND && draft->level < CLUSTER_LEVEL_SIZES) {
         return draft_refuse(draft, ERR_UNSUPPORTED, "a user with an outside identity or an ACL");
+    }
+    if (change->op >= RAILGUN__ACCESS__OP__ADD_ACLS &&
+        change->op <= RAILGUN__ACCESS__OP__SET_SCRAM) {
+        return draft_for_kafka(draft, change);
     }
     if (before == NULL) {
         return draft_refuse(draft, ERR_NOT_FOUND, "there is no user of this name");
@@ -238,9 +241,8 @@ static int draft_change(struct draft *draft, const Railgun__Access *change)
         return draft_bind(draft, change->binding);
     case RAILGUN__ACCESS__OP__UNBIND:
         return draft_unbind(draft, change->binding);
-    case RAILGUN__ACCESS__OP__SET_SCRAM:
-        return draft_set_scram(draft, change->binding);
     case RAILGUN__ACCESS__OP__DELETE_USER:
+        draft->is_deleted = true;
         return 0;
     default:
         return draft_refuse(draft, ERR_BAD_REQUEST, "op: this is no change");
@@ -293,7 +295,7 @@ int users_decide(const struct users *self, const Railgun__Access *request, uint6
     }
     struct draft draft = {.users = self, .level = level, .now_us = now_us};
     int result = draft_change(&draft, request);
-    if (result == 0 && request->op == RAILGUN__ACCESS__OP__DELETE_USER) {
+    if (result == 0 && draft.is_deleted) {
         pb_append_bytes(out, USER_CHANGE__DELETED, span_of(draft.user.name));
     } else if (result == 0) {
         result = draft_finish(&draft, room, out);

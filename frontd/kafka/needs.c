@@ -56,13 +56,11 @@ static struct rules_wish wish_of(enum kafka_need need, uint32_t verbs, struct sp
                                .group = group};
 }
 
-static bool judge(const struct session *session, const struct rules_wish *wish)
+/* ACLs judge by Kafka's operation. */
+static struct rules_wish with_operation(enum kafka_need need, struct rules_wish wish)
 {
-    if (wish->verb != ACCESS_FREE) {
-        return auth_may(session, wish);
-    }
-    return (session->who.verbs != 0 || session->who.rules != NULL) &&
-           (span_is(wish->name, "#") || auth_sees(session, wish->name));
+    wish.verb = acl_verb(wish.verb, NEEDS[need].operation);
+    return wish;
 }
 
 /* Returns false. */
@@ -79,11 +77,11 @@ bool kafka_may_in(const struct kafka_call *call, enum kafka_need need, struct sp
 {
     uint32_t verbs = NEEDS[need].verbs;
     do {
-        const struct rules_wish wish = wish_of(need, verbs, stream, group);
-        if (judge(call->session, &wish)) {
+        const struct rules_wish wish = with_operation(need, wish_of(need, verbs, stream, group));
+        if (auth_may(call->session, &wish)) {
             return true;
         }
-        verbs -= wish.verb;
+        verbs &= verbs - 1;
     } while (verbs != 0);
     return false;
 }
@@ -144,7 +142,8 @@ bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span 
     }
     uint32_t given = (who->verbs | rules_group_verbs(who->rules, group)) & NEEDS[need].verbs;
     for (uint32_t verbs = given; verbs != 0; verbs &= verbs - 1) {
-        const struct rules_wish wish = wish_of(need, verbs, span_of("#"), group);
+        const struct rules_wish wish =
+            with_operation(need, wish_of(need, verbs, span_of("#"), group));
         if (rules_allow(who->rules, wish.verb, &wish, NULL)) { /* only a deny refuses this */
             return true;
         }

@@ -1,9 +1,5 @@
-/* cluster: the requests that describe the brokers, and their users, ACLs and quotas. Must not name
- * users to a client that may not list them. */
+/* cluster: the requests that describe the brokers and their quotas. */
 #include "frontd/kafka_admin/private.h"
-
-#include "common/access/scram.h"
-#include "common/access/users.h"
 
 #include "frontd/kafka/brokers.h"
 
@@ -43,70 +39,10 @@ void admin_describe_cluster(struct kafka_call *call)
     kafka_reply(call);
 }
 
-void admin_describe_acls(struct kafka_call *call)
-{
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, KAFKA_SECURITY_DISABLED),
-                PUT_BYTES(NULLABLE, span_of("Railgun has roles and rules instead of ACLs")),
-                PUT(ARRAY, 0));
-    kafka_reply(call);
-}
-
 /* No filter matches: quotas belong to namespaces, and never to a user, a client ID or an address. */
 void admin_describe_quotas(struct kafka_call *call)
 {
     KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, kafka_check_cluster(call, NEED_SEE_SETTINGS)),
                 PUT(NULLABLE, 0), PUT(ARRAY, 0));
-    kafka_reply(call);
-}
-
-/* --- DescribeUserScramCredentials --- */
-
-static bool can_use_scram(const struct kafka_call *call, const Railgun__User *user)
-{
-    for (size_t i = 0; user != NULL && i < user->n_tokens; i++) {
-        if (user->tokens[i]->scram.len != 0) {
-            return span_is(call->session->namespace_,
-                           user->namespace_ != NULL ? user->namespace_ : NAME_NAMESPACE);
-        }
-    }
-    return false;
-}
-
-static void user_write(struct kafka_out *out, struct span name, bool has_scram)
-{
-    enum { SHA_256 = 1, SHA_512 = 2 };
-    KAFKA_WRITE(out, PUT_BYTES(STRING, name), PUT(I16, has_scram ? 0 : KAFKA_RESOURCE_NOT_FOUND),
-                PUT(NULLABLE, 0), PUT(ARRAY, has_scram ? 2 : 0));
-    for (int mechanism = SHA_256; has_scram && mechanism <= SHA_512; mechanism++) {
-        KAFKA_WRITE(out, PUT(I8, mechanism), PUT(I32, SCRAM_ITERATIONS), PUT_TAGS());
-    }
-    KAFKA_WRITE(out, PUT_TAGS());
-}
-
-/* Only the role root may list users. Others learn no more than that their namespace has none. */
-void admin_describe_scram_users(struct kafka_call *call)
-{
-    const struct users *users = catalog_users(call->frontd->catalog);
-    int64_t asked = 0;
-    int64_t count = 0;
-    for (size_t i = 0; i < users_count(users); i++) {
-        count += can_use_scram(call, users_at(users, i));
-    }
-    bool may = count == 0 ? admin_has_rights(call) : (call->session->who.verbs & ACCESS_ROOT) != 0;
-    KAFKA_READ(&call->in, GET(ARRAY, &asked));
-    count = asked > 0 ? asked : count;
-    struct span problem = may ? span_make(NULL, 0) : span_of("this needs the role root");
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, may ? 0 : KAFKA_CLUSTER_AUTHORIZATION_FAILED),
-                PUT_BYTES(NULLABLE, problem), PUT(ARRAY, may ? count : 0));
-    for (int64_t i = 0; may && i < asked; i++) {
-        struct span name = {0};
-        KAFKA_READ(&call->in, GET_BYTES(STRING, &name), SKIP(TAGS));
-        user_write(&call->out, name, can_use_scram(call, users_find(users, name)));
-    }
-    for (size_t i = 0; may && asked <= 0 && i < users_count(users); i++) {
-        if (can_use_scram(call, users_at(users, i))) {
-            user_write(&call->out, span_of(users_at(users, i)->name), true);
-        }
-    }
     kafka_reply(call);
 }

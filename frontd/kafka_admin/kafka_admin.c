@@ -4,6 +4,7 @@
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka_admin/share.h"
+#include "frontd/kafka_admin/user_edits.h"
 #include "frontd/stream/to_logd.h"
 
 enum {
@@ -215,6 +216,9 @@ static const struct kafka_api APIS[] = {
     {90, 0, 1, 0, share_describe_offsets},
     {91, 0, 0, 0, share_alter_offsets},
     {92, 0, 0, 0, share_delete_offsets},
+    {30, 0, 3, 2, admin_create_acls},
+    {31, 0, 3, 2, admin_delete_acls},
+    {51, 0, 0, 0, admin_alter_scram_users},
 };
 
 static void put_metrics(void *ud, const struct metrics_out *out)

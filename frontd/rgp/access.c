@@ -6,11 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/access/acls.h"
 #include "common/access/binding.h"
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/search.h"
+#include "common/base/str.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -241,7 +243,8 @@ static void describe_change(const Railgun__Access *change, struct buf *out)
     const Railgun__Quota *quota =
         change->op == RAILGUN__ACCESS__OP__SET_QUOTA ? change->quota : NULL;
     const char *about = quota != NULL ? quota->namespace_ : change->user;
-    buf_printf(out, "%s %s", op != NULL ? op->name : "?", about != NULL ? about : "?");
+    buf_printf(out, "%s%s%s", op != NULL ? op->name : "?", about != NULL ? " " : "",
+               or_empty(about));
     if (quota != NULL) {
         buf_printf(out,
                    ": streams %" PRIu64 ", groups %" PRIu64 ", bytes %" PRIu64
@@ -299,6 +302,18 @@ static int access_change(struct session *self, const struct frame_view *view,
     request->answer = RAILGUN__FRAME__BODY_ACCESS_OK;
     describe_change(change, &detail);
     audit_change(self, request, "change of users", NULL, buf_text(&detail));
+    for (size_t i = 0; i < change->n_acls; i++) {
+        buf_reset(&detail);
+        acl_describe(change->acls[i], &detail);
+        audit_item(request, buf_span(&detail));
+    }
+    for (size_t i = 0; change->op == RAILGUN__ACCESS__OP__SET_SCRAM && change->binding != NULL &&
+                       i < change->binding->n_scram;
+         i++) {
+        const Railgun__UserScram *scram = change->binding->scram[i];
+        const char *action = scram->stored_key.len != 0 ? "set" : "delete";
+        audit_item(request, span_of(STR_FORMAT(32, "%s SCRAM-SHA-%" PRIu32, action, scram->bits)));
+    }
     put_change(self->frontd, change, &body);
     to_raftd_ask(self->frontd->raftd, request, RAILGUN__BUS_TYPE__BUS_CATALOG_ACCESS,
                  buf_span(&body));

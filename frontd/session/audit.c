@@ -40,6 +40,8 @@ struct audit {
     const char *event;
     char *user;
     struct buf text;
+    struct buf items; /* escaped; with a newline after those that fill a line */
+    size_t line_start;
 };
 
 /* --- limits --- */
@@ -183,10 +185,23 @@ void audit_change(const struct session *session, struct request *request, const 
     put_line(&request->audit->text, session, about, detail);
 }
 
+void audit_item(struct request *request, struct span item)
+{
+    enum { ITEMS_TEXT_SIZE = 1500 };
+    struct audit *audit = request->audit;
+    if (audit->items.size - audit->line_start > ITEMS_TEXT_SIZE) {
+        buf_append_byte(&audit->items, '\n');
+        audit->line_start = audit->items.size;
+    }
+    buf_append_text(&audit->items, audit->items.size != audit->line_start ? "; " : "");
+    buf_append_text(&audit->items, STR_ESCAPE(DETAIL_TEXT_SIZE, item));
+}
+
 static void audit_drop(struct request *request)
 {
     mem_free(request->audit->user);
     buf_release(&request->audit->text);
+    buf_release(&request->audit->items);
     MEM_FREE(request->audit);
 }
 
@@ -233,9 +248,18 @@ void audit_outcome(struct audit_log *self, struct request *request)
     if (request->error != 0) {
         buf_printf(&audit->text, " error=%s", err_name(request->error));
     }
-    if (has_room(self, audit->user, may_be_done ? LINE_CHANGE : LINE_REFUSAL)) {
-        log_info(event, "%s", buf_text(&audit->text));
-    }
+    struct span rest = buf_span(&audit->items);
+    do {
+        LOCAL_BUF(items);
+        if (rest.size != 0) {
+            buf_append_text(&items, " items=\"");
+            buf_append(&items, str_take(&rest, '\n'));
+            buf_append_byte(&items, '"');
+        }
+        if (has_room(self, audit->user, may_be_done ? LINE_CHANGE : LINE_REFUSAL)) {
+            log_info(event, "%s%s", buf_text(&audit->text), buf_text(&items));
+        }
+    } while (may_be_done && rest.size != 0);
     audit_drop(request);
 }
 

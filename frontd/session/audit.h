@@ -21,6 +21,8 @@ void audit_login_refusal(const struct session *session, struct proved *proved);
 /* Log a change as soon as its outcome is known, even if its client has gone by then. */
 void audit_change(const struct session *session, struct request *request, const char *event,
                   const struct rules_wish *about, const char *detail);
+/* Add an item to the change. Many items take several lines, unless the change is refused. */
+void audit_item(struct request *request, struct span item);
 /* The request of audit_change was an Ensure with this EnsureOk. It is logged with its differences,
  * or not at all if it has changed nothing. */
 void audit_ensured(struct request *request, struct span answer);

@@ -1,4 +1,5 @@
 /* rights: what a client may do. The functions are declared in auth.h. */
+#include "common/access/acls.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
@@ -122,7 +123,8 @@ bool auth_allows_routed(const struct session *session, enum access_verb verb, st
 bool auth_sees(const struct session *session, struct span stream)
 {
     return session->who.rules == NULL ||
-           named_rules_verbs(named_rules_of(session), session->who.verbs, stream) != 0;
+           auth_may(session, &(struct rules_wish){
+                                 acl_verb(ACCESS_FREE, ACL_DESCRIBE), RULES_STREAM, stream, {0}});
 }
 
 bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream)

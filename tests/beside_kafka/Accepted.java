@@ -46,8 +46,8 @@ enum Accepted {
     GROUP_RIGHTS("DescribeGroups 3 .*authorizedOperations: Kafka -2147483648, .*"),
     SHARE_GROUPS,
     MISSING_REQUESTS("requests .*(RaftVoter|Quorum|Unregister|UpdateFeatures|ShareGroupState).*",
-        "requests .*(DelegationToken|Telemetry|StreamsGroup|CreateAcls|DeleteAcls).*",
-        "requests Alter(UserScramCredentials|ClientQuotas|ReplicaLogDirs).*",
+        "requests .*(DelegationToken|Telemetry|StreamsGroup).*",
+        "requests Alter(ClientQuotas|ReplicaLogDirs).*",
         "cluster right CLUSTER_ACTION: .*");
 
     private static final Path MANUAL = Path.of("docs/reference/kafka-differences.md");

@@ -11,6 +11,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/scan.h"
 
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/brokers.h"
@@ -30,6 +31,7 @@
 #include "frontd/stream/channel.h"
 #include "frontd/stream/ends.h"
 #include "frontd/stream/to_logd.h"
+#include "tests/unit/common/access/change.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -64,12 +66,29 @@ struct metrics *daemon_metrics(struct daemon_context *context)
     return metrics;
 }
 
+static struct users *users_of(const struct catalog *catalog)
+{
+    return (struct users *) (uintptr_t) catalog_users(catalog);
+}
+
+/* A change of users must be well-formed, and later requests see its result. */
+static void change_users(const struct catalog *catalog, struct span body)
+{
+    LOCAL_MESSAGE(Railgun__Access, change);
+    const char *detail = NULL;
+    INVARIANT(SCAN_UNPACK_FOREIGN(body, railgun__access, &change) == 0);
+    INVARIANT(users_change(users_of(catalog), change, 1, &detail) == 0 || detail != NULL);
+}
+
 void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_answer_fn *answer,
                void *ud)
 {
     const struct ask ask = {answer, ud, type == RAILGUN__FRAME__BODY_READ,
                             span_is(read_view(body).stream, KAFKA_TXN_TABLE), 0};
     INVARIANT(type != 0 && body.size != 0 && !call->in.is_bad);
+    if (type == BODY(ACCESS)) {
+        change_users(call->frontd->catalog, body);
+    }
     buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
 }
 
@@ -398,7 +417,7 @@ bool auth_may(const struct session *session, const struct rules_wish *wish)
 
 void audit_denial(const struct session *session, const struct rules_wish *about, const char *detail)
 {
-    INVARIANT(session != NULL && about != NULL && detail != NULL);
+    INVARIANT(session != NULL && detail != NULL && (about != NULL || detail[0] != 0));
 }
 
 void audit_refusal(const struct session *session, const char *event, const struct rules_wish *about,
@@ -697,6 +716,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct session session = {.namespace_ = span_of("default"),
                               .who.verbs = ACCESS_CONSUME | ACCESS_PUB};
     struct fake_call calls[CALLS_MAX] = {0};
+    session.who.verbs |= size > 1 && (data[1] & 64) != 0 ? ACCESS_ROOT : 0;
+    INVARIANT(users_set(users_of(frontd.catalog), span_of("")) == 0);
     logd_reset();
     metrics = metrics_new();
     const struct kafka_part *part = kafka_admin_new(&frontd);
