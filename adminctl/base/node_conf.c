@@ -15,6 +15,7 @@
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/node_folder.h"
 #include "common/store/fs.h"
+#include "common/tls/client_ca.h"
 #include "common/tls/company.h"
 
 enum { NODE_CONF_BYTES_MAX = 1 << 20 };
@@ -143,6 +144,20 @@ static void path_read(const char *dir, const char *key, struct buf *path, struct
     }
 }
 
+static void client_ca_check(const char *dir, struct buf *problem)
+{
+    LOCAL_BUF(path);
+    path_read(dir, "tls.client_ca", &path, problem);
+    if (problem->size == 0 && buf_text(&path)[0] == '/') {
+        struct tls_context *server = tls_server_new();
+        struct client_ca *authorities = client_ca_new(server, buf_text(&path));
+        (void) client_ca_look(authorities, time(NULL)); /* the first look always finds a change */
+        buf_append_text(problem, client_ca_problem(authorities));
+        client_ca_destroy(&authorities);
+        tls_context_free(&server);
+    }
+}
+
 void certificate_check(const char *dir, struct buf *problem)
 {
     LOCAL_BUF(chain);
@@ -157,4 +172,5 @@ void certificate_check(const char *dir, struct buf *problem)
         company_destroy(&company);
         tls_context_free(&server);
     }
+    client_ca_check(dir, problem);
 }

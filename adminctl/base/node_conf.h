@@ -25,7 +25,7 @@ int node_conf_load(const char *path, size_t size_max, struct buf *out);
 /* Read the trimmed text of the file that this option names. Returns 0 or an exit code. */
 int node_conf_secret(const char *option, const char *path, struct buf *out);
 
-/* Check the files that a node's tls.certificate and tls.key name, as frontd does. Only reads.
+/* Check the files that a node's settings tls.* name, as frontd does. Only reads.
  * Append what is wrong with them, if anything. `dir` is the folder of the node. Relative paths are
  * not checked. */
 void certificate_check(const char *dir, struct buf *problem);

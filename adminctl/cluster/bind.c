@@ -1,5 +1,6 @@
-/* bind: ties outside identities to users. Verifiers are made here: a password never leaves this
- * program. */
+/* bind: ties outside identities to users, and lists them and Kafka's ACLs. Verifiers are made here:
+ * a password never leaves this program. */
+#include "common/access/acls.h"
 #include "common/access/binding.h"
 #include "common/access/password.h"
 #include "common/base/err.h"
@@ -145,6 +146,23 @@ static int user_bindings(struct ctl *ctl)
     return access_list(ctl, ctl->arguments[0], put_bindings);
 }
 
+static void put_acls(struct output *out, const Railgun__User *user)
+{
+    for (size_t i = 0; i < user->n_acls; i++) {
+        LOCAL_BUF(text);
+        acl_describe(user->acls[i], &text);
+        output_object(out, NULL);
+        report_text(out, "user", user->name);
+        report_text(out, "acl", buf_text(&text));
+        output_end(out);
+    }
+}
+
+static int user_acls(struct ctl *ctl)
+{
+    return access_list(ctl, ctl->arguments[0], put_acls);
+}
+
 const struct command user_bind_commands[] = {
     {.usage = "adminctl user bind USER KIND:NAME [--secret-file FILE [--hashed]]",
      .summary = "let an outside identity log in as a user",
@@ -168,5 +186,9 @@ const struct command user_bind_commands[] = {
      .summary = "list the outside identities",
      .help = "List the identities and barred keys of all users, or of one, without secrets.",
      .run = user_bindings},
+    {.usage = "adminctl user acls [USER]",
+     .summary = "list the ACLs from Kafka's tools",
+     .help = "List the ACLs of all users, or of one. To change them, use Kafka's tools.",
+     .run = user_acls},
     {0},
 };

@@ -116,7 +116,7 @@ int tls_connect(struct tls_context *self, int fd, const char *host, struct tls *
 {
     char name[HOST_SIZE];
     struct tls *tls = session_new(self, fd);
-    SSL *ssl = session_ssl(tls);
+    SSL *ssl = tls->ssl;
     SSL_set_connect_state(ssl);
     *ret_tls = tls;
     if (self->pin[0] != 0) {

@@ -32,7 +32,7 @@ struct company {
 /* --- files --- */
 
 /* Follows symbolic links, because Kubernetes mounts secrets as links. */
-static bool file_read(const char *setting, const char *path, struct buf *out, struct buf *flaw)
+bool company_file_read(const char *setting, const char *path, struct buf *out, struct buf *flaw)
 {
     struct stat status;
     const char *cause = NULL;
@@ -116,8 +116,7 @@ static BIO *bio_of(const struct buf *content)
 
 static const char PKCS12_CAUSE[] = "is a PKCS #12 bundle: unpack it with openssl pkcs12 -noenc";
 
-/* Add all certificates of a file to `all`. Returns NULL, or what is wrong with the file. */
-static const char *certificates_parse(struct buf *content, STACK_OF(X509) * all)
+const char *company_file_parse(struct buf *content, STACK_OF(X509) * all)
 {
     char none[] = ""; /* a password, because OpenSSL would ask for one on the terminal */
     bool is_pem = pem_clean(content);
@@ -243,7 +242,7 @@ static void company_parse(struct company *self, struct buf *chain, struct buf *k
     STACK_OF(X509) *all = sk_X509_new_null();
     read->chain = sk_X509_new_null();
     INVARIANT(all != NULL && read->chain != NULL);
-    const char *cause = certificates_parse(chain, all);
+    const char *cause = company_file_parse(chain, all);
     if (cause != NULL) {
         buf_printf(&self->flaw, "tls.certificate: %s %s", self->certificate_file, cause);
     } else if ((cause = key_parse(key, &read->key)) != NULL) {
@@ -368,8 +367,8 @@ static bool company_read(struct company *self, time_t now)
     LOCAL_BUF(flaw);
     uint8_t parts[3][SHA256_DIGEST_LENGTH];
     uint8_t hash[SHA256_DIGEST_LENGTH];
-    bool is_read = file_read("tls.certificate", self->certificate_file, &chain, &flaw) &&
-                   file_read("tls.key", self->key_file, &key, &flaw);
+    bool is_read = company_file_read("tls.certificate", self->certificate_file, &chain, &flaw) &&
+                   company_file_read("tls.key", self->key_file, &key, &flaw);
     (void) SHA256(chain.data, chain.size, parts[0]); /* these return their last argument */
     (void) SHA256(key.data, key.size, parts[1]);
     (void) SHA256(flaw.data, flaw.size, parts[2]);

@@ -78,7 +78,7 @@ struct tls_context *tls_server_new(void)
 
 /* --- expiry --- */
 
-static uint64_t earlier_expiry_s(uint64_t earliest_s, const X509 *certificate)
+uint64_t certificate_earlier_expiry_s(uint64_t earliest_s, const X509 *certificate)
 {
     struct tm end;
     if (certificate == NULL || ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) != 1) {
@@ -94,9 +94,10 @@ uint64_t tls_server_expiry_s(const struct tls_context *self, bool of_company)
     const struct tls_certificate *all = of_company ? &self->company : self->certificates;
     uint64_t earliest_s = 0;
     for (size_t i = 0; i < (of_company ? 1 : self->certificate_count); i++) {
-        earliest_s = earlier_expiry_s(earliest_s, all[i].own);
+        earliest_s = certificate_earlier_expiry_s(earliest_s, all[i].own);
         for (int link = 0; link < sk_X509_num(all[i].chain); link++) {
-            earliest_s = earlier_expiry_s(earliest_s, sk_X509_value(all[i].chain, link));
+            earliest_s =
+                certificate_earlier_expiry_s(earliest_s, sk_X509_value(all[i].chain, link));
         }
     }
     return earliest_s;

@@ -14,20 +14,6 @@
 #include "common/base/mem.h"
 #include "common/tls/private.h"
 
-struct tls {
-    struct tls_context *context;
-    SSL *ssl; /* NULL in a server until the first call of tls_receive */
-    int fd;
-    struct buf first;  /* bytes that were received before TLS began */
-    struct buf unsent; /* encrypted bytes that the socket has not accepted yet */
-    size_t handshake_bytes;
-    bool is_open;
-    bool is_waiting;
-    /* the error that further calls return; 0: none. After ERR_CLOSED, sending still works */
-    int ended;
-    char problem[160];
-};
-
 /* --- what OpenSSL reads and writes --- */
 
 static int bio_read(BIO *bio, char *out, int size)
@@ -130,11 +116,6 @@ struct tls *session_new(struct tls_context *context, int fd)
     return self;
 }
 
-SSL *session_ssl(struct tls *self)
-{
-    return self->ssl;
-}
-
 struct tls *tls_accept(struct tls_context *self, int fd, struct span first)
 {
     struct tls *tls = MEM_NEW(struct tls);
@@ -142,6 +123,11 @@ struct tls *tls_accept(struct tls_context *self, int fd, struct span first)
     tls->fd = fd;
     buf_append(&tls->first, first);
     return tls;
+}
+
+void tls_ask_certificate(struct tls *self)
+{
+    self->asks_certificate = self->context->client_ca != NULL;
 }
 
 bool tls_is_begun(struct span bytes)
@@ -153,6 +139,7 @@ void tls_close(struct tls **self)
 {
     if (*self != NULL) {
         SSL_free((*self)->ssl);
+        X509_free((*self)->authority);
         buf_release(&(*self)->first);
         buf_release(&(*self)->unsent);
         MEM_FREE(*self);
@@ -407,9 +394,9 @@ static int input_decrypt(struct tls *self, uint8_t *out, size_t room, size_t *re
     }
     self->is_open = SSL_is_init_finished(self->ssl) == 1;
     if (!was_open) {
+        size_t most = TLS_HANDSHAKE_MAX + (self->asks_certificate ? CLIENT_CHAIN_BYTES : 0U);
         self->handshake_bytes += context->input_end;
-        if (!self->is_open && self->handshake_bytes > TLS_HANDSHAKE_MAX &&
-            SSL_is_server(self->ssl)) {
+        if (!self->is_open && self->handshake_bytes > most && SSL_is_server(self->ssl)) {
             return ERR_PROTOCOL;
         }
     }
@@ -429,6 +416,7 @@ int tls_receive(struct tls *self, void *out, size_t room, size_t *ret_size)
     if (self->ssl == NULL) { /* tls_accept does not make it, because that takes time */
         session_make_ssl(self);
         SSL_set_accept_state(self->ssl);
+        SSL_set_verify(self->ssl, self->asks_certificate ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, NULL);
     }
     (void) pthread_mutex_lock(&self->context->lock); /* cannot fail */
     /* The output can be larger than this input by up to one record: the input may complete a record

@@ -45,6 +45,8 @@ uint64_t tls_server_expiry_s(const struct tls_context *self, bool of_company);
 bool tls_is_begun(struct span bytes);
 /* Accept a client that has sent `first` so far. The caller still owns the socket. */
 struct tls *tls_accept(struct tls_context *self, int fd, struct span first);
+/* Ask this client for a certificate (client_ca.h). Call it before tls_receive. */
+void tls_ask_certificate(struct tls *self);
 
 /* --- clients --- */
 

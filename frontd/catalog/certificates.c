@@ -12,6 +12,7 @@
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
+#include "common/tls/client_ca.h"
 #include "common/tls/company.h"
 #include "common/tls/tls.h"
 #include "common/wire/bus.pb-c.h"
@@ -23,6 +24,7 @@
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/conn/advertise.h"
 #include "frontd/conn/conn.h"
+#include "frontd/conn/encrypted.h"
 
 enum {
     FILE_BYTES_MAX = 64 << 10,
@@ -44,11 +46,13 @@ struct certificates {
     struct company *company; /* the operator's certificate; NULL: none is set */
     uint64_t remind_ms;      /* no warning about it before this time */
     uint64_t signed_us;      /* when the certificates were signed, by the wall clock; 0: never */
+    struct client_ca *client_ca; /* NULL: none is set */
+    size_t withdrawn;            /* connections that its last change has ended */
     bool is_asking;
     bool is_outdated; /* the request in flight is outdated: ask again after its answer */
 };
 
-/* --- the operator's own certificate --- */
+/* --- the operator's files --- */
 
 static void own_announce(const struct certificates *self)
 {
@@ -96,15 +100,49 @@ static void own_look(struct certificates *self)
     }
 }
 
+static void end_if_withdrawn(void *ud, struct conn *conn)
+{
+    struct certificates *self = ud;
+    if (client_ca_is_withdrawn(conn_tls(conn), (time_t) (clock_real_us() / 1000000))) {
+        self->withdrawn++;
+        conn_fail(conn, ERR_AUTH_EXPIRED, "the authority of the certificate is no longer trusted");
+    }
+}
+
+static void clients_look(struct certificates *self)
+{
+    if (!client_ca_look(self->client_ca, (time_t) (clock_real_us() / 1000000))) {
+        return;
+    }
+    const char *problem = client_ca_problem(self->client_ca);
+    self->withdrawn = 0;
+    conn_set_each(self->frontd->conns, end_if_withdrawn, self);
+    if (problem[0] != '\0') {
+        log_error("the authorities of clients cannot be used",
+                  "reason=\"%s\" action=\"the last ones that could be read stay; looking again "
+                  "every %d s\"",
+                  problem, LOOK_MS / 1000);
+    } else {
+        log_info("the authorities of clients are in use", "tls.client_ca=%s connections_ended=%zu",
+                 self->frontd->settings->tls_client_ca, self->withdrawn);
+    }
+}
+
 const char *certificates_problem(const struct certificates *self)
 {
-    return self->company != NULL ? company_problem(self->company) : "";
+    const char *own = self->company != NULL ? company_problem(self->company) : "";
+    return own[0] == '\0' && self->client_ca != NULL ? client_ca_problem(self->client_ca) : own;
 }
 
 static void look_fire(struct wheel_timer *timer, void *ud)
 {
     struct certificates *self = ud;
-    own_look(self);
+    if (self->company != NULL) {
+        own_look(self);
+    }
+    if (self->client_ca != NULL) {
+        clients_look(self);
+    }
     loop_timer_start(self->frontd->loop, timer, LOOK_MS);
 }
 
@@ -279,14 +317,15 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "0: none.");
     metrics_put(out, "railgun_certificate_own_expiry_seconds", tls_server_expiry_s(self->tls, true),
                 "When tls.certificate expires, in seconds since 1970; 0: none.");
-    metrics_put(
-        out, "railgun_certificate_own_unusable", certificates_problem(ud)[0] != '\0',
-        "1 if tls.certificate or tls.key cannot be used, for example because it has expired.");
+    metrics_put(out, "railgun_certificate_own_unusable", certificates_problem(ud)[0] != '\0',
+                "1 if tls.certificate, tls.key or tls.client_ca cannot be used, for example "
+                "because it has expired.");
 }
 
 static void certificates_end(void *ud)
 {
     struct certificates *self = ud;
+    client_ca_destroy(&self->client_ca);
     company_destroy(&self->company);
     tls_context_free(&self->tls);
 }
@@ -305,6 +344,11 @@ struct certificates *certificates_new(struct frontd *frontd)
     if (frontd->settings->tls_certificate[0] != 0) {
         self->company =
             company_new(self->tls, frontd->settings->tls_certificate, frontd->settings->tls_key);
+    }
+    if (or_empty(frontd->settings->tls_client_ca)[0] != 0) {
+        self->client_ca = client_ca_new(self->tls, frontd->settings->tls_client_ca);
+    }
+    if (self->company != NULL || self->client_ca != NULL) {
         look_fire(&self->look_timer, self);
     }
     owner_on_end(frontd->owner, certificates_end, self);

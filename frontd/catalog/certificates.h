@@ -12,7 +12,7 @@ struct certificates *certificates_new(struct frontd *frontd);
 /* Call it after the connections were destroyed. */
 /* The pin of the newest authority, for connection strings; NULL: not known yet. */
 const char *certificates_pin(const struct certificates *self);
-/* Why tls.certificate cannot be used; "": it can, or none is set. */
+/* Why tls.certificate or tls.client_ca cannot be used; "": they can, or none is set. */
 const char *certificates_problem(const struct certificates *self);
 /* Ask raftd for new certificates. */
 void certificates_renew(struct certificates *self);

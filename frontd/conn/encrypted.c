@@ -2,10 +2,12 @@
  * handshake instead of the length of a frame, this file handles it from then on. A handshake takes
  * 300 µs, so usually only one is done in a turn, and the others wait. Must never pass on input of a
  * client before its handshake is done. */
-#include "frontd/conn/private.h"
+#include "frontd/conn/encrypted.h"
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
+
+#include "frontd/conn/private.h"
 
 enum {
     HANDSHAKES_US = 100,  /* in a turn, no further handshake begins after this time */
@@ -20,6 +22,16 @@ bool conn_is_encrypted(const struct conn *self)
 const char *conn_asked_name(const struct conn *self)
 {
     return self->tls != NULL ? tls_asked_name(self->tls) : NULL;
+}
+
+void conn_ask_certificate(struct conn *self)
+{
+    self->asks_certificate = true;
+}
+
+struct tls *conn_tls(const struct conn *self)
+{
+    return self->tls;
 }
 
 /* --- handshakes --- */
@@ -66,6 +78,9 @@ bool conn_begin_tls(struct conn *self, struct span first)
         return false;
     }
     self->tls = tls_accept(set->tls, self->fd, first);
+    if (self->asks_certificate) {
+        tls_ask_certificate(self->tls);
+    }
     payload_unref(&self->partial);
     self->partial_size = 0;
     self->partial_total = 0;

@@ -83,6 +83,7 @@ struct conn {
     struct wheel_timer timer;
 
     struct tls *tls; /* NULL: plaintext */
+    bool asks_certificate;
     struct list of_handshakes;
     struct list of_strangers;
 };

@@ -4,6 +4,7 @@
 
 #include "common/base/rand.h"
 
+#include "frontd/conn/encrypted.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/producers.h"
 #include "frontd/session/auth.h"
@@ -354,4 +355,5 @@ void kafka_begin(void *kafka, struct session *session)
     wheel_timer_init(&self->timer, client_tick, self);
     loop_timer_start(self->kafka->frontd->loop, &self->timer, settings_of(self)->hello_timeout_ms);
     gateway_begin(&self->gateway, session, &protocol);
+    conn_ask_certificate(session->conn);
 }

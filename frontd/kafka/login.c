@@ -5,6 +5,7 @@
 #include "common/base/clock.h"
 #include "common/base/str.h"
 
+#include "frontd/login/certificate.h"
 #include "frontd/login/passwords.h"
 #include "frontd/session/auth.h"
 
@@ -99,11 +100,13 @@ void kafka_log_in_locally(struct kafka_client *client, struct span client_id)
     const Railgun__Hello empty = RAILGUN__HELLO__INIT;
     const char *detail = NULL;
     LOCAL_BUF(hello);
-    if (auth_greet(client->gateway.session, &empty, &detail) == 0) {
+    proof_offer(client->gateway.session, certificate_proof_new(client->gateway.session));
+    if (auth_greet(client->gateway.session, &empty, &detail) != ERR_AUTH_FAILED) {
         client->login = LOGIN_ASKED;
         gateway_put_hello(&hello, client_id, NULL);
         gateway_send(&client->gateway, 0, ++client->gateway.corr, BODY(HELLO), buf_span(&hello));
     } else {
+        proof_offer(client->gateway.session, NULL);
         client->login = LOGIN_LACKING;
         client->gateway.session->who.verbs = 0;
     }

@@ -16,7 +16,9 @@
 #include "common/wire/client.view.h"
 
 #include "frontd/catalog/peers.h"
+#include "frontd/conn/encrypted.h"
 #include "frontd/conn/listener.h"
+#include "frontd/login/certificate.h"
 #include "frontd/login/passwords.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
@@ -184,6 +186,10 @@ static bool offer_proof(struct nats_client *self, const struct nats_options *opt
         };
         nkey_offer(self->gateway.session, &login);
         return true;
+    }
+    if (options->token.size == 0) { /* nor a password */
+        proof_offer(self->gateway.session, certificate_proof_new(self->gateway.session));
+        return self->gateway.session->proof != NULL;
     }
     return passwords_offer(self->gateway.session, options->user, options->token);
 }
@@ -543,6 +549,7 @@ void nats_client_begin(struct session *session, struct nats_socket *socket, bool
 static void nats_begin(void *state, struct session *session)
 {
     (void) state;
+    conn_ask_certificate(session->conn);
     nats_client_begin(session, NULL, false);
 }
 

@@ -7,7 +7,7 @@ type Settings = { [name: string]: unknown };
 interface Token { token_id: string; created_us: number; expires_us?: number }
 interface User {
   name?: string; namespace: string; roles: string[]; rules: string[]; tokens: Token[];
-  created_us?: number;
+  bindings?: { name: string; barred?: boolean }[]; acls?: unknown[]; created_us?: number;
 }
 interface Namespace {
   name: string; streams: number; groups: number; exchanges: number; users?: number;

@@ -73,6 +73,13 @@ function tokens({ tokens }) {
     h("div", {}, h("code", {}, token_id), expires_us ? ` until ${format.time(expires_us)}` : "")));
 }
 
+/** A user may have a thousand rules. @param {string[]} texts */
+function lines(texts) {
+  const all = texts.map((text) => h("div", {}, h("code", {}, text)));
+  return all.length <= 16 ? h("div", {}, ...all)
+    : h("details", {}, h("summary", {}, format.count(all.length)), ...all);
+}
+
 /** @param {Route} route */
 export function users({ query, signal }) {
   /** @type {Table<User>} */
@@ -81,9 +88,11 @@ export function users({ query, signal }) {
       link(name, ["connections"], { search: name }) },
     { title: "Namespace", value: (row) => row.namespace },
     { title: "Roles", value: (row) => row.roles.join(", ") },
-    { title: "Rules", cell: (row) =>
-      h("div", {}, ...row.rules.map((rule) => h("div", {}, h("code", {}, rule)))) },
+    { title: "Rules", cell: (row) => lines(row.rules) },
+    { title: "Kafka ACLs", value: (row) => row.acls?.length, format: format.count },
     { title: "Token IDs", cell: tokens },
+    { title: "Identities", cell: ({ bindings = [] }) =>
+      lines(bindings.map(({ name, barred }) => barred ? `${name} (barred)` : name)) },
     { title: "Created", cell: (row) => format.time(row.created_us) },
   ], { sort: "User" });
   /** @type {Table<Namespace>} */
@@ -97,7 +106,8 @@ export function users({ query, signal }) {
   ], { size: 10 });
   /** @type {User[]} */
   let all = [];
-  const show = () => people.show(all.filter((user) => user.name?.includes(search.value)));
+  const show = () => people.show(all.filter((user) =>
+    [user, ...user.bindings ?? []].some(({ name }) => name?.includes(search.value))));
   const search = searchBox("Search users", query.get("search"), (search) => {
     remember({ search });
     show();

@@ -125,7 +125,7 @@ TEST_WITH(pair, a_client_that_prefers_a_slow_key_exchange_is_asked_for_a_fast_on
     present(pair->server, pair->authority, DAY_MS);
     ck_assert_int_eq(shake(pair, authority_pin(pair->authority), "ignored"), 0);
     ck_assert(tls_is_open(pair->inside));
-    ck_assert_int_eq(SSL_get_negotiated_group(session_ssl(pair->inside)), NID_X9_62_prime256v1);
+    ck_assert_int_eq(SSL_get_negotiated_group(pair->inside->ssl), NID_X9_62_prime256v1);
 }
 
 TEST_WITH(pair, a_client_of_another_protocol_is_refused)

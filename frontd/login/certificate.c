@@ -1,0 +1,77 @@
+/* certificate: see the header. Owns nothing: the connection has the certificate. Must never choose
+ * between two users. */
+#include "frontd/login/certificate.h"
+
+#include "common/access/cert_name.h"
+#include "common/access/users.h"
+#include "common/base/clock.h"
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/tls/client_ca.h"
+
+#include "frontd/catalog/catalog.h"
+#include "frontd/conn/encrypted.h"
+
+struct search {
+    const struct users *users;
+    struct buf *binding; /* the first name that is bound, or else the first of all */
+    const Railgun__User *user;
+    const Railgun__User *other;
+};
+
+static void search_name(void *ud, struct span name)
+{
+    struct search *self = ud;
+    LOCAL_BUF(binding);
+    buf_append_text(&binding, "cert:");
+    if (!cert_name_normalize(name, &binding)) {
+        return;
+    }
+    const Railgun__User *user = users_find_binding(self->users, buf_span(&binding), NULL);
+    if (self->user == NULL && (user != NULL || self->binding->size == 0)) {
+        buf_set(self->binding, buf_span(&binding));
+        self->user = user;
+    } else if (user != NULL && user != self->user) {
+        self->other = user;
+    }
+}
+
+static int certificate_check(struct proof *self, struct session *session, struct proved *proved)
+{
+    struct tls *tls = conn_tls(session->conn);
+    struct search search = {.users = catalog_users(session->frontd->catalog),
+                            .binding = &proved->binding};
+    uint64_t expiry_s = 0;
+    const char *why = NULL;
+    (void) self;
+    int result = client_ca_is_shown(tls)
+                     ? client_ca_verify(tls, (time_t) (clock_real_us() / 1000000), &expiry_s, &why)
+                     : ERR_AGAIN;
+    if (result == ERR_AGAIN) {
+        return ERR_OVERLOADED; /* the fault is this node's, and health reports it */
+    }
+    client_ca_each_name(tls, search_name, &search);
+    if (result != 0) {
+        buf_printf(&proved->why, "the certificate is not valid for tls.client_ca: %s", why);
+    } else if (search.other != NULL) {
+        buf_printf(&proved->why, "the certificate fits two users: %s and %s", search.user->name,
+                   search.other->name);
+    } else if (search.user == NULL) {
+        buf_append_text(&proved->why, "no name of the certificate is bound to a user");
+    } else {
+        proved->expires_us = expiry_s * 1000000;
+        return 0;
+    }
+    return ERR_AUTH_FAILED;
+}
+
+static void certificate_destroy(struct proof *self)
+{
+    mem_free(self);
+}
+
+struct proof *certificate_proof_new(const struct session *session)
+{
+    const struct proof proof = {.check = certificate_check, .destroy = certificate_destroy};
+    return client_ca_is_shown(conn_tls(session->conn)) ? mem_copy(&proof, sizeof(proof)) : NULL;
+}
