@@ -19,11 +19,13 @@ from .verdict import PATIENCE, Refused, Unsure, eventually
 KAFKA_TEMPORARY = 3, 5, 6, 7, 14, 15, 16, 19, 20
 
 
-def kafka_call(port: int, key: int, version: int, request: bytes) -> bytes:
+def kafka_call(port: int, key: int, version: int, request: bytes, token: str = "") -> bytes:
+    plain = admin.SaslAuthenticateRequest[0](f"\0\0{token}".encode())
+    login = [(17, 1, text("PLAIN")), (36, 0, plain.encode())] if token else []
     try:
         with socket.create_connection(("127.0.0.1", port), PATIENCE) as link:
             with link.makefile("rb") as file:
-                for *kind, body in JAVA_GREETING, (key, version, request):
+                for *kind, body in JAVA_GREETING, *login, (key, version, request):
                     link.sendall(struct.pack(">ihhih", len(body) + 10, *kind, 1, 0) + body)
                     answer = file.read(struct.unpack(">i", file.read(4))[0])
     except (OSError, struct.error) as error:
@@ -31,8 +33,8 @@ def kafka_call(port: int, key: int, version: int, request: bytes) -> bytes:
     return answer[4:]
 
 
-def kafka(port: int, request: Any) -> Any:
-    answer = kafka_call(port, request.API_KEY, request.API_VERSION, request.encode())
+def kafka(port: int, request: Any, token: str = "") -> Any:
+    answer = kafka_call(port, request.API_KEY, request.API_VERSION, request.encode(), token)
     return request.RESPONSE_TYPE.decode(answer)
 
 

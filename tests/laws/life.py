@@ -1,6 +1,6 @@
 """life: a round in which drawn streams are used, go through all maintenance, and grow old."""
 
-from . import costs, maintenance, uses
+from . import costs, maintenance, users, uses
 from .compare import EXCEPTIONS
 from .rows import LIFETIMES_MS, Settings
 from .uses import use_all
@@ -44,6 +44,8 @@ def kinds_of(world: World) -> list[str]:
 
 
 def live(world: World, draws: dict[str, Settings]) -> None:
+    with world.checking(Law.SUCCESS, "create", "users"):
+        users.enrol(world)
     before = costs.measure(world)
     with world.checking(Law.SUCCESS, "create", "packed"):  # most draws rule packed batches out
         uses.create(world, "packed", {})
@@ -61,6 +63,7 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             pass_days(world, 1)
         else:
             maintenance.maintain(world, event)
+            users.judge_after(world, event)
     pass_days(world, 4)
     use_all(world, 1, uses.finish_all_jobs)
     pass_days(world, 10)

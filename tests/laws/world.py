@@ -75,6 +75,8 @@ class World:
         self.dice = Random(seed)
         self.subjects: dict[str, Subject] = {}
         self.exchanges: dict[str, list[str]] = {}
+        self.users: list[object] = []  # as they were listed after the last change
+        self.password = 0  # how often it was changed
         self.nodes: list[Node] = []
         self.store = machine.folder
         self.failures: list[Broken] = []
