@@ -78,11 +78,12 @@ static bool take_word(struct span *rest, const char *word)
 
 static bool take_hex_byte(struct span *rest, struct buf *out)
 {
-    uint8_t byte = 0;
-    if (rest->size < 2 || !hex_read(span_make(rest->data, 2), &byte, 1)) {
+    int high = rest->size >= 2 ? hex_value(rest->data[0]) : -1;
+    int low = high >= 0 ? hex_value(rest->data[1]) : -1;
+    if (low < 0) {
         return false;
     }
-    buf_append_byte(out, byte);
+    buf_append_byte(out, (uint8_t) (high * 16 + low));
     *rest = span_after(*rest, 2);
     return true;
 }

@@ -88,6 +88,13 @@ static void draft_release(struct draft *self)
 
 /* --- rights and tokens --- */
 
+/* An older adminctl does not say that it restores, but only then its token has a time. */
+static bool has_earlier_rules(const Railgun__Access *change)
+{
+    return change->earlier_rules ||
+           (!change->has_earlier_rules && change->token != NULL && change->token->has_created_us);
+}
+
 static int set_roles(struct draft *draft, const Railgun__Access *change)
 {
     Railgun__User *user = &draft->user;
@@ -96,7 +103,7 @@ static int set_roles(struct draft *draft, const Railgun__Access *change)
     bool may_have_none = is_level_5 && change->has_earlier_rules; /* a restore */
     bool is_valid = change->n_roles <= USER_ROLES_MAX &&
                     (change->n_roles + change->n_rules > 0 || may_have_none);
-    user->has_current_rules = user->current_rules = is_level_5 && !change->earlier_rules;
+    user->has_current_rules = user->current_rules = is_level_5 && !has_earlier_rules(change);
     for (size_t i = 0; is_valid && i < change->n_roles; i++) {
         is_valid = role_find(span_of(change->roles[i]), &verbs) == 0;
     }

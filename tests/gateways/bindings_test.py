@@ -27,7 +27,8 @@ def logs_in(node: Node, name: str, password: str) -> bool:
 
 def test_a_password_is_read_as_editors_and_shells_save_it(node: Node) -> None:
     node.adminctl("user", "add", "shop", "--role", "write")
-    for encoding, end in ("utf-8", ""), ("ascii", "\n\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r\n"):
+    ends = {"utf-8": "", "ascii": "\n\n", "utf-8-sig": "\r\n", "utf-16": "\r\n"}
+    for encoding, end in ends.items():
         password = f"{encoding} #1" + " grün" * (encoding != "ascii")
         assert bind(node, "shop", "password:Jörg K", (password + end).encode(encoding)) == (0, "")
         assert logs_in(node, "Jörg K", password)
@@ -59,8 +60,9 @@ def test_no_answer_log_or_bundle_has_a_verifier(node: Node) -> None:
 
 
 def test_large_users_are_listed_in_small_frames(_: Node) -> None:
-    with Node(env={"RAILGUN_FRONTD_LIMITS_FRAME": "64K"}) as node:
-        rules = [f"--rule=allow pub stream:{number:0200}" for number in range(180)]
+    limits = {"FRAME": "128K", "BATCH": "64K", "RECORD": "32K"}
+    with Node(env={f"RAILGUN_FRONTD_LIMITS_{key}": size for key, size in limits.items()}) as node:
+        rules = [f"--rule=allow pub stream:{number:0200}" for number in range(400)]
         for name in "abc":
             node.adminctl("user", "add", name, *rules)
         assert len(json.loads(node.adminctl("-o", "json", "user", "ls"))) == 3

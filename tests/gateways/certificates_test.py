@@ -26,9 +26,11 @@ rand_serial=yes
 default_md=sha256
 unique_subject=no
 copy_extensions=copy
-preserve=yes
 policy=any
 [any]
+O=optional
+CN=optional
+emailAddress=optional
 """
 
 
@@ -41,8 +43,8 @@ def issue(
     added = [word for each in extensions for word in ("-addext", each)]
     run("openssl", *request.split(), "-subj", subject, *added, "-out", FILES / "request")
     end = time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + life_s))
-    sign = f"ca -batch -notext -config {FILES}/signing -in {FILES}/request -keyfile {FILES}/{by}.key"
-    sign += f" -startdate 200101000000Z -enddate {end}"
+    sign = f"ca -batch -notext -config {FILES}/signing -in {FILES}/request"
+    sign += f" -keyfile {FILES}/{by}.key -startdate 200101000000Z -enddate {end}"
     sign += " -selfsign" if by == name else f" -cert {issuer}"
     pem.write_text(run("openssl", *sign.split()) + (issuer.read_text() if "sub" in by else ""))
     return name
@@ -85,9 +87,9 @@ class Nats:
 
 
 def is_refused(node: Node, name: str, reason: str) -> bool:
-    """The audit log has room for ten lines in a second, so try until the reason is there."""
+    """The audit log has room for ten lines in a second, so try until there is one."""
     start = len(node.log())
-    wait_for(lambda: Nats(node, context_of(name)).is_in() or reason in node.log()[start:])
+    wait_for(lambda: Nats(node, context_of(name)).is_in() or "login refused" in node.log()[start:])
     return reason in node.log()[start:]
 
 
@@ -165,7 +167,7 @@ def test_a_bound_name_needs_a_valid_chain(node: Node) -> None:
 def test_a_connection_ends_when_its_chain_expires(node: Node) -> None:
     bind(node, "brief", "CN=brief")
     for life_s in 2, 8, 32:  # a busy machine needs longer to log in
-        issue("sub2", "/CN=Brief", "root", AUTHORITY, life_s=life_s)
+        issue("sub2", "/CN=Project", "root", AUTHORITY, life_s=life_s)
         client = Nats(node, context_of(issue("brief", "/CN=brief", "sub2")))
         if client.is_in():
             break
@@ -191,7 +193,7 @@ def test_authorities_change_without_a_restart(node: Node) -> None:
     assert staying.is_in() and Nats(node, new).is_in() and not Nats(node, old).is_in()
     TRUSTED.write_text("cut")
     wait_for(lambda: "authorities of clients cannot be used" in node.log())
-    health = node.command("cluster", "health")
+    health = node.command("cluster", "status")
     wait_for(lambda: b"tls.client_ca" in subprocess.run(health, capture_output=True).stdout)
     assert staying.is_in() and Nats(node, new).is_in()
 
@@ -203,7 +205,8 @@ if __name__ == "__main__":
         issue(root, f"/CN={title}", root, AUTHORITY)
     issue("server", "/CN=node", "root", "subjectAltName=DNS:localhost,IP:127.0.0.1")
     trust("root", "kept")
-    for setting, file in ("CERTIFICATE", "server.pem"), ("KEY", "server.key"), ("CLIENT_CA", "trusted"):
+    settings = {"CERTIFICATE": "server.pem", "KEY": "server.key", "CLIENT_CA": TRUSTED.name}
+    for setting, file in settings.items():
         os.environ[f"RAILGUN_FRONTD_TLS_{setting}"] = str(FILES / file)
     with FOLDER:
         main(globals())
