@@ -72,6 +72,8 @@
 #include "frontd/kafka/kafka.h"
 #include "frontd/kafka/libraries.h"
 #include "frontd/kafka_admin/kafka_admin.h"
+#include "frontd/login/discovery.h"
+#include "frontd/login/issuer.h"
 #include "frontd/nats/nats.h"
 #include "frontd/nats_monitor/monitor.h"
 #include "frontd/web/server.h"
@@ -394,6 +396,7 @@ static int frontd_check(const void *values, struct buf *problem)
         return ERR_BAD_CONFIG;
     }
     int result = web_check(settings, problem);
+    result = result != 0 ? result : discovery_check(&settings->oidc, problem);
     return result != 0 ? result : listener_check(settings, problem);
 }
 
@@ -474,6 +477,11 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
     if (result != 0) {
         log_error("cannot bind the bus", "run_dir=%s error=%s", self->settings->daemon.run_dir,
                   err_name(result));
+        return result;
+    }
+    result = issuer_start(self);
+    if (result != 0) {
+        log_error("cannot begin to fetch the issuer's keys", "error=%s", err_name(result));
         return result;
     }
     bool is_gateway = self->settings->nats.is_enabled || self->settings->kafka.is_enabled;
@@ -614,6 +622,7 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
                           freshness_is_stuck(self->freshness));
     daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__CERTIFICATE,
                         certificates_problem(self->certificates));
+    daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__ISSUER, issuer_problem(self->issuer));
 }
 
 const struct daemon_program frontd_program = {

@@ -81,6 +81,9 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_CERTIFICATE_UNUSABLE] = {"certificate_unusable", false,
                                      "replace the files on node #, or set its clock if that is "
                                      "wrong; frontd reads them again by itself"},
+    [REASON_ISSUER_UNREACHABLE] = {"issuer_unreachable", false,
+                                   "check the issuer, and oidc.issuer, oidc.ca_file and oidc.proxy "
+                                   "on node #; known keys serve only for oidc.keep"},
     [REASON_AUTHORITY_OLD] = {"authority_old", false,
                               "run adminctl cert rotate, give the clients the new pin or "
                               "certificate, and then retire the old authority"},

@@ -21,6 +21,14 @@ access: ""
 plaintext: ""
 # A Secret with a certificate of your company in tls.crt and tls.key, as cert-manager makes it.
 tlsSecret: ""
+# A Secret whose ca.crt has the authorities of client certificates. See docs/operate/logins.md.
+clientCaSecret: ""
+# With `kafka`: clients may log in with the tokens of this OpenID Connect issuer.
+oidc:
+  issuer: ""
+  audience: ""
+  # A Secret whose ca.crt has the authority of the issuer's certificate; "": the public ones.
+  caSecret: ""
 # Each change gets into the object store within this time; "": 5m. See docs/operate/object-store.md.
 storeMaxLag: ""
 # Serve NATS clients on port 4222, and Kafka clients on port 9092.

@@ -198,6 +198,11 @@ static void check_problems(struct decision *self, uint32_t node,
         reasons_add(self->reasons, about(REASON_CERTIFICATE_UNUSABLE, node),
                     "node %" PRIu32 " cannot use its certificate: %.*s", node, TEXT(cause));
     }
+    cause = daemon_report_why(daemon, RAILGUN__DAEMON_PROBLEM__KIND__ISSUER);
+    if (cause.size != 0) {
+        reasons_add(self->reasons, about(REASON_ISSUER_UNREACHABLE, node),
+                    "node %" PRIu32 " gets no keys from the OIDC issuer: %.*s", node, TEXT(cause));
+    }
 }
 
 /* A report names only a few streams. Replicas that miss the same records share a reason. */

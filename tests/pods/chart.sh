@@ -84,7 +84,7 @@ for file in "$TEST_DIR/all.yaml" docker/pod.yaml docker/volume.yaml; do
 done
 sed 's/^    #|/   /; s/^  name: railgun$/  name: gateway/' docker/pod.yaml | kubectl apply --validate=strict -f - > /dev/null
 report $? "Kubernetes accepts docker/pod.yaml with the gateway"
-helm template other docker/chart --set replicas=5,storage.class=fast,tlsSecret=own,storeMaxLag=1m,nats=true,natsMonitor=true,natsWebsocket=true,kafka=true | kubectl apply --validate=strict -f - > /dev/null
+helm template other docker/chart --set replicas=5,storage.class=fast,tlsSecret=own,clientCaSecret=ca,oidc.issuer=https://login.example,oidc.audience=streams,oidc.caSecret=ca,storeMaxLag=1m,nats=true,natsMonitor=true,natsWebsocket=true,kafka=true | kubectl apply --validate=strict -f - > /dev/null
 report $? "Kubernetes accepts the chart with other values"
 three_pods() { [ "$(kubectl get pods -l app=railgun -o name | grep -c 'railgun-[012]$')" = 3 ]; }
 wait_for three_pods

@@ -138,6 +138,15 @@ spec:
         - name: tls
           secret: {secretName: {{ . | quote }}, defaultMode: 0440}
         {{- end }}
+        {{- with $v.clientCaSecret }}
+        - name: client-ca
+          secret: {secretName: {{ . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
+        {{- end }}
+        {{- $oidc := $v.oidc | default dict }}
+        {{- with $oidc.caSecret }}
+        - name: oidc-ca
+          secret: {secretName: {{ . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
+        {{- end }}
       # With restartPolicy they run beside frontd. They start before it and are stopped after it.
       initContainers:
         {{- $daemons := list (list "raftd" 8473) (list "tierd" 8474) (list "logd" 8471) (list "routerd" 8472) }}
@@ -224,6 +233,16 @@ spec:
             - --set=tls.certificate=/etc/railgun/tls/tls.crt
             - --set=tls.key=/etc/railgun/tls/tls.key
             {{- end }}
+            {{- if $v.clientCaSecret }}
+            - --set=tls.client_ca=/etc/railgun/client-ca/ca.crt
+            {{- end }}
+            {{- if $oidc.issuer }}
+            - {{ print "--set=oidc.issuer=" $oidc.issuer | quote }}
+            - {{ required "oidc.issuer needs oidc.audience" $oidc.audience | print "--set=oidc.audience=" | quote }}
+            {{- end }}
+            {{- if $oidc.caSecret }}
+            - --set=oidc.ca_file=/etc/railgun/oidc-ca/ca.crt
+            {{- end }}
             {{- range get ($v.settings | default dict) "frontd" | default list }}
             - {{ print "--set=" . | quote }}
             {{- end }}
@@ -267,6 +286,12 @@ spec:
           {{- include "railgun.container" $ | nindent 10 }}
             {{- if $v.tlsSecret }}
             - {name: tls, mountPath: /etc/railgun/tls, readOnly: true}
+            {{- end }}
+            {{- if $v.clientCaSecret }}
+            - {name: client-ca, mountPath: /etc/railgun/client-ca, readOnly: true}
+            {{- end }}
+            {{- if $oidc.caSecret }}
+            - {name: oidc-ca, mountPath: /etc/railgun/oidc-ca, readOnly: true}
             {{- end }}
         {{- end }}
   volumeClaimTemplates:

@@ -1,0 +1,289 @@
+/* jwt: see the header. cjose checks signatures, and jansson reads JSON. Must never use a key or an
+ * address that a token brings along (jwk, jku, x5c, x5u). */
+#include "frontd/login/jwt.h"
+
+#include <ctype.h>
+
+#include <cjose/cjose.h>
+#include <jansson.h>
+#include <openssl/err.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/str.h"
+
+enum {
+    RSA_BITS_MIN = 2048, /* RFC 7518, 3.3 */
+    RSA_BITS_MAX = 8192,
+    ES256_SIGNATURE_CHARS = 86,
+    SKEW_S = 30, /* by which the issuer's clock may be ahead */
+    LIFE_S_MAX = 3650 * 86400, /* Kafka's Java client counts a lifetime in nanoseconds */
+};
+
+struct key {
+    char *id; /* "": none */
+    const char *algorithm;
+    cjose_jwk_t *jwk;
+};
+
+struct jwt_keys {
+    size_t count;
+    struct key items[JWT_KEYS_MAX];
+};
+
+/* --- JSON and base64url --- */
+
+static json_t *load(struct span text)
+{
+    return json_loadb((const char *) text.data, text.size,
+                      JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, NULL);
+}
+
+/* Empty if the member is missing, or is no text. */
+static struct span text_at(const json_t *object, const char *name)
+{
+    return span_or_empty(json_string_value(json_object_get(object, name)));
+}
+
+static bool is_text(const json_t *value, struct span text)
+{
+    return json_is_string(value) && span_is(text, json_string_value(value));
+}
+
+/* Is the value this text, or a list with it? */
+static bool has_text(const json_t *value, struct span text)
+{
+    for (size_t i = 0; i < json_array_size(value); i++) {
+        if (is_text(json_array_get(value, i), text)) {
+            return true;
+        }
+    }
+    return is_text(value, text);
+}
+
+/* cjose must get nothing else: before version 0.6.2.2, a misplaced '=' ends the process. */
+static bool is_base64url(struct span text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        if (!isalnum(text.data[i]) && text.data[i] != '-' && text.data[i] != '_') {
+            return false;
+        }
+    }
+    return text.size != 0;
+}
+
+/* Appends nothing if the text is invalid. */
+static void decode(struct span text, struct buf *out)
+{
+    uint8_t *bytes = NULL;
+    size_t size = 0;
+    if (is_base64url(text) &&
+        cjose_base64url_decode((const char *) text.data, text.size, &bytes, &size, NULL)) {
+        buf_append(out, span_make(bytes, size));
+        cjose_get_dealloc()(bytes);
+    }
+}
+
+/* --- keys --- */
+
+/* Some issuers pad their numbers, with '=' or with a leading zero. */
+static void read_number(const json_t *key, const char *name, struct buf *out)
+{
+    struct span text = text_at(key, name);
+    decode(str_take(&text, '='), out);
+}
+
+static cjose_jwk_t *import_rsa(const json_t *key)
+{
+    LOCAL_BUF(n);
+    LOCAL_BUF(e);
+    read_number(key, "n", &n);
+    read_number(key, "e", &e);
+    const cjose_jwk_rsa_keyspec spec = {.n = n.data, .nlen = n.size, .e = e.data, .elen = e.size};
+    cjose_jwk_t *jwk = cjose_jwk_create_RSA_spec(&spec, NULL);
+    size_t bits = jwk != NULL ? cjose_jwk_get_keysize(jwk, NULL) : 0;
+    if (bits < RSA_BITS_MIN || bits > RSA_BITS_MAX) {
+        (void) cjose_jwk_release(jwk); /* it accepts NULL */
+        return NULL;
+    }
+    return jwk;
+}
+
+static cjose_jwk_t *import_p256(const json_t *key)
+{
+    LOCAL_BUF(x);
+    LOCAL_BUF(y);
+    read_number(key, "x", &x);
+    read_number(key, "y", &y);
+    const cjose_jwk_ec_keyspec spec = {
+        .crv = CJOSE_JWK_EC_P_256, .x = x.data, .xlen = x.size, .y = y.data, .ylen = y.size};
+    return cjose_jwk_create_EC_spec(&spec, NULL);
+}
+
+/* A key need not say what it is for. */
+static bool permits(const json_t *key, const char *name, const char *purpose)
+{
+    const json_t *value = json_object_get(key, name);
+    return value == NULL || json_is_null(value) || has_text(value, span_of(purpose));
+}
+
+static void add_key(struct jwt_keys *self, const json_t *key)
+{
+    bool is_rsa = span_is(text_at(key, "kty"), "RSA");
+    bool is_p256 = span_is(text_at(key, "kty"), "EC") && span_is(text_at(key, "crv"), "P-256");
+    const char *algorithm = is_rsa ? "RS256" : "ES256";
+    if ((!is_rsa && !is_p256) || !permits(key, "alg", algorithm) || !permits(key, "use", "sig") ||
+        !permits(key, "key_ops", "verify")) {
+        return;
+    }
+    cjose_jwk_t *jwk = is_rsa ? import_rsa(key) : import_p256(key);
+    struct span id = text_at(key, "kid");
+    if (jwk != NULL) {
+        self->items[self->count++] = (struct key){mem_text(id.data, id.size), algorithm, jwk};
+    }
+}
+
+struct jwt_keys *jwt_keys_new(struct span json)
+{
+    json_auto_t *set = load(json);
+    const json_t *keys = json_object_get(set, "keys");
+    if (!json_is_array(keys) || json_array_size(keys) > JWT_KEYS_MAX) {
+        return NULL;
+    }
+    struct jwt_keys *self = MEM_NEW(struct jwt_keys);
+    for (size_t i = 0; i < json_array_size(keys); i++) {
+        add_key(self, json_array_get(keys, i));
+    }
+    ERR_clear_error();
+    return self;
+}
+
+void jwt_keys_destroy(struct jwt_keys **self)
+{
+    for (size_t i = 0; i < jwt_keys_count(*self); i++) {
+        mem_free((*self)->items[i].id);
+        (void) cjose_jwk_release((*self)->items[i].jwk); /* it tells whether others have it */
+    }
+    MEM_FREE(*self);
+}
+
+size_t jwt_keys_count(const struct jwt_keys *self)
+{
+    return self != NULL ? self->count : 0;
+}
+
+/* --- tokens --- */
+
+static json_t *take_part(struct span *rest)
+{
+    LOCAL_BUF(text);
+    decode(str_take(rest, '.'), &text);
+    return load(buf_span(&text));
+}
+
+/* An issuer signs other things with the same keys, such as logout+jwt (RFC 8725, 3.11). */
+static bool is_other_type(struct span type)
+{
+    return span_find(type, '+') < type.size && !str_is_any_case(type, "at+jwt") &&
+           !str_is_any_case(type, "application/at+jwt");
+}
+
+static const char *form_problem(const json_t *header, const json_t *claims, struct span signature)
+{
+    bool is_es256 = span_is(text_at(header, "alg"), "ES256");
+    if (!json_is_object(header) || !json_is_object(claims) || !is_base64url(signature) ||
+        (is_es256 && signature.size != ES256_SIGNATURE_CHARS)) {
+        return "the token is no signed JWT";
+    }
+    if (!is_es256 && !span_is(text_at(header, "alg"), "RS256")) {
+        return "the token's algorithm is neither RS256 nor ES256";
+    }
+    if (json_object_get(header, "crit") != NULL) {
+        return "the token needs an extension (crit)";
+    }
+    return is_other_type(text_at(header, "typ")) ? "the token is no access token (typ)" : NULL;
+}
+
+static bool has_audience(const json_t *claims, const char *audiences)
+{
+    for (struct span rest = span_of(audiences); rest.size != 0;) {
+        struct span audience = str_trim(str_take(&rest, ','));
+        if (audience.size != 0 && has_text(json_object_get(claims, "aud"), audience)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static const char *claims_problem(const struct jwt_question *question, const json_t *claims,
+                                  uint64_t *ret_expires_us)
+{
+    const struct oidc_settings *settings = question->settings;
+    const json_t *begin = json_object_get(claims, "nbf");
+    double end_s = json_number_value(json_object_get(claims, "exp")); /* 0 if it is no number */
+    double now_s = (double) question->now_us / 1e6;
+    if (!span_is(text_at(claims, "iss"), settings->issuer)) {
+        return "the token's iss is not oidc.issuer";
+    }
+    if (!has_audience(claims, settings->audience)) {
+        return "the token's aud is not in oidc.audience";
+    }
+    if (end_s <= now_s) {
+        return "the token has expired, or has no exp";
+    }
+    if (begin != NULL && (!json_is_number(begin) || json_number_value(begin) > now_s + SKEW_S)) {
+        return "the token is not valid yet (nbf)";
+    }
+    if (text_at(claims, settings->subject_claim).size == 0) {
+        return "the token has no subject (oidc.subject_claim)";
+    }
+    *ret_expires_us = (uint64_t) ((end_s < now_s + LIFE_S_MAX ? end_s : now_s + LIFE_S_MAX) * 1e6);
+    return NULL;
+}
+
+/* Where the token or a key has no ID, only the signature shows whether they belong together. */
+static int verify(const struct jwt_question *question, const json_t *header)
+{
+    struct span id = text_at(header, "kid");
+    cjose_jws_t *jws =
+        cjose_jws_import((const char *) question->token.data, question->token.size, NULL);
+    int result = jws != NULL ? ERR_NOT_FOUND : ERR_AUTH_FAILED;
+    for (size_t i = 0; jws != NULL && result != 0 && i < jwt_keys_count(question->keys); i++) {
+        const struct key *key = &question->keys->items[i];
+        bool is_named = id.size != 0 && span_is(id, key->id);
+        if ((is_named || id.size == 0 || key->id[0] == '\0') &&
+            span_is(text_at(header, "alg"), key->algorithm) &&
+            cjose_jws_verify(jws, key->jwk, NULL)) {
+            result = 0;
+        } else if (is_named) {
+            result = ERR_AUTH_FAILED;
+        }
+    }
+    cjose_jws_release(jws);
+    ERR_clear_error(); /* or TLS would take these errors for its own */
+    return result;
+}
+
+int jwt_check(const struct jwt_question *question, struct jwt_answer *answer)
+{
+    struct span rest = question->token;
+    json_auto_t *header = take_part(&rest);
+    json_auto_t *claims = take_part(&rest);
+    answer->problem = form_problem(header, claims, rest);
+    if (answer->problem != NULL) {
+        return ERR_AUTH_FAILED;
+    }
+    int result = verify(question, header);
+    if (result == 0) {
+        buf_append(&answer->subject, text_at(claims, question->settings->subject_claim));
+    }
+    answer->problem = claims_problem(question, claims, &answer->expires_us);
+    if (answer->problem != NULL) {
+        return ERR_AUTH_FAILED;
+    }
+    if (result != 0) {
+        answer->problem = result == ERR_NOT_FOUND ? "the issuer has no usable key for the token"
+                                                  : "the token's signature is wrong";
+    }
+    return result;
+}
