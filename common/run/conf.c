@@ -484,12 +484,19 @@ static bool conf_is_equal(const struct conf_key *key, const void *a, const void 
     return *(const uint64_t *) conf_at_const(a, key) == *(const uint64_t *) conf_at_const(b, key);
 }
 
+/* In a URL, a password may come before the @. */
+static void conf_format_text(const char *text, struct buf *out)
+{
+    const char *at = strrchr(text, '@');
+    buf_printf(out, "\"%s%s\"", at != NULL ? "..." : "",
+               STR_ESCAPE(CONF_SHOWN, span_of(at != NULL ? at : text)));
+}
+
 static void conf_format(const struct conf_key *key, const void *values, struct buf *out)
 {
     switch (key->type) {
     case CONF_STRING:
-        buf_printf(out, "\"%s\"",
-                   STR_ESCAPE(CONF_SHOWN, span_of(*(char *const *) conf_at_const(values, key))));
+        conf_format_text(*(char *const *) conf_at_const(values, key), out);
         return;
     case CONF_BOOL:
         buf_append_text(out, *(const bool *) conf_at_const(values, key) ? "true" : "false");

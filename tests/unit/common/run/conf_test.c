@@ -336,6 +336,9 @@ TEST(a_reload_takes_what_may_change_and_names_what_needs_a_restart)
     ck_assert_str_eq(values.deep, "new");
     ck_assert_uint_eq(values.timeout_ms, 1000);
     ck_assert(values.verbose);
+    ck_assert_int_eq(conf_set(&table, "listen.tls.deep=u:pw@h", &fresh, &problem), 0);
+    ck_assert_uint_eq(conf_reload(&table, &values, &fresh, &report), 1);
+    ck_assert_ptr_nonnull(strstr(buf_text(&report), "\"new\" -> \"...@h\"\n"));
     conf_release(&table, &fresh);
     buf_release(&report);
     done_with();
