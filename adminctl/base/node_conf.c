@@ -162,6 +162,8 @@ void certificate_check(const char *dir, struct buf *problem)
 {
     LOCAL_BUF(chain);
     LOCAL_BUF(key);
+    LOCAL_BUF(issuer_ca);
+    path_read(dir, "oidc.ca_file", &issuer_ca, problem);
     path_read(dir, "tls.certificate", &chain, problem);
     path_read(dir, "tls.key", &key, problem);
     if (problem->size == 0 && buf_text(&chain)[0] == '/' && buf_text(&key)[0] == '/') {

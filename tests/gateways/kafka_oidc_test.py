@@ -12,7 +12,7 @@ from typing import Any
 
 import confluent_kafka  # type: ignore[import]
 import kafka  # type: ignore[import]
-from gateway_node import HERE, PATIENCE, Node, build_dir, main, run, wait_for
+from gateway_node import HERE, PATIENCE, Node, build_dir, main, newest_kafka_python, run, wait_for
 from kafka.protocol import admin  # type: ignore[import]
 from kafka_test import stored
 from kafka_wire_test import Client
@@ -21,6 +21,14 @@ from oidc_issuer import Issuer, Key, Proxy, encode
 PAGE = (HERE.parents[1] / "docs/operate/logins.md").read_text()
 RECIPE = PAGE.split("\n## OIDC\n")[1].split("\n## ")[0]
 KEPT = "data/frontd/frontd-15.issuer-keys"
+PRODUCER = """
+import confluent_kafka, json, sys, time
+producer = confluent_kafka.Producer({**json.loads(sys.argv[1]), "enable.idempotence": True})
+for _ in range(40):
+    producer.produce("orders", b"a")
+    time.sleep(0.1)
+producer.flush()
+"""
 
 
 def variables(**settings: object) -> dict[str, str]:
@@ -101,14 +109,29 @@ def test_it_needs_an_issuer_with_safe_settings(node: Node) -> None:
     assert "oidc.keep" in problem("https://a.example", "keep=1h")
 
 
-def test_the_recipe_of_the_manual(_: Node) -> None:
+def test_with_the_manuals_recipe_librdkafka_outlives_its_first_token(_: Node) -> None:
+    python = newest_kafka_python()  # Debian's librdkafka cannot fetch tokens
     with Issuer(Key("first", 2048)) as issuer, node_for(issuer) as node:
-        settings = dict(re.findall(r"^ *([a-z.]+)=(.*)", RECIPE, re.M))
+        issuer.lifetime = 3
+        settings = dict(re.findall(r"^([a-z.]+)=(.*)", RECIPE, re.M))
         settings["sasl.oauthbearer.token.endpoint.url"] = issuer.url + "/token"
         settings["bootstrap.servers"] = node.address("kafka")
         (node.dir / "ca.pem").write_text(node.adminctl("cert", "ca"))
         settings["ssl.ca.location"] = str(node.dir / "ca.pem")
-        producer = confluent_kafka.Producer(settings)
+        run(python, "-c", PRODUCER, json.dumps(settings), env={"no_proxy": "*"})
+        assert len(stored(node, "orders")) == 40
+
+
+def test_older_clients_log_in(_: Node) -> None:
+    with Issuer() as issuer, node_for(issuer) as node:
+        producer = confluent_kafka.Producer(
+            {
+                "bootstrap.servers": node.address("kafka"),
+                "security.protocol": "SASL_PLAINTEXT",
+                "sasl.mechanism": "OAUTHBEARER",
+                "oauth_cb": lambda _: (issuer.token(), time.time() + 3600),
+            }
+        )
         producer.produce("orders", b"librdkafka")
         assert producer.flush(PATIENCE) == 0
         del producer

@@ -45,6 +45,7 @@ refused settings --set 'settings.logd={workers}'
 [ "$(helm template railgun docker/chart --set 'kafka=true,settings.logd={workers=8},settings.frontd={workers=8}' |
     grep -c '"--set=workers=8"')" = 3 ]
 report $? "settings reach logd, frontd and the gateway"
+refused oidc.audience --set oidc.issuer=https://login.example
 refused replicas --set replicas=0
 refused access=none --set access=read,plaintext=false
 for tag in 1.10 1.0; do
