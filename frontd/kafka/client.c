@@ -11,7 +11,6 @@
 
 enum {
     LENGTH_SIZE = 4,
-    STRANGER_BYTES_MAX = 16 << 10, /* of a request before the login */
     CALLS_MAX = 256,
     STEPS_PER_TURN = 1024,
     PARTIAL_GROWTH = 4, /* room for a request, as a multiple of what has arrived */
@@ -67,12 +66,13 @@ static bool take_input(struct kafka_client *self, struct span *input)
     }
     uint64_t wanted = read_header(self).size;
     uint64_t size_max = settings_of(self)->frame_bytes_max;
+    uint64_t stranger_max = kafka_stranger_bytes_max(self);
     bool is_stranger = conn_state(conn) == CONN_CONNECTED;
-    if (wanted > size_max || (is_stranger && self->gateway.partial.size == STRANGER_BYTES_MAX)) {
+    if (wanted > size_max || (is_stranger && self->gateway.partial.size >= stranger_max)) {
         conn_fail(conn, ERR_TOO_LARGE, "request");
         return false;
     }
-    wanted = is_stranger ? min_u64(wanted, STRANGER_BYTES_MAX) : wanted;
+    wanted = is_stranger ? min_u64(wanted, stranger_max) : wanted;
     size_t size = min_u64(wanted - self->gateway.partial.size, input->size);
     if (size == 0) {
         return false;
@@ -134,7 +134,7 @@ static bool take_request(struct kafka_client *self, struct span *input)
     struct header header = read_header(self);
     bool is_whole = self->gateway.partial.size == header.size;
     if (self->login == LOGIN_NONE && needs_login(header.key) &&
-        (is_whole || self->gateway.partial.size == STRANGER_BYTES_MAX)) {
+        (is_whole || self->gateway.partial.size == kafka_stranger_bytes_max(self))) {
         kafka_log_in_locally(self, header.client_id);
         return true;
     }
@@ -143,6 +143,10 @@ static bool take_request(struct kafka_client *self, struct span *input)
     }
     if (!may_begin(self, header.key)) {
         self->connection += is_blind_step(self, header.key);
+        return false;
+    }
+    if (self->login == LOGIN_REFUSED && header.key != KEY_SASL_AUTHENTICATE) {
+        conn_fail(self->gateway.conn, ERR_AUTH_FAILED, NULL);
         return false;
     }
     self->last_key = header.key;
@@ -245,7 +249,8 @@ static void client_input(void *ud, struct span *input, struct payload *owner)
     }
     if (may_be_stuck(self)) {
         loop_timer_start(self->kafka->frontd->loop, &self->timer, STUCK_MS);
-    } else if (self->gateway.partial.size == 0 && conn_state(conn) != CONN_CONNECTED) {
+    } else if (self->gateway.partial.size == 0 && conn_state(conn) != CONN_CONNECTED &&
+               self->login != LOGIN_REFUSED) {
         wheel_cancel(loop_wheel(self->kafka->frontd->loop), &self->timer);
     }
 }

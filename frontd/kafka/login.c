@@ -5,9 +5,12 @@
 #include "common/base/clock.h"
 #include "common/base/str.h"
 
+#include "frontd/login/bearer.h"
 #include "frontd/login/certificate.h"
 #include "frontd/login/passwords.h"
 #include "frontd/session/auth.h"
+
+enum { STRANGER_BYTES_MAX = 16 << 10, BEARER_BYTES_MAX = 64 << 10 };
 
 struct sasl_mechanism {
     const char *name;
@@ -20,6 +23,19 @@ struct sasl_mechanism {
 static struct kafka_client *client_of(const struct kafka_call *call)
 {
     return open_call_of(call)->client;
+}
+
+static void take_bearer(struct kafka_call *call, struct span message);
+
+static bool uses_bearer(const struct kafka_client *client)
+{
+    return client->mechanism != NULL && client->mechanism->take == take_bearer;
+}
+
+/* A token of an issuer may list hundreds of groups. */
+size_t kafka_stranger_bytes_max(const struct kafka_client *client)
+{
+    return uses_bearer(client) ? BEARER_BYTES_MAX : STRANGER_BYTES_MAX;
 }
 
 /* --- replies --- */
@@ -58,6 +74,22 @@ static int64_t time_left_ms(const struct identity *who)
     return who->binding != NULL && who->expires_us != 0 ? (int64_t) left_ms : 0;
 }
 
+static void fail_login(struct kafka_call *call)
+{
+    struct kafka_client *client = client_of(call);
+    send_refusal(call, KAFKA_SASL_AUTHENTICATION_FAILED, client->mechanism->refusal);
+    client->is_leaving = true;
+}
+
+/* RFC 7628, 3.2.2: the login fails only after the client has answered this. */
+static void announce_failure(struct kafka_call *call)
+{
+    struct kafka_client *client = client_of(call);
+    client->login = LOGIN_REFUSED;
+    send_message(call, span_of("{\"status\":\"invalid_token\"}"), 0);
+    loop_timer_start(call->frontd->loop, &client->timer, call->frontd->settings->hello_timeout_ms);
+}
+
 /* Clients give up for good after error 58. So a failure that may pass only ends the connection. */
 static void log_in_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
@@ -69,9 +101,10 @@ static void log_in_done(struct kafka_call *call, void *ud, const struct gateway_
                      time_left_ms(&call->session->who));
     } else if (answer->error != ERR_AUTH_FAILED || !has_header(call)) {
         kafka_call_end(call, REPLY_CLOSE);
+    } else if (uses_bearer(client)) {
+        announce_failure(call);
     } else {
-        send_refusal(call, KAFKA_SASL_AUTHENTICATION_FAILED, client->mechanism->refusal);
-        client->is_leaving = true;
+        fail_login(call);
     }
     proof_offer(call->session, NULL);
 }
@@ -135,6 +168,15 @@ static void take_scram(struct kafka_call *call, struct span message)
     }
 }
 
+static void take_bearer(struct kafka_call *call, struct span message)
+{
+    proof_offer(call->session, bearer_proof(message));
+    log_in(call, NULL);
+}
+
+static const char BEARER_REFUSAL[] =
+    "invalid_token: it is wrong or expired, its subject is not bound to a user, or it came without "
+    "TLS; the gateway's log says which";
 static const char PLAIN_REFUSAL[] =
     "the password must be a token (rgt1...), or be bound to this name; this one is wrong, expired "
     "or revoked, or it came without TLS";
@@ -147,6 +189,7 @@ static const struct sasl_mechanism MECHANISMS[] = {
     {"PLAIN", take_plain, PLAIN_REFUSAL, 0},
     {"SCRAM-SHA-256", take_scram, SCRAM_REFUSAL, 256},
     {"SCRAM-SHA-512", take_scram, SCRAM_REFUSAL, 512},
+    {"OAUTHBEARER", take_bearer, BEARER_REFUSAL, 0}, /* the last one: it needs an issuer */
 };
 
 /* --- requests --- */
@@ -169,7 +212,7 @@ static enum kafka_error begin_login(struct kafka_call *call, const struct sasl_m
 
 void kafka_sasl_handshake(struct kafka_call *call)
 {
-    size_t count = sizeof(MECHANISMS) / sizeof(MECHANISMS[0]);
+    size_t count = sizeof(MECHANISMS) / sizeof(MECHANISMS[0]) - (call->frontd->issuer == NULL);
     struct span name = {0};
     enum kafka_error error = KAFKA_UNSUPPORTED_SASL_MECHANISM;
     KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
@@ -195,7 +238,10 @@ void kafka_sasl_authenticate(struct kafka_call *call)
     const struct kafka_client *client = client_of(call);
     struct span message = {0};
     KAFKA_READ(&call->in, GET_BYTES(BYTES, &message));
-    if ((client->login == LOGIN_EXPECTS_REQUEST || client->logs_in_again) && message.size != 0) {
+    if (client->login == LOGIN_REFUSED) {
+        fail_login(call);
+    } else if ((client->login == LOGIN_EXPECTS_REQUEST || client->logs_in_again) &&
+               message.size != 0) {
         kafka_take_password(call, message);
     } else {
         send_refusal(call, KAFKA_ILLEGAL_SASL_STATE,

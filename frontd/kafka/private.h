@@ -63,6 +63,7 @@ enum login {
     LOGIN_EXPECTS_BYTES,   /* after SaslHandshake 0: the password comes without a header */
     LOGIN_LACKING,         /* the client needs a token and has sent none: it has no rights */
     LOGIN_ASKED,           /* Hello is on its way, or was accepted */
+    LOGIN_REFUSED,         /* the client may only confirm that; then it is closed */
 };
 
 /* Mean sizes in a page; 0: not known. */
@@ -180,6 +181,8 @@ uint64_t kafka_count_pauses(struct kafka *self);
 
 /* Log in without a token, or set LOGIN_LACKING. */
 void kafka_log_in_locally(struct kafka_client *client, struct span client_id);
+/* How large a request may be before the login is complete. */
+size_t kafka_stranger_bytes_max(const struct kafka_client *client);
 void kafka_take_password(struct kafka_call *call, struct span message);
 
 /* --- handlers --- */

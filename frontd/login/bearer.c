@@ -89,6 +89,8 @@ static int bearer_check(struct proof *proof, struct session *session, struct pro
     int result = jwt_check(&question, &answer);
     if (result == ERR_NOT_FOUND) {
         result = issuer_miss_key(frontd->issuer, &self->wait);
+    } else if (result == ERR_AUTH_EXPIRED) {
+        result = ERR_OVERLOADED; /* the client will soon have a new one, and must not give up */
     } else if (result == 0) {
         answer.problem = subject_problem(self, frontd, buf_span(&answer.subject));
         result = answer.problem == NULL ? 0 : ERR_AUTH_FAILED;
@@ -113,7 +115,7 @@ static void bearer_destroy(struct proof *proof)
 struct proof *bearer_proof(struct span message)
 {
     struct bearer *self = MEM_NEW(struct bearer);
-    self->proof = (struct proof){.check = bearer_check, .destroy = bearer_destroy};
+    self->proof = (struct proof){bearer_check, bearer_destroy, .gateway_closes = true};
     buf_append(&self->token, bearer_read(message, &self->acts_as));
     return &self->proof;
 }

@@ -158,7 +158,8 @@ static void explain(CURL *curl, CURLcode code, struct buf *out)
     } else if (code == CURLE_WRITE_ERROR) {
         buf_append_text(out, "the answer is larger than 1 MiB");
     } else if (code == CURLE_PEER_FAILED_VERIFICATION) {
-        buf_append_text(out, "its certificate has expired, has another name, or needs oidc.ca_file");
+        buf_append_text(out,
+                        "its certificate has expired, has another name, or needs oidc.ca_file");
     } else if (code == CURLE_SSL_CACERT_BADFILE) {
         buf_append_text(out, "oidc.ca_file names no readable PEM file");
     } else {

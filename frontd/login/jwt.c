@@ -16,7 +16,7 @@ enum {
     RSA_BITS_MIN = 2048, /* RFC 7518, 3.3 */
     RSA_BITS_MAX = 8192,
     ES256_SIGNATURE_CHARS = 86,
-    SKEW_S = 30, /* by which the issuer's clock may be ahead */
+    SKEW_S = 30,               /* by which clocks may differ */
     LIFE_S_MAX = 3650 * 86400, /* Kafka's Java client counts a lifetime in nanoseconds */
 };
 
@@ -228,7 +228,7 @@ static const char *claims_problem(const struct jwt_question *question, const jso
     if (!has_audience(claims, settings->audience)) {
         return "the token's aud is not in oidc.audience";
     }
-    if (end_s <= now_s) {
+    if (end_s <= 0 || end_s + SKEW_S <= now_s) {
         return "the token has expired, or has no exp";
     }
     if (begin != NULL && (!json_is_number(begin) || json_number_value(begin) > now_s + SKEW_S)) {
@@ -284,6 +284,9 @@ int jwt_check(const struct jwt_question *question, struct jwt_answer *answer)
     if (result != 0) {
         answer->problem = result == ERR_NOT_FOUND ? "the issuer has no usable key for the token"
                                                   : "the token's signature is wrong";
+    } else if (answer->expires_us <= question->now_us) {
+        answer->problem = "the token has just expired";
+        result = ERR_AUTH_EXPIRED;
     }
     return result;
 }

@@ -98,7 +98,8 @@ static void destroy(struct proof *proof)
 void nkey_offer(struct session *session, const struct nkey_login *login)
 {
     struct nkey_proof *self = MEM_NEW(struct nkey_proof);
-    self->proof = (struct proof){login->jwt.size != 0 ? check_file : check_key, destroy};
+    self->proof =
+        (struct proof){.check = login->jwt.size != 0 ? check_file : check_key, .destroy = destroy};
     self->responses = login->responses;
     self->use = login->use;
     buf_append(&self->nonce, login->nonce);

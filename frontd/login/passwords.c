@@ -297,7 +297,7 @@ static struct attempt *attempt_offer(struct session *session)
     const struct limits_address *address =
         session->use.is_forwarded ? &session->use.client : &session->address;
     struct attempt *self = MEM_NEW(struct attempt);
-    self->proof = (struct proof){attempt_check, attempt_destroy};
+    self->proof = (struct proof){.check = attempt_check, .destroy = attempt_destroy};
     self->of = session->frontd->passwords;
     self->conn = session->conn;
     self->address = hash_bytes(span_make(address->bytes, sizeof(address->bytes)), self->of->seed);

@@ -17,6 +17,7 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
+#include "frontd/session/proof.h"
 #include "frontd/session/quotas.h"
 #include "frontd/stream/comeback.h"
 #include "frontd/stream/cut_off.h"
@@ -130,8 +131,11 @@ int handle_hello(struct session *self, const struct frame_view *view, struct pay
         return result;
     }
     if (result != 0) {
+        bool gateway_closes = self->proof != NULL && self->proof->gateway_closes;
         (void) session_refuse(self, view, result, detail);
-        conn_finish(self->conn);
+        if (!gateway_closes) {
+            conn_finish(self->conn);
+        }
         return 0;
     }
     uint32_t heartbeat_ms = hello_heartbeat_ms(self->frontd->settings, hello);

@@ -29,6 +29,7 @@ struct proof {
      *   ERR_OVERLOADED   close without a login error, so that the client tries again. */
     int (*check)(struct proof *self, struct session *session, struct proved *proved);
     void (*destroy)(struct proof *self);
+    bool gateway_closes; /* after a refusal, because it has more to say first */
 };
 
 /* The session takes the proof, which may be NULL, and destroys the one that it had. */

@@ -165,11 +165,12 @@ def test_only_valid_tokens_log_in(_: Node) -> None:
         ):
             assert login(node, each) == "ok", each
         for each in (
-            *(issuer.token(exp=exp) for exp in (now - 1, 0, -1, None, str(now + 3600))),
+            issuer.token(sub="a\nforged"),  # only the first refusals are logged
+            *(issuer.token(exp=exp) for exp in (now - 31, 0, -1, None, str(now + 3600))),
             *(issuer.token(nbf=nbf) for nbf in (now + 3000, "0")),
             *(issuer.token(aud=aud) for aud in ("stream", "", [], [["streams"]], None)),
             *(issuer.token(iss=iss) for iss in (issuer.url[:-1], [issuer.url], None)),
-            *(issuer.token(sub=sub) for sub in ("shop", "shop@clients\0", "a\nforged", 1, None)),
+            *(issuer.token(sub=sub) for sub in ("shop", "shop@clients\0", 1, None)),
             *(key.sign(claims, alg=alg) for alg in ("none", "HS256", "ES256", None)),
             *(other.sign(claims) for other in (*unfit, stranger)),
             stranger.sign(claims, kid="x", jwk=stranger.entry, jku=issuer.url + "elsewhere"),
@@ -182,11 +183,15 @@ def test_only_valid_tokens_log_in(_: Node) -> None:
             *(f"{header}.{payload}.A===", "A===.A===.A===", token + "=", token + ".a", "a", ""),
         ):
             assert login(node, each) == "refused", each
+        assert login(node, issuer.token(exp=time.time())) == "closed"
+        refused = begin(Client(node), "a")
+        assert refused.receive().sasl_auth_bytes
+        assert is_closed(refused.send(admin.ListGroupsRequest[0]()))
         assert login(node, token, "y,a=shop@clients,\1host=h\1auth=bearer  %s\1x=y\1\1") == "ok"
         for form in "n,a=root,\1auth=Bearer %s\1\1", "n,,\1auth=Bearer %s\1", "%s":
             assert login(node, token, form) == "refused", form
         assert not any("elsewhere" in path for path in issuer.asked)
-        assert re.search(r"login refused.*oidc:shop@clients.*has expired", node.log())
+        assert re.search(r"login refused.*has expired.*oidc:shop@clients", node.log())
         assert signature not in node.log() and "\nforged" not in node.log()
         assert metric(node, "keys") == 2
 

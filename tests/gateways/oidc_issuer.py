@@ -74,6 +74,7 @@ class Pages(Quiet):
         with suppress(OSError):
             self.send_response(status)
             self.send_header("Content-Length", str(len(body)))
+            self.send_header("Content-Type", "application/json")
             self.send_header("Location", "/elsewhere")
             self.end_headers()
             self.wfile.write(body)
