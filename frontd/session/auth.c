@@ -47,12 +47,27 @@ static void auth_expect(struct auth *self, uint64_t expires_us)
                      wait_ms < LOOK_MS_MAX ? wait_ms : LOOK_MS_MAX);
 }
 
-static void auth_look(struct auth *self);
+static bool is_over(uint64_t expires_us)
+{
+    return expires_us != 0 && clock_real_us() >= expires_us;
+}
+
+static void expiry_visit(void *ud, struct conn *conn)
+{
+    const struct session *session = conn_ud(conn);
+    if (is_over(session->who.expires_us)) {
+        conn_fail(conn, ERR_AUTH_EXPIRED, NULL);
+    } else {
+        auth_expect(ud, session->who.expires_us);
+    }
+}
 
 static void auth_fire(struct wheel_timer *timer, void *ud)
 {
+    struct auth *self = ud;
     (void) timer;
-    auth_look(ud);
+    self->next_us = UINT64_MAX;
+    conn_set_each(self->frontd->conns, expiry_visit, self);
 }
 
 /* --- credentials --- */
@@ -104,11 +119,6 @@ static bool is_barred(const struct users *users, struct span name)
 {
     const Railgun__UserBinding *binding = NULL;
     return name.size != 0 && users_find_binding(users, name, &binding) != NULL && binding->barred;
-}
-
-static bool is_over(uint64_t expires_us)
-{
-    return expires_us != 0 && clock_real_us() >= expires_us;
 }
 
 static int check_proof(struct session *session, const struct users *users, struct credential *self)
@@ -385,13 +395,11 @@ static void auth_visit(void *ud, struct conn *conn)
         conn_fail(conn, ERR_AUTH_EXPIRED, "the token was revoked, or its user was deleted");
         return;
     }
-    auth_expect(self, who->expires_us);
     take_rights(session, user);
 }
 
 static void auth_look(struct auth *self)
 {
-    self->next_us = UINT64_MAX;
     self->users_serial = catalog_users_serial(self->frontd->catalog);
     conn_set_each(self->frontd->conns, auth_visit, self);
 }
