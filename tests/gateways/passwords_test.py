@@ -151,7 +151,7 @@ def test_a_verifier_of_kafka_is_imported_and_unknown_names_imitate_it(_: Node) -
 
 def test_many_wrong_passwords_stop_nobody_else(_: Node) -> None:
     with Node() as node:
-        token = token_of(node, "shop", "--role", "write", "--role", "read")
+        token = token_of(node, "shop", "--role", "write,read")
         for name in "known", "new":
             bind(node, "shop", name, BCRYPT, "--hashed")
         assert scram(node, "known", "right") == 58
