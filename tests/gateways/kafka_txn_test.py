@@ -418,7 +418,7 @@ def test_only_writers_have_transactions_and_only_operators_change_their_table(no
     reader.id, reader.epoch = ruled.id, ruled.epoch
     assert (reader.end(), ruled.end(), outside.add("mine"), outside.add(TABLE)) == (53, 0, 0, 3)
     assert TABLE not in str(outside.client.send(metadata.MetadataRequest[1](None)).receive())
-    printed = node.adminctl("user", "add", "boss", "--role", "admin", "--role", "write")
+    printed = node.adminctl("user", "add", "boss", "--role", "admin,write")
     url = next(word for word in printed.split() if "rgt1" in word and "://" in word)
     for words in ["put", TABLE, "mine", "x"], ["stream", "delete", TABLE, "--yes", TABLE]:
         env = {"RAILGUN_SERVER": url}

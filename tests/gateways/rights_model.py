@@ -64,7 +64,8 @@ class Rights:
 
     def options(self) -> list[str]:
         """For `adminctl user set`."""
-        return [f"--role={each}" for each in self.roles] + [f"--rule={each}" for each in self.rules]
+        roles = ["--role", ",".join(self.roles)] if self.roles else []
+        return roles + [f"--rule={each}" for each in self.rules]
 
     def has(self, verb: str) -> bool:
         """Does a role have it? The verb may also be "operate" or "root"."""
