@@ -19,7 +19,7 @@ enum option_type {
     OPTION_CHOICE,   /* unsigned: index in the words of value_name, "table|json" */
 };
 
-enum { OPTION_TEXTS_MAX = 64 };
+enum { OPTION_TEXTS_MAX = 1024 };
 struct option_texts {
     const char *values[OPTION_TEXTS_MAX]; /* borrowed from argv */
     size_t count;

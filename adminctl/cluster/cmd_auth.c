@@ -170,10 +170,11 @@ const struct command auth_commands[] = {
      .help = "Show which user you are and your roles. Programs on the machine of the node need no "
              "user.",
      .run = show_who},
-    {.usage = "adminctl auth can-i VERB stream:NAME[@GROUP]|topic:TOPIC [--user NAME]",
+    {.usage = "adminctl auth can-i VERB TARGET [--user NAME]",
      .summary = "say whether something is allowed, and by which rule",
      .help = "Say whether this is allowed, and which role or rule decides. VERB is pub, sub, "
-             "consume, ensure or manage. Exit code 6: it is not.",
+             "consume, ensure or manage. TARGET is stream:NAME[@GROUP], topic:TOPIC, txn:ID or "
+             "subject:SUBJECT. Exit code 6: it is not.",
      OPTIONS(auth_can_specs),
      .run = auth_can},
     {0},

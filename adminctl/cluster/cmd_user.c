@@ -1,11 +1,13 @@
 /* user: the users of the cluster, their roles and tokens. Tokens are made here, and the server gets
  * only their hashes. Each is printed once, in a connection string. */
+#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/access/roles.h"
 #include "common/access/rules.h"
+#include "common/access/rules_upgrade.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
 #include "common/access/users.h"
@@ -16,6 +18,7 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
+#include "adminctl/base/request.h"
 
 enum { ROLES_MAX = 8 };
 
@@ -23,6 +26,7 @@ enum { ROLES_MAX = 8 };
     "'allow pub stream:orders.#', 'deny sub topic:pay.*'; the verbs are pub, sub, consume, "       \
     "ensure "                                                                                      \
     "and manage"
+#define RULES_FILE_HELP "more rules, one in each line; - is standard input"
 
 /* --- new tokens --- */
 
@@ -120,13 +124,75 @@ static void warn_of_rules(const Railgun__Access *request)
 {
     struct rules *rules = rules_new(request->rules, request->n_rules);
     Railgun__User user = {MESSAGE(user), .roles = request->roles, .n_roles = request->n_roles};
-    for (size_t i = 0; i < request->n_rules && request->n_rules <= RULES_MAX; i++) {
+    for (size_t i = 0; i < request->n_rules; i++) {
         const char *warning = rules_warning(rules, user_verbs(&user), i);
         if (warning != NULL) {
             ctl_note("warning: rule '%s': %s", request->rules[i], warning);
         }
     }
     rules_destroy(&rules);
+}
+
+/* Has the user rules that were saved below level 5? If that cannot be learnt, returns `fallback`. */
+static bool has_earlier_rules(struct ctl *ctl, char *name, bool fallback)
+{
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS), .user = name};
+    if (ASK_QUIETLY(ctl, &request, &answer, NULL) != 0 || answer->n_users != 1) {
+        return fallback;
+    }
+    return answer->users[0]->n_rules != 0 && !answer->users[0]->current_rules;
+}
+
+static int set_and_tell_gains(struct ctl *ctl, const Railgun__Access *request, const char *what)
+{
+    int result = access_connect_root(ctl, NULL);
+    bool had_earlier =
+        result == 0 && request->n_rules != 0 && has_earlier_rules(ctl, request->user, true);
+    result = result != 0 ? result : access_change_and_say(ctl, request, what, "changed");
+    if (result != 0 || !had_earlier || has_earlier_rules(ctl, request->user, false)) {
+        return result;
+    }
+    for (size_t i = 0; i < request->n_rules; i++) {
+        const char *gain = rule_gain(span_of(request->rules[i]));
+        if (gain != NULL) {
+            ctl_note("saved at level 5, rule '%s' gains %s", request->rules[i], gain);
+        }
+    }
+    return 0;
+}
+
+/* Add the rules of a file. They point into `text`. Returns 0, or an exit code after printing. */
+static int rules_file_read(const char *path, struct buf *text, struct option_texts *rules)
+{
+    enum { FILE_SIZE_MAX = 4 << 20 };
+    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    for (int byte; file != NULL && text->size <= FILE_SIZE_MAX && (byte = getc(file)) != EOF;) {
+        buf_append_byte(text, byte == '\r' || byte == '\t' ? ' ' : (uint8_t) byte);
+    }
+    const char *problem = file == NULL || ferror(file) ? strerror(errno) : NULL;
+    if (file != NULL && file != stdin) {
+        (void) fclose(file); /* it was only read */
+    }
+    if (problem != NULL || text->size > FILE_SIZE_MAX) {
+        return ctl_usage("user: --rules-file %s: %s", path,
+                         problem != NULL ? problem : "too large");
+    }
+    buf_append_byte(text, '\n');
+    struct span rest = buf_span(text);
+    for (size_t number = 1; rest.size != 0; number++) {
+        struct span line = str_trim(str_take(&rest, '\n'));
+        if (line.size == 0 || line.data[0] == '#') {
+            continue;
+        }
+        problem = rules->count < RULES_MAX ? rule_problem(line) : "a user has at most 1,000 rules";
+        if (problem != NULL) {
+            return ctl_usage("user: --rules-file %s, line %zu: %s", path, number, problem);
+        }
+        text->data[line.data + line.size - text->data] = '\0';
+        rules->values[rules->count++] = (const char *) line.data;
+    }
+    return 0;
 }
 
 /* Change the user `name` to these roles and rules, or add it. */
@@ -156,7 +222,7 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
         request.namespace_ = borrowed(namespace_);
         result = add_and_print(ctl, &request, ttl_ms, what);
     } else {
-        result = access_change_and_say(ctl, &request, what, "changed");
+        result = set_and_tell_gains(ctl, &request, what);
     }
     if (result == 0) {
         warn_of_rules(&request);
@@ -167,16 +233,22 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
 
 static const char *given_role;
 static struct option_texts given_rules;
+static const char *given_rules_file;
 static uint64_t given_ttl_ms;
 static const struct option_spec user_add_specs[] = {
     {"role", 0, OPTION_TEXT, &given_role, "ROLE[,ROLE]", "what it may do: " ROLES_TEXT},
     {"rule", 0, OPTION_TEXTS, &given_rules, "RULE", RULE_HELP},
+    {"rules-file", 0, OPTION_TEXT, &given_rules_file, "FILE", RULES_FILE_HELP},
     {"ttl", 0, OPTION_DURATION, &given_ttl_ms, "TIME",
      "how long its token is valid (default: until it is revoked)"},
 };
 
 static int user_add(struct ctl *ctl)
 {
+    LOCAL_BUF(text);
+    if (given_rules_file != NULL && rules_file_read(given_rules_file, &text, &given_rules) != 0) {
+        return CTL_USAGE;
+    }
     return given_role == NULL && given_rules.count == 0
                ? ctl_usage("user add: say what it may do: --role with " ROLES_TEXT ", or --rule")
                : change_roles(ctl, ctl->arguments[0], given_role, &given_rules, true, given_ttl_ms);
@@ -185,10 +257,15 @@ static int user_add(struct ctl *ctl)
 static const struct option_spec user_set_specs[] = {
     {"role", 0, OPTION_TEXT, &given_role, "ROLE[,ROLE]", "instead of the roles that it has"},
     {"rule", 0, OPTION_TEXTS, &given_rules, "RULE", RULE_HELP},
+    {"rules-file", 0, OPTION_TEXT, &given_rules_file, "FILE", RULES_FILE_HELP},
 };
 
 static int user_set(struct ctl *ctl)
 {
+    LOCAL_BUF(text);
+    if (given_rules_file != NULL && rules_file_read(given_rules_file, &text, &given_rules) != 0) {
+        return CTL_USAGE;
+    }
     return given_role == NULL && given_rules.count == 0
                ? ctl_usage("user set: give --role with " ROLES_TEXT ", or --rule")
                : change_roles(ctl, ctl->arguments[0], given_role, &given_rules, false, 0);

@@ -6,6 +6,7 @@
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/mode.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
@@ -15,6 +16,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/base/scale.h"
 #include "adminctl/diagnose/doctor.h"
+#include "adminctl/diagnose/narrowed.h"
 #include "adminctl/node/child.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/node/removed.h"
@@ -207,6 +209,21 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
     }
 }
 
+/* The losses are usually intended, so they do not change the exit code. Before the upgrade they are
+ * lines of the report; after it only notes, until the level is raised. */
+static void check_rights(struct ctl *ctl, struct buf *coming)
+{
+    LOCAL_BUF(past);
+    if (!narrowed_find(ctl, narrowed_is_ahead(ctl) ? coming : &past)) {
+        ctl_note("warning: cannot tell which users lose rights with version 0.4.0: run this as the "
+                 "user of the node, while the cluster is up");
+    }
+    for (struct span rest = buf_span(&past); rest.size != 0;) {
+        struct span line = str_take(&rest, '\n');
+        ctl_note("warning: %.*s", (int) line.size, line.data);
+    }
+}
+
 /* --- the machine --- */
 
 static void check_port(struct doctor *doctor, const struct place *place)
@@ -249,18 +266,28 @@ static void check_certificate(struct doctor *doctor, const struct place *place)
 
 /* --- the command --- */
 
-static int print(const struct ctl *ctl, struct doctor *doctor)
+static void put_finding(struct output *out, const char *check, struct span problem,
+                        const char *remedy)
 {
-    if (doctor->count == 0 && ctl->format == OUTPUT_TABLE) {
+    output_object(out, NULL);
+    output_text(out, "check", span_of(check));
+    output_text(out, "problem", problem);
+    output_text(out, "remedy", span_of(remedy));
+    output_end(out);
+}
+
+static int print(const struct ctl *ctl, const struct doctor *doctor, struct span losses)
+{
+    if (doctor->count == 0 && losses.size == 0 && ctl->format == OUTPUT_TABLE) {
         return output_write(span_of("nothing is wrong\n"));
     }
     struct output *out = report_list(ctl);
     for (unsigned i = 0; i < doctor->count; i++) {
-        output_object(out, NULL);
-        output_text(out, "check", span_of(doctor->findings[i].check));
-        output_text(out, "problem", buf_span(&doctor->findings[i].problem));
-        output_text(out, "remedy", span_of(doctor->findings[i].remedy));
-        output_end(out);
+        const struct doctor_finding *finding = &doctor->findings[i];
+        put_finding(out, finding->check, buf_span(&finding->problem), finding->remedy);
+    }
+    while (losses.size != 0) {
+        put_finding(out, "rights", str_take(&losses, '\n'), NARROWED_REMEDY);
     }
     return output_finish(&out);
 }
@@ -303,8 +330,12 @@ static int cmd_doctor(struct ctl *ctl)
         doctor_add(&doctor, "daemon", "read its log; it is started again every few seconds", "%s",
                    buf_text(&failing));
     }
+    LOCAL_BUF(losses);
+    if (status != NULL && status->level < CLUSTER_LEVEL_SIZES) {
+        check_rights(ctl, &losses);
+    }
     int exit_code = doctor.count == 0 ? CTL_OK : CTL_FAILED;
-    result = print(ctl, &doctor);
+    result = print(ctl, &doctor, buf_span(&losses));
     doctor_release(&doctor);
     return result == 0 ? exit_code : CTL_FAILED;
 }
@@ -314,6 +345,7 @@ const struct command doctor_commands[] = {
      .summary = "show what is wrong on this machine, and what to do",
      .help = "Show what is wrong on this machine, and what to do: limits, clock, disks, "
              "permissions, port, daemons, and the health of its cluster. It needs no running node. "
+             "Before an upgrade, it also names the users who will lose rights. "
              "Exit code 0 if nothing is wrong, else 1.\n`adminctl -d DIR doctor` checks the node "
              "in DIR. Without -d it is the one in the folder 'run', or the installed services.",
      .run = cmd_doctor},

@@ -144,3 +144,9 @@ bool reserved_has_inboxes(const struct reserved *self, struct span namespace_)
 {
     return self != NULL && hash_get(self->by_namespace[INBOXES], namespace_) != NULL;
 }
+
+bool reserved_is_long_inbox(struct span matcher)
+{
+    enum { ID_SIZE_MIN = 22 }; /* what NATS libraries generate */
+    return matcher.size >= strlen(TOPIC_INBOX) + ID_SIZE_MIN && topic_is_inbox(matcher);
+}

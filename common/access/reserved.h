@@ -15,5 +15,7 @@ void reserved_destroy(struct reserved **self);
 bool reserved_has(const struct reserved *self, struct span namespace_, enum rules_kind kind,
                   struct span name);
 bool reserved_has_inboxes(const struct reserved *self, struct span namespace_);
+/* Is this an inbox that is open to all users unless it is reserved? */
+bool reserved_is_long_inbox(struct span matcher);
 
 #endif

@@ -196,6 +196,19 @@ static const char *role_of(const Railgun__User *user, enum access_verb verb)
     return NULL;
 }
 
+static enum rules_reach reach_of(struct named_rules named, uint32_t verbs,
+                                 const struct rules_wish *wish, const char **ret_reason)
+{
+    if (!rules_allow(named.rules, verbs, wish, NULL) && named_rules_is_open_inbox(named, wish)) {
+        *ret_reason = "no other user has reserved this inbox";
+        return RULES_ALL;
+    }
+    if (wish->verb == ACCESS_SUB && (wish->kind == RULES_TOPIC || wish->kind == RULES_SUBJECT)) {
+        return rules_reach(named.rules, verbs, wish, ret_reason);
+    }
+    return named_rules_allow(named, verbs, wish, ret_reason) ? RULES_ALL : RULES_NONE;
+}
+
 static int tell_whether(struct session *self, const struct frame_view *view,
                         const Railgun__Access *question)
 {
@@ -218,8 +231,14 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     const struct named_rules named = {
         rules, self->frontd->catalog,
         user != NULL ? span_of_field(user->namespace_) : self->namespace_, false};
-    bool is_allowed = named_rules_allow(named, verbs, &wish, &reason);
+    if (wish.kind == RULES_SUBJECT && !rules_have(rules, RULES_SUBJECT)) {
+        return session_refuse(self, view, ERR_BAD_REQUEST,
+                              "the user has no subject: rules: ask about a topic or a stream");
+    }
+    enum rules_reach reach = reach_of(named, verbs, &wish, &reason);
+    bool is_allowed = reach != RULES_NONE;
     LOCAL_BUF(text);
+    buf_append_text(&text, reach == RULES_SOME ? "except what is denied, as by: " : "");
     if (reason == NULL && is_allowed) {
         const char *role = user != NULL ? role_of(user, wish.verb) : NULL;
         buf_printf(&text, "role %s",

@@ -28,6 +28,13 @@ bool named_rules_is_reserved(struct named_rules self, enum rules_kind kind, stru
            !reserved_has(rules_reserved(self.rules), self.namespace_, kind, name);
 }
 
+bool named_rules_is_open_inbox(struct named_rules self, const struct rules_wish *wish)
+{
+    return wish->kind == RULES_TOPIC && (wish->verb & (ACCESS_PUB | ACCESS_SUB)) != 0 &&
+           reserved_is_long_inbox(wish->name) && rules_allow(self.rules, wish->verb, wish, NULL) &&
+           !named_rules_is_reserved(self, RULES_TOPIC, wish->name);
+}
+
 static bool allow_txn(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                       const char **ret_reason)
 {

@@ -22,5 +22,7 @@ bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rul
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream);
 /* Has another user reserved this ID or inbox, and this user has not? */
 bool named_rules_is_reserved(struct named_rules self, enum rules_kind kind, struct span name);
+/* Is the wish about an inbox that needs no right, because its ID is a secret? */
+bool named_rules_is_open_inbox(struct named_rules self, const struct rules_wish *wish);
 
 #endif

@@ -1,7 +1,8 @@
 /* access_fuzz: what clients send about users: a token, a change of users, a rule, and the messages
  * of SCRAM. No change may leave a table that cannot be read again. Input: a byte that selects what
  * is tested, then its bytes. */
-#include "common/access/rules.h"
+#include "common/access/reserved.h"
+#include "common/access/rules_upgrade.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
 #include "common/access/users.h"
@@ -43,25 +44,59 @@ static void fuzz_change(struct span bytes)
     users_destroy(&copy);
 }
 
-/* The input is "RULE\nRESOURCE". The same question must get the same answer twice. */
+/* An index must not change the decision: it is that of the rules one by one. */
+static void fuzz_wish(const Railgun__User *user, const struct rules *rules,
+                      const struct rules_wish *wish)
+{
+    bool is_allowed = false;
+    bool is_denied = false;
+    for (size_t i = 0; i < user->n_rules; i++) {
+        struct rules *one = rules_new(&user->rules[i], 1);
+        is_allowed |= rules_allow(one, 0, wish, NULL);
+        is_denied |= rules_denial(one, wish) != NULL;
+        rules_destroy(&one);
+    }
+    bool is_queue = wish->kind == RULES_SUBJECT && wish->group.size != 0;
+    INVARIANT(rules_allow(rules, 0, wish, NULL) ? is_allowed && !is_denied
+                                                : !is_allowed || is_denied || is_queue);
+    INVARIANT((rules_denial(rules, wish) != NULL) == is_denied);
+    (void) rules_reach(rules, 0, wish, NULL);
+    (void) rules_verbs(rules, 0, wish->name, span_of(""));
+    (void) rules_group_verbs(rules, wish->group);
+    (void) reserved_has(rules_reserved(rules), span_of(""), wish->kind, wish->name);
+}
+
+/* The input is lines of rules, and then a resource. Gateways also ask about invalid names. */
 static void fuzz_rule(struct span text)
 {
-    const uint8_t *end = text.size != 0 ? memchr(text.data, '\n', text.size) : NULL;
+    enum { COUNT_MAX = 8 };
+    char *texts[COUNT_MAX];
+    Railgun__User user = {.rules = texts, .current_rules = true};
+    struct reserved *reserved = NULL;
     struct rules_wish wish;
-    if (end == NULL || memchr(text.data, '\0', text.size) != NULL) {
-        return;
+    while (user.n_rules < COUNT_MAX && span_find(text, '\n') != text.size) {
+        struct span line = str_take(&text, '\n');
+        (void) rule_gain(line);
+        texts[user.n_rules++] = mem_text(line.data, line.size);
     }
-    struct span first = span_make(text.data, (size_t) (end - text.data));
-    struct span resource = span_make(end + 1, text.size - first.size - 1);
-    char *rule = mem_text(first.data, first.size);
-    struct rules *rules = rules_new(&rule, 1);
-    if (rules_read_wish(span_of("pub"), resource, &wish) == NULL) {
-        bool is_allowed = rules_allow(rules, 0, &wish, NULL);
-        INVARIANT(rules_allow(rules, 0, &wish, NULL) == is_allowed);
-        INVARIANT(!is_allowed || rule_problem(first) == NULL);
+    struct rules *rules = rules_of_user(&user);
+    bool is_valid = user.n_rules != 0 && rules_problem(&user) == NULL;
+    for (uint32_t verb = ACCESS_PUB; is_valid && verb <= ACCESS_CONSUME; verb <<= 1) {
+        (void) rules_read_wish(span_of(rules_verb_name(verb)), text, &wish);
+        fuzz_wish(&user, rules, &wish);
     }
+    reserved_add(&reserved, &user);
+    reserved_remove(&reserved, &user);
+    INVARIANT(!reserved_has_inboxes(reserved, span_of("")));
+    for (size_t i = 0; i < user.n_rules; i++) {
+        if (is_valid) {
+            (void) rules_warning(rules, 0, i);
+        }
+        mem_free(texts[i]);
+    }
+    (void) rules_newly_deny_partitions(rules);
+    reserved_destroy(&reserved);
     rules_destroy(&rules);
-    mem_free(rule);
 }
 
 /* The input is "FIRST\nLAST". A '%' in the last message stands for the server's "r=NONCE". */

@@ -3,6 +3,7 @@ from argparse import Namespace
 
 import clients
 import questions
+import rights
 import sites
 import upgrade
 from checks import check_configuration, check_program, count, judge, main
@@ -41,6 +42,7 @@ def check_all_at_once(folder: str, arguments: Namespace) -> None:
         if not write:
             sites.restore(cluster, new)
             sites.restore_backups(cluster, new)
+            rights.check(cluster, old, new)
         cluster.start_all(new)
         check_data(cluster, new, 2, write)
         check_data(cluster, old, 3)

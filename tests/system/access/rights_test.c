@@ -34,6 +34,58 @@ TEST_WITHIN(who_may_only_ensure_removes_no_records_and_no_groups, 180)
                 OK);
 }
 
+TEST_WITHIN(a_rule_covers_partitions_and_the_dead_letters_of_a_queue, 180)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    node_expect(node,
+                SCRIPT "for s in pay pay._p1 pay.faq mail-dead; do $A stream ensure $s; done; "
+                       "$A stream ensure pay-dead --set belongs_to_queue=true; "
+                       "user in --rule 'allow sub stream:pay' --rule 'allow sub stream:mail'; "
+                       "user out --role read,admin --rule 'deny sub stream:pay'; "
+                       "as out stream set pay-dead --set belongs_to_queue=false || true; "
+                       "for s in pay._p1 pay-dead; do as in read $s; denied as out read $s; done; "
+                       "for s in pay.faq mail-dead; do as out read $s; denied as in read $s; done; "
+                       "[ $(as in stream ls | grep -c '^pay') = 3 ]",
+                OK);
+}
+
+TEST_WITHIN(users_have_a_thousand_rules_of_the_greatest_size, 180)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    node_expect(node,
+                SCRIPT "seq -f 'allow pub txn:%0586g' 1000 > $D/rules; "
+                       "for u in a b c; do user $u --rules-file $D/rules; done; "
+                       "printf '# one\\n\\n allow pub stream:s\\r\\n' | user d --rules-file -; "
+                       "$A user set a --rule 'allow pub txn:x' --rules-file $D/rules 2>&1 | "
+                       "grep 'line 1000: .*at most'",
+                OK);
+    node_kill_all(node);
+    node_start_all(node);
+    node_expect(node,
+                SCRIPT "[ $($A -o json user ls | grep -o txn: | wc -l) = 3000 ]; "
+                       "id=txn:$(printf %0586d 1000); $A auth can-i pub $id --user c; "
+                       "denied $A auth can-i pub $id --user d; $A auth can-i pub txn:x --user d",
+                OK);
+}
+
+TEST_WITHIN(can_i_knows_subjects_inboxes_and_subscriptions_with_gaps, 180)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    node_expect(node,
+                SCRIPT "box=_INBOX.abcdefghijklmnopqrstuvwxyz; "
+                       "user ann --rule 'allow sub topic:a.#' --rule 'deny sub topic:a.b'; "
+                       "as ann auth can-i sub 'topic:a.*' | grep 'except.*topic:a.b'; "
+                       "denied as ann auth can-i sub topic:a.b; as ann auth can-i sub topic:$box; "
+                       "user bob --rule \"allow sub subject:$box.>\"; "
+                       "denied as ann auth can-i sub topic:$box; "
+                       "$A auth can-i sub subject:$box.1 --user bob; "
+                       "denied $A auth can-i sub topic:$box --user bob; "
+                       "as ann auth can-i pub subject:x 2>&1 | grep 'ask about'; "
+                       "$A user set bob --role read --rule 'deny sub subject:a' 2>&1 | "
+                       "grep 'can have no roles'",
+                OK);
+}
+
 TEST_WITHIN(dead_letters_do_not_get_around_rules, 180)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();

@@ -3,8 +3,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/access/reserved.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/gateways/kafka_group.h"
 #include "tests/lib/test.h"
 
 /* Check the decision of the rules. `reason`: the rule that must decide; NULL: no rule. */
@@ -58,6 +61,16 @@ TEST(a_rule_that_cannot_be_read_is_refused_and_a_stored_one_denies_everything)
                                       "allow pub  stream:a",
                                       "allow pub stream:a b",
                                       "allow pub topic:a.>",
+                                      "allow pub stream:a*.b",
+                                      "allow pub stream:a**",
+                                      "allow pub stream:*a",
+                                      "allow pub txn:",
+                                      "allow pub txn:a*b",
+                                      "allow manage txn:a",
+                                      "allow pub subject:>.a",
+                                      "allow pub subject:a.",
+                                      "allow pub subject:a q",
+                                      "allow sub subject:a q r",
                                       "allow pub stream:a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         ck_assert_msg(rule_problem(span_of(bad[i])) != NULL, "accepted: '%s'", bad[i]);
@@ -201,5 +214,161 @@ TEST(rules_that_do_not_do_what_they_seem_to_get_a_warning)
                             : warning != NULL && strstr(warning, cases[i].warning) != NULL;
         ck_assert_msg(is_right, "%s: %s", cases[i].rule, warning != NULL ? warning : "no warning");
         rules_destroy(&rules);
+    }
+}
+
+/* --- level 5 --- */
+
+/* `lines`: a rule in each. */
+static struct rules *rules_from(const char *lines)
+{
+    char *copy = mem_strdup(lines);
+    char *texts[RULES_MAX];
+    size_t count = 0;
+    for (char *rest = copy; rest != NULL; count++) {
+        texts[count] = strsep(&rest, "\n");
+        ck_assert_msg(rule_problem(span_of(texts[count])) == NULL, "%s", texts[count]);
+    }
+    struct rules *rules = rules_new(texts, count);
+    mem_free(copy);
+    return rules;
+}
+
+static bool may(const struct rules *rules, const char *verb, const char *resource)
+{
+    struct rules_wish wish;
+    ck_assert_ptr_null(rules_read_wish(span_of(verb), span_of(resource), &wish));
+    return rules_allow(rules, 0, &wish, NULL);
+}
+
+TEST(each_kind_of_target_has_its_own_wildcards)
+{
+    static const char queues[] =
+        "allow sub subject:>\nallow sub subject:a v1.*\ndeny sub subject:> *.prod";
+    static const struct {
+        const char *rules, *verb, *resource;
+        bool is_allowed;
+    } cases[] = {
+        {"allow pub subject:>", "pub", "subject:$JS.API.INFO", true},
+        {"allow pub subject:>", "pub", "topic:a", false},
+        {"allow pub subject:a.>", "pub", "subject:a", false},
+        {"allow pub subject:a.#", "pub", "subject:a.b", false},
+        {"allow pub subject:a*", "pub", "subject:ab", false},
+        {"allow pub subject:a.*\ndeny pub subject:a.b", "pub", "subject:a.>", true},
+        {"allow sub subject:a.*", "sub", "subject:a.>", false},
+        {"allow sub subject:a q", "sub", "subject:a", false},
+        {queues, "sub", "subject:a", true},
+        {queues, "sub", "subject:a v1.dev", true},
+        {queues, "sub", "subject:a v2", false},
+        {queues, "sub", "subject:b v2", true},
+        {queues, "sub", "subject:a v1.prod", false},
+        {"allow pub txn:red.*", "pub", "txn:red.a.b", true},
+        {"allow pub txn:red.#", "sub", "txn:red..b c", true},
+        {"allow pub txn:#", "pub", "txn:$a", true},
+        {"allow pub txn:a@b c", "pub", "txn:a@b c", true},
+        {"allow sub txn:*", "pub", "txn:a", false},
+        {"allow pub topic:red-*", "pub", "topic:red-a.b", true},
+        {"allow pub stream:a._*", "pub", "stream:a._p1", false},
+        {"allow pub stream:a", "pub", "stream:a._p01", false},
+        {"allow pub stream:a", "pub", "stream:a._p1._p1", false},
+        {"allow pub stream:a", "pub", "stream:a-dead", false},
+        {"allow sub stream:#\ndeny sub stream:a", "sub", "stream:a.*", false},
+        /* "red:1" */
+        {"allow pub stream:red*", "pub", "stream:_b64-cmVkOjE", true},
+        {"allow pub stream:_*", "pub", "stream:_b64-cmVkOjE", false},
+        {"allow consume stream:a@red:1", "consume", "stream:a@_b64-cmVkOjE", true},
+        {"allow consume stream:a@_*", "consume", "stream:a@_b64-cmVkOjE", false},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct rules *rules CLOSED_BY(rules_destroy) = rules_from(cases[i].rules);
+        ck_assert_msg(may(rules, cases[i].verb, cases[i].resource) == cases[i].is_allowed, "%s: %s",
+                      cases[i].rules, cases[i].resource);
+    }
+}
+
+TEST(a_prefix_applies_to_a_group_whose_name_is_stored_as_a_hash)
+{
+    LOCAL_BUF(resource);
+    buf_append_text(&resource, "stream:a@");
+    kafka_group_native(&resource, span_of(STR_FORMAT(400, "red-%0300d", 0)));
+    struct rules *own CLOSED_BY(rules_destroy) = rules_from("allow consume stream:a@red-*");
+    struct rules *other CLOSED_BY(rules_destroy) =
+        rules_from(STR_FORMAT(200, "allow consume stream:a\ndeny consume stream:a@red-%060d*", 0));
+    ck_assert(may(own, "consume", buf_text(&resource)));
+    ck_assert(!may(other, "consume", buf_text(&resource)));
+}
+
+TEST(a_second_set_of_subject_rules_only_narrows)
+{
+    struct rules *base = rules_from("allow pub subject:a.*");
+    struct rules *limit = rules_from("allow pub subject:*.a");
+    struct rules *both CLOSED_BY(rules_destroy) = rules_narrow(base, limit);
+    ck_assert(!rules_equal(both, base));
+    rules_destroy(&base);
+    rules_destroy(&limit);
+    ck_assert(may(both, "pub", "subject:a.a"));
+    ck_assert(!may(both, "pub", "subject:a.b"));
+    ck_assert(!may(both, "pub", "subject:b.a"));
+}
+
+TEST(each_of_a_thousand_rules_is_found)
+{
+    static const char *const ends[] = {"", ".#", "-*", ".*.z"};
+    static const char *const names[] = {"", ".y", "-y.z", ".y.z"};
+    LOCAL_BUF(lines);
+    for (int i = 0; i < RULES_MAX; i++) {
+        buf_printf(&lines, "%sallow pub topic:%c.t%d%s", i != 0 ? "\n" : "", "x*#"[i % 3], i,
+                   ends[i % 4]);
+    }
+    struct rules *rules CLOSED_BY(rules_destroy) = rules_from(buf_text(&lines));
+    for (int i = 0; i < 2 * RULES_MAX; i++) {
+        ck_assert(may(rules, "pub", STR_FORMAT(64, "topic:x.t%d%s", i, names[i % 4])) ==
+                  (i < RULES_MAX));
+    }
+    buf_set(&lines, span_of("topic:"));
+    for (int i = 0; i < 100; i++) {
+        buf_append_text(&lines, "t4.");
+    }
+    buf_append_text(&lines, "t8");
+    ck_assert(may(rules, "pub", buf_text(&lines)));
+}
+
+TEST(a_name_is_reserved_in_one_namespace_while_any_user_names_it)
+{
+    struct {
+        char rule[48];
+        const char *name;
+        bool is_reserved;
+    } cases[] = {
+        {"allow pub txn:red-*", "red-1.x", true},
+        {"allow pub txn:red", "red-1", false},
+        {"allow pub txn:*", "red", false},
+        {"allow pub txn:#", "red", false},
+        {"allow sub txn:red", "red", false},
+        {"deny pub txn:red", "red", false},
+        {"allow sub topic:_INBOX.red", "_INBOX.red.1", true},
+        {"allow sub topic:_INBOX.red.#", "_INBOX.red", true},
+        {"allow sub topic:_INBOX.red*", "_INBOX.reddish", true},
+        {"allow sub topic:_INBOX.red.a*", "_INBOX.reddish", false},
+        {"allow sub subject:_INBOX.red.>", "_INBOX.red", true},
+        {"allow sub subject:_INBOX.>", "_INBOX.red", false},
+        {"allow sub topic:_INBOX.*", "_INBOX.red", false},
+        {"allow pub topic:_INBOX.red", "_INBOX.red", false},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        char games[] = "games";
+        Railgun__User user = {
+            .namespace_ = games, .rules = (char *[]){cases[i].rule}, .n_rules = 1};
+        struct reserved *set CLOSED_BY(reserved_destroy) = NULL;
+        struct span name = span_of(cases[i].name);
+        enum rules_kind kind = name.data[0] == '_' ? RULES_TOPIC : RULES_TXN;
+        reserved_add(&set, &user);
+        reserved_add(&set, &user);
+        reserved_remove(&set, &user);
+        ck_assert_msg(reserved_has(set, span_of(games), kind, name) == cases[i].is_reserved, "%s",
+                      cases[i].rule);
+        ck_assert(!reserved_has(set, span_of("default"), kind, name));
+        reserved_remove(&set, &user);
+        ck_assert(!reserved_has(set, span_of(games), kind, name));
     }
 }

@@ -1,0 +1,17 @@
+/* rules_upgrade: how rules that were written for version 0.3.0 reach further now. No I/O. */
+#ifndef COMMON_ACCESS_RULES_UPGRADE_H
+#define COMMON_ACCESS_RULES_UPGRADE_H
+
+#include "common/access/rules.h"
+
+/* What this rule also allows once it is saved at level 5, for people; NULL: nothing. */
+const char *rule_gain(struct span text);
+/* The inbox that this rule reserves, if its name was long enough to be open to all; else empty. */
+struct span rule_closed_inbox(struct span text);
+
+/* The first deny rule that had no effect on partitions, and has one now; or NULL. */
+const char *rules_newly_deny_partitions(const struct rules *self);
+/* The same for the stream with the dead letters of a queue. */
+const char *rules_newly_deny_dead(const struct rules *self, struct span queue, struct span dead);
+
+#endif
