@@ -117,7 +117,7 @@ row("OPTIONS /v1/health", anybody)
 row("GET /", anybody)
 row("GET /dashboard/{file}", anybody)
 
-row(f"GET {MONITOR}/jsz", sees, "?streams=1", shows='"{topic}"')
+row(f"GET {MONITOR}/jsz", lambda rights, _: rights.sees("red"), "?streams=1", shows='"red"')
 row(f"OPTIONS {MONITOR}/healthz", anybody)
 for page in "connz subsz subscriptionsz".split():
     row(f"GET {MONITOR}/{page}", OPERATOR)
