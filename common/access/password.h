@@ -24,7 +24,7 @@ struct password_room {
 /* Give an empty binding both verifiers of SCRAM, with new salts. Takes some milliseconds. */
 const char *password_make(struct span password, struct password_room *room,
                           Railgun__UserBinding *binding);
-/* Give it the verifiers in a text: a bcrypt hash, or what Kafka's tools print or take for a user. */
+/* Give it the verifiers in a text: a bcrypt hash, or what Kafka's tools print or take. */
 const char *password_import(struct span text, struct password_room *room,
                             Railgun__UserBinding *binding);
 /* Add one verifier from SCRAM's SaltedPassword, whose size tells the hash. */

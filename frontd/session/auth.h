@@ -18,8 +18,8 @@ int auth_users_known(const struct frontd *frontd);
 
 /* Decide who sent this Hello, and set session->who and its namespace. Returns 0, an error of
  * auth_users_known or of the session's proof, ERR_GOING_AWAY if the users here are outdated, or
- * ERR_AUTH_FAILED. Then only programs on this machine are told the reason: for others *ret_detail is
- * NULL. */
+ * ERR_AUTH_FAILED. Then only programs on this machine are told the reason: for others *ret_detail
+ * is NULL. */
 int auth_greet(struct session *session, const Railgun__Hello *hello, const char **ret_detail);
 /* Replace the token by another one of the same user, or take a new proof of the same binding.
  * Returns like auth_greet. */

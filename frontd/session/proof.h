@@ -1,8 +1,8 @@
 /* proof: what a client of a gateway shows instead of a token, such as a password or a signature.
- * The gateway offers it to the session, and then sends a Hello without a token, or an Auth to log in
- * again. No bytes of a frame can make a proof.
+ * The gateway offers it to the session, and then sends a Hello without a token, or an Auth to log
+ * in again. No bytes of a frame can make a proof.
  *
- * A proof only says which binding the client has proved. auth.c does the rest: it demands TLS, finds
+ * A proof only says which binding is proved. auth.c does the rest: it demands TLS, finds
  * the user, logs refusals, and ends the connection when the binding is gone or the time is over. */
 #ifndef FRONTD_SESSION_PROOF_H
 #define FRONTD_SESSION_PROOF_H
