@@ -1,5 +1,5 @@
-/* issuer: see the header. Owns a thread, which fetches the keys and writes their file. The loop must
- * never wait for it, and clients must never decide how often the issuer is asked. */
+/* issuer: see the header. Owns a thread, which fetches the keys and writes their file. The loop
+ * must never wait for it, and clients must never decide how often the issuer is asked. */
 #include "frontd/login/issuer.h"
 
 #include <curl/curl.h>

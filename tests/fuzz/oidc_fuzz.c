@@ -1,6 +1,6 @@
 /* oidc_fuzz: the first line is a key set and a discovery document, the second a message of
- * OAUTHBEARER. The next three are the parts of another token before their encoding. A token is never
- * accepted without a key, a subject and an end. Nothing is fetched. */
+ * OAUTHBEARER. The next three are the parts of another token before their encoding. A token is
+ * never accepted without a key, a subject and an end. Nothing is fetched. */
 #include <cjose/cjose.h>
 
 #include "common/base/invariant.h"

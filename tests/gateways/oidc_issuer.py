@@ -31,6 +31,7 @@ class Key:
 
     def __init__(self, name: str, bits: int = 0, **members: object) -> None:
         self.private: Any
+        public: dict[str, object]
         self.header = {"alg": "RS256" if bits else "ES256", "kid": name}
         if bits:
             self.private = rsa.generate_private_key(65537, bits)
