@@ -31,7 +31,6 @@ class Key:
 
     def __init__(self, name: str, bits: int = 0, **members: object) -> None:
         self.private: Any
-        public: dict[str, object]
         self.header = {"alg": "RS256" if bits else "ES256", "kid": name}
         if bits:
             self.private = rsa.generate_private_key(65537, bits)
@@ -41,7 +40,7 @@ class Key:
             self.private = ec.generate_private_key(ec.SECP256R1())
             numbers = self.private.public_key().public_numbers()
             public = {"kty": "EC", "crv": "P-256", "x": encode(numbers.x), "y": encode(numbers.y)}
-        self.entry = {"kid": name, **public, **members}
+        self.entry: dict[str, object] = {"kid": name, **public, **members}
 
     def sign(self, claims: bytes | dict[str, Any], **header: object) -> str:
         text = f"{encode({**self.header, **header})}.{encode(claims)}"
