@@ -124,6 +124,11 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
 {
     LOCAL_MESSAGE(Railgun__Error, refusal);
     int error = ASK_QUIETLY(ctl, request, NULL, &refusal);
+    if (refusal != NULL && strcmp(or_empty(refusal->detail), "op: this is no change") == 0) {
+        return ctl_fail_with(ERR_UNSUPPORTED, "a node has an older version",
+                             "upgrade all nodes, then run `adminctl cluster upgrade`", "cannot %s",
+                             what);
+    }
     if ((error == ERR_DIFFERS || error == ERR_QUOTA) && refusal != NULL) {
         const char *remedy = request->binding != NULL
                                  ? "`adminctl user bindings` shows what is bound"

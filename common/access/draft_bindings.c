@@ -37,7 +37,8 @@ static int binding_begin(struct draft *self, const Railgun__UserBinding *given,
     *ret_before = NULL;
     const Railgun__User *owner = users_find_binding(self->users, buf_span(&name), ret_before);
     if (owner != NULL && strcmp(owner->name, self->user.name) != 0) {
-        self->detail = "this identity belongs to another user";
+        self->detail = (*ret_before)->barred ? "another user has barred this key, for all users"
+                                             : "this identity belongs to another user";
         return ERR_DIFFERS;
     }
     if (binding_kind_of(buf_span(&name), &login) == BINDING_PASSWORD &&

@@ -73,7 +73,7 @@ function tokens({ tokens }) {
     h("div", {}, h("code", {}, token_id), expires_us ? ` until ${format.time(expires_us)}` : "")));
 }
 
-/** A user may have a thousand rules. @param {string[]} texts */
+/** @param {string[]} texts a user may have a thousand */
 function lines(texts) {
   const all = texts.map((text) => h("div", {}, h("code", {}, text)));
   return all.length <= 16 ? h("div", {}, ...all)
