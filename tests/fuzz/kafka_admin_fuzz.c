@@ -415,6 +415,11 @@ bool auth_may(const struct session *session, const struct rules_wish *wish)
     return auth_sees(session, wish->name) && auth_sees(session, wish->group);
 }
 
+bool auth_is_reserved(const struct session *session, enum rules_kind kind, struct span name)
+{
+    return kind == RULES_TXN && !auth_sees(session, name);
+}
+
 void audit_denial(const struct session *session, const struct rules_wish *about, const char *detail)
 {
     INVARIANT(session != NULL && detail != NULL && (about != NULL || detail[0] != 0));

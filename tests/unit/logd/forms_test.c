@@ -95,6 +95,7 @@ static void publish(struct twins *self, uint64_t count, bool is_packed)
     struct log_publish_view ask = {
         .large = true, .producer = draw(self, 2), .number = ++self->number};
     ask.transactional = ask.producer != 0 && self->transaction % 2 != 0;
+    ask.producer *= ask.transactional ? 1 : 2; /* producer 1 writes only in transactions */
     for (uint64_t group = PLAIN; group <= PACKED; group++) {
         const struct buf *batch = group == PACKED && is_packed ? &sample.packed : &sample.plain;
         ck_assert_int_eq(send_batch(&self->node, group, batch, ask), 0);
