@@ -17,20 +17,28 @@
 
 enum { ASK_AGAIN_MS = 250, FRAME_BYTES = 16 << 10 };
 
+static struct span topic_of(const struct jet_member *self)
+{
+    struct span key;
+    return topic_split_inbox(buf_span(&self->deliver_subject), &key);
+}
+
+bool jet_copies_are_allowed(const struct jet_member *self)
+{
+    const struct session *session = self->jet->session;
+    const struct rules_wish wish = {ACCESS_PUB, RULES_TOPIC, topic_of(self), {0}};
+    return self->takes_turns &&
+           catalog_mode(self->jet->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS &&
+           (topic_is_inbox(wish.name) ? auth_allows_topic(session, ACCESS_PUB, wish.name)
+                                      : auth_may(session, &wish));
+}
+
 void jet_copies_name(struct jet_member *self, struct buf *name)
 {
-    struct session *session = self->jet->session;
-    struct span key;
-    struct span topic = topic_split_inbox(buf_span(&self->deliver_subject), &key);
-    bool is_inbox = topic_is_inbox(topic);
-    bool is_ordered = is_inbox && self->has_flow_control && self->policy == ACK_NONE &&
-                      self->settings.inactive_ttl_ms != 0;
+    bool is_ordered = topic_is_inbox(topic_of(self)) && self->has_flow_control &&
+                      self->policy == ACK_NONE && self->settings.inactive_ttl_ms != 0;
     self->takes_turns = self->is_pushing && self->deliver_group.size == 0 && !is_ordered;
-    self->copies =
-        self->takes_turns &&
-        catalog_mode(self->jet->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS &&
-        (is_inbox ? auth_allows_topic(session, ACCESS_PUB, topic)
-                  : auth_may(session, &(struct rules_wish){ACCESS_PUB, RULES_TOPIC, topic, {0}}));
+    self->copies = jet_copies_are_allowed(self);
     if (self->copies) {
         buf_printf(name, COPIER "%" PRIx64, self->jet->id);
     } else {

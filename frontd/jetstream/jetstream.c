@@ -186,6 +186,10 @@ void jet_interest(struct jet *self, struct span subject)
 void jet_rights_changed(struct jet *self)
 {
     HASH_EACH (struct jet_member, member, self->members) {
+        if (member->copies && !member->is_new && !jet_copies_are_allowed(member)) {
+            jet_channel_close(member, true); /* another subscriber must get the turn */
+            jet_member_wake(member);
+        }
         if (member->deliver_subject.size == 0 &&
             !jet_may_request(self, "CONSUMER.MSG.NEXT", buf_span(&member->key))) {
             LIST_EACH (struct jet_pull, pull, &member->pulls, link) {

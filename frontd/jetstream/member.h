@@ -196,6 +196,8 @@ void jet_consumer_info(struct jet_call *call, struct span json);
 void jet_consumer_described(struct jet_call *call, const struct gateway_answer *answer);
 
 /* --- copies.c --- */
+/* Should the member copy its messages, with the rights that its user has now? */
+bool jet_copies_are_allowed(const struct jet_member *self);
 /* Decide whether the member takes turns and copies, and append its name in the group. */
 void jet_copies_name(struct jet_member *self, struct buf *name);
 /* May it take messages? If not, it is woken later. */

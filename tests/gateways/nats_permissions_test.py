@@ -4,7 +4,7 @@ import json
 import subprocess
 from collections.abc import Callable
 
-from gateway_node import Node, main, run
+from gateway_node import Node, main, run, wait_for
 from jetstream_peer import SECOND, nats_server, recent_server
 from nats_link import Link, is_refusal, is_success
 from nats_test import token_of
@@ -55,9 +55,9 @@ def add_bucket(link: Link, name: str) -> None:
 @on_both("allow pub a.>", "deny pub a.no", "allow sub a.>", "deny sub a.hidden", "allow sub b q")
 def test_refusals_have_the_words_of_nats_server(free: Link, user: Link) -> None:
     assert user.ask("PUB a.no 0", "", 'PUB x"y 0', "", "SUB a.hidden 1", "SUB b other 2") == [
-        VIOLATION + "Publish to \"a.no\"'",
+        VIOLATION + 'Publish to "a.no"\'',
         VIOLATION + 'Publish to "x\\"y"\'',
-        VIOLATION + "Subscription to \"a.hidden\"'",
+        VIOLATION + 'Subscription to "a.hidden"\'',
         VIOLATION + 'Subscription to "b" using queue "other"\'',
     ]
     assert len(user.ask(f"SUB {free.inbox}.* 3", f"PUB {free.inbox}.1 0", "", "SUB b 4")) == 3
@@ -74,7 +74,7 @@ def test_a_service_answers_once_and_only_what_it_got(free: Link, service: Link) 
     free.ask("SUB back.* 1", "PUB service back.1 0", "")
     assert service.next() == "MSG service 1 back.1 0\r\n"
     assert service.ask("PUB back.2 0", "", "PUB back.1 1", "a", "PUB back.1 1", "b") == [
-        f"{VIOLATION}Publish to \"back.{number}\"'" for number in (2, 1)
+        f'{VIOLATION}Publish to "back.{number}"\'' for number in (2, 1)
     ]
     assert free.next() == "MSG back.1 1 1\r\na"
 
@@ -83,7 +83,7 @@ def test_a_service_answers_once_and_only_what_it_got(free: Link, service: Link) 
 def test_long_subjects_are_judged_as_they_were_sent(_free: Link, user: Link) -> None:
     start = "long." + "x" * 300
     assert user.ask("SUB long.> 1", f"PUB {start}.no 0", "") == [
-        f"{VIOLATION}Publish to \"{start}.no\"'"
+        f'{VIOLATION}Publish to "{start}.no"\''
     ]
     user.send(f"PUB {start}.hidden 0", "", f"PUB {start}.seen 0", "")
     assert user.next() == f"MSG {start}.seen 1 0\r\n"
@@ -178,7 +178,7 @@ def test_a_denied_request_has_no_other_spelling(node: Node) -> None:
     ):
         assert not is_success(user.api(each)), each
         succeed(free.api(each))
-    assert user.request("$JS.hub.API.STREAM.INFO.D").endswith("\"$JS.API.STREAM.INFO.D\"'")
+    assert user.request("$JS.hub.API.STREAM.INFO.D").endswith('"$JS.API.STREAM.INFO.D"\'')
     assert is_refusal(user.api("$KV.any.key"))
     assert is_refusal(user.ask("PUB service $JS.API.STREAM.DELETE.D 0", "")[0])
     assert 'subject="$JS.API.STREAM.INFO.D"' in node.log()
@@ -234,6 +234,26 @@ def test_a_push_consumer_follows_the_right_to_consume(node: Node) -> None:
     assert user.next().endswith("job")
     node.adminctl("user", "set", "granted", other)
     assert is_refusal(user.next())
+
+
+def test_a_subscriber_that_loses_pub_starves_no_other(node: Node) -> None:
+    free = Link(node.address("nats"))
+    user = Link(node.address("nats"), token_of(node, "copier", "--role=consume,write"))
+    succeed(free.add_stream("S", "s"), free.request("s", "first"))
+    succeed(free.add_consumer("S.s", durable_name="s", deliver_subject="shared"))
+    user.send("SUB shared 1")
+    succeed(user.request(user.next().split()[3], "+ACK"))
+    free.ask("SUB shared 1")
+    node.adminctl("user", "set", "copier", "--role=consume")
+    wait_for(lambda: any(each.endswith("more") for each in free.ask("PUB s 4", "more")))
+
+
+def test_a_stream_cannot_store_a_denied_topic(node: Node) -> None:
+    rights = "--role=admin,read", "--rule=deny sub topic:t.secret"
+    user = Link(node.address("nats"), token_of(node, "capturer", *rights))
+    assert user.ask("SUB t.* 1") == []
+    assert is_refusal(user.add_stream("T", "t.*"))
+    succeed(user.add_stream("T", "t.open"))
 
 
 def test_consume_is_enough_for_every_start(node: Node) -> None:

@@ -11,6 +11,7 @@ from random import Random
 import rights_http
 import rights_kafka
 import rights_native
+import rights_nats
 from gateway_node import SEED, Node, main
 from kafka_consumer_test import create
 from rights_model import GROUPS, NAMES, RESERVED, ROLES, Rights, Table, Target
@@ -62,6 +63,14 @@ def test_http_routes(_: Node) -> None:
 
 def test_kafka(_: Node) -> None:
     try_table(rights_kafka.TABLE)
+
+
+def test_nats(_: Node) -> None:
+    try_table(rights_nats.TABLE)
+
+
+def test_nats_with_subjects(_: Node) -> None:
+    try_table(rights_nats.TABLE, rights_nats.draw_subjects)
 
 
 if __name__ == "__main__":
