@@ -1,5 +1,5 @@
-/* reply_rule: `allow pub subject:$REPLY` lets a NATS client answer the messages that it got. That is
- * allow_responses in NATS. No I/O. */
+/* reply_rule: `allow pub subject:$REPLY` lets a NATS client answer the messages that it got. That
+ * is allow_responses in NATS. No I/O. */
 #ifndef COMMON_ACCESS_REPLY_RULE_H
 #define COMMON_ACCESS_REPLY_RULE_H
 

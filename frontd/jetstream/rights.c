@@ -1,6 +1,6 @@
-/* rights: makes `subject:` rules hold for JetStream. They have judged only a request's subject. So a
- * request must do no more than its subject says, and no other subject may do the same. Owns nothing.
- * Must refuse nothing to a client without such rules. */
+/* rights: makes `subject:` rules hold for JetStream. They have judged only a request's subject. So
+ * a request must do no more than its subject says, and no other subject may do the same. Owns
+ * nothing. Must refuse nothing to a client without such rules. */
 #include "frontd/jetstream/private.h"
 
 #include "frontd/session/audit.h"

@@ -54,8 +54,8 @@ static bool allow_txn(struct named_rules self, uint32_t verbs, const struct rule
 static bool allow_step(struct named_rules self, const struct rules_wish *wish,
                        const char **ret_reason)
 {
-    bool is_allowed =
-        wish->kind == RULES_TOPIC || (named_rules_verbs(self, 0, wish->name) & wish->verb) != 0;
+    bool is_allowed = (wish->verb & (ACCESS_OPERATE | ACCESS_ROOT)) == 0 &&
+                      (wish->kind == RULES_TOPIC || named_rules_verbs(self, 0, wish->name) != 0);
     if (ret_reason != NULL) {
         *ret_reason = is_allowed ? NULL : "subject: rules reach only the streams of JetStream";
     }

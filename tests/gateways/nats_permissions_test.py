@@ -1,4 +1,4 @@
-"""`subject:` rules are the permissions of NATS. The tests with @on_both hold on nats-server, too."""
+"""`subject:` rules are the permissions of NATS. Tests with @on_both hold on nats-server, too."""
 
 import json
 import subprocess
@@ -172,6 +172,7 @@ def test_a_denied_request_has_no_other_spelling(node: Node) -> None:
     free, user = links(node, "speller", "allow pub >", "deny pub $KV.>", INBOXES, *denies)
     succeed(free.add_stream("D", "d", retention="workqueue"), free.add_stream("d:e", "de"))
     succeed(free.add_consumer("D.a~b", durable_name="a~b", max_deliver=1), free.request("d"))
+    succeed(user.api("CONSUMER.NAMES.D"), user.api("CONSUMER.NAMES.d:e"))
     for each in (
         *(f"STREAM.INFO.{name}" for name in ("D.x", "D.", "D-dead", "_b64-ZDpl")),
         *("CONSUMER.INFO.D.a~b.x", "CONSUMER.MSG.NEXT.D.a.b"),
