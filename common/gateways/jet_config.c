@@ -788,7 +788,7 @@ static void meaning_append(struct buf *out, struct span json, bool is_literal)
         const struct jet_field *member = &config.members[i];
         /* earlier releases have stored the defaults of settings without an effect */
         bool counts = jet_setting_applies(&config, member->name) ||
-                      (is_literal && !text_is_among(member->json, "30000000000 1000 512"));
+                      !text_is_among(member->json, "30000000000 1000 512");
         if (span_is(member->name, "metadata")) {
             metadata_meaning(out, member->json);
         } else if (span_is(member->name, "opt_start_time")) {

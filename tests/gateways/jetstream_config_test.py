@@ -127,6 +127,15 @@ def test_an_update_changes_max_waiting_of_a_push_consumer(node: Node) -> None:
         assert answer["config"].get("max_waiting", 0) == count
 
 
+def test_a_setting_without_an_effect_makes_another_consumer(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.idle")
+    plain: Config = {"ack_policy": "none", "deliver_subject": "to"}
+    assert code(consumer(peer, "idle.c", plain, action="create")) == 0
+    for name, value in ("max_ack_pending", -1), ("ack_wait", SECOND), ("max_waiting", 5):
+        assert code(consumer(peer, "idle.c", plain | {name: value}, action="create")) == 10148
+
+
 def test_a_creation_is_repeated_although_the_stored_ack_wait_is_rounded(node: Node) -> None:
     peer = Peer(node.address("nats"))
     peer.api("STREAM.CREATE.round")
