@@ -1,34 +1,21 @@
 /* creds: see the header. cjose does not know NATS's kind of signature, so it only decodes. */
 #include "frontd/login/creds.h"
 
-#include <ctype.h>
-#include <stdlib.h>
-
-#include <cjose/base64.h>
 #include <jansson.h>
 
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+
+#include "frontd/login/base64url.h"
 
 #define US_PER_SECOND UINT64_C(1000000)
 
 /* Returns NULL if it is malformed. */
 static json_t *decode(struct span part)
 {
-    uint8_t *bytes = NULL;
-    size_t size = 0;
-    for (size_t i = 0; i < part.size; i++) { /* cjose aborts at wrong padding */
-        if (!isalnum(part.data[i]) && part.data[i] != '-' && part.data[i] != '_') {
-            return NULL;
-        }
-    }
-    if (part.size == 0 || part.size % 4 == 1 ||
-        !cjose_base64url_decode((const char *) part.data, part.size, &bytes, &size, NULL)) {
-        return NULL;
-    }
-    json_t *value = json_loadb((const char *) bytes, size, JSON_REJECT_DUPLICATES, NULL);
-    free(bytes);
-    return value;
+    LOCAL_BUF(json);
+    base64url_decode(part, &json);
+    return json_loadb(buf_text(&json), json.size, JSON_REJECT_DUPLICATES, NULL);
 }
 
 static struct span text_of(const json_t *object, const char *name)

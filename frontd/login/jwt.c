@@ -2,8 +2,6 @@
  * address that a token brings along (jwk, jku, x5c, x5u). */
 #include "frontd/login/jwt.h"
 
-#include <ctype.h>
-
 #include <cjose/cjose.h>
 #include <jansson.h>
 #include <openssl/err.h>
@@ -11,6 +9,8 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+
+#include "frontd/login/base64url.h"
 
 enum {
     RSA_BITS_MIN = 2048, /* RFC 7518, 3.3 */
@@ -61,36 +61,13 @@ static bool has_text(const json_t *value, struct span text)
     return is_text(value, text);
 }
 
-/* cjose must get nothing else: before version 0.6.2.2, a misplaced '=' ends the process. */
-static bool is_base64url(struct span text)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        if (!isalnum(text.data[i]) && text.data[i] != '-' && text.data[i] != '_') {
-            return false;
-        }
-    }
-    return text.size != 0;
-}
-
-/* Appends nothing if the text is invalid. */
-static void decode(struct span text, struct buf *out)
-{
-    uint8_t *bytes = NULL;
-    size_t size = 0;
-    if (is_base64url(text) &&
-        cjose_base64url_decode((const char *) text.data, text.size, &bytes, &size, NULL)) {
-        buf_append(out, span_make(bytes, size));
-        cjose_get_dealloc()(bytes);
-    }
-}
-
 /* --- keys --- */
 
 /* Some issuers pad their numbers, with '=' or with a leading zero. */
 static void read_number(const json_t *key, const char *name, struct buf *out)
 {
     struct span text = text_at(key, name);
-    decode(str_take(&text, '='), out);
+    base64url_decode(str_take(&text, '='), out);
 }
 
 static cjose_jwk_t *import_rsa(const json_t *key)
@@ -177,7 +154,7 @@ size_t jwt_keys_count(const struct jwt_keys *self)
 static json_t *take_part(struct span *rest)
 {
     LOCAL_BUF(text);
-    decode(str_take(rest, '.'), &text);
+    base64url_decode(str_take(rest, '.'), &text);
     return load(buf_span(&text));
 }
 
@@ -191,7 +168,7 @@ static bool is_other_type(struct span type)
 static const char *form_problem(const json_t *header, const json_t *claims, struct span signature)
 {
     bool is_es256 = span_is(text_at(header, "alg"), "ES256");
-    if (!json_is_object(header) || !json_is_object(claims) || !is_base64url(signature) ||
+    if (!json_is_object(header) || !json_is_object(claims) || !base64url_is_valid(signature) ||
         (is_es256 && signature.size != ES256_SIGNATURE_CHARS)) {
         return "the token is no signed JWT";
     }

@@ -1,7 +1,5 @@
 /* creds_fuzz: any bytes as the JWT of a NATS user, and as its claims. None is signed by its key. */
-#include <stdlib.h>
-
-#include <cjose/base64.h>
+#include <cjose/cjose.h>
 
 #include "common/base/invariant.h"
 
@@ -28,7 +26,7 @@ static void append_part(struct buf *jwt, struct span part)
     size_t size = 0;
     if (part.size != 0 && cjose_base64url_encode(part.data, part.size, &text, &size, NULL)) {
         buf_append(jwt, span_make(text, size));
-        free(text);
+        cjose_get_dealloc()(text);
     }
     buf_append_byte(jwt, '.');
 }
