@@ -133,7 +133,7 @@ static void warn_of_rules(const Railgun__Access *request)
     rules_destroy(&rules);
 }
 
-/* Has the user rules that were saved below level 5? If that cannot be learnt, returns `fallback`. */
+/* Has the user rules that were saved below level 5? If unknown, returns `fallback`. */
 static bool has_earlier_rules(struct ctl *ctl, char *name, bool fallback)
 {
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
@@ -367,8 +367,7 @@ const struct command user_commands[] = {
     {.usage = "adminctl user set NAME [--role ROLE[,ROLE]] [--rule RULE]...",
      .summary = "change the roles of a user",
      .help = "Give a user other roles and rules, instead of all that it has. They count at once. "
-             "If it loses a role or its rules change, its connections are closed; clients connect "
-             "again by themselves.",
+             "Its connections stay open, and only what is no longer allowed ends.",
      OPTIONS(user_set_specs),
      .run = user_set},
     {.usage = "adminctl user delete NAME --yes NAME",

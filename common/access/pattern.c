@@ -118,8 +118,11 @@ static bool words_match(const struct pattern *self, struct span name)
 
 bool pattern_matches(const struct pattern *self, struct span name)
 {
+    if (self->is_prefix ? span_begins_with(name, self->text) : span_equal(name, self->text)) {
+        return true;
+    }
     if (self->syntax == PATTERN_TEXT) {
-        return self->is_prefix ? span_begins_with(name, self->text) : span_equal(name, self->text);
+        return false;
     }
     if (self->syntax == PATTERN_SUBJECT) {
         return subject_relates(self->text, MATCHES, name);

@@ -20,6 +20,7 @@ struct bucket {
 /* What the anchors at one kind of place have in common. Removing a pattern does not change it. */
 struct anchors {
     bool has_size[ANCHOR_SIZE_MAX + 1];
+    bool ends_in_word[ANCHOR_SIZE_MAX + 1]; /* one of this size may */
     size_t longest;
 };
 
@@ -88,6 +89,8 @@ uint64_t pattern_index_add(struct pattern_index *self, const struct pattern *pat
     struct anchors *anchors = &self->anchors[anchor.place];
     struct bucket *bucket = hash64_get(self->buckets, anchor.key);
     anchors->has_size[anchor.size] = true;
+    anchors->ends_in_word[anchor.size] |=
+        pattern->is_prefix || anchor.size == 0 || anchor.size == ANCHOR_SIZE_MAX;
     anchors->longest = max_u64(anchors->longest, anchor.size);
     if (bucket == NULL) {
         bucket = MEM_NEW(struct bucket);
@@ -136,8 +139,9 @@ static void search_at(struct search *self, const struct pattern_index *index, en
     size_t longest = min_u64(anchors->longest, self->name.size - begin);
     uint64_t key = place;
     for (size_t size = 0;; size++) {
-        const struct bucket *bucket =
-            anchors->has_size[size] ? hash64_get(index->buckets, key) : NULL;
+        bool may_end = anchors->has_size[size] && (anchors->ends_in_word[size] || size == longest ||
+                                                   self->name.data[begin + size] == '.');
+        const struct bucket *bucket = may_end ? hash64_get(index->buckets, key) : NULL;
         if (bucket != NULL) {
             search_bucket(self, bucket);
         }

@@ -1,4 +1,4 @@
-/* rules_advice: what people should know about their rules. The functions are declared in rules.h. */
+/* rules_advice: warnings about rules, for people. The function is declared in rules.h. */
 #include "common/access/rule.h"
 #include "common/base/str.h"
 

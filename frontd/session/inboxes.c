@@ -9,9 +9,9 @@
 #include "common/wire/es.h"
 
 #include "frontd/session/auth.h"
+#include "frontd/session/named_rules.h"
 
 enum {
-    ID_SIZE_MIN = 22, /* what NATS libraries generate */
     GENERATION_MS = 600000,
     GENERATION_SUBJECTS_MAX = 100000,
 };
@@ -99,11 +99,6 @@ static struct responder *responder_ensure(const struct session *session)
     return responder;
 }
 
-static bool is_long_inbox(struct span matcher)
-{
-    return matcher.size >= strlen(TOPIC_INBOX) + ID_SIZE_MIN && topic_is_inbox(matcher);
-}
-
 static bool is_denied(const struct session *session, enum access_verb verb, struct span topic)
 {
     struct rules_wish wish = {.verb = verb, .kind = RULES_TOPIC, .name = topic};
@@ -118,8 +113,8 @@ bool inboxes_any_reserved(const struct session *session)
 
 bool inboxes_is_open(const struct session *session, enum access_verb verb, struct span matcher)
 {
-    return is_long_inbox(matcher) && !is_denied(session, verb, matcher) &&
-           !auth_is_reserved(session, RULES_TOPIC, matcher);
+    struct rules_wish wish = {.verb = verb, .kind = RULES_TOPIC, .name = matcher};
+    return named_rules_is_open_inbox(named_rules_of(session), &wish);
 }
 
 void inboxes_note_requests(const struct session *session, struct span messages)
@@ -134,7 +129,7 @@ void inboxes_note_requests(const struct session *session, struct span messages)
         }
         struct span key;
         struct span topic = topic_split_inbox(span_after(message.reply_to, 1), &key);
-        if (is_long_inbox(topic) && auth_is_reserved(session, RULES_TOPIC, topic)) {
+        if (reserved_is_long_inbox(topic) && auth_is_reserved(session, RULES_TOPIC, topic)) {
             responder_keep(responder_ensure(session),
                            hash_of(session->frontd->inboxes, topic, key));
         }
@@ -143,7 +138,7 @@ void inboxes_note_requests(const struct session *session, struct span messages)
 
 bool inboxes_await_answer(const struct session *session, struct span topic, struct span key)
 {
-    if ((session->who.verbs & ACCESS_PUB) != 0 || !is_long_inbox(topic)) {
+    if ((session->who.verbs & ACCESS_PUB) != 0 || !reserved_is_long_inbox(topic)) {
         return false;
     }
     const struct inboxes *self = session->frontd->inboxes;

@@ -1,4 +1,4 @@
-"""rights: users that the release has made gain nothing by an upgrade, and doctor names those who lose something."""
+"""rights: the release's users gain nothing by an upgrade, and doctor names those who lose."""
 import json
 import shutil
 
@@ -18,7 +18,8 @@ USERS = {
 
 
 def writable(cluster: Cluster, programs: str, tokens: dict[str, str]) -> set[tuple[str, str]]:
-    codes = {(user, stream): cluster.call([programs + '/adminctl', 'pub', stream, 'x'], RAILGUN_SERVER=token).returncode
+    codes = {(user, stream): cluster.call([programs + '/adminctl', 'pub', stream, 'x'],
+                                          RAILGUN_SERVER=token).returncode
              for user, token in tokens.items() for stream in STREAMS}
     expect(set(codes.values()), {0, 6})
     return {pair for pair, code in codes.items() if code == 0}
@@ -29,10 +30,13 @@ def check(cluster: Cluster, old: str, new: str) -> None:
     shutil.copytree(KIT + '/etc', cluster.dir(SITE) + '/etc')
     cluster.start(SITE, old)
     for stream in STREAMS:
-        cluster.must(SITE, 'stream', 'ensure', stream, *(['--labels', 'nats.dead_letters=true'] * stream.endswith('dead')))
-    tokens = {user: cluster.must(SITE, 'user', 'add', user, *rights).strip() for user, rights in USERS.items()}
+        labels = ['--labels', 'nats.dead_letters=true'] if stream == 'pay-dead' else []
+        cluster.must(SITE, 'stream', 'ensure', stream, *labels)
+    tokens = {user: cluster.must(SITE, 'user', 'add', user, *rights).strip()
+              for user, rights in USERS.items()}
     before = writable(cluster, old, tokens)
-    findings = json.loads(cluster.call([new + '/adminctl', '--dir', cluster.dir(SITE), '-o', 'json', 'doctor']).stdout)
+    doctor = cluster.call([new + '/adminctl', '--dir', cluster.dir(SITE), '-o', 'json', 'doctor'])
+    findings = json.loads(doctor.stdout)
     expect(sorted(one['problem'].partition(':')[0] for one in findings if one['check'] == 'rights'),
            ['user except', 'user except', 'user only', 'user tree'])
 
@@ -48,7 +52,8 @@ def check(cluster: Cluster, old: str, new: str) -> None:
     expect(cluster.json(SITE, 'cluster', 'status')['level'], 5)
     cluster.must(SITE, 'user', 'token', 'add', 'only')
     expect(writable(cluster, old, tokens), after)
-    expect('gains all partitions' in cluster.run(SITE, 'user', 'set', 'only', *USERS['only']).stderr, True)
+    cluster.must(SITE, 'user', 'set', 'only', *USERS['only'])
+    expect('gains all partitions' in cluster.said, True)
     expect(writable(cluster, old, tokens), after | {('only', 'pay._p1'), ('only', 'pay-dead')})
     cluster.stop(SITE)
     shutil.rmtree(cluster.dir(SITE))
