@@ -1,8 +1,8 @@
 /* read: GET /v1/streams/S/records, as JSON Lines or as Server-Sent Events.
  * A reader asks for page after page through its session, which checks its rights. At the end
  * of the stream it joins a *tail*: one waiting Read for all readers at the same offset, whatever
- * their filters, so that idle readers cost logd nothing. A reader keeps its rights meanwhile,
- * because auth ends a connection that loses any. */
+ * their filters, so that idle readers cost logd nothing. A tail has no session, so its
+ * readers' rights must be checked for each of its pages. */
 #include "frontd/api/records.h"
 
 #include <inttypes.h>
@@ -21,6 +21,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/session/auth.h"
 #include "frontd/stream/crowd.h"
 #include "frontd/stream/to_logd.h"
 
@@ -223,6 +224,11 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
     struct reader all = {.at = self->at, .left = UINT64_MAX, .end = UINT64_MAX, .is_events = true};
     page_write(&page, &all, &events);
     LIST_POP_EACH (struct reader, reader, &self->readers, of_tail) {
+        struct span stream = span_of(web_param(reader->call, "stream"));
+        if (!auth_still_allows(reader->call->session, ACCESS_SUB, stream, span_of(""))) {
+            web_fail(reader->call, ERR_DENIED, AUTH_RIGHT_LOST);
+            continue;
+        }
         /* Only logd knows the last records of keys, and only a reader's own Read takes turns. */
         if (page.count != 0 &&
             (reader->last_per_key || crowd_must_wait(reader->call->session, events.size))) {

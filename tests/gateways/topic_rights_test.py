@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from http.client import HTTPConnection, HTTPResponse
@@ -33,8 +34,22 @@ def http(node: Node, token: str, path: str, body: str | None = None) -> HTTPResp
     return connection.getresponse()
 
 
+def lines_of(events: HTTPResponse) -> Iterator[bytes]:
+    """The socket never times out, because of the heartbeats."""
+    until = time.monotonic() + PATIENCE
+    for line in events:
+        if time.monotonic() > until:
+            raise TimeoutError("the events go on")
+        yield line
+
+
+def rest_of(events: HTTPResponse) -> bytes:
+    return b"".join(lines_of(events))
+
+
 def next_message(events: HTTPResponse) -> dict[str, str]:
-    return dict(json.loads(next(line for line in events if b'"payload"' in line)[len("data:") :]))
+    found = next(line for line in lines_of(events) if b'"payload"' in line)
+    return dict(json.loads(found.removeprefix(b"data:")))
 
 
 @contextmanager
@@ -94,7 +109,7 @@ def test_a_rule_reserves_an_inbox_also_against_those_who_listen(node: Node) -> N
     assert events.status == 200
     owner = listen(node, user(node, "accounting", f"allow sub topic:{inbox}"), inbox + ".>")
     assert "Subscription to" in outsider.line() and "Subscription to" in writer.line()
-    assert b"DENIED" in events.read() and abroad.ask() == ""
+    assert b"DENIED" in rest_of(events) and abroad.ask() == ""
     for subject in inbox + ".>", inbox + ".1 queue", "_INBOX.>", "_INBOX.*.1", "*.*.*", ">":
         assert "Subscription to" in outsider.ask(f"SUB {subject} 2\r\n")
     for matcher in inbox, inbox + ".%23", "_INBOX.*", f"{inbox},news":
@@ -223,16 +238,17 @@ def test_only_what_is_no_longer_allowed_ends(node: Node) -> None:
         node.adminctl("pub", name, "first")
         lines = f"consume {name} -g g", f"read {name} --follow", f"es sub {name}", f"events {name}"
         started = [stack.enter_context(program(node, token, *line.split())) for line in lines]
-        for process, text in zip(started, ("first", "first", "subscribed", ""), strict=True):
+        for process, text in zip(started[:3], ("first", "first", "subscribed"), strict=True):
             expect(process, text)
         return started
 
     token = user(node, "worker", *rules_for("kept"), *rules_for("lost"))
     with ExitStack() as stack:
         kept, lost = start("kept"), start("lost")
-        paths = "streams/{}/records", "topics/{}"
+        paths = "streams/{}/records", "topics/{}", "events?stream={}"
         kept_http = [http(node, token, path.format("kept")) for path in paths]
         lost_http = [http(node, token, path.format("lost")) for path in paths]
+        assert {events.status for events in kept_http + lost_http} == {200}
         assert next_message(kept_http[0])["payload"] == "first"
         node.adminctl("user", "set", "worker", *options_for(*rules_for("kept")))
         for name in "lost", "kept":
@@ -241,11 +257,11 @@ def test_only_what_is_no_longer_allowed_ends(node: Node) -> None:
         for process in lost:
             said = process.communicate()[0]
             assert process.returncode == 6 and "second" not in said, (process, said)
-        for text in (events.read() for events in lost_http):
+        for text in map(rest_of, lost_http):
             assert b"DENIED" in text and b"second" not in text, text
         for process in kept[:3]:
             expect(process, "second")
-        assert [next_message(events)["payload"] for events in kept_http] == ["second"] * 2
+        assert [next_message(events)["payload"] for events in kept_http[:2]] == ["second"] * 2
         assert kept[3].poll() is None
     assert "second" in node.adminctl("consume", "lost", "-g", "g", "--idle", "500ms")
 
@@ -255,7 +271,7 @@ def test_a_former_operator_leaves_other_namespaces_and_counts_for_the_quota(node
     node.adminctl("quota", "set", "home", "--connections", "1")
     home, away = http(node, token, "topics/t"), http(node, token, "topics/t?namespace=away")
     node.adminctl("user", "set", "boss", "--role", "read")
-    assert b"AUTH_EXPIRED" in away.read()
+    assert b"AUTH_EXPIRED" in rest_of(away)
     assert b"QUOTA" in http(node, token, "streams").read()
     node.adminctl("-N", "home", "es", "pub", "t", "x")
     assert next_message(home)["topic"] == "t"
