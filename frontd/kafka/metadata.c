@@ -111,10 +111,8 @@ static void metadata_reply(struct kafka_call *call)
     }
     hash64_destroy(&self->nodes);
     kafka_end_array(out, begin, count);
-    int64_t rights = MAY_DESCRIBE | MAY_SEE_SETTINGS |
-                     ((call->session->who.verbs & ACCESS_ENSURE) ? MAY_CREATE : 0);
-    KAFKA_WRITE(out, PUT(I32, self->wants_cluster_rights != 0 ? rights : INT32_MIN, .since = 8,
-                         .before = 11));
+    int64_t rights = self->wants_cluster_rights != 0 ? kafka_cluster_operations(call) : INT32_MIN;
+    KAFKA_WRITE(out, PUT(I32, rights, .since = 8, .before = 11));
     kafka_reply(call);
 }
 

@@ -107,6 +107,18 @@ enum kafka_error kafka_check_cluster(const struct kafka_call *call, enum kafka_n
     return kafka_allows(call, need, span_of("#")) ? KAFKA_OK : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
 }
 
+int64_t kafka_cluster_operations(const struct kafka_call *call)
+{
+    static const enum kafka_need shown[] = {NEED_SEE,    NEED_SEE_SETTINGS, NEED_PRODUCER_ID,
+                                            NEED_CREATE, NEED_GROW,         NEED_CONFIGURE};
+    int64_t operations = 0;
+    for (size_t i = 0; i < sizeof(shown) / sizeof(shown[0]); i++) {
+        operations |= (int64_t) kafka_may(call, shown[i], span_of("#"))
+                      << NEEDS[shown[i]].operation;
+    }
+    return kafka_may(call, NEED_SEE, span_of("#")) ? operations : 0;
+}
+
 /* --- groups --- */
 
 static bool may_in_a_stream(struct kafka_call *call, enum kafka_need need, struct span group)

@@ -53,5 +53,7 @@ bool kafka_allows_group(struct kafka_call *call, enum kafka_need need, struct sp
 
 /* Like kafka_allows for the cluster. Returns the error for the client. */
 enum kafka_error kafka_check_cluster(const struct kafka_call *call, enum kafka_need need);
+/* A bit for each of Kafka's operations that the client may do with the cluster. */
+int64_t kafka_cluster_operations(const struct kafka_call *call);
 
 #endif

@@ -5,12 +5,6 @@
 
 void admin_describe_cluster(struct kafka_call *call)
 {
-    enum {
-        CREATE = 1 << 5,
-        DESCRIBE = 1 << 8 | 1 << 10,
-        ALTER = 1 << 7 | 1 << 11,
-        IDEMPOTENT_WRITE = 1 << 12
-    };
     enum { BROKERS = 1 }; /* the only type of endpoint here */
     int64_t wants_operations = 0;
     int64_t wants_fenced = 0;
@@ -33,9 +27,8 @@ void admin_describe_cluster(struct kafka_call *call)
                     PUT(I32, brokers[i].port), PUT_BYTES(NULLABLE, brokers[i].rack),
                     PUT(I8, wants_fenced && brokers[i].is_out_of_reach, .since = 2), PUT_TAGS());
     }
-    int64_t operations = (admin_has_rights(call) ? DESCRIBE | IDEMPOTENT_WRITE : 0) |
-                         (kafka_may(call, NEED_CREATE, span_of("#")) ? CREATE | ALTER : 0);
-    KAFKA_WRITE(&call->out, PUT(I32, wants_operations ? operations : OPERATIONS_NOT_ASKED));
+    KAFKA_WRITE(&call->out,
+                PUT(I32, wants_operations ? kafka_cluster_operations(call) : OPERATIONS_NOT_ASKED));
     kafka_reply(call);
 }
 

@@ -164,7 +164,9 @@ static void outcomes_reply(struct kafka_call *call)
 
 static void reassignments_begin(struct kafka_call *call)
 {
-    const struct partitions *list = call->state = KAFKA_NEW(call, 1, struct partitions);
+    struct partitions *list = call->state = KAFKA_NEW(call, 1, struct partitions);
+    enum kafka_error refusal = kafka_check_cluster(call, NEED_ELECT);
+    list->sees_all = kafka_may(call, NEED_ALTER_ALL, span_of("#"));
     struct kafka_in *in = &call->in;
     int64_t may_change_factor = true;
     int64_t topics = 0;
@@ -180,14 +182,16 @@ static void reassignments_begin(struct kafka_call *call)
     }
     struct hash *seen = hash_new();
     for (struct partition *each = list->first; each != NULL && !in->is_bad; each = each->next) {
-        if (each->error == 0 && hash_put(seen, each->stream, each) != NULL) {
+        if (refusal != KAFKA_OK) {
+            refuse(each, refusal, "no role, rule or ACL allows it");
+        } else if (each->error == 0 && hash_put(seen, each->stream, each) != NULL) {
             refuse(each, KAFKA_INVALID_REQUEST, "the partition is named twice");
         } else if (each->error == 0) {
             reassign(call, each);
         }
     }
     hash_destroy(&seen);
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I8, may_change_factor, .since = 1), PUT(I16, 0),
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I8, may_change_factor, .since = 1), PUT(I16, refusal),
                 PUT(NULLABLE, 0));
     kafka_then(call, outcomes_reply);
 }
@@ -206,14 +210,15 @@ static void move_write(struct kafka_out *out, const struct partition *partition)
 
 static void moves_reply(struct kafka_call *call)
 {
-    struct partitions asked = {0};
+    enum kafka_error refusal = kafka_check_cluster(call, NEED_SEE);
+    struct partitions asked = {.sees_all = kafka_may(call, NEED_LIST_ALL, span_of("#"))};
     struct partitions moving = {0};
     KAFKA_READ(&call->in, SKIP(I32));
     if (!partitions_read(call, &asked, NULL)) {
         partitions_add_all(call, &asked);
     }
     for (const struct partition *each = asked.first; each != NULL; each = each->next) {
-        if (each->error == 0 && kafka_is_moving(stream_of(call, each))) {
+        if (refusal == KAFKA_OK && each->error == 0 && kafka_is_moving(stream_of(call, each))) {
             struct kafka_out nodes = {.is_flexible = true};
             kafka_move_write(&nodes, stream_of(call, each));
             partitions_add(call, &moving, each->topic, each->index)->note =
@@ -221,8 +226,7 @@ static void moves_reply(struct kafka_call *call)
             buf_release(&nodes.bytes);
         }
     }
-    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, kafka_check_cluster(call, NEED_SEE)),
-                PUT(NULLABLE, 0));
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, refusal), PUT(NULLABLE, 0));
     partitions_write(&call->out, &moving, move_write);
     kafka_reply(call);
 }
@@ -237,7 +241,8 @@ void admin_list_reassignments(struct kafka_call *call)
 void admin_elect_leaders(struct kafka_call *call)
 {
     struct partitions *outcomes = call->state = KAFKA_NEW(call, 1, struct partitions);
-    struct partitions asked = {0};
+    struct partitions asked = {.sees_all = kafka_may(call, NEED_ALTER_ALL, span_of("#"))};
+    int refusal = kafka_check_cluster(call, NEED_ELECT);
     int64_t is_unclean = 0;
     KAFKA_READ(&call->in, GET(I8, &is_unclean, .since = 1));
     bool is_for_all = !partitions_read(call, &asked, NULL);
@@ -247,7 +252,7 @@ void admin_elect_leaders(struct kafka_call *call)
     int lacking =
         is_unclean ? KAFKA_ELIGIBLE_LEADERS_NOT_AVAILABLE : KAFKA_PREFERRED_LEADER_NOT_AVAILABLE;
     for (const struct partition *each = asked.first; each != NULL; each = each->next) {
-        int error = each->error;
+        int error = refusal != 0 ? refusal : each->error;
         if (error == 0) {
             error = kafka_misses_leader(call, stream_of(call, each)) ? lacking
                                                                      : KAFKA_ELECTION_NOT_NEEDED;
@@ -256,7 +261,6 @@ void admin_elect_leaders(struct kafka_call *call)
             partitions_add(call, outcomes, each->topic, each->index)->error = error;
         }
     }
-    KAFKA_WRITE(&call->out, PUT(I32, 0),
-                PUT(I16, kafka_check_cluster(call, NEED_ELECT), .since = 1));
+    KAFKA_WRITE(&call->out, PUT(I32, 0), PUT(I16, refusal, .since = 1));
     outcomes_reply(call);
 }

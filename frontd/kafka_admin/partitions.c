@@ -12,7 +12,8 @@ struct partition *partitions_add(struct kafka_call *call, struct partitions *sel
     const struct catalog_stream *stream = NULL;
     struct partition *partition = KAFKA_NEW(call, 1, struct partition);
     *partition = (struct partition){.topic = topic, .index = index, .number = -1};
-    partition->error = kafka_find_partition(call, topic, index, &stream);
+    partition->error = self->sees_all ? kafka_find_any_partition(call, topic, index, &stream)
+                                      : kafka_find_partition(call, topic, index, &stream);
     if (partition->error == 0) {
         partition->stream = kafka_keep(call, stream->name);
         partition->id = stream->id;

@@ -53,6 +53,7 @@ struct partition {
 struct partitions {
     struct partition *first;
     struct partition *last;
+    bool sees_all; /* an ACL for the cluster stands in for the rights to the topics */
 };
 typedef void partition_read_fn(struct kafka_in *in, struct partition *partition);
 typedef void partition_write_fn(struct kafka_out *out, const struct partition *partition);

@@ -11,11 +11,12 @@ from kafka_scram_test import begin, finish, last_message
 from kafka_versions_test import ask
 from kafka_wire_test import Client, batch
 
-ANY, TOPIC, GROUP, CLUSTER = range(1, 5)
+ANY, TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID = range(1, 6)
 MATCH, LITERAL, PREFIXED = range(2, 5)
 ALL, READ, WRITE, CREATE, DELETE, ALTER = range(2, 8)
+ALTER_CONFIGS = 11
 DENY, ALLOW = 2, 3
-NOT_TOPIC, NOT_GROUP, NOT_CLUSTER, INVALID, POLICY = 29, 30, 31, 42, 44
+NOT_TOPIC, NOT_GROUP, NOT_CLUSTER, NOT_ID, INVALID, POLICY = 29, 30, 31, 53, 42, 44
 BAD_MECHANISM, NOT_FOUND, TWICE, UNACCEPTABLE = 33, 91, 92, 93
 Acl = tuple[int, str | None, int, str | None, str | None, int, int]
 EVERYTHING: Acl = (ANY, None, ANY, None, None, ANY, ANY)
@@ -143,6 +144,41 @@ def test_acls_apply_to_an_open_connection(node: Node) -> None:
         assert client.commit(group, "red-a", 1).error() == 0
     delete(root, EVERYTHING)
     assert client.produce("red-a", batch(b"x"))[0] == NOT_TOPIC
+
+
+def test_no_operation_stands_in_for_another(node: Node) -> None:
+    root = root_of(node, "operations")
+    password(root, "olga")
+    client = log_in(node, "olga")
+    for operation in ALL, READ, WRITE, CREATE, DELETE, ALTER, ALTER_CONFIGS:
+        name = f"t{operation}"
+        create(root, acl("olga", operation, name))
+        new = admin.CreateTopicsRequest[0]([(name, 2, 1, [], [])], 60000)
+        more = admin.CreatePartitionsRequest[0]([(name, (3, None))], 60000, False)
+        less = admin.AlterConfigsRequest[0]([(TOPIC, name, [("retention.ms", "90000")])], False)
+        gone = admin.DeleteTopicsRequest[0]([name], 60000)
+        errors = {CREATE: client.send(new).receive().topic_errors[0][1]}
+        root.send(new).receive()
+        errors[WRITE] = client.produce(name, batch(b"x"))[0]
+        errors[READ] = client.ask_records(0, **{name: 0}).records()[0][0]
+        errors[ALTER] = client.send(more).receive().topic_errors[0][1]
+        errors[ALTER_CONFIGS] = client.send(less).receive().resources[0][0]
+        errors[DELETE] = client.send(gone).receive().topic_error_codes[0][1]
+        assert errors == {each: 0 if operation in (each, ALL) else NOT_TOPIC for each in errors}
+    assert ask(client, 45, 0, bytes(4) + b"\1")[5] == NOT_CLUSTER  # AlterPartitionReassignments
+
+
+def test_a_transactional_id_needs_an_acl_which_reserves_it(node: Node) -> None:
+    def begin_with(client: Client, name: bytes) -> int:
+        return ask(client, 22, 2, short(name) + struct.pack(">i", 60000))[5]
+
+    root = root_of(node, "ids")
+    other = Client(node).log_in(node.adminctl("-N", "ids", "user", "add", "ivo", "--role=write"))
+    password(root, "ida")
+    create(root, acl("ida", WRITE, "*"), acl("ida", WRITE, "red-", TRANSACTIONAL_ID))
+    owner = log_in(node, "ida")
+    assert begin_with(owner, b"blue") == begin_with(other, b"red-1") == NOT_ID
+    wait_for(lambda: begin_with(owner, b"red-1") == begin_with(other, b"blue") == 0)
 
 
 def test_a_principal_reaches_the_user_to_which_it_is_bound(node: Node) -> None:
