@@ -11,7 +11,6 @@
 #include "frontd/kafka_admin/group_settings.h"
 #include "frontd/kafka_admin/share.h"
 #include "frontd/session/pushes.h"
-#include "frontd/session/auth.h"
 
 /* --- coordinators and rights --- */
 
@@ -549,14 +548,14 @@ static void deletions_apply(struct kafka_call *call)
     kafka_then(call, deletions_store);
 }
 
-static bool is_in_unseen_stream(const struct kafka_call *call, struct span native)
+static bool is_in_others_stream(const struct kafka_call *call, struct span native)
 {
     const struct catalog_group **all =
         catalog_find_groups(call->frontd->catalog, call->session->namespace_, native);
     bool is_in = false;
     for (size_t i = 0; all[i] != NULL && !is_in; i++) {
         is_in = !span_is(all[i]->stream, KAFKA_GROUP_SETTINGS) &&
-                !auth_sees(call->session, all[i]->stream);
+                !kafka_allows_in(call, NEED_DELETE, all[i]->stream, native);
     }
     mem_free(all);
     return is_in;
@@ -570,7 +569,7 @@ static bool may_delete(const struct kafka_call *call, const struct known_group *
             return false;
         }
     }
-    return group->positions.first != NULL || !is_in_unseen_stream(call, group->name);
+    return group->positions.first != NULL || !is_in_others_stream(call, group->name);
 }
 
 void admin_delete_groups(struct kafka_call *call)
