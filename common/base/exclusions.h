@@ -12,8 +12,8 @@ enum { EXCLUSIONS_SIZE_MAX = UINT16_MAX };
 void exclusions_add(struct buf *self, struct span text, bool is_prefix);
 /* Check bytes from another process. */
 bool exclusions_are_sound(struct span self);
-/* Are all messages with this topic excluded? An inbox, and a topic of 16 words, may stand for longer
- * subjects. So a matcher covers these only if it ends with `#`. */
+/* Are all messages with this topic excluded? An inbox, and a topic of 16 words, may stand for
+ * longer subjects. So a matcher covers these only if it ends with `#`. */
 bool exclusions_cover(struct span self, struct span topic);
 
 #endif

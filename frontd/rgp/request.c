@@ -134,7 +134,7 @@ static int request_route(struct asked *asked, struct exchange *exchange, struct 
     const struct route *route = NULL;
     int result = es_message_read(raw, &limits, &message);
     INVARIANT(result == 0); /* request_check has checked the message */
-    if (inlet_memo(frontd)->is_kept && !auth_allows_topic(session, ACCESS_PUB, message.topic)) {
+    if (!auth_allows_topic(session, ACCESS_PUB, message.topic)) {
         *ret_problem = AUTH_RIGHT_LOST; /* while the request waited */
         return ERR_DENIED;
     }

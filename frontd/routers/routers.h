@@ -27,7 +27,7 @@ struct registration {
      * registration */
     struct span matchers;
     struct span group;
-    const struct buf *exclusions; /* see RouteSubscription; NULL: none */
+    struct buf *exclusions; /* see RouteSubscription; NULL: none */
     bool sticky_by_key;
     bool was_renewed;  /* routerds may know it under an earlier serial */
     bool is_confirmed; /* all routerds and frontds know the registration */

@@ -10,8 +10,8 @@
 #include "frontd/session/session.h"
 
 struct sieve {
+    struct buf exclusions; /* empty without a group; must be first, for subscription_sieve */
     struct buf queue;      /* as a NATS client has named the group */
-    struct buf exclusions; /* see common/base/exclusions.h; empty without a group */
     bool judges_topics;
     bool judges_subjects;
     bool has_group;

@@ -349,13 +349,14 @@ static bool is_unwanted_echo(const struct subscription *self, const struct run *
 
 static bool is_checked(const struct subscription *self)
 {
-    return self->is_screened || self->sieve != NULL;
+    return self->is_screened || subscription_sieve(self) != NULL;
 }
 
 bool subscription_may_get(const struct subscription *self, struct span messages)
 {
+    const struct sieve *sieve = subscription_sieve(self);
     return (!self->is_screened || screen_allows(self->session, messages_topic(messages))) &&
-           (self->sieve == NULL || sieve_passes(self->sieve, self->session, messages));
+           (sieve == NULL || sieve_passes(sieve, self->session, messages));
 }
 
 struct run subscription_sort_out(const struct subscription *self, const struct run *run,

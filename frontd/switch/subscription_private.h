@@ -9,6 +9,7 @@
 #include "frontd/conn/conn.h"
 #include "frontd/session/session.h"
 #include "frontd/switch/health.h"
+#include "frontd/switch/sieve.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/switch/subscription_queue.h"
 
@@ -57,7 +58,6 @@ struct subscription {
     struct subscription_credit *credit;   /* NULL: unlimited */
     struct subscription_pending *pending; /* NULL in state OPEN */
     struct member *member;                /* NULL: its load is not tracked */
-    struct sieve *sieve;                  /* NULL: no rule denies any of its topics */
     uint32_t number;
     uint32_t messages_max;
     uint32_t bytes_max;
@@ -67,6 +67,12 @@ struct subscription {
     bool is_screened;
     char texts[]; /* the texts of the matchers and the group */
 };
+
+/* NULL: no rule denies any of its topics. To save a pointer, it is found by its exclusions. */
+static inline struct sieve *subscription_sieve(const struct subscription *self)
+{
+    return (struct sieve *) self->registration.exclusions;
+}
 
 struct subscription_slot {
     struct subscription *subscription; /* NULL: free */

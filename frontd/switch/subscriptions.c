@@ -347,10 +347,10 @@ static uint64_t pending_end(struct subscription *self)
 static void subscription_use_sieve(struct subscription *self, struct sieve *sieve)
 {
     struct subscriptions *table = self->session->frontd->subscriptions;
-    table->sieve_count -= self->sieve != NULL;
+    struct sieve *before = subscription_sieve(self);
+    table->sieve_count -= before != NULL;
     table->sieve_count += sieve != NULL;
-    sieve_destroy(&self->sieve);
-    self->sieve = sieve;
+    sieve_destroy(&before);
     self->registration.exclusions = sieve != NULL ? &sieve->exclusions : NULL;
 }
 
@@ -516,7 +516,7 @@ static void subscription_renew_sieve(struct subscription *self)
     struct registration *registration = &self->registration;
     struct sieve *sieve =
         sieve_new(self->session, self->number, registration->matchers, registration->group);
-    if (!span_equal(exclusions_of(sieve), exclusions_of(self->sieve))) {
+    if (!span_equal(exclusions_of(sieve), exclusions_of(subscription_sieve(self)))) {
         routers_renew(self->session->frontd->routers, registration);
     }
     subscription_use_sieve(self, sieve);
@@ -530,7 +530,8 @@ void subscriptions_check_rights(struct session *session)
     list_init(&denied);
     LIST_EACH (struct subscription, self, &session->subscriptions, of_session) {
         subscription_renew_sieve(self);
-        if (!subscription_is_allowed(self) || sieve_problem(self->sieve, session->frontd) != NULL) {
+        if (!subscription_is_allowed(self) ||
+            sieve_problem(subscription_sieve(self), session->frontd) != NULL) {
             self->state = SUBSCRIPTION_GONE;
             list_move_back(&denied, &self->of_session);
         }
