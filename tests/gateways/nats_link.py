@@ -62,11 +62,11 @@ class Link:
         return self.request(f"$JS.API.{words}", body)
 
     def add_stream(self, name: str, *subjects: str, **config: object) -> str:
-        return self.api(f"STREAM.CREATE.{name}", {"name": name, "subjects": subjects, **config})
+        return self.api(f"STREAM.CREATE.{name}", dict(config, name=name, subjects=subjects))
 
     def add_consumer(self, names: str, **config: object) -> str:
         """`names` is STREAM[.CONSUMER[.FILTER]]."""
-        body = {"stream_name": names.split(".")[0], "config": {"ack_policy": "explicit", **config}}
+        body = {"stream_name": names.split(".")[0], "config": dict(config, ack_policy="explicit")}
         return self.api(f"CONSUMER.CREATE.{names}", body)
 
 

@@ -29,8 +29,8 @@ def on_both(*rules: str) -> Callable[[Story], Callable[[Node], None]]:
     permissions: dict[str, dict[str, list[str]]] = {"pub": {}, "sub": {}}
     for effect, verb, subject in (rule.split(" ", 2) for rule in rules):
         permissions[verb].setdefault(effect, []).append(subject)
-    answers = {"allow_responses": ANSWERS in rules}
-    limited = {"user": "limited", "password": "p", "permissions": {**permissions, **answers}}
+    answers: dict[str, object] = {"allow_responses": ANSWERS in rules}
+    limited = {"user": "limited", "password": "p", "permissions": answers | permissions}
     config = {"authorization": {"users": [{"user": "free", "password": "p"}, limited]}}
 
     def run_both(story: Story, node: Node) -> None:
@@ -155,12 +155,12 @@ def test_dead_letters_need_no_permission(free: Link, worker: Link) -> None:
 def test_a_rollup_of_all_spares_the_keys_of_others(node: Node) -> None:
     free, user = links(node, "roller", INBOXES)
     add_bucket(free, "r")
-    for is_allowed, *rules in (
-        (False, "allow pub $KV.r.red"),
-        (False, "allow pub $KV.r.*"),
-        (False, "allow pub $KV.r.>", "deny pub $KV.r.blue.>"),
-        (True, "allow pub $KV.r.>"),
-        (True, "allow pub $KV.r.red", "allow pub $JS.API.STREAM.PURGE.KV_r"),
+    for is_allowed, rules in (
+        (False, ["allow pub $KV.r.red"]),
+        (False, ["allow pub $KV.r.*"]),
+        (False, ["allow pub $KV.r.>", "deny pub $KV.r.blue.>"]),
+        (True, ["allow pub $KV.r.>"]),
+        (True, ["allow pub $KV.r.red", "allow pub $JS.API.STREAM.PURGE.KV_r"]),
     ):
         node.adminctl("user", "set", "roller", *options_of(INBOXES, *rules))
         assert is_success(user.request("$KV.r.red", "", "Nats-Rollup: all")) == is_allowed, rules
