@@ -140,8 +140,7 @@ int draft_bind(struct draft *self, const Railgun__UserBinding *given)
     if (result != 0) {
         return result;
     }
-    if (principal_is_taken(self->users, &self->user, span_of(given->name)) ||
-        principal_is_taken(self->users, &self->user, span_of(binding->name))) {
+    if (principal_is_taken(self->users, &self->user, span_of(binding->name))) {
         return draft_refuse(self, ERR_DIFFERS,
                             "another user has the Kafka ACLs of this name: find it with `adminctl "
                             "user acls`, and bind the name to that user");

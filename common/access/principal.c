@@ -46,7 +46,7 @@ static struct span principal_in(const Railgun__Access *request)
     struct span name = span_of("");
     if (request->op == RAILGUN__ACCESS__OP__ADD_ACLS && request->n_acls != 0) {
         name = span_or_empty(request->acls[0]->principal);
-    } else if (request->binding != NULL) {
+    } else if (request->op == RAILGUN__ACCESS__OP__SET_SCRAM && request->binding != NULL) {
         (void) binding_kind_of(span_or_empty(request->binding->name), &name); /* checked later */
     }
     return name;

@@ -3,6 +3,7 @@
 #include "common/access/users.h"
 
 #include "common/access/binding.h"
+#include "common/access/cert_name.h"
 #include "common/access/reserved.h"
 #include "common/access/roles.h"
 #include "common/access/token.h"
@@ -18,6 +19,11 @@
 struct bound {
     const Railgun__User *user;
     const Railgun__UserBinding *binding;
+};
+
+struct held {
+    const Railgun__User *user;
+    uint8_t key[];
 };
 
 /* A user or a quota. */
@@ -44,7 +50,7 @@ struct users {
     struct entries quotas;
     struct hash *by_token;     /* the users, by the names of their tokens */
     struct hash *by_binding;   /* struct bound */
-    struct hash *by_principal; /* Railgun__User */
+    struct hash *by_principal; /* struct held */
     size_t size;
     uint32_t checksum; /* the sum of those of all entries */
     uint64_t quota_serial;
@@ -161,7 +167,7 @@ void users_destroy(struct users **self)
     entries_release(&(*self)->quotas);
     hash_destroy(&(*self)->by_token);
     hash_destroy(&(*self)->by_binding);
-    hash_destroy(&(*self)->by_principal);
+    hash_destroy_all(&(*self)->by_principal);
     reserved_destroy(&(*self)->reserved);
     buf_release((*self)->bytes);
     mem_free((*self)->bytes);
@@ -195,14 +201,29 @@ static void bindings_leave(struct users *self, const struct entry *entry)
     }
 }
 
+/* All spellings of a certificate's subject are one principal. */
+static struct span principal_key(struct span principal, struct buf *room)
+{
+    return cert_name_normalize(principal, room) ? buf_span(room) : principal;
+}
+
 static void principals_note(struct users *self, const struct entry *entry, bool enters)
 {
+    const char *last = "";
     for (size_t i = 0; entry->user != NULL && i < entry->user->n_acls; i++) {
-        struct span name = span_or_empty(entry->user->acls[i]->principal);
-        if (name.size != 0 && enters) {
-            (void) hash_put(self->by_principal, name, entry->user); /* many ACLs may name it */
-        } else if (name.size != 0) {
-            (void) hash_remove(self->by_principal, name); /* the same */
+        const char *principal = entry->user->acls[i]->principal;
+        if (principal == NULL || strcmp(principal, last) == 0) {
+            continue;
+        }
+        last = principal;
+        LOCAL_BUF(room);
+        struct span key = principal_key(span_of(principal), &room);
+        mem_free(hash_remove(self->by_principal, key));
+        if (enters) {
+            struct held *held = mem_new(sizeof(*held) + key.size);
+            held->user = entry->user;
+            span_copy(held->key, key);
+            (void) hash_put(self->by_principal, span_make(held->key, key.size), held); /* new */
         }
     }
 }
@@ -434,7 +455,9 @@ const struct reserved *users_reserved(const struct users *self)
 
 const Railgun__User *users_find_principal(const struct users *self, struct span principal)
 {
-    return hash_get(self->by_principal, principal);
+    LOCAL_BUF(room);
+    const struct held *held = hash_get(self->by_principal, principal_key(principal, &room));
+    return held != NULL ? held->user : NULL;
 }
 
 uint32_t user_verbs(const Railgun__User *user)

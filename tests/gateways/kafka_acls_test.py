@@ -3,6 +3,7 @@
 import hashlib
 import itertools
 import struct
+import subprocess
 from typing import Any
 
 from gateway_node import Node, main, wait_for
@@ -189,6 +190,9 @@ def test_a_principal_reaches_the_user_to_which_it_is_bound(node: Node) -> None:
     assert create(root, acl(subject, WRITE, "pay", TOPIC, DENY)) == [0]
     node.adminctl("user", "set", "shop", "--role", "write,read")
     assert shop.produce("pay", batch(b"x"))[0] == NOT_TOPIC
+    assert create(root, acl("CN=x,1.2.840.113549.1.9.1=#1603614062", READ, "pay")) == [0]
+    late = node.command("user", "bind", "shop", "cert:CN=x, emailAddress=a@b")
+    assert b"has the Kafka ACLs" in subprocess.run(late, capture_output=True, check=False).stderr
 
 
 def test_each_mechanism_has_its_own_password(node: Node) -> None:
