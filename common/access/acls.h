@@ -42,7 +42,7 @@ enum acl_operation {
 };
 
 /* The verb of a wish (rules.h) for one of Kafka's requests. Roles and rules judge it by `verb`, and
- * ACLs by the operation. For ACCESS_FREE, any role is enough, or any rule that allows the stream. */
+ * ACLs by the operation. For ACCESS_FREE, any role or any rule for the stream is enough. */
 enum { ACL_VERB_SHIFT = 8, ACL_VERB_MASK = 0xf << ACL_VERB_SHIFT };
 static inline enum access_verb acl_verb(uint32_t verb, enum acl_operation operation)
 {
