@@ -41,6 +41,7 @@ struct rules {
         uint32_t allowed; /* by any rule */
         uint32_t denied;
     } kinds[RULE_KIND_COUNT];
+    struct group_index *groups;
     struct reserved *reserved; /* by this user */
     struct acls *acls;
 };

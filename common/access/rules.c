@@ -3,6 +3,7 @@
 #include "common/access/rules.h"
 
 #include "common/access/acls.h"
+#include "common/access/group_index.h"
 #include "common/access/reserved.h"
 #include "common/access/rule.h"
 #include "common/access/rule_names.h"
@@ -49,6 +50,7 @@ static struct rules *rules_make(char *const *texts, size_t count, const Railgun_
         rules_add(self, text);
         at += text.size + 1;
     }
+    self->groups = group_index_new(self->items, self->count);
     reserved_add(&self->reserved, user);
     self->acls = acls_new(user);
     return self;
@@ -95,6 +97,7 @@ static void rules_unref(struct rules *self)
         pattern_index_destroy(&self->kinds[i].others);
     }
     acls_destroy(&self->acls);
+    group_index_destroy(&self->groups);
     reserved_destroy(&self->reserved);
     buf_release(&self->source);
     mem_free(self->items);
@@ -293,9 +296,22 @@ static struct span topics_of(struct span matcher)
     return kafka_partition_of(matcher, &topics) != 0 ? topics : span_of("");
 }
 
+static void search_in_all_streams(void *ud, const struct rule *rule, bool covers_all_streams)
+{
+    if (covers_all_streams || rule->is_deny) {
+        search_note(ud, rule, covers_all_streams);
+    }
+}
+
 static void search_stream(struct search *self, struct span spec)
 {
     struct span stream = self->wish->name;
+    if (span_is(stream, "#") && self->group.stored.size != 0 &&
+        !topic_has_wildcard(self->group.stored)) {
+        self->allows_see = self->denies_see = SEES_ALL;
+        group_index_find(self->rules->groups, &self->group, search_in_all_streams, self);
+        return;
+    }
     if (topic_has_wildcard(stream)) {
         const struct pattern topics = {topics_of(stream), PATTERN_MATCHER, false};
         search_pattern(self, &(struct pattern){stream, PATTERN_MATCHER, false}, SEES_ALL);
@@ -554,20 +570,23 @@ uint32_t rules_stream_verbs(const struct rules *self)
     return kind_of(self, RULES_STREAM)->allowed;
 }
 
+static void search_in_any_stream(void *ud, const struct rule *rule, bool covers_all_streams)
+{
+    struct search *self = ud;
+    (void) covers_all_streams;
+    if (!rule->is_deny && (!rule->has_group || group_fits(self, rule))) {
+        self->allowed |= rule->verbs;
+    }
+}
+
 uint32_t rules_group_verbs(const struct rules *self, struct span group)
 {
     LOCAL_BUF(room);
-    const struct search search = {.rules = base_of(self), .group = group_names_of(group, &room)};
-    uint32_t most = topic_check_matcher(group) == NULL ? rules_stream_verbs(self) : 0;
-    uint32_t verbs = 0;
-    for (size_t i = 0; verbs != most && i < search.rules->count; i++) {
-        const struct rule *rule = &search.rules->items[i];
-        if (rule->kind == RULES_STREAM && !rule->is_deny && (rule->verbs & ~verbs) != 0 &&
-            (!rule->has_group || group_fits(&search, rule))) {
-            verbs |= rule->verbs;
-        }
+    struct search search = {.rules = base_of(self), .group = group_names_of(group, &room)};
+    if (topic_check_matcher(group) == NULL && rules_stream_verbs(self) != 0) {
+        group_index_find(search.rules->groups, &search.group, search_in_any_stream, &search);
     }
-    return verbs;
+    return search.allowed;
 }
 
 uint32_t rules_open_txn_verbs(const struct rules *self, uint32_t verbs)

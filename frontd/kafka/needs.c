@@ -160,7 +160,9 @@ bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span 
             return true;
         }
     }
-    return given != 0 && may_in_a_stream(call, need, group);
+    const struct rules_wish by_acl =
+        with_operation(need, wish_of(need, ONLY_ACLS, span_of("#"), group));
+    return (given != 0 || auth_may(call->session, &by_acl)) && may_in_a_stream(call, need, group);
 }
 
 bool kafka_allows_group(struct kafka_call *call, enum kafka_need need, struct span group)

@@ -9,6 +9,7 @@ from kafka_share_client import ACCEPT, Worker
 from kafka_test import token_of
 from kafka_txn_test import Producer, read
 from kafka_wire_test import Client, batch, generations
+from rights_kafka import ask
 
 
 def allow(*rules: str) -> list[str]:
@@ -48,6 +49,16 @@ def test_members_may_join_before_their_topic_exists(node: Node) -> None:
     client = user(node, "eager", "consume stream:later@eager-*")
     assert client.join("eager-1") and Member(client, "eager-2", "a").beat(topics=["later"]) == 0
     assert Worker(client, "eager-3").beat("later") == 0
+
+
+def test_a_deny_for_another_stream_leaves_the_groups_of_acls(node: Node) -> None:
+    create(node, granted=1)
+    root = Client(node).log_in(node.adminctl("user", "add", "chief", "--role=root"))
+    client = Client(node).log_in(node.adminctl("user", "add", "mixed", "--rule=deny sub stream:x"))
+    reading = [(kind, "granted", b"\3", "User:mixed", "*", b"\3\3") for kind in (b"\2", b"\3")]
+    ask(root, 30, 2, reading)
+    errors = [Member(client, name, "a").beat(topics=["granted"]) for name in ("granted", "g")]
+    assert errors == [0, 30]
 
 
 def test_what_is_open_follows_changed_rights(node: Node) -> None:
