@@ -130,21 +130,51 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
                              what);
     }
     if ((error == ERR_DIFFERS || error == ERR_QUOTA) && refusal != NULL) {
-        const char *remedy = request->binding != NULL
-                                 ? "`adminctl user bindings` shows what is bound"
-                             : error == ERR_DIFFERS
-                                 ? "change it with `adminctl user set` or `adminctl user token`"
-                                 : "`adminctl user ls` and `adminctl quota ls` show what there is";
+        const char *remedy =
+            request->binding != NULL || request->op == RAILGUN__ACCESS__OP__DELETE_USER
+                ? "`adminctl user bindings` shows what is bound"
+            : error == ERR_DIFFERS
+                ? "change it with `adminctl user set` or `adminctl user token`"
+                : "`adminctl user ls` and `adminctl quota ls` show what there is";
         return ctl_fail_with(error, refusal->detail, remedy, "cannot %s", what);
     }
     return ask_explain(ctl, error, refusal, what);
 }
 
+static bool may_lift_bars(const Railgun__Access *request)
+{
+    return request->op == RAILGUN__ACCESS__OP__DELETE_USER ||
+           (request->op == RAILGUN__ACCESS__OP__BIND &&
+            span_begins_with(span_of(request->binding->name), span_of("nkey:U")));
+}
+
+static void warn_of_lifted_bars(const Railgun__User *before, const Railgun__Access *request)
+{
+    for (size_t i = 0; i < before->n_bindings; i++) {
+        const Railgun__UserBinding *each = before->bindings[i];
+        if (each->barred &&
+            (request->binding == NULL || strcmp(request->binding->name, each->name) == 0)) {
+            ctl_note("warning: %s is no longer barred: its .creds files can log in whenever their "
+                     "account is bound",
+                     each->name);
+        }
+    }
+}
+
 int access_change_and_say(struct ctl *ctl, const Railgun__Access *request, const char *what,
                           const char *done)
 {
+    LOCAL_MESSAGE(Railgun__AccessOk, before);
+    Railgun__Access list = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS),
+                            .user = request->user};
     int result = access_connect_root(ctl, NULL);
+    if (result == 0 && may_lift_bars(request)) {
+        (void) ASK_QUIETLY(ctl, &list, &before, NULL); /* the change says what is wrong */
+    }
     result = result != 0 ? result : access_change(ctl, request, what);
+    if (result == 0 && before != NULL && before->n_users == 1) {
+        warn_of_lifted_bars(before->users[0], request);
+    }
     return result != 0 ? result : report_result(ctl, "user", request->user, done);
 }
 

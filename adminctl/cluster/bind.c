@@ -23,6 +23,12 @@ static const struct option_spec bind_specs[] = {
      "the file has a bcrypt hash from NATS, or SCRAM credentials from Kafka"},
 };
 
+static bool given_forget;
+static const struct option_spec unbind_specs[] = {
+    {"forget", 0, OPTION_FLAG, &given_forget, NULL,
+     "for nkey:KEY, leave no bar, or lift it: the key's .creds files can log in"},
+};
+
 /* Spaces may be part of a password, so only the line ends around it are dropped. */
 static const char *take_password(struct span text, struct password_room *room,
                                  Railgun__UserBinding *binding)
@@ -118,7 +124,8 @@ static int user_unbind(struct ctl *ctl)
     Railgun__UserBinding binding = {MESSAGE(user_binding), .name = borrowed(buf_text(&name))};
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__UNBIND),
                                .user = borrowed(ctl->arguments[0]), .binding = &binding};
-    return access_change_and_say(ctl, &request, ctl->what, "unbound");
+    binding.has_barred = given_forget;
+    return access_change_and_say(ctl, &request, ctl->what, given_forget ? "forgotten" : "unbound");
 }
 
 static void put_bindings(struct output *out, const Railgun__User *user)
@@ -176,10 +183,11 @@ const struct command user_bind_commands[] = {
      OPTIONS(bind_specs),
      .what = "bind an identity to user '$1'",
      .run = user_bind},
-    {.usage = "adminctl user unbind USER KIND:NAME",
+    {.usage = "adminctl user unbind USER KIND:NAME [--forget]",
      .summary = "revoke an outside identity",
      .help = "Revoke an identity. Its connections end at once, on all nodes. If the user has the "
              "key of a NATS account, unbinding the key of a .creds file bars that file.",
+     OPTIONS(unbind_specs),
      .what = "unbind an identity of user '$1'",
      .run = user_unbind},
     {.usage = "adminctl user bindings [USER]",

@@ -28,6 +28,7 @@ int draft_name_user(struct draft *self, char *name, char *namespace_);
 /* In draft_bindings.c. Each returns 0 or the result of draft_refuse. `given` may be NULL. */
 int draft_bind(struct draft *self, const Railgun__UserBinding *given);
 int draft_unbind(struct draft *self, const Railgun__UserBinding *given);
+int draft_delete_user(struct draft *self);
 int draft_set_scram(struct draft *self, const Railgun__UserBinding *given);
 /* Give a new user the bindings that were saved. */
 int draft_restore_bindings(struct draft *self, const Railgun__Access *request);

@@ -97,20 +97,27 @@ static int binding_fill(struct draft *self, const Railgun__UserBinding *given,
 
 /* --- the list --- */
 
+static size_t count_barred(const Railgun__User *user)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < user->n_bindings; i++) {
+        count += user->bindings[i]->barred != 0;
+    }
+    return count;
+}
+
 /* Barred keys have their own limit, so that a user with many identities can still revoke them. */
 static int check_counts(struct draft *self)
 {
-    size_t barred = 0;
-    for (size_t i = 0; i < self->user.n_bindings; i++) {
-        barred += self->user.bindings[i]->barred != 0;
-    }
+    size_t barred = count_barred(&self->user);
     if (self->user.n_bindings - barred > USER_BINDINGS_MAX) {
         return draft_refuse(self, ERR_QUOTA, "a user can have 1,000 identities: unbind one first");
     }
     return barred <= USER_BARRED_MAX
                ? 0
                : draft_refuse(self, ERR_QUOTA,
-                              "a user can have 3,000 barred keys: unbind the account's key");
+                              "a user can have 3,000 barred keys: lift the bars of expired "
+                              "files with `adminctl user unbind --forget`");
 }
 
 /* Each binding may be NULL. */
@@ -169,13 +176,29 @@ int draft_unbind(struct draft *self, const Railgun__UserBinding *given)
     if (result != 0) {
         return result;
     }
+    bool forgets = given->has_barred && !given->barred;
+    if (!forgets && before != NULL && before->barred) {
+        return 0;
+    }
     /* Even a key that was bound by itself: it may also have a file that the account has signed. */
-    if (nkey_kind_of(binding) == 'U' && has_account(&self->user)) {
+    if (!forgets && nkey_kind_of(binding) == 'U' && has_account(&self->user)) {
         binding->has_barred = binding->barred = true;
-        return before != NULL && before->barred ? 0 : replace(self, before, binding);
+        return replace(self, before, binding);
     }
     return before != NULL ? replace(self, before, NULL)
                           : draft_refuse(self, ERR_NOT_FOUND, "the user has no such identity");
+}
+
+/* The files of an account stop working with its user. Other bars may be all that keeps files out. */
+int draft_delete_user(struct draft *self)
+{
+    if (count_barred(&self->user) != 0 && !has_account(&self->user)) {
+        return draft_refuse(self, ERR_DIFFERS,
+                            "the user bars .creds files, which could log in again: lift each bar "
+                            "with `adminctl user unbind --forget`");
+    }
+    self->is_deleted = true;
+    return 0;
 }
 
 int draft_set_scram(struct draft *self, const Railgun__UserBinding *given)
@@ -198,6 +221,9 @@ int draft_set_scram(struct draft *self, const Railgun__UserBinding *given)
             return draft_refuse(self, ERR_NOT_FOUND, "there is no password for this mechanism");
         }
         *place = is_removed ? NULL : scram;
+    }
+    if (before != NULL && password_is_pair(before) && given->n_scram == 1) {
+        by_hash[given->scram[0]->bits != 512] = NULL; /* or the old password would still work */
     }
     Railgun__UserBinding merged = {MESSAGE(user_binding), .scram = &by_hash[by_hash[0] == NULL]};
     merged.n_scram = (size_t) (by_hash[0] != NULL) + (by_hash[1] != NULL);

@@ -4,11 +4,12 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 
+#include "common/access/base64.h"
+
 enum {
     KEY_SIZE = 32,
     DECODED_SIZE = 1 + KEY_SIZE + 2,
     SIGNATURE_SIZE = 64,
-    SIGNATURE_TEXT_SIZE = 86, /* without its padding of two */
 };
 
 /* CRC-16/XMODEM, which finds typing errors. */
@@ -53,25 +54,11 @@ char nkey_kind(struct span key)
     return (char) (decode(key, bytes) ? key.data[0] : 0);
 }
 
-static bool decode_signature(struct span text, uint8_t ret_bytes[SIGNATURE_SIZE + 2])
-{
-    uint8_t padded[SIGNATURE_TEXT_SIZE + 2];
-    if (text.size < SIGNATURE_TEXT_SIZE ||
-        !span_begins_with(span_of("=="), span_after(text, SIGNATURE_TEXT_SIZE))) {
-        return false;
-    }
-    memset(padded, '=', sizeof(padded));
-    for (size_t i = 0; i < SIGNATURE_TEXT_SIZE; i++) {
-        padded[i] = text.data[i] == '-' ? '+' : text.data[i] == '_' ? '/' : text.data[i];
-    }
-    return EVP_DecodeBlock(ret_bytes, padded, sizeof(padded)) >= SIGNATURE_SIZE;
-}
-
 bool nkey_has_signed(struct span key, struct span message, struct span signature)
 {
     uint8_t bytes[DECODED_SIZE] = {0};
-    uint8_t decoded[SIGNATURE_SIZE + 2];
-    if (!decode(key, bytes) || !decode_signature(signature, decoded)) {
+    LOCAL_BUF(decoded);
+    if (!decode(key, bytes) || base64_decode(signature, &decoded).size != SIGNATURE_SIZE) {
         return false;
     }
     EVP_PKEY *public_key = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, bytes + 1, KEY_SIZE);
@@ -79,7 +66,7 @@ bool nkey_has_signed(struct span key, struct span message, struct span signature
     bool has_signed =
         public_key != NULL && context != NULL &&
         EVP_DigestVerifyInit(context, NULL, NULL, NULL, public_key) == 1 &&
-        EVP_DigestVerify(context, decoded, SIGNATURE_SIZE, message.data, message.size) == 1;
+        EVP_DigestVerify(context, decoded.data, decoded.size, message.data, message.size) == 1;
     EVP_MD_CTX_free(context);
     EVP_PKEY_free(public_key);
     ERR_clear_error(); /* or a TLS connection would take the error for its own */

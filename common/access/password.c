@@ -4,8 +4,8 @@
 #include <crypt.h>
 #include <ctype.h>
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 
+#include "common/access/base64.h"
 #include "common/access/token.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
@@ -132,15 +132,21 @@ const char *password_make(struct span password, struct password_room *room,
     if (token_id(password, &id) == 0) {
         return "a token cannot be bound as a password";
     }
+    uint8_t bytes[SCRAM_SALT_SIZE];
+    entropy_fill(bytes, sizeof(bytes));
+    struct span salt = span_make(bytes, sizeof(bytes));
     for (uint32_t bits = 256; bits <= 512 && problem == NULL; bits *= 2) {
-        uint8_t bytes[SCRAM_SALT_SIZE];
-        entropy_fill(bytes, sizeof(bytes));
-        struct span salt = span_make(bytes, sizeof(bytes));
         struct scram_keys keys = scram_keys_of(bits, password, salt, SCRAM_ITERATIONS);
         problem = add_verifier(span_make(keys.stored, bits / 8), span_make(keys.server, bits / 8),
                                salt, SCRAM_ITERATIONS, room, binding);
     }
     return problem;
+}
+
+bool password_is_pair(const Railgun__UserBinding *binding)
+{
+    return binding->n_scram == 2 && binding->scram[0]->salt.len == SCRAM_SALT_SIZE &&
+           span_equal(bytes_of(binding->scram[0]->salt), bytes_of(binding->scram[1]->salt));
 }
 
 /* --- imports --- */
@@ -193,21 +199,6 @@ static enum part take_key(struct span *rest)
     return PART_COUNT;
 }
 
-/* The bytes of base64 without padding; empty if it is malformed or far too long. */
-static struct span decode(struct span word, struct buf *out)
-{
-    LOCAL_SECRET(padded);
-    if (word.size > (size_t) 2 * SCRAM_SALT_SIZE_MAX || word.size % 4 == 1) {
-        return span_of("");
-    }
-    buf_append(&padded, word);
-    buf_append(&padded, span_make("==", (4 - word.size % 4) % 4));
-    if (EVP_DecodeBlock(buf_reserve(out, padded.size), padded.data, (int) padded.size) > 0) {
-        buf_advance(out, word.size * 3 / 4);
-    }
-    return buf_span(out);
-}
-
 static const char *add_parts(const struct span parts[PART_COUNT], struct password_room *room,
                              Railgun__UserBinding *binding)
 {
@@ -218,11 +209,12 @@ static const char *add_parts(const struct span parts[PART_COUNT], struct passwor
     (void) str_to_u64(parts[ITERATIONS], &number); /* 0 is refused below */
     uint32_t iterations = (uint32_t) min_u64(number, UINT32_MAX);
     if (parts[SALTED].size != 0) {
-        return password_add_salted(decode(parts[SALTED], &first), decode(parts[SALT], &salt),
-                                   iterations, room, binding);
+        return password_add_salted(base64_decode(parts[SALTED], &first),
+                                   base64_decode(parts[SALT], &salt), iterations, room, binding);
     }
-    return add_verifier(decode(parts[STORED_KEY], &first), decode(parts[SERVER_KEY], &second),
-                        decode(parts[SALT], &salt), iterations, room, binding);
+    return add_verifier(base64_decode(parts[STORED_KEY], &first),
+                        base64_decode(parts[SERVER_KEY], &second),
+                        base64_decode(parts[SALT], &salt), iterations, room, binding);
 }
 
 static const char *import_verifiers(struct span text, struct password_room *room,

@@ -21,7 +21,7 @@ struct password_room {
 
 /* These four return NULL, or a reason for people. */
 
-/* Give an empty binding both verifiers of SCRAM, with new salts. Takes some milliseconds. */
+/* Give an empty binding both verifiers of SCRAM, with one new salt. Takes some milliseconds. */
 const char *password_make(struct span password, struct password_room *room,
                           Railgun__UserBinding *binding);
 /* Give it the verifiers in a text: a bcrypt hash, or what Kafka's tools print or take. */
@@ -32,6 +32,9 @@ const char *password_add_salted(struct span salted, struct span salt, uint32_t i
                                 struct password_room *room, Railgun__UserBinding *binding);
 /* Why these verifiers must not be stored. */
 const char *password_problem(const Railgun__UserBinding *binding);
+
+/* Are its verifiers from password_make, and so of one password? Their common salt shows it. */
+bool password_is_pair(const Railgun__UserBinding *binding);
 
 /* The StoredKey or bcrypt hash in the binding that the password fits; empty: none. Takes up to
  * seconds: not for the loop of a daemon. */

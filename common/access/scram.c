@@ -5,6 +5,7 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
+#include "common/access/base64.h"
 #include "common/base/invariant.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
@@ -36,7 +37,7 @@ struct scram {
     struct buf nonce;   /* of both sides; empty before the first message */
     struct buf said;    /* the AuthMessage, which both sides sign */
     struct buf signature;
-    uint8_t proof[EVP_MAX_MD_SIZE + 2]; /* the decoder also writes the padding */
+    struct buf proof;
     bool has_proof;
 };
 
@@ -112,8 +113,7 @@ static struct span take_attribute(struct span *rest, const char *name)
     return span_is(str_take(&value, '='), name) ? value : span_of("");
 }
 
-/* In a name, "=2C" stands for a comma and "=3D" for "=". Any other "=" is an error. */
-static bool read_name(struct span text, struct buf *name)
+bool scram_read_name(struct span text, struct buf *name)
 {
     while (text.size != 0) {
         bool is_comma = span_begins_with(text, span_of("=2C"));
@@ -139,7 +139,7 @@ bool scram_take_first(struct scram *self, struct span message)
     bool is_itself = acts_as.size == 0 || span_is(acts_as, "a=") ||
                      span_equal(take_attribute(&acts_as, "a"), user);
     if (message.size > MESSAGE_SIZE_MAX || !(span_is(flag, "n") || span_is(flag, "y")) ||
-        nonce.size == 0 || !is_itself || !read_name(user, &self->user)) {
+        nonce.size == 0 || !is_itself || !scram_read_name(user, &self->user)) {
         buf_reset(&self->user);
         return false;
     }
@@ -181,10 +181,7 @@ static bool take_last(struct scram *self, struct span message)
     size_t size = (size_t) (comma - message.data);
     buf_append(&self->said, span_make(message.data, size));
     rest = span_make(comma + 1, message.size - size - 1);
-    struct span proof = take_attribute(&rest, "p");
-    return proof.size == (self->mechanism->size + 2) / 3 * 4 &&
-           EVP_DecodeBlock(self->proof, proof.data, (int) proof.size) >=
-               (int) self->mechanism->size;
+    return base64_decode(take_attribute(&rest, "p"), &self->proof).size == self->mechanism->size;
 }
 
 /* --- one login --- */
@@ -204,6 +201,7 @@ void scram_destroy(struct scram **self)
         buf_release(&(*self)->nonce);
         buf_release(&(*self)->said);
         buf_release(&(*self)->signature);
+        buf_erase(&(*self)->proof);
         explicit_bzero(*self, sizeof(**self));
         MEM_FREE(*self);
     }
@@ -231,7 +229,7 @@ bool scram_verify(struct scram *self, struct span stored_key, struct span server
     }
     sign(mechanism, stored_key.data, buf_span(&self->said), key);
     for (size_t i = 0; i < mechanism->size; i++) {
-        key[i] ^= self->proof[i];
+        key[i] ^= self->proof.data[i];
     }
     hash(mechanism, span_make(key, mechanism->size), result);
     explicit_bzero(key, sizeof(key));

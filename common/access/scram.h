@@ -37,6 +37,10 @@ void scram_make_verifiers(struct span user, struct span token,
                           uint8_t ret_verifiers[SCRAM_VERIFIERS_SIZE]);
 void scram_token_salt(uint32_t bits, struct span user, uint8_t ret_salt[SCRAM_SALT_SIZE]);
 
+/* Append a name of SASL (RFC 5801, section 4), in which "=2C" stands for a comma and "=3D" for "=".
+ * Returns false if it is empty, or has any other "=". */
+bool scram_read_name(struct span text, struct buf *name);
+
 /* --- one login: call these in order, and stop after `false` --- */
 
 struct scram;

@@ -249,8 +249,7 @@ static int draft_change(struct draft *draft, const Railgun__Access *change)
     case RAILGUN__ACCESS__OP__UNBIND:
         return draft_unbind(draft, change->binding);
     case RAILGUN__ACCESS__OP__DELETE_USER:
-        draft->is_deleted = true;
-        return 0;
+        return draft_delete_user(draft);
     default:
         return draft_refuse(draft, ERR_BAD_REQUEST, "op: this is no change");
     }

@@ -216,6 +216,10 @@ void kafka_sasl_handshake(struct kafka_call *call)
     struct span name = {0};
     enum kafka_error error = KAFKA_UNSUPPORTED_SASL_MECHANISM;
     KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
+    if (client_of(call)->mechanism == NULL && call->session->who.binding != NULL) {
+        kafka_call_end(call, REPLY_CLOSE); /* so late that its certificate was taken: try again */
+        return;
+    }
     for (size_t i = 0; i < count; i++) {
         error = span_is(name, MECHANISMS[i].name) ? begin_login(call, &MECHANISMS[i]) : error;
     }

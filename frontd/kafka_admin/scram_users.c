@@ -20,7 +20,7 @@ struct mechanisms {
     int64_t count;
 };
 
-/* A password takes SCRAM from the tokens of a user with the same name. */
+/* Tools compare this with what they have set, so tokens count only without such a password. */
 static struct mechanisms mechanisms_of(const struct kafka_call *call, struct span name)
 {
     const struct users *users = catalog_users(call->frontd->catalog);
@@ -35,7 +35,7 @@ static struct mechanisms mechanisms_of(const struct kafka_call *call, struct spa
         const Railgun__UserScram *scram = password->scram[i];
         self.iterations[scram->bits == 512 ? SHA_512 : SHA_256] = scram->iterations;
     }
-    for (size_t i = 0; password == NULL && i < user->n_tokens; i++) {
+    for (size_t i = 0; (password == NULL || password->n_scram == 0) && i < user->n_tokens; i++) {
         if (user->tokens[i]->scram.len != 0) {
             self.iterations[SHA_256] = self.iterations[SHA_512] = SCRAM_ITERATIONS;
         }

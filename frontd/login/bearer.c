@@ -1,6 +1,7 @@
 /* bearer: see the header. Must never log a token, or a claim that the issuer has not signed. */
 #include "frontd/login/bearer.h"
 
+#include "common/access/scram.h"
 #include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
@@ -18,21 +19,6 @@ struct bearer {
 
 /* --- the message --- */
 
-/* "a=NAME", with =2C for a comma and =3D for an equals sign (RFC 5801, section 4). */
-static bool read_name(struct span field, struct buf *out)
-{
-    if (!span_is(str_take(&field, '='), "a") || field.size == 0) {
-        return false;
-    }
-    while (field.size != 0) {
-        bool is_comma = span_begins_with(field, span_of("=2C"));
-        bool is_escape = is_comma || span_begins_with(field, span_of("=3D"));
-        buf_append_byte(out, is_comma ? ',' : field.data[0]);
-        field = span_after(field, is_escape ? 3 : 1);
-    }
-    return true;
-}
-
 /* The form is "n,[a=NAME],^Aauth=Bearer TOKEN^A^A". Further pairs, before or after, are ignored. */
 struct span bearer_read(struct span message, struct buf *acts_as)
 {
@@ -42,7 +28,9 @@ struct span bearer_read(struct span message, struct buf *acts_as)
     struct span value = none;
     size_t count = 0;
     if ((!span_is(channel, "n") && !span_is(channel, "y")) ||
-        (name.size != 0 && !read_name(name, acts_as)) || str_take(&message, '\1').size != 0) {
+        (name.size != 0 &&
+         !(span_is(str_take(&name, '='), "a") && scram_read_name(name, acts_as))) ||
+        str_take(&message, '\1').size != 0) {
         return none;
     }
     while (message.size != 0 && message.data[0] != '\1') {
@@ -89,6 +77,8 @@ static int bearer_check(struct proof *proof, struct session *session, struct pro
     int result = jwt_check(&question, &answer);
     if (result == ERR_NOT_FOUND) {
         result = issuer_miss_key(frontd->issuer, &self->wait);
+    } else if (result == ERR_DIFFERS) {
+        result = issuer_doubt_key(frontd->issuer, &self->wait);
     } else if (result == ERR_AUTH_EXPIRED) {
         result = ERR_OVERLOADED; /* the client will soon have a new one, and must not give up */
     } else if (result == 0) {

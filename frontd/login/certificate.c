@@ -12,6 +12,12 @@
 #include "frontd/catalog/catalog.h"
 #include "frontd/conn/encrypted.h"
 
+struct certificate_proof {
+    struct proof proof;
+    uint64_t verified_ms; /* Kafka's gateway asks twice in one turn of the loop */
+    uint64_t expiry_s;    /* 0: it is not verified */
+};
+
 struct search {
     const struct users *users;
     struct buf *binding; /* the first name that is bound, or else the first of all */
@@ -36,17 +42,19 @@ static void search_name(void *ud, struct span name)
     }
 }
 
-static int certificate_check(struct proof *self, struct session *session, struct proved *proved)
+static int certificate_check(struct proof *proof, struct session *session, struct proved *proved)
 {
+    struct certificate_proof *self = (struct certificate_proof *) proof;
     struct tls *tls = conn_tls(session->conn);
     struct search search = {.users = catalog_users(session->frontd->catalog),
                             .binding = &proved->binding};
-    uint64_t expiry_s = 0;
+    uint64_t now_ms = loop_now_ms(session->frontd->loop);
+    uint64_t expiry_s = self->verified_ms == now_ms ? self->expiry_s : 0;
     const char *why = NULL;
-    (void) self;
-    int result = client_ca_is_shown(tls)
-                     ? client_ca_verify(tls, (time_t) (clock_real_us() / 1000000), &expiry_s, &why)
-                     : ERR_AGAIN;
+    int result = client_ca_is_shown(tls) ? 0 : ERR_AGAIN; /* TLS may have ended meanwhile */
+    if (result == 0 && expiry_s == 0) {
+        result = client_ca_verify(tls, (time_t) (clock_real_us() / 1000000), &expiry_s, &why);
+    }
     if (result == ERR_AGAIN) {
         return ERR_OVERLOADED; /* the fault is this node's, and health reports it */
     }
@@ -59,6 +67,8 @@ static int certificate_check(struct proof *self, struct session *session, struct
     } else if (search.user == NULL) {
         buf_append_text(&proved->why, "no name of the certificate is bound to a user");
     } else {
+        self->verified_ms = now_ms;
+        self->expiry_s = expiry_s;
         proved->expires_us = expiry_s * 1000000;
         return 0;
     }
@@ -72,6 +82,7 @@ static void certificate_destroy(struct proof *self)
 
 struct proof *certificate_proof_new(const struct session *session)
 {
-    const struct proof proof = {.check = certificate_check, .destroy = certificate_destroy};
+    const struct certificate_proof proof = {
+        .proof = {.check = certificate_check, .destroy = certificate_destroy}};
     return client_ca_is_shown(conn_tls(session->conn)) ? mem_copy(&proof, sizeof(proof)) : NULL;
 }

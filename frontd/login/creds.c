@@ -1,27 +1,12 @@
-/* creds: see the header. cjose does not know NATS's kind of signature, so it only decodes. */
+/* creds: see the header. cjose does not know NATS's kind of signature. */
 #include "frontd/login/creds.h"
-
-#include <jansson.h>
 
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 
-#include "frontd/login/base64url.h"
+#include "frontd/login/jwt_part.h"
 
 #define US_PER_SECOND UINT64_C(1000000)
-
-/* Returns NULL if it is malformed. */
-static json_t *decode(struct span part)
-{
-    LOCAL_BUF(json);
-    base64url_decode(part, &json);
-    return json_loadb(buf_text(&json), json.size, JSON_REJECT_DUPLICATES, NULL);
-}
-
-static struct span text_of(const json_t *object, const char *name)
-{
-    return span_or_empty(json_string_value(json_object_get(object, name)));
-}
 
 static bool is_empty(const json_t *value)
 {
@@ -89,7 +74,7 @@ static const char *find_broken(json_t *nats, bool is_version_1, const struct cre
     bool has_subs = json_object_get(nats, "subs") != NULL;
     bool has_payload = json_object_get(nats, "payload") != NULL;
     bool is_scoped = !has_subs && !has_payload && json_object_get(nats, "data") == NULL &&
-                     text_of(nats, "issuer_account").size != 0;
+                     jwt_text(nats, "issuer_account").size != 0;
     if (is_version_1 || is_scoped || (has_subs && has_payload)) {
         return NULL;
     }
@@ -188,9 +173,9 @@ static bool read_claims(const json_t *claims, bool is_version_1, const struct cr
     json_t *nats = json_object_get(claims, "nats");
     uint64_t begins_us = 0;
     char name[64];
-    if (!read_key(text_of(claims, "iss"), 'A', self->issuer) ||
-        !read_key(text_of(claims, "sub"), 'U', self->key) || !json_is_object(nats) ||
-        !span_is(text_of(is_version_1 ? claims : nats, "type"), "user") ||
+    if (!read_key(jwt_text(claims, "iss"), 'A', self->issuer) ||
+        !read_key(jwt_text(claims, "sub"), 'U', self->key) || !json_is_object(nats) ||
+        !span_is(jwt_text(is_version_1 ? claims : nats, "type"), "user") ||
         (!is_version_1 && json_integer_value(json_object_get(nats, "version")) != 2) ||
         !read_time(json_object_get(claims, "exp"), &self->expires_us) ||
         !read_time(json_object_get(claims, "nbf"), &begins_us)) {
@@ -206,9 +191,7 @@ static bool read_claims(const json_t *claims, bool is_version_1, const struct cr
         return false;
     }
     self->is_bearer = json_is_true(json_object_get(nats, "bearer_token"));
-    return (read_responses(json_object_get(nats, "resp"), &self->responses) &&
-            read_rules(nats, self->responses.count != 0, &self->rules)) ||
-           refuse(why, "the file's permissions are malformed");
+    return true;
 }
 
 bool creds_read(struct span jwt, const struct creds_use *use, struct creds *ret_creds,
@@ -217,11 +200,11 @@ bool creds_read(struct span jwt, const struct creds_use *use, struct creds *ret_
     struct span rest = jwt;
     struct span first = str_take(&rest, '.');
     struct span second = str_take(&rest, '.');
-    json_t *header = decode(first);
-    json_t *claims = decode(second);
-    bool is_version_1 = str_is_any_case(text_of(header, "alg"), "ed25519");
-    *ret_creds = (struct creds){.signature = rest};
-    bool is_good = is_version_1 || str_is_any_case(text_of(header, "alg"), "ed25519-nkey")
+    json_t *header = jwt_part_read(first, 0);
+    json_t *claims = jwt_part_read(second, 0);
+    bool is_version_1 = str_is_any_case(jwt_text(header, "alg"), "ed25519");
+    *ret_creds = (struct creds){.claims = second, .signature = rest};
+    bool is_good = is_version_1 || str_is_any_case(jwt_text(header, "alg"), "ed25519-nkey")
                        ? read_claims(claims, is_version_1, use, ret_creds, why)
                        : refuse(why, "the JWT is not signed with an NKey");
     if (is_good) {
@@ -231,4 +214,15 @@ bool creds_read(struct span jwt, const struct creds_use *use, struct creds *ret_
     json_decref(header);
     json_decref(claims);
     return is_good;
+}
+
+bool creds_read_permissions(const struct creds *self, struct rules **ret_rules,
+                            struct creds_responses *ret_responses)
+{
+    json_auto_t *claims = jwt_part_read(self->claims, 0);
+    const json_t *nats = json_object_get(claims, "nats");
+    *ret_rules = NULL;
+    *ret_responses = (struct creds_responses){0};
+    return nats != NULL && read_responses(json_object_get(nats, "resp"), ret_responses) &&
+           read_rules(nats, ret_responses->count != 0, ret_rules);
 }

@@ -25,15 +25,17 @@ struct creds {
     char key[NKEY_SIZE + 1]; /* of the file's user */
     bool is_bearer;          /* it needs no signed nonce */
     uint64_t expires_us;     /* 0: never */
-    struct rules *rules;     /* owned; NULL: it allows all subjects */
-    struct span signed_part; /* these two are parts of the JWT */
+    struct span claims;      /* these three are parts of the JWT */
+    struct span signed_part;
     struct span signature;
-    struct creds_responses responses;
 };
 
-/* Does not check the signature. If it returns false, `why` has the reason, and there are no rules;
- * the keys may be known. */
+/* Does not check the signature. After false, `why` has the reason; the keys may be known. */
 bool creds_read(struct span jwt, const struct creds_use *use, struct creds *ret_creds,
                 struct buf *why);
+/* Takes longer, so check the signature first. The caller owns the rules; NULL: all subjects are
+ * allowed. Returns false if the permissions are malformed or too many. */
+bool creds_read_permissions(const struct creds *self, struct rules **ret_rules,
+                            struct creds_responses *ret_responses);
 
 #endif

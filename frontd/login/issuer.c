@@ -169,6 +169,13 @@ int issuer_miss_key(struct issuer *self, struct issuer_wait *wait)
     return ERR_AGAIN;
 }
 
+int issuer_doubt_key(struct issuer *self, struct issuer_wait *wait)
+{
+    bool is_soon =
+        self->begun != self->ended || loop_now_ms(self->frontd->loop) >= self->wanted_from_ms;
+    return is_soon && issuer_miss_key(self, wait) == ERR_AGAIN ? ERR_AGAIN : ERR_AUTH_FAILED;
+}
+
 bool issuer_is_awaited(const struct issuer *self, const struct issuer_wait *wait)
 {
     return self->ended < wait->next;

@@ -23,7 +23,10 @@ struct issuer_wait {
  *   ERR_AUTH_FAILED  it was asked after the first call, so it does not have that key;
  *   ERR_OVERLOADED   it is away. */
 int issuer_miss_key(struct issuer *self, struct issuer_wait *wait);
-/* Did issuer_miss_key return ERR_AGAIN, and has no fetch ended since? */
+/* A signature does not fit its key, which the issuer may have replaced. Returns ERR_AGAIN as above
+ * if the issuer can be asked at once, else ERR_AUTH_FAILED. */
+int issuer_doubt_key(struct issuer *self, struct issuer_wait *wait);
+/* Did one of these return ERR_AGAIN, and has no fetch ended since? */
 bool issuer_is_awaited(const struct issuer *self, const struct issuer_wait *wait);
 
 /* Why the last fetch has failed, or "". Accepts NULL. */

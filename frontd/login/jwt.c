@@ -6,16 +6,18 @@
 #include <jansson.h>
 #include <openssl/err.h>
 
+#include "common/access/base64.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 
-#include "frontd/login/base64url.h"
+#include "frontd/login/jwt_part.h"
 
 enum {
     RSA_BITS_MIN = 2048, /* RFC 7518, 3.3 */
     RSA_BITS_MAX = 8192,
     ES256_SIGNATURE_CHARS = 86,
+    GUESSES_MAX = 8,           /* keys that are tried although the token does not name them */
     SKEW_S = 30,               /* by which clocks may differ */
     LIFE_S_MAX = 3650 * 86400, /* Kafka's Java client counts a lifetime in nanoseconds */
 };
@@ -31,19 +33,7 @@ struct jwt_keys {
     struct key items[JWT_KEYS_MAX];
 };
 
-/* --- JSON and base64url --- */
-
-static json_t *load(struct span text)
-{
-    return json_loadb((const char *) text.data, text.size,
-                      JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, NULL);
-}
-
-/* Empty if the member is missing, or is no text. */
-static struct span text_at(const json_t *object, const char *name)
-{
-    return span_or_empty(json_string_value(json_object_get(object, name)));
-}
+/* --- JSON --- */
 
 static bool is_text(const json_t *value, struct span text)
 {
@@ -66,8 +56,8 @@ static bool has_text(const json_t *value, struct span text)
 /* Some issuers pad their numbers, with '=' or with a leading zero. */
 static void read_number(const json_t *key, const char *name, struct buf *out)
 {
-    struct span text = text_at(key, name);
-    base64url_decode(str_take(&text, '='), out);
+    struct span text = jwt_text(key, name);
+    (void) base64_decode(str_take(&text, '='), out); /* returns `out` */
 }
 
 static cjose_jwk_t *import_rsa(const json_t *key)
@@ -106,15 +96,15 @@ static bool permits(const json_t *key, const char *name, const char *purpose)
 
 static void add_key(struct jwt_keys *self, const json_t *key)
 {
-    bool is_rsa = span_is(text_at(key, "kty"), "RSA");
-    bool is_p256 = span_is(text_at(key, "kty"), "EC") && span_is(text_at(key, "crv"), "P-256");
+    bool is_rsa = span_is(jwt_text(key, "kty"), "RSA");
+    bool is_p256 = span_is(jwt_text(key, "kty"), "EC") && span_is(jwt_text(key, "crv"), "P-256");
     const char *algorithm = is_rsa ? "RS256" : "ES256";
     if ((!is_rsa && !is_p256) || !permits(key, "alg", algorithm) || !permits(key, "use", "sig") ||
         !permits(key, "key_ops", "verify")) {
         return;
     }
     cjose_jwk_t *jwk = is_rsa ? import_rsa(key) : import_p256(key);
-    struct span id = text_at(key, "kid");
+    struct span id = jwt_text(key, "kid");
     if (jwk != NULL) {
         self->items[self->count++] = (struct key){mem_text(id.data, id.size), algorithm, jwk};
     }
@@ -122,7 +112,8 @@ static void add_key(struct jwt_keys *self, const json_t *key)
 
 struct jwt_keys *jwt_keys_new(struct span json)
 {
-    json_auto_t *set = load(json);
+    json_auto_t *set = json_loadb((const char *) json.data, json.size,
+                                  JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, NULL);
     const json_t *keys = json_object_get(set, "keys");
     if (!json_is_array(keys) || json_array_size(keys) > JWT_KEYS_MAX) {
         return NULL;
@@ -153,9 +144,7 @@ size_t jwt_keys_count(const struct jwt_keys *self)
 
 static json_t *take_part(struct span *rest)
 {
-    LOCAL_BUF(text);
-    base64url_decode(str_take(rest, '.'), &text);
-    return load(buf_span(&text));
+    return jwt_part_read(str_take(rest, '.'), JSON_DECODE_INT_AS_REAL);
 }
 
 /* An issuer signs other things with the same keys, such as logout+jwt (RFC 8725, 3.11). */
@@ -167,18 +156,18 @@ static bool is_other_type(struct span type)
 
 static const char *form_problem(const json_t *header, const json_t *claims, struct span signature)
 {
-    bool is_es256 = span_is(text_at(header, "alg"), "ES256");
-    if (!json_is_object(header) || !json_is_object(claims) || !base64url_is_valid(signature) ||
+    bool is_es256 = span_is(jwt_text(header, "alg"), "ES256");
+    if (!json_is_object(header) || !json_is_object(claims) || !jwt_part_is_valid(signature) ||
         (is_es256 && signature.size != ES256_SIGNATURE_CHARS)) {
         return "the token is no signed JWT";
     }
-    if (!is_es256 && !span_is(text_at(header, "alg"), "RS256")) {
+    if (!is_es256 && !span_is(jwt_text(header, "alg"), "RS256")) {
         return "the token's algorithm is neither RS256 nor ES256";
     }
     if (json_object_get(header, "crit") != NULL) {
         return "the token needs an extension (crit)";
     }
-    return is_other_type(text_at(header, "typ")) ? "the token is no access token (typ)" : NULL;
+    return is_other_type(jwt_text(header, "typ")) ? "the token is no access token (typ)" : NULL;
 }
 
 static bool has_audience(const json_t *claims, const char *audiences)
@@ -199,7 +188,7 @@ static const char *claims_problem(const struct jwt_question *question, const jso
     const json_t *begin = json_object_get(claims, "nbf");
     double end_s = json_number_value(json_object_get(claims, "exp")); /* 0 if it is no number */
     double now_s = (double) question->now_us / 1e6;
-    if (!span_is(text_at(claims, "iss"), settings->issuer)) {
+    if (!span_is(jwt_text(claims, "iss"), settings->issuer)) {
         return "the token's iss is not oidc.issuer";
     }
     if (!has_audience(claims, settings->audience)) {
@@ -211,7 +200,7 @@ static const char *claims_problem(const struct jwt_question *question, const jso
     if (begin != NULL && (!json_is_number(begin) || json_number_value(begin) > now_s + SKEW_S)) {
         return "the token is not valid yet (nbf)";
     }
-    if (text_at(claims, settings->subject_claim).size == 0) {
+    if (jwt_text(claims, settings->subject_claim).size == 0) {
         return "the token has no subject (oidc.subject_claim)";
     }
     *ret_expires_us = (uint64_t) ((end_s < now_s + LIFE_S_MAX ? end_s : now_s + LIFE_S_MAX) * 1e6);
@@ -221,19 +210,21 @@ static const char *claims_problem(const struct jwt_question *question, const jso
 /* Where the token or a key has no ID, only the signature shows whether they belong together. */
 static int verify(const struct jwt_question *question, const json_t *header)
 {
-    struct span id = text_at(header, "kid");
+    struct span id = jwt_text(header, "kid");
     cjose_jws_t *jws =
         cjose_jws_import((const char *) question->token.data, question->token.size, NULL);
+    size_t guesses = 0;
     int result = jws != NULL ? ERR_NOT_FOUND : ERR_AUTH_FAILED;
     for (size_t i = 0; jws != NULL && result != 0 && i < jwt_keys_count(question->keys); i++) {
         const struct key *key = &question->keys->items[i];
         bool is_named = id.size != 0 && span_is(id, key->id);
-        if ((is_named || id.size == 0 || key->id[0] == '\0') &&
-            span_is(text_at(header, "alg"), key->algorithm) &&
+        bool may_fit = id.size == 0 || key->id[0] == '\0';
+        if (span_is(jwt_text(header, "alg"), key->algorithm) &&
+            (is_named || (may_fit && guesses++ < GUESSES_MAX)) &&
             cjose_jws_verify(jws, key->jwk, NULL)) {
             result = 0;
         } else if (is_named) {
-            result = ERR_AUTH_FAILED;
+            result = ERR_DIFFERS;
         }
     }
     cjose_jws_release(jws);
@@ -252,7 +243,7 @@ int jwt_check(const struct jwt_question *question, struct jwt_answer *answer)
     }
     int result = verify(question, header);
     if (result == 0) {
-        buf_append(&answer->subject, text_at(claims, question->settings->subject_claim));
+        buf_append(&answer->subject, jwt_text(claims, question->settings->subject_claim));
     }
     answer->problem = claims_problem(question, claims, &answer->expires_us);
     if (answer->problem != NULL) {

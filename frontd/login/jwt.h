@@ -31,7 +31,8 @@ struct jwt_answer {
 };
 
 /* Fill an answer that is zero. Returns 0; ERR_NOT_FOUND: the token may be valid, but its key is not
- * in the set; ERR_AUTH_EXPIRED: it was valid a moment ago; or ERR_AUTH_FAILED. */
+ * in the set; ERR_DIFFERS: the key of that name has not signed it;
+ * ERR_AUTH_EXPIRED: it was valid a moment ago; or ERR_AUTH_FAILED. */
 int jwt_check(const struct jwt_question *question, struct jwt_answer *answer);
 
 #endif

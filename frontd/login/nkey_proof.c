@@ -3,12 +3,11 @@
 #include "frontd/login/nkey_proof.h"
 
 #include <openssl/evp.h>
-#include <openssl/rand.h>
 
 #include "common/access/users.h"
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/rand.h"
 
 #include "frontd/session/proof.h"
 
@@ -25,8 +24,7 @@ struct nkey_proof {
 void nkey_make_nonce(char ret_nonce[NKEY_NONCE_SIZE + 1])
 {
     uint8_t bytes[NKEY_NONCE_SIZE / 4 * 3];
-    int result = RAND_bytes(bytes, sizeof(bytes));
-    INVARIANT(result == 1);
+    entropy_fill(bytes, sizeof(bytes));
     (void) EVP_EncodeBlock((uint8_t *) ret_nonce, bytes, sizeof(bytes)); /* returns the size */
 }
 
@@ -44,7 +42,9 @@ static bool is_bound(const struct session *session, const struct proved *proved)
 
 static int check_nonce(const struct nkey_proof *self, struct span key, struct proved *proved)
 {
-    INVARIANT(self->nonce.size == NKEY_NONCE_SIZE);
+    if (self->nonce.size != NKEY_NONCE_SIZE) {
+        return ERR_OVERLOADED; /* the key was bound after INFO; the next one has a nonce */
+    }
     return nkey_has_signed(key, buf_span(&self->nonce), buf_span(&self->signature))
                ? 0
                : refuse(proved, "the signature of the nonce is wrong");
@@ -66,8 +66,6 @@ static int check_file(struct proof *proof, struct session *session, struct prove
     const struct nkey_proof *self = (const struct nkey_proof *) proof;
     struct creds creds;
     bool is_good = creds_read(buf_span(&self->jwt), &self->use, &creds, &proved->why);
-    proved->narrowing = creds.rules;
-    *self->responses = creds.responses;
     proved->expires_us = creds.expires_us;
     if (creds.key[0] != '\0') {
         buf_printf(&proved->binding, "nkey:%s", creds.issuer);
@@ -82,7 +80,11 @@ static int check_file(struct proof *proof, struct session *session, struct prove
     if (!nkey_has_signed(span_of(creds.issuer), creds.signed_part, creds.signature)) {
         return refuse(proved, "the signature of the file is wrong");
     }
-    return creds.is_bearer ? 0 : check_nonce(self, span_of(creds.key), proved);
+    int result = creds.is_bearer ? 0 : check_nonce(self, span_of(creds.key), proved);
+    if (result == 0 && !creds_read_permissions(&creds, &proved->narrowing, self->responses)) {
+        return refuse(proved, "the file's permissions are malformed, or more than 1,000");
+    }
+    return result;
 }
 
 static void destroy(struct proof *proof)

@@ -19,6 +19,8 @@ enum {
     FAILURES_FREE = 5,
     PAUSE_STEP_MS = 10,
     PAUSE_MS_MAX = 500, /* NATS clients allow two seconds for a whole login */
+    WINDOW_MS = 1000,
+    WINDOW_FAILURES_MAX = 100, /* pauses run side by side, so they alone limit no rate */
     FORGIVE_MS = 10000,
     FORGET_AFTER_MS = 1000, /* changes of users often come in bulk */
 };
@@ -27,6 +29,8 @@ static const char KIND[] = "password:";
 struct failures {
     uint64_t count;
     uint64_t last_ms;
+    uint64_t window_end_ms;
+    uint64_t in_window;
 };
 
 /* What an unknown name imitates. The pointers may be NULL, and hold until the users change. */
@@ -58,6 +62,7 @@ struct attempt {
     struct buf password;
     struct slow_wait wait; /* its timer also ends the pause */
     bool has_paused;
+    bool is_looked_at;
     struct scram *scram; /* instead of the password */
     uint32_t bits;
     struct buf salt; /* that the client was told; empty: none */
@@ -122,6 +127,10 @@ static struct failures *failures_of(const struct attempt *self)
     if (loop_now_ms(self->of->frontd->loop) >= failures->last_ms + FORGIVE_MS) {
         failures->count = 0;
     }
+    if (loop_now_ms(self->of->frontd->loop) >= failures->window_end_ms) {
+        failures->window_end_ms = loop_now_ms(self->of->frontd->loop) + WINDOW_MS;
+        failures->in_window = 0;
+    }
     return failures;
 }
 
@@ -129,20 +138,30 @@ static void count_failure(const struct attempt *self)
 {
     struct failures *failures = failures_of(self);
     failures->count++;
+    failures->in_window++;
     failures->last_ms = loop_now_ms(self->of->frontd->loop);
 }
 
 /* For the pause, which this begins, or for the slow check. */
 static bool must_wait(struct attempt *self)
 {
-    uint64_t count = failures_of(self)->count;
-    if (!self->has_paused && count > FAILURES_FREE && models_of(self->of)->slowest != NULL) {
-        ++*self->of->paused;
-        loop_timer_start(self->of->frontd->loop, &self->wait.timer,
-                         min_u64((count - FAILURES_FREE) * PAUSE_STEP_MS, PAUSE_MS_MAX));
+    struct loop *loop = self->of->frontd->loop;
+    const struct failures *failures = failures_of(self);
+    if (wheel_timer_is_running(&self->wait.timer) || list_is_linked(&self->wait.link)) {
+        return true;
     }
+    if (self->is_looked_at || failures->count <= FAILURES_FREE ||
+        models_of(self->of)->slowest == NULL ||
+        (self->has_paused && failures->in_window < WINDOW_FAILURES_MAX)) {
+        self->is_looked_at = true;
+        return false;
+    }
+    uint64_t pause_ms = min_u64((failures->count - FAILURES_FREE) * PAUSE_STEP_MS, PAUSE_MS_MAX);
+    loop_timer_start(loop, &self->wait.timer,
+                     self->has_paused ? failures->window_end_ms - loop_now_ms(loop) : pause_ms);
+    *self->of->paused += !self->has_paused;
     self->has_paused = true;
-    return wheel_timer_is_running(&self->wait.timer) || list_is_linked(&self->wait.link);
+    return true;
 }
 
 /* --- a password as it is --- */
@@ -168,7 +187,8 @@ static int check_password(struct attempt *self, const Railgun__UserBinding *bind
 static const Railgun__User *token_user(const struct attempt *self)
 {
     const struct users *users = catalog_users(self->of->frontd->catalog);
-    return binding_of(self) == NULL ? users_find(users, scram_user(self->scram)) : NULL;
+    bool has_password = verifier_of(binding_of(self), self->bits) != NULL;
+    return !has_password ? users_find(users, scram_user(self->scram)) : NULL;
 }
 
 /* Append the salt for this name, and return the iterations. Anybody can recognise the salt of
@@ -177,8 +197,9 @@ static const Railgun__User *token_user(const struct attempt *self)
 static uint32_t choose_salt(const struct attempt *self, struct buf *salt)
 {
     const Railgun__UserScram *own = verifier_of(binding_of(self), self->bits);
-    const Railgun__UserScram *model =
-        verifier_of(models_of(self->of)->oldest[self->bits == 512], self->bits);
+    const Railgun__UserBinding *oldest = models_of(self->of)->oldest[self->bits == 512];
+    bool has_one_salt = oldest != NULL && password_is_pair(oldest);
+    const Railgun__UserScram *model = verifier_of(oldest, has_one_salt ? 256 : self->bits);
     uint8_t bytes[1 + SCRAM_SALT_SIZE_MAX] = {0};
     if (model != NULL) {
         int is_done = PKCS5_PBKDF2_HMAC(
@@ -240,6 +261,7 @@ static int check_scram(const struct attempt *self, const Railgun__UserBinding *b
     }
     (void) scram_verify_token(self->scram, span_make(NO_TOKEN, sizeof(NO_TOKEN))); /* as slow */
     if (binding != NULL) {
+        buf_append_text(&proved->why, proved->why.size != 0 ? ", and " : "");
         buf_printf(&proved->why, "the password has no verifier for SCRAM-SHA-%u", self->bits);
     } else if (proved->why.size == 0) {
         buf_append_text(&proved->why, "SCRAM without the name of a user");
@@ -279,7 +301,8 @@ static void attempt_wake(struct wheel_timer *timer, void *ud)
 static void attempt_destroy(struct proof *proof)
 {
     struct attempt *self = (struct attempt *) proof;
-    if (list_is_linked(&self->wait.link) || wheel_timer_is_running(&self->wait.timer)) {
+    if (self->is_looked_at &&
+        (list_is_linked(&self->wait.link) || wheel_timer_is_running(&self->wait.timer))) {
         count_failure(self); /* it may have learnt that this is not the remembered password */
     }
     list_remove(&self->wait.link);

@@ -14,9 +14,12 @@
 
 #include "frontd/login/places.h"
 
+enum { SLOT_COUNT = 1024 };
+
 struct check {
     struct list place;
     struct list waits;
+    uint64_t address;
     uint8_t digest[SLOW_DIGEST_SIZE];
     struct buf password;
     Railgun__UserBinding *binding; /* or NULL */
@@ -43,6 +46,7 @@ struct slow_checks {
     uint8_t key[SLOW_DIGEST_SIZE];
     uint64_t slowest_cost; /* a failure of this cost took `slowest_ms` the last time */
     uint64_t slowest_ms;
+    uint64_t refused_ms[SLOT_COUNT]; /* by address: when its last refusal is due */
     uint64_t *done;
     uint64_t *recalled;
 };
@@ -151,9 +155,26 @@ static void begin_next(struct slow_checks *self)
     if (place != NULL) {
         struct check *check = self->running = LIST_ENTRY(place, struct check, place);
         bool is_measured = self->slowest_cost == password_cost(check->slowest);
-        check->tries_slowest = check->binding == NULL || (!is_measured && !is_slowest(check));
+        /* An unknown name keeps the measurement fresh, but not while others wait. */
+        check->tries_slowest =
+            is_measured ? check->binding == NULL && self->places.count == 0 : !is_slowest(check);
         check->began_ms = loop_now_ms(self->loop);
         workers_add(self->workers, &self->work);
+    }
+}
+
+/* An address gets its answers as if each refusal had kept a place, and had kept the thread as long
+ * as the slowest check. */
+static void check_refuse(struct slow_checks *self, struct check *check)
+{
+    uint64_t now_ms = loop_now_ms(self->loop);
+    uint64_t *last_ms = &self->refused_ms[check->address % SLOT_COUNT];
+    uint64_t due_ms = max_u64(*last_ms, check->began_ms) + self->slowest_ms;
+    if (due_ms > now_ms + PLACES_MAX * max_u64(self->slowest_ms, 1)) {
+        check_end(self, check, ERR_OVERLOADED, 0);
+    } else {
+        *last_ms = max_u64(due_ms, now_ms);
+        check_end(self, check, ERR_AUTH_FAILED, *last_ms - now_ms);
     }
 }
 
@@ -163,7 +184,7 @@ static void check_done(void *ud)
     struct check *check = self->running;
     uint64_t took_ms = loop_now_ms(self->loop) - check->began_ms;
     self->running = NULL;
-    ++*self->done;
+    *self->done += check->binding != NULL || check->tries_slowest;
     if (check->verifier.size != 0) {
         remember(self, check);
         check_end(self, check, 0, 0);
@@ -172,7 +193,7 @@ static void check_done(void *ud)
             self->slowest_cost = password_cost(check->slowest);
             self->slowest_ms = took_ms;
         }
-        check_end(self, check, ERR_AUTH_FAILED, max_u64(self->slowest_ms, took_ms) - took_ms);
+        check_refuse(self, check);
     }
     begin_next(self);
 }
@@ -181,6 +202,7 @@ static void check_add(struct slow_checks *self, const struct slow_question *ques
                       struct slow_wait *wait)
 {
     struct check *check = MEM_NEW(struct check);
+    check->address = question->address;
     list_init(&check->waits);
     list_push_back(&check->waits, &wait->link);
     memcpy(check->digest, wait->digest, SLOW_DIGEST_SIZE);

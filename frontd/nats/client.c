@@ -4,6 +4,9 @@
 
 #include <inttypes.h>
 
+#include "common/access/binding.h"
+#include "common/access/token.h"
+#include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
@@ -125,6 +128,32 @@ bool nats_needs_tls(const struct session *session)
     return session->frontd->settings->nats_needs_tls || token_needs_tls(session);
 }
 
+/* Some clients send their login only after auth_required, and only their key after a nonce. So
+ * INFO depends on what is bound. */
+static void look_at_bindings(struct nats *self)
+{
+    const struct users *users = catalog_users(self->frontd->catalog);
+    uint64_t serial = catalog_users_serial(self->frontd->catalog);
+    if (self->users_serial == serial) {
+        return;
+    }
+    self->users_serial = serial;
+    self->has_passwords = self->has_keys = false;
+    for (size_t i = 0; i < users_count(users); i++) {
+        const Railgun__User *user = users_at(users, i);
+        for (size_t k = 0; k < user->n_bindings; k++) {
+            enum binding_kind kind = binding_kind_of(span_of(user->bindings[k]->name), NULL);
+            self->has_passwords |= kind == BINDING_PASSWORD;
+            self->has_keys |= kind == BINDING_NKEY;
+        }
+    }
+}
+
+static bool may_have_keys(const struct nats *self)
+{
+    return self->has_keys || (self->users_serial == 0 && !catalog_is_known(self->frontd->catalog));
+}
+
 static void send_info(struct nats_client *self)
 {
     const struct frontd *frontd = self->nats->frontd;
@@ -144,14 +173,18 @@ static void send_info(struct nats_client *self)
     json_quoted(&line, span_of(frontd->settings->listen_address));
     buf_append_text(&line, ",\"client_ip\":");
     json_quoted(&line, nats_host_of(session->address_text, &port));
-    buf_printf(&line, ",\"api_lvl\":%d,\"nonce\":\"%s\"", JET_API_LEVEL, self->nonce);
+    buf_printf(&line, ",\"api_lvl\":%d", JET_API_LEVEL);
+    if (self->nonce[0] != '\0') {
+        buf_printf(&line, ",\"nonce\":\"%s\"", self->nonce);
+    }
     if (frontd->peers->node_count > 1) {
         buf_append_text(&line, ",\"cluster\":\"" NATS_CLUSTER_NAME "\"");
     }
     if (frontd->settings->nats_domain[0] != '\0') {
         buf_printf(&line, ",\"domain\":\"%s\"", frontd->settings->nats_domain);
     }
-    buf_append_text(&line, login_needs_token(self) ? ",\"auth_required\":true" : "");
+    bool asks = login_needs_token(self) || self->nats->has_passwords || self->nats->has_keys;
+    buf_append_text(&line, asks ? ",\"auth_required\":true" : "");
     buf_append_text(&line, has_tls ? ",\"tls_required\":true" : "");
     buf_append_text(&line, self->is_leaving ? ",\"ldm\":true" : "");
     buf_append_text(&line, ",\"connect_urls\":[");
@@ -175,7 +208,9 @@ static bool shows_key(const struct nats_options *options)
 /* Returns false if the client has a token, or nothing. */
 static bool offer_proof(struct nats_client *self, const struct nats_options *options)
 {
-    if (options->token.size == 0 && shows_key(options)) {
+    struct span id;
+    bool has_key = shows_key(options) && (options->token.size == 0 || self->nonce[0] != '\0');
+    if (has_key && token_id(options->token, &id) != 0) {
         struct nkey_login login = {
             .nonce = span_of(self->nonce),
             .signature = options->signature,
@@ -327,7 +362,8 @@ static size_t take_command(struct nats_client *self, struct span *input)
     struct nats_command command;
     self->pings = 0;
     int result = nats_parse(*input, self->nats->payload_max, &command);
-    if (result == ERR_INCOMPLETE && (self->is_logged_in || command.size <= NATS_LINE_SIZE_MAX)) {
+    if (result == ERR_INCOMPLETE &&
+        (self->is_logged_in || command.op == NATS_CONNECT || command.size <= NATS_LINE_SIZE_MAX)) {
         return command.size;
     }
     if (result == ERR_PROTOCOL) {
@@ -525,7 +561,10 @@ void nats_client_begin(struct session *session, struct nats_socket *socket, bool
     self->nats = session->frontd->nats;
     self->socket = socket;
     self->needs_token = needs_token;
-    nkey_make_nonce(self->nonce);
+    look_at_bindings(self->nats);
+    if (may_have_keys(self->nats)) {
+        nkey_make_nonce(self->nonce);
+    }
     self->gateway.has_begun = socket != NULL;
     self->nats->connections++;
     list_push_back(&self->nats->clients, &self->link);

@@ -26,6 +26,9 @@ struct nats {
     struct wheel_timer isolation_timer;
     uint64_t cut_off_ms;       /* since when most nodes are out of reach; 0: they are not */
     struct hash64 *departures; /* when each client and host was sent away; NULL: none is */
+    uint64_t users_serial;     /* for which the next two hold */
+    bool has_passwords;
+    bool has_keys;
     uint64_t *received;
     uint64_t *sent;
     uint64_t *refused;
@@ -38,7 +41,7 @@ struct nats_client {
     struct jet *jet;             /* NULL before the login */
     struct nats_options options; /* without its texts */
     size_t needed; /* bytes of the incomplete command, at least; 0: it is whole, and waits */
-    char nonce[NKEY_NONCE_SIZE + 1];
+    char nonce[NKEY_NONCE_SIZE + 1]; /* empty: INFO has none */
     bool has_connected;
     bool is_logged_in;
     bool is_ended;          /* the peer sends no more */

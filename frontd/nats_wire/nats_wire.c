@@ -15,6 +15,8 @@
 enum { WORDS_MAX = 5, LOWER_CASE_BIT = 0x20 };
 enum { HEADERS_MAX = 200000 }; /* more than clients fit into 1 MiB; each grows by its encoding */
 
+enum { CONNECT_SIZE_MAX = 64 << 10 }; /* a credentials file lists its subjects */
+
 static const char VERSION[] = "NATS/1.0";
 
 /* --- commands --- */
@@ -92,11 +94,14 @@ int nats_parse(struct span input, uint64_t payload_max, struct nats_command *ret
 {
     struct nats_command *self = ret_command;
     struct span words[WORDS_MAX + 1];
-    const uint8_t *end = memchr(input.data, '\n', min_u64(input.size, NATS_LINE_SIZE_MAX));
-    *self = (struct nats_command){.size = input.size + 1};
+    bool is_long = input.size >= NATS_LINE_SIZE_MAX && begins(input, "CONNECT");
+    size_t size_max = is_long ? (size_t) CONNECT_SIZE_MAX : (size_t) NATS_LINE_SIZE_MAX;
+    const uint8_t *end = memchr(input.data, '\n', min_u64(input.size, size_max));
+    *self =
+        (struct nats_command){.op = is_long ? NATS_CONNECT : NATS_EMPTY, .size = input.size + 1};
     if (end == NULL) {
-        return input.size < NATS_LINE_SIZE_MAX ? ERR_INCOMPLETE
-                                               : malformed(self, "Maximum Control Line Exceeded");
+        return input.size < size_max ? ERR_INCOMPLETE
+                                     : malformed(self, "Maximum Control Line Exceeded");
     }
     self->size = (size_t) (end - input.data) + 1;
     size_t count = split(span_make(input.data, self->size - 1), words);

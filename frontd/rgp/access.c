@@ -282,6 +282,8 @@ static void describe_change(const Railgun__Access *change, struct buf *out)
         LOCAL_BUF(name);
         bool is_valid = binding_normalize(span_or_empty(change->binding->name), &name) == NULL;
         buf_printf(out, ", identity %s", is_valid ? buf_text(&name) : "?");
+        buf_append_text(out,
+                        change->binding->has_barred && !change->binding->barred ? ", no bar" : "");
     }
     if (change->n_bindings != 0) {
         buf_printf(out, ", %zu identities", change->n_bindings);

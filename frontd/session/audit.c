@@ -9,6 +9,7 @@
 #include "common/wire/client.view.h"
 
 enum { WINDOW_MS = 1000, NAME_TEXT_SIZE = 272, DETAIL_TEXT_SIZE = 640 };
+enum { IDENTITY_TEXT_SIZE = 1040, LONG_TEXT_SIZE = 1400 }; /* a detail may name an identity */
 enum line_kind { LINE_REFUSAL, LINE_CHANGE, LINE_KINDS };
 
 static const struct {
@@ -108,14 +109,14 @@ static const char *user_of(const struct session *session)
 
 static void put_text(struct buf *out, const char *key, struct span text, size_t capacity)
 {
-    char escaped[DETAIL_TEXT_SIZE];
+    char escaped[LONG_TEXT_SIZE];
     buf_printf(out, " %s=\"%s\"", key, str_escape(text, escaped, capacity));
 }
 
 static void put_identity(struct buf *out, struct span binding, struct span holder)
 {
     if (binding.size != 0) {
-        put_text(out, "identity", binding, NAME_TEXT_SIZE);
+        put_text(out, "identity", binding, IDENTITY_TEXT_SIZE);
     }
     if (holder.size != 0) {
         put_text(out, "holder", holder, NAME_TEXT_SIZE);
@@ -139,7 +140,7 @@ static void put_line(struct buf *out, const struct session *session, const struc
     if (about != NULL && about->group.size != 0) {
         put_text(out, "group", about->group, NAME_TEXT_SIZE);
     }
-    put_text(out, "detail", span_of(detail), DETAIL_TEXT_SIZE);
+    put_text(out, "detail", span_of(detail), LONG_TEXT_SIZE);
 }
 
 static bool has_room_for_refusal(const struct session *session)
@@ -166,6 +167,8 @@ void audit_login_refusal(const struct session *session, struct proved *proved)
         put_line(&text, session, NULL, buf_text(&proved->why));
         if (session->who.binding == NULL) {
             put_identity(&text, buf_span(&proved->binding), buf_span(&proved->holder));
+        } else if (proved->binding.size != 0) {
+            put_text(&text, "offered", buf_span(&proved->binding), IDENTITY_TEXT_SIZE);
         }
         log_info("login refused", "%s", buf_text(&text));
     }

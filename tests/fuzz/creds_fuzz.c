@@ -14,9 +14,12 @@ static void try_jwt(struct span jwt)
     if (creds_read(jwt, &(struct creds_use){.payload_max = 1024}, &creds, &why)) {
         INVARIANT(nkey_kind(span_of(creds.issuer)) == 'A' && nkey_kind(span_of(creds.key)) == 'U');
         INVARIANT(!nkey_has_signed(span_of(creds.key), creds.signed_part, creds.signature));
-        rules_destroy(&creds.rules);
+        struct rules *rules = NULL;
+        bool is_read = creds_read_permissions(&creds, &rules, &(struct creds_responses){0});
+        INVARIANT(is_read || rules == NULL);
+        rules_destroy(&rules);
     } else {
-        INVARIANT(why.size != 0 && creds.rules == NULL);
+        INVARIANT(why.size != 0);
     }
 }
 

@@ -11,7 +11,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from gateway_node import PATIENCE, Node, main, run, wait_for
+from kafka.protocol import admin  # type: ignore[import]
 from kafka_test import kcat, kcat_fails, login, stored, token_of
+from kafka_wire_test import Client
 
 FOLDER = tempfile.TemporaryDirectory(prefix="rg-")
 FILES = Path(FOLDER.name)
@@ -112,6 +114,15 @@ def test_a_kafka_client_gets_the_rights_of_its_subject_unless_it_has_a_token(nod
     assert Nats(node, context_of(foreign), auth_token=token).is_in()
     assert not Nats(node, context_of(own), auth_token=token[:-1]).is_in()
     assert not Nats(node, context_of(own), None, **{"user": "shop", "pass": "wrong"}).is_in()
+
+
+def test_sasl_after_the_certificate_was_taken_is_no_login_error(node: Node) -> None:
+    bind(node, "slow", "CN=slow")
+    tls, client = context_of(issue("slow", "/CN=slow", "root")), Client(node)
+    client.socket = tls.wrap_socket(client.socket, server_hostname="localhost")
+    client.input = client.socket.makefile("rb")
+    client.send(admin.ListGroupsRequest[0]()).receive()
+    assert client.send(admin.SaslHandShakeRequest[1]("PLAIN")).input.read(1) == b""
 
 
 def test_each_kind_of_name_logs_in_until_it_is_unbound(node: Node) -> None:

@@ -11,6 +11,7 @@ from kafka.protocol import admin  # type: ignore[import]
 from kafka_scram_test import begin, finish, last_message
 from kafka_versions_test import ask
 from kafka_wire_test import Client, batch
+from passwords_test import bind, plain
 
 ANY, TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID = range(1, 6)
 MATCH, LITERAL, PREFIXED = range(2, 5)
@@ -218,6 +219,15 @@ def test_thousands_of_acls_are_logged_and_survive_a_restart(_: Node) -> None:
         node.adminctl("down")
         node.up()
         assert delete(root_of(node, "default"), *given) == [[each] for each in given]
+
+
+def test_changing_one_mechanism_ends_a_password_of_adminctl(node: Node) -> None:
+    root = root_of(node, "pair")
+    node.adminctl("-N", "pair", "user", "add", "pia", "--role=read")
+    for iterations, kind in (4096, 1), (4096, 2), (0, 1), (0, 2):
+        bind(node, "pia", "pia", "leaked")
+        assert plain(node, "\0pia\0leaked")[0] == password(root, "pia", iterations, kind) == 0
+        assert plain(node, "\0pia\0leaked")[0] == 58
 
 
 if __name__ == "__main__":

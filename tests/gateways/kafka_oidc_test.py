@@ -211,6 +211,7 @@ def test_a_connection_lasts_as_long_as_its_newest_token(_: Node) -> None:
         for other in issuer.token(azp="shop@clients"), issuer.token(azp="a,b", exp=1):
             client = Client(node)
             assert [outcome(begin(client, each)) for each in (token, other)] == ["ok", "refused"]
+        wait_for_log(node, 'offered="oidc:shop@clients"')
         assert is_closed(idle)
         assert outcome(begin(renewed, token)) == "ok"
         node.adminctl("user", "unbind", "shop", "oidc:a,b")
@@ -298,6 +299,17 @@ def test_an_issuer_with_a_companys_authority_behind_a_proxy(other: Node) -> None
         restart(node, proxy=f"http://ann:hush1@127.0.0.1:{proxy.server_port}")
         assert login(node, issuer.token()) == "ok"
         assert proxy.tunnels >= 2 and "hush" not in node.log()
+
+
+def test_a_key_may_be_replaced_under_its_name_and_few_keys_are_guessed(_: Node) -> None:
+    with Issuer(Key("0")) as issuer, node_for(issuer) as node:
+        wait_for_log(node, "keys are known")
+        old = issuer.token()
+        issuer.keys = [Key(str(n)) for n in range(9)]
+        assert [login(node, each) for each in (issuer.token(), old)] == ["ok", "refused"]
+        restart(node, refresh="100ms")
+        for n, name, result in (7, None, "ok"), (8, None, "refused"), (8, "8", "ok"):
+            assert login(node, issuer.keys[n].sign(issuer.claims(), kid=name)) == result
 
 
 if __name__ == "__main__":

@@ -20,7 +20,7 @@ class NKey:
             checked = bytes(parts) + binascii.crc_hqx(bytes(parts), 0).to_bytes(2, "little")
             return base64.b32encode(checked).decode().rstrip("=")
 
-        number, secret = ord(kind) - ord("A"), f"{kind}{serial}".encode() * 16
+        number, secret = ord(kind) - ord("A"), f"{kind}{serial:x}".encode() * 16
         self.key = Ed25519PrivateKey.from_private_bytes(secret)
         public = self.key.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
         self.name = encode(number << 3, *public)

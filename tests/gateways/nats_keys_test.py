@@ -1,12 +1,16 @@
 """NATS clients log in with NKeys and credentials files."""
 
 import base64
+import json
+import socket
+import subprocess
 import time
 from typing import Any
 
-from gateway_node import HERE, Node, main, run, wait_for
+from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
 from nats_keys import NKey
-from nats_test import Raw
+from nats_test import Raw, token_of
+from passwords_test import bind
 
 REFUSED = "-ERR 'Authorization Violation'\r\n"
 ENDED = "-ERR 'User Authentication Expired'\r\n"
@@ -150,6 +154,65 @@ def test_a_connection_ends_with_its_file(node: Node) -> None:
     assert other.ask() == ""
     node.adminctl("user", "unbind", account.name, f"nkey:{account.name}")
     assert other.line() == ENDED
+
+
+def test_info_asks_only_for_what_is_bound(_: Node) -> None:
+    def asked() -> set[str]:
+        client = Raw(node)
+        assert client.ask() == ""
+        return {"auth_required", "nonce"} & set(client.info)
+
+    with Node() as node:
+        node.adminctl("user", "add", "ann", "--role=read")
+        assert not asked()
+        assert Raw(node, nkey=HOLDER.name, sig=HOLDER.sign("")).ask() == REFUSED
+        bind(node, "ann", "ann", "word")
+        assert asked() == {"auth_required"}
+        node.adminctl("user", "unbind", "ann", "password:ann")
+        host, port = node.address("nats").split(":")
+        with socket.create_connection((host, int(port)), PATIENCE) as early:
+            lines = early.makefile("rb")
+            assert b"auth_required" not in lines.readline()
+            node.adminctl("user", "bind", "ann", f"nkey:{HOLDER.name}")
+            login = json.dumps({"nkey": HOLDER.name, "sig": HOLDER.sign("")})
+            early.sendall(f"CONNECT {login}\r\n".encode())
+            assert lines.readline() == b""
+        assert asked() == {"auth_required", "nonce"}
+
+
+def test_only_a_token_comes_before_a_key(node: Node) -> None:
+    key = bound(node, NKey("U", 10))
+    for secret, refusals in ("left over", 0), (token_of(node, "reader", "--role=read"), 1):
+        client = Raw(node, "", nkey=key.name, sig=key.sign, **{"user": "old", "pass": secret})
+        assert client.ask("PUB a 0\r\n\r\n").count("-ERR") == refusals
+
+
+def test_a_file_may_list_many_subjects_and_belongs_to_its_account(node: Node) -> None:
+    account, own = bound(node, NKey("A", 11)), bound(node, NKey("U", 11), "--role=read")
+    client = with_file(node, account, own, pub={"allow": [f"{n:040}" for n in range(900)]})
+    assert client.ask(f"PUB {899:040} 0\r\n\r\n") == ""
+    assert "Permissions Violation" in client.ask("PUB a 0\r\n\r\n")
+    assert "Maximum Control Line" in Raw(node, jwt="a" * 65536).line()
+
+
+def test_no_bar_ends_in_silence(node: Node) -> None:
+    def user(*words: str) -> str:
+        command = node.command("user", *words)
+        return subprocess.run(command, capture_output=True, text=True, check=False).stderr
+
+    account, lost = bound(node, NKey("A", 12)), NKey("U", 12)
+    old, key = account.name, f"nkey:{lost.name}"
+    node.adminctl("user", "add", "heir", "--role=read")
+    assert user("unbind", old, key) == user("unbind", old, f"nkey:{old}") == ""
+    assert user("bind", "heir", f"nkey:{old}") == user("unbind", old, key) == ""
+    assert "--forget" in user("delete", old, "--yes", old)
+    assert with_file(node, account, lost).ask() == REFUSED
+    assert user("unbind", old, key, "--forget") == user("delete", old, "--yes", old) == ""
+    assert user("bind", "heir", key) == user("unbind", "heir", key, "--forget") == ""
+    assert with_file(node, account, lost).ask() == ""
+    for command in ("bind", "heir", key), ("delete", "heir", "--yes", "heir"):
+        assert user("unbind", "heir", key) == ""
+        assert f"{key} is no longer barred" in user(*command)
 
 
 if __name__ == "__main__":

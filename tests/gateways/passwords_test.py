@@ -6,6 +6,7 @@ import hmac
 import json
 import re
 import socket
+import time
 from contextlib import closing
 
 import kafka  # type: ignore[import]
@@ -107,6 +108,9 @@ def test_a_password_under_the_own_name_takes_scram_from_tokens(node: Node) -> No
     assert (scram(node, "eve", "word"), scram(node, "eve", token)) == (0, 58)
     node.adminctl("user", "unbind", "eve", "password:eve")
     assert (scram(node, "eve", "word"), scram(node, "eve", token)) == (58, 0)
+    bind(node, "eve", "eve", BCRYPT, "--hashed")
+    assert scram(node, "eve", token) == plain(node, "\0eve\0right")[0] == 0
+    node.adminctl("user", "unbind", "eve", "password:eve")
 
 
 def test_a_new_password_ends_all_that_came_from_the_old_one(node: Node) -> None:
@@ -178,6 +182,52 @@ def test_many_wrong_passwords_stop_nobody_else(_: Node) -> None:
         assert metric(node, "passwords_paused_total") == paused
         assert Nats(node, "known", "right", "127.0.0.2").answer() == WELCOME
         assert metric(node, "passwords_paused_total") == paused + 1
+
+
+def test_any_bytes_are_a_password_and_the_log_has_the_whole_name(node: Node) -> None:
+    name, file = "n" * 1000, node.dir / "latin"
+    file.write_bytes(b"gr\xfcn\n")
+    node.adminctl("user", "add", "long", "--role", "read")
+    node.adminctl("user", "bind", "long", f"password:{name}", "--secret-file", str(file))
+    client = Client(node).send(admin.SaslHandShakeRequest[1]("PLAIN"))
+    assert client.receive().error_code == finish(client, f"\0{name}\0grün".encode("latin"))[0] == 0
+    wait_for(lambda: scram(node, name, "x") and f'identity="password:{name}"' in node.log())
+    assert any(f"identity password:{name}" in log.read_text() for log in node.dir.glob("log/*"))
+
+
+def test_unknown_names_also_have_one_salt_for_both_mechanisms(node: Node) -> None:
+    def salt(name: str, mechanism: str) -> bytes:
+        client = Client(node).send(admin.SaslHandShakeRequest[1](mechanism))
+        client.send(admin.SaslAuthenticateRequest[0](f"n,,n={name},r=a".encode())).receive()
+        return bytes(client.receive().sasl_auth_bytes).split(b",")[1]
+
+    node.adminctl("user", "add", "sal", "--role", "read")
+    bind(node, "sal", "sal0", "word")
+    known, *unknown = (len({salt(f"sal{n}", each) for each in MECHANISMS}) for n in range(30))
+    assert known == 1 and set(unknown) == {1, 2}
+
+
+def test_an_address_has_a_hundred_guesses_a_second(node: Node) -> None:
+    node.adminctl("user", "add", "gus", "--role", "read")
+    bind(node, "gus", "gus", "word")
+    clients = [begin(node, "gus")[0] for _ in range(310)]
+    start = time.monotonic()
+    for client in clients:
+        client.send(admin.SaslAuthenticateRequest[0](b"wrong"))
+    answers = sum(len(client.input.read(1)) for client in clients)
+    assert 0 < answers <= 100 * (2 + time.monotonic() - start)
+    assert scram(node, "gus", "word") == 0
+
+
+def test_unknown_names_leave_the_thread_free_and_waiting_is_no_timeout(_: Node) -> None:
+    with Node(env={"RAILGUN_FRONTD_TIMEOUTS_HELLO": "1s"}) as node:
+        node.adminctl("user", "add", "shop", "--role", "read")
+        bind(node, "shop", "shop", BCRYPT, "--hashed")
+        with node.hang_gateway():
+            flood = [Nats(node, f"nobody{n}", "right") for n in range(25)]
+        assert Nats(node, "shop", "right").answer() == WELCOME
+        assert {each.answer() for each in flood} == {REFUSED}
+        assert metric(node, "password_checks_total") < 10
 
 
 if __name__ == "__main__":

@@ -127,7 +127,8 @@ TEST(unbinding_a_key_bars_it_while_the_user_has_an_account)
     EXPECT(0, UNBIND, "shop", ACCOUNT);
     ck_assert_str_eq(who_is(users, OTHER_KEY), "barred");
     EXPECT(0, UNBIND, "shop", OTHER_KEY);
-    ck_assert_str_eq(who_is(users, OTHER_KEY), "nobody");
+    EXPECT(ERR_DIFFERS, DELETE_USER, "shop", "");
+    ck_assert_str_eq(who_is(users, OTHER_KEY), "barred");
 }
 
 TEST(only_saving_rules_at_level_5_makes_them_current)

@@ -66,7 +66,7 @@ TEST(an_import_that_is_incomplete_ambiguous_or_too_slow_is_refused)
     }
 }
 
-TEST(a_password_gets_new_salts_and_is_no_token)
+TEST(a_password_gets_a_new_salt_and_is_no_token)
 {
     char token[TOKEN_SIZE + 1];
     token_make(token);
@@ -75,7 +75,11 @@ TEST(a_password_gets_new_salts_and_is_no_token)
     ck_assert_ptr_nonnull(password_make(span_of(""), &room, &binding));
     ck_assert_pstr_eq(password_make(span_of("pencil"), &room, &binding), NULL);
     ck_assert_uint_eq(binding.n_scram, 2);
-    ck_assert_mem_ne(room.salts[0], room.salts[1], SCRAM_SALT_SIZE);
+    ck_assert(password_is_pair(&binding));
+    struct password_room other;
+    Railgun__UserBinding again = {MESSAGE(user_binding)};
+    ck_assert_ptr_null(password_make(span_of("pencil"), &other, &again));
+    ck_assert_mem_ne(room.salts[0], other.salts[0], SCRAM_SALT_SIZE);
     ck_assert(fits(span_of("pencil")));
 }
 
