@@ -4,6 +4,7 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 
 struct entry {
     struct pattern group; /* the first member, because the index returns it */
@@ -14,6 +15,7 @@ struct entry {
 
 struct group_index {
     struct pattern_index *index;
+    size_t longest; /* text of a group */
     size_t count;
     struct entry entries[];
 };
@@ -50,6 +52,7 @@ struct group_index *group_index_new(const struct rule *rules, size_t count)
         if (adds_a_verb(entry)) {
             (void) hash_put(by_text, entry->group.text, entry);   /* returns `earlier` */
             (void) pattern_index_add(self->index, &entry->group); /* it is never removed */
+            self->longest = max_u64(self->longest, entry->group.text.size);
             self->count++;
         }
     }
@@ -86,7 +89,8 @@ void group_index_find(const struct group_index *self, const struct group_names *
         pattern_index_find(self->index, group->written, visit_entry, &visitor);
     }
     /* A longer pattern may fit the part of the name that was cut off. */
-    for (size_t i = 0; group->is_cut && i < self->count; i++) {
+    bool has_longer = group->is_cut && self->longest >= group->written.size;
+    for (size_t i = 0; has_longer && i < self->count; i++) {
         if (span_begins_with(self->entries[i].group.text, group->written)) {
             visit_entry(&visitor, &self->entries[i].group);
         }
