@@ -158,6 +158,11 @@ static int set_and_tell_gains(struct ctl *ctl, const Railgun__Access *request, c
         if (gain != NULL) {
             ctl_note("saved at level 5, rule '%s' gains %s", request->rules[i], gain);
         }
+        struct span lost = rule_lost_partitions(span_of(request->rules[i]));
+        if (lost.size != 0) {
+            ctl_note("saved at level 5, rule '%s' no longer covers partitions such as %.*s._p1",
+                     request->rules[i], (int) lost.size, lost.data);
+        }
     }
     return 0;
 }

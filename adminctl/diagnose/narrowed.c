@@ -51,7 +51,7 @@ static void check_streams(const Railgun__User *user, const struct rules *rules, 
         if (rule != NULL) {
             buf_printf(lines,
                        "user %s: from version 0.4.0 on, '%s' covers %.*s, if JetStream keeps dead "
-                       "letters there\n",
+                       "letters there. If version 0.2.0 made that stream, deny it by name\n",
                        user->name, rule, (int) name.size, name.data);
         }
     }

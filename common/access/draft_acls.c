@@ -123,8 +123,9 @@ int draft_for_kafka(struct draft *self, const Railgun__Access *request)
     } else {
         result = draft_add_acls(self, request);
     }
-    if (result == 0 && rules_problem(user) != NULL) {
-        return draft_refuse(self, ERR_BAD_REQUEST, rules_problem(user));
+    const char *problem = result == 0 ? rules_problem(user) : NULL;
+    if (problem != NULL) {
+        return draft_refuse(self, ERR_BAD_REQUEST, problem);
     }
     /* Kafka has no request to delete a user, so empty ones would fill the table. */
     self->is_deleted =

@@ -3,14 +3,9 @@
 
 #include "common/access/rule.h"
 
-static const struct rules *own_of(const struct rules *rules)
-{
-    return rules != NULL && rules->limit != NULL ? rules->base : rules;
-}
-
 bool reply_rule_is_in(const struct rules *rules)
 {
-    const struct rules *own = own_of(rules);
+    const struct rules *own = base_of(rules);
     size_t count = own != NULL && rules_have(own, RULES_SUBJECT) ? own->count : 0;
     for (size_t i = 0; i < count; i++) {
         const struct rule *rule = &own->items[i];
@@ -25,7 +20,7 @@ bool reply_rule_is_in(const struct rules *rules)
 bool reply_rule_allows(const struct rules *rules, struct reply_rights rights, struct span subject)
 {
     const struct rules_wish wish = {ACCESS_PUB, RULES_SUBJECT, subject, {0}};
-    const struct rules *own = own_of(rules);
+    const struct rules *own = base_of(rules);
     return (rights.of_user ? rules_denial(own, &wish) == NULL : rules_allow(own, 0, &wish, NULL)) &&
            (rights.of_login || own == rules || rules_allow(rules->limit, 0, &wish, NULL));
 }

@@ -234,6 +234,14 @@ const char *rule_problem(struct span text)
     return rule_read(text, &rule);
 }
 
+struct span rule_trim_hashes(struct span matcher)
+{
+    while (matcher.size > 2 && span_is(span_after(matcher, matcher.size - 2), ".#")) {
+        matcher.size -= 2;
+    }
+    return matcher;
+}
+
 const char *rules_problem(const Railgun__User *user)
 {
     size_t subjects = 0;

@@ -17,10 +17,13 @@ struct rule {
     enum rules_kind kind;
     bool is_deny;
     bool has_group;
+    bool names_partition; /* "orders._p1"; set only in `struct rules` */
 };
 
 /* Returns NULL, or a short reason for people. */
 const char *rule_read(struct span text, struct rule *ret_rule);
+/* "a" for "a.#.#". */
+struct span rule_trim_hashes(struct span matcher);
 /* Does it reserve IDs or inboxes (reserved.h), and which? */
 bool rule_reserves(const struct rule *self, struct pattern *ret_pattern);
 
@@ -45,5 +48,11 @@ struct rules {
     struct reserved *reserved; /* by this user */
     struct acls *acls;
 };
+
+/* The user's own rules, without the limit. */
+static inline const struct rules *base_of(const struct rules *self)
+{
+    return self != NULL && self->limit != NULL ? self->base : self;
+}
 
 #endif

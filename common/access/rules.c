@@ -22,6 +22,8 @@ static void rules_add(struct rules *self, struct span text)
         self->is_unreadable = true;
         return;
     }
+    struct span topic;
+    rule->names_partition = kafka_partition_of(rule_trim_hashes(rule->name.text), &topic) != 0;
     struct rules_of_kind *kind = &self->kinds[rule->kind];
     struct pattern_index **index =
         (rule->verbs & ACCESS_PUB) != 0 ? &kind->publishing : &kind->others;
@@ -119,12 +121,6 @@ static const struct rules *limit_of(const struct rules *self)
     return self != NULL ? self->limit : NULL;
 }
 
-/* The user's own rules. */
-static const struct rules *base_of(const struct rules *self)
-{
-    return limit_of(self) != NULL ? self->base : self;
-}
-
 static bool has_same_source(const struct rules *a, const struct rules *b)
 {
     return a == b || (a != NULL && b != NULL && a->is_current == b->is_current &&
@@ -140,8 +136,10 @@ bool rules_equal(const struct rules *a, const struct rules *b)
 
 /* Which rules are compared with a name. */
 enum {
-    SEES_PLAIN = 1 << 0, /* those without a prefix */
-    SEES_PREFIX = 1 << 1,
+    SEES_PARTITION = 1 << 0, /* those that name a partition */
+    SEES_OTHER = 1 << 1,
+    SEES_PREFIX = 1 << 2,
+    SEES_PLAIN = SEES_PARTITION | SEES_OTHER,
     SEES_ALL = SEES_PLAIN | SEES_PREFIX,
 };
 
@@ -203,9 +201,10 @@ static void keep_first(const struct rule **first, const struct rule *rule)
 static void search_note(struct search *self, const struct rule *rule, bool is_whole)
 {
     unsigned sees = rule->is_deny ? self->denies_see : self->allows_see;
+    unsigned plain = rule->names_partition ? SEES_PARTITION : SEES_OTHER;
     bool allows_group = !rule->is_deny && rule->has_group;
     if ((rule->verbs & self->wish->verb) == 0 || (allows_group && self->is_dead_letters) ||
-        (sees & (rule->name.is_prefix ? SEES_PREFIX : SEES_PLAIN)) == 0) {
+        (sees & (rule->name.is_prefix ? SEES_PREFIX : plain)) == 0) {
         return;
     }
     bool allows_queue = allows_group && rule->kind == RULES_SUBJECT;
@@ -263,7 +262,8 @@ static void search_pattern(struct search *self, const struct pattern *wanted, un
 }
 
 /* A deny counts under each name, but an allow from below level 5 only where it always did. A prefix
- * is never compared with a name that a gateway made up. */
+ * is never compared with a name that a gateway made up. From level 5 on, no wildcard stands for
+ * the word that numbers a partition. */
 static void search_names(struct search *self, struct span stream, struct span spec)
 {
     LOCAL_BUF(room);
@@ -276,7 +276,8 @@ static void search_names(struct search *self, struct span stream, struct span sp
         search_name(self, stream, always, SEES_ALL);
         return;
     }
-    search_name(self, names.stored, always & SEES_PLAIN, is_made_up ? SEES_PLAIN : SEES_ALL);
+    unsigned stored = is_partition && self->rules->is_current ? SEES_PARTITION : SEES_PLAIN;
+    search_name(self, names.stored, always & stored, is_made_up ? stored : stored | SEES_PREFIX);
     search_name(self, names.written, current, SEES_ALL);
     if (is_partition && is_made_up) {
         search_name(self, names.first, current & SEES_PLAIN, SEES_PLAIN);
@@ -287,9 +288,7 @@ static void search_names(struct search *self, struct span stream, struct span sp
 static struct span topics_of(struct span matcher)
 {
     struct span topics;
-    while (matcher.size > 2 && span_is(span_after(matcher, matcher.size - 2), ".#")) {
-        matcher.size -= 2;
-    }
+    matcher = rule_trim_hashes(matcher);
     if (matcher.size > 2 && span_is(span_after(matcher, matcher.size - 2), ".*")) {
         return span_make(matcher.data, matcher.size - 2);
     }
@@ -422,9 +421,10 @@ static struct verdict judge_any(const struct rules *self, uint32_t verbs, struct
                                 struct span spec)
 {
     if (self == NULL || span_is(stream, "#")) {
-        bool has_any =
-            verbs != 0 || (self != NULL && self->count != 0 && !rules_have(self, RULES_SUBJECT));
-        return (struct verdict){.reach = has_any ? RULES_ALL : RULES_NONE};
+        for (size_t kind = 0; self != NULL && kind < RULES_SUBJECT; kind++) {
+            verbs |= self->kinds[kind].allowed;
+        }
+        return (struct verdict){.reach = verbs != 0 ? RULES_ALL : RULES_NONE};
     }
     const struct search found = search_verbs(self, verbs, stream, spec);
     return (struct verdict){.reach = found.allowed != 0 ? RULES_ALL : RULES_NONE,
@@ -447,6 +447,11 @@ static enum acl_verdict ask_acls(const struct acls *acls, const struct rules_wis
     struct span topic = names.first; /* Kafka's clients do not see the name that NATS has for it */
     if (names.written.data != names.first.data && rules_need_spec(wish->name)) {
         topic = names.written;
+    }
+    struct span queue = stream_names_queue(wish->name, spec);
+    if (queue.size != 0 &&
+        acls_judge(acls, wish->verb, operation, queue, wish->group, NULL) == ACL_DENIES) {
+        topic = queue;
     }
     return acls_judge(acls, wish->verb, operation, topic, wish->group, ret_reason);
 }

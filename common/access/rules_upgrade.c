@@ -5,6 +5,12 @@
 #include "common/access/rule.h"
 #include "common/base/topic.h"
 
+bool rules_are_earlier(const struct rules *self)
+{
+    const struct rules *base = base_of(self);
+    return base == NULL || (base->count != 0 && !base->is_current);
+}
+
 static bool ends_with_hash(const struct rule *rule)
 {
     return rule->name.text.data[rule->name.text.size - 1] == '#';
@@ -26,6 +32,18 @@ const char *rule_gain(struct span text)
         return "all partitions of these streams, and the dead letters of JetStream queues";
     }
     return rule.name.text.size > 1 ? "the dead letters of JetStream queues" : NULL;
+}
+
+struct span rule_lost_partitions(struct span text)
+{
+    struct rule rule;
+    if (rule_read(text, &rule) != NULL || rule.kind != RULES_STREAM) {
+        return span_of("");
+    }
+    struct span words = rule_trim_hashes(rule.name.text);
+    return words.size > 2 && span_is(span_after(words, words.size - 2), ".*")
+               ? rule_trim_hashes(span_make(words.data, words.size - 2))
+               : span_of("");
 }
 
 struct span rule_closed_inbox(struct span text)

@@ -4,8 +4,13 @@
 
 #include "common/access/rules.h"
 
+/* Has the user only roles, or rules that were saved below level 5? */
+bool rules_are_earlier(const struct rules *self);
+
 /* What this rule also allows once it is saved at level 5, for people; NULL: nothing. */
 const char *rule_gain(struct span text);
+/* The topics whose partitions it then covers no longer: "a" for "stream:a.*". May be empty. */
+struct span rule_lost_partitions(struct span text);
 /* The inbox that this rule reserves, if its name was long enough to be open to all; else empty. */
 struct span rule_closed_inbox(struct span text);
 

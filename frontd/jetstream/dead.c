@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 
+#include "frontd/session/auth.h"
 #include "frontd/session/spec_rights.h"
 
 #define HEADER    "rg-dlq-"
@@ -31,30 +32,17 @@ static void name_append(struct buf *out, uint32_t field, struct span queue)
     pb_end(out, begin);
 }
 
-/* Has JetStream given this group its dead letters? */
-static bool uses_dead(struct span queue, struct span spec)
+static bool may(const struct jet *jet, enum access_verb verb, const struct catalog_stream *stream)
 {
-    struct group_spec_view group = group_spec_view(spec);
-    struct dlq_spec_view dlq = dlq_spec_view(group.dlq);
-    return spec_names_dead_of(dlq.stream, queue) && dlq.max_failed == 0 &&
-           gateway_setting(GATEWAY_GROUP, spec, JET_SETTING_CONFIG).size != 0;
+    return auth_may(jet->session, &(struct rules_wish){verb, RULES_STREAM, stream->name, {0}});
 }
 
+/* Without the mark it may be somebody's own stream, so a right for the queue is not enough. */
 bool jet_dead_exists(const struct jet *jet, struct span queue)
 {
-    const struct span none = {0};
     const struct catalog_stream *dead = dead_of(jet, queue);
-    const struct catalog_group *group = NULL;
-    struct gateway_state state = gateway_state_of(GATEWAY_STREAM, dead != NULL ? dead->spec : none);
-    if (dead == NULL || state.labels.size != 0 || gateway_state_is_given(&state)) {
-        return state.belongs_to_queue;
-    }
-    do { /* version 0.2.0 has not marked it */
-        group = catalog_next_group(jet->frontd->catalog, jet->session->namespace_,
-                                   group != NULL ? queue : none, group != NULL ? group->name : none,
-                                   queue, none);
-    } while (group != NULL && !uses_dead(queue, group->spec));
-    return group != NULL && dead->version == 1;
+    return spec_is_dead_of_queue(dead) ||
+           (spec_is_unmarked_dead(jet->session, dead, queue) && may(jet, ACCESS_MANAGE, dead));
 }
 
 bool jet_dead_is_hidden(const struct jet *jet, const struct catalog_stream *stream)
@@ -103,7 +91,10 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done)
                                 WITH(window_ms, WINDOW_MS), .shrink_when_full = true));
     }
     pb_end(&body, spec);
-    if (queue != NULL && differs && (dead == NULL || jet_dead_exists(call->jet, queue->name))) {
+    /* The mark opens the stream to all who may read the queue. */
+    if (queue != NULL && differs &&
+        (dead == NULL || is_marked ||
+         (jet_dead_exists(call->jet, queue->name) && may(call->jet, ACCESS_SUB, dead)))) {
         jet_ask_own(call, BODY(ENSURE), buf_span(&body), done);
     } else {
         done(call, &(struct gateway_answer){0});
@@ -120,7 +111,7 @@ void jet_dead_check(struct jet_member *member)
 {
     struct span queue = buf_span(&member->stream);
     uint64_t now_ms = jet_now(member);
-    if (uses_dead(queue, buf_span(&member->spec)) && now_ms >= member->dead_check_ms &&
+    if (spec_uses_dead(queue, buf_span(&member->spec)) && now_ms >= member->dead_check_ms &&
         dead_of(member->jet, queue) == NULL) {
         member->dead_check_ms = now_ms + AGAIN_MS;
         struct jet_call *call = jet_call_new(member->jet, (struct span){0});

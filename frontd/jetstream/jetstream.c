@@ -173,6 +173,11 @@ bool jet_stores(struct jet *self, struct span subject)
     return jet_index_stream(self, subject, false).size != 0;
 }
 
+void jet_start_pushes(struct jet *self, struct span subject)
+{
+    jet_index_attach(self, subject);
+}
+
 void jet_interest(struct jet *self, struct span subject)
 {
     HASH_EACH (struct jet_member, member, self->members) {
@@ -188,15 +193,14 @@ void jet_rights_changed(struct jet *self)
     HASH_EACH (struct jet_member, member, self->members) {
         if (member->copies && !member->is_new && !jet_copies_are_allowed(member)) {
             jet_channel_close(member, true); /* another subscriber must get the turn */
-            jet_member_wake(member);
         }
         if (member->deliver_subject.size == 0 &&
             !jet_may_request(self, "CONSUMER.MSG.NEXT", buf_span(&member->key))) {
             LIST_EACH (struct jet_pull, pull, &member->pulls, link) {
                 jet_pull_end(member, pull, "400 no permission");
             }
-            jet_member_wake(member);
         }
+        jet_member_wake(member);
     }
 }
 

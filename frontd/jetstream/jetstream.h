@@ -68,6 +68,8 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
 bool jet_stores(struct jet *self, struct span subject);
 /* Call it after a subscription was added or removed. */
 void jet_interest(struct jet *self, struct span subject);
+/* Only start the push consumers that deliver there. */
+void jet_start_pushes(struct jet *self, struct span subject);
 /* End the pull requests that `subject:` rules no longer allow. */
 void jet_rights_changed(struct jet *self);
 /* If this is a copy of a push consumer's message, set *message to the original. If there is no such

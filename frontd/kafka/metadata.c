@@ -31,8 +31,7 @@ struct metadata {
 
 static bool may(const struct kafka_call *call, enum kafka_need need, struct span topic)
 {
-    char room[NAME_SIZE_MAX];
-    return kafka_may(call, need, kafka_partition_name(topic, 0, room));
+    return kafka_may_topic(call, need, topic, 0);
 }
 
 static int64_t topic_rights(const struct kafka_call *call, struct span topic)
@@ -134,7 +133,7 @@ static void ask_for(struct kafka_call *call, struct kafka_wanted *wanted)
     LOCAL_BUF(body);
     VIEW_WRITE(&body, describe, WITH(kind, RAILGUN__KIND__KIND_STREAM),
                WITH(name, kafka_partition_name(wanted->name, 0, room)));
-    kafka_ask(call, BODY(DESCRIBE), buf_span(&body), on_answer, wanted);
+    kafka_ask_as_server(call, BODY(DESCRIBE), buf_span(&body), on_answer, wanted);
 }
 
 /* Is the topic just being created, or was only its first stream deleted? A new topic with one

@@ -2,10 +2,12 @@
 #include "frontd/kafka/needs.h"
 
 #include "common/access/acls.h"
+#include "common/access/rules_upgrade.h"
 
 #include "frontd/kafka/topics.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/named_rules.h"
 
 enum {
     ONLY_ACLS = 1 << 30, /* no role and no rule has this verb */
@@ -102,6 +104,41 @@ bool kafka_allows(const struct kafka_call *call, enum kafka_need need, struct sp
     return kafka_allows_in(call, need, name, span_of(""));
 }
 
+/* A mapped name may be cut, so the rules get the note that its stream has, or will have. */
+bool kafka_may_topic(const struct kafka_call *call, enum kafka_need need, struct span topic,
+                     int64_t partition)
+{
+    const struct identity *who = &call->session->who;
+    char room[NAME_SIZE_MAX];
+    struct span stream = kafka_partition_name(topic, partition, room);
+    if (who->rules == NULL || !kafka_is_mapped(topic, partition)) {
+        return kafka_may(call, need, stream);
+    }
+    LOCAL_BUF(lines);
+    LOCAL_BUF(spec);
+    kafka_notes_add(&lines, topic, partition, 0, span_of(""));
+    kafka_lines_to_spec(buf_span(&lines), span_of(""), &spec);
+    const struct rules_wish wish =
+        with_operation(need, wish_of(need, NEEDS[need].verbs, stream, span_of("")));
+    return rules_allow_stream(who->rules, who->verbs, &wish, buf_span(&spec), NULL);
+}
+
+bool kafka_allows_topic(const struct kafka_call *call, enum kafka_need need, struct span topic,
+                        int64_t partition)
+{
+    char room[NAME_SIZE_MAX];
+    return kafka_may_topic(call, need, topic, partition) ||
+           refuse(call, need, kafka_partition_name(topic, partition, room), span_of(""));
+}
+
+bool kafka_may_by_cluster(const struct kafka_call *call, enum kafka_need need, struct span stream)
+{
+    const struct rules_wish wish = {
+        acl_verb(NEEDS[need].verbs, ACL_ALL), RULES_STREAM, stream, {0}};
+    return kafka_may(call, NEED_ALTER_ALL, span_of("#")) &&
+           named_rules_allow(named_rules_of(call->session), NEEDS[need].verbs, &wish, NULL);
+}
+
 enum kafka_error kafka_check_cluster(const struct kafka_call *call, enum kafka_need need)
 {
     return kafka_allows(call, need, span_of("#")) ? KAFKA_OK : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
@@ -145,7 +182,7 @@ static bool may_in_a_stream(struct kafka_call *call, enum kafka_need need, struc
 }
 
 /* The stream need not exist, since a consumer may start before its topic. But if something denies
- * the group anywhere, only a stream can show that a right is left. */
+ * the group anywhere, only a stream can show that a right is left. Earlier rules always needed one. */
 bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span group)
 {
     const struct identity *who = &call->session->who;
@@ -153,7 +190,8 @@ bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span 
         return true;
     }
     uint32_t given = (who->verbs | rules_group_verbs(who->rules, group)) & NEEDS[need].verbs;
-    for (uint32_t verbs = given; verbs != 0; verbs &= verbs - 1) {
+    for (uint32_t verbs = rules_are_earlier(who->rules) ? 0 : given; verbs != 0;
+         verbs &= verbs - 1) {
         const struct rules_wish wish =
             with_operation(need, wish_of(need, verbs, span_of("#"), group));
         if (rules_allow(who->rules, wish.verb, &wish, NULL)) { /* only a deny refuses this */

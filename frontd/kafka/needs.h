@@ -47,10 +47,18 @@ bool kafka_may_in(const struct kafka_call *call, enum kafka_need need, struct sp
 bool kafka_allows_in(const struct kafka_call *call, enum kafka_need need, struct span stream,
                      struct span group);
 
+/* For a partition that need not exist. `topic` is a valid name, as the client wrote it. */
+bool kafka_may_topic(const struct kafka_call *call, enum kafka_need need, struct span topic,
+                     int64_t partition);
+bool kafka_allows_topic(const struct kafka_call *call, enum kafka_need need, struct span topic,
+                        int64_t partition);
+
 /* For a group as such, the right in one stream is enough. */
 bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span group);
 bool kafka_allows_group(struct kafka_call *call, enum kafka_need need, struct span group);
 
+/* Does Alter on the cluster stand in for this right? Not if a rule denies it, or an ACL denies All. */
+bool kafka_may_by_cluster(const struct kafka_call *call, enum kafka_need need, struct span stream);
 /* Like kafka_allows for the cluster. Returns the error for the client. */
 enum kafka_error kafka_check_cluster(const struct kafka_call *call, enum kafka_need need);
 /* A bit for each of Kafka's operations that the client may do with the cluster. */

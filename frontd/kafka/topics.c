@@ -114,9 +114,9 @@ enum kafka_error kafka_find_any_partition(const struct kafka_call *call, struct 
 enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span topic,
                                       int64_t partition, const struct catalog_stream **ret_stream)
 {
-    char room[NAME_SIZE_MAX];
     if (kafka_topic_problem(topic) == NULL &&
-        !sees(call->session, kafka_partition_name(topic, 0, room))) {
+        (conn_state(call->session->conn) == CONN_CONNECTED ||
+         (call->session->who.rules != NULL && !kafka_may_topic(call, NEED_SEE, topic, 0)))) {
         return KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }
     return kafka_find_any_partition(call, topic, partition, ret_stream);
@@ -125,9 +125,7 @@ enum kafka_error kafka_find_partition(const struct kafka_call *call, struct span
 enum kafka_error kafka_find_topic_for(const struct kafka_call *call, enum kafka_need need,
                                       struct span topic, const struct catalog_stream **ret_first)
 {
-    char room[NAME_SIZE_MAX];
-    if (kafka_topic_problem(topic) == NULL &&
-        !kafka_allows(call, need, kafka_partition_name(topic, 0, room))) {
+    if (kafka_topic_problem(topic) == NULL && !kafka_allows_topic(call, need, topic, 0)) {
         return KAFKA_TOPIC_AUTHORIZATION_FAILED;
     }
     return kafka_find_any_partition(call, topic, 0, ret_first);

@@ -22,6 +22,7 @@ struct change {
     int64_t factor;       /* of new partitions; 0: none was given */
     struct span *brokers; /* of each partition; NULL: none were assigned */
     struct span settings;
+    bool refuses_loss; /* the user may change settings, but not remove records */
     bool is_overtaken; /* by another change of one of its streams */
     int error;
     struct span message;
@@ -102,13 +103,15 @@ static void change_check(struct kafka_call *call, struct change *change, enum ka
         if (i >= (change->version != 0 ? change->old_count : 0) &&
             kafka_is_mapped(change->name, i) && !settings_have_notes(call->frontd)) {
             change_refuse(call, change, KAFKA_INVALID_TOPIC, change->name, span_of(NEEDS_NOTES));
-        } else if (!kafka_allows(call, need, stream)) {
+        } else if (!kafka_allows_topic(call, need, change->name, i)) {
             change_refuse(call, change, KAFKA_TOPIC_AUTHORIZATION_FAILED, stream,
                           span_of("no role or rule allows this change"));
         } else if (need != NEED_DELETE && is_read_only(stream_named(call, stream))) {
             change_refuse(call, change, KAFKA_POLICY_VIOLATION, stream,
                           span_of("this stream is frozen, or a mirror's copy"));
         }
+        change->refuses_loss |=
+            kafka_may(call, NEED_CONFIGURE, stream) && !kafka_may(call, NEED_SHORTEN, stream);
     }
 }
 
@@ -275,8 +278,8 @@ static void ensure_stream(struct kafka_call *call, struct change *change, int64_
     spec_write(call, change, index, stream, &body);
     pb_end(&body, spec);
     kafka_answer_fn *answer = is_first && version == 0 ? created_answer : ensure_answer;
-    if (kafka_may(call, NEED_CONFIGURE, name) && !kafka_may(call, NEED_SHORTEN, name)) {
-        kafka_ask(call, BODY(ENSURE), buf_span(&body), answer, change); /* it refuses a loss */
+    if (change->refuses_loss && version != 0) {
+        kafka_ask(call, BODY(ENSURE), buf_span(&body), answer, change); /* the session checks */
     } else {
         kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), answer, change);
     }

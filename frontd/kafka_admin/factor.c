@@ -126,7 +126,7 @@ static void reassign(struct kafka_call *call, struct partition *partition)
     factor_to_spec(call->frontd, stream, partition->number, &body);
     kafka_lines_to_spec(buf_span(&lines), stream->spec, &body);
     pb_end(&body, spec);
-    if (kafka_may(call, NEED_ALTER_ALL, span_of("#"))) {
+    if (kafka_may_by_cluster(call, NEED_GROW, stream->name)) {
         kafka_ask_as_server(call, BODY(ENSURE), buf_span(&body), reassigned, partition);
     } else {
         kafka_ask(call, BODY(ENSURE), buf_span(&body), reassigned, partition);

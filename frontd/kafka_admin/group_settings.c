@@ -203,15 +203,13 @@ static struct span stored_of(struct span settings, bool is_share, struct buf *ou
 
 static const char *dead_topic_problem(struct kafka_call *call, struct span name, struct span topic)
 {
-    char room[NAME_SIZE_MAX];
     if (kafka_topic_problem(topic) != NULL || span_begins_with(topic, span_of("__"))) {
         return SHARE_DEAD_TOPIC ": no topic for dead letters can have this name";
     }
-    struct span stream = kafka_partition_name(topic, 0, room);
     bool may =
-        kafka_allows(call, NEED_CREATE, stream) &&
+        kafka_allows_topic(call, NEED_CREATE, topic, 0) &&
         (call->session->who.rules == NULL ||
-         (kafka_allows(call, NEED_WRITE, stream) &&
+         (kafka_allows_topic(call, NEED_WRITE, topic, 0) &&
           kafka_allows_in(call, NEED_CONSUME_ALL, span_of("#"), groups_native_name(call, name))));
     if (!may) {
         return SHARE_DEAD_TOPIC ": the user may not send this group's records there";

@@ -4,6 +4,7 @@
 
 #include <strings.h>
 
+#include "common/access/rules_upgrade.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_group.h"
 
@@ -83,6 +84,14 @@ int groups_check_for(struct kafka_call *call, enum kafka_need need, struct span 
                    !kafka_allows_group(call, need, *ret_native)
                ? KAFKA_GROUP_AUTHORIZATION_FAILED
                : error;
+}
+
+/* Version 0.3.0 answers as if a hidden group did not exist, and its users' monitors expect that. */
+int groups_check_look(struct kafka_call *call, struct span group, struct span *ret_native)
+{
+    return rules_are_earlier(call->session->who.rules)
+               ? groups_check(call, group, ret_native)
+               : groups_check_for(call, NEED_SEE_GROUP, group, ret_native);
 }
 
 static bool is_in_doubt(struct kafka_call *call, const struct group_caller *who)
@@ -410,7 +419,7 @@ static void describe(struct kafka_call *call, bool is_classic)
         struct span name = {0};
         struct span native;
         KAFKA_READ(&call->in, GET_BYTES(STRING, &name));
-        int error = groups_check_for(call, NEED_SEE_GROUP, name, &native);
+        int error = groups_check_look(call, name, &native);
         error = call->out.bytes.size > ADMIN_REPLY_BYTES ? KAFKA_INVALID_REQUEST : error;
         const struct known_group *group = error != 0   ? NULL
                                           : is_classic ? known_find(call, &known, name, native)

@@ -740,7 +740,9 @@ static void fetch_begin(struct kafka_call *call)
         who.group = group->name;
         group->wants_all = !partitions_read(call, &group->list, NULL);
         KAFKA_READ(&call->in, SKIP(TAGS, .since = 8));
-        group->error = groups_check_for(call, NEED_SEE_GROUP, group->name, &native);
+        group->error = group->wants_all
+                           ? groups_check_look(call, group->name, &native)
+                           : groups_check_for(call, NEED_SEE_GROUP, group->name, &native);
         if (group->error == 0 && who.generation >= 0 && call->is_catalog_confirmed) {
             group->error = incremental_check(admin_coordinator(call), &who, span_of(""), 0);
         }

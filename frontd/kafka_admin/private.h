@@ -116,6 +116,8 @@ int groups_check_for(struct kafka_call *call, enum kafka_need need, struct span 
                      struct span *ret_native);
 /* Call `next`, now or later, when this broker can tell whether the caller is a member. */
 void groups_await(struct kafka_call *call, const struct group_caller *who, kafka_step_fn *next);
+/* For a request that finds the group with groups_take, which hides what the user may not see. */
+int groups_check_look(struct kafka_call *call, struct span group, struct span *ret_native);
 /* Like groups_check_for with NEED_CONSUME, for the `next` of groups_await. */
 int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
                         struct span *ret_native);

@@ -160,9 +160,9 @@ static void abort_in_stream(struct kafka_call *call)
 static bool may_fence(const struct kafka_call *call, struct span id)
 {
     const struct rules_wish wish = {.verb = ACCESS_PUB, .kind = RULES_TXN, .name = id};
-    bool is_open = !auth_is_reserved(call->session, RULES_TXN, id) &&
-                   rules_denial(call->session->who.rules, &wish) == NULL;
-    return is_open || kafka_may(call, NEED_ALTER_ALL, span_of("#")) ||
+    bool is_open = !auth_is_reserved(call->session, RULES_TXN, id) ||
+                   kafka_may(call, NEED_ALTER_ALL, span_of("#"));
+    return (is_open && rules_denial(call->session->who.rules, &wish) == NULL) ||
            kafka_allows(call, NEED_TRANSACT, id);
 }
 
@@ -212,7 +212,6 @@ void admin_write_txn_markers(struct kafka_call *call)
 {
     struct visit *self = call->state = KAFKA_NEW(call, 1, struct visit);
     struct txn_request *request = &self->request;
-    bool may_all = kafka_may(call, NEED_ALTER_ALL, span_of("#"));
     int64_t markers = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &markers), GET(I64, &request->producer),
                GET(I16, &request->epoch), GET(I8, &request->commits));
@@ -220,7 +219,8 @@ void admin_write_txn_markers(struct kafka_call *call)
     (void) partitions_read(call, &request->list, NULL); /* null is like empty */
     for (struct partition *each = request->list.first; each != NULL; each = each->next) {
         if (each->error == 0 &&
-            (request->commits != 0 || !(may_all || kafka_allows(call, NEED_ABORT, each->stream)))) {
+            (request->commits != 0 || !(kafka_may_by_cluster(call, NEED_ABORT, each->stream) ||
+                                        kafka_allows(call, NEED_ABORT, each->stream)))) {
             each->error = KAFKA_CLUSTER_AUTHORIZATION_FAILED;
         }
     }

@@ -279,7 +279,7 @@ void nats_subscriptions_check(struct nats_client *self)
             nats_deny(self, &wish, one->sid);
             end(self, one);
         } else {
-            jet_interest(self->jet, one->subject); /* its push consumer may be allowed now */
+            jet_start_pushes(self->jet, one->subject); /* they may be allowed now */
         }
     }
 }

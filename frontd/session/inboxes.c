@@ -99,12 +99,6 @@ static struct responder *responder_ensure(const struct session *session)
     return responder;
 }
 
-static bool is_denied(const struct session *session, enum access_verb verb, struct span topic)
-{
-    struct rules_wish wish = {.verb = verb, .kind = RULES_TOPIC, .name = topic};
-    return !rules_allow(session->who.rules, verb, &wish, NULL);
-}
-
 bool inboxes_any_reserved(const struct session *session)
 {
     const struct users *users = catalog_users(session->frontd->catalog);
@@ -143,7 +137,8 @@ bool inboxes_await_answer(const struct session *session, struct span topic, stru
     }
     const struct inboxes *self = session->frontd->inboxes;
     struct responder *responder = hash64_get(self->responders, responder_id(session));
-    if (responder == NULL || is_denied(session, ACCESS_PUB, topic)) {
+    const struct rules_wish wish = {.verb = ACCESS_PUB, .kind = RULES_TOPIC, .name = topic};
+    if (responder == NULL || rules_denial(session->who.rules, &wish) != NULL) {
         return false;
     }
     uint64_t subject = hash_of(self, topic, key);

@@ -56,13 +56,44 @@ bool spec_is_dead_of_queue(const struct catalog_stream *stream)
     return stream != NULL && gateway_state_of(GATEWAY_STREAM, stream->spec).belongs_to_queue;
 }
 
+bool spec_uses_dead(struct span queue, struct span spec)
+{
+    struct group_spec_view group = group_spec_view(spec);
+    struct dlq_spec_view dlq = dlq_spec_view(group.dlq);
+    return spec_names_dead_of(dlq.stream, queue) && dlq.max_failed == 0 &&
+           gateway_setting(GATEWAY_GROUP, spec, JET_SETTING_CONFIG).size != 0;
+}
+
+bool spec_is_unmarked_dead(const struct session *session, const struct catalog_stream *dead,
+                           struct span queue)
+{
+    const struct span none = {0};
+    const struct catalog_group *group = NULL;
+    struct gateway_state state = gateway_state_of(GATEWAY_STREAM, dead != NULL ? dead->spec : none);
+    if (dead == NULL || dead->version != 1 || state.labels.size != 0 ||
+        gateway_state_is_given(&state)) {
+        return false;
+    }
+    do {
+        group = catalog_next_group(session->frontd->catalog, session->namespace_,
+                                   group != NULL ? queue : none, group != NULL ? group->name : none,
+                                   queue, none);
+    } while (group != NULL && !spec_uses_dead(queue, group->spec));
+    return group != NULL;
+}
+
 /* A consumer may keep the jobs that it gives up in the stream that belongs to its queue. */
 static bool is_queues_own(const struct session *session, struct span stream, struct span group,
                           const Railgun__DlqSpec *dlq)
 {
-    return dlq != NULL && dlq->has_max_failed && dlq->max_failed == 0 &&
-           spec_names_dead_of(span_of_field(dlq->stream), stream) &&
-           spec_is_dead_of_queue(session_stream(session, span_of_field(dlq->stream))) &&
+    if (dlq == NULL || !dlq->has_max_failed || dlq->max_failed != 0 ||
+        !spec_names_dead_of(span_of_field(dlq->stream), stream)) {
+        return false;
+    }
+    const struct catalog_stream *dead = session_stream(session, span_of_field(dlq->stream));
+    bool is_nats = strcmp(session->outlet->protocol, "nats") == 0;
+    return (spec_is_dead_of_queue(dead) ||
+            (is_nats && spec_is_unmarked_dead(session, dead, stream))) &&
            may(session, ACCESS_CONSUME, stream, group);
 }
 

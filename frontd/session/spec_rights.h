@@ -35,6 +35,11 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
  * has belongs_to_queue. */
 bool spec_names_dead_of(struct span name, struct span queue);
 bool spec_is_dead_of_queue(const struct catalog_stream *stream); /* accepts NULL */
+/* Has JetStream given the group with this specification the queue's dead letters? */
+bool spec_uses_dead(struct span queue, struct span spec);
+/* Does it look like the dead letters that version 0.2.0 made, without a mark? It may be NULL. */
+bool spec_is_unmarked_dead(const struct session *session, const struct catalog_stream *dead,
+                           struct span queue);
 /* Has the cluster this level, or can raftd raise it by itself? */
 bool spec_rights_allow_level(struct session *session, const struct frame_view *view, uint32_t level,
                              const char *feature);

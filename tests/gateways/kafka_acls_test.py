@@ -121,9 +121,10 @@ def test_what_cannot_be_enforced_is_refused(node: Node) -> None:
 def test_only_root_edits_and_only_in_its_namespace(node: Node) -> None:
     root, other = root_of(node, "default"), root_of(node, "other")
     mine = acl("nina", ALL, "kafka-cluster", CLUSTER)
-    assert describe(Client(node)) == 54  # SECURITY_DISABLED
+    ruled = Client(node).log_in(node.adminctl("user", "add", "ui", "--rule=allow sub stream:a"))
+    assert describe(Client(node)) == describe(ruled) == 54  # SECURITY_DISABLED
     assert create(root, mine) == [password(root, "nina")] == [0]
-    for client in Client(node), log_in(node, "nina"):
+    for client in Client(node), ruled, log_in(node, "nina"):
         assert create(client, mine) == delete(client, mine) == [NOT_CLUSTER]
         assert describe(client) == password(client, "nina") == NOT_CLUSTER
     assert create(other, mine) == [password(other, "nina")] == [NOT_CLUSTER]
@@ -168,6 +169,30 @@ def test_no_operation_stands_in_for_another(node: Node) -> None:
         errors[DELETE] = client.send(gone).receive().topic_error_codes[0][1]
         assert errors == {each: 0 if operation in (each, ALL) else NOT_TOPIC for each in errors}
     assert ask(client, 45, 0, bytes(4) + b"\1")[5] == NOT_CLUSTER  # AlterPartitionReassignments
+
+
+def test_a_new_topic_is_judged_by_its_whole_name(node: Node) -> None:
+    root = root_of(node, "whole")
+    password(root, "will")
+    allowed = log_in(node, "will")
+    denied = Client(node).log_in(node.adminctl("-N", "whole", "user", "add", "wes", "--role=admin"))
+    for name in ".".join("a" * 16), ".".join("a" * 18), "a.._.b", "a" * 220 + "..b":
+        create(root, acl("will", CREATE, name), acl("wes", ALL, name, TOPIC, DENY))
+        new = admin.CreateTopicsRequest[0]([(name, 2, 1, [], [])], 60000)
+        errors = [each.send(new).receive().topic_errors[0][1] for each in (denied, allowed)]
+        assert errors == [NOT_TOPIC, 0], name
+
+
+def test_a_user_without_an_allow_sees_nothing(node: Node) -> None:
+    root = root_of(node, "nothing")
+    node.adminctl("-N", "nothing", "stream", "ensure", "pay")
+    assert root.commit("bills", "pay", 1).error() == password(root, "ned") == 0
+    client = log_in(node, "ned")
+    for _ in range(2):
+        assert b"bills" not in ask(client, 16, 3, b"")  # ListGroups
+        assert ask(client, 15, 5, b"\2\6bills\0")[6] == NOT_GROUP  # DescribeGroups
+        assert ask(client, 43, 2, b"\0\1" + bytes(4))[5] == NOT_CLUSTER  # ElectLeaders
+        node.adminctl("user", "set", "ned", "--rule", "deny sub stream:secret")
 
 
 def test_a_transactional_id_needs_an_acl_which_reserves_it(node: Node) -> None:

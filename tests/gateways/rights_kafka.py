@@ -13,7 +13,7 @@ from kafka_wire_test import Client, batch
 from rights_model import NAMES, RESERVED, Need, Rights, Row, Table, Target
 from rights_model import anybody, both, either, group, matches, role, sees, stream
 
-REFUSALS = {29, 30, 31, 53, 100}  # the last: a hidden topic has an unknown ID
+REFUSALS = {29, 30, 31, 53, 54, 100}  # the last: a hidden topic has an unknown ID
 NO, YES, NULL, ZERO, NONE, WAIT = b"\0", b"\1", b"\0", i32(0), i32(-1), i32(60_000)
 TOPIC, BROKER, GROUP = b"\2", b"\4", b"\x20"
 PRODUCER = bytes(10)  # an ID and an epoch that nobody has
@@ -89,6 +89,15 @@ class Link:
 def requests(node: Node) -> set[str]:
     listed = Client(node).send(admin.ApiVersionRequest[0]()).receive().api_versions
     return {str(key) for key, _, _ in listed}
+
+
+def has_a_right(rights: Rights, _: Target) -> bool:
+    return bool(rights.roles) or any(each.allows for each in rights.rules)
+
+
+def describes(rights: Rights, target: Target) -> bool:
+    """Users with only roles are not refused: to them, a hidden group does not exist."""
+    return not rights.rules or SEES_GROUP(rights, target)
 
 
 def joins(verb: str) -> Need:
@@ -215,7 +224,7 @@ row("35, DescribeLogDirs", 3, sees, "name", lambda t: (NULL,))
 row("43, ElectLeaders", 2, sees, "4 e [ s [ 4 e", lambda t: (NO, parts(t), WAIT))
 row("45, AlterPartitionReassignments", 0, stream("ensure"), "4 e s [ s [ 4 e",
     lambda t: (WAIT, parts(t, [1])))
-row("46, ListPartitionReassignments", 0, anybody, WHOLE, lambda t: (WAIT, NULL))
+row("46, ListPartitionReassignments", 0, has_a_right, WHOLE, lambda t: (WAIT, NULL))
 
 
 def forget_settings(link: Link, target: Target) -> None:
@@ -225,7 +234,7 @@ def forget_settings(link: Link, target: Target) -> None:
 # Settings.
 row("32, DescribeConfigs", 4, sees, FIRST, lambda t: ([(TOPIC, t.name, NULL)], NO, NO))
 row("32, of a group", 4, SEES_GROUP, FIRST, lambda t: ([(GROUP, t.group, NULL)], NO, NO))
-row("32, of brokers", 4, anybody, FIRST, lambda t: ([(BROKER, "", NULL)], NO, NO))
+row("32, of brokers", 4, has_a_right, FIRST, lambda t: ([(BROKER, "", NULL)], NO, NO))
 row("74, ListConfigResources", 1, sees, "name", lambda t: ([TOPIC],))
 row("33, AlterConfigs", 2, stream("ensure"), FIRST, lambda t: ([(TOPIC, t.name, [])], NO))
 row("44, IncrementalAlterConfigs", 1, both(stream("ensure"), stream("manage")), FIRST,
@@ -244,8 +253,8 @@ row("14, SyncGroup", 4, MEMBER, WHOLE, lambda t: (t.group, 1, "m", NULL, []))
 row("68, ConsumerGroupHeartbeat", 1, MEMBER, WHOLE,
     lambda t: (t.group, "m", 1, NULL, NULL, -1, NULL * 4))
 row("76, ShareGroupHeartbeat", 1, MEMBER, WHOLE, lambda t: (t.group, "m", -1, NULL, NULL))
-row("15, DescribeGroups", 5, SEES_GROUP, FIRST, lambda t: ([t.group], NO))
-row("69, ConsumerGroupDescribe", 1, SEES_GROUP, FIRST, lambda t: ([t.group], NO))
+row("15, DescribeGroups", 5, describes, FIRST, lambda t: ([t.group], NO))
+row("69, ConsumerGroupDescribe", 1, describes, FIRST, lambda t: ([t.group], NO))
 row("77, ShareGroupDescribe", 1, SEES_GROUP, FIRST, lambda t: ([t.group], NO))
 row("16, ListGroups", 3, SEES_GROUP, "group", lambda t: (), before=Link.classic)
 row("8, OffsetCommit", 8, group("consume"), PARTITION, commit_of, before=Link.classic)
@@ -264,7 +273,7 @@ row("92, DeleteShareGroupOffsets", 0, group("manage"), "4 e s [ s 16 e",
 # Transactions.
 row("10, of an ID", 3, SEES_ID, WHOLE, lambda t: (t.txn, YES))
 row("22, InitProducerId", 2, TRANSACTS, WHOLE, lambda t: (t.txn, WAIT))
-row("22, without an ID", 2, anybody, WHOLE, lambda t: (NULL, WAIT))
+row("22, without an ID", 2, has_a_right, WHOLE, lambda t: (NULL, WAIT))
 row("24, AddPartitionsToTxn", 3, both(TRANSACTS, stream("pub")), PARTITION,
     lambda t: (t.txn, PRODUCER, parts(t)))
 row("0, with an ID", 9, both(TRANSACTS, stream("pub")), "[ s [ 4 e", lambda t: produce_of(t, t.txn))
@@ -281,7 +290,7 @@ row("66, ListTransactions", 0, SEES_ID, "txn", lambda t: ([], []))
 ROOT = role("root")
 ACL = TOPIC, "none", b"\3", "User:nobody", "*", b"\3\3"
 row("60, DescribeCluster", 0, anybody, WHOLE, lambda t: (NO,))
-row("48, DescribeClientQuotas", 1, anybody, WHOLE, lambda t: ([], NO))
+row("48, DescribeClientQuotas", 1, has_a_right, WHOLE, lambda t: ([], NO))
 row("29, DescribeAcls", 2, ROOT, WHOLE, lambda t: ACL)
 row("30, CreateAcls", 2, ROOT, FIRST, lambda t: ([ACL],))
 row("31, DeleteAcls", 2, ROOT, FIRST, lambda t: ([ACL],))

@@ -42,7 +42,8 @@ TEST_WITHIN(a_rule_covers_partitions_and_the_dead_letters_of_a_queue, 180)
                        "$A stream ensure pay-dead --set belongs_to_queue=true; "
                        "user in --rule 'allow sub stream:pay' --rule 'allow sub stream:mail'; "
                        "user out --role read,admin --rule 'deny sub stream:pay'; "
-                       "as out stream set pay-dead --set belongs_to_queue=false || true; "
+                       "as out stream ensure pay-dead --version 2 --set belongs_to_queue=false "
+                       "2>&1 | grep IMMUTABLE; "
                        "for s in pay._p1 pay-dead; do as in read $s; denied as out read $s; done; "
                        "for s in pay.faq mail-dead; do as out read $s; denied as in read $s; done; "
                        "[ $(as in stream ls | grep -c '^pay') = 3 ]",

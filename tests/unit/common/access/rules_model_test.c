@@ -129,10 +129,12 @@ static bool applies_now(const struct model_rule *rule, const struct request *req
     const struct rules_wish *wish = &request->wish;
     struct span first;
     (void) kafka_partition_of(wish->name, &first);
-    bool name_fits =
-        model_matches(&rule->names, span_of(request->topic)) ||
-        (!str_ends_with(rule->name, "a*") &&
-         (model_matches(&rule->names, wish->name) || model_matches(&rule->names, first)));
+    struct span sibling = span_of(STR_FORMAT(300, "%.*s.other", (int) first.size, first.data));
+    bool names_partition =
+        model_matches(&rule->names, wish->name) && !model_matches(&rule->names, sibling);
+    bool name_fits = model_matches(&rule->names, span_of(request->topic)) ||
+                     (!str_ends_with(rule->name, "a*") &&
+                      (names_partition || model_matches(&rule->names, first)));
     bool group_fits = model_matches(&rule->groups, span_of(request->group)) ||
                       model_matches(&rule->groups, wish->group);
     return name_fits && (rule->group[0] == '\0' || (wish->group.size != 0 && group_fits));
@@ -195,6 +197,29 @@ TEST_WITHIN(rules_apply_to_the_names_that_the_client_wrote, 120)
 TEST_WITHIN(released_rules_gain_nothing_and_lose_only_partitions_of_denied_topics, 120)
 {
     ck_assert_uint_gt(compare(false), 10);
+}
+
+/* "#" is looked up by the group, but "#.#" is compared with each rule. */
+TEST_WITHIN(the_index_of_groups_misses_no_rule, 120)
+{
+    struct prng prng;
+    struct model model;
+    struct request request;
+    LOCAL_BUF(native);
+    prng_init(&prng, test_seed());
+    for (int user = 0; user < USERS; user++) {
+        model_draw(&model, &prng, user % 3 != 0);
+        for (int i = 0; i < WISHES; i++) {
+            request_draw(&request, &prng, &native);
+            request.wish.name = span_of("#");
+            bool indexed = rules_allow(model.rules, request.verbs, &request.wish, NULL);
+            request.wish.name = span_of("#.#");
+            if (indexed != rules_allow(model.rules, request.verbs, &request.wish, NULL)) {
+                ck_abort_msg("user %d, group %s", user, request.group);
+            }
+        }
+        model_release(&model);
+    }
 }
 
 /* --- patterns against patterns --- */

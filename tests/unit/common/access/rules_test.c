@@ -269,6 +269,10 @@ TEST(each_kind_of_target_has_its_own_wildcards)
         {"allow sub txn:*", "pub", "txn:a", false},
         {"allow pub topic:red-*", "pub", "topic:red-a.b", true},
         {"allow pub stream:a._*", "pub", "stream:a._p1", false},
+        {"allow pub stream:a.*.#", "pub", "stream:a._p1", false},
+        {"allow pub stream:a.*", "pub", "stream:a.b._p1", true},
+        {"allow pub stream:a\ndeny pub stream:a.*", "pub", "stream:a._p1", true},
+        {"allow pub stream:a\ndeny pub stream:*._p1.#", "pub", "stream:a._p1", false},
         {"allow pub stream:a", "pub", "stream:a._p01", false},
         {"allow pub stream:a", "pub", "stream:a._p1._p1", false},
         {"allow pub stream:a", "pub", "stream:a-dead", false},
@@ -293,8 +297,10 @@ TEST(a_prefix_applies_to_a_group_whose_name_is_stored_as_a_hash)
     kafka_group_native(&resource, span_of(STR_FORMAT(400, "red-%0300d", 0)));
     struct rules *own CLOSED_BY(rules_destroy) = rules_from("allow consume stream:a@red-*");
     struct rules *other CLOSED_BY(rules_destroy) =
-        rules_from(STR_FORMAT(200, "allow consume stream:a\ndeny consume stream:a@red-%060d*", 0));
+        rules_from(STR_FORMAT(200, "allow consume stream:#\ndeny consume stream:a@red-%060d*", 0));
     ck_assert(may(own, "consume", buf_text(&resource)));
+    ck_assert(!may(other, "consume", buf_text(&resource)));
+    resource.data[strlen("stream:")] = '#';
     ck_assert(!may(other, "consume", buf_text(&resource)));
 }
 
