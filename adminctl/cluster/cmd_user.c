@@ -14,6 +14,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/access.h"
@@ -120,7 +121,47 @@ static char *roles_take(const char *text, char *roles[ROLES_MAX], Railgun__Acces
     return copy;
 }
 
-static void warn_of_rules(const Railgun__Access *request)
+/* Warn if a `topic:` rule names this stream, and the user's right for the stream is the opposite. */
+static bool warn_of_stream(const struct rules *rules, uint32_t verbs, enum access_verb verb,
+                           const char *stream)
+{
+    struct rules_wish wish = {.verb = verb, .kind = RULES_TOPIC, .name = span_of(stream)};
+    const char *rule = NULL;
+    bool is_allowed = rules_allow(rules, verbs, &wish, &rule);
+    wish.kind = RULES_STREAM;
+    if (rule == NULL || str_ends_with(rule, ":#") ||
+        rules_allow(rules, verbs, &wish, NULL) == is_allowed) {
+        return false;
+    }
+    ctl_note("warning: rule '%s': it does not apply to the stream '%s': for streams and Kafka's "
+             "topics, write stream:",
+             rule, stream);
+    return true;
+}
+
+/* Kafka's users take `topic:` for their topics. One warning is enough. */
+static void warn_of_topics(struct ctl *ctl, char *name, const struct rules *rules, uint32_t verbs)
+{
+    LOCAL_BUF(after);
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
+    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS), .user = name};
+    bool has_more = ASK_QUIETLY(ctl, &request, &answer, NULL) == 0 && answer->n_users == 1;
+    while (has_more) {
+        LOCAL_MESSAGE(Railgun__ListOk, page);
+        Railgun__List list = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                              .namespace_ = answer->users[0]->namespace_,
+                              .after = borrowed(buf_text(&after))};
+        has_more = ASK_QUIETLY(ctl, &list, &page, NULL) == 0 && page->n_items != 0;
+        for (size_t i = 0; has_more && i < page->n_items; i++) {
+            buf_set(&after, span_or_empty(page->items[i]->name));
+            has_more = !warn_of_stream(rules, verbs, ACCESS_PUB, buf_text(&after)) &&
+                       !warn_of_stream(rules, verbs, ACCESS_SUB, buf_text(&after));
+        }
+        has_more = has_more && page->more;
+    }
+}
+
+static void warn_of_rules(struct ctl *ctl, const Railgun__Access *request)
 {
     struct rules *rules = rules_new(request->rules, request->n_rules);
     Railgun__User user = {MESSAGE(user), .roles = request->roles, .n_roles = request->n_roles};
@@ -129,6 +170,9 @@ static void warn_of_rules(const Railgun__Access *request)
         if (warning != NULL) {
             ctl_note("warning: rule '%s': %s", request->rules[i], warning);
         }
+    }
+    if (rules_have(rules, RULES_TOPIC)) {
+        warn_of_topics(ctl, request->user, rules, user_verbs(&user));
     }
     rules_destroy(&rules);
 }
@@ -167,21 +211,35 @@ static int set_and_tell_gains(struct ctl *ctl, const Railgun__Access *request, c
     return 0;
 }
 
+/* A comment would become the rule's queue, or a part of its transactional ID. */
+static const char *line_problem(struct span line)
+{
+    bool has_comment = memmem(line.data, line.size, " #", 2) != NULL ||
+                       memmem(line.data, line.size, " //", 3) != NULL;
+    return has_comment ? "a comment needs a line of its own, which begins with #"
+                       : rule_problem(line);
+}
+
 /* Add the rules of a file. They point into `text`. Returns 0, or an exit code after printing. */
 static int rules_file_read(const char *path, struct buf *text, struct option_texts *rules)
 {
     enum { FILE_SIZE_MAX = 4 << 20 };
+    LOCAL_BUF(raw);
     FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-    for (int byte; file != NULL && text->size <= FILE_SIZE_MAX && (byte = getc(file)) != EOF;) {
-        buf_append_byte(text, byte == '\r' || byte == '\t' ? ' ' : (uint8_t) byte);
+    for (int byte; file != NULL && raw.size <= FILE_SIZE_MAX && (byte = getc(file)) != EOF;) {
+        buf_append_byte(&raw, (uint8_t) byte);
     }
     const char *problem = file == NULL || ferror(file) ? strerror(errno) : NULL;
     if (file != NULL && file != stdin) {
         (void) fclose(file); /* it was only read */
     }
-    if (problem != NULL || text->size > FILE_SIZE_MAX) {
+    if (problem != NULL || raw.size > FILE_SIZE_MAX) {
         return ctl_usage("user: --rules-file %s: %s", path,
                          problem != NULL ? problem : "too large");
+    }
+    text_decode(buf_span(&raw), text);
+    for (size_t i = 0; i < text->size; i++) {
+        text->data[i] = text->data[i] == '\t' ? ' ' : text->data[i];
     }
     buf_append_byte(text, '\n');
     struct span rest = buf_span(text);
@@ -190,7 +248,7 @@ static int rules_file_read(const char *path, struct buf *text, struct option_tex
         if (line.size == 0 || line.data[0] == '#') {
             continue;
         }
-        problem = rules->count < RULES_MAX ? rule_problem(line) : "a user has at most 1,000 rules";
+        problem = rules->count < RULES_MAX ? line_problem(line) : "a user has at most 1,000 rules";
         if (problem != NULL) {
             return ctl_usage("user: --rules-file %s, line %zu: %s", path, number, problem);
         }
@@ -230,7 +288,7 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
         result = set_and_tell_gains(ctl, &request, what);
     }
     if (result == 0) {
-        warn_of_rules(&request);
+        warn_of_rules(ctl, &request);
     }
     mem_free(copy);
     return result;

@@ -194,7 +194,9 @@ const char *rule_read(struct span text, struct rule *ret_rule)
         more = cut(&verbs, ',', &verb);
         uint32_t found = verb_find(more ? verb : verbs);
         if (found == 0) {
-            return VERBS_PROBLEM;
+            return !more && verbs.size == 0
+                       ? "put one space before the verbs, and none between them"
+                       : VERBS_PROBLEM;
         }
         rule.verbs |= found;
     }

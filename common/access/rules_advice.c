@@ -83,6 +83,9 @@ static const char *subject_warning(const struct rules *self, const struct rule *
 const char *rules_warning(const struct rules *self, uint32_t verbs, size_t index)
 {
     const struct rule *rule = &self->items[index];
+    if (strstr(rule->text, " #") != NULL) {
+        return "# begins no comment here: it is a part of the queue or the ID";
+    }
     if (rule->kind == RULES_TXN) {
         return rule->is_deny ? deny_warning(self, verbs, rule) : NULL;
     }

@@ -45,7 +45,8 @@ def test_a_queue_takes_over_a_stream_only_for_who_owns_that(node: Node) -> None:
         assert is_success(link.add_consumer("x.c", durable_name="c", max_deliver=2))
     assert is_success(user.api("STREAM.PURGE.x")) and "kept" in node.adminctl("read", "x-dead")
     assert not reads(node, "una", "x-dead")
-    assert is_success(owner.api("STREAM.UPDATE.x", {"subjects": ["x.>"], "retention": "workqueue"}))
+    changed = {"subjects": ["x.>"], "retention": "workqueue", "description": "new"}
+    assert is_success(owner.api("STREAM.UPDATE.x", changed))
     assert reads(node, "una", "x-dead")
 
 

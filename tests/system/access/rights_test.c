@@ -69,6 +69,25 @@ TEST_WITHIN(users_have_a_thousand_rules_of_the_greatest_size, 180)
                 OK);
 }
 
+TEST_WITHIN(slips_in_rules_are_refused_or_get_a_warning, 180)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    node_expect(node,
+                SCRIPT "$A -N b stream ensure sales; $A -N b user add u --role read; "
+                       "save() { $A user set u \"$@\" 2>&1; }; "
+                       "for e in UTF-8 UTF-16LE; do "
+                       "printf '\\357\\273\\277# c\\r\\nallow pub stream:%s\\r\\n' $e | "
+                       "iconv -f UTF-8 -t $e | save --rules-file -; "
+                       "$A auth can-i pub stream:$e --user u; done; "
+                       "for r in 'deny sub subject:a #pay' 'deny pub txn:a # pay'; do "
+                       "echo $r | save --rules-file - | grep 'line 1: a comment'; "
+                       "save --rule \"$r\" | grep 'no comment'; done; "
+                       "save --rule 'allow pub, sub stream:a' | grep 'none between'; "
+                       "save --role read --rule 'deny sub topic:sales' | grep 'write stream:'; "
+                       "! save --role read --rule 'deny sub topic:news' | grep warning",
+                OK);
+}
+
 TEST_WITHIN(can_i_knows_subjects_inboxes_and_subscriptions_with_gaps, 180)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
