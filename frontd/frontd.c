@@ -620,9 +620,20 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
     (void) ask;
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG,
                           freshness_is_stuck(self->freshness));
-    daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__CERTIFICATE,
-                        certificates_problem(self->certificates));
-    daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__ISSUER, issuer_problem(self->issuer));
+    const char *problem = certificates_problem(self->certificates);
+    bool has_kafka = self->kafka_room != NULL;
+    if (problem[0] == '\0' && (has_kafka || self->nats != NULL) &&
+        or_empty(self->settings->tls_client_ca)[0] == '\0' &&
+        passwords_kind_is_bound(self->passwords, BINDING_CERT)) {
+        problem = "client certificates are bound, but ignored: set tls.client_ca, and restart";
+    }
+    daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__CERTIFICATE, problem);
+    problem = issuer_problem(self->issuer);
+    if (has_kafka && self->issuer == NULL &&
+        passwords_kind_is_bound(self->passwords, BINDING_OIDC)) {
+        problem = "subjects are bound, but oidc.issuer is not set";
+    }
+    daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__ISSUER, problem);
 }
 
 const struct daemon_program frontd_program = {

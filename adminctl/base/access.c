@@ -129,7 +129,9 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
                              "upgrade all nodes, then run `adminctl cluster upgrade`", "cannot %s",
                              what);
     }
-    if ((error == ERR_DIFFERS || error == ERR_QUOTA) && refusal != NULL) {
+    if ((error == ERR_DIFFERS || error == ERR_QUOTA ||
+         (error == ERR_NOT_FOUND && request->op == RAILGUN__ACCESS__OP__UNBIND)) &&
+        refusal != NULL) {
         const char *remedy =
             request->binding != NULL || request->op == RAILGUN__ACCESS__OP__DELETE_USER
                 ? "`adminctl user bindings` shows what is bound"

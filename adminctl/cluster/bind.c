@@ -23,8 +23,11 @@ static const struct option_spec bind_specs[] = {
      "the file has a bcrypt hash from NATS, or SCRAM credentials from Kafka"},
 };
 
+static bool given_bar;
 static bool given_forget;
 static const struct option_spec unbind_specs[] = {
+    {"bar", 0, OPTION_FLAG, &given_bar, NULL,
+     "for nkey:KEY, bar its .creds files even if no account's key is bound yet"},
     {"forget", 0, OPTION_FLAG, &given_forget, NULL,
      "for nkey:KEY, leave no bar, or lift it: the key's .creds files can log in"},
 };
@@ -71,6 +74,9 @@ static void warn_of(const char *user, const Railgun__UserBinding *binding)
 {
     struct span name = {0};
     enum binding_kind kind = binding_kind_of(span_of(binding->name), &name);
+    if (text_trim(name).size != name.size) {
+        ctl_note("warning: the name begins or ends with a space, which is kept");
+    }
     if (binding->bcrypt != NULL) {
         ctl_note("a bcrypt hash serves PLAIN and NATS, but not SCRAM");
     }
@@ -114,6 +120,21 @@ static int user_bind(struct ctl *ctl)
     return result;
 }
 
+static bool is_barred(struct ctl *ctl, const Railgun__Access *change)
+{
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
+    Railgun__Access list = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS),
+                            .user = change->user};
+    bool is_listed =
+        ASK_QUIETLY(ctl, &list, &answer, NULL) == 0 && answer != NULL && answer->n_users == 1;
+    for (size_t i = 0; is_listed && i < answer->users[0]->n_bindings; i++) {
+        if (strcmp(answer->users[0]->bindings[i]->name, change->binding->name) == 0) {
+            return answer->users[0]->bindings[i]->barred;
+        }
+    }
+    return false;
+}
+
 static int user_unbind(struct ctl *ctl)
 {
     LOCAL_BUF(name);
@@ -124,8 +145,16 @@ static int user_unbind(struct ctl *ctl)
     Railgun__UserBinding binding = {MESSAGE(user_binding), .name = borrowed(buf_text(&name))};
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__UNBIND),
                                .user = borrowed(ctl->arguments[0]), .binding = &binding};
-    binding.has_barred = given_forget;
-    return access_change_and_say(ctl, &request, ctl->what, given_forget ? "forgotten" : "unbound");
+    if (given_bar && (given_forget || !span_begins_with(buf_span(&name), span_of("nkey:U")))) {
+        return ctl_usage("user unbind: --bar needs the key of a NATS user, and no --forget");
+    }
+    binding.has_barred = given_bar || given_forget;
+    binding.barred = given_bar;
+    int result = access_connect_root(ctl, NULL);
+    result = result != 0 ? result : access_change(ctl, &request, ctl->what);
+    return result != 0 ? result
+                       : report_result(ctl, "user", request.user,
+                                       is_barred(ctl, &request) ? "barred" : "unbound");
 }
 
 static void put_bindings(struct output *out, const Railgun__User *user)
@@ -183,7 +212,7 @@ const struct command user_bind_commands[] = {
      OPTIONS(bind_specs),
      .what = "bind an identity to user '$1'",
      .run = user_bind},
-    {.usage = "adminctl user unbind USER KIND:NAME [--forget]",
+    {.usage = "adminctl user unbind USER KIND:NAME [--bar] [--forget]",
      .summary = "revoke an outside identity",
      .help = "Revoke an identity. Its connections end at once, on all nodes. If the user has the "
              "key of a NATS account, unbinding the key of a .creds file bars that file.",

@@ -708,7 +708,8 @@ static void tell(const struct restore_all *self)
     if (live->count != self->existing) {
         ctl_note("not restored: delays and failures of messages, the lists of dead letters, join "
                  "tokens, and certificate authorities. If clients use TLS, correct `ca` in their "
-                 "connection strings: `adminctl cert ls` shows the pin");
+                 "connection strings: `adminctl cert ls` shows the pin. Kafka and NATS clients "
+                 "need the file from `adminctl cert ca`");
     }
     if (self->counts.lost != 0) {
         ctl_note("groups wait at lost records: let them continue with `adminctl group seek`");

@@ -52,10 +52,10 @@ const char *binding_normalize(struct span binding, struct buf *out)
     buf_append(out, kind == BINDING_CERT ? span_of("cert:") : binding);
     if (kind == BINDING_CERT && !cert_name_normalize(name, out)) {
         return "cert: give a whole subject such as CN=shop,O=Corp, or dns:, uri: or email: and a "
-               "name";
+               "name, without subject= or User: in front";
     }
     struct span stored = span_after(buf_span(out), start);
-    return stored.size <= BINDING_NAME_MAX && is_printable(stored)
+    return stored.size <= BINDING_NAME_MAX && is_printable(stored) && is_printable(binding)
                ? NULL
                : "an identity is printable UTF-8 text of at most 1,024 bytes";
 }

@@ -181,7 +181,7 @@ int draft_unbind(struct draft *self, const Railgun__UserBinding *given)
         return 0;
     }
     /* Even a key that was bound by itself: it may also have a file that the account has signed. */
-    if (!forgets && nkey_kind_of(binding) == 'U' && has_account(&self->user)) {
+    if (!forgets && nkey_kind_of(binding) == 'U' && (given->barred || has_account(&self->user))) {
         binding->has_barred = binding->barred = true;
         return replace(self, before, binding);
     }

@@ -21,6 +21,7 @@ struct certificate_proof {
 struct search {
     const struct users *users;
     struct buf *binding; /* the first name that is bound, or else the first of all */
+    struct buf *subject;
     const Railgun__User *user;
     const Railgun__User *other;
 };
@@ -32,6 +33,9 @@ static void search_name(void *ud, struct span name)
     buf_append_text(&binding, "cert:");
     if (!cert_name_normalize(name, &binding)) {
         return;
+    }
+    if (self->subject->size == 0) { /* it comes first */
+        buf_set(self->subject, buf_span(&binding));
     }
     const Railgun__User *user = users_find_binding(self->users, buf_span(&binding), NULL);
     if (self->user == NULL && (user != NULL || self->binding->size == 0)) {
@@ -47,7 +51,8 @@ static int certificate_check(struct proof *proof, struct session *session, struc
     struct certificate_proof *self = (struct certificate_proof *) proof;
     struct tls *tls = conn_tls(session->conn);
     struct search search = {.users = catalog_users(session->frontd->catalog),
-                            .binding = &proved->binding};
+                            .binding = &proved->binding,
+                            .subject = &proved->holder};
     uint64_t now_ms = loop_now_ms(session->frontd->loop);
     uint64_t expiry_s = self->verified_ms == now_ms ? self->expiry_s : 0;
     const char *why = NULL;
@@ -59,6 +64,9 @@ static int certificate_check(struct proof *proof, struct session *session, struc
         return ERR_OVERLOADED; /* the fault is this node's, and health reports it */
     }
     client_ca_each_name(tls, search_name, &search);
+    if (span_equal(buf_span(&proved->holder), buf_span(&proved->binding))) {
+        buf_reset(&proved->holder);
+    }
     if (result != 0) {
         buf_printf(&proved->why, "the certificate is not valid for tls.client_ca: %s", why);
     } else if (search.other != NULL) {

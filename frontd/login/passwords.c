@@ -36,6 +36,7 @@ struct failures {
 /* What an unknown name imitates. The pointers may be NULL, and hold until the users change. */
 struct models {
     uint64_t users_serial;
+    unsigned kinds; /* a bit for each enum binding_kind */
     const Railgun__UserBinding *slowest;
     const Railgun__UserBinding *oldest[2]; /* with a verifier for SHA-256, and for SHA-512 */
 };
@@ -92,6 +93,7 @@ static const Railgun__UserScram *verifier_of(const Railgun__UserBinding *binding
 static void models_consider(struct models *self, const Railgun__UserBinding *binding)
 {
     uint64_t cost = password_cost(binding);
+    self->kinds |= 1U << binding_kind_of(span_of(binding->name), NULL);
     if (cost != 0 && (self->slowest == NULL || cost > password_cost(self->slowest))) {
         self->slowest = binding;
     }
@@ -117,6 +119,11 @@ static const struct models *models_of(struct passwords *self)
         }
     }
     return &self->models;
+}
+
+bool passwords_kind_is_bound(struct passwords *self, enum binding_kind kind)
+{
+    return (models_of(self)->kinds & 1U << kind) != 0;
 }
 
 /* --- failures --- */
@@ -237,8 +244,9 @@ static bool proves_token(const struct attempt *self, struct proved *proved)
         }
     }
     buf_printf(&proved->why, "SCRAM for user %s: %s", user->name,
-               has_verifiers ? "the token is wrong, expired or revoked"
-                             : "it needs a new token, made at level 4");
+               has_verifiers         ? "the token is wrong, expired or revoked"
+               : user->n_tokens == 0 ? "it needs a password or a token"
+                                     : "it needs a new token, made at level 4");
     return false;
 }
 

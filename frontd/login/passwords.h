@@ -5,10 +5,14 @@
 #ifndef FRONTD_LOGIN_PASSWORDS_H
 #define FRONTD_LOGIN_PASSWORDS_H
 
+#include "common/access/binding.h"
+
 #include "frontd/session/proof.h"
 
 struct passwords *passwords_new(struct frontd *frontd);
 void passwords_catalog_changed(struct passwords *self);
+/* Has any user a binding of this kind? All are looked at only once after a change. */
+bool passwords_kind_is_bound(struct passwords *self, enum binding_kind kind);
 
 /* Offer the session a name and a password. Returns false instead if they cannot be that, such as a
  * token: then the password belongs into Hello. */

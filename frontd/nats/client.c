@@ -4,9 +4,7 @@
 
 #include <inttypes.h>
 
-#include "common/access/binding.h"
 #include "common/access/token.h"
-#include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
@@ -78,7 +76,10 @@ void nats_refuse(struct nats_client *self, const char *what, struct span subject
 static void send_error(struct nats_client *self, int error, const char *detail)
 {
     LOCAL_BUF(line);
-    const char *text = error == ERR_PROTOCOL         ? detail
+    bool is_revoked =
+        error == ERR_AUTH_EXPIRED && detail != NULL && self->gateway.session->who.holder != NULL;
+    const char *text = is_revoked                    ? "User Authentication Revoked"
+                       : error == ERR_PROTOCOL       ? detail
                        : error == ERR_AUTH_FAILED    ? "Authorization Violation"
                        : error == ERR_AUTH_EXPIRED   ? "User Authentication Expired"
                        : error == ERR_HELLO_REQUIRED ? "Authentication Timeout"
@@ -128,30 +129,19 @@ bool nats_needs_tls(const struct session *session)
     return session->frontd->settings->nats_needs_tls || token_needs_tls(session);
 }
 
-/* Some clients send their login only after auth_required, and only their key after a nonce. So
- * INFO depends on what is bound. */
-static void look_at_bindings(struct nats *self)
+/* Some clients send their login only if INFO asks for it. */
+static bool asks_for_login(const struct nats_client *self)
 {
-    const struct users *users = catalog_users(self->frontd->catalog);
-    uint64_t serial = catalog_users_serial(self->frontd->catalog);
-    if (self->users_serial == serial) {
-        return;
-    }
-    self->users_serial = serial;
-    self->has_passwords = self->has_keys = false;
-    for (size_t i = 0; i < users_count(users); i++) {
-        const Railgun__User *user = users_at(users, i);
-        for (size_t k = 0; k < user->n_bindings; k++) {
-            enum binding_kind kind = binding_kind_of(span_of(user->bindings[k]->name), NULL);
-            self->has_passwords |= kind == BINDING_PASSWORD;
-            self->has_keys |= kind == BINDING_NKEY;
-        }
-    }
+    struct passwords *passwords = self->nats->frontd->passwords;
+    return login_needs_token(self) || passwords_kind_is_bound(passwords, BINDING_PASSWORD) ||
+           passwords_kind_is_bound(passwords, BINDING_NKEY);
 }
 
-static bool may_have_keys(const struct nats *self)
+/* After a nonce, some clients send only their key, and not their token. */
+static bool needs_nonce(const struct frontd *frontd)
 {
-    return self->has_keys || (self->users_serial == 0 && !catalog_is_known(self->frontd->catalog));
+    return passwords_kind_is_bound(frontd->passwords, BINDING_NKEY) ||
+           (catalog_users_serial(frontd->catalog) == 0 && !catalog_is_known(frontd->catalog));
 }
 
 static void send_info(struct nats_client *self)
@@ -183,8 +173,7 @@ static void send_info(struct nats_client *self)
     if (frontd->settings->nats_domain[0] != '\0') {
         buf_printf(&line, ",\"domain\":\"%s\"", frontd->settings->nats_domain);
     }
-    bool asks = login_needs_token(self) || self->nats->has_passwords || self->nats->has_keys;
-    buf_append_text(&line, asks ? ",\"auth_required\":true" : "");
+    buf_append_text(&line, asks_for_login(self) ? ",\"auth_required\":true" : "");
     buf_append_text(&line, has_tls ? ",\"tls_required\":true" : "");
     buf_append_text(&line, self->is_leaving ? ",\"ldm\":true" : "");
     buf_append_text(&line, ",\"connect_urls\":[");
@@ -561,8 +550,7 @@ void nats_client_begin(struct session *session, struct nats_socket *socket, bool
     self->nats = session->frontd->nats;
     self->socket = socket;
     self->needs_token = needs_token;
-    look_at_bindings(self->nats);
-    if (may_have_keys(self->nats)) {
+    if (needs_nonce(session->frontd)) {
         nkey_make_nonce(self->nonce);
     }
     self->gateway.has_begun = socket != NULL;

@@ -26,9 +26,6 @@ struct nats {
     struct wheel_timer isolation_timer;
     uint64_t cut_off_ms;       /* since when most nodes are out of reach; 0: they are not */
     struct hash64 *departures; /* when each client and host was sent away; NULL: none is */
-    uint64_t users_serial;     /* for which the next two hold */
-    bool has_passwords;
-    bool has_keys;
     uint64_t *received;
     uint64_t *sent;
     uint64_t *refused;

@@ -341,6 +341,13 @@ static int access_change(struct session *self, const struct frame_view *view,
     return 0;
 }
 
+/* A raftd of an earlier release would call them invalid. */
+static bool has_new_rules(const Railgun__Access *change)
+{
+    const Railgun__User user = {MESSAGE(user), .rules = change->rules, .n_rules = change->n_rules};
+    return rules_need_level_5(user.rules, user.n_rules) && rules_problem(&user) == NULL;
+}
+
 int handle_access(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     const Railgun__Access *access = frame->access;
@@ -361,6 +368,13 @@ int handle_access(struct session *self, const struct frame_view *view, const Rai
     }
     if (access->op == RAILGUN__ACCESS__OP__USERS || access->op == RAILGUN__ACCESS__OP__QUOTAS) {
         return list(self, view, access);
+    }
+    if (self->frontd->peers->node_count > 1 && has_new_rules(access)) {
+        result = session_need_level_of(self, view, CLUSTER_LEVEL_SIZES,
+                                       "a user with over 16 rules, a prefix, txn: or subject:");
+        if (result != 0) {
+            return result > 0 ? 0 : result;
+        }
     }
     return asks_whether ? tell_whether(self, view, access) : access_change(self, view, access);
 }

@@ -3,6 +3,7 @@
 #include "frontd/session/auth.h"
 
 #include "common/access/password.h"
+#include "common/access/principal.h"
 #include "common/access/users.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
@@ -121,6 +122,12 @@ static bool is_barred(const struct users *users, struct span name)
     return name.size != 0 && users_find_binding(users, name, &binding) != NULL && binding->barred;
 }
 
+/* Kafka's ACLs name the subject of a certificate, even if it is bound by another name. */
+static bool escapes_acls(const struct users *users, const Railgun__User *user, struct span holder)
+{
+    return holder.size != 0 && principal_is_taken(users, user, holder);
+}
+
 static int check_proof(struct session *session, const struct users *users, struct credential *self)
 {
     struct proved *proved = &self->proved;
@@ -139,6 +146,9 @@ static int check_proof(struct session *session, const struct users *users, struc
     }
     if (self->binding->barred || is_barred(users, buf_span(&proved->holder))) {
         return refuse(self, "it is barred");
+    }
+    if (escapes_acls(users, self->user, buf_span(&proved->holder))) {
+        return refuse(self, "another user has the Kafka ACLs of the certificate's subject");
     }
     return is_over(proved->expires_us) ? refuse(self, "it has expired") : 0;
 }
@@ -209,6 +219,7 @@ static const Railgun__User *identity_user(const struct identity *who, const stru
     const Railgun__User *user = users_find_binding(users, span_of(who->binding), &binding);
     bool holds =
         user != NULL && !binding->barred && !is_barred(users, span_of_field(who->holder)) &&
+        !escapes_acls(users, user, span_of_field(who->holder)) &&
         span_equal(span_of_field(binding->issuer), span_of_field(who->issuer)) &&
         (who->verifier.size == 0 || password_has_verifier(binding, buf_span(&who->verifier)));
     return holds ? user : NULL;

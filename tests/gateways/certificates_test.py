@@ -12,6 +12,7 @@ from pathlib import Path
 
 from gateway_node import PATIENCE, Node, main, run, wait_for
 from kafka.protocol import admin  # type: ignore[import]
+from kafka_acls_test import DENY, TOPIC, WRITE, acl, create, root_of
 from kafka_test import kcat, kcat_fails, login, stored, token_of
 from kafka_wire_test import Client
 
@@ -123,6 +124,14 @@ def test_sasl_after_the_certificate_was_taken_is_no_login_error(node: Node) -> N
     client.input = client.socket.makefile("rb")
     client.send(admin.ListGroupsRequest[0]()).receive()
     assert client.send(admin.SaslHandShakeRequest[1]("PLAIN")).input.read(1) == b""
+
+
+def test_an_alternative_name_escapes_no_acl_of_the_subject(node: Node) -> None:
+    bind(node, "bill", "dns:bill")
+    client = Nats(node, context_of(issue("bill", "/CN=bill", "root", "subjectAltName=DNS:bill")))
+    assert client.is_in()
+    assert create(root_of(node, "default"), acl("CN=bill", WRITE, "bill", TOPIC, DENY)) == [0]
+    assert not client.is_in() and is_refused(node, "bill", "has the Kafka ACLs")
 
 
 def test_each_kind_of_name_logs_in_until_it_is_unbound(node: Node) -> None:

@@ -312,5 +312,13 @@ def test_a_key_may_be_replaced_under_its_name_and_few_keys_are_guessed(_: Node) 
             assert login(node, issuer.keys[n].sign(issuer.claims(), kid=name)) == result
 
 
+def test_health_names_the_settings_that_bindings_lack(_: Node) -> None:
+    with Issuer() as issuer, node_for(issuer) as node:
+        node.adminctl("user", "bind", "shop", "cert:CN=shop")
+        wait_for(lambda: "set tls.client_ca" in said(node, "cluster", "status"))
+        restart(node, issuer="", audience="")
+        wait_for(lambda: "oidc.issuer is not set" in said(node, "doctor"))
+
+
 if __name__ == "__main__":
     main(globals(), "--kafka-port", "0")

@@ -14,6 +14,7 @@ from passwords_test import bind
 
 REFUSED = "-ERR 'Authorization Violation'\r\n"
 ENDED = "-ERR 'User Authentication Expired'\r\n"
+REVOKED = "-ERR 'User Authentication Revoked'\r\n"
 USUAL = {"type": "user", "version": 2, "pub": {}, "sub": {}, "subs": -1, "data": -1, "payload": -1}
 HOLDER = NKey("U", 9)
 
@@ -144,7 +145,7 @@ def test_a_connection_ends_with_its_file(node: Node) -> None:
     barred, other = with_file(node, account, lost), with_file(node, account)
     assert barred.ask() == other.ask() == ""
     node.adminctl("user", "unbind", account.name, f"nkey:{lost.name}")
-    assert barred.line() == ENDED
+    assert barred.line() == REVOKED
 
     def expires() -> bool:  # on a slow machine, the login may come too late
         body: dict[str, object] = {"sub": HOLDER.name, "nats": USUAL, "exp": int(time.time()) + 2}
@@ -153,7 +154,7 @@ def test_a_connection_ends_with_its_file(node: Node) -> None:
     wait_for(expires)
     assert other.ask() == ""
     node.adminctl("user", "unbind", account.name, f"nkey:{account.name}")
-    assert other.line() == ENDED
+    assert other.line() == REVOKED
 
 
 def test_info_asks_only_for_what_is_bound(_: Node) -> None:
@@ -203,7 +204,9 @@ def test_no_bar_ends_in_silence(node: Node) -> None:
     account, lost = bound(node, NKey("A", 12)), NKey("U", 12)
     old, key = account.name, f"nkey:{lost.name}"
     node.adminctl("user", "add", "heir", "--role=read")
-    assert user("unbind", old, key) == user("unbind", old, f"nkey:{old}") == ""
+    assert "unbound" in node.adminctl("user", "unbind", old, f"nkey:{old}")
+    assert "user bindings" in user("unbind", old, key)
+    assert "barred" in node.adminctl("user", "unbind", old, key, "--bar")
     assert user("bind", "heir", f"nkey:{old}") == user("unbind", old, key) == ""
     assert "--forget" in user("delete", old, "--yes", old)
     assert with_file(node, account, lost).ask() == REFUSED

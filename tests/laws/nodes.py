@@ -54,6 +54,9 @@ class Machine:
         (folder / "machine").write_bytes(bytes(24))
         self.env = {f"RAILGUN_{key}": value for key, value in CONFIGURATION.items()}
         self.env |= {"PATH": os.environ["PATH"], "HOME": str(folder), "LD_PRELOAD": str(library)}
+        authority = self.env["RAILGUN_FRONTD_TLS_CLIENT_CA"] = str(folder / "clients.pem")
+        make = "openssl req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=Corp -days 36500 -out"
+        subprocess.run([*make.split(), authority], capture_output=True, check=True)
         self.env |= {"MACHINE": str(folder / "machine"), "ASAN_OPTIONS": "verify_asan_link_order=0"}
 
     def now_ms(self) -> float:

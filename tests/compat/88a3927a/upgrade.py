@@ -45,6 +45,8 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], 
                 early = cluster.run(number, 'group', 'ensure', 'clicks', 'early', '--on-crash', 'count')
                 if 'needs level 5' not in early.stderr:  # a leader of the release would ignore it
                     raise Failed(f'--on-crash is not refused at level 4: {cluster.said}')
+                if 'needs level 5' not in cluster.run(number, 'user', 'add', 'red', '--rule=allow pub txn:a').stderr:
+                    raise Failed(f'a new rule does not ask for the upgrade: {cluster.said}')
                 if 'needs level 5' not in cluster.run(number, 'cluster', 'set', 'copy_rate=1G').stderr:
                     raise Failed(f'copy_rate is not refused at level 4: {cluster.said}')
                 if cluster.run(number, 'cluster', 'upgrade').returncode == 0:

@@ -64,23 +64,13 @@ TEST(a_name_has_one_spelling_and_different_names_stay_apart)
 
 TEST(names_that_no_client_can_have_are_refused)
 {
-    const char *const names[] = {"shop",
-                                 "ldap:shop",
-                                 "oidc:",
-                                 "oidc:a\nb",
-                                 "oidc:\xff",
-                                 "oidc:\xc2\x9b",
-                                 "nkey:UABC",
-                                 "cert:shop",
-                                 "cert:/CN=a",
-                                 "cert:CN=a,",
-                                 "cert:CN=\"a",
-                                 "cert:CN=a\\",
-                                 "cert:CN=#0",
-                                 "cert:subject=CN=a",
-                                 "cert:dns:",
-                                 "cert:email:a",
-                                 STR_FORMAT(2000, "oidc:%01020d", 0)};
+    const char *const names[] = {
+        "shop",        "ldap:shop",    "oidc:",
+        "oidc:a\nb",   "oidc:\xff",    "oidc:\xc2\x9b",
+        "nkey:UABC",   "cert:shop",    "cert:CN=z\r",
+        "cert:/CN=a",  "cert:CN=a,",   "cert:CN=\"a",
+        "cert:CN=a\\", "cert:CN=#0",   "cert:subject=CN=a",
+        "cert:dns:",   "cert:email:a", STR_FORMAT(2000, "oidc:%01020d", 0)};
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         LOCAL_BUF(stored);
         ck_assert_msg(binding_normalize(span_of(names[i]), &stored) != NULL, "%s", names[i]);
