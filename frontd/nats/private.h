@@ -47,6 +47,7 @@ struct nats_client {
     bool has_had_turn;      /* this isolated node has sent it away, or lets it stay */
     bool has_missed;        /* it has needed a stream that this isolated node does not reach */
     bool is_denied;         /* the current command gets no +OK */
+    bool hides_stored;      /* see overlap_with_deny */
     bool has_subject_rules; /* as subject_rights_stand_alone was before a change of rights */
     uint64_t warn_ms;       /* no warning about the isolation before this time */
     unsigned pings;         /* sent since the last command */

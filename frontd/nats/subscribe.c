@@ -3,6 +3,7 @@
  * they may end while messages are being written. */
 #include "frontd/nats/private.h"
 
+#include "common/access/overlap.h"
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
@@ -240,6 +241,7 @@ void nats_subscribe(struct nats_client *self, const struct nats_command *command
         one->queue = span_make(one->texts + subject.size + sid.size, queue.size);
         span_copy(one->texts + subject.size + sid.size, queue);
         one->has_denied = reach == RULES_SOME;
+        self->hides_stored |= overlap_with_deny(self->gateway.session->who.rules, &wish);
         one->is_long = has_many_words(subject);
         one->channel = nats_next_number(self);
         if (command->queue.size != 0) {
@@ -275,6 +277,7 @@ void nats_subscriptions_check(struct nats_client *self)
         }
         enum rules_reach reach = nats_reach(self, &wish);
         one->has_denied = reach == RULES_SOME;
+        self->hides_stored |= overlap_with_deny(self->gateway.session->who.rules, &wish);
         if (reach == RULES_NONE || matchers_append(self, one->subject, &matchers) != NULL) {
             nats_deny(self, &wish, one->sid);
             end(self, one);
@@ -451,17 +454,27 @@ struct sending {
     bool is_found;
 };
 
+static bool is_denied(const struct nats_client *self, const struct nats_subscription *one,
+                      struct span subject)
+{
+    const struct rules_wish wish = {ACCESS_SUB, RULES_SUBJECT, subject, one->queue};
+    return rules_denial(self->gateway.session->who.rules, &wish) != NULL;
+}
+
 static void send_if_free(struct nats_client *self, struct list *node, struct sending *sending)
 {
     struct nats_subscription *one = LIST_ENTRY(node, struct nats_subscription, of_index);
     if (one->key.size != one->subject.size && !nats_matches(one->subject, sending->to)) {
         return;
     }
-    const struct rules_wish wish = {ACCESS_SUB, RULES_SUBJECT, sending->to, one->queue};
-    if (one->has_denied && rules_denial(self->gateway.session->who.rules, &wish) != NULL) {
+    if (one->has_denied && is_denied(self, one, sending->to)) {
         return;
     }
     sending->is_found = true;
+    if (sending->message != NULL && self->hides_stored &&
+        is_denied(self, one, sending->message->subject)) {
+        return;
+    }
     if (sending->message != NULL && (one->group.size == 0 || sending->worker == NULL)) {
         sending->worker = one->group.size != 0 ? one : sending->worker;
         write_message(self, one, sending->message);

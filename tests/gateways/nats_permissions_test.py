@@ -79,6 +79,16 @@ def test_a_service_answers_once_and_only_what_it_got(free: Link, service: Link) 
     assert free.next() == "MSG back.1 1 1\r\na"
 
 
+@on_both("allow pub >", "allow sub >", "deny sub veil.x", "deny sub work q")
+def test_an_overlapping_subscription_hides_stored_messages(free: Link, user: Link) -> None:
+    succeed(free.add_stream("VEIL", "veil.*"), free.request("veil.x"), free.request("veil.y"))
+    for name, seen in ("before", "xy"), ("after", "y"):
+        assert user.ask(f"SUB {name} {name}") == []
+        succeed(free.add_consumer(f"VEIL.{name}", durable_name=name, deliver_subject=name))
+        assert [user.next().split()[1] for _ in seen] == [f"veil.{each}" for each in seen]
+        assert user.ask(f"SUB work other {name}2") == []
+
+
 @on_both("allow pub long.>", "deny pub long.*.no", "allow sub long.>", "deny sub long.*.hidden")
 def test_long_subjects_are_judged_as_they_were_sent(_free: Link, user: Link) -> None:
     start = "long." + "x" * 300
