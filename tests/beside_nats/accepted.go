@@ -146,6 +146,7 @@ var accepted = map[string][]rule{
 	"last message":      nil,
 	"connections":       nil,
 	"filtered purges":   nil,
+	"emptied streams":   nil,
 	"full streams":      nil,
 	"skipped jobs":      nil,
 	"missing features": {fields(`api\.level`, pair("4", "5")),

@@ -155,6 +155,10 @@ func (m *messages) remove() {
 		if m.oneIn(2) {
 			body["filter"] = m.filter()
 		}
+		rest := object{"seq": body["seq"], "next_by_subj": ">"}
+		if body["seq"] != nil && !m.theirs.api("STREAM.MSG.GET."+m.name, rest).ok() {
+			body["seq"] = m.last + 1 // see "emptied streams" in the manual
+		}
 		m.do(api("STREAM.PURGE."+m.name, body))
 	}
 	m.info()
