@@ -19,7 +19,8 @@ struct grant {
 struct entry {
     struct grant literal;
     struct grant prefixed;
-    struct grant hashed; /* `name` is the native name of a long group */
+    struct grant hashed;    /* `name` is the native name of a long group */
+    uint32_t denied_if_cut; /* by the prefixes that begin with this name */
     char name[];
 };
 
@@ -146,6 +147,19 @@ static void grant_add(struct grant *self, struct grant more)
     self->denied |= more.denied;
 }
 
+/* Find or make it. */
+static struct entry *entry_of(struct index *self, struct span name)
+{
+    self->entries = self->entries != NULL ? self->entries : hash_new();
+    struct entry *entry = hash_get(self->entries, name);
+    if (entry == NULL) {
+        entry = mem_new(sizeof(*entry) + name.size + 1);
+        span_copy(entry->name, name);
+        (void) hash_put(self->entries, span_of(entry->name), entry); /* the name is free */
+    }
+    return entry;
+}
+
 static void index_add(struct index *self, const Railgun__UserAcl *acl)
 {
     struct span name = span_of(acl->resource);
@@ -160,13 +174,10 @@ static void index_add(struct index *self, const Railgun__UserAcl *acl)
         kafka_group_native(&native, name);
         name = buf_span(&native);
     }
-    self->entries = self->entries != NULL ? self->entries : hash_new();
-    struct entry *entry = hash_get(self->entries, name);
-    if (entry == NULL) {
-        entry = mem_new(sizeof(*entry) + name.size + 1);
-        span_copy(entry->name, name);
-        (void) hash_put(self->entries, span_of(entry->name), entry); /* the name is free */
+    if (acl->resource_type == ACL_GROUP && is_prefix && name.size >= GROUP_CUT_SIZE) {
+        entry_of(self, span_make(name.data, GROUP_CUT_SIZE))->denied_if_cut |= grant_of(acl).denied;
     }
+    struct entry *entry = entry_of(self, name);
     struct grant *whole = native.size != 0 ? &entry->hashed : &entry->literal;
     grant_add(is_prefix ? &entry->prefixed : whole, grant_of(acl));
     if (is_prefix && !search_u32(self->lengths, self->length_count, (uint32_t) name.size)) {
@@ -250,13 +261,11 @@ static struct grant find_group(const struct index *self, struct span native)
         return is_matcher(native) ? find_matcher(self, native) : find_name(self, names.written);
     }
     struct grant grant = find_prefixes(self, names.written);
-    HASH_EACH (const struct entry, entry, self->entries) {
-        if (span_is(native, entry->name)) {
-            grant_add(&grant, entry->hashed);
-        }
-        if (span_begins_with(span_of(entry->name), names.written)) {
-            grant.denied |= entry->prefixed.denied;
-        }
+    if (self->entries != NULL) {
+        const struct entry *whole = hash_get(self->entries, native);
+        const struct entry *start = hash_get(self->entries, names.written);
+        grant_add(&grant, whole != NULL ? whole->hashed : (struct grant){0});
+        grant.denied |= start != NULL ? start->denied_if_cut : 0;
     }
     return grant;
 }

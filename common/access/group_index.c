@@ -4,7 +4,6 @@
 
 #include "common/base/hash.h"
 #include "common/base/mem.h"
-#include "common/base/minmax.h"
 
 struct entry {
     struct pattern group; /* the first member, because the index returns it */
@@ -15,7 +14,7 @@ struct entry {
 
 struct group_index {
     struct pattern_index *index;
-    size_t longest; /* text of a group */
+    struct hash *long_denies; /* the last entry for each start that a cut name may have */
     size_t count;
     struct entry entries[];
 };
@@ -33,13 +32,30 @@ static bool adds_a_verb(const struct entry *self)
     return verbs != 0;
 }
 
+/* A long deny may fit the part of a name that was cut off, so it counts by its start alone. */
+static void add_long_deny(struct group_index *self, const struct entry *whole)
+{
+    if (!whole->rule->is_deny || whole->group.text.size < GROUP_CUT_SIZE) {
+        return;
+    }
+    struct entry *entry = &self->entries[self->count];
+    *entry = *whole;
+    entry->group.text.size = GROUP_CUT_SIZE;
+    entry->earlier = hash_get(self->long_denies, entry->group.text);
+    if (adds_a_verb(entry)) {
+        (void) hash_put(self->long_denies, entry->group.text, entry); /* returns `earlier` */
+        self->count++;
+    }
+}
+
 struct group_index *group_index_new(const struct rule *rules, size_t count)
 {
     const struct pattern all_streams = {span_of("#"), PATTERN_MATCHER, false};
     const struct pattern all_groups = {span_of(""), PATTERN_TEXT, true};
-    struct group_index *self = mem_new(sizeof(*self) + count * sizeof(struct entry));
+    struct group_index *self = mem_new(sizeof(*self) + 2 * count * sizeof(struct entry));
     struct hash *by_text = hash_new();
     self->index = pattern_index_new();
+    self->long_denies = hash_new();
     for (const struct rule *rule = rules; rule < rules + count; rule++) {
         if (rule->kind != RULES_STREAM || !pattern_meets(&rule->name, &all_streams)) {
             continue;
@@ -52,8 +68,8 @@ struct group_index *group_index_new(const struct rule *rules, size_t count)
         if (adds_a_verb(entry)) {
             (void) hash_put(by_text, entry->group.text, entry);   /* returns `earlier` */
             (void) pattern_index_add(self->index, &entry->group); /* it is never removed */
-            self->longest = max_u64(self->longest, entry->group.text.size);
             self->count++;
+            add_long_deny(self, entry);
         }
     }
     hash_destroy(&by_text);
@@ -64,6 +80,7 @@ void group_index_destroy(struct group_index **self)
 {
     if (*self != NULL) {
         pattern_index_destroy(&(*self)->index);
+        hash_destroy(&(*self)->long_denies);
     }
     MEM_FREE(*self);
 }
@@ -88,11 +105,9 @@ void group_index_find(const struct group_index *self, const struct group_names *
     if (!span_equal(group->written, group->stored)) {
         pattern_index_find(self->index, group->written, visit_entry, &visitor);
     }
-    /* A longer pattern may fit the part of the name that was cut off. */
-    bool has_longer = group->is_cut && self->longest >= group->written.size;
-    for (size_t i = 0; has_longer && i < self->count; i++) {
-        if (span_begins_with(self->entries[i].group.text, group->written)) {
-            visit_entry(&visitor, &self->entries[i].group);
-        }
+    for (const struct entry *entry = group->is_cut ? hash_get(self->long_denies, group->written)
+                                                   : NULL;
+         entry != NULL; entry = entry->earlier) {
+        visit_entry(&visitor, &entry->group);
     }
 }

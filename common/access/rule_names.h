@@ -24,5 +24,6 @@ struct group_names {
 };
 
 struct group_names group_names_of(struct span group, struct buf *room);
+enum { GROUP_CUT_SIZE = 45 }; /* what is left of a written name that is cut */
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "common/base/foreign_name.h"
 #include "common/base/label.h"
+#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/gateways/gateway_state.h"
 #include "common/wire/settings.h"
@@ -12,25 +13,33 @@
 #define NAME_SETTING "kafka.group.name"
 
 enum { START_SIZE = 65, OTHER_LINES_SIZE = 1024 };
+static const char HEX[] = "0123456789abcdef";
+
+/* Encode no more of a long name than shows that it is long. */
+static void encode_start(struct buf *out, struct span name)
+{
+    foreign_name_encode(out, span_make(name.data, min_u64(name.size, NAME_SIZE_MAX + 1)));
+}
 
 bool kafka_group_is_long(struct span name)
 {
     LOCAL_BUF(encoded);
-    foreign_name_encode(&encoded, name);
+    encode_start(&encoded, name);
     return encoded.size > NAME_SIZE_MAX;
 }
 
 void kafka_group_native(struct buf *out, struct span name)
 {
     size_t begin = out->size;
-    foreign_name_encode(out, name);
+    encode_start(out, name);
     if (out->size - begin > NAME_SIZE_MAX) {
         uint8_t sum[SHA256_DIGEST_LENGTH];
         (void) SHA256(name.data, name.size, sum); /* it returns `sum` */
         out->size = begin + START_SIZE;
         buf_append_byte(out, '.');
         for (size_t i = 0; i < sizeof(sum); i++) {
-            buf_printf(out, "%02x", sum[i]);
+            const char pair[] = {HEX[sum[i] >> 4], HEX[sum[i] & 15]};
+            buf_append(out, span_make(pair, sizeof(pair)));
         }
     }
 }

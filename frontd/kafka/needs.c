@@ -194,8 +194,12 @@ bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span 
          verbs &= verbs - 1) {
         const struct rules_wish wish =
             with_operation(need, wish_of(need, verbs, span_of("#"), group));
-        if (rules_allow(who->rules, wish.verb, &wish, NULL)) { /* only a deny refuses this */
+        enum rules_reach left_by_denies = rules_reach(who->rules, wish.verb, &wish, NULL);
+        if (left_by_denies == RULES_ALL) {
             return true;
+        }
+        if (left_by_denies == RULES_NONE) {
+            given &= ~(uint32_t) wish.verb;
         }
     }
     const struct rules_wish by_acl =
