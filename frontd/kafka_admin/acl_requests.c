@@ -225,12 +225,16 @@ static int compare_resources(const void *a, const void *b)
     return strcmp(or_empty(one->resource), or_empty(other->resource));
 }
 
-/* Where no ACLs are used, tools get the answer of a Kafka without an authorizer. */
+/* Where no ACLs are used, local clients and users from below level 5 keep the answer of version
+ * 0.3.0, which is that of a Kafka without an authorizer. */
 static struct edit_outcome describe_refusal(const struct kafka_call *call)
 {
     const struct users *users = catalog_users(call->frontd->catalog);
     const struct identity *who = &call->session->who;
-    bool is_open = admin_has_rights(call) && (who->verbs & ACCESS_ROOT) == 0;
+    const Railgun__User *own = users_find(users, span_or_empty(who->user));
+    bool is_earlier = own != NULL && !own->current_rules && own->n_roles + own->n_rules != 0;
+    bool is_open = (who->user == NULL || is_earlier) && admin_has_rights(call) &&
+                   (who->verbs & ACCESS_ROOT) == 0;
     for (size_t i = 0; is_open && i < users_count(users); i++) {
         const Railgun__User *user = users_at(users, i);
         is_open = user->n_acls == 0 || !span_is(call->session->namespace_, user->namespace_);

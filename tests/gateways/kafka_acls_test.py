@@ -20,6 +20,7 @@ ALTER_CONFIGS = 11
 DENY, ALLOW = 2, 3
 NOT_TOPIC, NOT_GROUP, NOT_CLUSTER, NOT_ID, INVALID, POLICY = 29, 30, 31, 53, 42, 44
 BAD_MECHANISM, NOT_FOUND, TWICE, UNACCEPTABLE = 33, 91, 92, 93
+SECURITY_DISABLED = 54
 Acl = tuple[int, str | None, int, str | None, str | None, int, int]
 EVERYTHING: Acl = (ANY, None, ANY, None, None, ANY, ANY)
 numbers = itertools.count()
@@ -122,7 +123,7 @@ def test_only_root_edits_and_only_in_its_namespace(node: Node) -> None:
     root, other = root_of(node, "default"), root_of(node, "other")
     mine = acl("nina", ALL, "kafka-cluster", CLUSTER)
     ruled = Client(node).log_in(node.adminctl("user", "add", "ui", "--rule=allow sub stream:a"))
-    assert describe(Client(node)) == describe(ruled) == 54  # SECURITY_DISABLED
+    assert (describe(Client(node)), describe(ruled)) == (SECURITY_DISABLED, NOT_CLUSTER)
     assert create(root, mine) == [password(root, "nina")] == [0]
     for client in Client(node), ruled, log_in(node, "nina"):
         assert create(client, mine) == delete(client, mine) == [NOT_CLUSTER]
