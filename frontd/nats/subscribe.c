@@ -542,7 +542,10 @@ void nats_channel_frame(struct nats_client *self, const struct gateway_answer *f
         confirm(self, one);
     } else if (!one->is_ended && (frame->type == BODY(ERROR) || frame->type == BODY(CANCEL))) {
         const struct err_info *info = err_find((int) error_view(frame->body).code);
-        if (frame->type == BODY(CANCEL) || info == NULL || info->class_ == ERR_CLASS_RETRY) {
+        if (frame->type == BODY(CANCEL) &&
+            err_find((int) cancel_view(frame->body).code) == err_find(ERR_DENIED)) {
+            nats_refuse(self, "Subscription", one->subject, cancel_view(frame->body).detail);
+        } else if (frame->type == BODY(CANCEL) || info == NULL || info->class_ == ERR_CLASS_RETRY) {
             conn_finish(self->gateway.conn); /* only then do clients subscribe again */
         } else {
             nats_refuse(self, "Subscription", one->subject, frame->detail);
