@@ -167,6 +167,7 @@ static void frontd_catalog_changed(struct frontd *self)
         attach_check_pushes(self);
         rights_check_reservations(self);
     }
+    rights_check_dead_letters(self);
     quotas_catalog_changed(self->quotas);
     stored_catalog_changed(self->stored);
     exchanges_catalog_changed(self->exchanges);

@@ -7,6 +7,7 @@
 #include "common/access/reserved.h"
 #include "common/access/rule.h"
 #include "common/access/rule_names.h"
+#include "common/access/rules_upgrade.h"
 #include "common/base/mem.h"
 #include "common/base/topic.h"
 #include "common/gateways/kafka_topic.h"
@@ -520,6 +521,19 @@ bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wi
 const char *rules_denial(const struct rules *self, const struct rules_wish *wish)
 {
     return judge(self, 0, &(struct question){wish, span_of(""), wish->verb != ACCESS_PUB}).denial;
+}
+
+const char *rules_current_denial(const struct rules *self, enum access_verb verb,
+                                 struct span stream, struct span spec)
+{
+    const struct rules *base = base_of(self);
+    const struct rules_wish wish = {.verb = verb, .kind = RULES_STREAM, .name = stream};
+    const char *reason = NULL;
+    if (base == NULL || ask_acls(base->acls, &wish, ACL_BY_VERB, spec, &reason) == ACL_DENIES) {
+        return reason;
+    }
+    const struct question question = {&wish, spec, false};
+    return base->is_current ? judge_by(base, 0, &question).denial : NULL;
 }
 
 void rules_each_denial(const struct rules *self, const struct rules_wish *wish,

@@ -17,6 +17,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/cluster.h"
 
+#include "frontd/catalog/dead_sources.h"
 #include "frontd/catalog/exchanges.h"
 
 struct stream {
@@ -53,6 +54,7 @@ struct catalog {
     catalog_event_fn *on_event;
     void *event_ud;
     struct catalog_exchanges *exchanges;
+    struct dead_sources *dead_sources;
     struct rosters rosters;
     struct users *users;
     uint64_t users_serial;
@@ -79,6 +81,7 @@ struct catalog *catalog_new(void)
     self->pushes = hash64_new();
     self->namesakes = hash_new();
     self->exchanges = catalog_exchanges_new();
+    self->dead_sources = dead_sources_new();
     self->rosters.by_key = hash_new();
     self->users = users_new();
     return self;
@@ -140,6 +143,7 @@ static void group_remove(struct catalog *self, struct group *group)
         (void) hash_put(self->namesakes, next->path, next);
     }
     list_remove(&group->namesakes);
+    dead_sources_remove(self->dead_sources, &group->of->view, group->view.spec);
     MEM_FREE(group->of->sorted_groups);
     self->deleted_group_count -= group->of->view.deleted_us != 0;
     (void) hash64_remove(self->groups, group->view.group_id);
@@ -247,6 +251,7 @@ void catalog_destroy(struct catalog **self)
     hash64_destroy(&catalog->by_log_group);
     hash64_destroy(&catalog->groups);
     catalog_exchanges_destroy(&catalog->exchanges);
+    dead_sources_destroy(&catalog->dead_sources);
     rosters_release(&catalog->rosters);
     users_destroy(&catalog->users);
     mem_free(catalog);
@@ -326,6 +331,7 @@ static int catalog_put_stream(struct catalog *self, struct span message)
     stream->generation = self->generation;
     mem_free(old);
     stream_name(self, stream);
+    dead_sources_forget_verdicts(self->dead_sources);
     HASH_EACH (struct group, group, stream->groups) {
         group->view.stream = stream->view.name;
     }
@@ -411,6 +417,7 @@ static int catalog_put_group(struct catalog *self, struct span message)
         (void) hash64_put(self->pushes, view.group_id, group);
     }
     self->copied_serial += group_spec_view(view.spec).copied;
+    dead_sources_add(self->dead_sources, &stream->view, view.spec);
     stream->view.group_count++;
     self->deleted_group_count += stream->view.deleted_us != 0;
     MEM_FREE(stream->sorted_groups);
@@ -563,6 +570,11 @@ uint64_t catalog_streams_serial(const struct catalog *self)
 const struct rosters *catalog_rosters(const struct catalog *self)
 {
     return &self->rosters;
+}
+
+struct dead_sources *catalog_dead_sources(const struct catalog *self)
+{
+    return self->dead_sources;
 }
 
 uint64_t catalog_revision(const struct catalog *self)

@@ -225,7 +225,7 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     if (name != NULL && user == NULL) {
         return session_refuse(self, view, ERR_NOT_FOUND, "there is no user of this name");
     }
-    const struct rules *rules =
+    struct rules *rules =
         user != NULL ? users_rules(catalog_users(self->frontd->catalog), user) : NULL;
     uint32_t verbs = user != NULL ? user_verbs(user) : self->who.verbs;
     const struct named_rules named = {

@@ -4,6 +4,7 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 
+#include "frontd/catalog/dead_sources.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/inboxes.h"
@@ -79,4 +80,21 @@ static void check_inboxes(void *ud, struct conn *conn)
 void rights_check_reservations(struct frontd *frontd)
 {
     conn_set_each(frontd->conns, check_inboxes, NULL);
+}
+
+static void check_if_denied(void *ud, struct conn *conn)
+{
+    struct session *session = conn_ud(conn);
+    (void) ud;
+    if (rules_have_deny(session->who.rules, RULES_STREAM) && conn_state(conn) != CONN_CONNECTED) {
+        rights_changed(session);
+    }
+}
+
+void rights_check_dead_letters(struct frontd *frontd)
+{
+    if (dead_sources_have_grown(catalog_dead_sources(frontd->catalog))) {
+        attach_check_pushes(frontd);
+        conn_set_each(frontd->conns, check_if_denied, NULL);
+    }
 }

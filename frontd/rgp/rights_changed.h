@@ -9,5 +9,7 @@
 void rights_changed(struct session *session);
 /* Call it when users have changed: one may have reserved an inbox to which others listen. */
 void rights_check_reservations(struct frontd *frontd);
+/* Call it when the catalogue has changed: a stream may now get dead letters from a denied one. */
+void rights_check_dead_letters(struct frontd *frontd);
 
 #endif

@@ -1,10 +1,11 @@
-/* named_rules: see the header. Owns nothing. Must not look into the catalogue for an ordinary name:
- * each publish of a user with rules passes here. */
+/* named_rules: see the header. Owns nothing. Must not look into the catalogue to publish to an
+ * ordinary name: each publish of a user with rules passes here. */
 #include "frontd/session/named_rules.h"
 
 #include "common/access/reserved.h"
 #include "common/access/users.h"
 
+#include "frontd/catalog/dead_sources.h"
 #include "frontd/session/subject_rights.h"
 
 struct named_rules named_rules_of(const struct session *session)
@@ -62,6 +63,22 @@ static bool allow_step(struct named_rules self, const struct rules_wish *wish,
     return is_allowed;
 }
 
+/* A user who is denied a stream's records must not read them as dead letters. */
+static bool allow_sources(struct named_rules self, const struct rules_wish *wish,
+                          const char **ret_reason)
+{
+    enum access_verb verb = wish->verb & (ACCESS_SUB | ACCESS_CONSUME);
+    if (verb == 0 || wish->kind != RULES_STREAM || !rules_have_deny(self.rules, RULES_STREAM)) {
+        return true;
+    }
+    const char *denial = dead_sources_denial(catalog_dead_sources(self.catalog), self.rules, verb,
+                                             self.namespace_, wish->name);
+    if (denial != NULL && ret_reason != NULL) {
+        *ret_reason = denial;
+    }
+    return denial == NULL;
+}
+
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason)
 {
@@ -72,7 +89,8 @@ bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rul
         return allow_txn(self, verbs, wish, ret_reason);
     }
     struct span spec = wish->kind == RULES_STREAM ? spec_of(self, wish->name) : span_of("");
-    return rules_allow_stream(self.rules, verbs, wish, spec, ret_reason);
+    return rules_allow_stream(self.rules, verbs, wish, spec, ret_reason) &&
+           allow_sources(self, wish, ret_reason);
 }
 
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream)

@@ -9,14 +9,15 @@
 
 /* It borrows everything. */
 struct named_rules {
-    const struct rules *rules; /* may be NULL */
+    struct rules *rules; /* may be NULL */
     const struct catalog *catalog;
     struct span namespace_;
     bool has_checked_subjects; /* see subject_rights_stand_alone */
 };
 
 struct named_rules named_rules_of(const struct session *session);
-/* Like rules_allow and rules_verbs. */
+/* Like rules_allow and rules_verbs. Only the first lets a deny follow a group's dead letters: the
+ * verbs are those that the user has once no group sends any. */
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason);
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream);

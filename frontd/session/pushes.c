@@ -61,7 +61,7 @@ static bool maker_may_read(const struct frontd *frontd, struct span namespace_,
         return false; /* deleted; somebody else may have the name now */
     }
     uint32_t verbs = user_verbs(user);
-    const struct rules *rules = users_rules(catalog_users(frontd->catalog), user);
+    struct rules *rules = users_rules(catalog_users(frontd->catalog), user);
     return ((verbs & ACCESS_OPERATE) != 0 || span_is(namespace_, user->namespace_)) &&
            may_read((struct named_rules){rules, frontd->catalog, namespace_, false}, verbs,
                     group->stream, group->name);

@@ -168,6 +168,10 @@ def row(key: str, need: Need, about: About = nothing, **more: Any) -> None:
             may = link.may(frame, about(target) | fixed, int(opens))
             if may and opens:
                 link.ask("cancel", {}, 1)
+            if may and "dead letters" in variant:  # or denies would follow them in other rows
+                owner = Link(link.node, "")
+                owner.ask("delete", named(target) | {"kind": "GROUP"})
+                owner.ensure(target)
             if may and frame == "delete":
                 Link(link.node, "").ensure(target)
             return may
