@@ -47,8 +47,7 @@ enum Accepted {
     SHARE_GROUPS,
     MISSING_REQUESTS("requests .*(RaftVoter|Quorum|Unregister|UpdateFeatures|ShareGroupState).*",
         "requests .*(DelegationToken|Telemetry|StreamsGroup).*",
-        "requests Alter(ClientQuotas|ReplicaLogDirs).*",
-        "cluster right CLUSTER_ACTION: .*");
+        "requests Alter(ClientQuotas|ReplicaLogDirs).*", "cluster right CLUSTER_ACTION: .*");
 
     private static final Path MANUAL = Path.of("docs/reference/kafka-differences.md");
     private final List<Pattern> patterns;
