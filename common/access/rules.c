@@ -617,6 +617,11 @@ uint32_t rules_open_txn_verbs(const struct rules *self, uint32_t verbs)
     return (verbs & ACCESS_PUB) | ((verbs & (ACCESS_PUB | ACCESS_MANAGE)) != 0 ? ACCESS_SUB : 0);
 }
 
+size_t rules_count(const struct rules *self)
+{
+    return base_of(self) != NULL ? base_of(self)->count : 0;
+}
+
 bool rules_have(const struct rules *self, enum rules_kind kind)
 {
     return (kind_of(self, kind)->allowed | kind_of(self, kind)->denied) != 0;

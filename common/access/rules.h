@@ -102,6 +102,7 @@ uint32_t rules_stream_verbs(const struct rules *self);
 uint32_t rules_group_verbs(const struct rules *self, struct span group);
 /* The verbs that the user has for an ID that nobody has reserved, without a rule for it. */
 uint32_t rules_open_txn_verbs(const struct rules *self, uint32_t verbs);
+size_t rules_count(const struct rules *self);
 /* Has the user itself a rule of this kind? One that denies? */
 bool rules_have(const struct rules *self, enum rules_kind kind);
 bool rules_have_deny(const struct rules *self, enum rules_kind kind);

@@ -12,6 +12,7 @@
 enum {
     ONLY_ACLS = 1 << 30, /* no role and no rule has this verb */
     LOOKS_MAX = 200000,  /* then a request finds groups only in streams where they have committed */
+    RULES_PER_LOOK = 16, /* all rules of a user may be about the groups of one stream */
 };
 
 struct need {
@@ -173,8 +174,9 @@ static bool may_in_a_stream(struct kafka_call *call, enum kafka_need need, struc
     if (call->looks >= LOOKS_MAX) {
         return may;
     }
+    size_t rule_count = rules_count(call->session->who.rules);
     for (size_t at = 0; !may && (stream = catalog_walk_streams(catalog, &at)) != NULL;) {
-        call->looks++;
+        call->looks += 1 + rule_count / RULES_PER_LOOK;
         may = span_equal(stream->namespace_, call->session->namespace_) &&
               !kafka_is_reserved(stream->name) && kafka_may_in(call, need, stream->name, group);
     }
