@@ -163,9 +163,9 @@ for stream in pages words counts; do ctl stream ensure $stream > /dev/null; done
 awk '{ printf "%s%s", $0, NR % 50 ? " " : "\n" } END { print "" }' "$book" | ctl pub pages > /dev/null
 split="tr -cs A-Za-z '\n' | grep . | tr A-Z a-z | xargs; sleep 0.01"
 stages() {
-    "$bin/adminctl" --dir "$dir" pipe pages -g split --to words --idle 3s --exec "$split" 2>> "$dir/pipe.err" &
+    "$bin/adminctl" --dir "$dir" pipe pages -g split --to words --exec "$split" 2>> "$dir/pipe.err" &
     members=$!
-    "$bin/adminctl" --dir "$dir" pipe words -g count --to counts --idle 3s --exec 'wc -w' --lines 2>> "$dir/pipe.err" &
+    "$bin/adminctl" --dir "$dir" pipe words -g count --to counts --exec 'wc -w' --lines 2>> "$dir/pipe.err" &
     members="$members $!"
 }
 printf '%s\n' "\$ adminctl pipe pages -g split --to words --exec \"${split%;*}\"" \
@@ -180,7 +180,12 @@ for victim in stages logd stages; do
     echo "killed $victim; $(ctl read counts | wc -l) pages are counted"
 done
 stages
-for pid in $members; do wait "$pid"; done
+pages=$(ctl read pages | wc -l)
+while [ "$(ctl read counts | wc -l)" -lt "$pages" ]; do
+    for pid in $members; do kill -0 "$pid"; done
+    sleep 0.2
+done
+for pid in $members; do kill -9 "$pid"; wait "$pid" 2> /dev/null || true; done
 members=
 counted=$(ctl read counts | awk '{ sum += $1 } END { print sum }')
 echo "  the pipeline counted $counted words on $(ctl read counts | wc -l) pages"
