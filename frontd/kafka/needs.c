@@ -11,7 +11,7 @@
 
 enum {
     ONLY_ACLS = 1 << 30, /* no role and no rule has this verb */
-    LOOKS_MAX = 200000,  /* then a request finds groups only in streams where they have committed */
+    LOOKS_MAX = 20000,   /* then a request finds groups only in streams where they have committed */
     RULES_PER_LOOK = 16, /* all rules of a user may be about the groups of one stream */
 };
 

@@ -186,6 +186,7 @@ static void check_done(void *ud)
     self->running = NULL;
     *self->done += check->binding != NULL || check->tries_slowest;
     if (check->verifier.size != 0) {
+        INVARIANT(check->binding != NULL);
         remember(self, check);
         check_end(self, check, 0, 0);
     } else {

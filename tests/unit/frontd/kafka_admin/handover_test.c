@@ -147,6 +147,12 @@ void kafka_ask(struct kafka_call *call, uint32_t type, struct span body, kafka_a
     buf_append(&event_add(ask)->bytes, body);
 }
 
+void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span body,
+                         kafka_answer_fn *answer, void *ud)
+{
+    kafka_ask(call, type, body, answer, ud);
+}
+
 void kafka_then(struct kafka_call *call, kafka_step_fn *next)
 {
     CLIENT(call)->next = next;
