@@ -224,8 +224,11 @@ def test_long_subjects_reach_exactly_their_subscribers_within_the_rules(node: No
     ruled = Raw(node, auth_token=token_of(node, "ruled", "--rule", rules[0], "--rule", rules[1]))
     got = ruled.ask(f"SUB {deep}* 1\r\n{everything}")
     assert (got.count("MSG"), got.count("-ERR")) == (2, 1)
-    for pattern in subjects[2], f"l.{wide}.>", "l.*.#~" + "a" * 13:
+    for pattern in subjects[2], "l.*.#~" + "a" * 13:
         assert "Permissions Violation" in ruled.ask(f"SUB {pattern} 2\r\n")
+    assert ruled.ask(f"SUB l.{wide}.> 3\r\n") == ""
+    client.ask(f"PUB {subjects[2]} 0\r\n\r\nPUB l.{wide}.open 0\r\n\r\n")
+    assert ruled.line() == f"MSG l.{wide}.open 3 0\r\n"
 
 
 def test_a_domain_and_a_prefix_lead_to_the_same_account(_: Node) -> None:
