@@ -54,7 +54,12 @@ TEST_WITHIN(no_message_comes_again_after_its_sync_acknowledgement, 180)
     ck_assert_int_eq(rg_consumer_next(consumer, LONG * 1000, &record), 0);
     cluster_kill(&cluster, 0, "logd-0");
     ck_assert(WAIT_FOR(is_delivered_again(&cluster, 0), LONG));
-    ck_assert_int_eq(rg_extend(consumer, 1, 1), RG_ERR_NOT_DELIVERED);
+    /* The consumer keeps its copy only if logd had stored the delivery before it was killed. */
+    int extended = rg_extend(consumer, 1, 1);
+    ck_assert(extended == 0 || extended == RG_ERR_NOT_DELIVERED);
+    is_acked[1] = rg_ack_sync(consumer, 1, 1) == 0;
+    ck_assert(is_acked[1] == (extended == 0));
+    ck_assert_int_eq(rg_consumer_next(consumer, LONG * 1000, &record), 0);
     ck_assert_int_eq(rg_publish(client, "orders", "last", 4, NULL), 0);
     while (record.offset <= RECORDS) {
         ck_assert_msg(!is_acked[record.offset], "%d came again", (int) record.offset);
