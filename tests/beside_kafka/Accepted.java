@@ -44,6 +44,8 @@ enum Accepted {
     UNKNOWN_GROUPS("ConsumerGroupHeartbeat .* Kafka GROUP_ID_NOT_FOUND, Railgun UNKNOWN_MEMBER_ID"),
     UNKNOWN_IDS,
     GROUP_RIGHTS("DescribeGroups 3 .*authorizedOperations: Kafka -2147483648, .*"),
+    COORDINATORS,
+    TRANSACTIONAL_PRODUCERS,
     SHARE_GROUPS,
     MISSING_REQUESTS("requests .*(RaftVoter|Quorum|Unregister|UpdateFeatures|ShareGroupState).*",
         "requests .*(DelegationToken|Telemetry|StreamsGroup).*",
