@@ -212,8 +212,8 @@ static void check_add(struct slow_checks *self, const struct slow_question *ques
     check->slowest = copy_binding(question->slowest);
     (void) hash_put(self->checks, span_make(check->digest, SLOW_DIGEST_SIZE), check); /* is new */
     if (self->workers == NULL) {
-        self->workers = workers_new(&(struct workers_options){
-            .name = "passwords", .count = 1, .is_background = true, .loop = self->loop});
+        self->workers = workers_new(
+            &(struct workers_options){.name = "passwords", .count = 1, .loop = self->loop});
     }
     struct list *left_out = self->workers != NULL
                                 ? places_add(&self->places, question->address, &check->place)
