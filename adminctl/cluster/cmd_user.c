@@ -121,7 +121,7 @@ static char *roles_take(const char *text, char *roles[ROLES_MAX], Railgun__Acces
     return copy;
 }
 
-/* Warn if a `topic:` rule names this stream, and the user's right for the stream is the opposite. */
+/* Warn if a `topic:` rule names this stream, but the right for the stream is the opposite. */
 static bool warn_of_stream(const struct rules *rules, uint32_t verbs, enum access_verb verb,
                            const char *stream)
 {

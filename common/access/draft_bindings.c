@@ -189,7 +189,7 @@ int draft_unbind(struct draft *self, const Railgun__UserBinding *given)
                           : draft_refuse(self, ERR_NOT_FOUND, "the user has no such identity");
 }
 
-/* The files of an account stop working with its user. Other bars may be all that keeps files out. */
+/* Deleting a user locks out its accounts' files. Bars for other files may still be needed. */
 int draft_delete_user(struct draft *self)
 {
     if (count_barred(&self->user) != 0 && !has_account(&self->user)) {

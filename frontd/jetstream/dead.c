@@ -37,7 +37,7 @@ static bool may(const struct jet *jet, enum access_verb verb, const struct catal
     return auth_may(jet->session, &(struct rules_wish){verb, RULES_STREAM, stream->name, {0}});
 }
 
-/* Without the mark it may be somebody's own stream, so a right for the queue is not enough. */
+/* An unmarked NAME-dead may be an unrelated stream, so a right for the queue is not enough. */
 bool jet_dead_exists(const struct jet *jet, struct span queue)
 {
     const struct catalog_stream *dead = dead_of(jet, queue);

@@ -111,7 +111,7 @@ static bool filters_agree(struct jet_call *call, const struct jet_object *config
            refuse(call, JET_OTHER_FILTER, "filter_subject differs from the request's subject");
 }
 
-/* If NAME-dead is somebody's own stream, the jobs that a consumer gives up would go there. */
+/* Jobs that a consumer gives up go to NAME-dead, which may be an unrelated stream. */
 static bool may_give_up(struct jet_call *call, const struct jet_object *config)
 {
     LOCAL_BUF(dead);

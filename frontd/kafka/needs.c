@@ -184,7 +184,7 @@ static bool may_in_a_stream(struct kafka_call *call, enum kafka_need need, struc
 }
 
 /* The stream need not exist, since a consumer may start before its topic. But if something denies
- * the group anywhere, only a stream can show that a right is left. Earlier rules always needed one. */
+ * the group anywhere, only a stream can show that a right is left. Earlier rules need a stream. */
 bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span group)
 {
     const struct identity *who = &call->session->who;

@@ -57,7 +57,7 @@ bool kafka_allows_topic(const struct kafka_call *call, enum kafka_need need, str
 bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span group);
 bool kafka_allows_group(struct kafka_call *call, enum kafka_need need, struct span group);
 
-/* Does Alter on the cluster stand in for this right? Not if a rule denies it, or an ACL denies All. */
+/* Alter on the cluster gives this right, unless a rule denies it or an ACL denies All. */
 bool kafka_may_by_cluster(const struct kafka_call *call, enum kafka_need need, struct span stream);
 /* Like kafka_allows for the cluster. Returns the error for the client. */
 enum kafka_error kafka_check_cluster(const struct kafka_call *call, enum kafka_need need);

@@ -66,7 +66,7 @@ static void fetch_run(void *ud)
         buf_printf(&fetched->problem, "jwks_uri has no key set of at most %d keys", JWT_KEYS_MAX);
         return;
     }
-    if (jwt_keys_count(fetched->keys) == 0) { /* the old ones are withdrawn all the same */
+    if (jwt_keys_count(fetched->keys) == 0) { /* even an empty set replaces the old keys */
         buf_append_text(&fetched->problem, "it has no key for RS256 (2048 to 8192 bits) or ES256");
     }
     fetched->at_us = clock_real_us();

@@ -1,6 +1,6 @@
 /* slow_checks: checks passwords on one thread, and remembers the right ones as keyed hashes. Equal
  * questions share one check. A check goes on if its clients leave, so that their next try succeeds.
- * Each refusal takes as long as the slowest check, so that its time does not tell who is known. */
+ * Each refusal takes as long as the slowest check, which hides whether the name exists. */
 #ifndef FRONTD_LOGIN_SLOW_CHECKS_H
 #define FRONTD_LOGIN_SLOW_CHECKS_H
 

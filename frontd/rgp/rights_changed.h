@@ -5,7 +5,7 @@
 
 #include "frontd/session/session.h"
 
-/* Call it when session->who has other roles or rules. It may close the connection. */
+/* Call it after the session's roles or rules have changed. It may close the connection. */
 void rights_changed(struct session *session);
 /* Call it when users have changed: one may have reserved an inbox to which others listen. */
 void rights_check_reservations(struct frontd *frontd);

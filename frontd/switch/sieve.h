@@ -3,7 +3,7 @@
  *
  * Other frontds must not choose a member of a group for a message that it may not get. So routerds
  * get the sieve's exclusions. These cannot express every rule, and arrive a moment after a change.
- * What reaches the wrong member all the same is passed on (reroute.h). */
+ * A message that still reaches a denied member is passed on (reroute.h). */
 #ifndef FRONTD_SWITCH_SIEVE_H
 #define FRONTD_SWITCH_SIEVE_H
 
