@@ -461,6 +461,11 @@ int ctl_connect(struct ctl *ctl)
     return result;
 }
 
+bool ctl_is_for_person(const struct ctl *ctl)
+{
+    return ctl->format == OUTPUT_TABLE && isatty(STDOUT_FILENO) != 0;
+}
+
 uint64_t ctl_now_ms(void)
 {
     return timesource_monotonic_ms(timesource_system());

@@ -43,6 +43,9 @@ int ctl_connect(struct ctl *ctl);
 /* Open another connection; close it with rg_close. Returns the same errors as ctl_connect. */
 int ctl_open(const struct ctl *ctl, struct rg_client **ret_client);
 
+/* Does a person read the output: is it a table on a terminal? Otherwise a script may depend on it. */
+bool ctl_is_for_person(const struct ctl *ctl);
+
 /* --- errors on standard error: as text, or with -o json as one JSON object per line --- */
 
 void ctl_errors_as(enum output_format format);

@@ -34,6 +34,8 @@ int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster
         !text_read(message->name, node.name, sizeof(node.name)) ||
         !text_read(message->host, node.host, sizeof(node.host)) || node.host[0] == '\0' ||
         (message->zone != NULL && !text_read(message->zone, node.zone, sizeof(node.zone))) ||
+        (message->machine != NULL &&
+         !text_read(message->machine, node.machine, sizeof(node.machine))) ||
         (message->client != NULL &&
          !text_read(message->client, node.client, sizeof(node.client))) ||
         (message->nats != NULL && !text_read(message->nats, node.nats, sizeof(node.nats))) ||
@@ -76,7 +78,7 @@ void cluster_node_write(const struct cluster_node *self, struct buf *out)
                WITH(name, span_of(self->name)), WITH(host, span_of(self->host)),
                WITH(cluster_port, self->port), WITH(joined_us, self->joined_us));
     VIEW_WRITE(out, cluster_node, .zone = span_of(self->zone), .down_s = self->down_s,
-               .removing = self->is_removing);
+               .removing = self->is_removing, .machine = span_of(self->machine));
     VIEW_WRITE(out, cluster_node, .incarnation = self->incarnation,
                .disk = uuid_is_nil(&self->disk) ? span_of("") : uuid_span(&self->disk),
                .client = span_of(self->client), .nats = span_of(self->nats),
@@ -92,15 +94,32 @@ bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node 
     return a->node == b->node && a->port == b->port && a->incarnation == b->incarnation &&
            span_equal(uuid_span(&a->disk), uuid_span(&b->disk)) && strcmp(a->name, b->name) == 0 &&
            strcmp(a->client, b->client) == 0 && strcmp(a->host, b->host) == 0 &&
-           strcmp(a->zone, b->zone) == 0 && strcmp(a->nats, b->nats) == 0 &&
-           strcmp(a->kafka, b->kafka) == 0 && strcmp(a->nats_websocket, b->nats_websocket) == 0 &&
+           strcmp(a->zone, b->zone) == 0 && strcmp(a->machine, b->machine) == 0 &&
+           strcmp(a->nats, b->nats) == 0 && strcmp(a->kafka, b->kafka) == 0 &&
+           strcmp(a->nats_websocket, b->nats_websocket) == 0 &&
            memcmp(a->public_key, b->public_key, CLUSTER_KEY_SIZE) == 0;
+}
+
+static bool is_word(const char *text, size_t capacity)
+{
+    size_t size = strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
+    return size < capacity && text[size] == '\0';
 }
 
 bool cluster_zone_is_valid(const char *zone)
 {
-    size_t size = strspn(zone, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
-    return size < CLUSTER_ZONE_SIZE && zone[size] == '\0';
+    return is_word(zone, CLUSTER_ZONE_SIZE);
+}
+
+bool cluster_machine_is_valid(const char *machine)
+{
+    return is_word(machine, CLUSTER_MACHINE_SIZE);
+}
+
+bool cluster_share_machine(const struct cluster_node *a, const struct cluster_node *b)
+{
+    return a != NULL && b != NULL &&
+           (a->node == b->node || (a->machine[0] != '\0' && strcmp(a->machine, b->machine) == 0));
 }
 
 int cluster_token_from(const struct Railgun__ClusterToken *message, struct cluster_token *ret_token)

@@ -18,6 +18,7 @@ enum {
     CLUSTER_NAME_SIZE = 65, /* size with the NUL */
     CLUSTER_HOST_SIZE = 254,
     CLUSTER_ZONE_SIZE = 64,
+    CLUSTER_MACHINE_SIZE = 254,
     CLUSTER_CLIENT_SIZE = 272, /* size of host:port, with brackets */
     CLUSTER_FOUNDER = 1,       /* number of the founder */
     CLUSTER_PORT_DEFAULT = 7480,
@@ -30,10 +31,11 @@ struct cluster_node {
     uint8_t public_key[CLUSTER_KEY_SIZE];
     char name[CLUSTER_NAME_SIZE];
     char host[CLUSTER_HOST_SIZE];
-    char zone[CLUSTER_ZONE_SIZE]; /* empty: it has none */
-    uint32_t down_s;              /* how long it was down since it was last up for a while */
-    bool is_removing;             /* it is being emptied, and is removed afterwards */
-    uint32_t mesh;                /* its mesh number: the lowest that was free when it joined */
+    char zone[CLUSTER_ZONE_SIZE];       /* empty: it has none */
+    char machine[CLUSTER_MACHINE_SIZE]; /* empty: the node is its own machine */
+    uint32_t down_s;                    /* how long it was down since it was last up for a while */
+    bool is_removing;                   /* it is being emptied, and is removed afterwards */
+    uint32_t mesh; /* its mesh number: the lowest that was free when it joined */
     uint16_t port;
     uint64_t joined_us;
     uint32_t incarnation;             /* number of its copy of the catalogue; 0: no copy */
@@ -91,6 +93,10 @@ bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node 
 
 /* Has a zone at most 63 letters, digits and ._- ? */
 bool cluster_zone_is_valid(const char *zone);
+/* The same for a machine, whose name may be as long as that of a host. */
+bool cluster_machine_is_valid(const char *machine);
+/* Is it the same node, or do both name the same machine? False if one is NULL. */
+bool cluster_share_machine(const struct cluster_node *a, const struct cluster_node *b);
 
 struct Railgun__ClusterToken;
 int cluster_token_from(const struct Railgun__ClusterToken *message,

@@ -16,6 +16,7 @@ struct raftd_conf {
     uint64_t cluster_port;
     char *cluster_advertise;
     char *cluster_zone;
+    char *cluster_machine;
     char *cluster_join_token;
     char *cluster_seeds;
     char *cluster_peers;
