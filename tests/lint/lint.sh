@@ -73,6 +73,7 @@ if [ "${LINT_ONLY:-}" = changed ]; then
     run floors python3 $here/floors.py
     run fields fields_are_current < docs/reference/fields.md
     run links python3 $here/links.py
+    run present python3 -B $here/present.py
     run planted python3 tests/planted/planted.py
     run tidy sh $here/tidy.sh
     # shellcheck disable=SC2046 # lists of files
@@ -92,9 +93,12 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses floors "call each other in a circle" bad_calls circle client/base/ping client/base/pong
     run fields fields_are_current < docs/reference/fields.md
     run links python3 $here/links.py
+    run present python3 -B $here/present.py
     refuses links "the link missing" python3 $here/links.py $here/bad
     refuses links "has no such heading" python3 $here/links.py $here/bad
     refuses links "missing.c does not exist" python3 $here/links.py $here/bad
+    refuses present "level 4. belongs" python3 -B $here/present.py $here/bad/bad.md
+    refuses present "0.3.0. belongs" python3 -B $here/present.py $here/bad/bad.md
     run planted python3 tests/planted/planted.py
     refuses planted "has it 0 times" sh -c "cd $here/bad && python3 ../../planted/planted.py"
     run headers sh $here/headers.sh "$gen"
