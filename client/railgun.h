@@ -193,7 +193,7 @@ struct rg_message {
 
 /* Put these among the `headers` of a message for a stream. They are not stored as headers, but give
  * the record a time of the publisher's own, in ms since 1970, or make it null: without a payload,
- * not even an empty one. *event_ms is read when the message is published. They need level 3. */
+ * not even an empty one. *event_ms is read when the message is published. */
 struct rg_header rg_with_event_ms(const uint64_t *event_ms);
 struct rg_header rg_with_null(void);
 /* For tables: it expires after *ttl_ms (0: never); it displaces all older records of its key. */
@@ -451,7 +451,7 @@ int rg_consume(struct rg_client *client, const char *stream, const char *group,
 #define RG_CONSUME_ON_DEMAND 2U
 /* Like rg_consume. A new group gets only records whose keys match `filter`: see rg_group_keys. With
  * options->strict, an existing group must have this filter. NULL: any filter. `flags`: 0, or those
- * above with `|`. RG_ERR_UNSUPPORTED: all these need level 3 (docs/operate/upgrade.md). */
+ * above with `|`. RG_ERR_UNSUPPORTED: the cluster needs an upgrade (docs/operate/upgrade.md). */
 int rg_consume_with(struct rg_client *client, const char *stream, const char *group,
                     const struct rg_consume_options *options, const char *filter, unsigned flags,
                     struct rg_consumer **ret_consumer);
@@ -798,7 +798,7 @@ enum rg_ensure_result { RG_CREATED = 1, RG_UNCHANGED, RG_UPDATED, RG_STALE_VERSI
 int rg_stream_ensure(struct rg_client *client, const char *stream,
                      const struct rg_stream_spec *spec, enum rg_ensure_result *ret_result);
 
-/* More fields of a stream's specification. They need level 3. */
+/* More fields of a stream's specification. */
 struct rg_stream_texts {
     const char *subjects; /* it stores what NATS clients publish there: "orders.# audit.*" */
     const char *labels;   /* lines of the form name=value, for programs */
@@ -806,7 +806,7 @@ struct rg_stream_texts {
 int rg_stream_ensure_with(struct rg_client *client, const char *stream,
                           const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
                           enum rg_ensure_result *ret_result);
-/* More fields, of level 4. With table = RG_YES, per_key defaults to 1, tombstone_ms to a day. */
+/* More fields, for keys. With table = RG_YES, per_key defaults to 1, tombstone_ms to a day. */
 struct rg_stream_keys {
     enum rg_choice table, refuse_when_full, remove_acked;
     uint64_t per_key, tombstone_ms, compact_after_ms;
@@ -855,7 +855,7 @@ struct rg_group_keys {
 int rg_group_ensure_with(struct rg_client *client, const char *stream, const char *group,
                          const struct rg_group_spec *spec, const struct rg_group_keys *keys,
                          enum rg_ensure_result *ret_result);
-/* What a crash of a worker counts for (docs/use/groups.md). Needs cluster level 5. */
+/* What a crash of a worker counts for (docs/use/groups.md). */
 enum rg_on_crash { RG_CRASH_UNSET, RG_CRASH_ISOLATE, RG_CRASH_COUNT, RG_CRASH_IGNORE };
 struct rg_group_crashes {
     enum rg_on_crash on_crash;
@@ -1015,6 +1015,14 @@ struct rg_stream_counts {
 };
 int rg_stream_count(struct rg_client *client, const char *stream, struct rg_stream_info *ret_info,
                     struct rg_stream_counts *ret_counts); /* like rg_stream_describe */
+/* List the streams of a Kafka topic: streams[N] is partition N. Any other stream gives itself. */
+struct rg_partitions {
+    char **streams;
+    size_t count;
+};
+int rg_stream_partitions(struct rg_client *client, const char *stream,
+                         struct rg_partitions *ret_partitions);
+void rg_partitions_free(struct rg_partitions *partitions);
 /* Delete a stream; its name is free at once. Records, groups and positions stay for delete_grace_ms
  * (24 h). During this time the old name answers RG_ERR_STREAM_DELETED, and rg_stream_undelete
  * restores everything, unless another stream has got the name (RG_ERR_STREAM_CHANGED).

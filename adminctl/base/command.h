@@ -31,6 +31,7 @@ struct command {
     const struct option_spec *options;
     size_t option_count;
     size_t (*more_options)(struct option_spec *specs); /* returns how many it has added */
+    const struct partitions_rule *partitions;          /* if it names a stream: partitions.h */
 
     const char *what;                /* for "cannot <what>"; $1 is the first argument */
     int (*connect)(struct ctl *ctl); /* may be NULL: a request connects by itself */

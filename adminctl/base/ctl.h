@@ -33,7 +33,9 @@ struct ctl {
     const char *verb;             /* "ls"; NULL: it has none */
     const char *const *arguments; /* those that were not given are NULL */
     int argument_count;
-    const char *what; /* for errors: "cannot <what>" */
+    const char *what;                    /* for errors: "cannot <what>" */
+    const struct partitions *partitions; /* partitions.h; NULL: the command names no stream */
+    bool hides_not_found; /* ctl_fail does not print errors with the exit code CTL_NOT_FOUND */
 };
 
 /* Connect as the options say. The connection is kept in ctl->client, so a second call does nothing.

@@ -9,6 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/span.h"
+
 enum option_type {
     OPTION_FLAG,     /* bool */
     OPTION_TEXT,     /* const char * (borrowed from argv) */
@@ -52,6 +54,9 @@ struct options_result {
 bool options_read(const struct command_help *help, const struct option_spec *specs,
                   size_t spec_count, int argc, char **argv, int arguments_min, int arguments_max,
                   struct options_result *ret_result);
+
+/* Was the option with this long name given? */
+bool options_has(struct span name);
 
 #define OPTIONS_COUNT(specs) (sizeof(specs) / sizeof((specs)[0]))
 

@@ -7,6 +7,8 @@
 /* Print, flush and destroy. Returns ERR_IO if standard output cannot be written: main reports that
  * at the end. Otherwise returns 0, even if the reader of standard output has gone. */
 int output_finish(struct output **self);
+/* From now on, output_finish moves its result into *place, and prints nothing. NULL ends that. */
+void output_divert(struct output **place);
 
 /* Write to standard output now. Returns 0; ERR_CLOSED: the reader has closed it, which is not a
  * failure; ERR_IO, for example if the disk is full. After an error, nothing more is written. */

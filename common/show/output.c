@@ -39,6 +39,11 @@ struct output *output_new(enum output_format format)
     return self;
 }
 
+bool output_is_json(const struct output *self)
+{
+    return self->format == OUTPUT_JSON;
+}
+
 static struct node *add(struct output *self, enum node_type type, const char *name)
 {
     struct node *node = MEM_NEW(struct node);

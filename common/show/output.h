@@ -16,6 +16,7 @@ struct output;
 
 /* Everything is collected until output_render. */
 struct output *output_new(enum output_format format);
+bool output_is_json(const struct output *self);
 
 /* Begin an object: a row of the open list, a nested object, or the outermost one. `name` is NULL in
  * lists and for the outermost one. */

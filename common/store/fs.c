@@ -167,8 +167,19 @@ static int sync_parent_of(const char *path)
     return fs_sync_dir(NULL, fd);
 }
 
+static char never_made[PATH_MAX]; /* ends with a slash */
+
+void fs_never_make(const char *path)
+{
+    (void) snprintf(never_made, sizeof(never_made), "%s/", path);
+}
+
 static int make_one_dir(const char *path)
 {
+    size_t size = strlen(path);
+    if (strncmp(never_made, path, size) == 0 && never_made[size] == '/') {
+        return access(path, F_OK) == 0 ? 0 : err_from_errno(errno);
+    }
     if (mkdir(path, FS_DIR_MODE) == 0) {
         return sync_parent_of(path);
     }

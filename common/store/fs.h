@@ -29,6 +29,9 @@ struct fs_ops {
 
 /* Create a directory (0700) and its missing parents, durably. Returns 0 also if it exists. */
 int fs_make_dirs(const char *path);
+/* From now on, fs_make_dirs creates neither this directory nor its parents: if they are missing,
+ * their disk is not mounted. Call it before there are threads. */
+void fs_never_make(const char *path);
 
 /* Open a directory for the *at calls, without following symbolic links. Returns a descriptor >= 0
  * or an error. */

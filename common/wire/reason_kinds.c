@@ -54,6 +54,10 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
                              "adminctl store status on node # says whether the store works; if "
                              "so, read the log of its logd, or raise store.max_lag. If outputs "
                              "wait, adminctl stream info says why"},
+    [REASON_SHARED_MACHINE] =
+        {"shared_machine", true,
+         "the cluster moves them apart if it has a machine for each replica; otherwise add "
+         "machines. adminctl cluster plan says what the streams wait for"},
     [REASON_REMOVED_SET_LARGE] = {"removed_set_large", false,
                                   "spread the keys over several streams, or purge old records"},
     [REASON_OUTPUTS_WAIT] = {"outputs_wait", false,

@@ -19,6 +19,7 @@ struct peers {
     char nats_websocket[PEERS_MAX][CLUSTER_CLIENT_SIZE]; /* like `nats` */
     uint32_t nodes[CLUSTER_NODES_MAX]; /* all nodes of the cluster, also this one */
     size_t node_count;                 /* 0: this node is alone */
+    size_t machine_count;              /* of these nodes */
     bool has_warned;
     bool are_others_open; /* other machines can connect to another node */
 };

@@ -46,6 +46,7 @@ struct identity {
 struct session_plan {
     struct buf *refusal; /* takes the Error instead of the client */
     /* What the earlier Ensures add to the catalogue: */
+    struct hash *streams; /* their names */
     struct hash *limited; /* the names of streams with max_bytes or max_records */
     size_t mirrors;
 };
