@@ -9,8 +9,8 @@ say    = $(if $(V),,@printf '%-5s %s\n' '$(1)' '$(2)')
 B     := build/$(BUILD)
 GEN   := build/gen
 JOBS  ?= $(shell nproc)
-# For targets that people type: builds in parallel, without -j on their command line.
-BUILD_NOW = $(MAKE) --no-print-directory -j$(JOBS)
+# For targets that people type: builds in parallel, without -j, and shows its progress.
+BUILD_NOW = $(if $(V),,bash mk/progress.sh) $(MAKE) --no-print-directory -j$(JOBS)
 
 VERSION := 0.4.0
 PKGS    := libczmq libzmq libprotobuf-c libconfig
@@ -200,7 +200,7 @@ deps:
 	@sh tests/lib/deps.sh build
 demo: ## install what is missing, build, run a node in ./run/demo and show it at work
 	@sh tests/lib/deps.sh demo
-	@$(BUILD_NOW) BUILD=release programs > build.log 2>&1 || { cat build.log; exit 1; }; rm -f build.log
+	@$(BUILD_NOW) BUILD=release programs
 	@sh examples/demo.sh build/release/bin ./run/demo
 
 include mk/tests.mk mk/sdk.mk mk/bench.mk mk/install.mk

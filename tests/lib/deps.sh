@@ -9,7 +9,7 @@ tests="$check btrfs-progs prometheus unbound chromium git python3-pytest python3
 tests="$tests golang-go golang-github-nats-io-go-nats-dev golang-github-shopify-sarama-dev"
 case ${1:-build} in
 build) ;;
-demo) packages="$packages python3 kcat libnats-dev" ;;
+demo) packages="$packages python3 python3-pip jq kcat librdkafka-dev libnats-dev" ;;
 sdk) packages="$packages python3 python3-dev" ;;
 check) packages="$packages $check" ;;
 check-all) packages="$packages $tests" ;;
