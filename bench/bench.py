@@ -122,7 +122,7 @@ def main() -> None:
         with open(path, "w", encoding="utf-8") as file:
             json.dump({name: each.results.runs for name, each in sections.items()}, file, indent=1)
     if arguments.write:
-        pages.write(text, sections, versions, arguments.cluster)
+        pages.write(text, sections, arguments.cluster)
 
 
 if __name__ == "__main__":

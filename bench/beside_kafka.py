@@ -126,8 +126,10 @@ def main() -> None:
         sys.exit("Railgun has not sealed during each load that produces: raise --mb")
     if arguments.write:
         pages.replace(pages.MANUAL, f"bench-kafka, nodes: {arguments.nodes}", text)
-        rates = tables(results).partition("\n\n")[0]
-        pages.replace(pages.README, f"bench-kafka, nodes: {arguments.nodes}", f"{rates}\n\n")
+        sides = OURS, SERVERS["kafka"]
+        if arguments.nodes == 3 and set(sides) <= set(results.sides):
+            for row in results.runs:
+                pages.headline(row, *(results.median(row, side, "mb_per_s") for side in sides))
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ UNITS := $(notdir $(wildcard systemd/*.target systemd/*.service))
 # The manual, and the files that it links to. They keep their folders, so that the links work.
 # `install` first removes the pages of an earlier release, which may have other names.
 MANUAL := $(wildcard LICENSE README.md CHANGELOG.md SECURITY.md HACKING.md docs/*.md docs/*.png docs/*/*.md sdk/*/README.md \
-    client/railgun.h common/wire/*.proto examples/*.c examples/*.py examples/receiver/*.js* etc/*.conf monitoring/*)
+    client/railgun.h common/wire/*.proto examples/*.c examples/*.py examples/go/*.go examples/java/*.* examples/receiver/*.js* etc/*.conf monitoring/*)
 install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, configuration (an existing one stays), units, files for monitoring, docs, manual pages, completion
 	@$(BUILD_NOW) BUILD=release programs lib
 	install -d $(TO)/bin $(LIB_TO)/pkgconfig $(TO)/include $(DESTDIR)$(unitdir) $(TO)/lib/sysusers.d \

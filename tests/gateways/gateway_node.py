@@ -175,12 +175,12 @@ class Node:
                 env[protocol.upper()] = self.address(protocol)
         return run(*node_command(file), *words, env=env)
 
-    def go(self, file: str, protocol: str, *options: str) -> None:
+    def go(self, file: str, protocol: str, *options: str) -> str:
         """Run a file of this folder with the gateway's address. The options are for go_build.sh."""
         program = str(self.dir / Path(file).stem)
         build = "sh", "../lib/go_build.sh", *options, program, file
         subprocess.run(build, cwd=HERE, check=True)  # it may take longer than one step
-        run(program, self.address(protocol))
+        return run(program, self.address(protocol))
 
 
 def main(names: Mapping[str, Any], *options: str) -> None:

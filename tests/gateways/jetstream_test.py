@@ -1,8 +1,9 @@
 """jetstream_test: JetStream with nats.js (jetstream.mjs) and nats.go (jetstream.go)."""
 
 import json
+import subprocess
 
-from gateway_node import HERE, Node, main, run
+from gateway_node import HERE, Node, Skipped, main, run
 from jetstream_peer import SECOND, Peer
 from nats_test import Raw
 
@@ -176,6 +177,17 @@ def test_consumers_continue_after_a_crash_of_logd(node: Node) -> None:
 
 def test_an_ordered_consumer_continues_at_once_after_a_reconnect(node: Node) -> None:
     node.javascript("jetstream.mjs", "resumed")
+
+
+def test_the_go_example_goes_on_after_what_it_has_acknowledged(node: Node) -> None:
+    listing = "go", "list", "-deps", "../../examples/go"
+    if subprocess.run(listing, cwd=HERE, capture_output=True, check=False).returncode != 0:
+        raise Skipped("it needs the Go version and the modules of go.mod")
+    for sequence in 1, 2:
+        said = node.go("../../examples/go/parcels.go", "nats")
+        assert said == f"stored at sequence {sequence}\nreceived parcels.sent: a pear\n", said
+        group = json.loads(node.adminctl("group", "info", "parcels", "tracking", "-o", "json"))
+        assert group["floor"] == sequence, group
 
 
 if __name__ == "__main__":

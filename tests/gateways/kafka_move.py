@@ -1,5 +1,6 @@
 """kafka_move: the manual's move from a real Kafka, and the logins for it (`make kafka-move`)."""
 
+import os
 import re
 import shlex
 import shutil
@@ -249,6 +250,18 @@ def test_an_old_librdkafka_is_named(_: Node) -> None:
     with Node(env={"LD_LIBRARY_PATH": folder}) as node:
         said = log_in(node, "LOGIN", login_of_the_manual())
     assert "install 2.6.1 or later" in said and "invalid credentials" not in said, said
+
+
+def test_the_java_example_goes_on_where_it_has_committed(node: Node) -> None:
+    example, jars = HERE.parents[1] / "examples/java", os.environ["KAFKA_JARS"]
+    pinned = r"<artifactId>(.*)</artifactId>\s*<version>(.*)</version>\s*</dependency>"
+    packages = re.findall(pinned, (example / "pom.xml").read_text())
+    path = ":".join(f"{jars}/{name}-{version}.jar" for name, version in packages)
+    path += f":{jars}/slf4j-api-{dict(packages)['slf4j-simple']}.jar:{node.dir}"
+    run("javac", "-Xlint:all", "-Werror", "-cp", path, "-d", node.dir, example / "Payments.java")
+    for offset in 0, 1:
+        said = run("java", "-cp", path, "Payments", node.address("kafka"))
+        assert said == f"stored at offset {offset}\nreceived ann: paid 5\n", said
 
 
 if __name__ == "__main__":

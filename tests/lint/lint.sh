@@ -39,7 +39,7 @@ tidy_all() { echo "$ours" | xargs ls -S | xargs -P "$(nproc)" -n 1 sh $here/clan
 has() { command -v "$1" > /dev/null || { echo "skipped $1: it is not installed"; false; }; }
 is_formatted_go() { ! gofmt -e -l "$@" 2>&1 | grep .; }
 vet_go() {
-    go vet ./bench/peers/nats ./tests/beside_nats &&
+    go vet ./examples/go ./bench/peers/nats ./tests/beside_nats &&
         go vet tests/gateways/jetstream.go && go vet tests/gateways/nats_core.go
 }
 is_javascript() { for file; do node --check "$file" || return 1; done; }
