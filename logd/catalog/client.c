@@ -22,6 +22,7 @@
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/neighbours.h"
+#include "logd/cluster/regroup.h"
 #include "logd/cluster/removed.h"
 #include "logd/cluster/replicas.h"
 #include "logd/stream/retention.h"
@@ -725,6 +726,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
         } else if (item.list == &head.cluster) {
             catalog_take_own_node(self, item.bytes);
             handover_take_nodes(logd->handover, item.bytes);
+            regroup_take_nodes(logd->regroup, item.bytes);
         }
     }
     place_end(logd);

@@ -30,9 +30,10 @@ struct change {
 
 struct regroup {
     struct logd *logd;
-    struct bus_peer *raftd; /* NULL: none */
-    struct hash64 *changes; /* struct change by log group */
-    uint32_t reports;       /* number of reports since the start */
+    struct bus_peer *raftd;  /* NULL: none */
+    struct hash64 *changes;  /* struct change by log group */
+    struct hash64 *machines; /* by node: the name of its machine, if it has one */
+    uint32_t reports;        /* number of reports since the start */
     struct wheel_timer timer;
 };
 
@@ -216,29 +217,85 @@ static struct raft_id next_to_leave(struct change *self, const struct replica *r
     return chosen;
 }
 
-/* Let one learner vote that has copied the records. Beside a single voter, all begin to vote
- * together: two voters would need each other. */
-static void promote(struct replica *replica, const struct raft_members *now)
+static bool share_machine(const struct regroup *self, struct raft_id a, struct raft_id b)
 {
-    struct raft_members next = *now;
-    if (raft_members_voters(now) == 1) {
-        for (unsigned i = 0; i < next.count; i++) {
-            next.member[i].set = RAFT_VOTER;
-        }
-        (void) replica_set_members(replica, &next); /* refused until all have the records */
-        return;
-    }
-    for (unsigned i = 0; i < now->count; i++) {
-        next = *now;
-        next.member[i].set = RAFT_VOTER;
-        if (!votes(&now->member[i]) && replica_keeps_up(replica, now->member[i].id) &&
-            can_go_on(replica, &next) && replica_set_members(replica, &next) == 0) {
-            return;
-        }
-    }
+    const char *one = hash64_get(self->machines, a.node);
+    const char *other = hash64_get(self->machines, b.node);
+    return one != NULL && other != NULL && strcmp(one, other) == 0;
 }
 
-/* Take one step, which changes one voter at most. A step that is refused is tried again. If the
+/* The voter that must leave in the same step in which this learner begins to vote; or none. With
+ * both as voters, the loss of one machine could take the majority. It is the one on the learner's
+ * machine, or else one that does not answer: a node that was removed has no machine any more. */
+static struct raft_id predecessor(const struct change *self, const struct replica *replica,
+                                  const struct raft_members *now, struct raft_id learner)
+{
+    struct raft_members unwanted = without(now, &self->placed.wanted);
+    struct raft_id silent = {0, 0};
+    if (hash64_get(self->regroup->machines, learner.node) == NULL) {
+        return silent;
+    }
+    for (unsigned i = 0; i < unwanted.count; i++) {
+        struct raft_id id = unwanted.member[i].id;
+        if (share_machine(self->regroup, id, learner)) {
+            return id;
+        }
+        if (!raft_id_equal(id, replica_id(replica)) && !replica_keeps_up(replica, id)) {
+            silent = id;
+        }
+    }
+    return silent;
+}
+
+/* Beside a single voter, all begin to vote together: two voters would need each other. A learner on
+ * the voter's machine waits for the others. If there are none, it must vote in order to lead. */
+static void promote_all(const struct regroup *self, struct replica *replica,
+                        const struct raft_members *now)
+{
+    struct raft_members all = *now;
+    struct raft_members apart = *now;
+    for (unsigned i = 0; i < now->count; i++) {
+        all.member[i].set = RAFT_VOTER;
+        if (!share_machine(self, now->member[i].id, replica_id(replica))) {
+            apart.member[i].set = RAFT_VOTER;
+        }
+    }
+    /* refused until all have the records */
+    (void) replica_set_members(replica, raft_members_voters(&apart) > 1 ? &apart : &all);
+}
+
+/* Let one learner vote that has copied the records. Returns true if only the leader's own successor
+ * is ready: then another voter must lead first. */
+static bool promote(const struct change *self, struct replica *replica,
+                    const struct raft_members *now)
+{
+    bool succeeds_leader = false;
+    bool has_tried = false;
+    if (raft_members_voters(now) == 1) {
+        promote_all(self->regroup, replica, now);
+        return false;
+    }
+    for (unsigned i = 0; i < now->count; i++) {
+        if (votes(&now->member[i]) || !replica_keeps_up(replica, now->member[i].id)) {
+            continue;
+        }
+        struct raft_id leaves = predecessor(self, replica, now, now->member[i].id);
+        struct raft_members next = *now;
+        next.member[i].set = RAFT_VOTER;
+        raft_members_remove(&next, leaves);
+        if (raft_id_equal(leaves, replica_id(replica))) {
+            succeeds_leader = true;
+        } else if (can_go_on(replica, &next)) {
+            has_tried = true;
+            if (replica_set_members(replica, &next) == 0) {
+                break;
+            }
+        }
+    }
+    return succeeds_leader && !has_tried;
+}
+
+/* Take one step, which adds, removes or swaps one voter. A refused step is tried again. If the
  * leader itself must leave the group, it does so last, and first hands over the leadership. So
  * consumers get nothing twice. */
 static void set_members(struct change *self, struct stream *stream, const struct raft_members *now)
@@ -261,13 +318,16 @@ static void set_members(struct change *self, struct stream *stream, const struct
     /* A recovered catalogue may put the leader's successor on the leader's own disk. */
     bool blocks = is_last_to_leave && is_blocked(replica, now, replica_id(replica).node) &&
                   raft_members_voters(now) + 1 == now->count;
-    stream_mark_must_leave(stream, false);
+    bool must_leave = false;
     if (next.count != now->count) {
         (void) replica_set_members(replica, &next);
     } else if (!all_vote && !blocks) {
-        promote(replica, now);
-    } else if (is_last_to_leave) {
-        stream_mark_must_leave(stream, true);
+        must_leave = promote(self, replica, now);
+    } else {
+        must_leave = is_last_to_leave;
+    }
+    stream_mark_must_leave(stream, must_leave);
+    if (must_leave) {
         handover_look(stream->logd->handover);
     }
 }
@@ -388,6 +448,26 @@ void regroup_take(struct regroup *self, uint64_t log_group, const struct placed 
     loop_timer_ensure(self->logd->loop, &self->timer, 0);
 }
 
+static void forget_machines(struct regroup *self)
+{
+    HASH64_EACH (char, name, self->machines) {
+        mem_free(name);
+    }
+    hash64_destroy(&self->machines);
+}
+
+void regroup_take_nodes(struct regroup *self, struct span nodes)
+{
+    forget_machines(self);
+    self->machines = hash64_new();
+    VIEW_EACH (cluster_node, node, cluster_table_view(nodes).nodes) {
+        if (node.machine.size != 0 && hash64_get(self->machines, node.node) == NULL) {
+            char *name = mem_text(node.machine.data, node.machine.size);
+            (void) hash64_put(self->machines, node.node, name); /* it was not in the table */
+        }
+    }
+}
+
 /* --- life --- */
 
 static void regroup_on_end(void *ud)
@@ -399,6 +479,7 @@ static void regroup_on_end(void *ud)
         change_end(change);
         cursor = 0; /* the table has changed */
     }
+    forget_machines(self);
 }
 
 struct regroup *regroup_new(struct logd *logd)
@@ -406,6 +487,7 @@ struct regroup *regroup_new(struct logd *logd)
     struct regroup *self = OWNER_NEW(logd->owner, struct regroup);
     self->logd = logd;
     self->changes = owner_hash64(logd->owner, NULL);
+    self->machines = hash64_new();
     if (logd->bus != NULL && logd->options.catalog != NULL) {
         self->raftd = bus_connect(logd->bus, logd->options.catalog);
     }

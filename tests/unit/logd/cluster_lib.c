@@ -13,6 +13,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "logd/cluster/regroup.h"
 #include "logd/records/cold.h"
 #include "logd/recovery/database.h"
 #include "logd/stream/lead.h"
@@ -78,7 +79,7 @@ void trio_turn(void *ud)
     /* Only the first running node may wait for events. Its timer ends the wait after at most 1
      * ms. */
     bool may_wait = true;
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         struct loop *loop = self->nodes[i].node.loop;
         if (self->nodes[i].runs) {
             if (!may_wait) {
@@ -92,7 +93,7 @@ void trio_turn(void *ud)
 
 void trio_run_until(struct trio *self, node_until_fn *is_true, void *ud)
 {
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         if (self->nodes[i].runs) {
             node_run_until(&self->nodes[i].node, is_true, ud);
             return;
@@ -200,7 +201,7 @@ void trio_tell(struct trio *self, unsigned number)
 
 static void tell_all(struct trio *self)
 {
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         trio_tell(self, i);
     }
 }
@@ -268,12 +269,12 @@ static void on_catalog(void *ud, struct node *node, const struct bus_message *me
     }
 }
 
-void trio_place(struct trio *self, const uint32_t incarnations[TRIO])
+void trio_place(struct trio *self, const uint32_t *incarnations)
 {
     struct trio_replicas *replicas = &self->replicas;
     bool is_first = replicas->members.count == 0;
     memset(&replicas->wanted, 0, sizeof(replicas->wanted));
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         if (incarnations[i] > replicas->incarnation) {
             replicas->incarnation = incarnations[i];
         }
@@ -283,7 +284,7 @@ void trio_place(struct trio *self, const uint32_t incarnations[TRIO])
             (void) raft_members_put(&replicas->wanted, (struct raft_id){i + 1, incarnations[i]},
                                     RAFT_VOTER, 1);
         }
-        if (is_first && !self->is_single) {
+        if (is_first && i < TRIO && !self->is_single) {
             (void) raft_members_put(&replicas->members, (struct raft_id){i + 1, 1}, RAFT_VOTER, 1);
         }
     }
@@ -311,6 +312,18 @@ void trio_settle(struct trio *self)
     trio_run_until(self, is_settled, self);
 }
 
+static void name_machines(const struct trio *self, struct logd *logd)
+{
+    LOCAL_BUF(table);
+    for (unsigned i = 0; self->count > TRIO && i < self->count; i++) {
+        size_t node = pb_begin(&table, CLUSTER_TABLE__NODES);
+        pb_append_varint(&table, CLUSTER_NODE__NODE, i + 1);
+        pb_append_bytes(&table, CLUSTER_NODE__MACHINE, span_make(&"abc"[i % TRIO], 1));
+        pb_end(&table, node);
+    }
+    regroup_take_nodes(logd->regroup, buf_span(&table));
+}
+
 void trio_start(struct trio *self, unsigned number)
 {
     struct trio_node *own = &self->nodes[number];
@@ -322,6 +335,7 @@ void trio_start(struct trio *self, unsigned number)
     own->node.options.journal.ops = &own->ops;
     ck_assert_int_eq(node_open(&own->node), 0);
     own->runs = true;
+    name_machines(self, own->node.logd);
     own->disk = own->node.logd->disk;
     if (uuid_is_nil(&self->replicas.disks[number][1])) {
         self->replicas.disks[number][1] = own->disk;
@@ -330,7 +344,7 @@ void trio_start(struct trio *self, unsigned number)
     loop_timer_start(own->node.loop, &own->read_rate, 0);
     ck_assert_int_eq(bus_set_identity(own->node.bus, &own->identity), 0);
     listen_somewhere(own);
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         if (self->nodes[i].runs && i != number) {
             know(own, &self->nodes[i]);
             know(&self->nodes[i], own);
@@ -340,11 +354,17 @@ void trio_start(struct trio *self, unsigned number)
 
 void trio_init(struct trio *self)
 {
+    trio_init_nodes(self, TRIO);
+}
+
+void trio_init_nodes(struct trio *self, unsigned count)
+{
     memset(self, 0, sizeof(*self));
+    self->count = count;
     self->replicas.members_max = TRIO_MEMBERS_MAX;
     pauses_hide(true);
-    static char folders[TRIO][400];
-    for (unsigned i = 0; i < TRIO; i++) {
+    static char folders[TRIO_NODES_MAX][400];
+    for (unsigned i = 0; i < self->count; i++) {
         struct trio_node *own = &self->nodes[i];
         node_init(&own->node);
         (void) snprintf(folders[i], sizeof(folders[i]), "%s/%u", test_folder(), i + 1);
@@ -361,15 +381,15 @@ void trio_init(struct trio *self)
 
 void trio_open(struct trio *self)
 {
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         trio_start(self, i); /* the node's loop does not run yet */
     }
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         struct node *node = &self->nodes[i].node;
         snapshot_begin(&node->changes, node->revision, false);
         describe(self, &node->changes);
     }
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         node_run_until(&self->nodes[i].node, node_is_up, &self->nodes[i].node);
     }
 }
@@ -417,7 +437,7 @@ void trio_kill(struct trio *self, unsigned number, unsigned writes)
 
 void trio_end(struct trio *self)
 {
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         if (self->nodes[i].runs) {
             trio_kill(self, i, 0);
         }
@@ -444,7 +464,7 @@ static bool has_leader(void *ud)
 {
     struct waiting *waiting = ud;
     uint64_t term = 0;
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < waiting->trio->count; i++) {
         const struct stream *stream = stream_at(waiting->trio, i);
         if (stream != NULL && stream_leads(stream) && node_is_up(&waiting->trio->nodes[i].node) &&
             replica_term(stream->replica) >= term) {
@@ -489,7 +509,7 @@ static bool all_agree(void *ud)
 {
     const struct trio *self = ud;
     const struct stream *first = NULL;
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         const struct stream *stream = stream_at(self, i);
         if (!self->nodes[i].runs) {
             continue;
@@ -536,7 +556,7 @@ void trio_agree(struct trio *self)
 {
     trio_run_until(self, all_agree, self);
     uint64_t first = 0;
-    for (unsigned i = 0; i < TRIO; i++) {
+    for (unsigned i = 0; i < self->count; i++) {
         struct stream *stream = stream_at(self, i);
         if (stream != NULL) {
             uint64_t hash = content_of(self, stream);

@@ -10,6 +10,7 @@
 
 enum {
     TRIO = 3,
+    TRIO_NODES_MAX = 6,
     TRIO_STREAM = 2000, /* a stream with a replica on each node */
     TRIO_INCARNATIONS = 32,
     TRIO_MEMBERS_MAX = 8, /* the most members that the catalogue lists, as in raftd */
@@ -31,14 +32,15 @@ struct trio_replicas {
     struct raft_members wanted;
     struct raft_members members;
     unsigned members_max;
-    struct uuid disks[TRIO][TRIO_INCARNATIONS];
+    struct uuid disks[TRIO_NODES_MAX][TRIO_INCARNATIONS];
     uint64_t report;
     uint32_t incarnation; /* the highest one that was given */
     bool is_settled;
 };
 
 struct trio {
-    struct trio_node nodes[TRIO];
+    struct trio_node nodes[TRIO_NODES_MAX];
+    unsigned count;     /* with more than three, node N shares its machine with node N + 3 */
     bool is_single;     /* the stream begins with one replica, on the first node */
     bool has_ids;       /* the stream remembers message IDs */
     uint64_t restoring; /* version in which the stream is being restored; 0: never */
@@ -51,6 +53,7 @@ struct trio {
 
 /* Make the folders of three nodes. Their options can be changed before trio_open. */
 void trio_init(struct trio *self);
+void trio_init_nodes(struct trio *self, unsigned count);
 /* Start the nodes, with the stream in their catalogue. */
 void trio_open(struct trio *self);
 void trio_begin(struct trio *self); /* trio_init and trio_open */
@@ -62,7 +65,7 @@ void trio_kill(struct trio *self, unsigned number, unsigned writes);
 /* trio_place changes the replicas in the catalogue: `incarnations` has the incarnation on each
  * node, or 0 for no replica. trio_settle waits until the leader has made these replicas the
  * members. */
-void trio_place(struct trio *self, const uint32_t incarnations[TRIO]);
+void trio_place(struct trio *self, const uint32_t *incarnations);
 void trio_settle(struct trio *self);
 void trio_tell(struct trio *self, unsigned number); /* tell one node what the catalogue says */
 void trio_delete(struct trio *self);                /* the catalogue deletes the stream for good */
