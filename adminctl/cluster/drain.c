@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/cluster.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
@@ -179,25 +180,32 @@ static int wait_for(struct ctl *ctl, uint64_t node, uint64_t until_ms)
     return 0;
 }
 
-/* Say which streams cannot be used while the node is down. */
-static void put_unavailable(struct output *out, uint64_t node, const Railgun__ClusterOk *answer)
+/* Say which streams cannot be used while `subject` is down. Some answers may be NULL. */
+static void put_unavailable(struct output *out, const char *subject,
+                            Railgun__ClusterOk *const *answers, size_t count)
 {
     LOCAL_BUF(names);
-    output_number(out, "unavailable_streams", answer->needed_by_count);
+    uint64_t all = 0;
+    uint64_t named = 0;
+    for (size_t i = 0; i < count; i++) {
+        all += answers[i] != NULL ? answers[i]->needed_by_count : 0;
+    }
+    output_number(out, "unavailable_streams", all);
     output_list(out, "unavailable");
-    for (size_t i = 0; i < answer->n_needed_by; i++) {
-        output_object(out, NULL);
-        output_text(out, "stream", span_of(answer->needed_by[i]));
-        output_end(out);
-        buf_printf(&names, "%s%s", i == 0 ? "" : ", ", answer->needed_by[i]);
+    for (size_t i = 0; i < count; i++) {
+        for (size_t k = 0; answers[i] != NULL && k < answers[i]->n_needed_by; k++) {
+            output_object(out, NULL);
+            output_text(out, "stream", span_of(answers[i]->needed_by[k]));
+            output_end(out);
+            buf_printf(&names, "%s%s", named++ == 0 ? "" : ", ", answers[i]->needed_by[k]);
+        }
     }
     output_end(out);
-    if (answer->needed_by_count != 0) {
-        ctl_note("if node %" PRIu64 " stops now, %" PRIu32 " %s unavailable until it is back, "
+    if (all != 0) {
+        ctl_note("if %s stops now, %" PRIu64 " %s unavailable until it is back, "
                  "because too few replicas are on other nodes that are up: %s%s",
-                 node, answer->needed_by_count,
-                 answer->needed_by_count == 1 ? "stream is" : "streams are", buf_text(&names),
-                 answer->needed_by_count > answer->n_needed_by ? ", ..." : "");
+                 subject, all, all == 1 ? "stream is" : "streams are", buf_text(&names),
+                 all > named ? ", ..." : "");
     }
 }
 
@@ -220,9 +228,162 @@ static int ask_to_drain(struct ctl *ctl, uint64_t node, bool until_start, bool i
 }
 
 static bool given_local;
+static bool given_machine;
 static bool given_forced;
 static uint64_t given_timeout_ms = 60000;
+
+/* --- all nodes of a machine --- */
+
+struct machine {
+    const char *name; /* NULL: a node that is its own machine */
+    const Railgun__ClusterNodeInfo *nodes[CLUSTER_NODES_MAX];
+    size_t count;
+    bool is_alone; /* the cluster has no other machine */
+};
+
+static bool is_on(const Railgun__ClusterNodeInfo *node, const char *machine)
+{
+    return machine != NULL && node->machine != NULL && strcmp(node->machine, machine) == 0;
+}
+
+/* Find a node by its machine's name, or else by its number. */
+static const Railgun__ClusterNodeInfo *node_find(const Railgun__ClusterOk *status, const char *name,
+                                                 uint64_t number)
+{
+    const Railgun__ClusterNodeInfo *found = NULL;
+    for (size_t i = 0; i < status->n_nodes; i++) {
+        if (is_on(status->nodes[i], name)) {
+            return status->nodes[i];
+        }
+        found = status->nodes[i]->node == number ? status->nodes[i] : found;
+    }
+    return found;
+}
+
+/* Find the machine that the command names. It borrows *ret_status. Nodes that are being removed are
+ * left out, so that their removal goes on. Voters of the catalogue come last: otherwise their vote
+ * could pass to a node that is drained next. Returns an exit code. */
+static int machine_find(struct ctl *ctl, Railgun__ClusterOk **ret_status, struct machine *ret)
+{
+    const char *given = ctl->arguments[0];
+    uint64_t number = 0;
+    int result = given == NULL ? node_local(ctl, &number) : 0;
+    result = result != 0 ? result : health_ask_once(ctl, "list the nodes", ret_status);
+    if (result != 0) {
+        return result;
+    }
+    const Railgun__ClusterOk *status = *ret_status;
+    if (given != NULL && str_to_u64(span_of(given), &number) != 0) {
+        number = 0;
+    }
+    const Railgun__ClusterNodeInfo *named = node_find(status, given, number);
+    if (named == NULL) {
+        return ctl_refuse(ERR_NOT_FOUND, "there is no machine '%s': `adminctl node ls` lists them",
+                          or_empty(given));
+    }
+    *ret = (struct machine){.name = named->machine, .is_alone = true};
+    for (int votes = 0; votes <= 1; votes++) {
+        for (size_t i = 0; i < status->n_nodes && i < CLUSTER_NODES_MAX; i++) {
+            const Railgun__ClusterNodeInfo *node = status->nodes[i];
+            bool is_here = node == named || is_on(node, ret->name);
+            ret->is_alone = ret->is_alone && is_here;
+            if (is_here && !node->removing && node->votes == votes) {
+                ret->nodes[ret->count++] = node;
+            }
+        }
+    }
+    return 0;
+}
+
+static struct output *machine_report(const struct ctl *ctl, const struct machine *self,
+                                     const char *result)
+{
+    struct output *out = report_object(ctl);
+    report_text(out, "machine", self->name);
+    output_text(out, "result", span_of(result));
+    output_list(out, "nodes");
+    for (size_t i = 0; i < self->count; i++) {
+        output_object(out, NULL);
+        output_number(out, "node", self->nodes[i]->node);
+        output_end(out);
+    }
+    output_end(out);
+    return out;
+}
+
+static int ask_to_undrain(struct ctl *ctl, uint32_t node)
+{
+    Railgun__Cluster request = request_about(RAILGUN__CLUSTER__OP__UNDRAIN_NODE, node);
+    return ASK(ctl, &request, STR_FORMAT(64, "undrain node %" PRIu32, node), NULL);
+}
+
+/* Drain all nodes, or none. The cluster does not count on drained nodes, so the check of the last
+ * node is that of the whole machine. Returns an exit code. */
+static int machine_ask_to_drain(struct ctl *ctl, const struct machine *self, uint64_t until_ms,
+                                Railgun__ClusterOk **ret_answers)
+{
+    int result = 0;
+    size_t at = 0;
+    for (; at < self->count && result == 0; at++) {
+        /* --local ends with the node's next start, so it cannot drain one that is down */
+        if (!given_local || strcmp(or_empty(self->nodes[at]->state), "down") != 0) {
+            result = ask_to_drain(ctl, self->nodes[at]->node, given_local,
+                                  given_forced || self->is_alone, until_ms, &ret_answers[at]);
+        }
+    }
+    for (size_t i = 0; result != 0 && i + 1 < at; i++) {
+        if (!self->nodes[i]->drained) {
+            (void) ask_to_undrain(ctl, self->nodes[i]->node); /* it prints its error */
+        }
+    }
+    return result;
+}
+
+static int drain_machine(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__ClusterOk, status);
+    struct machine machine = {0};
+    Railgun__ClusterOk *answers[CLUSTER_NODES_MAX] = {0};
+    int result = machine_find(ctl, &status, &machine);
+    message_catch_stop();
+    uint64_t until_ms = ctl_now_ms() + given_timeout_ms;
+    result = result != 0 ? result : machine_ask_to_drain(ctl, &machine, until_ms, answers);
+    if (result == 0) {
+        for (size_t i = 0; i < machine.count && !machine.is_alone && result == 0; i++) {
+            result = wait_for(ctl, machine.nodes[i]->node, until_ms);
+        }
+        struct output *out = machine_report(ctl, &machine, result == 0 ? "drained" : "still leads");
+        put_unavailable(out, "the machine", answers, machine.count);
+        result = output_finish(&out) < 0 ? CTL_FAILED : result;
+    }
+    for (size_t i = 0; i < machine.count; i++) {
+        SCAN_FREE(&answers[i]);
+    }
+    return result;
+}
+
+static int undrain_machine(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__ClusterOk, status);
+    struct machine machine = {0};
+    int result = machine_find(ctl, &status, &machine);
+    for (size_t i = 0; i < machine.count && result == 0; i++) {
+        result = ask_to_undrain(ctl, machine.nodes[i]->node);
+    }
+    if (result != 0) {
+        return result;
+    }
+    struct output *out = machine_report(ctl, &machine, "undrained");
+    return report_end(&out);
+}
+
+/* --- the commands --- */
+
+static const char MACHINE_HELP[] = "all nodes of a machine: give its name or one of its nodes "
+                                   "(default: the machine to which this command connects)";
+
 static const struct option_spec drain_node_specs[] = {
+    {"machine", 0, OPTION_FLAG, &given_machine, NULL, MACHINE_HELP},
     {"local", 0, OPTION_FLAG, &given_local, NULL,
      "the node to which this command connects, until that has started again"},
     {"force", 0, OPTION_FLAG, &given_forced, NULL,
@@ -235,6 +396,9 @@ static int drain_node(struct ctl *ctl)
 {
     uint64_t node = 0;
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
+    if (given_machine && !(given_local && ctl->argument_count == 1)) {
+        return drain_machine(ctl);
+    }
     if (given_local == (ctl->argument_count == 1)) {
         return ctl_usage("node drain: give the number of a node, or --local");
     }
@@ -250,7 +414,7 @@ static int drain_node(struct ctl *ctl)
     struct output *out = report_object(ctl);
     output_number(out, "node", node);
     output_text(out, "result", span_of(result == 0 ? "drained" : "still leads"));
-    put_unavailable(out, node, answer);
+    put_unavailable(out, STR_FORMAT(32, "node %" PRIu64, node), &answer, 1);
     return output_finish(&out) < 0 ? CTL_FAILED : result;
 }
 
@@ -271,12 +435,16 @@ static int let_lead(struct ctl *ctl, Railgun__Cluster__Op op, uint64_t node, con
 }
 
 static const struct option_spec undrain_node_specs[] = {
+    {"machine", 0, OPTION_FLAG, &given_machine, NULL, MACHINE_HELP},
     {"local", 0, OPTION_FLAG, &given_local, NULL, "the node to which this command connects"},
 };
 
 static int undrain_node(struct ctl *ctl)
 {
     uint64_t node = 0;
+    if (given_machine && !(given_local && ctl->argument_count == 1)) {
+        return undrain_machine(ctl);
+    }
     if (given_local == (ctl->argument_count == 1)) {
         return ctl_usage("node undrain: give the number of a node, or --local");
     }
@@ -401,18 +569,20 @@ static int remove_node(struct ctl *ctl)
 }
 
 const struct command drain_commands[] = {
-    {.usage = "adminctl node drain NODE|--local [--force] [--timeout TIME]",
+    {.usage = "adminctl node drain NODE|--local [--machine] [--force] [--timeout TIME]",
      .summary = "let other nodes lead, before a stop",
-     .help = "Prepare a node for a stop: other nodes take over the streams that it leads, so that "
-             "nobody notices the stop. It leads nothing until `adminctl node undrain NODE`, also "
-             "after a restart.\nWith --local that ends when the node has started again: use this "
-             "before an automatic restart.\nThe command waits for replicas that are catching up. "
-             "It is refused if a stream or the catalogue would have no majority without this node "
-             "and the other drained ones. It returns when the node leads nothing, and names the "
-             "streams that cannot be used while it is down.",
+     .help =
+         "Prepare a node for a stop: other nodes take over the streams that it leads, so that "
+         "nobody notices the stop. It leads nothing until `adminctl node undrain NODE`, also "
+         "after a restart.\nWith --local that ends when the node has started again: use this "
+         "before an automatic restart.\nThe command waits for replicas that are catching up. "
+         "It is refused if a stream or the catalogue would have no majority without this node "
+         "and the other drained ones. It returns when the node leads nothing, and names the "
+         "streams that cannot be used while it is down.\nBefore a reboot, `adminctl node drain "
+         "--machine NAME` drains all nodes of that machine. If one is refused, none is drained.",
      OPTIONS(drain_node_specs),
      .run = drain_node},
-    {.usage = "adminctl node undrain NODE|--local",
+    {.usage = "adminctl node undrain NODE|--local [--machine]",
      .summary = "let a drained node lead again",
      .help = "Let a drained node lead streams again. It takes over its share when it has been up "
              "for half a minute. This also cancels its removal.",
