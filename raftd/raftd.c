@@ -148,6 +148,7 @@ static int raftd_open_membership(struct raftd *self)
         .cluster_port = (uint16_t) self->conf->cluster_port,
         .advertise = self->conf->cluster_advertise,
         .zone = self->conf->cluster_zone,
+        .machine = self->conf->cluster_machine,
         .seeds = self->conf->cluster_seeds,
         .peers = self->conf->cluster_peers,
         .identity = self->has_identity ? &self->identity : NULL,
@@ -286,6 +287,7 @@ static int raftd_enter(struct raftd *self)
         .data_dir = conf->daemon.data_dir,
         .seeds = conf->cluster_seeds,
         .advertise = conf->cluster_advertise,
+        .machine = conf->cluster_machine,
         .cluster_port = (uint16_t) conf->cluster_port,
         .expect = conf->cluster_expect,
         .on_wait = raftd_on_wait,
@@ -298,6 +300,7 @@ static int raftd_enter(struct raftd *self)
                 : enter_cluster(&(struct enter_options){.data_dir = options.data_dir,
                                                         .token = conf->cluster_join_token,
                                                         .advertise = options.advertise,
+                                                        .machine = options.machine,
                                                         .cluster_port = options.cluster_port});
     if (error == 0 && forming_is_needed(options.data_dir)) {
         if (conf->cluster_seeds[0] != '\0') {

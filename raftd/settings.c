@@ -39,6 +39,9 @@ static const struct conf_key raftd_keys[] = {
     KEY("cluster.zone", CONF_STRING, cluster_zone, "", 0, CLUSTER_ZONE_SIZE - 1, false,
         "Nodes that may fail together, such as those of one rack or data centre, have the same "
         "zone. The replicas of a stream are spread over the zones."),
+    KEY("cluster.machine", CONF_STRING, cluster_machine, "", 0, CLUSTER_MACHINE_SIZE - 1, false,
+        "Nodes on one machine have the same name here. A machine gets at most one replica of a "
+        "stream. Empty: as last time; at first, the node is its own machine. Needs level 5."),
     KEY("cluster.join_token", CONF_STRING, cluster_join_token, "", 0, INVITATION_TEXT_MAX, false,
         "From `adminctl cluster token`. A node without data joins that cluster when it starts."),
     KEY("cluster.seeds", CONF_STRING, cluster_seeds, "", 0, 4000, false,
@@ -73,6 +76,10 @@ int settings_check(const void *values, struct buf *problem)
     struct seeds seeds;
     if (!cluster_zone_is_valid(conf->cluster_zone)) {
         buf_append_text(problem, "cluster.zone: only letters, digits, '.', '_' and '-'");
+        return ERR_BAD_CONFIG;
+    }
+    if (!cluster_machine_is_valid(conf->cluster_machine)) {
+        buf_append_text(problem, "cluster.machine: only letters, digits, '.', '_' and '-'");
         return ERR_BAD_CONFIG;
     }
     if (seeds_read(conf->cluster_peers, (uint16_t) conf->cluster_port, &seeds) != 0) {

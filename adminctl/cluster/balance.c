@@ -64,7 +64,8 @@ static void put_known(struct output *out, const char *name, bool is_known, uint6
     }
 }
 
-static void put_node(struct output *out, const struct ctl *ctl, const Railgun__PlanNode *node)
+static void put_node(struct output *out, const struct ctl *ctl, const Railgun__PlanNode *node,
+                     bool has_machines)
 {
     uint64_t down_ms = (uint64_t) node->down_s * 1000;
     output_object(out, NULL);
@@ -77,6 +78,10 @@ static void put_node(struct output *out, const struct ctl *ctl, const Railgun__P
     put_known(out, "load", node->has_load, node->load, " %");
     put_known(out, "disk", node->has_disk, node->disk, " %");
     report_columns(out, &node->base, "leads bytes_per_s=rate:bytes");
+    if (has_machines || ctl->format == OUTPUT_JSON) {
+        output_text_as(out, "machine", span_or_empty(node->machine),
+                       node->machine != NULL ? node->machine : "-");
+    }
     output_end(out);
 }
 
@@ -125,6 +130,13 @@ static int compare_nodes(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
+static int compare_machines(const void *a, const void *b)
+{
+    int order = strverscmp(or_empty((*(Railgun__PlanNode *const *) a)->machine),
+                           or_empty((*(Railgun__PlanNode *const *) b)->machine));
+    return order != 0 ? order : compare_nodes(a, b);
+}
+
 static int plan_show(const struct ctl *ctl, const Railgun__ClusterOk *answer)
 {
     const Railgun__ClusterPlan *plan = answer->plan;
@@ -134,9 +146,12 @@ static int plan_show(const struct ctl *ctl, const Railgun__ClusterOk *answer)
     put_settings(out, ctl, answer->settings);
     output_number(out, "moving", plan->move_count);
     output_list(out, "nodes");
-    qsort((void *) plan->nodes, plan->n_nodes, sizeof(Railgun__PlanNode *), compare_nodes);
+    qsort((void *) plan->nodes, plan->n_nodes, sizeof(Railgun__PlanNode *),
+          is_json ? compare_nodes : compare_machines);
+    /* in a table, the nodes without a machine come first */
+    bool has_machines = plan->nodes[plan->n_nodes - 1]->machine != NULL;
     for (size_t i = 0; i < plan->n_nodes; i++) {
-        put_node(out, ctl, plan->nodes[i]);
+        put_node(out, ctl, plan->nodes[i], has_machines);
     }
     output_end(out);
     if (is_json || plan->n_moves != 0) {

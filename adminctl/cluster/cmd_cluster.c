@@ -1,6 +1,7 @@
 /* cluster, node: the nodes of a cluster, and the tokens with which others join it. */
 #include <inttypes.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -52,11 +53,35 @@ static const char *state_in_words(const Railgun__ClusterOk *answer, uint32_t nod
     return words;
 }
 
-static void put_nodes(struct output *out, const char *name, const Railgun__ClusterOk *answer)
+static void put_place(struct output *out, const char *name, const char *place, bool has_column)
+{
+    if (has_column) {
+        output_text_as(out, name, span_of(place), place[0] != '\0' ? place : "-");
+    } else {
+        output_json_text(out, name, span_of(place));
+    }
+}
+
+static int compare_machines(const void *a, const void *b)
+{
+    const Railgun__ClusterNodeInfo *left = *(Railgun__ClusterNodeInfo *const *) a;
+    const Railgun__ClusterNodeInfo *right = *(Railgun__ClusterNodeInfo *const *) b;
+    int order = strverscmp(or_empty(left->machine), or_empty(right->machine));
+    return order != 0 ? order : (left->node > right->node) - (left->node < right->node);
+}
+
+static void put_nodes(struct output *out, const struct ctl *ctl, const char *name,
+                      Railgun__ClusterOk *answer)
 {
     bool has_zones = false;
+    bool has_machines = false;
     for (size_t i = 0; i < answer->n_nodes; i++) {
         has_zones = has_zones || (answer->nodes[i]->zone != NULL && answer->nodes[i]->zone[0] != 0);
+        has_machines = has_machines || answer->nodes[i]->machine != NULL;
+    }
+    if (has_machines && ctl->format != OUTPUT_JSON) {
+        qsort((void *) answer->nodes, answer->n_nodes, sizeof(Railgun__ClusterNodeInfo *),
+              compare_machines);
     }
     output_list(out, name);
     for (size_t i = 0; i < answer->n_nodes; i++) {
@@ -77,12 +102,8 @@ static void put_nodes(struct output *out, const char *name, const Railgun__Clust
         output_text_as(out, "address", span_of(address), address[0] != '\0' ? address : "-");
         report_time(out, "joined", node->joined_us);
         report_text(out, "version", node->version);
-        const char *zone = or_empty(node->zone);
-        if (has_zones) {
-            output_text_as(out, "zone", span_of(zone), zone[0] != '\0' ? zone : "-");
-        } else {
-            output_json_text(out, "zone", span_of(zone));
-        }
+        put_place(out, "zone", or_empty(node->zone), has_zones);
+        put_place(out, "machine", or_empty(node->machine), has_machines);
         output_end(out);
     }
     output_end(out);
@@ -130,7 +151,7 @@ static int cluster_status(struct ctl *ctl)
     output_text(out, "state", span_of(health_word(answer)));
     report_number_if(out, "level", answer->has_level || answer->health == NULL,
                      answer->has_level ? answer->level : CLUSTER_LEVEL_OLDEST);
-    put_nodes(out, "nodes", answer);
+    put_nodes(out, ctl, "nodes", answer);
     result = health_finish(ctl, &out, answer);
     result = result != 0 ? result : health_exit_code(answer);
     SCAN_FREE(&answer);
@@ -145,7 +166,7 @@ static int node_ls(struct ctl *ctl)
         return result;
     }
     struct output *out = output_new(ctl->format);
-    put_nodes(out, NULL, answer);
+    put_nodes(out, ctl, NULL, answer);
     return report_end(&out);
 }
 

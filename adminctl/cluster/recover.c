@@ -205,14 +205,29 @@ static void aftermath_compare_store(struct ctl *ctl)
 
 /* --- nodes --- */
 
+static size_t count_machines(const Railgun__ClusterOk *answer)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < answer->n_nodes; i++) {
+        const char *machine = answer->nodes[i]->machine;
+        bool is_first = true;
+        for (size_t k = 0; machine != NULL && is_first && k < i; k++) {
+            is_first = strcmp(machine, or_empty(answer->nodes[k]->machine)) != 0;
+        }
+        count += is_first;
+    }
+    return count;
+}
+
 /* Say how to add nodes, if there are too few to survive the loss of one. */
 static void aftermath_tell_nodes(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    if (health_ask_once(ctl, NULL, &answer) == 0 && answer->n_nodes < NODES_WANTED) {
-        ctl_note("with fewer than three nodes, the cluster does not survive the loss of one. Add "
+    if (health_ask_once(ctl, NULL, &answer) == 0 && count_machines(answer) < NODES_WANTED) {
+        ctl_note("with fewer than three %s, the cluster does not survive the loss of one. Add "
                  "nodes: `adminctl cluster token` here, then `adminctl up --join TOKEN` there, "
-                 "with an empty folder");
+                 "with an empty folder",
+                 count_machines(answer) < answer->n_nodes ? "machines" : "nodes");
     }
 }
 

@@ -113,6 +113,7 @@ static int join_new(const struct ctl *ctl, const char *dir, const char *data_dir
                     const struct invitation *invitation, const char *port)
 {
     LOCAL_BUF(advertise);
+    LOCAL_BUF(machine);
     LOCAL_BUF(place);
     uint16_t cluster_port = 0;
     int result = choose_port(dir, port, &cluster_port);
@@ -120,11 +121,17 @@ static int join_new(const struct ctl *ctl, const char *dir, const char *data_dir
         return result;
     }
     node_conf_read(dir, "raftd", "cluster.advertise", &advertise);
+    node_conf_read(dir, "raftd", "cluster.machine", &machine);
+    if (!cluster_machine_is_valid(buf_text(&machine))) {
+        return ctl_refuse(ERR_BAD_CONFIG,
+                          "cluster.machine: at most 253 letters, digits, '.', '_' and '-'");
+    }
     int error = ERR_NO_QUORUM;
     for (int i = 0; i < JOIN_ROUNDS && error == ERR_NO_QUORUM; i++) {
         (void) poll(NULL, 0, i > 0 ? JOIN_PAUSE_MS : 0);
         buf_reset(&place);
-        error = admission_ask(data_dir, invitation, cluster_port, buf_text(&advertise), &place);
+        error = admission_ask(data_dir, invitation, cluster_port, buf_text(&advertise),
+                              buf_text(&machine), &place);
     }
     if (error != 0) {
         result = explain(ctl, error, buf_text(&place), data_dir);

@@ -8,15 +8,15 @@
 
 /* Ask the nodes in the token, one after the other, to admit this machine, and write
  * DATA_DIR/node-key. `advertise`: the address for other nodes; "": the one from which the cluster
- * is reached. Blocks for up to a minute.
+ * is reached. `machine`: a valid cluster.machine, or "". Blocks for up to a minute.
  *
  * Returns 0; ERR_CLOSED if nobody listens; ERR_TIMEOUT if this token gets no answer; ERR_NO_QUORUM:
  * try again later; or another error of the cluster, such as ERR_DENIED or ERR_QUOTA. `place` is the
  * address that the result is about. If it is empty, the error is about DATA_DIR. */
 int admission_ask(const char *data_dir, const struct invitation *invitation, uint16_t cluster_port,
-                  const char *advertise, struct buf *place);
+                  const char *advertise, const char *machine, struct buf *place);
 
-/* Why a cluster did not admit this machine. If the cluster is full, also what to do about it. */
+/* Why a cluster did not admit this machine. If it is full or too old, also what to do. */
 const char *admission_reason(int error);
 
 /* The public key that this machine will have when it joins. The first call makes it, later calls

@@ -7,6 +7,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/client_address.h"
 #include "common/wire/fields.h"
+#include "common/wire/machines.h"
 #include "common/wire/pb.h"
 
 struct cluster_table *peers_load_nodes(struct span changes)
@@ -28,6 +29,7 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
     self->closed_count = 0;
     self->are_others_open = false;
     self->node_count = table->node_count;
+    self->machine_count = cluster_machines(table, NULL);
     for (size_t i = 0; i < table->node_count; i++) {
         const struct cluster_node *other = &table->nodes[i];
         self->nodes[i] = other->node;

@@ -27,7 +27,7 @@ static void usage_add(struct jet_call *call, const struct catalog_stream *stream
 {
     struct jet_usage *self = call->usage;
     struct stream_spec_view spec = stream_spec_view(stream->spec);
-    uint64_t replicas = max_u64(1, min_u64(spec.replicas, call->jet->frontd->peers->node_count));
+    uint64_t replicas = max_u64(1, min_u64(spec.replicas, call->jet->frontd->peers->machine_count));
     struct jet_space *space = jet_claims_memory(stream->spec) ? &self->memory : &self->file;
     space->used += bytes * replicas;
     if (jet_stream_is_shown(call->jet, stream)) {

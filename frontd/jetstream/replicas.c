@@ -18,13 +18,15 @@ enum { LOOK_MS = 50, LOOKS_MAX = 80 };
 
 static bool has_nodes(struct jet_call *call, uint64_t count)
 {
-    bool has = count <= max_u64(call->jet->frontd->peers->node_count, 1);
+    const struct peers *peers = call->jet->frontd->peers;
+    bool has = count <= max_u64(peers->machine_count, 1);
     if (!has) {
         jet_refuse(call, jet_is_clustered(call->jet) ? JET_TOO_FEW_NODES : JET_NOT_CLUSTERED,
                    STR_FORMAT(128,
                               "this num_replicas needs a cluster of %" PRIu64
-                              " nodes: a stream has 1, 3 or 5 replicas",
-                              count));
+                              " %s: a stream has 1, 3 or 5 replicas",
+                              count,
+                              peers->machine_count < peers->node_count ? "machines" : "nodes"));
     }
     return has;
 }

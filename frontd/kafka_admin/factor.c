@@ -6,6 +6,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/replicas.h"
 #include "common/gateways/kafka_definitions.h"
@@ -14,14 +15,14 @@ enum { REPLICAS_USUAL = 3, REPLICAS_MAX = 5 };
 
 /* --- factors --- */
 
-/* A stream has an odd number of replicas, each on a node of its own. */
+/* A stream has an odd number of replicas, each on a machine of its own. */
 static int64_t replicas_for(const struct frontd *frontd, int64_t factor)
 {
-    size_t nodes = kafka_nodes(frontd).count;
-    if (factor > REPLICAS_USUAL && nodes >= REPLICAS_MAX) {
+    size_t machines = frontd->peers->machine_count;
+    if (factor > REPLICAS_USUAL && machines >= REPLICAS_MAX) {
         return REPLICAS_MAX;
     }
-    return factor > 1 && nodes >= REPLICAS_USUAL ? REPLICAS_USUAL : 1;
+    return factor > 1 && machines >= REPLICAS_USUAL ? REPLICAS_USUAL : 1;
 }
 
 /* `stream` is NULL for a new one. */

@@ -109,8 +109,8 @@ static void put_known_nodes(const struct frontd *frontd, struct buf *out)
         VIEW_WRITE(out, cluster_ok,
                    WITH_MESSAGE(nodes, cluster_node_info, WITH(node, node->node),
                                 WITH(name, span_of(node->name)), .state = span_of("unknown"),
-                                WITH(drained, node->drained != 0),
-                                WITH(zone, span_of(node->zone))));
+                                WITH(drained, node->drained != 0), WITH(zone, span_of(node->zone)),
+                                .machine = span_of(node->machine)));
     }
     mem_free(table);
 }

@@ -76,12 +76,28 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     loop_timer_start(self->logd->loop, timer, cluster_idle_ms(&self->logd->mode.settings));
 }
 
+/* The near nodes may all be siblings, and a whole machine can be an old copy. So the next node of
+ * another machine is a witness, too. `step` is the direction in the ring. */
+static void add_other_machine(struct partners *self, const struct cluster_table *table,
+                              const struct cluster_node *own, size_t step)
+{
+    for (size_t i = 1; own != NULL && i < table->node_count; i++) {
+        size_t at = ((size_t) (own - table->nodes) + i * step) % table->node_count;
+        if (!cluster_share_machine(own, &table->nodes[at])) {
+            bits_add(&self->near, table->nodes[at].node);
+            return;
+        }
+    }
+}
+
 static void learn_nodes(struct partners *self, const struct cluster_table *table)
 {
     const struct cluster_node *own = cluster_table_find(table, bus_own_node(self->logd->bus));
     bits_release(&self->all);
     bits_release(&self->near);
     self->node_count = table->node_count;
+    add_other_machine(self, table, own, 1);
+    add_other_machine(self, table, own, table->node_count - 1);
     for (size_t i = 0; i < table->node_count; i++) {
         if (table->nodes[i].node == bus_own_node(self->logd->bus)) {
             continue;

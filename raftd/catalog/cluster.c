@@ -200,13 +200,16 @@ static int put_node(struct cluster_table *table, const struct cluster_node *node
         *known = (struct cluster_node){0};
     }
     struct uuid first_disk = uuid_is_nil(&known->first_disk) ? node->disk : known->first_disk;
-    uint32_t down_s = known->down_s;
-    bool is_removing = known->is_removing;
+    const struct cluster_node former = *known;
     *known = *node;
+    /* If a forgotten setting made it a machine of its own, streams might grow, and for good. */
+    if (node->machine[0] == '\0') {
+        memcpy(known->machine, former.machine, sizeof(known->machine));
+    }
     known->first_disk = first_disk;
-    known->down_s = down_s;
-    known->is_removing = is_removing;
-    known->drained = is_removing ? CLUSTER_DRAINED : known->drained;
+    known->down_s = former.down_s;
+    known->is_removing = former.is_removing;
+    known->drained = former.is_removing ? CLUSTER_DRAINED : known->drained;
     known->mesh = mesh;
     if (node->node >= table->next_node) {
         table->next_node = node->node + 1;

@@ -157,6 +157,10 @@ static int place(const struct catalog *self, struct catalog_stream *stream,
             next.is_settled && next.wanted.count == next.member_count &&
             find(next.members, next.member_count, replica->node, replica->incarnation) != NULL;
     }
+    /* An only replica that moves still gets the others that are due. */
+    bool still_grows = count == 1 && self->mode.level >= CLUSTER_LEVEL_SIZES &&
+                       catalog_stream_replicas_due(stream) > 1;
+    stream->grows = stream->grows || (still_grows && stream->placement == NULL);
     if (stream->placement == NULL) {
         stream->placement = MEM_NEW(struct catalog_placement);
     }
@@ -164,7 +168,7 @@ static int place(const struct catalog *self, struct catalog_stream *stream,
     next.ended_term = message->has_ended_term ? message->ended_term : next.ended_term;
     *stream->placement = next;
     /* On its way from three replicas to five, or back, a stream has four. */
-    if (message->n_before == 0 ||
+    if ((message->n_before == 0 && !still_grows) ||
         (stream->spec.numbers[SPEC_STREAM_REPLICAS] == 1 && !stream->is_lowered)) {
         spec_set(&stream->spec, SPEC_STREAM_REPLICAS, count);
     }

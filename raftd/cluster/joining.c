@@ -15,6 +15,7 @@
 #include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "raftd/base/level_need.h"
 #include "raftd/join/hosts.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/join/secret.h"
@@ -195,6 +196,14 @@ static int admit_secret(struct joining *self, uint64_t *ret_token)
     return raftd_propose_own(self->raftd, RAFTD_COMMAND(.cluster = &change));
 }
 
+static uint32_t level_of(const Railgun__ClusterJoin *join)
+{
+    if (join->has_level_with_machine) {
+        return join->level_with_machine;
+    }
+    return join->has_level ? join->level : CLUSTER_LEVEL_OLDEST;
+}
+
 /* Wrong, expired and revoked tokens get the same answer. */
 static void decide(struct joining *self, uint64_t asker, bool is_passed, struct span question)
 {
@@ -206,11 +215,11 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
     }
     bool has_secret = join != NULL && is_secret(self, bytes_of(join->secret));
     int error = token != 0 || has_secret ? 0 : ERR_DENIED;
-    if (error == 0 && (join->node == NULL || cluster_node_from(join->node, &node) != 0)) {
+    if (error == 0 && (join->node == NULL || cluster_node_from(join->node, &node) != 0 ||
+                       !cluster_machine_is_valid(node.machine))) {
         error = ERR_BAD_REQUEST;
     }
-    if (error == 0 && (join->has_level ? join->level : CLUSTER_LEVEL_OLDEST) <
-                          catalog_level(raftd_catalog(self->raftd))) {
+    if (error == 0 && level_of(join) < catalog_level(raftd_catalog(self->raftd))) {
         error = ERR_VERSION;
     }
     if (error == 0 && self->opening_count == JOINING_OPEN_MAX) {
@@ -221,6 +230,10 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
             (catalog_level(raftd_catalog(self->raftd)) < CLUSTER_LEVEL_PLAN ? JOINING_NODES_MAX
                                                                             : CLUSTER_NODES_MAX)) {
         error = ERR_QUOTA;
+    }
+    if (error == 0 && node.machine[0] != '\0') {
+        LOCAL_BUF(detail); /* the answer has no room for it */
+        error = level_need(self->raftd, CLUSTER_LEVEL_SIZES, "cluster.machine", &detail);
     }
     if (error == 0 && token == 0) {
         error = admit_secret(self, &token);

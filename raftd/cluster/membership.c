@@ -32,6 +32,7 @@ struct membership {
     char nats[CLUSTER_CLIENT_SIZE];   /* as the gateways have told them */
     char kafka[CLUSTER_CLIENT_SIZE];
     char websocket[CLUSTER_CLIENT_SIZE];
+    bool has_warned; /* that the level is too low for its machine */
     struct wheel_timer forget;
     struct finder *finder;
     struct wheel_timer look; /* for addresses that have changed */
@@ -124,6 +125,22 @@ void membership_set_gateways(struct membership *self, const char *nats, const ch
     membership_announce(self);
 }
 
+/* `known` is this node in the catalogue, or NULL. */
+static void identity_name_machine(struct membership *self, const struct cluster_node *known)
+{
+    const char *name = known != NULL ? known->machine : "";
+    bool is_given = self->options.machine[0] != '\0';
+    if (is_given && catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_SIZES) {
+        name = self->options.machine;
+    } else if (is_given && known != NULL && self->known_count > 1 && !self->has_warned) {
+        self->has_warned = true;
+        log_warn("cluster.machine has no effect below level 5",
+                 "machine=%s remedy=\"adminctl cluster upgrade\"", self->options.machine);
+    }
+    /* the configuration allows no longer text */
+    (void) snprintf(self->identity.self.machine, CLUSTER_MACHINE_SIZE, "%s", name);
+}
+
 void membership_announce(struct membership *self)
 {
     struct raftd *raftd = self->options.raftd;
@@ -145,6 +162,7 @@ void membership_announce(struct membership *self)
         memcpy(node->nats_websocket, self->websocket, sizeof(node->nats_websocket));
     }
     const struct cluster_node *known = cluster_table_find(table, node->node);
+    identity_name_machine(self, known);
     uint64_t drained = known != NULL ? known->drained : 0;
     /* A node can be drained until its process ends. In this case, `drained` is the epoch of that
      * process. If this process has another epoch, the drain is over: report this by sending the
@@ -333,6 +351,11 @@ int membership_begin(struct membership *self, struct buf *detail)
 const char *membership_advertised(const struct membership *self)
 {
     return self->options.advertise;
+}
+
+const char *membership_machine(const struct membership *self)
+{
+    return self->options.machine;
 }
 
 const struct cluster_identity *membership_identity(const struct membership *self)

@@ -24,6 +24,7 @@ struct membership_options {
     uint16_t cluster_port;
     const char *advertise; /* address for other nodes; "": determined automatically */
     const char *zone;      /* cluster.zone */
+    const char *machine;   /* cluster.machine */
     const char *seeds;     /* cluster.seeds */
     const char *peers;     /* cluster.peers */
     /* the identity in the data directory; NULL: this node is in no cluster */
@@ -43,6 +44,8 @@ bool membership_is_refused_by(const struct membership *self, uint32_t node);
 const struct cluster_identity *membership_identity(const struct membership *self);
 /* cluster.advertise; "": it is not set. */
 const char *membership_advertised(const struct membership *self);
+/* The same for cluster.machine. */
+const char *membership_machine(const struct membership *self);
 /* Open the cluster to others, if it is not open yet. Returns 0, or an error with a detail for
  * people. */
 int membership_begin(struct membership *self, struct buf *detail);

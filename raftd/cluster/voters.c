@@ -1,6 +1,7 @@
 /* voters: see the header. Computes values, and changes nothing. */
 #include "raftd/cluster/voters.h"
 
+#include "common/wire/machines.h"
 #include "common/wire/mode.h"
 
 /* A learner that has a priority keeps its log when it restarts (catalog/log.h), because the group
@@ -83,10 +84,11 @@ bool voters_leave_others_out(const struct cluster_table *nodes, uint32_t level)
 struct choice {
     const struct raft_members *now;
     bool is_open; /* see voters_leave_others_out */
+    bool counts_machines;
     unsigned wanted;
     struct raft_members chosen;
-    const char *zones[VOTERS_MANY]; /* of the chosen nodes */
-    unsigned down;                  /* how many of them are not up */
+    const struct cluster_node *nodes[VOTERS_MANY]; /* the chosen ones */
+    unsigned down;                                 /* how many of them are not up */
 };
 
 /* The node with the lowest rank is chosen next. Returns UINT64_MAX if this one must not be. */
@@ -100,16 +102,23 @@ static uint64_t rank(const struct choice *self, const struct cluster_node *node,
         !(votes_now || (state == VOTERS_UP && (is_member || self->is_open)))) {
         return UINT64_MAX;
     }
-    /* A zone is no reason to choose a majority that is down. */
-    bool is_lost =
-        state == VOTERS_LOST || (state == VOTERS_DOWN && 2 * (self->down + 1) >= self->wanted);
+    /* Neither a zone nor a machine is a reason to choose a majority that is down. */
+    bool stops = state != VOTERS_UP && 2 * (self->down + 1) >= self->wanted;
+    bool is_lost = state == VOTERS_LOST || stops;
     uint64_t unfit = is_lost ? 3 : self->is_open && node->drained != 0 ? 2 - votes_now : 0;
     uint64_t change = votes_now ? state != VOTERS_UP : 3 - is_member;
     uint64_t neighbours = 0;
+    uint64_t siblings = 0;
     for (unsigned i = 0; i < self->chosen.count; i++) {
-        neighbours += strcmp(self->zones[i], node->zone) == 0;
+        neighbours += strcmp(self->nodes[i]->zone, node->zone) == 0;
+        siblings += cluster_share_machine(self->nodes[i], node);
     }
-    return unfit << 48 | neighbours << 40 | change << 32 | node->node;
+    bool is_paired = self->counts_machines && siblings != 0;
+    if (is_paired && !votes_now) {
+        return UINT64_MAX;
+    }
+    return (uint64_t) stops << 53 | (uint64_t) is_paired << 52 | unfit << 48 | siblings << 44 |
+           neighbours << 40 | change << 32 | node->node;
 }
 
 static void choose(struct choice *self, const struct cluster_table *nodes,
@@ -128,7 +137,7 @@ static void choose(struct choice *self, const struct cluster_table *nodes,
             break;
         }
         struct raft_id id = id_of(&nodes->nodes[best], self->now);
-        self->zones[self->chosen.count] = nodes->nodes[best].zone;
+        self->nodes[self->chosen.count] = &nodes->nodes[best];
         self->down += states[best] != VOTERS_UP;
         put(&self->chosen, id, RAFT_VOTER, PRIORITY);
         newest = votes(self->now, id) ? newest : id;
@@ -144,9 +153,12 @@ void voters_choose(const struct cluster_table *nodes, uint32_t level,
                    struct raft_members *ret_members)
 {
     struct choice choice = {.now = now, .is_open = voters_leave_others_out(nodes, level)};
-    choice.wanted = choice.is_open && nodes->node_count >= NODES_MANY ? VOTERS_MANY
-                    : nodes->node_count >= VOTERS                     ? VOTERS
-                                                                      : 1;
+    size_t machines = cluster_machines(nodes, NULL);
+    choice.counts_machines = machines >= VOTERS;
+    size_t count = choice.counts_machines ? machines : nodes->node_count;
+    choice.wanted = choice.is_open && count >= NODES_MANY ? VOTERS_MANY
+                    : count >= VOTERS                     ? VOTERS
+                                                          : 1;
     choose(&choice, nodes, states);
     *ret_members = *now;
     for (unsigned i = 0; choice.is_open && i < now->count; i++) {

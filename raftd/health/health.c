@@ -56,6 +56,16 @@ static struct reason about(enum reason_kind kind, uint32_t node)
     return (struct reason){.kind = kind, .state = HEALTH_DEGRADED, .node = node};
 }
 
+static bool has_pair(const struct reports *reports, const struct replica_voters *voters)
+{
+    for (unsigned i = 0; i < voters->count; i++) {
+        if (reports_is_paired(reports, voters, voters->nodes[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* --- the catalogue --- */
 
 static bool is_up(const struct reports *reports, uint32_t node)
@@ -149,6 +159,11 @@ static void check_catalog(struct decision *self)
     if (reports->count >= VOTERS && voters->count < VOTERS) {
         reasons_add(self->reasons, about(REASON_CATALOG_BEHIND, 0),
                     "the catalogue does not have three voters yet");
+    }
+    if (reports_machines(reports) >= VOTERS && has_pair(reports, voters)) {
+        struct reason reason = about(REASON_SHARED_MACHINE, 0);
+        reason.remedy = "start the nodes of the other machines: one of them then takes a vote";
+        reasons_add(self->reasons, reason, "the catalogue has several voters on one machine");
     }
 }
 
@@ -461,14 +476,17 @@ static void add_replica(struct decision *self, const struct catalog_stream *stre
         struct reason reason = about(REASON_REPLICA_MISSING, 0);
         reason.remedy =
             "a new replica needs a node that runs, "
-            "has free space, and has none of the stream; "
+            "has free space, and has none of the stream on its machine; "
             "if there is none, mend one, or add one: adminctl cluster token, with the role root. "
             "adminctl cluster plan says what the streams wait for";
-        if (catalog_stream_replicas_due(stream) > self->reports->count &&
-            self->reports->count >= CATALOG_REPLICAS_USUAL) {
+        if (catalog_stream_replicas_due(stream) > reports_machines(self->reports) &&
+            reports_machines(self->reports) >= CATALOG_REPLICAS_USUAL) {
             reason.remedy = "add nodes: adminctl cluster token, with the role root. If three "
                             "replicas are enough: adminctl stream set NAME --replicas 3";
-            reasons_add_stream(self->reasons, reason, "with too few nodes for five replicas",
+            reasons_add_stream(self->reasons, reason,
+                               self->reports->siblings != 0
+                                   ? "with too few machines for five replicas"
+                                   : "with too few nodes for five replicas",
                                stream->key);
             return;
         }
@@ -509,6 +527,10 @@ static void check_replicas(struct decision *self, const struct catalog_stream *s
         lacking++;
     }
     self->incomplete += lacking != 0;
+    if (wanted_count > 1 && has_pair(self->reports, voters)) {
+        reasons_add_stream(self->reasons, about(REASON_SHARED_MACHINE, 0),
+                           "with several replicas on one machine", stream->key);
+    }
 }
 
 /* Returns false if the stream refuses publishes. */

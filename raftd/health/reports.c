@@ -286,11 +286,35 @@ unsigned stream_wanted_nodes(const struct catalog_stream *stream,
     return replicas->count != 0 ? replicas->count : 1;
 }
 
+size_t reports_machines(const struct reports *self)
+{
+    return self->count - self->siblings;
+}
+
+static uint16_t machine_of(const struct reports *self, uint32_t node)
+{
+    const struct report *report = self->siblings != 0 ? reports_find(self, node) : NULL;
+    return report != NULL ? report->machine : 0;
+}
+
+bool reports_is_paired(const struct reports *self, const struct replica_voters *voters,
+                       uint32_t node)
+{
+    uint16_t machine = voters->is_changing ? 0 : machine_of(self, node);
+    for (unsigned i = 0; machine != 0 && i < voters->count; i++) {
+        if (voters->nodes[i] != node && machine_of(self, voters->nodes[i]) == machine) {
+            return search_u32(voters->nodes, voters->count, node);
+        }
+    }
+    return false;
+}
+
 bool reports_lacks_replicas(const struct reports *self, const struct catalog_stream *stream)
 {
     uint32_t nodes[CATALOG_REPLICAS_MAX];
     unsigned due = catalog_stream_replicas_due(stream);
-    return stream_wanted_nodes(stream, nodes) < due && self->count >= CATALOG_REPLICAS_USUAL;
+    return stream_wanted_nodes(stream, nodes) < due &&
+           reports_machines(self) >= CATALOG_REPLICAS_USUAL;
 }
 
 /* No leader says who votes. While a stream moves, its records are not where it is wanted, but with

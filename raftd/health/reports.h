@@ -22,6 +22,7 @@ enum report_logd { REPORT_LOGD_DOWN, REPORT_LOGD_SILENT, REPORT_LOGD_REPORTS };
 struct report {
     size_t index; /* of its node in the catalogue's table */
     uint32_t node;
+    uint16_t machine; /* as from cluster_machines; 0: it is its own */
     bool is_drained;
     bool has_session;                  /* with its raftd, when the round began */
     bool is_up;                        /* its raftd has answered */
@@ -33,6 +34,7 @@ struct report {
 struct reports {
     struct report *nodes; /* one for each node of the catalogue, in the order of their numbers */
     size_t count;
+    size_t siblings;      /* nodes that are not the first of their machine */
     bool has_only_voters; /* the other nodes were not asked */
     bool is_large;        /* see cluster_is_large */
     uint32_t own;         /* the node that has asked */
@@ -93,7 +95,11 @@ bool reports_lacks_space(const struct reports *self, uint32_t node, uint64_t byt
 /* The nodes that should have the stream's replicas. Returns their number. */
 unsigned stream_wanted_nodes(const struct catalog_stream *stream,
                              uint32_t ret_nodes[CATALOG_REPLICAS_MAX]);
-/* Does the stream lack replicas? With fewer than three nodes, one is all that it can have. */
+size_t reports_machines(const struct reports *self);
+/* Do this node and another one of its machine both vote? Not while one replaces the other. */
+bool reports_is_paired(const struct reports *self, const struct replica_voters *voters,
+                       uint32_t node);
+/* Does the stream lack replicas? With fewer than three machines, one is all that it can have. */
 bool reports_lacks_replicas(const struct reports *self, const struct catalog_stream *stream);
 /* A voter counts as caught up only if its logd is up. A leader counts only if most voters' are. */
 void reports_stream(const struct reports *self, const struct catalog_stream *stream,

@@ -10,6 +10,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/machines.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/health/health.h"
 #include "raftd/cluster/authorities.h"
@@ -236,11 +237,14 @@ static struct reports *reports_for(const struct survey *self)
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self->raftd));
     size_t count = table != NULL ? table->node_count : 0;
     struct reports *reports = reports_new(count != 0 ? count : 1);
+    uint16_t machines[CLUSTER_NODES_MAX];
+    reports->siblings = reports->count - cluster_machines(table, machines);
     reports->own = raftd_node(self->raftd);
     reports->nodes[0].node = reports->own;
     reports->is_large = cluster_is_large(catalog_mode(raftd_catalog(self->raftd)), count);
     for (size_t i = 0; i < count; i++) {
         reports->nodes[i].index = i;
+        reports->nodes[i].machine = machines[i];
         reports->nodes[i].node = table->nodes[i].node;
         reports->nodes[i].is_drained = table->nodes[i].drained != 0;
     }

@@ -14,7 +14,7 @@ static const char REMINDER_FILE[] = "in-a-cluster";
 
 static const char *remedy_for(int error)
 {
-    if (error == ERR_QUOTA) {
+    if (error == ERR_QUOTA || error == ERR_UNSUPPORTED) {
         return admission_reason(error);
     }
     return error == ERR_DENIED || error == ERR_TIMEOUT
@@ -111,7 +111,8 @@ int enter_cluster(const struct enter_options *options)
     if (error != 0) {
         return error == ERR_ALREADY ? 0 : error;
     }
-    error = admission_ask(dir, &invitation, options->cluster_port, options->advertise, &place);
+    error = admission_ask(dir, &invitation, options->cluster_port, options->advertise,
+                          options->machine, &place);
     if (error == 0) {
         log_info("joined a cluster", "dir=\"%s\"", dir);
     } else if (place.size == 0) {

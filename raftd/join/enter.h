@@ -8,6 +8,7 @@ struct enter_options {
     const char *data_dir;
     const char *token; /* "": none */
     const char *advertise;
+    const char *machine;
     uint16_t cluster_port;
 };
 

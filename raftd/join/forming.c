@@ -85,7 +85,7 @@ static int join(const struct forming *self, const struct seeds *seeds, struct bu
         }
     }
     int error = admission_ask(options->data_dir, &invitation, options->cluster_port,
-                              options->advertise, &place);
+                              options->advertise, options->machine, &place);
     if (error != 0) {
         buf_printf(reason, "there is a cluster, but this node cannot join it: %s %s",
                    buf_text(&place), admission_reason(error));

@@ -14,6 +14,7 @@ struct forming_options { /* borrowed */
     const char *data_dir;
     const char *seeds;
     const char *advertise;
+    const char *machine;
     uint16_t cluster_port;
     size_t expect;
     /* Called when this node begins to wait, or waits for another reason than before. */

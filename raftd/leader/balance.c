@@ -248,6 +248,14 @@ static bool fill(struct balance *self, size_t rank)
             left--;
         }
     }
+    /* With few machines, only its siblings have streams that the target may take. */
+    left = SOURCES;
+    for (size_t i = self->count - 1; i > rank && left != 0; i--) {
+        if (plan_machine(plan, self->order[i].node) == plan_machine(plan, target)) {
+            consider(self, self->order[i].node, target, &best);
+            left--;
+        }
+    }
     size_t begin = prng_below(&plan->history->prng, heavier);
     for (size_t i = 0; i < min_u64(heavier, SOURCES); i++) {
         consider(self, self->order[rank + 1 + (begin + i) % heavier].node, target, &best);

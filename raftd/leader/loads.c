@@ -209,18 +209,28 @@ static void nodes_sum(struct plan *self)
     bool *has_zone = MEM_NEW_ARRAY(self->node_count, bool);
     unsigned holding = 0;
     unsigned down = 0;
+    size_t down_machine = 0;
+    bool are_several_down = false; /* machines */
     double weight = 0;
     double room = 0;
     self->has_all_zones = true;
     for (size_t i = 0; i < self->node_count; i++) {
         const struct plan_node *node = &self->nodes[i];
         holding += node->replicas != 0;
-        down += node->replicas != 0 && node->is_known && !node->is_up;
+        size_t machine = plan_machine(self, i);
+        self->machines += machine == i;
+        bool is_down = node->replicas != 0 && node->is_known && !node->is_up;
+        if (is_down) {
+            are_several_down = are_several_down || (down != 0 && machine != down_machine);
+            down_machine = machine;
+            down++;
+        }
         weight += plan_load(self, node) / node->scale;
         if (!plan_stays(node)) {
             continue;
         }
         self->staying++;
+        self->nodes[machine].staying++;
         room += 1 / node->scale;
         if (node->zone == PLAN_NONE) {
             self->has_all_zones = false;
@@ -231,7 +241,7 @@ static void nodes_sum(struct plan *self)
     }
     self->mean_load = self->staying != 0 ? weight / room : 0;
     /* The nodes of a zone return one after the other: the last ones get some time, too. */
-    if (down > 1 && down * BRAKE_PART > holding) {
+    if (are_several_down && down * BRAKE_PART > holding) {
         self->history->braked_until_ms = self->now_ms + plan_delay_ms(self, RESET_MS);
     }
     self->is_braked = self->now_ms < self->history->braked_until_ms;

@@ -1,7 +1,7 @@
 /* plan: see the header. Has the steps that keep records safe: replace what is lost, empty the nodes
- * that leave, and give each stream its replicas in as many zones as there are. Never changes a
- * stream without a leader. That leader removes a voter only while most of the others are caught up
- * (logd/cluster/regroup.c). */
+ * that leave, and give each stream its replicas on different machines, in as many zones as there
+ * are. Never changes a stream without a leader. That leader removes a voter only while most of the
+ * others are caught up (logd/cluster/regroup.c). */
 #include "raftd/leader/private.h"
 
 #include "common/base/mem.h"
@@ -20,6 +20,7 @@ enum task {
     TASK_REPLACE,
     TASK_EMPTY,
     TASK_RESIZE,
+    TASK_SEPARATE, /* two of its replicas are on one machine */
     TASK_SPREAD,
     TASKS,
 };
@@ -42,8 +43,34 @@ static bool has_node(const struct plan_stream *stream, uint16_t node)
     return false;
 }
 
-/* The position of the replica that is worst for the stream: down, or in a crowded zone, or on a
- * loaded node. */
+/* How many replicas are on the machine of an earlier one. No node may be PLAN_GONE. */
+static unsigned count_pairs(const struct plan *self, const struct plan_stream *stream)
+{
+    struct need earlier = {0};
+    unsigned pairs = 0;
+    for (unsigned i = 0; self->machines < self->node_count && i < stream->count; i++) {
+        pairs += target_is_paired(self, &earlier, stream->nodes[i]);
+        earlier.others[earlier.other_count++] = stream->nodes[i];
+    }
+    return pairs;
+}
+
+/* How many machines have no replica of the stream. */
+static unsigned count_unused(const struct plan *self, const struct plan_stream *stream)
+{
+    return self->machines + count_pairs(self, stream) - stream->count;
+}
+
+/* How many replicas the stream should have now. An only replica can move between the nodes of one
+ * or two machines. Such a move ends before the stream grows, or a source could get a sibling. */
+static unsigned due_now(const struct plan *self, const struct plan_stream *stream)
+{
+    bool waits = self->machines < CATALOG_REPLICAS_USUAL || !stream->is_settled;
+    return stream->count == 1 && self->machines < self->node_count && waits ? 1 : stream->due;
+}
+
+/* The position of the replica that is worst for the stream: down, or beside a sibling, or in a
+ * crowded zone, or on a loaded node. */
 static unsigned find_worst(const struct plan *self, const struct plan_stream *stream,
                            unsigned *ret_crowd)
 {
@@ -54,8 +81,9 @@ static unsigned find_worst(const struct plan *self, const struct plan_stream *st
         const struct need need = target_need(stream, i, 0);
         unsigned crowd = target_crowd(self, &need, stream->nodes[i]);
         double load = plan_load(self, node);
-        double score = (stream->caught_up >> i & 1 ? 0 : CATALOG_REPLICAS_MAX) + crowd +
-                       load / (load + self->mean_load + 1);
+        unsigned flaws = (stream->caught_up >> i & 1 ? 0U : 2U) +
+                         target_is_paired(self, &need, stream->nodes[i]);
+        double score = flaws * CATALOG_REPLICAS_MAX + crowd + load / (load + self->mean_load + 1);
         if (score > most) {
             most = score;
             worst = i;
@@ -94,10 +122,11 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
     unsigned open = stream->is_settled ? ~0U : ~(unsigned) stream->voting;
     unsigned stalled = stream->is_stalled ? plan_incoming(self, stream) : 0;
     unsigned cut_off = plan_cut_off(self, stream);
+    unsigned due = due_now(self, stream);
     enum plan_wait down = PLAN_WAITS;
     stalled = (stalled & open) != 0 ? stalled & open : stalled;
     stalled = (stalled & cut_off) != 0 ? cut_off : stalled;
-    if (has_node(stream, PLAN_GONE) || (stream->count == 1 && stream->due > 1)) {
+    if (has_node(stream, PLAN_GONE) || (stream->count == 1 && due > 1)) {
         job.task = has_node(stream, PLAN_GONE) ? TASK_REPLACE : TASK_RESIZE;
         return job;
     }
@@ -121,12 +150,16 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
     }
     if (stream->lost != 0) {
         job.task = TASK_REPLACE;
-    } else if (stream->count != stream->due && stream->is_settled) {
+    } else if (stream->count != due && stream->is_settled) {
         job.task = TASK_RESIZE;
     } else if (cut_off != 0) {
         plan_wait(self, PLAN_WAIT_LINK_CUT, stream);
     } else if (down != PLAN_WAITS) {
         plan_wait(self, stream->has_leader ? down : PLAN_WAIT_NO_LEADER, stream);
+    } else if (stream->is_settled && count_pairs(self, stream) != 0) {
+        job.task = TASK_SEPARATE;
+    } else if (stream->is_settled && due != stream->due) {
+        plan_wait(self, PLAN_WAIT_FEW_NODES, stream);
     } else if (stream->is_manual) {
         plan_wait(self, PLAN_WAIT_MANUAL, stream);
     } else if (stream->is_settled && crowding_of(self, stream) != CROWDING_NONE) {
@@ -170,8 +203,9 @@ static bool draft_fill(struct draft *self, struct plan *plan, const struct plan_
     struct need need =
         target_need(stream, job.at, is_first_growth ? PERCENT_TARGET : PERCENT_URGENT);
     uint16_t back = way_back(plan, stream);
+    unsigned due = due_now(plan, stream);
     need.is_urgent = true;
-    for (unsigned i = 0; i < max_u64(stream->count, stream->due); i++) {
+    for (unsigned i = 0; i < max_u64(stream->count, due); i++) {
         uint16_t node = i < stream->count ? stream->nodes[i] : PLAN_NONE;
         if (node < PLAN_GONE && i != job.at) {
             draft_add(self, plan, node, stream->lost >> i & 1);
@@ -179,21 +213,35 @@ static bool draft_fill(struct draft *self, struct plan *plan, const struct plan_
             continue;
         }
         self->source = node != PLAN_NONE ? node : self->source;
-        uint16_t target = need.other_count < stream->due ? target_choose(plan, &need) : PLAN_NONE;
+        /* A pair that has no machine to go to must still survive the loss of a disk. */
+        need.keeps_pair = node < PLAN_GONE && plan->machines < stream->count;
+        uint16_t target = need.other_count < due ? target_choose(plan, &need) : PLAN_NONE;
+        if (back != PLAN_NONE && !stream->is_source_paired && target_is_paired(plan, &need, back)) {
+            back = PLAN_NONE;
+        }
         target = target == PLAN_NONE && i < stream->count ? back : target;
         back = target == back ? PLAN_NONE : back;
         if (target != PLAN_NONE) {
             draft_add(self, plan, target, true);
             need.others[need.other_count++] = target;
-        } else if (i == job.at && i < stream->count && need.other_count < stream->due) {
+        } else if (i == job.at && i < stream->count && need.other_count < due) {
             return false;
         }
     }
     if (stream->count == 1 && !plan->is_old_level) {
         target_order(plan, self->nodes, self->count);
     }
-    return self->count >= min_u64(stream->due, CATALOG_REPLICAS_USUAL) &&
+    return self->count >= min_u64(due, CATALOG_REPLICAS_USUAL) &&
            (job.task != TASK_RESIZE || self->count != stream->count);
+}
+
+static void draft_move(struct draft *self, const struct plan *plan,
+                       const struct plan_stream *stream, unsigned at, uint16_t target)
+{
+    for (unsigned i = 0; i < stream->count; i++) {
+        draft_add(self, plan, i == at ? target : stream->nodes[i], i == at);
+    }
+    self->source = stream->nodes[at];
 }
 
 static bool draft_spread(struct draft *self, struct plan *plan, const struct plan_stream *stream)
@@ -205,11 +253,22 @@ static bool draft_spread(struct draft *self, struct plan *plan, const struct pla
     if (target == PLAN_NONE || target_crowd(plan, &need, target) >= crowd) {
         return false;
     }
-    for (unsigned i = 0; i < stream->count; i++) {
-        draft_add(self, plan, i == at ? target : stream->nodes[i], i == at);
-    }
-    self->source = stream->nodes[at];
+    draft_move(self, plan, stream, at, target);
     return true;
+}
+
+static bool draft_separate(struct draft *self, struct plan *plan, const struct plan_stream *stream)
+{
+    unsigned crowd = 0;
+    unsigned at = find_worst(plan, stream, &crowd);
+    const struct need need = target_need(stream, at, PERCENT_TARGET);
+    bool may_move = (stream->caught_up | 1U << at) == (1U << stream->count) - 1 &&
+                    target_is_paired(plan, &need, stream->nodes[at]);
+    uint16_t target = may_move ? target_choose(plan, &need) : PLAN_NONE;
+    if (target != PLAN_NONE) {
+        draft_move(self, plan, stream, at, target);
+    }
+    return target != PLAN_NONE;
 }
 
 /* The leader has all records, so nothing is copied. Returns like job_do. */
@@ -235,8 +294,9 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
     if (self->is_on_hold) {
         return PLAN_WAIT_HOLD;
     }
-    if (job.task == TASK_RESIZE && stream->count < stream->due &&
-        self->node_count <= max_u64(stream->count, CATALOG_REPLICAS_USUAL - 1)) {
+    /* An only replica gets two others at once. */
+    if ((job.task == TASK_SEPARATE || (job.task == TASK_RESIZE && stream->count < stream->due)) &&
+        count_unused(self, stream) < (stream->count == 1 ? 2U : 1U)) {
         return PLAN_WAIT_FEW_NODES;
     }
     if (!stream->has_leader || stream->is_frozen) {
@@ -259,8 +319,11 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
         return crowding_of(self, stream) == CROWDING_UNEVEN ? PLAN_WAIT_UNEVEN
                                                             : PLAN_WAIT_NO_TARGET;
     }
+    if (job.task == TASK_SEPARATE && !draft_separate(&draft, self, stream)) {
+        return PLAN_WAIT_NO_TARGET;
+    }
     self->has_met_cut = plan_cut_off(self, stream) != 0;
-    if (job.task != TASK_SPREAD && !draft_fill(&draft, self, stream, job)) {
+    if (job.task < TASK_SEPARATE && !draft_fill(&draft, self, stream, job)) {
         return self->has_met_cut    ? PLAN_WAIT_LINK_CUT
                : stream->is_stalled ? PLAN_WAIT_STALLED
                                     : PLAN_WAIT_NO_TARGET;
@@ -270,15 +333,22 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
         return PLAN_WAIT_QUEUED;
     }
     loads_change(self, stream, draft.nodes, draft.count, draft.source);
+    stream->is_source_paired = stream->is_source_paired || job.task == TASK_SEPARATE;
     return PLAN_WAITS;
 }
 
 /* Could another node take a replica, once it is up, undrained, or has space again? */
 static bool has_later_target(const struct plan *self, const struct plan_stream *stream)
 {
-    unsigned used = 0;
+    struct need counted = {0};
+    unsigned used = 0; /* nodes on the machines of the replicas that stay */
     for (unsigned i = 0; i < stream->count; i++) {
-        used += stream->nodes[i] != PLAN_GONE && plan_stays(&self->nodes[stream->nodes[i]]);
+        uint16_t node = stream->nodes[i];
+        if (node != PLAN_GONE && plan_stays(&self->nodes[node]) &&
+            !target_is_paired(self, &counted, node)) {
+            used += self->nodes[plan_machine(self, node)].staying;
+            counted.others[counted.other_count++] = node;
+        }
     }
     return !self->is_old_level && self->staying > used;
 }
@@ -293,7 +363,7 @@ static void job_run(struct plan *self, struct job job)
     }
     bool is_movable =
         wait == PLAN_WAITS || wait == PLAN_WAIT_QUEUED || wait == PLAN_WAIT_LINK_CUT ||
-        (wait == PLAN_WAIT_NO_TARGET && job.task != TASK_SPREAD && has_later_target(self, stream));
+        (wait == PLAN_WAIT_NO_TARGET && job.task < TASK_SEPARATE && has_later_target(self, stream));
     for (unsigned i = 0; is_movable && i < before.count; i++) {
         if (before.nodes[i] != PLAN_GONE) {
             self->nodes[before.nodes[i]].movable++;
@@ -351,6 +421,9 @@ const char *plan_why(const struct plan *self, const struct plan_stream *stream)
         return "replace";
     }
     const struct plan_node *source = &self->nodes[stream->source];
+    if (stream->is_source_paired && !source->is_removing) {
+        return "machine";
+    }
     if (source->is_removing || stream->is_manual || incoming == 0) {
         return source->is_removing ? "remove" : stream->is_manual ? "manual" : "finish";
     }

@@ -25,11 +25,12 @@ enum {
 struct plan_node {
     /* The caller sets these. */
     uint32_t number;
-    uint16_t zone; /* the index of the first node with the same zone; PLAN_NONE: it has none */
-    bool has_disk; /* its logd has run */
-    bool is_known; /* it was asked for a report */
-    bool is_up;    /* its logd */
-    bool is_well;  /* it is up, its catalogue is current, and its disk neither full nor slow */
+    uint16_t zone;    /* the index of the first node with the same zone; PLAN_NONE: it has none */
+    uint16_t machine; /* as from cluster_machines; 0: it is its own */
+    bool has_disk;    /* its logd has run */
+    bool is_known;    /* it was asked for a report */
+    bool is_up;       /* its logd */
+    bool is_well;     /* it is up, its catalogue is current, and its disk neither full nor slow */
     bool is_drained;
     bool is_removing;
     uint32_t saved_down_s; /* as in the catalogue */
@@ -47,6 +48,7 @@ struct plan_node {
     uint32_t copies;   /* that it receives */
     uint32_t movable;  /* of its streams: those that need a change, and have or await a target */
     uint32_t partners; /* nodes that share a stream with it */
+    uint32_t staying;  /* only in the first node of a machine: how many of its nodes stay */
     uint64_t bytes;
     uint64_t copy_bytes;
     uint64_t rate; /* of the streams that it leads */
@@ -72,9 +74,10 @@ struct plan_stream {
     bool is_new;     /* too young for a report */
     bool is_settled;
     bool is_manual;
-    bool is_repaired; /* by `stream repair`, which has left it one replica */
-    bool is_frozen;   /* it is being repaired, or the disk of its only replica is missing */
-    bool is_stalled;  /* result: its copy has made no progress for too long */
+    bool is_source_paired; /* the source and one of its siblings both vote */
+    bool is_repaired;      /* by `stream repair`, which has left it one replica */
+    bool is_frozen;        /* it is being repaired, or the disk of its only replica is missing */
+    bool is_stalled;       /* result: its copy has made no progress for too long */
 };
 
 /* Why streams that should change do not. */
@@ -125,9 +128,10 @@ struct plan {
 
     /* Its own. */
     struct history *history;
-    uint32_t *shared; /* for each pair of nodes: how many streams they share */
-    uint32_t staying; /* nodes that are neither dead nor being removed */
-    uint32_t zones;   /* of these nodes */
+    uint32_t *shared;  /* for each pair of nodes: how many streams they share */
+    uint32_t machines; /* of all nodes */
+    uint32_t staying;  /* nodes that are neither dead nor being removed */
+    uint32_t zones;    /* of these nodes */
     bool has_all_zones;
     bool is_braked;
     bool is_replacing;
@@ -141,7 +145,7 @@ void plan_decide(struct plan *self, struct history *history);
 void plan_release(struct plan *self);
 
 /* After plan_decide: choose nodes for a new stream, and count it on them. Takes nodes that are
- * drained or down if there are no others. Returns false if too few nodes have a disk. */
+ * drained or down if there are no others. Returns false if too few machines have a disk. */
 bool plan_found(struct plan *self, unsigned count, uint16_t ret_nodes[CATALOG_REPLICAS_MAX]);
 
 /* The weight of a node's replicas, as if its disk had the mean size. */

@@ -4,6 +4,7 @@
 #include "common/base/mem.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/machines.h"
 
 enum {
     NEW_US = 10 * 1000 * 1000, /* a stream is in the reports after this time */
@@ -24,11 +25,12 @@ static const struct {
                                                 "has been down for repair_after"},
     [PLAN_WAIT_LEVEL] = {"level", "a node is down; it is replaced only by adminctl node remove, "
                                   "until: adminctl cluster upgrade"},
-    [PLAN_WAIT_FEW_NODES] = {"few_nodes", "they get more replicas when more nodes have joined"},
+    [PLAN_WAIT_FEW_NODES] =
+        {"few_nodes", "each replica needs a machine of its own: they wait until more have joined"},
     [PLAN_WAIT_NO_TARGET] =
         {"no_target", "no node can take a replica: it must be healthy, not drained, in the right "
-                      "zone, and have free space. If one has just come up, wait half a minute. "
-                      "Otherwise mend a node, or add one"},
+                      "zone, on a machine without one, and have free space. If one has just come "
+                      "up, wait half a minute. Otherwise mend a node, or add one"},
     [PLAN_WAIT_LINK_CUT] = {"link_cut", "the link between a stream's leader and the target of its "
                                         "copy is cut: adminctl cluster status names the nodes"},
     [PLAN_WAIT_STALLED] = {"stalled", "a copy makes no progress, and no other node can take it: "
@@ -42,9 +44,9 @@ static const struct {
     [PLAN_WAIT_BALANCE_OFF] = {"balance_off", "loads differ, or a disk is full, but balancing is "
                                               "off: adminctl cluster set balance=on"},
     [PLAN_WAIT_REPLACEMENTS] = {"replacements", "balancing waits until the replacements are done"},
-    [PLAN_WAIT_UNEVEN] = {"uneven",
-                          "loads differ, but no move helps now: a node has just come up, the zones "
-                          "differ in size, or the streams are too large or may not move"},
+    [PLAN_WAIT_UNEVEN] =
+        {"uneven", "loads differ, but no move helps now: a node has just come up, the zones "
+                   "or machines differ in size, or the streams are too large or may not move"},
     [PLAN_WAIT_MANUAL] = {"manual", "an operator chose their nodes, so they are not balanced "
                                     "until: adminctl stream move NAME --auto"},
 };
@@ -55,6 +57,7 @@ struct reading {
     const struct reports *reports;
     struct hash64 *by_number; /* struct plan_node */
     uint64_t now_us;
+    uint16_t machines[CLUSTER_NODES_MAX];
 };
 
 /* --- reading --- */
@@ -76,6 +79,7 @@ static void read_nodes(struct reading *self)
         *node = (struct plan_node){.number = known->node,
                                    .zone = zone.size != 0 ? (uint16_t) (first - self->plan->nodes)
                                                           : PLAN_NONE,
+                                   .machine = self->machines[i],
                                    .has_disk = !uuid_is_nil(&known->disk),
                                    .is_known = report != NULL,
                                    .is_up = report != NULL && report->logd != REPORT_LOGD_DOWN,
@@ -195,6 +199,9 @@ static void read_stream(const struct reading *self, const struct catalog_stream 
                         (stream->count == 1 && stream->lost != 0);
     if (placement != NULL && !stream->is_settled) {
         read_members(self, placement, stream);
+        stream->is_source_paired =
+            stream->has_leader && stream->source < PLAN_GONE &&
+            reports_is_paired(self->reports, &state.voters, self->nodes[stream->source].node);
     }
 }
 
@@ -204,7 +211,9 @@ void plan_io_read(struct plan *plan, const struct catalog *catalog, const struct
     static const struct cluster_node alone = {.node = CLUSTER_FOUNDER};
     const struct cluster_table *table = catalog_nodes(catalog);
     bool is_alone = table == NULL || table->node_count == 0;
-    struct reading self = {plan, is_alone ? &alone : table->nodes, reports, hash64_new(), now_us};
+    struct reading self = {plan, is_alone ? &alone : table->nodes, reports, hash64_new(), now_us,
+                           {0}};
+    (void) cluster_machines(table, self.machines); /* the plan counts them itself */
     plan->settings = catalog_mode(catalog)->settings;
     plan->is_old_level = catalog_level(catalog) < CLUSTER_LEVEL_PLAN;
     plan->is_on_hold = catalog_is_on_hold(catalog);
@@ -242,12 +251,15 @@ static void write_node(const struct plan *plan, const struct cluster_table *tabl
     if (node->zone != PLAN_NONE) {
         pb_append_bytes(out, PLAN_NODE__ZONE, span_of(table->nodes[at].zone));
     }
+    if (node->machine != 0) {
+        pb_append_bytes(out, PLAN_NODE__MACHINE, span_of(table->nodes[at].machine));
+    }
     VIEW_WRITE(out, plan_node,
                WITH(state, span_of(node->is_removing  ? "removing"
                                    : !node->is_up     ? "down"
                                    : node->is_drained ? "drained"
                                                       : "up")),
-               WITH(down_s, (uint32_t) (node->history->down_ms / 1000)),
+               WITH(down_s, node->is_up ? 0 : (uint32_t) (node->history->down_ms / 1000)),
                WITH(replicas, node->replicas), WITH(leads, node->leads), WITH(bytes, node->bytes),
                WITH(rate, node->rate));
     if (plan->mean_load > 0) {

@@ -2,6 +2,7 @@
 #ifndef RAFTD_LEADER_PRIVATE_H
 #define RAFTD_LEADER_PRIVATE_H
 
+#include "common/wire/machines.h"
 #include "raftd/leader/plan.h"
 
 enum {
@@ -19,7 +20,14 @@ struct need {
     uint64_t bytes;
     unsigned percent; /* of its disk that the target may fill */
     bool is_urgent;   /* a node that has just come up is better than none */
+    bool keeps_pair;  /* the machine of `avoided` may keep its number of replicas */
 };
+
+/* The first node on this node's machine. */
+static inline size_t plan_machine(const struct plan *self, size_t node)
+{
+    return cluster_machine_index(node, self->nodes[node].machine);
+}
 
 /* --- loads.c --- */
 
@@ -48,6 +56,8 @@ struct need target_need(const struct plan_stream *stream, unsigned at, unsigned 
 bool target_fits(const struct plan *self, const struct need *need, uint16_t node);
 /* The best node that fits; PLAN_NONE: there is none. */
 uint16_t target_choose(struct plan *self, const struct need *need);
+/* Is one of the other replicas on this node's machine? */
+bool target_is_paired(const struct plan *self, const struct need *need, uint16_t node);
 /* How many of the other replicas are in this node's zone. */
 unsigned target_crowd(const struct plan *self, const struct need *need, uint16_t node);
 /* How many partners this would add to nodes that have enough. */

@@ -25,6 +25,17 @@ struct need target_need(const struct plan_stream *stream, unsigned at, unsigned 
     return need;
 }
 
+bool target_is_paired(const struct plan *self, const struct need *need, uint16_t node)
+{
+    uint16_t machine = self->nodes[node].machine;
+    for (unsigned i = 0; machine != 0 && i < need->other_count; i++) {
+        if (self->nodes[need->others[i]].machine == machine) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_free(const struct plan *self, const struct need *need, uint16_t node)
 {
     for (unsigned i = 0; i < need->other_count; i++) {
@@ -32,7 +43,10 @@ static bool is_free(const struct plan *self, const struct need *need, uint16_t n
             return false;
         }
     }
-    return node != need->avoided && self->nodes[node].has_disk;
+    bool is_kept =
+        need->keeps_pair && plan_machine(self, node) == plan_machine(self, need->avoided);
+    return node != need->avoided && self->nodes[node].has_disk &&
+           (is_kept || !target_is_paired(self, need, node));
 }
 
 static bool has_room(const struct plan_node *node, uint64_t bytes, unsigned percent)
@@ -167,6 +181,20 @@ static uint16_t found_next(const struct plan *self, const struct need *need, boo
     return best.node;
 }
 
+/* The best node on the machine of this one, for a stream with one replica. */
+static uint16_t found_on_machine(const struct plan *self, uint16_t sibling)
+{
+    struct choice best = {.node = PLAN_NONE};
+    for (uint16_t node = 0; node < (uint16_t) self->node_count; node++) {
+        const struct plan_node *it = &self->nodes[node];
+        if (it->has_disk && plan_machine(self, node) == plan_machine(self, sibling)) {
+            offer(&best, node, against(it) << 1 | !has_room(it, 0, PERCENT_TARGET),
+                  plan_load(self, it));
+        }
+    }
+    return best.node;
+}
+
 void target_order(const struct plan *self, uint16_t *nodes, unsigned count)
 {
     for (unsigned i = 1; i < count; i++) {
@@ -189,7 +217,7 @@ bool plan_found(struct plan *self, unsigned count, uint16_t ret_nodes[CATALOG_RE
         if (node == PLAN_NONE) {
             return false;
         }
-        stream.nodes[stream.count++] = node;
+        stream.nodes[stream.count++] = count == 1 ? found_on_machine(self, node) : node;
     }
     target_order(self, stream.nodes, count);
     loads_put(self, &stream, 1);

@@ -9,6 +9,7 @@
 #include "common/chunk/relatives.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/machines.h"
 #include "raftd/leader/reconciler.h"
 #include "raftd/base/raftd.h"
 #include "raftd/spec/gateway.h"
@@ -81,6 +82,22 @@ static int handle_ensure_place_one(struct raftd *self, const struct cluster_tabl
     return error;
 }
 
+static size_t machines_with_disk(const struct cluster_table *nodes)
+{
+    uint16_t machines[CLUSTER_NODES_MAX];
+    bool has_disk[CLUSTER_NODES_MAX] = {false};
+    size_t count = 0;
+    (void) cluster_machines(nodes, machines); /* that count includes those without a disk */
+    for (size_t i = 0; i < nodes->node_count; i++) {
+        size_t machine = cluster_machine_index(i, machines[i]);
+        if (!has_disk[machine] && !uuid_is_nil(&nodes->nodes[i].disk)) {
+            has_disk[machine] = true;
+            count++;
+        }
+    }
+    return count;
+}
+
 /* Choose the replicas of the stream that this request may create. A group or a promotion may
  * create dead-letter streams. Returns 0, or an error with the reason in `problem`. */
 static int handle_ensure_place(struct raftd *self, const struct spec *spec, level_fn *need,
@@ -103,17 +120,14 @@ static int handle_ensure_place(struct raftd *self, const struct spec *spec, leve
     }
     if (wanted > 1) {
         buf_printf(problem,
-                   "replicas: %" PRIu32 " given, but logd has not started on %s nodes yet; "
+                   "replicas: %" PRIu32 " given, but logd has not started on %s %s yet; "
                    "`adminctl cluster status` says where",
-                   wanted, wanted == CATALOG_REPLICAS_MAX ? "five" : "three");
+                   wanted, wanted == CATALOG_REPLICAS_MAX ? "five" : "three",
+                   cluster_machines(nodes, NULL) < nodes->node_count ? "machines" : "nodes");
         return ERR_NO_QUORUM;
     }
-    size_t disks = 0;
-    for (size_t i = 0; i < nodes->node_count; i++) {
-        disks += !uuid_is_nil(&nodes->nodes[i].disk);
-    }
-    return handle_ensure_place_one(self, nodes, disks < CATALOG_REPLICAS_USUAL, need, ret_founding,
-                                   problem);
+    bool grows = machines_with_disk(nodes) < CATALOG_REPLICAS_USUAL;
+    return handle_ensure_place_one(self, nodes, grows, need, ret_founding, problem);
 }
 
 void handle_ensure_command(Railgun__CatalogEnsure *ensure, struct founding *founding,
@@ -157,7 +171,7 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
         return 0;
     }
     uint64_t wanted = request->wanted.numbers[SPEC_STREAM_REPLICAS];
-    size_t count = nodes != NULL ? nodes->node_count : 1;
+    size_t count = cluster_machines(nodes, NULL);
     if (wanted % 2 == 1 &&
         (wanted <= count || has_replicas(raftd_catalog(self), request, wanted))) {
         return wanted == CATALOG_REPLICAS_MAX
@@ -168,6 +182,10 @@ static int handle_ensure_check_replicas(struct raftd *self, const struct ensure_
                count >= CATALOG_REPLICAS_MAX     ? ", 3 or 5 are"
                : count >= CATALOG_REPLICAS_USUAL ? " or 3 are"
                                                  : " is");
+    if (nodes != NULL && count < nodes->node_count) {
+        buf_printf(problem, ": each replica needs a machine of its own, and the cluster has %zu",
+                   count);
+    }
     return ERR_BAD_CONFIG;
 }
 

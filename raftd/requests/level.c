@@ -16,8 +16,6 @@
 
 _Static_assert((int) BUS_LEVEL == (int) CLUSTER_LEVEL_NEWEST, "HELLO names the newest level");
 
-static const char RESTART[] = ". Install version " RAILGUN_VERSION " there, and restart it";
-
 void level_enforce(struct raftd *raftd, struct catalog_log *log)
 {
     uint32_t level = catalog_level(raftd_catalog(raftd));
@@ -31,40 +29,6 @@ void level_enforce(struct raftd *raftd, struct catalog_log *log)
                  "level=%" PRIu32 " error=%s action=\"its next file gets it\"", level,
                  err_name(error));
     }
-}
-
-int level_check(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail)
-{
-    const struct cluster_table *nodes = catalog_nodes(raftd_catalog(raftd));
-    if (catalog_level(raftd_catalog(raftd)) >= level) {
-        return 0;
-    }
-    if (nodes != NULL && nodes->node_count > 1) {
-        buf_printf(detail,
-                   "%s needs level %" PRIu32 ". When all nodes have version " RAILGUN_VERSION
-                   ", run `adminctl cluster upgrade`",
-                   feature, level);
-        return ERR_UNSUPPORTED;
-    }
-    WALK_EACH (const struct bus_link, link, bus_link_next, raftd_bus(raftd)) {
-        if (bus_link_level(link) < level) {
-            buf_printf(detail, "%s needs level %" PRIu32 ", but %s has version %s%s", feature,
-                       level, bus_link_name(link), bus_link_version(link), RESTART);
-            return ERR_UNSUPPORTED;
-        }
-    }
-    return 0;
-}
-
-int level_need(struct raftd *raftd, uint32_t level, const char *feature, struct buf *detail)
-{
-    int error = level_check(raftd, level, feature, detail);
-    if (error != 0 || catalog_level(raftd_catalog(raftd)) >= level) {
-        return error;
-    }
-    log_info("the level is raised", "level=%" PRIu32 " for=\"%s\"", level, feature);
-    Railgun__CatalogModeChange change = {MESSAGE(catalog_mode_change), WITH(level, level)};
-    return raftd_propose_own(raftd, RAFTD_COMMAND(.mode = &change)) == 0 ? 0 : ERR_OVERLOADED;
 }
 
 /* --- commands of the operator --- */
@@ -93,7 +57,7 @@ static int check_node(const struct report *report, struct buf *detail)
         return ERR_NO_QUORUM;
     }
     if (report->message.size == 0) {
-        buf_printf(detail, "node %" PRIu32 " has an older version%s", report->node, RESTART);
+        buf_printf(detail, "node %" PRIu32 " has an older version%s", report->node, LEVEL_RESTART);
         return ERR_UNSUPPORTED;
     }
     struct daemon_report_view daemon;
@@ -106,7 +70,7 @@ static int check_node(const struct report *report, struct buf *detail)
         }
         if (!is_down && daemon.level < CLUSTER_LEVEL_NEWEST) {
             buf_printf(detail, "%.*s of node %" PRIu32 " has an older version%s",
-                       (int) daemon.daemon.size, daemon.daemon.data, report->node, RESTART);
+                       (int) daemon.daemon.size, daemon.daemon.data, report->node, LEVEL_RESTART);
             return ERR_UNSUPPORTED;
         }
     }

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/search.h"
 #include "common/wire/fields.h"
+#include "common/wire/machines.h"
 #include "common/wire/pb.h"
 #include "raftd/base/to_leader.h"
 #include "raftd/base/raftd.h"
@@ -100,13 +101,42 @@ static int check_space(const struct reports *reports, const struct catalog_strea
     return 0;
 }
 
+static int check_machines(const struct cluster_table *table, const Railgun__Cluster *request,
+                          struct buf *detail)
+{
+    for (size_t i = 0; i < request->n_nodes; i++) {
+        const struct cluster_node *node = cluster_table_find(table, request->nodes[i]);
+        for (size_t k = 0; k < i; k++) {
+            if (cluster_share_machine(cluster_table_find(table, request->nodes[k]), node)) {
+                buf_printf(detail,
+                           "nodes: %" PRIu32 " and %" PRIu32
+                           " are both on the machine %s, which gets only one replica",
+                           request->nodes[k], node->node, node->machine);
+                return ERR_BAD_REQUEST;
+            }
+        }
+    }
+    return 0;
+}
+
+/* Has the stream one replica only because the nodes are on too few machines? */
+static bool awaits_machines(const struct cluster_table *table, const struct catalog_stream *stream)
+{
+    uint32_t nodes[CATALOG_REPLICAS_MAX];
+    size_t machines = cluster_machines(table, NULL);
+    return table != NULL && machines < table->node_count && machines < CATALOG_REPLICAS_USUAL &&
+           stream_wanted_nodes(stream, nodes) == 1 && catalog_stream_replicas_due(stream) > 1;
+}
+
 /* A stream can get more replicas this way, or three in place of five, but never only one. */
 static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
                        const Railgun__Cluster *request, struct buf *detail)
 {
+    const struct cluster_table *table = catalog_nodes(raftd_catalog(self));
     size_t count = request->n_nodes;
-    bool is_valid = count % 2 == 1 && count <= CATALOG_REPLICAS_MAX &&
-                    (count > 1 || catalog_stream_replicas_due(stream) == 1);
+    bool is_valid =
+        count % 2 == 1 && count <= CATALOG_REPLICAS_MAX &&
+        (count > 1 || catalog_stream_replicas_due(stream) == 1 || awaits_machines(table, stream));
     for (size_t i = 0; is_valid && i < count; i++) {
         is_valid = !search_u32(request->nodes, i, request->nodes[i]);
     }
@@ -118,6 +148,7 @@ static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
     int error = count != CATALOG_REPLICAS_USUAL
                     ? level_need(self, CLUSTER_LEVEL_PLAN, "this number of nodes", detail)
                     : 0;
+    error = error != 0 ? error : check_machines(table, request, detail);
     for (size_t i = 0; i < count && error == 0; i++) {
         error = check_node(self, request->nodes[i], detail);
     }
@@ -153,7 +184,8 @@ int handle_move(struct raftd *self, struct call *call)
         replicas.before = replicas.nodes = now;
     }
     replicas.has_manual = catalog_level(catalog) >= CLUSTER_LEVEL_PLAN;
-    replicas.manual = !request->automatic;
+    /* The cluster will choose the further replicas of a stream that grows, and so balances them. */
+    replicas.manual = !request->automatic && !awaits_machines(catalog_nodes(catalog), stream);
     /* if raftd_propose fails, it has answered with the error */
     (void) raftd_propose(self, RAFTD_COMMAND(.replicas = &replicas), call->ticket,
                          span_of("replicas"));

@@ -42,6 +42,8 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
     struct cluster_node alone = {0};
     if (node == NULL) {
         hosts_name(alone.name);
+        (void) snprintf(alone.machine, sizeof(alone.machine), "%s",
+                        membership_machine(raftd_membership(raftd)));
         node = &alone;
     }
     size_t info = pb_begin(out, CLUSTER_OK__NODES);
@@ -55,10 +57,10 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
                .leads_catalog =
                    report->node == reports->leader && health_has_catalog_leader(reports),
                .drained = report->is_drained, .removing = node->is_removing);
-    VIEW_WRITE(out, cluster_node_info, .zone = span_of(node->zone), .client = span_of(node->client),
-               .nats = span_of(node->nats), .kafka = span_of(node->kafka),
-               .nats_websocket = span_of(node->nats_websocket),
-               .version = span_of(report->version));
+    VIEW_WRITE(
+        out, cluster_node_info, .zone = span_of(node->zone), .machine = span_of(node->machine),
+        .client = span_of(node->client), .nats = span_of(node->nats), .kafka = span_of(node->kafka),
+        .nats_websocket = span_of(node->nats_websocket), .version = span_of(report->version));
     pb_end(out, info);
 }
 

@@ -13,6 +13,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/fetch.h"
@@ -712,7 +713,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                        .batch_bytes_max = 1 << 16,
                                        .inbound_total_bytes_max = 1 << 30,
                                        .outbound_bytes_max = 1 << 20};
-    static struct frontd frontd = {.settings = &settings};
+    static struct peers peers;
+    static struct frontd frontd = {.settings = &settings, .peers = &peers};
     if (frontd.loop == NULL) {
         frontd.loop = loop_new();
         frontd.requests = request_pool_new();

@@ -1,5 +1,6 @@
 /* plan: simulates how a large cluster heals and balances (world.h). First one event at a time, with
- * its figures; then days in which nodes fail, flap, fill, join and leave at random.
+ * its figures; then days in which nodes fail, flap, fill, join and leave at random. Then such days
+ * with several nodes on a machine.
  *
  *   plan NODES STREAMS HOURS [SEED] */
 #include <inttypes.h>
@@ -10,7 +11,7 @@
 #include "common/base/minmax.h"
 #include "tests/sim/plan/world.h"
 
-enum { REPAIR_AFTER = 15 * MINUTE, IDLE_S = 60, BUSY_S = 5 };
+enum { REPAIR_AFTER = 15 * MINUTE };
 
 static double uniform(struct world *self)
 {
@@ -22,14 +23,6 @@ static uint64_t some_size(struct world *self)
 {
     double normal = sqrt(-2 * log(uniform(self))) * cos(2 * M_PI * uniform(self));
     return (uint64_t) (fmin(exp(2 + 2 * normal), 20000) * MB);
-}
-
-static void pass(struct world *self, uint64_t seconds)
-{
-    for (uint64_t end_s = self->now_s + seconds; self->now_s < end_s;) {
-        bool is_busy = self->copy_count != 0 || self->plan.change_count != 0;
-        world_step(self, (unsigned) min_u64(is_busy ? BUSY_S : IDLE_S, end_s - self->now_s));
-    }
 }
 
 struct figures {
@@ -101,7 +94,7 @@ static double settle(struct world *self, const char *title)
 static void expect_rest(struct world *self, uint64_t seconds, const char *title)
 {
     uint64_t moves = self->moves;
-    pass(self, seconds);
+    world_pass(self, seconds);
     world_expect(self, self->moves == moves, "%s moves %" PRIu64 " replicas", title,
                  self->moves - moves);
 }
@@ -109,7 +102,7 @@ static void expect_rest(struct world *self, uint64_t seconds, const char *title)
 static void set_zone(struct world *self, unsigned zone, bool is_up, const bool *is_dead)
 {
     for (uint16_t i = 0; i < self->node_count; i++) {
-        if (self->machines[i].seen.zone == zone && !is_dead[i]) {
+        if (self->real[i].seen.zone == zone && !is_dead[i]) {
             world_set_up(self, i, is_up);
         }
     }
@@ -118,12 +111,12 @@ static void set_zone(struct world *self, unsigned zone, bool is_up, const bool *
 static void restart_all(struct world *self)
 {
     for (uint16_t i = 0; i < self->node_count; i++) {
-        self->machines[i].seen.is_drained = true;
+        self->real[i].seen.is_drained = true;
         expect_rest(self, 10, "a drain");
         world_set_up(self, i, false);
         expect_rest(self, 40, "a restart");
         world_set_up(self, i, true);
-        self->machines[i].seen.is_drained = false;
+        self->real[i].seen.is_drained = false;
     }
     expect_rest(self, (uint64_t) 10 * MINUTE, "a rolling restart");
 }
@@ -152,7 +145,7 @@ static void single_events(struct world *self, bool *is_dead)
     world_set_up(self, 4, false);
     expect_rest(self, REPAIR_AFTER - 1, "a node that is down");
     uint64_t begin_s = self->now_s;
-    while (self->machines[4].stored != 0) {
+    while (self->real[4].stored != 0) {
         world_expect(self, self->now_s < begin_s + (has_figures ? 10 * MINUTE : HOUR),
                      "a dead node is replaced too slowly");
         world_step(self, 1);
@@ -178,7 +171,7 @@ static void count_doomed(struct world *self, uint16_t node, const bool *is_dead)
         for (unsigned k = 0; k < self->streams[i].count; k++) {
             uint16_t voter = self->voters[i][k];
             own += voter == node;
-            dead += is_dead[voter] && !self->machines[voter].seen.is_up;
+            dead += is_dead[voter] && !self->real[voter].seen.is_up;
         }
         self->doomed += own == 1 && dead == 1;
     }
@@ -189,27 +182,27 @@ static void churn(struct world *self, uint64_t hours, bool *is_dead)
 {
     for (uint64_t end_s = self->now_s + hours * HOUR; self->now_s < end_s;) {
         uint16_t node = (uint16_t) prng_below(&self->prng, self->node_count);
-        struct machine *machine = &self->machines[node];
-        unsigned zone = machine->seen.zone;
+        struct world_node *real = &self->real[node];
+        unsigned zone = real->seen.zone;
         uint64_t event = is_dead[node] ? UINT64_MAX : prng_below(&self->prng, 24);
         if (event < 8) { /* it is down once, or flaps */
             for (uint64_t round = 0; round < (event < 6 ? 1U : 6U); round++) {
                 world_set_up(self, node, false);
-                pass(self, 1 + prng_below(&self->prng, (uint64_t) 8 * MINUTE));
+                world_pass(self, 1 + prng_below(&self->prng, (uint64_t) 8 * MINUTE));
                 world_set_up(self, node, true);
-                pass(self, (uint64_t) 2 * MINUTE);
+                world_pass(self, (uint64_t) 2 * MINUTE);
             }
         } else if (event < 11) { /* it dies or is removed, and another one joins */
             if (event != 10) {
                 count_doomed(self, node, is_dead);
             }
             is_dead[node] = true;
-            machine->seen.is_drained = machine->seen.is_removing = event == 10;
+            real->seen.is_drained = real->seen.is_removing = event == 10;
             world_set_up(self, node, event == 10);
             (void) world_join(self, zone);
         } else if (event < 13) {
-            machine->foreign =
-                self->disk_bytes / 100 * 87 - min_u64(machine->stored, self->disk_bytes / 2);
+            real->foreign =
+                self->disk_bytes / 100 * 87 - min_u64(real->stored, self->disk_bytes / 2);
         } else if (event < 18) { /* the catalogue gets another leader, in the middle of a plan */
             history_release(&self->history);
         } else if (event < 23) {
@@ -218,15 +211,16 @@ static void churn(struct world *self, uint64_t hours, bool *is_dead)
             }
         } else if (event == 23) {
             set_zone(self, zone, false, is_dead);
-            pass(self, prng_below(&self->prng, HOUR));
+            world_pass(self, prng_below(&self->prng, HOUR));
             set_zone(self, zone, true, is_dead);
         }
-        pass(self, prng_below(&self->prng, prng_below(&self->prng, 2) ? 2 * HOUR : 5 * MINUTE));
+        world_pass(self,
+                   prng_below(&self->prng, prng_below(&self->prng, 2) ? 2 * HOUR : 5 * MINUTE));
     }
     for (size_t i = 0; i < self->node_count; i++) {
-        self->machines[i].foreign = 0;
+        self->real[i].foreign = 0;
     }
-    pass(self, (uint64_t) 2 * REPAIR_AFTER);
+    world_pass(self, (uint64_t) 2 * REPAIR_AFTER);
     (void) printf("%zu streams lost a second replica before the first was replaced\n",
                   self->doomed);
     (void) settle(self, "after the churn");
@@ -243,13 +237,21 @@ int main(int argc, char **argv)
         return 2;
     }
     (void) setvbuf(stdout, NULL, _IOLBF, 0);
-    struct world *self = world_new(nodes, streams, argc == 5 ? strtoull(argv[4], NULL, 10) : 1);
+    uint64_t hours = strtoull(argv[3], NULL, 10);
+    uint64_t seed = argc == 5 ? strtoull(argv[4], NULL, 10) : 1;
+    struct world *self = world_new(nodes, streams, seed);
+    while (self->node_count < nodes) {
+        (void) world_join(self, (unsigned) (self->node_count % ZONES));
+    }
+    world_found(self, streams);
     single_events(self, is_dead);
-    churn(self, strtoull(argv[3], NULL, 10), is_dead);
+    churn(self, hours, is_dead);
     (void) printf("%" PRIu64 " plans of %.2f ms each; %" PRIu64 " moves, %" PRIu64
-                  " changes of leader\n1 passed, 0 failed\n",
+                  " changes of leader\n",
                   self->decisions, 1000 * self->decide_s / (double) self->decisions, self->moves,
                   self->reorders);
     world_destroy(&self);
+    machines_simulate(nodes, hours, seed);
+    (void) printf("1 passed, 0 failed\n");
     return 0;
 }

@@ -11,7 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 
-enum { REPLICAS = 3, RATE = 64 * MB, FREE_S = 20 * MINUTE };
+enum { REPLICAS = 3, RATE = 64 * MB, FREE_S = 20 * MINUTE, IDLE_S = 60, BUSY_S = 5 };
 
 void world_expect(const struct world *self, bool condition, const char *format, ...)
 {
@@ -31,26 +31,26 @@ uint16_t world_join(struct world *self, unsigned zone)
 {
     uint16_t node = (uint16_t) self->node_count++;
     world_expect(self, node < WORLD_NODES_MAX, "too many nodes");
-    self->machines[node].seen = (struct plan_node){.number = node + 1U,
-                                                   .zone = (uint16_t) zone,
-                                                   .has_disk = true,
-                                                   .is_known = true,
-                                                   .disk_bytes = self->disk_bytes};
+    self->real[node].seen = (struct plan_node){.number = node + 1U,
+                                               .zone = (uint16_t) zone,
+                                               .has_disk = true,
+                                               .is_known = true,
+                                               .disk_bytes = self->disk_bytes};
     world_set_up(self, node, true);
     return node;
 }
 
 void world_set_up(struct world *self, uint16_t node, bool is_up)
 {
-    struct machine *machine = &self->machines[node];
-    machine->seen.is_up = machine->seen.is_well = is_up && !machine->is_gone;
+    struct world_node *real = &self->real[node];
+    real->seen.is_up = real->seen.is_well = is_up && !real->is_gone;
     self->has_changed = true;
 }
 
 void world_resize(struct world *self, size_t stream, uint64_t bytes)
 {
     for (unsigned i = 0; i < REPLICAS; i++) {
-        self->machines[self->voters[stream][i]].stored += bytes - self->streams[stream].bytes;
+        self->real[self->voters[stream][i]].stored += bytes - self->streams[stream].bytes;
     }
     self->streams[stream].bytes = bytes;
 }
@@ -59,7 +59,7 @@ static unsigned count_up(const struct world *self, const uint16_t *nodes)
 {
     unsigned up = 0;
     for (unsigned i = 0; i < REPLICAS; i++) {
-        up += self->machines[nodes[i]].seen.is_up;
+        up += self->real[nodes[i]].seen.is_up;
     }
     return up;
 }
@@ -78,8 +78,7 @@ static void report(struct world *self, size_t at)
     for (unsigned i = 0; stream->has_leader && i < REPLICAS; i++) {
         unsigned votes = has(self->voters[at], stream->nodes[i]);
         stream->voting |= (uint8_t) (votes << i);
-        stream->caught_up |=
-            (uint8_t) ((votes && self->machines[stream->nodes[i]].seen.is_up) << i);
+        stream->caught_up |= (uint8_t) ((votes && self->real[stream->nodes[i]].seen.is_up) << i);
     }
 }
 
@@ -90,9 +89,9 @@ static void decide(struct world *self)
     }
     self->has_changed = false;
     for (size_t i = 0; i < self->node_count; i++) {
-        const struct machine *machine = &self->machines[i];
-        self->nodes[i] = machine->seen;
-        self->nodes[i].disk_used = machine->foreign + machine->stored + machine->unfreed;
+        const struct world_node *real = &self->real[i];
+        self->nodes[i] = real->seen;
+        self->nodes[i].disk_used = real->foreign + real->stored + real->unfreed;
     }
     clock_t begin = clock();
     plan_release(&self->plan);
@@ -114,6 +113,19 @@ static void settle(struct world *self, uint32_t at)
     report(self, at);
 }
 
+/* Voters are always a former placement, since a new replica and its source swap in one step. */
+static void check_placement(struct world *self, const struct plan_stream *stream)
+{
+    for (unsigned i = 0; i < REPLICAS; i++) {
+        uint16_t machine = self->real[stream->nodes[i]].seen.machine;
+        world_expect(self,
+                     machine == 0 ||
+                         machine != self->real[stream->nodes[(i + 1) % REPLICAS]].seen.machine,
+                     "a machine gets two replicas of a stream");
+        self->digest = (self->digest * 65599 + stream->log_group) * 65599 + stream->nodes[i];
+    }
+}
+
 static void take_change(struct world *self, uint32_t at)
 {
     const struct plan_stream *stream = &self->streams[at];
@@ -127,6 +139,7 @@ static void take_change(struct world *self, uint32_t at)
     }
     world_expect(self, count_up(self, self->voters[at]) >= 2, "a stream without a leader changes");
     world_expect(self, stream->count == REPLICAS && added <= 1, "two replicas change at once");
+    check_placement(self, stream);
     for (size_t i = 0; i < self->copy_count; i++) {
         if (self->copies[i].stream == at) {
             self->copies[i] = self->copies[--self->copy_count];
@@ -154,7 +167,7 @@ static void take_change(struct world *self, uint32_t at)
 static bool advance(struct world *self, struct copy *copy, uint64_t bytes)
 {
     struct plan_stream *stream = &self->streams[copy->stream];
-    if (!stream->has_leader || !self->machines[copy->target].seen.is_up) {
+    if (!stream->has_leader || !self->real[copy->target].seen.is_up) {
         return false;
     }
     stream->progress++;
@@ -165,11 +178,11 @@ static bool advance(struct world *self, struct copy *copy, uint64_t bytes)
     world_expect(self, count_up(self, stream->nodes) >= 2, "a move costs a majority");
     for (unsigned i = 0; i < REPLICAS; i++) {
         if (!has(stream->nodes, self->voters[copy->stream][i])) {
-            self->machines[self->voters[copy->stream][i]].stored -= stream->bytes;
-            self->machines[self->voters[copy->stream][i]].unfreed += stream->bytes;
+            self->real[self->voters[copy->stream][i]].stored -= stream->bytes;
+            self->real[self->voters[copy->stream][i]].unfreed += stream->bytes;
         }
     }
-    self->machines[copy->target].stored += stream->bytes;
+    self->real[copy->target].stored += stream->bytes;
     settle(self, copy->stream);
     return true;
 }
@@ -198,20 +211,29 @@ void world_step(struct world *self, unsigned seconds)
         take_change(self, self->plan.changes[i]);
     }
     for (uint16_t i = 0; i < self->node_count; i++) {
-        struct machine *machine = &self->machines[i];
+        struct world_node *real = &self->real[i];
         uint32_t down_s;
         if (plan_saves_down(&self->plan, &self->nodes[i], &down_s)) {
-            machine->seen.saved_down_s = down_s;
+            real->seen.saved_down_s = down_s;
         }
-        if (!machine->is_gone && plan_forgets(&self->plan, &self->nodes[i])) {
-            world_expect(self, machine->stored == 0, "a node with replicas is removed");
-            machine->is_gone = true;
-            machine->seen = (struct plan_node){.number = i + 1U, .zone = PLAN_NONE};
+        if (!real->is_gone && plan_forgets(&self->plan, &self->nodes[i])) {
+            world_expect(self, real->stored == 0, "a node with replicas is removed");
+            real->is_gone = true;
+            real->seen = (struct plan_node){
+                .number = i + 1U, .zone = PLAN_NONE, .machine = real->seen.machine};
         }
-        machine->unfreed -= machine->unfreed * seconds / FREE_S;
+        real->unfreed -= real->unfreed * seconds / FREE_S;
     }
     copy_for(self, seconds);
     self->now_s += seconds;
+}
+
+void world_pass(struct world *self, uint64_t seconds)
+{
+    for (uint64_t end_s = self->now_s + seconds; self->now_s < end_s;) {
+        bool is_busy = self->copy_count != 0 || self->plan.change_count != 0;
+        world_step(self, (unsigned) min_u64(is_busy ? BUSY_S : IDLE_S, end_s - self->now_s));
+    }
 }
 
 struct world *world_new(size_t nodes, size_t streams, uint64_t seed)
@@ -223,17 +245,20 @@ struct world *world_new(size_t nodes, size_t streams, uint64_t seed)
     self->streams = MEM_NEW_ARRAY(streams, struct plan_stream);
     self->voters = mem_new_array(streams, sizeof(self->voters[0]));
     self->copies = MEM_NEW_ARRAY(streams, struct copy);
-    while (self->node_count < nodes) {
-        (void) world_join(self, (unsigned) (self->node_count % ZONES));
-    }
-    decide(self);
-    for (uint32_t i = 0; i < streams; i++) {
+    return self;
+}
+
+void world_found(struct world *self, size_t count)
+{
+    world_step(self, 0);
+    for (; count != 0; count--) {
+        uint32_t i = (uint32_t) self->stream_count;
         struct plan_stream *stream = &self->streams[self->stream_count++];
         *stream = (struct plan_stream){.log_group = i + 1024, .count = REPLICAS, .due = REPLICAS};
         world_expect(self, plan_found(&self->plan, REPLICAS, stream->nodes), "no nodes");
+        check_placement(self, stream);
         settle(self, i);
     }
-    return self;
 }
 
 void world_destroy(struct world **self)

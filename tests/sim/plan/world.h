@@ -10,7 +10,7 @@
 
 enum { MB = 1000000, MINUTE = 60, HOUR = 3600, ZONES = 3, WORLD_NODES_MAX = 1000 };
 
-struct machine {
+struct world_node {
     struct plan_node seen;
     bool is_gone;     /* removed; it keeps its index, and counts as having no disk */
     uint64_t foreign; /* bytes on its disk that belong to others */
@@ -27,7 +27,7 @@ struct copy {
 struct world {
     struct prng prng;
     uint64_t now_s;
-    struct machine machines[WORLD_NODES_MAX];
+    struct world_node real[WORLD_NODES_MAX];
     struct plan_node nodes[WORLD_NODES_MAX];
     size_t node_count;
     struct plan_stream *streams;
@@ -39,7 +39,8 @@ struct world {
     bool has_changed; /* a node has come or gone since the last step */
     struct plan plan;
     struct history history;
-    size_t doomed; /* streams that have lost two replicas */
+    size_t doomed;   /* streams that have lost two replicas */
+    uint64_t digest; /* of all placements so far */
     uint64_t moves;
     uint64_t moved_bytes;
     uint64_t reorders;
@@ -48,15 +49,23 @@ struct world {
     double decide_s; /* processor time */
 };
 
-/* Nodes in three zones, and empty streams with three replicas that the plan has chosen. */
+/* A world without nodes, with room for so many. */
 struct world *world_new(size_t nodes, size_t streams, uint64_t seed);
 void world_destroy(struct world **self);
+/* Add empty streams with three replicas that the plan chooses. */
+void world_found(struct world *self, size_t count);
 
 uint16_t world_join(struct world *self, unsigned zone);
 void world_set_up(struct world *self, uint16_t node, bool is_up);
 void world_resize(struct world *self, size_t stream, uint64_t bytes);
 /* Make a plan, and let `seconds` pass. Ends the process if a rule is broken. */
 void world_step(struct world *self, unsigned seconds);
+
+/* Let time pass, with fewer plans while nothing moves. */
+void world_pass(struct world *self, uint64_t seconds);
+
+/* machines.c: the same days in clusters with several nodes on a machine. */
+void machines_simulate(size_t nodes, uint64_t hours, uint64_t seed);
 
 /* Print the text and end the process, unless the condition holds. */
 __attribute__((format(printf, 3, 4))) void world_expect(const struct world *self, bool condition,

@@ -288,7 +288,7 @@ TEST_WITHIN(a_sixteenth_node_joins, 120)
          i++) { /* like machines whose disks were wiped again and again */
         (void) snprintf(dir, sizeof(dir), "%s/%d", cluster.homes[0].dir, i);
         ck_assert_int_eq(mkdir(dir, 0700), 0);
-        ck_assert_int_eq(admission_ask(dir, &invitation, 7480, "127.0.0.1", &place), 0);
+        ck_assert_int_eq(admission_ask(dir, &invitation, 7480, "127.0.0.1", "", &place), 0);
     }
     ck_assert_int_eq(cluster_up(&cluster, 1, token), OK);
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 1, "es", "ensure", "topics"), OK);

@@ -170,3 +170,40 @@ TEST(a_voter_counts_as_lost_however_many_nodes_were_removed_before)
         ck_assert_int_eq(voters_see(&away, node, false, 1 + VOTERS_AWAY_MS), VOTERS_LOST);
     }
 }
+
+/* A letter for each node. */
+static struct group *on_machines(struct group *group, const char *machines)
+{
+    for (size_t i = 0; machines[i] != '\0'; i++) {
+        group->nodes.nodes[i].machine[0] = machines[i];
+    }
+    return group;
+}
+
+TEST(voters_count_machines_from_three_machines_on)
+{
+    ck_assert_str_eq(voters(on_machines(group_of(3, 5), "aaa")), "1 2 3");
+    ck_assert_str_eq(voters(on_machines(group_of(4, 5), "aaab")), "1 2 4");
+    ck_assert_str_eq(voters(on_machines(group_of(9, 5), "aaabbbcde")), "1 4 7");
+    ck_assert_str_eq(voters(on_machines(group_of(10, 5), "aabcdefghi")), "1 3 4 5 6");
+}
+
+TEST(the_vote_of_a_lost_node_goes_to_no_machine_that_has_one)
+{
+    struct group *group = on_machines(group_of(6, 5), "aabbcc");
+    ck_assert_str_eq(voters(group), "1 3 5");
+    group->states[4] = VOTERS_LOST;
+    ck_assert_str_eq(voters(group), "1 3 6");
+    group->states[5] = VOTERS_LOST;
+    ck_assert_str_eq(voters(group), "1 3 6");
+}
+
+TEST(voters_on_one_machine_stay_until_other_machines_are_up)
+{
+    struct group *group = group_of(9, 5);
+    ck_assert_str_eq(voters(group), "1 2 3 4 5");
+    group->states[3] = group->states[4] = VOTERS_DOWN;
+    ck_assert_str_eq(voters(on_machines(group, "aaabcaaaa")), "1 2 4");
+    group->states[4] = VOTERS_UP;
+    ck_assert_str_eq(voters(group), "1 4 5");
+}
