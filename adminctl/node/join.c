@@ -3,6 +3,7 @@
 
 #include <netinet/in.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 
 #include "common/base/err.h"
@@ -121,7 +122,12 @@ static int join_new(const struct ctl *ctl, const char *dir, const char *data_dir
         return result;
     }
     node_conf_read(dir, "raftd", "cluster.advertise", &advertise);
-    node_conf_read(dir, "raftd", "cluster.machine", &machine);
+    const char *named = getenv("RAILGUN_RAFTD_CLUSTER_MACHINE"); /* it overrides the file */
+    if (named != NULL) {
+        buf_append_text(&machine, named);
+    } else {
+        node_conf_read(dir, "raftd", "cluster.machine", &machine);
+    }
     if (!cluster_machine_is_valid(buf_text(&machine))) {
         return ctl_refuse(ERR_BAD_CONFIG,
                           "cluster.machine: at most 253 letters, digits, '.', '_' and '-'");

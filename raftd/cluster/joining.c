@@ -264,8 +264,8 @@ void joining_applied(struct joining *self, const struct catalog_outcome *outcome
         const struct cluster_node *node =
             outcome->error == 0 ? cluster_table_find(table_of(self), outcome->node) : NULL;
         if (node != NULL) {
-            log_info("a node has joined", "node=%" PRIu32 " name=%s host=%s", node->node,
-                     node->name, node->host);
+            log_info("a node has joined", "node=%" PRIu32 " name=%s host=%s machine=\"%s\"",
+                     node->node, node->name, node->host, node->machine);
         }
         answer(self, join->asker, join->is_passed, outcome->error, node);
         opening_end(join);

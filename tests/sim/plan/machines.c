@@ -11,7 +11,7 @@
 enum { STREAMS_PER_NODE = 40, NEW_STREAMS = 3, DISKS_MAX = 4 };
 
 /* Of the days without names, as the plan of version 0.3.0 places them. */
-static const uint64_t RELEASED_DIGEST = UINT64_C(0x0);
+static const uint64_t RELEASED_DIGEST = UINT64_C(0xf7c040475166064b);
 
 struct layout {
     size_t machines; /* with 2, 3, 4, 1, 2 ... nodes */

@@ -37,6 +37,7 @@ TEST_WITHIN(streams_move_between_the_disks_of_a_lone_machine_and_grow_with_the_t
     MUST(c, cluster_shell(c, 0, "$A stream ensure s1 && seq 9 | $A pub s1") == 0);
     cluster_token(c, 0, token);
     up_on(c, 1, "a", token);
+    MUST(c, cluster_count_logged(c, 0, "raftd", "machine=\"a\"") == 1); /* already as it joins */
     up_on(c, 2, "a", token);
     cluster_wait_ok(c, 0);
     MUST(c, cluster_shell(
