@@ -211,10 +211,11 @@ clean: ## remove everything built
 format: ## let clang-format have its way
 	clang-format -i $$(git ls-files -co --exclude-standard '*.c' '*.h' '*.java')
 
-fields: ## write the tables of docs/reference/fields.md from common/wire/settings.txt
+fields: $(B)/bin/adminctl ## write the generated parts of the manual: fields and commands
 	@mkdir -p build
 	awk -f $(SETTINGS) docs/reference/fields.md > build/fields.md
-	mv build/fields.md docs/reference/fields.md
+	$< help --markdown > build/commands.md
+	mv build/fields.md build/commands.md docs/reference/
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16

@@ -6,13 +6,14 @@
 #include "common/base/err.h"
 #include "common/run/descriptors.h"
 
+#include "adminctl/base/context.h"
 #include "adminctl/base/ctl.h"
 #include "adminctl/manual.h"
 #include "adminctl/base/options.h"
 
 static void print_help(const struct option_spec *specs, size_t spec_count)
 {
-    (void) printf("Usage: adminctl [OPTIONS] COMMAND ...\n\nCommands (each has --help):\n");
+    (void) printf("Usage: adminctl [OPTIONS] COMMAND ...\nEach command has --help.\n");
     verbs_print(NULL);
     (void) printf("\nOptions of all commands, allowed anywhere:\n");
     options_print(specs, spec_count);
@@ -58,7 +59,6 @@ static int run(struct ctl *ctl, const struct option_spec *specs, size_t spec_cou
     if (command == NULL) {
         return manual_refuse(argv[at]);
     }
-    ctl_set_command(argv[at], NULL);
     result = verbs_run(command, ctl, argc - at, argv + at);
     rg_close(&ctl->client);
     return result;
@@ -69,7 +69,9 @@ int main(int argc, char **argv)
     struct ctl ctl = {.timeout_ms = 10000};
     const struct option_spec specs[] = {
         {"server", 's', OPTION_TEXT, &ctl.server, "HOST:PORT",
-         "the node to connect to (default $RAILGUN_SERVER, else 127.0.0.1:7470)"},
+         "the node to connect to (default $RAILGUN_SERVER, else the context)"},
+        {"context", 0, OPTION_TEXT, &context_option, "NAME",
+         "the cluster (default $RAILGUN_CONTEXT, else see `context ls`)"},
         {"dir", 'd', OPTION_TEXT, &ctl.dir, "DIR", "the node that `adminctl up` runs in DIR"},
         {"output", 'o', OPTION_CHOICE, &ctl.format, "table|json",
          "output and errors for people (default) or for programs"},

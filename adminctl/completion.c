@@ -1,29 +1,33 @@
 /* completion: the scripts for bash and zsh, and the candidates that they ask for. The scripts know
  * no commands: they ask this program, which has the tables and asks the node for names. If the
  * node does not answer quickly, no names are offered. */
+#include <ctype.h>
 #include <string.h>
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
-#include "adminctl/base/request.h"
+#include "adminctl/base/things.h"
 #include "adminctl/base/verbs.h"
 
-enum { NAMES_TIMEOUT_MS = 300 };
+enum { NAMES_TIMEOUT_MS = 1000 };
 
 static const char bash_script[] =
     "# bash completion of adminctl. Try it: source <(adminctl completion bash)\n"
     "_adminctl() {\n"
-    "    local line=${COMP_LINE:0:COMP_POINT} words word\n"
-    "    read -ra words <<< \"$line\"\n"
-    "    [[ $line == *[[:space:]] ]] && words+=(\"\")\n"
+    "    local line=${COMP_LINE:0:COMP_POINT} words word typed kept\n"
+    "    read -a words <<< \"$line.\" # the dot keeps an empty last word\n"
+    "    typed=${words[-1]%.}\n"
+    "    words[-1]=$typed\n"
+    "    kept=${typed%\"${typed##*[:=]}\"} # bash replaces only what follows : or =\n"
+    "    [[ $COMP_WORDBREAKS == *\"${kept: -1}\"* ]] || kept=\n"
+    "    [[ ${2-} == @* ]] && kept=${typed%@*}\n"
     "    COMPREPLY=()\n"
     "    while IFS=$'\\t' read -r word _; do\n"
-    "        COMPREPLY+=(\"$word\")\n"
+    "        printf -v word %q \"${word#\"$kept\"}\"\n"
+    "        COMPREPLY+=(\"${word//\\\\,/,}\")\n"
     "    done < <(\"${1/#\\~/$HOME}\" completion words -- \"${words[@]:1}\" 2> /dev/null)\n"
     "}\n"
     "complete -o bashdefault -o default -F _adminctl adminctl\n";
@@ -37,7 +41,7 @@ static const char zsh_script[] =
     "    local line\n"
     "    for line in \"${(@f)$(${(Q)words[1]} completion words -- \"${(@)words[2,CURRENT]}\" 2> "
     "/dev/null)}\"; do\n"
-    "        [[ -n $line ]] && found+=(\"${line/$'\\t'/:}\")\n"
+    "        [[ -n $line ]] && found+=(\"${${line//:/\\\\:}/$'\\t'/:}\")\n"
     "    done\n"
     "    if (( $#found )); then _describe adminctl found; else _files; fi\n"
     "}\n"
@@ -46,192 +50,162 @@ static const char zsh_script[] =
 
 struct completing {
     struct ctl *ctl;
-    const char *command;
-    const char *verb; /* NULL: the command has no verbs, or the verb is being typed */
-    int argc;
-    char **argv;       /* the words after command and verb; the last one is being typed */
-    const char *typed; /* the last word, which is argv[argc - 1] */
-    const struct option_spec *common;
-    size_t common_count;
+    const char *typed;  /* the part of the last word that is completed */
+    struct span before; /* the rest of that word: "--role=read," */
+    const char *first;  /* the command's first argument, or NULL */
     struct buf out;
 };
 
-/* If the candidate begins with the typed text, print it with the first sentence or line of `about`
- * (may be NULL). */
-static void offer(struct completing *self, const char *prefix, const char *word, const char *about)
+static size_t printable_size(const char *text)
 {
-    LOCAL_BUF(all);
-    buf_printf(&all, "%s%s", prefix, word);
-    if (strncmp(buf_text(&all), self->typed, strlen(self->typed)) == 0) {
-        buf_append(&self->out, buf_span(&all));
+    size_t size = 0;
+    while (!iscntrl((uint8_t) text[size])) {
+        size++;
+    }
+    return size;
+}
+
+/* If the word begins with the typed text, print it with the first line of `about` (may be NULL). */
+static void offer(void *ud, const char *word, const char *about)
+{
+    struct completing *self = ud;
+    if (word[0] != '\0' && word[printable_size(word)] == '\0' &&
+        span_begins_with(span_of(word), span_of(self->typed))) {
+        buf_append(&self->out, self->before);
+        buf_append_text(&self->out, word);
         if (about != NULL) {
-            buf_printf(&self->out, "\t%.*s", (int) strcspn(about, "\n"), about);
+            buf_printf(&self->out, "\t%.*s", (int) printable_size(about), about);
         }
         buf_append_byte(&self->out, '\n');
     }
 }
 
-/* --- names from the node --- */
-
-static void offer_names(struct completing *self, Railgun__Kind kind, const char *stream)
+/* Complete only what follows this character of the typed text. */
+static void skip_past(struct completing *self, const char *character)
 {
-    LOCAL_MESSAGE(Railgun__ListOk, answer);
-    Railgun__List request = {MESSAGE(list), WITH(kind, kind), .stream = borrowed(stream),
-                             .prefix = borrowed(self->typed)};
-    self->ctl->timeout_ms = NAMES_TIMEOUT_MS;
-    if (ASK(self->ctl, &request, NULL, &answer) != 0) {
-        return;
-    }
-    for (size_t i = 0; i < answer->n_items; i++) {
-        const Railgun__ListItem *item = answer->items[i];
-        const char *name = kind == RAILGUN__KIND__KIND_GROUP ? item->group : item->name;
-        if (name != NULL && name[0] != 0) {
-            offer(self, "", name, item->description);
-        }
-    }
+    self->before.size += (size_t) (character + 1 - self->typed);
+    self->typed = character + 1;
 }
 
-/* Offer values that fit the placeholder in the help ("STREAM", "GROUP"). `first` is the command's
- * first argument, or NULL. */
-static void offer_values(struct completing *self, const char *value_name, const char *first)
+static void offer_verbs(struct completing *self, const struct command *noun)
 {
-    size_t length = strcspn(value_name, " .]");
-    if (memchr(value_name, '|', length) != NULL && strncmp(value_name, "CODE", 4) != 0) {
-        for (const char *at = value_name; at < value_name + length;) {
-            size_t size = strcspn(at, "| .]");
-            offer(self, "", STR_FORMAT(32, "%.*s", (int) size, at), NULL);
-            at += size + 1;
-        }
-    } else if (strncmp(value_name, "COMMAND", length) == 0) {
-        struct verb commands[VERBS_MAX];
-        for (size_t i = 0, count = verbs_list(NULL, commands); i < count; i++) {
-            offer(self, "", commands[i].name, commands[i].row->summary);
-        }
-    } else if ((strncmp(value_name, "GROUP", length) == 0 ||
-                strncmp(value_name, "PUSH", length) == 0) &&
-               strcmp(self->command, "es") != 0 && strcmp(self->command, "reply") != 0) {
-        offer_names(self, RAILGUN__KIND__KIND_GROUP, first);
-    } else if (strncmp(value_name, "STREAM", length) == 0 ||
-               (strncmp(value_name, "NAME", length) == 0 && strcmp(self->command, "stream") == 0)) {
-        offer_names(self, RAILGUN__KIND__KIND_STREAM, NULL);
-    } else if (strncmp(value_name, "NAME", length) == 0 && strcmp(self->command, "es") == 0) {
-        offer_names(self, RAILGUN__KIND__KIND_EXCHANGE, NULL);
+    struct verb verbs[VERBS_MAX];
+    for (size_t i = 0, count = verbs_list(noun, verbs); i < count; i++) {
+        offer(self, verbs[i].name, verbs[i].row->summary);
     }
-}
-
-/* --- what is being typed --- */
-
-/* The placeholder of the argument with this index in the usage line, or NULL. Example: "adminctl
- * stream purge NAME [--keep N] --yes NAME" has one argument, the first NAME. The second one is the
- * value of --yes. */
-static const char *argument_name(const char *usage, int index)
-{
-    const char *at = usage;
-    while (*at != 0) {
-        at += strspn(at, " [");
-        size_t length = strcspn(at, " ");
-        if (at[0] == '-') { /* skip an option and its value; "[--flag]" has no value */
-            bool has_value = at[length] != 0 && at[length - 1] != ']';
-            at += length;
-            length = has_value ? strspn(at, " ") + strcspn(at + strspn(at, " "), " ") : 0;
-        } else if ((at[0] >= 'A' && at[0] <= 'Z') || (length > 1 && memchr(at, '|', length))) {
-            if (index-- == 0) {
-                return at;
-            }
-        }
-        at += length;
-    }
-    return NULL;
 }
 
 static void offer_options(struct completing *self, const struct option_spec *specs, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        offer(self, "--", specs[i].name, specs[i].help);
+        offer(self, STR_FORMAT(64, "--%s", specs[i].name), specs[i].help);
     }
 }
 
-/* If `word` is an option whose value must follow as the next word, return the option, otherwise
- * NULL. */
-static const struct option_spec *option_without_value(const struct option_spec *specs,
-                                                      size_t spec_count, const char *word)
+/* Offer the names of such things, or else the fixed words of the placeholder: "table|json". */
+static void offer_values(struct completing *self, enum thing thing, struct span placeholder)
 {
-    bool has_value = false;
-    const struct option_spec *spec = options_find(specs, spec_count, word, &has_value);
-    return spec != NULL && spec->type != OPTION_FLAG && !has_value ? spec : NULL;
-}
-
-static void complete_command(struct completing *self, const char *name, const struct command *row)
-{
-    struct option_spec specs[COMMAND_OPTIONS_MAX];
-    size_t spec_count = command_options(row, specs);
-    bool is_verb = strcmp(name, self->command) != 0;
-    if (is_verb && (self->verb == NULL || strcmp(self->verb, name) != 0)) {
-        if (self->verb == NULL) {
-            offer(self, "", name, row->help);
+    const struct command *noun = verbs_find(NULL, or_empty(self->first));
+    if (thing != THING_NONE) {
+        const char *comma = thing != THING_KEY ? strrchr(self->typed, ',') : NULL;
+        if (comma != NULL) {
+            skip_past(self, comma);
         }
-        return;
-    }
-    const char *first = NULL;
-    /* begin at -1 if the first word is the verb, which is not an argument */
-    int arguments = is_verb ? -1 : 0;
-    const struct option_spec *open = NULL;
-    for (int i = 0; i + 1 < self->argc; i++) {
-        open = option_without_value(specs, spec_count, self->argv[i]);
-        if (open != NULL) {
-            i++; /* skip the value of the option */
-        } else if (self->argv[i][0] != '-' && arguments++ == 0) {
-            first = self->argv[i];
-        }
-        open = i + 1 < self->argc ? NULL : open;
-    }
-    if (open != NULL) {
-        offer_values(self, open->value_name, first);
-    } else if (self->typed[0] == '-') {
-        offer_options(self, specs, spec_count);
-        offer_options(self, self->common, self->common_count);
+        const struct things_search search = {
+            thing,          self->typed, self->first, .until_ms = ctl_now_ms() + NAMES_TIMEOUT_MS,
+            .visit = offer, .ud = self};
+        self->ctl->timeout_ms = NAMES_TIMEOUT_MS;
+        self->ctl->is_quiet = true;
+        (void) things_list(self->ctl, &search); /* some names are better than none */
+    } else if (span_is(placeholder, "COMMAND")) {
+        offer_verbs(self, NULL);
+    } else if (span_is(placeholder, "VERB") && noun != NULL && noun->help == NULL) {
+        offer_verbs(self, noun);
     } else {
-        const char *argument = argument_name(row->usage + strlen("adminctl "), arguments);
-        if (argument != NULL) {
-            offer_values(self, argument, first);
+        while (placeholder.size != 0) {
+            char word[32];
+            if (str_copy(word, sizeof(word), str_take(&placeholder, '|')) == 0 &&
+                islower((uint8_t) word[0]) && strchr(word, '=') == NULL) {
+                offer(self, word, NULL);
+            }
         }
     }
+}
+
+/* --- what is being typed --- */
+
+/* The words before the last one. */
+struct line {
+    const struct command *row; /* NULL, then a noun, then its verb */
+    struct option_spec specs[COMMAND_OPTIONS_MAX];
+    size_t spec_count;
+    int arguments;
+    bool has_machine;               /* with --machine, a NODE is named by its machine */
+    const struct option_spec *open; /* the last word is its value */
+};
+
+/* Also applies the options that choose the node. Returns false if the command is unknown. */
+static bool read_line(struct completing *self, int last, char **argv, struct line *line)
+{
+    for (int i = 1; i < last; i++) {
+        bool has_value = false;
+        int ignored = 0;
+        const struct option_spec *spec =
+            options_find(line->specs, line->spec_count, argv[i], &has_value);
+        if (spec != NULL) {
+            bool takes_next = spec->type != OPTION_FLAG && !has_value && spec->value_name[0] != '[';
+            if (takes_next && i + 1 == last) {
+                line->open = spec;
+            } else if (spec == options_find(NULL, 0, argv[i], &has_value)) {
+                (void) options_take_common(2 + takes_next, argv + i - 1, &ignored);
+            }
+            line->has_machine = line->has_machine || strcmp(spec->name, "machine") == 0;
+            i += takes_next;
+        } else if (line->row == NULL || line->row->help == NULL) {
+            line->row = verbs_find(line->row, argv[i]);
+            if (line->row == NULL) {
+                return false;
+            }
+            line->spec_count = command_options(line->row, line->specs);
+        } else if (argv[i][0] != '-' && line->arguments++ == 0) {
+            self->first = argv[i];
+        }
+    }
+    return true;
 }
 
 /* Print the candidates for the last word. argv[0] is ignored. */
 static void complete(struct completing *self, int argc, char **argv)
 {
-    int ignored = 0;
-    int last = argc - 1;
-    self->typed = argv[last];
-    self->common = options_common(&self->common_count);
-    for (int i = last - 1; i > 0; i--) { /* the options that select the node may be anywhere */
-        (void) options_take_common(last - i + 1, argv + i - 1, &ignored);
-    }
-    int at = options_take_common(last, argv, &ignored);
-    if (at < 0) {
-        const struct option_spec *open =
-            option_without_value(self->common, self->common_count, argv[last - 1]);
-        offer_values(self, open != NULL ? open->value_name : "", NULL);
+    struct line line = {0};
+    bool has_value = false;
+    size_t common_count = 0;
+    const struct option_spec *common = options_common(&common_count);
+    self->typed = argv[argc - 1];
+    self->before = span_make(self->typed, 0);
+    if (!read_line(self, argc - 1, argv, &line)) {
         return;
     }
-    if (at == last) {
-        offer_values(self, "COMMAND", NULL);
-        offer_options(self, self->common, self->common_count);
-        return;
+    const char *equals = strchr(self->typed, '=');
+    if (line.open == NULL && self->typed[0] == '-' && equals != NULL) {
+        line.open = options_find(line.specs, line.spec_count, self->typed, &has_value);
+        if (line.open == NULL) {
+            return;
+        }
+        skip_past(self, equals);
     }
-    const struct command *command = verbs_find(NULL, argv[at]);
-    if (command == NULL) {
-        return;
-    }
-    self->command = argv[at];
-    int skipped = options_take_common(last - at, argv + at, &ignored);
-    self->verb = skipped > 0 && at + skipped < last ? argv[at + skipped] : NULL;
-    self->argc = last - at;
-    self->argv = argv + at + 1;
-    struct verb verbs[VERBS_MAX];
-    for (size_t i = 0, count = verbs_list(command, verbs); i < count; i++) {
-        complete_command(self, verbs[i].name, verbs[i].row);
+    if (line.open != NULL) {
+        offer_values(self, things_of_option(line.row, line.open),
+                     span_or_empty(line.open->value_name));
+    } else if (self->typed[0] == '-') {
+        offer_options(self, line.specs, line.spec_count);
+        offer_options(self, common, common_count);
+    } else if (line.row == NULL || line.row->help == NULL) {
+        offer_verbs(self, line.row);
+    } else {
+        enum thing thing = things_of_argument(line.row, line.arguments);
+        offer_values(self, thing == THING_NODE && line.has_machine ? THING_MACHINE : thing,
+                     things_placeholder(line.row, line.arguments));
     }
 }
 
@@ -240,7 +214,7 @@ static int cmd_completion(struct ctl *ctl)
     const char *what = ctl->arguments[0];
     if (strcmp(what, "words") == 0 &&
         ctl->argument_count > 1) { /* the completion scripts call this */
-        struct completing self = {.ctl = ctl, .command = ""};
+        struct completing self = {.ctl = ctl};
         complete(&self, ctl->argument_count, (char **) (uintptr_t) ctl->arguments); /* only read */
         (void) output_write(buf_span(&self.out)); /* main reports a failed write */
         buf_release(&self.out);
@@ -257,8 +231,9 @@ static int cmd_completion(struct ctl *ctl)
 const struct command completion_commands[] = {
     {.usage = "adminctl completion bash|zsh",
      .summary = "print the completion script for bash or zsh",
-     .help = "Print a script that completes commands, options, and names of streams and "
-             "groups.\nTo use it in the current shell: source <(adminctl completion bash)",
+     .help = "Print a script that completes commands, options, and names: of streams, groups, "
+             "nodes, users, keys and more.\nTo use it in the current shell: source <(adminctl "
+             "completion bash)",
      .arguments = {1, OPTIONS_ARGUMENTS_MAX},
      .run = cmd_completion},
     {0},

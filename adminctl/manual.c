@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "common/base/err.h"
+#include "common/base/text.h"
 #include "common/show/suggest.h"
 
 const char manual_exit_codes[] = "Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 conflict, "
@@ -32,6 +33,17 @@ int manual_refuse(const char *typed)
 {
     const char *synonym = suggest_synonym(typed);
     const char *verb = command_of_verb(synonym != NULL ? synonym : typed);
+    if (text_is_among(span_of(typed), "topic topics")) {
+        return ctl_usage("unknown command '%s': Kafka topics are streams, in `adminctl stream ls`; "
+                         "for the topics of ephemeral messages, use `adminctl es`",
+                         typed);
+    }
+    if (text_is_among(span_of(typed), "kv bucket buckets table tables")) {
+        return ctl_usage(
+            "unknown command '%s': tables and buckets are streams, in `adminctl stream "
+            "ls`; for their keys, use get, put, del and keys",
+            typed);
+    }
     struct suggest suggest;
     suggest_start(&suggest, span_of(typed));
     struct verb commands[VERBS_MAX];
@@ -123,21 +135,61 @@ static int print_page(void)
     buf_append_text(&page, ".SH EXIT STATUS\n");
     append_text(&page, manual_exit_codes);
     buf_append_text(&page, ".SH ENVIRONMENT\n.TP\nRAILGUN_SERVER\nThe node to connect to if "
-                           "neither \\-\\-server nor \\-\\-dir is given.\n");
+                           "no option names one.\n.TP\nRAILGUN_CONTEXT\nThe context to use if "
+                           "RAILGUN_SERVER is not set either.\n");
+    return output_write(buf_span(&page)) == ERR_IO ? CTL_FAILED : CTL_OK;
+}
+
+/* --- the list of commands, in Markdown --- */
+
+static void append_row(struct buf *out, const struct command *row)
+{
+    const char *optional = strstr(row->usage, " [-");
+    optional = optional != NULL ? optional : strstr(row->usage, " [options]");
+    if (optional != NULL && strstr(optional, " | ls") != NULL) {
+        optional = NULL; /* other forms follow */
+    }
+    buf_append_text(out, "| `");
+    for (const char *at = row->usage + strlen("adminctl "); *at != '\0' && at != optional; at++) {
+        buf_printf(out, "%s%c", *at == '|' ? "\\" : "", *at);
+    }
+    buf_printf(out, "` | %s |\n", row->summary);
+}
+
+static int print_list(void)
+{
+    struct verb commands[VERBS_MAX];
+    struct verb verbs[VERBS_MAX];
+    LOCAL_BUF(page);
+    buf_append_text(&page, "# Commands\n\n<!-- `make fields` writes this page. -->\n\n"
+                           "These are all commands of [adminctl](adminctl.md). "
+                           "Add `--help` to one to see its options.\n");
+    for (size_t i = 0, count = verbs_list(NULL, commands); i < count; i++) {
+        if (commands[i].heading != NULL) {
+            buf_printf(&page, "\n## %s\n\n| command | purpose |\n| --- | --- |\n",
+                       commands[i].heading);
+        }
+        for (size_t j = 0, rows = verbs_list(commands[i].row, verbs); j < rows; j++) {
+            append_row(&page, verbs[j].row);
+        }
+    }
     return output_write(buf_span(&page)) == ERR_IO ? CTL_FAILED : CTL_OK;
 }
 
 static bool given_man;
+static bool given_markdown;
 static const struct option_spec help_specs[] = {
-    {"man", 0, OPTION_FLAG, &given_man, NULL, "print the manual page for man(1)"}};
+    {"man", 0, OPTION_FLAG, &given_man, NULL, "print the manual page for man(1)"},
+    {"markdown", 0, OPTION_FLAG, &given_markdown, NULL, "print a list of all commands"},
+};
 
 static int cmd_help(struct ctl *ctl)
 {
     char words[3][32] = {"", "", "--help"};
     char *all[] = {words[0], words[1], words[2], NULL};
 
-    if (given_man) {
-        return print_page();
+    if (given_man || given_markdown) {
+        return given_man ? print_page() : print_list();
     }
     if (ctl->argument_count == 0) {
         return ctl_usage("help: give a command; adminctl --help lists them");

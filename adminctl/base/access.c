@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "common/wire/client_address.h"
 
+#include "adminctl/base/context.h"
 #include "adminctl/base/request.h"
 
 enum { ADDRESSES_NAMED = 4 };
@@ -25,6 +26,27 @@ int access_whoami(struct ctl *ctl, Railgun__AccessOk **ret_answer)
         result = ctl_fail(ctl, ERR_PROTOCOL, NULL, "cannot ask who this is");
     }
     return result;
+}
+
+int access_show_who(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__AccessOk, answer);
+    int result = access_whoami(ctl, &answer);
+    if (result != 0) {
+        return result;
+    }
+    INVARIANT(answer != NULL); /* access_whoami returned 0 */
+    const Railgun__User *user = answer->user;
+    struct output *out = report_object(ctl);
+    if (user->name != NULL) {
+        output_text(out, "user", span_of(user->name));
+    } else {
+        output_unknown(out, "user"); /* programs on the node's machine may connect without a user */
+    }
+    access_put_roles(out, user);
+    output_text(out, "namespace", span_or_empty(user->namespace_));
+    context_report(out, ctl);
+    return report_end(&out);
 }
 
 bool access_has_role(const Railgun__AccessOk *answer, const char *role)
@@ -42,15 +64,19 @@ static int connect_socket(struct ctl *ctl, const char *path)
 {
     char server[300];
     if (access(path, R_OK | W_OK) < 0) {
-        return ctl_fail_with(ERR_DENIED, strerror(errno),
-                             "run it as the user of the node, or with sudo", "cannot open %s",
-                             path);
+        return ctl->is_quiet ? CTL_DENIED
+                             : ctl_fail_with(ERR_DENIED, strerror(errno),
+                                             "run it as the user of the node, or with sudo",
+                                             "cannot open %s", path);
     }
     (void) snprintf(server, sizeof(server), "unix:%s", path);
     rg_close(&ctl->client);
-    ctl->server = server;
+    const char *given = ctl->namespace_;
+    ctl->namespace_ = context_namespace(ctl);
+    ctl->login = server;
     int result = ctl_connect(ctl);
-    ctl->server = NULL; /* `server` is only valid in this function */
+    ctl->login = NULL; /* `server` is only valid in this function */
+    ctl->namespace_ = given;
     return result;
 }
 

@@ -42,6 +42,8 @@ void access_put_roles(struct output *out, const Railgun__User *user);
 
 /* Connect and ask who we are. Returns 0 with *ret_answer (free: SCAN_FREE), or an exit code. */
 int access_whoami(struct ctl *ctl, Railgun__AccessOk **ret_answer);
+/* Connect and print it. Returns the exit code. */
+int access_show_who(struct ctl *ctl);
 bool access_has_role(const Railgun__AccessOk *answer, const char *role);
 
 #define ACCESS_OPEN_REMEDY                                                                         \

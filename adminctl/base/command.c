@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 #include "common/show/fields.h"
 
+#include "adminctl/base/context.h"
 #include "adminctl/base/request.h"
 
 enum { PAGE_ITEMS = 1000 };
@@ -164,6 +165,9 @@ int command_run(const struct command *self, struct ctl *ctl, int argc, char **ar
     if (!options_read(&(struct command_help){self->usage, self->help}, specs,
                       command_options(self, specs), argc, argv, limits[0], limits[1], &args)) {
         return args.exit_code;
+    }
+    if (context_check(ctl) != 0) {
+        return CTL_USAGE;
     }
     const char *name = self->confirm != NULL ? args.arguments[args.count - 1] : NULL;
     if (name != NULL && (given_confirm == NULL || strcmp(given_confirm, name) != 0)) {

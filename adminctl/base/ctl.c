@@ -16,12 +16,15 @@
 #include "common/base/json.h"
 #include "common/base/str.h"
 
+#include "adminctl/base/context.h"
 #include "adminctl/base/node_folder.h"
+#include "adminctl/base/not_found.h"
 #include "adminctl/base/store_reason.h"
+#include "adminctl/base/wrong_port.h"
 
 enum { TIMEOUT_MAX_MS = 3600000, CONNECT_TIMEOUT_MS = 5000 };
 
-static const char server_default[] = "127.0.0.1:7470";
+static const char server_default[] = CONTEXT_LOCAL;
 
 static enum output_format error_format;
 static char command_name[64]; /* "stream ls"; empty: no command yet */
@@ -190,6 +193,12 @@ static const char *remedy_of(int error)
     return info != NULL ? info->remedy : NULL;
 }
 
+/* Does the detail of NOT_FOUND say only that something does not exist? */
+static bool is_vague(const char *detail)
+{
+    return strstr(detail, "no such ") != NULL || strncmp(detail, "there is no ", 12) == 0;
+}
+
 int ctl_fail_with(int error, const char *detail, const char *remedy, const char *format, ...)
 {
     LOCAL_BUF(message);
@@ -197,8 +206,23 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
     va_start(arguments, format);
     append_formatted(&message, format, arguments);
     va_end(arguments);
+    LOCAL_BUF(cause); /* a copy: the next call of the library overwrites its last error */
+    LOCAL_BUF(missing);
+    LOCAL_BUF(list);
+    buf_append_text(&cause, detail != NULL && detail[0] != 0 ? detail : err_text(error));
+    if (exit_of(error) == CTL_NOT_FOUND) {
+        not_found_explain(buf_text(&message), &missing, &list);
+    }
+    if (missing.size != 0 && is_vague(buf_text(&cause))) {
+        buf_set(&cause, buf_span(&missing));
+    } else if (missing.size != 0) {
+        buf_printf(&cause, ": %s", buf_text(&missing));
+    }
+    if (remedy == NULL && error == ERR_NOT_FOUND && list.size != 0) {
+        remedy = buf_text(&list);
+    }
     buf_printf(&message, ": %s (%d): %s", err_name(error), error < 0 ? -error : error,
-               detail != NULL && detail[0] != 0 ? detail : err_text(error));
+               buf_text(&cause));
     say(error, &message, remedy != NULL ? remedy : remedy_of(error));
     return exit_of(error);
 }
@@ -206,9 +230,7 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
 /* Does the command use the connection string that `adminctl login` has kept? */
 static bool uses_login(const struct ctl *ctl, char ret_path[NODE_PATH_MAX])
 {
-    const char *server = getenv("RAILGUN_SERVER");
-    return ctl->login == NULL && ctl->server == NULL && ctl->dir == NULL &&
-           (server == NULL || server[0] == '\0') && login_path(ret_path) == 0;
+    return strcmp(or_empty(context_name(ctl)), CONTEXT_DEFAULT) == 0 && login_path(ret_path) == 0;
 }
 
 /* Does the command connect to the node in --dir? */
@@ -309,12 +331,35 @@ static const char *refusal_remedy(const struct ctl *ctl, const char *server, con
     return "ask an administrator whether the token is still valid: `adminctl user token ls`";
 }
 
+/* Is it worth asking which protocol the port speaks? */
+static bool may_be_wrong_port(const struct ctl *ctl, int error, const char *detail)
+{
+    return !uses_dir(ctl) && error != ERR_USAGE && strstr(detail, "cannot be resolved") == NULL &&
+           strstr(detail, strerror(ECONNREFUSED)) == NULL &&
+           (error != ERR_AUTH_FAILED || strstr(detail, "TLS") != NULL);
+}
+
 static int fail_to_connect(const struct ctl *ctl, int error, const char *server)
 {
     char path[NODE_PATH_MAX];
     const char *detail = rg_last_error(NULL);
     const char *remedy = NULL;
-    if (error == ERR_CLOSED && strstr(detail, strerror(ECONNREFUSED)) != NULL) {
+    if (ctl->is_quiet) {
+        return exit_of(error);
+    }
+    const char *context = context_name(ctl);
+    bool is_named = context != NULL && strcmp(context, CONTEXT_DEFAULT) != 0;
+    const char *protocol = may_be_wrong_port(ctl, error, detail) ? wrong_port_of(server) : NULL;
+    const char *wrong = STR_FORMAT(64, "this is %s port", or_empty(protocol));
+    if (protocol != NULL) {
+        error = ERR_PROTOCOL;
+        detail = wrong;
+        remedy = "use Railgun's own port, by default 7470";
+    } else if (error == ERR_USAGE && !url_is(span_of(server)) && strstr(server, "://") != NULL) {
+        remedy = "adminctl does not speak NATS, Kafka or HTTP: give HOST:7470";
+    } else if (error == ERR_CLOSED && is_named) {
+        remedy = "check its address and the network, or choose another one: `adminctl context ls`";
+    } else if (error == ERR_CLOSED && strstr(detail, strerror(ECONNREFUSED)) != NULL) {
         detail = "nobody answers there";
         remedy =
             find_default_node(".", path) != NULL
@@ -332,12 +377,14 @@ static int fail_to_connect(const struct ctl *ctl, int error, const char *server)
     } else if (error == ERR_NOT_FOUND) {
         remedy = "check the path after file:";
     }
-    if (url_is(span_of(server))) {
+    if (is_named) {
+        return ctl_fail_with(error, detail, remedy, "cannot connect to context '%s'", context);
+    }
+    if (url_is(span_of(server)) || strchr(server, '@') != NULL) {
         /* never print the connection string: it may have a token */
         server = "the node of the connection string";
     }
-    return ctl->is_quiet ? exit_of(error)
-                         : ctl_fail_with(error, detail, remedy, "cannot connect to %s", server);
+    return ctl_fail_with(error, detail, remedy, "cannot connect to %s", server);
 }
 
 /* Called by the library when the connection is lost or made again. Tells the user, who may wonder
@@ -388,8 +435,6 @@ static int connect_as_owner(const struct ctl *ctl, const char *refused,
 int ctl_open(const struct ctl *ctl, struct rg_client **ret_client)
 {
     char address[64];
-    char path[NODE_PATH_MAX];
-    char file[NODE_PATH_MAX + 8];
     const char *server = ctl->login != NULL ? ctl->login : ctl->server;
     if (ctl->timeout_ms == 0 || ctl->timeout_ms > TIMEOUT_MAX_MS) {
         return ctl_usage("--timeout is a duration between 1ms and 1h");
@@ -408,13 +453,12 @@ int ctl_open(const struct ctl *ctl, struct rg_client **ret_client)
         }
         server = address;
     }
-    if (server == NULL) {
+    if (server == NULL && context_name(ctl) == NULL) {
         server = getenv("RAILGUN_SERVER");
-        server = server != NULL && server[0] != 0 ? server : NULL;
     }
-    if (uses_login(ctl, path)) {
-        (void) snprintf(file, sizeof(file), "file:%s", path);
-        server = file;
+    int result = context_server(ctl, &server);
+    if (result != 0) {
+        return result;
     }
     server = server != NULL ? server : server_default;
     struct rg_options options = {.name = "adminctl/" RAILGUN_VERSION,
@@ -425,7 +469,7 @@ int ctl_open(const struct ctl *ctl, struct rg_client **ret_client)
                                  .namespace_ = ctl->namespace_,
                                  .on_state = on_state,
                                  .ud = (void *) (uintptr_t) ctl};
-    int result = rg_connect(server, &options, ret_client);
+    result = rg_connect(server, &options, ret_client);
     if (result == ERR_AUTH_FAILED) {
         result = connect_as_owner(ctl, server, &options, ret_client);
     } else if (result < 0 && ctl->dir != NULL && node_owner(ctl->dir) != 0 &&

@@ -1,11 +1,12 @@
-/* options: parses the arguments of a command by a table, which also makes its --help. Owns nothing;
- * prints only help and usage errors. */
+/* options: parses the arguments of a command by a table, which also makes its --help. Prints only
+ * help, warnings and usage errors. */
 #include "adminctl/base/options.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/span.h"
 #include "common/base/str.h"
 #include "common/show/suggest.h"
@@ -160,10 +161,60 @@ static int assign(const struct option_spec *spec, const char *value)
 static const char *type_text(const struct option_spec *spec)
 {
     return spec->type == OPTION_DURATION ? "a duration (250ms, 5s, 1h)"
-           : spec->type == OPTION_SIZE   ? "a size (4096, 64k, 8M)"
+           : spec->type == OPTION_SIZE   ? "a size (4096, 64k, 1.5G, 10Gi)"
            : spec->type == OPTION_TEXTS  ? "allowed: the option was given too often"
            : spec->type == OPTION_CHOICE ? spec->value_name
                                          : "a number (5000, 10k)";
+}
+
+/* --- an option that is given again --- */
+
+static struct earlier {
+    const void *target;
+    char *value;
+} * earlier;
+static size_t earlier_count;
+static size_t earlier_capacity;
+static bool may_destroy; /* the command has --yes: never widen what it selects */
+
+/* What stands between the members, if the value of the option is a set. Else NULL. */
+static const char *separator_of(const struct option_spec *spec)
+{
+    if (spec->type != OPTION_TEXT || may_destroy) {
+        return NULL;
+    }
+    if (strcmp(spec->value_name, "MATCHERS") == 0 || strstr(spec->value_name, "[,") != NULL) {
+        return ",";
+    }
+    return strcmp(spec->name, "labels") == 0 ? "\n" : NULL;
+}
+
+/* Call it after `assign`. Joins the values of a set, and warns if another value is lost. */
+static void join_earlier(const struct option_spec *spec, const char *value)
+{
+    LOCAL_BUF(all);
+    size_t at = 0;
+    while (at < earlier_count && earlier[at].target != spec->target) {
+        at++;
+    }
+    if (at == earlier_count) {
+        MEM_GROW(earlier, earlier_count, earlier_capacity, 8);
+        earlier[earlier_count++] = (struct earlier){spec->target, mem_strdup(value)};
+    }
+    struct earlier *self = &earlier[at];
+    if (spec->type == OPTION_TEXTS || strcmp(self->value, value) == 0) {
+        return;
+    }
+    if (separator_of(spec) != NULL && self->value[0] != '\0' && value[0] != '\0') {
+        buf_printf(&all, "%s%s", self->value, separator_of(spec));
+    } else if (strcmp(spec->name, "output") != 0 && strcmp(spec->name, "timeout") != 0) {
+        /* those two are often in an alias of the shell, as defaults */
+        ctl_note("warning: --%s is given more than once; only the last one counts", spec->name);
+    }
+    buf_append_text(&all, value);
+    mem_free(self->value);
+    self->value = mem_strdup(buf_text(&all));
+    (void) assign(spec, self->value); /* it is a text, or was accepted before */
 }
 
 /* --- parsing all words --- */
@@ -212,6 +263,7 @@ static int take_value(const struct option_spec *spec, const char *value, int arg
     if (assign(spec, value) < 0) {
         return ctl_usage("--%s: '%s' is not %s", spec->name, value, type_text(spec));
     }
+    join_earlier(spec, value);
     uint64_t number = 0;
     if (spec->type == OPTION_DURATION && str_to_u64(span_of(value), &number) == 0 && number > 0 &&
         number < SECONDS_MEANT) {
@@ -287,6 +339,7 @@ bool options_read(const struct command_help *help, const struct option_spec *spe
 {
     struct options_result *self = ret_result;
     *self = (struct options_result){.exit_code = CTL_OK};
+    may_destroy = find_name(specs, spec_count, "yes", 3) != NULL;
     bool is_behind = false; /* after "--" all words are arguments */
     for (int i = 1; i < argc; i++) {
         if (!is_behind && strcmp(argv[i], "--") == 0) {

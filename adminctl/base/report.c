@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <stdio.h>
 
+#include "adminctl/base/context.h"
 #include "adminctl/base/ctl.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
@@ -32,6 +33,9 @@ int report_result(const struct ctl *ctl, const char *kind, const char *name, con
     struct output *out = report_object(ctl);
     output_text(out, kind, span_of(name));
     output_text(out, "result", span_of(result));
+    if (ctl->client != NULL && strcmp(result, "deleted") == 0) {
+        context_report(out, ctl);
+    }
     return report_end(&out);
 }
 

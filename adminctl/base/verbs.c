@@ -5,13 +5,59 @@
 
 #include "common/base/invariant.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/show/suggest.h"
 
-/* These commands are listed first. A new one need not be added. */
-static const char first_commands[] =
-    "up down status top doctor debug cluster node store restore cert user namespace quota login "
-    "auth stream pub read get put del keys consume pipe group push dlq dedup events es "
-    "req reply bench explain fsck inspect help completion";
+#include "adminctl/base/not_found.h"
+
+/* The sections of --help. A command that is in none is listed at the end. */
+static const char *const sections[][2] = {
+    {"Streams and Kafka topics", "stream pub read dedup events mirror"},
+    {"Tables", "get put del keys"},
+    {"Consumers", "consume group dlq pipe push"},
+    {"Ephemeral messages and requests", "es req reply"},
+    {"Connecting", "context login auth"},
+    {"Nodes and clusters", "up down cluster node store restore"},
+    {"Users and limits", "user namespace quota cert"},
+    {"Finding faults", "status top connection doctor debug explain fsck inspect"},
+    {"Other commands", "bench help completion"},
+};
+
+/* A name, and what other programs call it. A real name comes before an alias. */
+static const char *const noun_aliases[][2] = {
+    {"stream", "streams str"},
+    {"group", "groups consumer consumers"},
+    {"context", "contexts ctx profile"},
+    {"connection", "connections conn conns client clients"},
+    {"namespace", "namespaces ns"},
+    {"node", "nodes"},
+    {"user", "users"},
+    {"quota", "quotas"},
+    {"push", "pushes"},
+    {"mirror", "mirrors"},
+    {"es", "exchange exchanges"},
+    {"pub", "publish produce"},
+    {"req", "request"},
+    {NULL},
+};
+static const char *const verb_aliases[][2] = {
+    {"ls", "list"},
+    {"ensure", "create add new"},
+    {"add", "create new save"},
+    {"delete", "rm del remove"},
+    {"remove", "rm del delete"},
+    {"drop", "rm del delete remove"},
+    {"revoke", "rm del delete remove"},
+    {"close", "rm del delete kick kill"},
+    {"info", "describe show status current"},
+    {"show", "describe info"},
+    {"status", "describe info show health"},
+    {"set", "update edit alter"},
+    {"use", "select switch"},
+    {"pub", "publish"},
+    {"sub", "subscribe"},
+    {NULL},
+};
 
 /* Word 1 of a usage is the command, and word 2 may be a verb. */
 static struct span word_of(const struct command *row, int index)
@@ -35,16 +81,24 @@ static struct verb *place_of(struct verb *verbs, size_t *count, struct span name
     struct verb *verb = &verbs[(*count)++];
     (void) str_copy(verb->name, sizeof(verb->name), name); /* it fits */
     verb->row = NULL;
+    verb->heading = NULL;
     return verb;
+}
+
+static void place_all(struct verb *verbs, size_t *count, const char *names, const char *heading)
+{
+    for (struct span rest = span_or_empty(names); rest.size != 0; heading = NULL) {
+        place_of(verbs, count, str_take(&rest, ' '))->heading = heading;
+    }
 }
 
 size_t verbs_list(const struct command *noun, struct verb verbs[VERBS_MAX])
 {
     size_t count = 0;
-    for (struct span rest = span_or_empty(noun != NULL ? noun->order : first_commands);
-         rest.size != 0;) {
-        (void) place_of(verbs, &count, str_take(&rest, ' ')); /* its row follows */
+    for (size_t i = 0; noun == NULL && i < OPTIONS_COUNT(sections); i++) {
+        place_all(verbs, &count, sections[i][1], sections[i][0]);
     }
+    place_all(verbs, &count, noun != NULL ? noun->order : NULL, NULL);
     for (const struct command *const *table = command_tables; *table != NULL; table++) {
         for (const struct command *row = *table; row->usage != NULL; row++) {
             if (noun == NULL) { /* the row of a noun stands for those of its verbs */
@@ -63,11 +117,14 @@ void verbs_print(const struct command *noun)
     struct verb verbs[VERBS_MAX];
     for (size_t i = 0, count = verbs_list(noun, verbs); i < count; i++) {
         INVARIANT(verbs[i].row != NULL); /* an order names only what exists */
+        if (verbs[i].heading != NULL) {
+            (void) printf("\n%s:\n", verbs[i].heading);
+        }
         (void) printf("  %-10s %s\n", verbs[i].name, verbs[i].row->summary);
     }
 }
 
-const struct command *verbs_find(const struct command *noun, const char *name)
+static const struct command *find_exactly(const struct command *noun, const char *name)
 {
     struct verb verbs[VERBS_MAX];
     for (size_t i = 0, count = verbs_list(noun, verbs); i < count; i++) {
@@ -78,6 +135,29 @@ const struct command *verbs_find(const struct command *noun, const char *name)
     return NULL;
 }
 
+bool verbs_means(const char *typed, const char *name)
+{
+    for (size_t i = 0; verb_aliases[i][0] != NULL; i++) {
+        if (strcmp(verb_aliases[i][0], name) == 0 &&
+            text_is_among(span_of(typed), verb_aliases[i][1])) {
+            return true;
+        }
+    }
+    return strcmp(typed, name) == 0;
+}
+
+const struct command *verbs_find(const struct command *noun, const char *name)
+{
+    const char *const(*aliases)[2] = noun != NULL ? verb_aliases : noun_aliases;
+    const struct command *row = find_exactly(noun, name);
+    for (size_t i = 0; row == NULL && aliases[i][0] != NULL; i++) {
+        if (text_is_among(span_of(name), aliases[i][1])) {
+            row = find_exactly(noun, aliases[i][0]);
+        }
+    }
+    return row;
+}
+
 /* Returns the command to suggest after the unknown command `adminctl NAME TYPED`, or NULL. */
 static const char *find_elsewhere(const char *name, const char *typed)
 {
@@ -85,7 +165,7 @@ static const char *find_elsewhere(const char *name, const char *typed)
         {"cluster", "join", "up --join TOKEN"},    {"node", "join", "up --join TOKEN"},
         {"cluster", "add", "up --join TOKEN"},     {"node", "add", "up --join TOKEN"},
         {"cluster", "leave", "node remove NODE"},  {"node", "leave", "node remove NODE"},
-        {"cluster", "remove", "node remove NODE"},
+        {"cluster", "remove", "node remove NODE"}, {"stream", "view", "read STREAM"},
     };
     for (size_t i = 0; typed != NULL && i < sizeof(places) / sizeof(places[0]); i++) {
         if (strcmp(places[i][0], name) == 0 && strcmp(places[i][1], typed) == 0) {
@@ -126,8 +206,13 @@ static int refuse_verb(const char *name, const struct verb *verbs, size_t count,
 
 int verbs_run(const struct command *command, struct ctl *ctl, int argc, char **argv)
 {
-    const char *name = ctl->noun = argv[0];
+    static char name[32];
+    static char verb[32];
+    (void) str_copy(name, sizeof(name), word_of(command, 1)); /* it fits */
+    ctl->noun = name;
+    ctl_set_command(name, NULL);
     if (command->help != NULL) {
+        not_found_watch(ctl, command);
         return command_run(command, ctl, argc, argv);
     }
     struct verb verbs[VERBS_MAX];
@@ -144,12 +229,22 @@ int verbs_run(const struct command *command, struct ctl *ctl, int argc, char **a
         (void) printf("\nHelp of a verb: adminctl %s %s --help\n", name, verbs[0].name);
         return CTL_OK;
     }
-    for (size_t i = 0; typed != NULL && i < count; i++) {
-        if (strcmp(typed, verbs[i].name) == 0) {
-            ctl_set_command(name, typed);
-            ctl->verb = typed;
-            return command_run(verbs[i].row, ctl, argc - at, argv + at);
-        }
+    if (typed == NULL && span_begins_with(span_of(argv[0]), span_of(name)) &&
+        strcmp(argv[0], name) != 0) { /* a plural alone: "adminctl streams" */
+        typed = "ls";
+        at--;
     }
-    return refuse_verb(name, verbs, count, typed);
+    const struct command *row = typed != NULL ? verbs_find(command, typed) : NULL;
+    if (row == NULL) {
+        return refuse_verb(name, verbs, count, typed);
+    }
+    (void) str_copy(verb, sizeof(verb), word_of(row, 2)); /* it fits */
+    ctl->verb = verb;
+    ctl_set_command(name, verb);
+    not_found_watch(ctl, row);
+    exit_code = command_run(row, ctl, argc - at, argv + at);
+    if (exit_code == CTL_OK && strcmp(verb, "ls") == 0) {
+        not_found_note_namespace();
+    }
+    return exit_code;
 }

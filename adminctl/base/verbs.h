@@ -8,6 +8,7 @@ enum { VERBS_MAX = 64 };
 struct verb {
     char name[32];
     const struct command *row;
+    const char *heading; /* of the section of --help that begins with it; else NULL */
 };
 
 /* List the verbs of a noun, or with NULL the first words of all commands, in the order of --help.
@@ -15,7 +16,9 @@ struct verb {
 size_t verbs_list(const struct command *noun, struct verb verbs[VERBS_MAX]);
 /* Print them with their summaries. */
 void verbs_print(const struct command *noun);
-/* Returns NULL if none has this name. */
+/* Is `typed` this name, or what other programs call it? */
+bool verbs_means(const char *typed, const char *name);
+/* Returns NULL if none has this name or alias. */
 const struct command *verbs_find(const struct command *noun, const char *name);
 /* Run the command that argv[0] names, or its verb; options that all commands share may come before
  * the verb. Returns the exit code. Without a verb, or with an unknown one, lists the verbs. */

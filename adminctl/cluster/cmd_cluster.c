@@ -16,6 +16,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
 #include "adminctl/base/request.h"
+#include "adminctl/base/verbs.h"
 
 enum { WAIT_AGAIN_MS = 250 };
 
@@ -246,10 +247,10 @@ static int cluster_token(struct ctl *ctl)
                          UINT32_MAX)
                    : token_make(ctl, given_ttl_ms, given_uses);
     }
-    if (ctl->argument_count == 1 && span_is(span_of(ctl->arguments[0]), "ls")) {
+    if (ctl->argument_count == 1 && verbs_means(ctl->arguments[0], "ls")) {
         return token_ls(ctl);
     }
-    if (ctl->argument_count == 2 && span_is(span_of(ctl->arguments[0]), "revoke")) {
+    if (ctl->argument_count == 2 && verbs_means(ctl->arguments[0], "revoke")) {
         return token_revoke(ctl, ctl->arguments[1]);
     }
     return ctl_usage("cluster token: the argument must be `ls` or `revoke ID`");

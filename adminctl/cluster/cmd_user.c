@@ -19,7 +19,9 @@
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
+#include "adminctl/base/context.h"
 #include "adminctl/base/request.h"
+#include "adminctl/base/verbs.h"
 
 enum { ROLES_MAX = 8 };
 
@@ -279,7 +281,7 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
     request.rules = (char **) (uintptr_t) rules->values; /* casts away const */
     const char *what = STR_FORMAT(320, "%s user '%s'", is_new ? "add" : "change", name);
     const char *namespace_ =
-        STR_FORMAT(256, "%s", ctl->namespace_ != NULL ? ctl->namespace_ : "default");
+        STR_FORMAT(256, "%s", context_namespace(ctl) != NULL ? context_namespace(ctl) : "default");
     request.op = is_new ? RAILGUN__ACCESS__OP__ADD_USER : RAILGUN__ACCESS__OP__SET_ROLES;
     if (is_new) {
         request.namespace_ = borrowed(namespace_);
@@ -399,14 +401,13 @@ static const struct option_spec user_token_specs[] = {
 
 static int user_token(struct ctl *ctl)
 {
-    struct span verb = span_of(ctl->arguments[0]);
-    if (span_is(verb, "add") && ctl->argument_count == 2) {
+    if (verbs_means(ctl->arguments[0], "add") && ctl->argument_count == 2) {
         return token_add(ctl, ctl->arguments[1], given_ttl_ms);
     }
-    if (span_is(verb, "ls") && ctl->argument_count <= 2) {
+    if (verbs_means(ctl->arguments[0], "ls") && ctl->argument_count <= 2) {
         return access_list(ctl, ctl->argument_count == 2 ? ctl->arguments[1] : NULL, put_tokens);
     }
-    if (span_is(verb, "revoke") && ctl->argument_count == 3) {
+    if (verbs_means(ctl->arguments[0], "revoke") && ctl->argument_count == 3) {
         return token_revoke(ctl, ctl->arguments[1], ctl->arguments[2]);
     }
     return ctl_usage("user token: give `add NAME`, `ls [NAME]` or `revoke NAME ID`");

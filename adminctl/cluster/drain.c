@@ -13,6 +13,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/context.h"
 #include "adminctl/base/health.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
@@ -557,6 +558,7 @@ static int remove_node(struct ctl *ctl)
     struct output *out = report_object(ctl);
     output_number(out, "node", node);
     output_text(out, "result", span_of("removed"));
+    context_report(out, ctl);
     result = report_end(&out);
     if (given_accepts_loss) {
         ctl_note("keep node %" PRIu64

@@ -10,6 +10,7 @@
 #include "common/base/str.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/context.h"
 #include "adminctl/base/request.h"
 #include "adminctl/repair/repair.h"
 #include "adminctl/store/store.h"
@@ -89,7 +90,7 @@ static int select_streams(struct repairing *self)
 {
     struct census *census = &self->census;
     const char *namespace_ =
-        census->ctl->namespace_ != NULL ? census->ctl->namespace_ : NAME_NAMESPACE;
+        context_namespace(census->ctl) != NULL ? context_namespace(census->ctl) : NAME_NAMESPACE;
     self->repairs = MEM_NEW_ARRAY(census->count + 1, struct repair);
     for (size_t i = 0; i < census->count; i++) {
         struct repair *repair = &self->repairs[self->count];

@@ -24,6 +24,7 @@
 #include "adminctl/backup/refill.h"
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
+#include "adminctl/base/context.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
@@ -566,7 +567,8 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
 /* Connect as root in this namespace. Call namespaces_leave in any case. */
 static int enter(struct restore_all *self, const char *namespace_, struct ctl *ret_inside)
 {
-    const char *ours = self->ctl->namespace_ != NULL ? self->ctl->namespace_ : NAME_NAMESPACE;
+    const char *ours =
+        context_namespace(self->ctl) != NULL ? context_namespace(self->ctl) : NAME_NAMESPACE;
     bool is_ours = strcmp(namespace_, ours) == 0;
     int result = namespaces_enter(self->ctl, is_ours ? NULL : namespace_, ret_inside);
     return result == 0 && !is_ours ? access_connect_root(ret_inside, NULL) : result;

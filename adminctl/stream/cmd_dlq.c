@@ -9,6 +9,7 @@
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/context.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/format.h"
 
@@ -186,6 +187,9 @@ static int replay_or_drop(struct ctl *ctl)
     struct output *out = report_object(ctl);
     output_text(out, "group", span_of(group));
     output_number(out, "messages", ok->changed);
+    if (strcmp(ctl->verb, "drop") == 0) {
+        context_report(out, ctl);
+    }
     if (ok->expired == 0) {
         return report_end(&out);
     }

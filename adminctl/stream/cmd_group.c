@@ -4,6 +4,7 @@
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/context.h"
 #include "adminctl/base/request.h"
 
 static int group_ls(struct ctl *ctl)
@@ -36,6 +37,7 @@ static int group_delete(struct ctl *ctl)
     output_text(out, "stream", span_of(ctl->arguments[0]));
     output_text(out, "group", span_of(ctl->arguments[1]));
     output_text(out, "result", span_of("deleted"));
+    context_report(out, ctl);
     return report_end(&out);
 }
 

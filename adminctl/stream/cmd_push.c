@@ -8,6 +8,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/context.h"
 #include "adminctl/base/node_conf.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
@@ -62,6 +63,9 @@ static int show_result(const struct ctl *ctl, const char *result, const char *se
     output_text(out, "stream", span_of(ctl->arguments[0]));
     output_text(out, "push", span_of(ctl->arguments[1]));
     output_text(out, "result", span_of(result));
+    if (strcmp(result, "deleted") == 0) {
+        context_report(out, ctl);
+    }
     if (secret != NULL) {
         output_text(out, "secret", span_of(secret));
     }

@@ -113,7 +113,7 @@ int survey_look(struct ctl *ctl, struct survey *self)
     look_at_remarks(self);
     result = result != 0 ? result : namespaces_walk(ctl, &request, ctl->what, take_item, self);
     return result == 0 && self->mirror.size == 0 && self->copies.size == 0
-               ? ctl_refuse(ERR_NOT_FOUND, "cannot %s: no such mirror", ctl->what)
+               ? ctl_fail_with(ERR_NOT_FOUND, "no such mirror", NULL, "cannot %s", ctl->what)
                : result;
 }
 

@@ -34,6 +34,16 @@ int str_to_u64(struct span text, uint64_t *ret_value)
     return 0;
 }
 
+/* Multiply by a fraction such as ".25". Rounds up, because 0 often means "no limit". */
+static uint64_t str_part_of(uint64_t whole, struct span fraction)
+{
+    uint64_t part = 0;
+    for (size_t i = fraction.size; i > 1; i--) {
+        part = (part + whole * (uint64_t) (fraction.data[i - 1] - '0') + 9) / 10;
+    }
+    return part;
+}
+
 /* Read one number with its unit from the front of `text`. Remove from `text` what was read, and the
  * spaces before and after it. */
 static int str_take_scaled(struct span *text, const struct str_unit *units, uint64_t *ret_value)
@@ -48,6 +58,13 @@ static int str_take_scaled(struct span *text, const struct str_unit *units, uint
         at++;
     }
     int rc = str_to_u64(span_make(text->data, (size_t) (at - text->data)), &value);
+    const uint8_t *point = at;
+    if (end - at > 1 && *at == '.' && isdigit(at[1])) {
+        do {
+            at++;
+        } while (at < end && isdigit(*at));
+    }
+    struct span fraction = span_make(point, (size_t) (at - point));
     while (at < end && *at == ' ') {
         at++;
     }
@@ -61,7 +78,9 @@ static int str_take_scaled(struct span *text, const struct str_unit *units, uint
         units++;
         rc = units->name == NULL ? ERR_BAD_FORMAT : 0;
     }
-    if (rc < 0 || __builtin_mul_overflow(value, units->factor, ret_value)) {
+    if (rc < 0 || __builtin_mul_overflow(value, units->factor, &value) ||
+        (fraction.size != 0 && units->factor == 1) ||
+        __builtin_add_overflow(value, str_part_of(units->factor, fraction), ret_value)) {
         return ERR_BAD_FORMAT;
     }
     *text = span_make(at, (size_t) (end - at));
@@ -92,15 +111,19 @@ int str_to_size(struct span text, uint64_t *ret_bytes)
         {"b", 1},
         {"k", UINT64_C(1) << 10},
         {"kb", UINT64_C(1) << 10},
+        {"ki", UINT64_C(1) << 10},
         {"kib", UINT64_C(1) << 10},
         {"m", UINT64_C(1) << 20},
         {"mb", UINT64_C(1) << 20},
+        {"mi", UINT64_C(1) << 20},
         {"mib", UINT64_C(1) << 20},
         {"g", UINT64_C(1) << 30},
         {"gb", UINT64_C(1) << 30},
+        {"gi", UINT64_C(1) << 30},
         {"gib", UINT64_C(1) << 30},
         {"t", UINT64_C(1) << 40},
         {"tb", UINT64_C(1) << 40},
+        {"ti", UINT64_C(1) << 40},
         {"tib", UINT64_C(1) << 40},
         {NULL, 0},
     };

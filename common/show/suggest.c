@@ -2,9 +2,11 @@
  * letter, or two letters in the wrong order. */
 #include "common/show/suggest.h"
 
+#include <ctype.h>
+
 #include "common/base/minmax.h"
 
-enum { WORD_MAX = 32 };
+enum { WORD_MAX = SUGGEST_WORD_MAX, MISTAKES_MAX = 6 };
 
 /* Count the mistakes between two words. Both must be shorter than WORD_MAX. */
 static size_t mistakes(struct span a, struct span b)
@@ -19,7 +21,7 @@ static size_t mistakes(struct span a, struct span b)
         const size_t *two_before = rows[(i + 1) % 3];
         now[0] = i;
         for (size_t j = 1; j <= b.size; j++) {
-            bool same = a.data[i - 1] == b.data[j - 1];
+            bool same = tolower(a.data[i - 1]) == tolower(b.data[j - 1]);
             now[j] = min_u64(before[j - 1] + !same, min_u64(before[j], now[j - 1]) + 1);
             if (i > 1 && j > 1 && a.data[i - 1] == b.data[j - 2] &&
                 a.data[i - 2] == b.data[j - 1]) {
@@ -33,7 +35,8 @@ static size_t mistakes(struct span a, struct span b)
 void suggest_start(struct suggest *self, struct span typed)
 {
     /* Allow mistakes in about a third of the letters. */
-    *self = (struct suggest){.typed = typed, .distance = typed.size / 3 + (typed.size > 3)};
+    *self = (struct suggest){.typed = typed,
+                             .distance = min_u64(typed.size / 3 + (typed.size > 3), MISTAKES_MAX)};
 }
 
 void suggest_try(struct suggest *self, const char *known)
@@ -49,6 +52,14 @@ void suggest_try(struct suggest *self, const char *known)
     if (distance < self->distance || (distance == self->distance && self->best == NULL)) {
         self->best = known;
         self->distance = distance;
+    }
+}
+
+void suggest_try_copy(struct suggest *self, const char *known)
+{
+    suggest_try(self, known);
+    if (self->best == known) {
+        self->best = memcpy(self->copy, known, strlen(known) + 1);
     }
 }
 

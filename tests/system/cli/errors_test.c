@@ -80,7 +80,7 @@ TEST_WITHIN(errors_are_json_for_programs_and_name_what_was_meant, 60)
     ck_assert(process_complained(&said, "did you mean --count?"));
     ck_assert_int_eq(SHELL("$A strema ls"), USAGE);
     ck_assert(process_complained(&said, "did you mean 'stream'?"));
-    ck_assert_int_eq(SHELL("$A stream list"), USAGE);
+    ck_assert_int_eq(SHELL("$A stream lss"), USAGE);
     ck_assert(process_complained(&said, "did you mean 'stream ls'?"));
     ck_assert_int_eq(NODE_CTL(node, &said, "cluster", "join", "TOKEN"), USAGE);
     ck_assert(process_complained(&said, "adminctl up --join TOKEN"));

@@ -64,8 +64,15 @@ TEST(a_size_has_a_unit_of_a_power_of_1024)
     check_value(str_to_size, "8MB", 8u << 20);
     check_value(str_to_size, "10 MiB", 10u << 20);
     check_value(str_to_size, "10B", 10);
-    static const char *const bad[] = {"",          "k",   "-1k", "8Mi",  "1.5G", " ",
-                                      "16777216T", "8MM", "8 ",  "8M 5", "8bits"};
+    check_value(str_to_size, "10Gi", UINT64_C(10) << 30);
+    check_value(str_to_size, "1.5G", 1536u << 20);
+    check_value(str_to_size, "1.25 KiB", 1280);
+    check_value(str_to_size, "0.0000000000000000000001k", 1);
+    static const char *const bad[] = {
+        "",     "k",         "-1k",  "8i",     "1.5",
+        "1.G",  ".5G",       "1.5B", "1.2.3G", "16777215.9999999999999T",
+        " ",    "16777216T", "8MM",  "8 ",     "8M 5",
+        "8bits"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         check_refused(str_to_size, bad[i]);
     }
@@ -84,6 +91,7 @@ TEST(a_duration_is_in_milliseconds)
     check_value(str_to_duration_ms, "5S", 5000);
     check_value(str_to_duration_ms, "5sec", 5000);
     check_value(str_to_duration_ms, "1h30m", 5400000);
+    check_value(str_to_duration_ms, "1.5h", 5400000);
     check_value(str_to_duration_ms, "1 day 2 hours", 93600000);
     static const char *const bad[] = {
         "", "s", "5us", "1h30", "6M", "6 months", "-5s", "18446744073709552s", "999999999999d"};

@@ -1,0 +1,249 @@
+"""What a person expects of adminctl: contexts, aliases, connections, hints and completion."""
+
+import json
+import os
+import socket
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from gateway_node import HERE, PATIENCE, Node, build_dir, main, run, wait_for
+from jetstream_peer import Peer
+from kafka import KafkaAdminClient  # type: ignore[import]
+from terminal import in_terminal
+
+
+def ctl(line: str, code: int = 0, stdin: str = "", **env: str) -> str:
+    """Run adminctl, which must end with this code. Return all that it prints."""
+    done = subprocess.run(
+        [str(build_dir() / "bin/adminctl"), *line.split()],
+        input=stdin,
+        env={**os.environ, **env},
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE,
+        check=False,
+    )
+    assert done.returncode == code, f"{line}: {done.returncode}\n{done.stdout}{done.stderr}"
+    return done.stdout + done.stderr
+
+
+def data(line: str, **env: str) -> Any:
+    return json.loads(ctl(f"{line} -o json", 0, "", **env))
+
+
+def expect(line: str, code: int, text: str) -> None:
+    printed = ctl(line, code)
+    assert text in printed, f"{line}: {printed}"
+
+
+@contextmanager
+def home(node: Node, namespace: str = "default") -> Iterator[Path]:
+    """Make a new folder of contexts, in which the context `here` is in use."""
+    with tempfile.TemporaryDirectory() as folder:
+        os.environ.update(XDG_CONFIG_HOME=folder, RAILGUN_SERVER="", RAILGUN_CONTEXT="")
+        ctl(f"context add here --dir {node.dir} -N {namespace} --use")
+        yield Path(folder, "railgun")
+
+
+def who(options: str = "", **env: str) -> tuple[str, ...]:
+    answer = data(f"{options} auth whoami", **env)
+    return answer["user"], answer["server"]
+
+
+def test_each_context_has_its_own_cluster_and_token(node: Node) -> None:
+    with home(node) as folder, Node("--routerd", "1") as other:
+        here, there = who()[1], who(f"-d {other.dir}")[1]
+        string = other.adminctl("user", "add", "pat", "--role", "admin")
+        ctl("login", stdin=node.adminctl("user", "add", "lou", "--role", "admin"))
+        ctl("context add prod", stdin=string)
+        ctl(f"context add bare -s {there}")
+        assert who() == ("lou", here)
+        assert who("--context prod") == who(RAILGUN_CONTEXT="prod") == ("pat", there)
+        assert who("--context bare", RAILGUN_SERVER=here) == (None, there)
+        ctl("context use prod")
+        assert who() == ("pat", there) and who("--context default") == ("lou", here)
+        assert who(f"-s {here}") == who(RAILGUN_SERVER=here) == (None, here)
+        assert [each["name"] for each in data("context ls") if each["is_current"]] == ["prod"]
+
+        ctl("es create gone")
+        expect("es rm gone --yes gone", 0, f"{there} (context prod)")
+        expect("--context prd stream ls", 3, "no context 'prd'; did you mean 'prod'?")
+        ctl(f"--context prod -s {here} stream ls", 2)
+        ctl(f"context set prod -N default -s {here}", 2)
+        ctl(f"context add prod -s {here}", 4)
+        ctl(f"context add ../up -s {here}", 2)
+        expect("--context prod doctor", 2, "only on this machine")
+        ctl("context set prod -N default")
+        assert who() == ("pat", there)
+        printed = ctl("context ls") + ctl("context info")
+        for line in "context add", "context add x", "context add x -s", "stream ls --context":
+            printed += ctl(f"{line} {string}", 2)
+        assert string.removeprefix("railgun://").partition("@")[0] not in printed
+        assert all(each.stat().st_mode & 0o077 == 0 for each in folder.iterdir())
+
+        (folder / "prod.context").write_text("")
+        expect("stream ls", 1, "cannot read context 'prod'")
+        expect("context rm prod", 0, "now go to the context 'default'")
+        assert who() == ("lou", here)
+
+
+def test_a_context_has_a_namespace(node: Node) -> None:
+    with home(node, "games"):
+        ctl("stream ensure scores")
+        ctl("user add player --role read")
+        ctl("stream repair scores")
+        assert "scores" in node.adminctl("stream", "ls", "-N", "games")
+        assert "scores" not in ctl("stream ls -N default")
+        assert {each["name"]: each["namespace"] for each in data("user ls")}["player"] == "games"
+
+
+def test_the_verbs_of_other_tools_work(node: Node) -> None:
+    with home(node, "aliases"):
+        ctl("stream create jobs --max-bytes 1.5Gi")
+        ctl("consumer add jobs workers")
+        assert data("stream describe jobs")["spec"]["max_bytes"] == 1536 << 20
+        assert data("streams")[0]["name"] == data("stream list")[0]["name"] == "jobs"
+        assert ctl("user token list") == ctl("user token ls")
+        expect("stream rm jobs", 2, "--yes jobs")
+        assert data("group rm jobs workers --yes workers")["context"] == "here"
+        ctl("stream rm jobs --yes jobs")
+        assert data("stream ls") == []
+        expect("topic ls", 2, "Kafka topics are streams, in `adminctl stream ls`")
+
+
+def test_no_repeated_option_is_lost_in_silence(node: Node) -> None:
+    with home(node, "repeats"):
+        ctl("user add both --role read --role write")
+        assert {each["name"]: each["roles"] for each in data("user ls")}["both"] == "read,write"
+        ctl("stream ensure s --subjects a --subjects b --labels a=1 --labels b=2")
+        spec = data("stream info s")["spec"]
+        assert (spec["subjects"], spec["labels"].split()) == ("a,b", ["a=1", "b=2"])
+        ctl("pub s -K :", stdin="a:1\nb:2\nc:3\n")
+        assert ctl("read s --filter a --filter c") == "1\n3\n"
+        expect("read s -k a --key c", 0, "--key is given more than once")
+        expect("stream remove s --filter a --filter c --yes s", 0, "only the last one counts")
+        assert ctl("read s") == "1\n2\n"
+
+
+def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None:
+    with home(node, "shop"):
+        long = "invoices.of.the.european.customers.2026"
+        for line in (
+            "stream ensure orders",
+            f"stream ensure {long}",
+            "group ensure orders billing",
+            "es ensure prices",
+            "user add alice --role read",
+            "push ensure orders hook --url http://127.0.0.1:9/",
+        ):
+            ctl(line)
+        meant = "in namespace shop (context here); did you mean"
+        for line in (
+            "stream info order",
+            "stream verify orders order",
+            "stream delete order --yes order",
+            "group ensure order new",
+            "pub order x",
+            "get order key",
+            "consume order -g new",
+            "pipe orders -g new --to order",
+        ):
+            expect(line, 3, f"no stream 'order' {meant} 'orders'?")
+        for line, text in {
+            "read ORDERS": "did you mean 'orders'?",
+            f"read {long[1:]}": f"did you mean '{long}'?",
+            "group info orders biling": f"no group 'biling' of stream 'orders' {meant} 'billing'?",
+            "push pause orders hok": f"no push 'hok' of stream 'orders' {meant} 'hook'?",
+            "es pub a b -x price": f"no exchange 'price' {meant} 'prices'?",
+            "mirror info east": "no mirror 'east' in namespace shop",
+            "user token ls alic": "no user 'alic'; did you mean 'alice'?",
+            "node undrain 7": "there is no node 7; the cluster has 1",
+            "read orders -N shp": "did you mean namespace 'shop'?",
+            "read orders -N default": "namespace shop has one (-N shop)",
+        }.items():
+            expect(line, 3, text)
+        expect("stream ls -N shp", 0, "did you mean namespace 'shop'?")
+
+        outsider = node.adminctl("user", "add", "outsider", "--role", "read", "-N", "shp")
+        assert "shop" not in ctl("read orders", 3, RAILGUN_SERVER=outsider.strip())
+
+
+def test_the_port_of_another_protocol_is_named(node: Node) -> None:
+    with home(node):
+        pin = data("cert ls")[0]["pin"]
+        for name, address in (
+            ("a NATS", node.address("nats")),
+            ("a Kafka", node.address("kafka")),
+            ("an HTTP", (node.dir / "run/frontd-0.http").read_text().strip()),
+        ):
+            for server in address, f"railgun://{address}/?ca={pin}":
+                expect(f"-s {server} --timeout 1s stream ls", 1, f"this is {name} port")
+
+
+def test_connections_of_all_protocols_are_listed_and_closed(node: Node) -> None:
+    with home(node):
+        kafka = KafkaAdminClient(bootstrap_servers=node.address("kafka"))
+        peer = Peer(node.address("nats"))
+        wait_for(lambda: len({each["protocol"] for each in data("connection ls")}) == 3)
+        kafka.close()
+        peer.close()
+        host, _, port = node.address("nats").rpartition(":")
+        with socket.create_connection((host, int(port)), PATIENCE) as client:
+            client.sendall(b'CONNECT {"name":"stubborn"}\r\n')
+            wait_for(lambda: data("connection ls stubborn"))
+            (found,) = data("connection ls stubborn")
+            reader = node.adminctl("user", "add", "guest", "--role", "read").strip()
+            ctl(f"connection close {found['id']}", 6, RAILGUN_SERVER=reader)
+            ctl(f"connection close {found['id']}")
+            while client.recv(4096):
+                pass
+        wait_for(lambda: not data("connection ls stubborn"))
+        ctl(f"connection close {found['id']}", 3)
+
+
+def test_bash_completes_real_names(node: Node) -> None:
+    with home(node, "tabs") as folder:
+        for line in "ensure conf --table", "ensure old", "delete old --yes old":
+            ctl(f"stream {line}")
+        ctl("user add zelda --role read")
+        for key in "user:7", "a b;$(c)", "me@example.org":
+            run(node.program, "put", "conf", key, "1")
+        lines = {
+            "node drain ": "1",
+            "stream undelete ": "old",
+            "streams describe ": "conf",
+            "stream ls -N ta": "tabs",
+            "stream ls --namespace=ta": "--namespace=tabs",
+            "user set z": "zelda",
+            "user token add z": "zelda",
+            "user add x --role read,w": "read,write",
+            "context use h": "here",
+            "--context h": "here",
+            "get conf user:": "user:7",
+            "get conf me@e": "me@example.org",
+            "get conf a\\ ": "a b;$(c)",
+        }
+        (folder / "bashrc").write_text(f"""
+            source <({node.program} completion bash)
+            adminctl() {{
+                if [[ $1 == completion ]]; then {node.program} "$@"
+                else echo "${{@: -1}}" >> {folder}/typed; fi
+            }}""")
+        typed = "".join(f"adminctl {line}\t\n" for line in lines) + "exit\n"
+        in_terminal(["bash", "--rcfile", folder / "bashrc"], typed, {"HOME": str(folder)})
+        completed = (folder / "typed").read_text().splitlines()
+        assert completed == list(lines.values()), completed
+
+
+def test_the_manual_lists_all_commands(node: Node) -> None:
+    page = (HERE / "../../docs/reference/commands.md").read_text()
+    assert page == node.adminctl("help", "--markdown"), "run `make fields`"
+    assert "\nTables:\n  get " in node.adminctl("--help")
+
+
+if __name__ == "__main__":
+    main(globals())
