@@ -1,5 +1,6 @@
 /* command: see the header. Knows no particular command. */
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitions.h"
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -131,6 +132,7 @@ size_t command_options(const struct command *self, struct option_spec specs[COMM
     for (size_t i = 0; i < self->option_count; i++) {
         specs[count++] = self->options[i];
     }
+    count += self->partitions != NULL ? partitions_options(specs + count) : 0;
     return count + (self->more_options != NULL ? self->more_options(specs + count) : 0);
 }
 
@@ -152,12 +154,29 @@ static void count_arguments(struct span usage, int name_words, int limits[2])
     }
 }
 
+static int run_row(const struct command *self, struct ctl *ctl)
+{
+    LOCAL_MESSAGE(ProtobufCMessage, request);
+    int result = self->request != NULL ? request_make(ctl, self->request, &request) : 0;
+    result = result == 0 && self->connect != NULL ? self->connect(ctl) : result;
+    if (result == 0) {
+        result = request == NULL      ? self->run(ctl)
+                 : self->page != NULL ? ask_pages(self, ctl, request)
+                                      : ask_once(self, ctl, request);
+    }
+    return result;
+}
+
+static int run_in_partition(struct ctl *ctl)
+{
+    return run_row(ctl->partitions->row, ctl);
+}
+
 int command_run(const struct command *self, struct ctl *ctl, int argc, char **argv)
 {
     struct option_spec specs[COMMAND_OPTIONS_MAX];
     struct options_result args;
     int limits[2] = {self->arguments[0], self->arguments[1]};
-    LOCAL_MESSAGE(ProtobufCMessage, request);
     LOCAL_BUF(what);
     if (limits[1] == 0) {
         count_arguments(span_of(self->usage), ctl->verb != NULL ? 2 : 1, limits);
@@ -174,23 +193,12 @@ int command_run(const struct command *self, struct ctl *ctl, int argc, char **ar
         return ctl_usage("%s %s: repeat the name to confirm: --yes %s", ctl->noun,
                          or_empty(ctl->verb), name);
     }
-    for (const char *at = or_empty(self->what); *at != '\0'; at++) {
-        if (*at == '$') {
-            buf_printf(&what, "%.255s", or_empty(args.arguments[*++at - '1']));
-        } else {
-            buf_append_byte(&what, (uint8_t) *at);
-        }
-    }
+    partitions_expand(&what, self->what, args.arguments);
     ctl->arguments = args.arguments;
     ctl->argument_count = args.count;
     ctl->what = buf_text(&what);
-    int result = self->request != NULL ? request_make(ctl, self->request, &request) : 0;
-    result = result == 0 && self->connect != NULL ? self->connect(ctl) : result;
-    if (result == 0) {
-        result = request == NULL      ? self->run(ctl)
-                 : self->page != NULL ? ask_pages(self, ctl, request)
-                                      : ask_once(self, ctl, request);
-    }
+    int result =
+        self->partitions != NULL ? partitions_run(self, ctl, run_in_partition) : run_row(self, ctl);
     ctl->arguments = NULL; /* both end with this function */
     ctl->what = NULL;
     return result;

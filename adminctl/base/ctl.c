@@ -2,6 +2,7 @@
  * errors is a global variable, because standard error is shared, too. */
 #include "adminctl/base/access.h"
 #include "adminctl/base/ctl.h"
+#include "adminctl/base/held_errors.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -13,6 +14,7 @@
 #include "client/base/url.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
 
@@ -28,6 +30,24 @@ static const char server_default[] = CONTEXT_LOCAL;
 
 static enum output_format error_format;
 static char command_name[64]; /* "stream ls"; empty: no command yet */
+
+static _Thread_local struct buf *held_errors;
+static struct buf connect_error; /* of ctl_try_connect, with its exit code */
+static int connect_exit;
+
+void ctl_hold_errors(struct buf *place)
+{
+    held_errors = place;
+}
+
+void ctl_print_held(const struct buf *errors)
+{
+    if (held_errors != NULL) {
+        buf_append(held_errors, buf_span(errors));
+    } else if (errors->size != 0) {
+        (void) fwrite(errors->data, 1, errors->size, stderr);
+    }
+}
 
 void ctl_errors_as(enum output_format format)
 {
@@ -99,7 +119,7 @@ static void say(int error, const struct buf *message, const char *remedy)
         }
         buf_append_byte(&line, '\n');
     }
-    (void) fwrite(line.data, 1, line.size, stderr);
+    ctl_print_held(&line);
 }
 
 __attribute__((format(printf, 2, 0))) static void
@@ -175,7 +195,12 @@ void ctl_note(const char *format, ...)
     append_formatted(&message, format, arguments);
     va_end(arguments);
     note_write(&line, buf_text(&message));
-    (void) fwrite(line.data, 1, line.size, stderr);
+    static _Thread_local uint64_t last_hash;
+    uint64_t hash = hash_bytes(buf_span(&line), 0);
+    if (held_errors == NULL || hash != last_hash) {
+        (void) fwrite(line.data, 1, line.size, stderr);
+    }
+    last_hash = hash;
 }
 
 /* The usual remedy of TIMEOUT is for a publish. Returns NULL if the error has none. */
@@ -260,7 +285,7 @@ int ctl_fail(const struct ctl *ctl, int error, const char *detail, const char *f
     char text[2048];
     va_list arguments;
     error = find_denial(error, &detail);
-    if (ctl->is_quiet) {
+    if (ctl->is_quiet || (ctl->hides_not_found && exit_of(error) == CTL_NOT_FOUND)) {
         return exit_of(error);
     }
     va_start(arguments, format);
@@ -498,11 +523,26 @@ int ctl_connect(struct ctl *ctl)
     if (ctl->client != NULL) {
         return 0;
     }
+    if (connect_exit != 0) {
+        ctl_print_held(&connect_error);
+        buf_release(&connect_error);
+        return connect_exit;
+    }
     int result = ctl_open(ctl, &ctl->client);
     if (result == 0 && !ctl->is_quiet && strncmp(rg_server_address(ctl->client), "unix:", 5) == 0) {
         tell_if_removed(ctl);
     }
     return result;
+}
+
+bool ctl_try_connect(struct ctl *ctl)
+{
+    if (connect_exit == 0) {
+        ctl_hold_errors(&connect_error);
+        connect_exit = ctl_connect(ctl);
+        ctl_hold_errors(NULL);
+    }
+    return connect_exit == 0;
 }
 
 bool ctl_is_for_person(const struct ctl *ctl)

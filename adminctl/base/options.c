@@ -127,9 +127,35 @@ static int take_choice(const char *words, const char *value, unsigned *target)
     return ERR_USAGE;
 }
 
+/* The options that were given. No command has as many. */
+static struct seen_option {
+    const char *name;
+    const char *value;
+} seen_options[256];
+
+static struct seen_option *find_seen(struct span name)
+{
+    struct seen_option *seen = seen_options;
+    while (seen->name != NULL && !span_is(name, seen->name)) {
+        seen++;
+    }
+    return seen;
+}
+
+bool options_has(struct span name)
+{
+    return find_seen(name)->name != NULL;
+}
+
+const char *options_value(struct span name)
+{
+    return find_seen(name)->value;
+}
+
 /* Store the value. Returns 0 or an error. */
 static int assign(const struct option_spec *spec, const char *value)
 {
+    *find_seen(span_of(spec->name)) = (struct seen_option){spec->name, value};
     switch (spec->type) {
     case OPTION_FLAG:
         *(bool *) spec->target = true;

@@ -57,6 +57,8 @@ bool options_read(const struct command_help *help, const struct option_spec *spe
 
 /* Was the option with this long name given? */
 bool options_has(struct span name);
+/* Its last value; NULL if it has none. */
+const char *options_value(struct span name);
 
 #define OPTIONS_COUNT(specs) (sizeof(specs) / sizeof((specs)[0]))
 

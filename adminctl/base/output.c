@@ -49,9 +49,24 @@ int output_close(void)
     return output_is_lost() ? write_error : 0;
 }
 
+static struct output **diverted;
+
+void output_divert(struct output **place)
+{
+    diverted = place;
+}
+
 int output_finish(struct output **self)
 {
     LOCAL_BUF(out);
+    if (diverted != NULL) {
+        if (*diverted != NULL) {
+            output_discard(diverted);
+        }
+        *diverted = *self;
+        *self = NULL;
+        return 0;
+    }
     output_render(self, &out);
     return output_write(buf_span(&out)) == ERR_IO ? ERR_IO : 0;
 }

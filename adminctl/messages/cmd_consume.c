@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/messages/member.h"
 #include "adminctl/records/format.h"
@@ -33,6 +34,7 @@ struct consuming {
     /* offsets printed, but not yet flushed to standard output; 0: none */
     uint64_t unacked_first;
     uint64_t unacked_last;
+    struct rg_consumer *unacked_by;
     uint64_t failures; /* consecutive failures of the command */
 };
 
@@ -44,7 +46,7 @@ static int flush(struct consuming *self)
     }
     buf_reset(&self->out);
     if (self->unacked_first != 0) {
-        int result = rg_ack(self->member.consumer, self->unacked_first, self->unacked_last);
+        int result = rg_ack(self->unacked_by, self->unacked_first, self->unacked_last);
         self->unacked_first = 0;
         return result;
     }
@@ -54,11 +56,13 @@ static int flush(struct consuming *self)
 static int mark_done(struct consuming *self, uint64_t offset)
 {
     int result = 0;
-    if (self->unacked_first != 0 && offset != self->unacked_last + 1) {
+    if (self->unacked_first != 0 &&
+        (offset != self->unacked_last + 1 || self->unacked_by != self->member.consumer)) {
         result = flush(self);
     }
     self->unacked_first = self->unacked_first == 0 ? offset : self->unacked_first;
     self->unacked_last = offset;
+    self->unacked_by = self->member.consumer;
     self->acked++;
     return result;
 }
@@ -106,8 +110,9 @@ static int take(struct consuming *self, const struct rg_record *record)
         return give_back(self, record);
     }
     if (self->member.command == NULL) {
-        format_record(&self->out, self->member.ctl->format == OUTPUT_JSON ? NULL : self->format,
-                      record);
+        format_record_in(&self->out, self->member.ctl->format == OUTPUT_JSON ? NULL : self->format,
+                         record,
+                         self->member.ctl->partitions->count > 1 ? &self->member.partition : NULL);
     }
     return mark_done(self, record->offset);
 }
@@ -122,12 +127,12 @@ static int consume_all(struct consuming *self, uint64_t count, uint64_t idle_ms,
     while (result == 0 && !message_is_stopped() &&
            self->acked + (self->rejects_all ? self->nacked : 0) < count) {
         struct rg_record record;
-        result = rg_consumer_next(self->member.consumer, 0, &record);
+        result = member_next(&self->member, 0, &record);
         if (result == RG_ERR_AGAIN) {
             /* no message is waiting: flush, and acknowledge the messages printed so far */
             result = flush(self);
             if (result == 0) {
-                result = rg_consumer_next(self->member.consumer, 100, &record);
+                result = member_next(&self->member, 100, &record);
             }
         }
         if (result == RG_ERR_AGAIN) {
@@ -250,6 +255,7 @@ const struct command consume_commands[] = {
          "until Ctrl-C.\nIf the command fails, the message is delivered again later. Other "
          "messages are delivered in the meantime, except in an exclusive group with strict order.",
      OPTIONS(consume_specs),
+     PARTITIONS(.runs_once = true, .positions = "from"),
      .run = cmd_consume},
     {0},
 };

@@ -4,9 +4,11 @@
 #include "common/base/json.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/records/message.h"
 
 enum { LOOK_MS = 200 };
+enum { WATCHES_MAX = 16 }; /* of a connection */
 
 static void json_text(struct buf *out, const char *name, const char *text)
 {
@@ -71,10 +73,43 @@ struct showing {
     uint64_t count;
     const char *only; /* an event's name; NULL: all */
     uint64_t until_ms;
+    const char *group; /* NULL: all */
+    struct rg_watch *watches[WATCHES_MAX];
+    uint32_t watch_count;
+    bool watches_all; /* streams, because the topic has too many partitions */
 };
 
-static int events_show(struct showing *self, struct rg_watch *watch)
+static bool is_wanted(const struct showing *self, const struct rg_watch_event *event)
 {
+    uint32_t partition = 0;
+    if (self->only != NULL && strcmp(self->only, rg_watch_event_name(event->type)) != 0) {
+        return false;
+    }
+    return !self->watches_all || event->type == RG_WATCH_LOST ||
+           (partitions_number(self->ctl->partitions->topic, event->stream, &partition) &&
+            (self->group == NULL || strcmp(self->group, event->group) == 0));
+}
+
+/* Returns 0 or an rg_err. */
+static int events_open(struct showing *self, const char *stream)
+{
+    const struct partitions *chosen = self->ctl->partitions;
+    self->watches_all = chosen->is_whole && chosen->count > WATCHES_MAX;
+    self->watch_count = chosen->is_whole && !self->watches_all ? chosen->count : 1;
+    if (self->watches_all) {
+        return rg_watch_open(self->ctl->client, NULL, NULL, &self->watches[0]);
+    }
+    int error = 0;
+    for (uint32_t i = 0; i < self->watch_count && error == 0; i++) {
+        error = rg_watch_open(self->ctl->client, i != 0 ? PARTITION_NAME(chosen->topic, i) : stream,
+                              self->group, &self->watches[i]);
+    }
+    return error;
+}
+
+static int events_show(struct showing *self)
+{
+    uint32_t turn = 0;
     LOCAL_BUF(out);
     int result = 0;
     while (self->count > 0 && !message_is_stopped() && !message_output_is_closed()) {
@@ -82,8 +117,9 @@ static int events_show(struct showing *self, struct rg_watch *watch)
         if (self->until_ms != 0 && ctl_now_ms() >= self->until_ms) {
             break;
         }
-        result = rg_watch_next(watch, LOOK_MS, &event);
+        result = rg_watch_next(self->watches[turn], LOOK_MS / self->watch_count, &event);
         if (result == RG_ERR_AGAIN) {
+            turn = (turn + 1) % self->watch_count;
             result = 0;
             continue;
         }
@@ -91,7 +127,7 @@ static int events_show(struct showing *self, struct rg_watch *watch)
             result = CTL_FAIL_CALL(self->ctl, result, "the server closed the subscription");
             break;
         }
-        if (self->only != NULL && strcmp(self->only, rg_watch_event_name(event.type)) != 0) {
+        if (!is_wanted(self, &event)) {
             continue;
         }
         if (self->ctl->format == OUTPUT_JSON) {
@@ -119,11 +155,10 @@ static bool is_event_name(const char *name)
     return false;
 }
 
-static const char *given_group;
 static struct showing given_showing = {.count = UINT64_MAX};
 static uint64_t given_for_ms = UINT64_MAX; /* no time limit */
 static const struct option_spec events_specs[] = {
-    {"group", 'g', OPTION_TEXT, &given_group, "GROUP", "only events of this group"},
+    {"group", 'g', OPTION_TEXT, &given_showing.group, "GROUP", "only events of this group"},
     {"event", 'e', OPTION_TEXT, &given_showing.only, "EVENT",
      "only this kind of event, such as GAP"},
     {"count", 'n', OPTION_NUMBER, &given_showing.count, "N", "stop after N events"},
@@ -132,10 +167,9 @@ static const struct option_spec events_specs[] = {
 
 static int cmd_events(struct ctl *ctl)
 {
-    struct rg_watch *watch = NULL;
     given_showing.ctl = ctl;
     const char *stream = ctl->argument_count > 0 ? ctl->arguments[0] : NULL;
-    if (given_group != NULL && stream == NULL) {
+    if (given_showing.group != NULL && stream == NULL) {
         return ctl_usage("events: --group needs its STREAM");
     }
     if (given_showing.only != NULL && !is_event_name(given_showing.only)) {
@@ -148,15 +182,18 @@ static int cmd_events(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    result = rg_watch_open(ctl->client, stream, given_group, &watch);
+    result = events_open(&given_showing, stream);
     if (result < 0) {
-        return CTL_FAIL_CALL(ctl, result, "cannot watch %s",
-                             stream != NULL ? stream : "the streams");
+        result =
+            CTL_FAIL_CALL(ctl, result, "cannot watch %s", stream != NULL ? stream : "the streams");
+    } else {
+        message_catch_stop();
+        given_showing.until_ms = given_for_ms != UINT64_MAX ? ctl_now_ms() + given_for_ms : 0;
+        result = events_show(&given_showing);
     }
-    message_catch_stop();
-    given_showing.until_ms = given_for_ms != UINT64_MAX ? ctl_now_ms() + given_for_ms : 0;
-    result = events_show(&given_showing, watch);
-    rg_watch_close(&watch);
+    for (uint32_t i = 0; i < given_showing.watch_count; i++) {
+        rg_watch_close(&given_showing.watches[i]);
+    }
     return result;
 }
 
@@ -169,6 +206,7 @@ const struct command events_commands[] = {
          "... With -o json: one object a line.\nLOST: events are missing because this command read "
          "too slowly, or because the server or the connection was lost.",
      OPTIONS(events_specs),
+     PARTITIONS(.runs_once = true),
      .run = cmd_events},
     {0},
 };

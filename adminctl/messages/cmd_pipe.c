@@ -9,6 +9,8 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitioner.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/base/request.h"
 #include "adminctl/messages/member.h"
@@ -20,6 +22,8 @@ struct stage {
     struct member member;
     const char *source;
     const char *target;
+    uint32_t target_count;               /* of the partitions that get outputs */
+    char target_name[NAME_SIZE_MAX + 1]; /* of one of them */
     bool by_lines;
     struct buf printed;  /* what the command has printed */
     struct buf headers;  /* struct rg_header */
@@ -98,6 +102,19 @@ static void add_output(struct stage *self, struct rg_message message, const void
     buf_append(&self->messages, (struct span){(const uint8_t *) &message, sizeof(message)});
 }
 
+/* Records without a key keep the order that they have in their partition. */
+static const char *target_of(struct stage *self, const struct rg_record *record)
+{
+    uint32_t count = self->target_count;
+    if (count <= 1) {
+        return self->target;
+    }
+    return partitions_name(self->target,
+                           record->key.size != 0 ? partition_of_key(record->key, count)
+                                                 : self->member.partition % count,
+                           self->target_name);
+}
+
 static struct rg_output outputs_of(struct stage *self, const struct rg_record *record)
 {
     struct rg_header header;
@@ -128,7 +145,7 @@ static struct rg_output outputs_of(struct stage *self, const struct rg_record *r
         add_output(self, model, begin, size);
         at += size + 1;
     }
-    return (struct rg_output){self->target, (const void *) self->messages.data,
+    return (struct rg_output){target_of(self, record), (const void *) self->messages.data,
                               self->messages.size / sizeof(model)};
 }
 
@@ -181,7 +198,7 @@ static int process_all(struct stage *self)
         result = RG_ERR_AGAIN;
         if (member->count == UINT64_MAX ||
             self->begun - self->refused - self->unknown < member->count) {
-            result = rg_consumer_next(member->consumer, WAIT_MS, &record);
+            result = member_next(member, WAIT_MS, &record);
         } else {
             (void) poll(NULL, 0, 1); /* the open commits may be enough */
         }
@@ -225,12 +242,32 @@ static int check_target(struct stage *self)
     return code;
 }
 
+/* --partition is about the source. With either option, outputs go to the whole target. */
+static int choose_targets(struct stage *self)
+{
+    struct ctl *ctl = self->member.ctl;
+    const struct partitions *source = ctl->partitions;
+    struct partitions ignored;
+    uint32_t at = 0;
+    if (!source->wants_whole && !options_has(span_of("partition"))) {
+        return partitions_choose(source->row, ctl, self->target, &ignored); /* for its warning */
+    }
+    int result = partitions_count(ctl, self->target, &self->target_count);
+    if ((source->is_whole && partitions_number(source->topic, self->target, &at) &&
+         at < source->count) ||
+        (partitions_number(self->target, self->source, &at) && at < self->target_count)) {
+        return ctl_usage("pipe: the target must not be the source");
+    }
+    return result;
+}
+
 /* Returns an exit code. */
 static int run(struct stage *self)
 {
     struct member *member = &self->member;
     struct ctl *ctl = member->ctl;
     int result = ctl_connect(ctl);
+    result = result != 0 ? result : choose_targets(self);
     result = result != 0 ? result : check_target(self);
     result = result != 0 ? result : member_join(member, self->source, RG_CONSUME_TRANSACTIONAL);
     if (result != 0) {
@@ -291,6 +328,7 @@ const struct command pipe_commands[] = {
              "the headers of their message. Runs until Ctrl-C.\nThe command may run more than once "
              "for a message. If it fails, the message is delivered again later.",
      OPTIONS(pipe_specs),
+     PARTITIONS(.runs_once = true, .positions = "from"),
      .run = cmd_pipe},
     {0},
 };

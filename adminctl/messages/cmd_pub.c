@@ -14,16 +14,19 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
+#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitioner.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/messages/pub.h"
 #include "adminctl/records/message.h"
 
-enum { PUB_RETRY_MS = 60000, DELIMITER_MAX = 32 };
+enum { PUB_RETRY_MS = 60000, DELIMITER_MAX = 32, STICKY_BYTES = 16 << 10 };
 
 /* --- results of lines --- */
 
@@ -70,6 +73,14 @@ struct rg_message pub_message(const struct pub *self, struct span line)
     return message;
 }
 
+void pub_turn_to(struct pub *self, uint32_t partition)
+{
+    self->is_spread |= self->has_turned && partition != self->partition;
+    self->has_turned = true;
+    self->partition = partition;
+    self->stream = partitions_name(self->topic, partition, self->partition_name);
+}
+
 /* --- in the background --- */
 
 /* Called once for each line, in the order of publishing. So self->answered is the line's number. */
@@ -86,8 +97,39 @@ static void done(void *ud, int result, uint64_t offset)
     }
 }
 
+/* The answers of several partitions come in any order. */
+struct sent_line {
+    struct pub *pub;
+    uint64_t number;
+};
+
+static void done_in_topic(void *ud, int result, uint64_t offset)
+{
+    struct sent_line *line = ud;
+    line->pub->answered = line->number - 1;
+    done(line->pub, result, offset);
+    mem_free(line);
+}
+
+/* As in Kafka, records without a key go to one partition for a while, and then to another. */
+static int send_to_topic(struct pub *self, const struct rg_message *message, uint64_t *bytes)
+{
+    struct sent_line *line = MEM_NEW(struct sent_line);
+    *line = (struct sent_line){self, self->lines};
+    pub_turn_to(self, message->key.size != 0
+                          ? partition_of_key(message->key, self->partitions)
+                          : (uint32_t) (*bytes / STICKY_BYTES % self->partitions));
+    *bytes += message->payload.size + 1;
+    int error = rg_publish_async(self->ctl->client, self->stream, message, done_in_topic, line);
+    if (error != 0) {
+        mem_free(line);
+    }
+    return error;
+}
+
 static void pub_in_background(struct pub *self, struct lines *lines)
 {
+    uint64_t bytes = ctl_now_ms() * STICKY_BYTES; /* each run begins with another partition */
     struct span line;
     int error = 0;
     int got = 0;
@@ -96,7 +138,9 @@ static void pub_in_background(struct pub *self, struct lines *lines)
            (got = lines_next(lines, &line)) == 1) {
         struct rg_message message = pub_message(self, line);
         self->lines++;
-        error = rg_publish_async(self->ctl->client, self->stream, &message, done, self);
+        error = self->topic != NULL
+                    ? send_to_topic(self, &message, &bytes)
+                    : rg_publish_async(self->ctl->client, self->stream, &message, done, self);
         progress_step(&self->progress, 1);
     }
     if (error < 0) {
@@ -217,6 +261,27 @@ static void skip_lines(struct pub *self, struct lines *lines)
     }
 }
 
+static int show_briefly(const struct pub *self)
+{
+    LOCAL_BUF(text);
+    buf_append_text(&text, "stored");
+    if (self->published != 1) {
+        buf_printf(&text, " %" PRIu64 " records", self->published);
+    }
+    buf_printf(&text, " in %s", self->stream);
+    if (self->has_turned && !self->is_spread) {
+        buf_printf(&text, ", partition %" PRIu32 ",", self->partition);
+    }
+    if (self->published == 1) {
+        buf_printf(&text, " at offset %" PRIu64, self->first_offset);
+    } else if (self->published != 0 && !self->is_spread) {
+        buf_printf(&text, " at offsets %" PRIu64 " to %" PRIu64, self->first_offset,
+                   self->last_offset);
+    }
+    buf_append_byte(&text, '\n');
+    return output_write(buf_span(&text)) == ERR_IO ? CTL_FAILED : CTL_OK;
+}
+
 /* Print the counts. `has_rest`: also print how many lines after the failed one were not tried. */
 static int show(struct pub *self, bool has_rest, uint64_t us)
 {
@@ -236,9 +301,12 @@ static int show(struct pub *self, bool has_rest, uint64_t us)
         output_number(out, "not_tried", self->untried);
     }
     output_number(out, "repeated_batches", self->repeated);
-    output_number(out, "first_offset", self->first_offset);
-    output_number(out, "last_offset", self->last_offset);
+    report_number_if(out, "first_offset", !self->is_spread, self->first_offset);
+    report_number_if(out, "last_offset", !self->is_spread, self->last_offset);
     output_real(out, "seconds", (double) us / 1e6, 3);
+    if (self->topic != NULL) {
+        report_number_if(out, "partition", self->has_turned && !self->is_spread, self->partition);
+    }
     return report_end(&out);
 }
 
@@ -259,6 +327,7 @@ struct pub_options {
     uint64_t next_offset;
     bool once;
     bool no_stream;
+    bool shows_all;
 };
 
 /* Read the options that set a condition for storing the message, such as --expect-offset. Returns
@@ -390,7 +459,9 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     bool is_stopped = message_is_stopped();
     bool has_rest = !is_stopped && (self->error == 0 || lines_count_rest(lines, &rest));
     self->untried += rest;
-    result = show(self, has_rest, us);
+    self->stream = self->topic != NULL ? self->topic : self->stream;
+    result = self->is_brief && self->error == 0 && self->duplicates == 0 ? show_briefly(self)
+                                                                         : show(self, has_rest, us);
     lines_note_encoding(lines, self->source != NULL ? self->source : "standard input");
     if (lines->has_returns && !self->is_json) {
         ctl_note("the lines end as on Windows, and each record now ends with \\r. Without it: "
@@ -523,6 +594,7 @@ static const struct option_spec pub_specs[] = {
     {"fence", 0, OPTION_TEXT, &given_options.fence, "TEXT",
      "the fence of the stream, if it has one"},
     {"rate", 'r', OPTION_NUMBER, &given_options.rate, "N", "at most N lines a second"},
+    {"all", 0, OPTION_FLAG, &given_options.shows_all, NULL, "at a terminal, print all counts"},
 };
 
 static int cmd_pub(struct ctl *ctl)
@@ -538,6 +610,9 @@ static int cmd_pub(struct ctl *ctl)
     struct pub self = {
         .ctl = ctl,
         .stream = ctl->arguments[0],
+        .topic = ctl->partitions->is_whole ? ctl->partitions->topic : NULL,
+        .partitions = ctl->partitions->count,
+        .is_brief = ctl_is_for_person(ctl) && !given_options.shows_all,
         .id = given_options.id,
         .source = given_options.text != NULL ? "the text" : given_options.path,
         .is_one = given_options.text != NULL || given_options.whole,
@@ -577,6 +652,7 @@ const struct command pub_commands[] = {
          "says how many were stored, failed and were not tried.\nIn a stream with deduplication, a "
          "record with a known ID is not stored again; this is no error.",
      OPTIONS(pub_specs),
+     PARTITIONS(.runs_once = true, .offsets = "once expect-offset expect-no-stream expect-last-id"),
      .run = cmd_pub},
     {0},
 };

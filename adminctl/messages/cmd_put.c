@@ -2,6 +2,8 @@
 #include "common/base/err.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitioner.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/records/message.h"
 
 static uint64_t given_offset = UINT64_MAX;
@@ -19,7 +21,12 @@ static uint64_t library_value(uint64_t given)
     return given == UINT64_MAX ? 0 : given == 0 ? RG_ZERO : given;
 }
 
-static int cmd_put(struct ctl *ctl)
+static int check_key(struct ctl *ctl)
+{
+    return ctl->arguments[1][0] == 0 ? ctl_usage("%s: the key must not be empty", ctl->noun) : 0;
+}
+
+static int write_key(struct ctl *ctl)
 {
     const struct rg_put_options options = {library_value(given_offset),
                                            library_value(given_ttl_ms)};
@@ -28,9 +35,6 @@ static int cmd_put(struct ctl *ctl)
     bool is_put = strcmp(ctl->noun, "put") == 0;
     uint64_t offset = 0;
     LOCAL_BUF(input);
-    if (message.key.size == 0) {
-        return ctl_usage("%s: the key must not be empty", ctl->noun);
-    }
     int result = is_put ? message_payload(ctl->arguments[2], &input, &message.payload) : 0;
     if (result < 0) {
         return ctl_fail(ctl, result, NULL, "cannot read standard input");
@@ -56,7 +60,38 @@ static int cmd_put(struct ctl *ctl)
     }
     struct output *out = report_object(ctl);
     output_number(out, "offset", offset);
+    if (ctl->partitions->is_whole && is_put) {
+        output_number(out, "partition", ctl->partitions->current);
+    }
     return report_end(&out);
+}
+
+static uint32_t home_of_key(const struct ctl *ctl)
+{
+    return partition_of_key(message_bytes(ctl->arguments[1]), ctl->partitions->count);
+}
+
+static int cmd_put(struct ctl *ctl)
+{
+    return ctl->partitions->is_whole ? partitions_call(ctl, home_of_key(ctl), write_key)
+                                     : write_key(ctl);
+}
+
+/* Some of Kafka's clients put a key into another partition than we do. */
+static int cmd_del(struct ctl *ctl)
+{
+    struct rg_record *record = NULL;
+    if (!ctl->partitions->is_whole || ctl->partitions->current == home_of_key(ctl)) {
+        return write_key(ctl);
+    }
+    int error = rg_get(ctl->client, ctl->arguments[0], message_bytes(ctl->arguments[1]), &record);
+    bool has_value = record != NULL && !rg_record_is_null(record);
+    rg_record_free(&record);
+    if (error < 0) {
+        return CTL_FAIL_CALL(ctl, error, "cannot look for the key in stream '%s'",
+                             ctl->arguments[0]);
+    }
+    return has_value ? write_key(ctl) : 0;
 }
 
 const struct command put_commands[] = {
@@ -65,6 +100,7 @@ const struct command put_commands[] = {
      .help = "Set the value of a key, and print its offset. Without VALUE, or with -, the value is "
              "all of standard input.\nExit code 4 if the condition does not hold.",
      OPTIONS(put_specs),
+     PARTITIONS(.runs_once = true, .offsets = "if-offset", .check = check_key),
      .what = "put key '$2' into stream '$1'",
      .run = cmd_put},
     {.usage = "adminctl del STREAM KEY [--if-offset OFFSET] [--ttl TIME]",
@@ -72,7 +108,8 @@ const struct command put_commands[] = {
      .help = "Delete a key by publishing a tombstone, which readers and consumers get.\nExit code "
              "4 if the condition does not hold.",
      OPTIONS(put_specs),
+     PARTITIONS(.offsets = "if-offset", .question = "Delete key '$2' in", .check = check_key),
      .what = "delete key '$2' of stream '$1'",
-     .run = cmd_put},
+     .run = cmd_del},
     {0},
 };

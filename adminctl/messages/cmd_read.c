@@ -3,20 +3,24 @@
 #include "common/base/hash.h"
 #include "common/base/key_filter.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitions.h"
+#include "adminctl/base/request.h"
+#include "adminctl/messages/reading.h"
 #include "adminctl/records/format.h"
-#include "adminctl/records/printing.h"
 
 #define FORMAT_OPTION(target)                                                                      \
     {                                                                                              \
         "format", 'f', OPTION_TEXT, (target), "TEXT",                                              \
             "%o offset %p payload %t time %k key %i id %h headers %s size %d put or del "          \
-            "%K key with control bytes as \\xNN; "                                                 \
+            "%K key with control bytes as \\xNN %P partition; "                                    \
             "default '%p\\n'"                                                                      \
     }
 
 static const char *given_from = "first";
+static const char *given_to;
 static uint64_t given_count = UINT64_MAX;
 static bool given_follow;
 static struct rg_read_options given_options;
@@ -24,6 +28,7 @@ static const char *given_key;
 static const char *given_format = "%p\\n";
 static const struct option_spec read_specs[] = {
     {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " CTL_START_FORMS},
+    {"to", 0, OPTION_TEXT, &given_to, "WHERE", "stop before this place, in the same forms"},
     {"count", 'n', OPTION_NUMBER, &given_count, "N", "at most N records"},
     {"follow", 'F', OPTION_FLAG, &given_follow, NULL, "at the end, wait for new records"},
     {"filter", 0, OPTION_TEXT, &given_options.filter, "MATCHERS",
@@ -47,13 +52,27 @@ static bool is_new_key(const struct rg_record *record)
     return hash_put(listed, span_make(key, record->key.size), key) == NULL;
 }
 
+/* In a table, a value means little without its key. Errors are left to the reader. */
+static bool shows_keys(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, ok);
+    return ctl_is_for_person(ctl) && listed == NULL && !options_has(span_of("format")) &&
+           ask_describe(ctl, ctl->arguments[0], NULL, NULL, &ok) == 0 && ok->stream->spec != NULL &&
+           ok->stream->spec->table;
+}
+
 static int cmd_read(struct ctl *ctl)
 {
-    struct rg_start start;
-    struct rg_reader *reader = NULL;
+    struct reading reading = {0};
 
-    if (ctl_start_parse(given_from, &start) < 0) {
+    if (ctl_start_parse(given_from, &reading.from) < 0) {
         return ctl_usage("read: --from is %s, not '%s'", CTL_START_FORMS, given_from);
+    }
+    if (given_to != NULL && ctl_start_parse(given_to, &reading.to) < 0) {
+        return ctl_usage("read: --to is %s, not '%s'", CTL_START_FORMS, given_to);
+    }
+    if (given_to != NULL && given_follow && reading.to.at != RG_START_OFFSET) {
+        return ctl_usage("read: with --follow, --to must be an offset");
     }
     if (format_check(given_format) != NULL) {
         return ctl_usage("read: --format: %s", format_check(given_format));
@@ -73,20 +92,20 @@ static int cmd_read(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    result = rg_reader_open_with(ctl->client, ctl->arguments[0], start, &given_options, &reader);
-    if (result < 0) {
-        return CTL_FAIL_CALL(ctl, result, "cannot read stream '%s'", ctl->arguments[0]);
+    reading.options = given_options;
+    reading.printing =
+        (struct printing){.format = given_format,
+                          .json = ctl->format == OUTPUT_JSON,
+                          .count = given_count,
+                          .follow = given_follow,
+                          .wants = listed != NULL ? is_new_key : NULL,
+                          .is_selective = given_key != NULL || given_options.filter != NULL ||
+                                          given_options.last_per_key};
+    if (shows_keys(ctl)) {
+        reading.printing.format = "%K\\t%p\\n";
+        reading.printing.null_format = "%K\\t(deleted)\\n";
     }
-    struct printing printing = {.format = given_format,
-                                .json = ctl->format == OUTPUT_JSON,
-                                .count = given_count,
-                                .follow = given_follow,
-                                .wants = listed != NULL ? is_new_key : NULL,
-                                .is_selective = given_key != NULL || given_options.filter != NULL ||
-                                                given_options.last_per_key};
-    result = printing_run(&printing, ctl, reader);
-    rg_reader_close(&reader);
-    return result;
+    return reading_run(&reading, ctl);
 }
 
 static int cmd_keys(struct ctl *ctl)
@@ -99,9 +118,33 @@ static int cmd_keys(struct ctl *ctl)
 
 static const struct option_spec get_specs[] = {FORMAT_OPTION(&given_format)};
 
-static int cmd_get(struct ctl *ctl)
+static struct rg_record *newest;
+static uint32_t newest_partition;
+
+/* Kafka's clients do not agree on the partition of a key, so all are asked. */
+static int get_newer(struct ctl *ctl)
 {
     struct rg_record *record = NULL;
+    const char *key = ctl->arguments[1];
+    int error =
+        rg_get(ctl->client, ctl->arguments[0], (struct rg_bytes){key, strlen(key)}, &record);
+    const char *what = STR_FORMAT(512, "get key '%.200s' of stream '%s'", key, ctl->arguments[0]);
+    if (error == RG_ERR_QUOTA) {
+        return ctl_fail_with(error, rg_last_error(ctl->client), "raise memory.keys in logd.conf",
+                             "cannot %s", what);
+    }
+    if (record != NULL && (newest == NULL || record->ts_us > newest->ts_us)) {
+        rg_record_free(&newest);
+        newest = record;
+        newest_partition = ctl->partitions->current;
+    } else {
+        rg_record_free(&record);
+    }
+    return error < 0 ? CTL_FAIL_CALL(ctl, error, "cannot %s", what) : 0;
+}
+
+static int cmd_get(struct ctl *ctl)
+{
     LOCAL_BUF(out);
 
     const char *stream = ctl->arguments[0];
@@ -116,40 +159,42 @@ static int cmd_get(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    result = rg_get(ctl->client, stream, (struct rg_bytes){key, strlen(key)}, &record);
-    if (result < 0) {
-        return ctl_fail_with(result, rg_last_error(ctl->client),
-                             result == RG_ERR_QUOTA ? "raise memory.keys in logd.conf" : NULL,
-                             "cannot get key '%.200s' of stream '%s'", key, stream);
+    result = partitions_each(ctl, get_newer);
+    if (newest == NULL) {
+        return result != 0
+                   ? result
+                   : ctl_refuse(ERR_NOT_FOUND, "stream '%s' has no record with the key '%.200s'",
+                                stream, key);
     }
-    if (record == NULL) {
-        return ctl_refuse(ERR_NOT_FOUND, "stream '%s' has no record with the key '%.200s'", stream,
-                          key);
-    }
-    format_record(&out, ctl->format == OUTPUT_JSON ? NULL : given_format, record);
-    result = output_write(buf_span(&out));
-    rg_record_free(&record);
-    return result != 0 ? CTL_FAILED : CTL_OK;
+    format_record_in(&out, ctl->format == OUTPUT_JSON ? NULL : given_format, newest,
+                     ctl->partitions->count > 1 ? &newest_partition : NULL);
+    rg_record_free(&newest);
+    return output_write(buf_span(&out)) != 0 ? CTL_FAILED : result;
 }
 
 const struct command read_commands[] = {
-    {.usage = "adminctl read STREAM [--from WHERE] [options]",
+    {.usage = "adminctl read STREAM [--from WHERE] [--to WHERE] [options]",
      .summary = "print the records of a stream in order, without a group",
      .help = "Print records in order, to the end of the stream. With -o json: one object a "
-             "line.\nExit code 1 if not all output could be written.",
+             "line. At a terminal, a table's records have their keys. A Kafka topic comes one "
+             "partition after the other, and -N counts in each.\nExit code 1 if not all output "
+             "could be written.",
      OPTIONS(read_specs),
+     PARTITIONS(.runs_once = true, .positions = "from to"),
      .run = cmd_read},
     {.usage = "adminctl get STREAM KEY [--format TEXT]",
      .summary = "print the newest record of a key",
      .help = "Print the newest record with this key. Exit code 3 if the stream has none, or if "
              "the key was deleted from a table.",
      OPTIONS(get_specs),
+     PARTITIONS(.runs_once = true),
      .run = cmd_get},
     {.usage = "adminctl keys STREAM [FILTER]",
      .summary = "list the keys that have a value",
      .help = "Print each key that has a value, in the order of their last changes. FILTER is like "
              "'eu.*.paid,us.#'. Control bytes are printed as \\xNN.\nWith -o json: their records, "
              "one object a line.",
+     PARTITIONS(.runs_once = true),
      .run = cmd_keys},
     {0},
 };

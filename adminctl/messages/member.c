@@ -1,16 +1,34 @@
 /* member: a consumer of a group for `consume` and `pipe`. Owns the consumer; never acknowledges. */
 #include "adminctl/messages/member.h"
 
+#include <time.h>
+
+#include "client/consume/wakeup.h"
 #include "common/base/backoff.h"
+#include "common/base/hash.h"
+#include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/exec.h"
 #include "adminctl/records/message.h"
 
 enum { RETRY_FIRST_MS = 100, RETRY_MAX_MS = 60000, USUAL_PREFETCH = 4096 };
 enum { COMMAND_DRAIN_MS = 600 * 1000 }; /* the longest that a server allows */
+enum { TURN_MESSAGES = 256, TOPIC_PREFETCH_BYTES = 16 << 20 };
+
+/* What happens to all partitions is said once. */
+static void tell(struct member *self, const char *text)
+{
+    uint64_t hash = hash_bytes(span_of(text), 0);
+    if (self->lane_count == 1 || hash != self->last_event) {
+        ctl_note("%s", text);
+    }
+    self->last_event = hash;
+}
 
 static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_event *event)
 {
@@ -28,22 +46,24 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
         [RG_EVENT_RESUMED] = "RESUMED",
         [RG_EVENT_SEEK] = "SEEK: the position of the group was changed",
     };
-    struct member *self = ud;
+    const struct member_lane *lane = ud;
+    struct member *self = lane->member;
     (void) consumer;
-    if (event->type == RG_EVENT_CLOSED) {
+    if (event->type == RG_EVENT_CLOSED && event->code != 0) {
         atomic_store(&self->closed_code, event->code); /* printed once, when the command ends */
     }
     if (event->type == RG_EVENT_DIFFERS) { /* another filter is refused */
-        ctl_note("warning: group '%s' exists and %s, so --mode %s%s%s has no effect", self->group,
-                 event->detail, self->mode, self->order != NULL ? " --order " : "",
-                 or_empty(self->order));
+        tell(self,
+             STR_FORMAT(1024, "warning: group '%s' exists and %s, so --mode %s%s%s has no effect",
+                        self->group, event->detail, self->mode,
+                        self->order != NULL ? " --order " : "", or_empty(self->order)));
     }
     if (event->type == RG_EVENT_UP || (size_t) event->type >= sizeof(names) / sizeof(names[0]) ||
         names[event->type] == NULL) {
         return;
     }
     if (event->type == RG_EVENT_DOWN && event->code == RG_ERR_GOING_AWAY) {
-        ctl_note("reconnecting: %s", event->detail); /* planned, so no error */
+        tell(self, STR_FORMAT(512, "reconnecting: %s", event->detail)); /* planned, so no error */
         return;
     }
     LOCAL_BUF(text);
@@ -51,6 +71,9 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
     if (event->first != 0) {
         buf_printf(&text, " [%llu, %llu]", (unsigned long long) event->first,
                    (unsigned long long) event->last);
+    }
+    if (event->first != 0 && self->lane_count > 1) {
+        buf_printf(&text, " of partition %u", (unsigned) lane->partition);
     }
     if (event->epoch != 0) {
         buf_printf(&text, " (epoch %llu)", (unsigned long long) event->epoch);
@@ -61,7 +84,7 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
     if (event->detail != NULL && event->detail[0] != 0) {
         buf_printf(&text, ": %s", event->detail);
     }
-    ctl_note("%s", buf_text(&text));
+    tell(self, buf_text(&text));
 }
 
 static int check_mode(struct member *self)
@@ -114,15 +137,21 @@ int member_check(struct member *self)
     return 0;
 }
 
-int member_join(struct member *self, const char *stream, unsigned flags)
+static void on_arrival(void *ud)
 {
+    (void) sem_post(ud); /* it fails only if the semaphore is far above 0 */
+}
+
+static int join_lane(struct member_lane *lane, const char *stream, unsigned flags)
+{
+    struct member *self = lane->member;
     struct rg_client *client = self->ctl->client;
     self->options.on_event = on_event;
-    self->options.ud = self;
+    self->options.ud = lane;
     int result = rg_consume_with(client, stream, self->group, &self->options, self->filter, flags,
-                                 &self->consumer);
+                                 &lane->consumer);
     if (result == RG_OK) {
-        result = rg_consumer_limit_work(self->consumer, (uint32_t) self->max_work_ms);
+        result = rg_consumer_limit_work(lane->consumer, (uint32_t) self->max_work_ms);
     }
     if (result == RG_ERR_DIFFERS && self->group != NULL) {
         return ctl_fail_with(result, "it exists with another filter or mode",
@@ -134,8 +163,70 @@ int member_join(struct member *self, const char *stream, unsigned flags)
         return ctl_fail(self->ctl, result, rg_last_error(client),
                         "cannot join group '%s' of stream '%s'", or_empty(self->group), stream);
     }
+    if (self->lane_count > 1) {
+        consumer_set_wakeup(lane->consumer, on_arrival, &self->arrivals);
+    }
+    return 0;
+}
+
+int member_join(struct member *self, const char *stream, unsigned flags)
+{
+    const struct partitions *chosen = self->ctl->partitions;
+    struct rg_consume_options *options = &self->options;
+    self->lane_count = chosen->is_whole ? chosen->count : 1;
+    self->lanes = MEM_NEW_ARRAY(self->lane_count, struct member_lane);
+    (void) sem_init(&self->arrivals, 0, 0); /* cannot fail */
+    if (chosen->is_whole) {                 /* the partitions share what is fetched ahead */
+        uint32_t total =
+            options->prefetch_messages != 0 ? options->prefetch_messages : 4 * USUAL_PREFETCH;
+        options->prefetch_messages = (uint32_t) max_u64(total / chosen->count, 1);
+        options->prefetch_bytes = TOPIC_PREFETCH_BYTES / max_u64(chosen->count, 4);
+    }
+    for (uint32_t i = 0; i < self->lane_count; i++) {
+        self->lanes[i] = (struct member_lane){.member = self, .partition = chosen->current + i};
+        int result =
+            join_lane(&self->lanes[i], i != 0 ? PARTITION_NAME(chosen->topic, i) : stream, flags);
+        if (result != 0) {
+            member_leave(self, result);
+            return result;
+        }
+    }
     message_catch_stop();
     return 0;
+}
+
+static int take_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record)
+{
+    int result = RG_ERR_AGAIN;
+    for (uint32_t i = 0; i < self->lane_count && result == RG_ERR_AGAIN; i++) {
+        self->consumer = self->lanes[self->lane].consumer;
+        self->partition = self->lanes[self->lane].partition;
+        result = rg_consumer_next(self->consumer, timeout_ms, ret_record);
+        if (result != 0 || self->command != NULL || ++self->taken == TURN_MESSAGES) {
+            self->lane = (self->lane + 1) % self->lane_count;
+            self->taken = 0;
+        }
+    }
+    return result;
+}
+
+int member_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record)
+{
+    struct timespec until;
+    if (self->lane_count == 1) {
+        return take_next(self, timeout_ms, ret_record);
+    }
+    while (sem_trywait(&self->arrivals) == 0) {
+    }
+    int result = take_next(self, 0, ret_record);
+    if (result != RG_ERR_AGAIN || timeout_ms == 0) {
+        return result;
+    }
+    uint64_t until_ms = ctl_now_ms() + timeout_ms;
+    until = (struct timespec){(time_t) (until_ms / 1000), (long) (until_ms % 1000 * 1000000)};
+    return sem_clockwait(&self->arrivals, CLOCK_MONOTONIC, &until) == 0
+               ? take_next(self, 0, ret_record)
+               : RG_ERR_AGAIN;
 }
 
 void member_describe(struct member *self, const char *stream)
@@ -156,10 +247,12 @@ void member_describe(struct member *self, const char *stream)
 }
 
 /* If we are killed before the command ends, the group must know that this was no crash. */
-static void drain_if_stopped(void *consumer)
+static void drain_if_stopped(void *ud)
 {
-    if (message_is_stopped()) {
-        (void) rg_consumer_drain(consumer, COMMAND_DRAIN_MS); /* member_leave gets the result */
+    const struct member_lane *lanes = ud;
+    for (uint32_t i = 0; message_is_stopped() && i < lanes->member->lane_count; i++) {
+        /* member_leave gets the result */
+        (void) rg_consumer_drain(lanes[i].consumer, COMMAND_DRAIN_MS);
     }
 }
 
@@ -173,11 +266,12 @@ bool member_exec(const struct member *self, const struct rg_record *record, stru
     buf_append(&key, (struct span){record->key.data, record->key.size});
     const struct exec_variable variables[] = {
         {"RAILGUN_OFFSET", offset},
+        {"RAILGUN_PARTITION", STR_FORMAT(32, "%u", (unsigned) self->partition)},
         {"RAILGUN_ATTEMPT", attempt},
         {"RAILGUN_EPOCH", epoch},
         {"RAILGUN_NULL", rg_record_is_null(record) ? "true" : ""},
         {"RAILGUN_KEY", buf_text(&key)}};
-    exec_on_signal(drain_if_stopped, self->consumer);
+    exec_on_signal(drain_if_stopped, self->lanes);
     bool is_done = exec_run(self->command, record->payload, variables, OPTIONS_COUNT(variables),
                             output, output_max);
     exec_on_signal(NULL, NULL);
@@ -193,14 +287,24 @@ uint64_t member_retry_ms(const struct member *self, const struct rg_record *reco
 
 void member_leave(struct member *self, int result)
 {
-    if (result == 0) {
-        struct rg_record record;
-        result = rg_consumer_drain(self->consumer, 0);
-        while (result == 0 || result == RG_ERR_AGAIN) {
-            result = rg_consumer_next(self->consumer, 100, &record);
+    /* If the server has closed one partition's consumer, the others still leave in order. */
+    bool drains = result == 0 || (result == RG_ERR_CLOSED && self->lane_count > 1);
+    for (uint32_t i = 0; i < self->lane_count; i++) {
+        if (!drains || rg_consumer_drain(self->lanes[i].consumer, 0) != 0) {
+            rg_consumer_close(&self->lanes[i].consumer);
         }
     }
-    rg_consumer_close(&self->consumer);
+    for (uint32_t i = 0; i < self->lane_count; i++) {
+        struct rg_record record;
+        int error = self->lanes[i].consumer != NULL ? 0 : RG_ERR_CLOSED;
+        while (error == 0 || error == RG_ERR_AGAIN) {
+            error = rg_consumer_next(self->lanes[i].consumer, 100, &record);
+        }
+        rg_consumer_close(&self->lanes[i].consumer);
+    }
+    (void) sem_destroy(&self->arrivals); /* cannot fail */
+    MEM_FREE(self->lanes);
+    self->consumer = NULL;
 }
 
 int member_report(struct member *self, int result)

@@ -3,6 +3,7 @@
 #ifndef ADMINCTL_MESSAGES_MEMBER_H
 #define ADMINCTL_MESSAGES_MEMBER_H
 
+#include <semaphore.h>
 #include <stdatomic.h>
 
 #include "common/base/buf.h"
@@ -31,7 +32,18 @@ struct member {
     const char *command; /* NULL: none */
 
     /* set by member_join */
-    struct rg_consumer *consumer;
+    struct member_lane {
+        struct member *member;
+        struct rg_consumer *consumer;
+        uint32_t partition;
+    } * lanes; /* one for each chosen partition */
+    uint32_t lane_count;
+    uint32_t lane;  /* whose turn it is */
+    uint32_t taken; /* in this turn */
+    sem_t arrivals;
+    uint64_t last_event;          /* a hash of its text; only for the library's thread */
+    struct rg_consumer *consumer; /* of the last message, like `partition` */
+    uint32_t partition;
     _Atomic int closed_code; /* why the server ended the consumer; set by the library's thread */
 
     /* set by member_describe */
@@ -76,6 +88,8 @@ int member_check(struct member *self);
 /* Join the group; the client must be connected. `flags`: as for rg_consume_with. Returns 0, or
  * another exit code after printing the error. */
 int member_join(struct member *self, const char *stream, unsigned flags);
+/* Like rg_consumer_next, for all partitions in turn. */
+int member_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record);
 /* Read the group's configuration, and warn if it has another mode. Errors are ignored. */
 void member_describe(struct member *self, const char *stream);
 /* Run the user's command for a message, as exec_run does. */

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "common/base/buf.h"
+#include "common/base/name.h"
 #include "common/base/span.h"
 
 #include "adminctl/base/ctl.h"
@@ -17,6 +18,14 @@ enum { PUB_BATCH_LINES = 8192, PUB_BATCH_BYTES = 1 << 20, PUB_NOTES_MAX = 20, PU
 struct pub {
     struct ctl *ctl;
     const char *stream;
+    /* Only if the records are spread over a topic. pub_turn_to then changes `stream`. */
+    const char *topic;
+    uint32_t partitions;
+    uint32_t partition;
+    bool has_turned;
+    bool is_spread; /* over more than one partition so far */
+    char partition_name[NAME_SIZE_MAX + 1];
+    bool is_brief;              /* say in one line that all is stored */
     struct rg_message template; /* key and headers of every record */
     const char *id;             /* pattern of IDs: see pub_id_append; NULL: no IDs */
     const char *source;         /* what errors call the input; NULL: standard input */
@@ -59,6 +68,9 @@ void pub_note_unread(struct pub *self, int error);
 
 /* Make a record from a line, without its ID. Borrows the line. */
 struct rg_message pub_message(const struct pub *self, struct span line);
+
+/* Publish to this partition of self->topic from now on. */
+void pub_turn_to(struct pub *self, uint32_t partition);
 
 /* Append the ID for a line. In the pattern, {n} stands for the line's number from 1 on, {hash} for
  * 32 hex digits of its content, {line} for the line itself. */

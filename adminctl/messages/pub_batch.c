@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 
+#include "adminctl/base/partitioner.h"
 #include "adminctl/records/message.h"
 #include "adminctl/messages/pub.h"
 #include "adminctl/records/record_json.h"
@@ -180,17 +181,35 @@ static int batch_fill(struct pub_batch *self, struct pub *pub, struct lines *lin
     return got;
 }
 
+/* Without a key, it must be the same in each run: only there is its ID known. */
+static uint32_t partition_of(const struct pub *self, const struct rg_message *message)
+{
+    return message->key.size != 0 ? partition_of_key(message->key, self->partitions) : 0;
+}
+
+/* Turn to the partition of the first message. Returns how many in a row belong there. */
+static size_t turn_to_first(struct pub *self, const struct rg_message *messages, size_t count)
+{
+    size_t same = 1;
+    pub_turn_to(self, partition_of(self, messages));
+    while (same < count && partition_of(self, &messages[same]) == self->partition) {
+        same++;
+    }
+    return same;
+}
+
 /* If the batch is refused, it may be too large, or one line is to blame: send smaller parts. */
 static void batch_send(struct pub *self, const struct pub_batch *batch, pub_send_fn *send, void *ud)
 {
     size_t sent = 0;
-    size_t count = batch->count;
+    size_t most = batch->count;
     while (sent < batch->count && self->error == 0) {
         uint64_t line = batch->numbers[sent];
-        count = count < batch->count - sent ? count : batch->count - sent;
+        size_t count = most < batch->count - sent ? most : batch->count - sent;
+        count = self->topic != NULL ? turn_to_first(self, &batch->messages[sent], count) : count;
         int error = send(self, ud, &batch->messages[sent], count, line);
         if (error != 0 && count > 1) {
-            count /= 2;
+            most = count / 2;
             continue;
         }
         if (error != 0) {

@@ -26,7 +26,7 @@ static const char *check(const char *format, const char *directives, const char 
 
 const char *format_check(const char *format)
 {
-    return check(format, "optikKahsed%", "% must be followed by one of o p t i k K a h s e d %");
+    return check(format, "optikKahsedP%", "% must be followed by one of o p t i k K a h s e d P %");
 }
 
 const char *format_check_delivery(const char *format)
@@ -38,6 +38,7 @@ const char *format_check_delivery(const char *format)
 struct source {
     const struct rg_record *record;
     const struct rg_es_delivery *delivery;
+    uint32_t partition;
 };
 
 static bool next_header(const struct source *source, size_t *cursor, struct rg_header *ret_header)
@@ -121,6 +122,9 @@ static void append_directive(struct buf *out, char directive, const struct sourc
     case 'k':
         append_bytes(out, source->record != NULL ? source->record->key : source->delivery->key);
         break;
+    case 'P':
+        buf_printf(out, "%" PRIu32, source->partition);
+        break;
     case 'h':
         append_headers(out, source);
         break;
@@ -159,9 +163,12 @@ static struct span span_from(struct rg_bytes bytes)
     return span_make(bytes.data, bytes.size);
 }
 
-void format_json(struct buf *out, const struct rg_record *record)
+static void append_json(struct buf *out, const struct rg_record *record, const uint32_t *partition)
 {
     record_json_begin(out, record->offset, record->ts_us);
+    if (partition != NULL) {
+        buf_printf(out, "\"partition\": %" PRIu32 ", ", *partition);
+    }
     if (record->attempt > 0) {
         buf_printf(out, "\"attempt\": %" PRIu32 ", ", record->attempt);
     }
@@ -174,6 +181,11 @@ void format_json(struct buf *out, const struct rg_record *record)
     }
     record_json_end(out, span_from(record->key), span_from(record->raw),
                     span_from(record->payload));
+}
+
+void format_json(struct buf *out, const struct rg_record *record)
+{
+    append_json(out, record, NULL);
 }
 
 static void format_delivery_json(struct buf *out, const struct rg_es_delivery *delivery)
@@ -191,10 +203,18 @@ static void format_delivery_json(struct buf *out, const struct rg_es_delivery *d
 
 void format_record(struct buf *out, const char *format, const struct rg_record *record)
 {
+    format_record_in(out, format, record, NULL);
+}
+
+void format_record_in(struct buf *out, const char *format, const struct rg_record *record,
+                      const uint32_t *partition)
+{
     if (format == NULL) {
-        format_json(out, record);
+        append_json(out, record, partition);
     } else {
-        append_formatted(out, format, &(struct source){.record = record});
+        append_formatted(
+            out, format,
+            &(struct source){.record = record, .partition = partition != NULL ? *partition : 0});
     }
 }
 

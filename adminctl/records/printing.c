@@ -28,6 +28,18 @@ static void print_flush(struct printing *self, uint64_t next)
     }
 }
 
+static void print_record(struct printing *self, const struct rg_record *record)
+{
+    bool is_null = self->null_format != NULL && rg_record_is_null(record);
+    const char *format = is_null ? self->null_format : self->format;
+    self->count--;
+    format_record_in(&self->out, self->json ? NULL : format, record,
+                     self->has_partition ? &self->partition : NULL);
+    if (self->out.size >= WRITE_AT_BYTES) {
+        print_flush(self, record->offset + 1);
+    }
+}
+
 static bool is_at_end(const struct rg_reader *reader)
 {
     return rg_reader_offset(reader) >= rg_reader_end(reader) && rg_reader_end(reader) != 0;
@@ -54,7 +66,7 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
     int exit_code = CTL_OK;
     uint32_t wait_ms = self->follow ? 1000 : (uint32_t) ctl->timeout_ms;
     self->next = rg_reader_offset(reader);
-    for (uint64_t seen = 0; seen < self->count && !self->is_over && !message_is_stopped();) {
+    while (self->count > 0 && !self->is_over && !message_is_stopped()) {
         struct rg_record record;
         if ((self->to != 0 && rg_reader_offset(reader) >= self->to) ||
             (!self->follow && rg_reader_caught_up(reader))) {
@@ -95,11 +107,7 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
             break;
         }
         if (self->wants == NULL || self->wants(&record)) {
-            seen++;
-            format_record(&self->out, self->json ? NULL : self->format, &record);
-            if (self->out.size >= WRITE_AT_BYTES) {
-                print_flush(self, record.offset + 1);
-            }
+            print_record(self, &record);
         }
     }
     print_flush(self, rg_reader_offset(reader));

@@ -9,9 +9,12 @@
 #include "common/base/buf.h"
 
 struct printing {
-    const char *format; /* as in format.h; not used with `json` */
+    const char *format;      /* as in format.h; not used with `json` */
+    const char *null_format; /* for records without a payload; NULL: `format` */
     bool json;
-    uint64_t count;    /* at most so many records */
+    bool has_partition;
+    uint32_t partition;
+    uint64_t count;    /* at most so many more records */
     uint64_t to;       /* stop before this offset; 0: at the end of the stream */
     bool follow;       /* never stop at the end */
     bool is_selective; /* the reader leaves records out */

@@ -11,6 +11,7 @@
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/repair/repair.h"
 #include "adminctl/store/store.h"
@@ -86,6 +87,15 @@ static void rename_lost(struct repair *repair)
     memcpy(repair->name, name, sizeof(name));
 }
 
+static bool is_named(const struct repairing *self, const char *stream)
+{
+    const struct partitions *chosen = self->census.ctl->partitions;
+    uint32_t partition = 0;
+    return chosen->is_whole
+               ? partitions_number(chosen->topic, stream, &partition) && partition < chosen->count
+               : strcmp(stream, self->name) == 0;
+}
+
 static int select_streams(struct repairing *self)
 {
     struct census *census = &self->census;
@@ -98,8 +108,8 @@ static int select_streams(struct repairing *self)
         bool counts = known != NULL && (self->name == NULL || known->deleted_us == 0);
         *repair = (struct repair){.stream = &census->streams[i]};
         if (!read_name(census, repair) ||
-            (self->name != NULL && (strcmp(repair->name, self->name) != 0 ||
-                                    strcmp(repair->namespace_, namespace_) != 0))) {
+            (self->name != NULL &&
+             (!is_named(self, repair->name) || strcmp(repair->namespace_, namespace_) != 0))) {
             continue;
         }
         int result = known == NULL ? is_lost(census, repair->stream->log_group, &counts) : 0;
@@ -284,6 +294,12 @@ static const struct option_spec stream_repair_specs[] = {
      "do not ask the object store for records that the replicas lack"},
 };
 
+static const char *repair_question(const struct ctl *ctl)
+{
+    (void) ctl;
+    return repairing.census.accepts_loss ? "Accept the loss of records in" : NULL;
+}
+
 static int stream_repair(struct ctl *ctl)
 {
     repairing.census.ctl = ctl;
@@ -362,6 +378,7 @@ const struct command repair_commands[] = {
          "groups that the catalogue has lost.\nExit code 4: streams need a repair, but "
          "--accept-loss was not given. The command can be interrupted and repeated.",
      OPTIONS(stream_repair_specs),
+     PARTITIONS(.runs_once = true, .question_of = repair_question),
      .run = stream_repair},
     {0},
 };

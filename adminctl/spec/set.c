@@ -14,6 +14,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
@@ -255,11 +256,13 @@ const struct command set_commands[] = {
     {.usage = "adminctl stream lock NAME [PATH...]",
      .summary = "lock fields, so that `ensure` cannot change them",
      .help = lock_help,
+     PARTITIONS(0),
      .what = "lock fields of stream '$1'",
      .run = lock_run},
     {.usage = "adminctl stream unlock NAME [PATH...]",
      .summary = "unlock fields",
      .help = unlock_help,
+     PARTITIONS(0),
      .what = "unlock fields of stream '$1'",
      .run = lock_run},
     {.usage = "adminctl group set STREAM GROUP PATH=VALUE... [options]",
@@ -274,11 +277,13 @@ const struct command set_commands[] = {
     {.usage = "adminctl group lock STREAM GROUP [PATH...]",
      .summary = "lock fields, so that `ensure` cannot change them",
      .help = lock_help,
+     PARTITIONS(.may_lack = true),
      .what = "lock fields of group '$2'",
      .run = lock_run},
     {.usage = "adminctl group unlock STREAM GROUP [PATH...]",
      .summary = "unlock fields",
      .help = unlock_help,
+     PARTITIONS(.may_lack = true),
      .what = "unlock fields of group '$2'",
      .run = lock_run},
     {0},

@@ -2,6 +2,8 @@
 #include <string.h>
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/context.h"
+#include "adminctl/base/partitions.h"
 
 static int show(const struct ctl *ctl, const char *stream, const char *id, bool forget,
                 const struct rg_dedup_info *info)
@@ -27,6 +29,9 @@ static int show(const struct ctl *ctl, const char *stream, const char *id, bool 
         output_number_as(out, "oldest_us", info->oldest_us, TIME_TEXT(info->oldest_us));
     }
     output_number(out, "shrunk", info->shrunk);
+    if (forget) {
+        context_report(out, ctl);
+    }
     return report_end(&out);
 }
 
@@ -58,13 +63,15 @@ static const struct option_spec dedup_forget_specs[] = {
     {"all", 'a', OPTION_FLAG, &given_all, NULL, "forget all IDs"},
 };
 
+static int check_forget(struct ctl *ctl)
+{
+    (void) ctl;
+    return (given_id != NULL) == given_all ? ctl_usage("dedup forget: --id ID or --all") : 0;
+}
+
 static int dedup_forget(struct ctl *ctl)
 {
     struct rg_dedup_info info;
-
-    if ((given_id != NULL) == given_all) {
-        return ctl_usage("dedup forget: --id ID or --all");
-    }
     const char *stream = ctl->arguments[0];
     int result = ctl_connect(ctl);
     if (result != 0) {
@@ -87,6 +94,7 @@ const struct command dedup_commands[] = {
      .help = "Show how many message IDs a stream remembers, in memory (hot) and in the server's "
              "database (cold), and the time of the oldest; or look for one ID.",
      OPTIONS(dedup_show_specs),
+     PARTITIONS(.sums = "ids hot cold memory_bytes shrunk", .may_lack = true),
      .connect = ctl_connect,
      .run = dedup_show},
     {.usage = "adminctl dedup forget STREAM --id ID | --all",
@@ -94,6 +102,8 @@ const struct command dedup_commands[] = {
      .help = "Forget message IDs: the next record with such an ID is stored, even if the stream "
              "has one already.",
      OPTIONS(dedup_forget_specs),
+     PARTITIONS(.sums = "forgotten ids hot cold memory_bytes shrunk",
+                .question = "Forget these IDs in", .is_brief = true, .check = check_forget),
      .run = dedup_forget},
     {0},
 };

@@ -5,6 +5,7 @@
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
 static int group_ls(struct ctl *ctl)
@@ -63,6 +64,7 @@ const struct command group_commands[] = {
      .help = "List the messages that are not acknowledged: offsets, the member that has them, for "
              "how long, and the attempt.",
      OPTIONS(group_pending_specs),
+     PARTITIONS(.offsets = "after", .may_lack = true),
      .what = "show what is pending in group '$2' of stream '$1'",
      .request = "pending stream=$1 group=$2",
      .part = "ranges",
@@ -73,6 +75,7 @@ const struct command group_commands[] = {
      .summary = "delete a group and its position",
      .help = "Delete a group and its position; the records stay.",
      .confirm = "repeat the group's name to confirm: its position will be lost",
+     PARTITIONS(.question = "Delete group '$2' in", .may_lack = true),
      .run = group_delete},
     {0},
 };

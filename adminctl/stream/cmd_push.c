@@ -10,6 +10,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
 #include "adminctl/base/node_conf.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
@@ -56,6 +57,8 @@ static int check_server(struct ctl *ctl, const char *what)
     return result;
 }
 
+static uint32_t secrets_shown; /* one for each partition */
+
 /* `secret` may be NULL. */
 static int show_result(const struct ctl *ctl, const char *result, const char *secret)
 {
@@ -69,11 +72,8 @@ static int show_result(const struct ctl *ctl, const char *result, const char *se
     if (secret != NULL) {
         output_text(out, "secret", span_of(secret));
     }
-    int error = output_finish(&out);
-    if (secret != NULL) {
-        ctl_note("give the secret to the receiver: it is not shown again");
-    }
-    return error < 0 ? CTL_FAILED : CTL_OK;
+    secrets_shown += secret != NULL;
+    return report_end(&out);
 }
 
 /* --- ensure, and secrets --- */
@@ -99,18 +99,6 @@ static int headers_get(const char *path, struct buf *out)
     int result = node_conf_secret("--headers-file", path, out);
     const char *reason = push_headers_problem(buf_span(out));
     return result == 0 && reason != NULL ? ctl_usage("--headers-file: %s", reason) : result;
-}
-
-/* Put the headers of a file into a GroupSpec. Returns 0 or an exit code. */
-static int headers_put(const char *path, ProtobufCMessage *spec)
-{
-    LOCAL_SECRET(text);
-    LOCAL_SECRET(problem);
-    int result = headers_get(path, &text);
-    if (result == 0 && setting_put(spec, "push.headers", buf_text(&text), &problem) != 0) {
-        result = ctl_usage("--headers-file: not valid");
-    }
-    return result;
 }
 
 /* `version` UINT64_MAX: not given. */
@@ -197,22 +185,46 @@ static const struct option_spec push_ensure_specs[] = {
     ENSURE_VERSION_OPTION(&given_version),
 };
 
-static int push_ensure(struct ctl *ctl)
+static const char *new_secret;
+static const char *new_headers; /* NULL: not given */
+
+/* All partitions get the same secrets, because they have one receiver. */
+static int run_with_secrets(struct ctl *ctl, int (*run)(struct ctl *ctl))
 {
-    if (given_url == NULL) {
-        return ctl_usage("push ensure: --url is needed");
-    }
-    LOCAL_BUF(problem);
     LOCAL_SECRET(secret);
+    LOCAL_SECRET(headers);
+    int result = secret_get(given_secret_file, &secret);
+    if (result == 0 && given_headers_file != NULL) {
+        result = headers_get(given_headers_file, &headers);
+        new_headers = buf_text(&headers);
+    }
+    new_secret = buf_text(&secret);
+    result = result == 0 ? partitions_each(ctl, run) : result;
+    new_secret = new_headers = NULL;
+    if (secrets_shown != 0) {
+        ctl_note("give the secret to the receiver: it is not shown again");
+    }
+    if (secrets_shown != 0 && ctl->partitions->is_whole && secrets_shown < ctl->partitions->count) {
+        ctl_note("warning: not all partitions have this secret. To give them the same one: "
+                 "adminctl push rotate %s %s --all-partitions",
+                 ctl->partitions->topic, ctl->arguments[1]);
+    }
+    return result;
+}
+
+static int ensure_one(struct ctl *ctl)
+{
+    LOCAL_SECRET(problem);
     ProtobufCMessage *spec = setting_new(&railgun__group_spec__descriptor);
     Railgun__Ensure request = request_of(ctl, (Railgun__GroupSpec *) spec, given_version);
     int error = setting_put(spec, "push.url", given_url, &problem);
     error = error != 0 ? error : configure_put(true, spec, &problem);
     int result = error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem))
                             : configure_start(given_from, request.group_spec);
-    result = result != 0 ? result : secret_get(given_secret_file, &secret);
-    result =
-        result != 0 || given_headers_file == NULL ? result : headers_put(given_headers_file, spec);
+    if (result == 0 && new_headers != NULL &&
+        setting_put(spec, "push.headers", new_headers, &problem) != 0) {
+        result = ctl_usage("--headers-file: not valid");
+    }
     result = result != 0 ? result : check_server(ctl, ctl->what);
     if (result == 0 && (given_secret_file != NULL || given_headers_file != NULL)) {
         raise_version_of_copy(ctl, &request);
@@ -220,10 +232,16 @@ static int push_ensure(struct ctl *ctl)
     if (result == 0) {
         request.group_spec->push->has_format = given_format != FORMAT_NOT_GIVEN;
         request.group_spec->push->format = (Railgun__PushSpec__Format) given_format;
-        result = ensure_send(ctl, &request, buf_text(&secret), given_secret_file == NULL);
+        result = ensure_send(ctl, &request, new_secret, given_secret_file == NULL);
     }
     scan_free(&spec);
     return result;
+}
+
+static int push_ensure(struct ctl *ctl)
+{
+    return given_url != NULL ? run_with_secrets(ctl, ensure_one)
+                             : ctl_usage("push ensure: --url is needed");
 }
 
 /* Give the push the secrets of `change`. Returns 0 or an exit code. */
@@ -257,21 +275,18 @@ static const struct option_spec push_rotate_specs[] = {
     HEADERS_FILE_OPTION(&given_headers_file),
 };
 
+static int rotate_one(struct ctl *ctl)
+{
+    Railgun__PushSpec change = {MESSAGE(push_spec), .secret = borrowed(new_secret),
+                                .headers = borrowed(new_headers)};
+    int result = change_secrets(ctl, change);
+    return result != 0 ? result
+                       : show_result(ctl, "rotated", given_secret_file == NULL ? new_secret : NULL);
+}
+
 static int push_rotate(struct ctl *ctl)
 {
-    LOCAL_SECRET(secret);
-    int result = secret_get(given_secret_file, &secret);
-    Railgun__PushSpec change = {MESSAGE(push_spec), .secret = borrowed(buf_text(&secret))};
-    LOCAL_SECRET(headers);
-    if (result == 0 && given_headers_file != NULL) {
-        result = headers_get(given_headers_file, &headers);
-        change.headers = borrowed(buf_text(&headers));
-    }
-    result = result != 0 ? result : change_secrets(ctl, change);
-    if (result == 0) {
-        result = show_result(ctl, "rotated", given_secret_file == NULL ? change.secret : NULL);
-    }
-    return result;
+    return run_with_secrets(ctl, rotate_one);
 }
 
 /* --- commands without options --- */
@@ -442,6 +457,7 @@ const struct command push_commands[] = {
          "code 4 if it exists with another configuration; the differences are shown.",
      OPTIONS(push_ensure_specs),
      .more_options = configure_group_options,
+     PARTITIONS(.runs_once = true, .positions = "from"),
      .what = "ensure push '$2' of stream '$1'",
      .run = push_ensure},
     {.usage = "adminctl push ls [STREAM]",
@@ -449,21 +465,25 @@ const struct command push_commands[] = {
      .help = "List the pushes of a stream, or of the namespace, with state, lag and last error. "
              "States: running, failing, paused, unserved (no pushd has joined), denied (its maker "
              "may not read the stream), no_secret.",
+     PARTITIONS(0),
      .run = push_ls},
     {.usage = "adminctl push info STREAM PUSH",
      .summary = "show state, last error and position",
      .help = "Show the state, last error and position of a push. `group info` shows more.",
+     PARTITIONS(.sums = "lag dead", .may_lack = true),
      .what = "describe push '$2' of stream '$1'",
      .run = push_info},
     {.usage = "adminctl push pause STREAM PUSH",
      .summary = "stop posting",
      .help = "Post nothing until `push resume`. A request that is on its way is finished.",
+     PARTITIONS(.may_lack = true),
      .what = "pause push '$2' of stream '$1'",
      .run = pause_or_resume},
     {.usage = "adminctl push resume STREAM PUSH [--accept-loss]",
      .summary = "post again, at once",
      .help = "Go on after a pause. A push that waits after a failure tries again at once.",
      OPTIONS(resume_specs),
+     PARTITIONS(.may_lack = true),
      .what = "resume push '$2' of stream '$1'",
      .run = pause_or_resume},
     {.usage = "adminctl push rotate STREAM PUSH [--secret-file FILE] [--headers-file FILE]",
@@ -472,17 +492,21 @@ const struct command push_commands[] = {
              "previous secret, until `push retire`. A restored push has no secret: this starts it. "
              "On a mirror's copy, it prepares the push for the promotion.",
      OPTIONS(push_rotate_specs),
+     PARTITIONS(.runs_once = true, .question = "Change the secret of push '$2' in",
+                .may_lack = true),
      .what = "change the secret of push '$2' of stream '$1'",
      .run = push_rotate},
     {.usage = "adminctl push retire STREAM PUSH",
      .summary = "end the previous secret",
      .help = "Stop signing with the secret that `push rotate` has replaced.",
+     PARTITIONS(.question = "End the old secret of push '$2' in", .may_lack = true),
      .what = "retire the old secret of push '$2' of stream '$1'",
      .run = push_retire},
     {.usage = "adminctl push delete STREAM PUSH --yes PUSH",
      .summary = "delete a push and its position",
      .help = "Delete a push; the records stay.",
      .confirm = "repeat the name of the push to confirm: its position and secret will be lost",
+     PARTITIONS(.question = "Delete push '$2' in", .may_lack = true),
      .what = "delete push '$2' of stream '$1'",
      .run = push_delete},
     {0},

@@ -4,6 +4,7 @@
 #include "common/gateways/kafka_txn.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
 static bool given_commit, given_abort;
@@ -105,6 +106,7 @@ const struct command end_transaction_commands[] = {
              "aborted, unless its producer has asked for the commit.\nID is the transactional.id, "
              "which `stream info` shows. Needs the role operator.",
      OPTIONS(end_specs),
+     PARTITIONS(.question = "End transaction '$2' in", .may_lack = true),
      .run = end_transaction},
     {0},
 };

@@ -6,6 +6,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/parallel.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/stream/unmatched.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
@@ -32,7 +33,8 @@ struct round {
     const struct key_filter *filter;
     Railgun__StreamSpec__Frozen step;
     bool is_first;
-    bool is_held; /* by members of a Kafka group */
+    uint32_t partition; /* of --partition */
+    bool is_held;       /* by members of a Kafka group */
     struct output *out;
     struct buf named; /* for unmatched_warn */
     uint64_t unknown; /* other streams whose leaders do not answer */
@@ -40,6 +42,15 @@ struct round {
     char detail[1000];
     struct buf lacking; /* a ListOk: the streams that lack the step */
 };
+
+/* A matcher stands for whole topics, also in scripts. */
+static bool is_named(const struct round *self, const char *stream)
+{
+    struct span topic;
+    return mirror_matches(self->filter, span_of(stream)) &&
+           (!options_has(span_of("partition")) ||
+            kafka_partition_of(span_of(stream), &topic) == self->partition);
+}
 
 static int set_step(struct ctl *ctl, const struct list_item_view *item, void *ud)
 {
@@ -80,7 +91,7 @@ static void look_at_other(struct round *self, const Railgun__ListItem *item)
 {
     self->unknown += !item->has_next_offset;
     for (size_t i = 0; i < item->n_owes; i++) {
-        if (mirror_matches(self->filter, span_of(item->owes[i]))) {
+        if (is_named(self, item->owes[i])) {
             self->error = ERR_DIFFERS;
             (void) snprintf(
                 self->detail, sizeof(self->detail),
@@ -94,8 +105,7 @@ static int look(void *ud, const Railgun__ListItem *item)
 {
     struct round *self = ud;
     if (item->copy_of == NULL && strcmp(item->name, KAFKA_TXN_TABLE) != 0 &&
-        strcmp(item->name, KAFKA_BROKER_STREAM) != 0 &&
-        mirror_matches(self->filter, span_of(item->name))) {
+        strcmp(item->name, KAFKA_BROKER_STREAM) != 0 && is_named(self, item->name)) {
         look_at_named(self, item);
     } else if (!given_undo) {
         look_at_other(self, item);
@@ -109,7 +119,8 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
 {
     uint64_t began_ms = 0;
     for (bool has_told = false;; (void) poll(NULL, 0, LOOK_MS)) {
-        struct round round = {filter, step, began_ms == 0, .out = report_list(ctl)};
+        struct round round = {filter, step, began_ms == 0, ctl->partitions->current,
+                              .out = report_list(ctl)};
         Railgun__List list = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
                               WITH(counts, true)};
         int result = namespaces_walk(ctl, &list, "list the streams", look, &round);
@@ -118,7 +129,7 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
         buf_release(&round.lacking);
         if (result == 0 && round.named.size == 0) {
             result = ctl_refuse(ERR_NOT_FOUND, "no stream matches '%s', other than copies",
-                                ctl->arguments[0]);
+                                ctl->partitions->topic);
         } else if (result == 0 && round.is_first &&
                    step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES) {
             /* The same list may be given again after a stream was deleted. */
@@ -144,7 +155,7 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
                 round.is_held ? "The groups stay closed. Stop these members and try again, "
                                 "add --accept-repeats, or open the groups with --undo."
                               : "The groups stay closed. Try again, or open them with --undo.",
-                "cannot %s '%s'", given_undo ? "open" : "freeze", ctl->arguments[0]);
+                "cannot %s '%s'", given_undo ? "open" : "freeze", ctl->partitions->topic);
         }
         if (!has_told && waited_ms > TELL_MS) {
             ctl_note("%s", round.detail);
@@ -155,7 +166,7 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
 
 static int stream_freeze(struct ctl *ctl)
 {
-    struct span text = span_of(ctl->arguments[0]);
+    struct span text = span_of(ctl->partitions->topic);
     const char *problem = text.size != 0 ? key_filter_check(text) : "no stream is named";
     if (problem != NULL) {
         return ctl_usage("stream freeze: %s", problem);
@@ -183,6 +194,7 @@ const struct command freeze_commands[] = {
          "messages that they hold, and get no more. Publishers get READ_ONLY. Retention stops. "
          "Reading still works.\nName all streams of a pipeline, including its dead-letter streams.",
      OPTIONS(freeze_specs),
+     PARTITIONS(.runs_once = true, .is_silent = true),
      .run = stream_freeze},
     {0},
 };

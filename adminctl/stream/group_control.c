@@ -4,6 +4,8 @@
 #include "common/base/str.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitions.h"
+#include "adminctl/base/request.h"
 
 static int pause_or_resume(struct ctl *ctl)
 {
@@ -34,23 +36,50 @@ static const struct option_spec group_seek_specs[] = {
      "repeat the group's name to confirm: its old position will be lost"},
 };
 
-static int group_seek(struct ctl *ctl)
-{
-    struct rg_start start = {0};
-    uint64_t floor = 0;
+static struct rg_start given_start;
+static Railgun__DescribeOk *model; /* the group in a partition that has it */
 
-    if (given_to == NULL || ctl_start_parse_group(given_to, &start) < 0) {
+static int check_seek(struct ctl *ctl)
+{
+    if (given_to == NULL || ctl_start_parse_group(given_to, &given_start) < 0) {
         return ctl_usage("group seek: --to is " CTL_START_FORMS);
     }
     if (given_confirm == NULL || strcmp(given_confirm, ctl->arguments[1]) != 0) {
         return ctl_usage("group seek: repeat the name to confirm: --yes %s", ctl->arguments[1]);
     }
-    int result = ctl_connect(ctl);
-    if (result != 0) {
-        return result;
+    return 0;
+}
+
+/* A Kafka group exists only in the partitions for which it has committed. Without a position in the
+ * others, its members would start there as their own settings say. */
+static int add_group(struct ctl *ctl)
+{
+    Railgun__GroupSpec spec = *model->group->spec;
+    spec.start = NULL;
+    Railgun__Ensure request = {MESSAGE(ensure),
+                               WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
+                               .name = borrowed(ctl->arguments[0]),
+                               .group = borrowed(ctl->arguments[1]),
+                               .group_spec = &spec};
+    return ASK_QUIETLY(ctl, &request, NULL, NULL);
+}
+
+static int send_seek(struct ctl *ctl, uint64_t *ret_floor)
+{
+    return rg_group_seek(ctl->client, ctl->arguments[0], ctl->arguments[1], given_start,
+                         (enum rg_on_gap) given_on_gap, ret_floor);
+}
+
+static int seek_one(struct ctl *ctl)
+{
+    uint64_t floor = 0;
+    int result = send_seek(ctl, &floor);
+    if (result == RG_ERR_NOT_FOUND && model != NULL && !model->group->ephemeral &&
+        model->group->spec != NULL && model->group->spec->push == NULL) {
+        result = add_group(ctl);
+        result = result == 0 ? send_seek(ctl, &floor) : result;
     }
-    result = rg_group_seek(ctl->client, ctl->arguments[0], ctl->arguments[1], start,
-                           (enum rg_on_gap) given_on_gap, &floor);
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot seek in group '%s' of stream '%s'",
                              ctl->arguments[1], ctl->arguments[0]);
@@ -60,6 +89,24 @@ static int group_seek(struct ctl *ctl)
     output_number(out, "floor", floor);
     output_number(out, "next_offset", floor + 1);
     return report_end(&out);
+}
+
+static int group_seek(struct ctl *ctl)
+{
+    const struct partitions *chosen = ctl->partitions;
+    int error = chosen->is_whole ? RG_ERR_NOT_FOUND : 0;
+    for (uint32_t i = 0; error == RG_ERR_NOT_FOUND && i < chosen->count; i++) {
+        Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                                     .name = borrowed(PARTITION_NAME(chosen->topic, i)),
+                                     .group = borrowed(ctl->arguments[1])};
+        error = ASK_QUIETLY(ctl, &request, &model, NULL); /* the seek reports errors */
+    }
+    if (model != NULL && model->group == NULL) {
+        SCAN_FREE(&model);
+    }
+    int result = partitions_each(ctl, seek_one);
+    SCAN_FREE(&model);
+    return result;
 }
 
 static const char *given_note;
@@ -131,12 +178,14 @@ const struct command group_control_commands[] = {
     {.usage = "adminctl group pause STREAM GROUP",
      .summary = "stop delivering",
      .help = "Stop delivering to the group until it is resumed. Consumers can still acknowledge.",
+     PARTITIONS(.may_lack = true),
      .connect = ctl_connect,
      .run = pause_or_resume},
     {.usage = "adminctl group resume STREAM GROUP",
      .summary = "deliver again",
      .help = "Continue delivery after `group pause`, or after too many dead letters have paused "
              "the group.",
+     PARTITIONS(.may_lack = true),
      .connect = ctl_connect,
      .run = pause_or_resume},
     {.usage = "adminctl group seek STREAM GROUP --to WHERE --yes GROUP",
@@ -144,6 +193,10 @@ const struct command group_control_commands[] = {
      .help = "Set the position of the group: records before it count as acknowledged, all others "
              "are delivered (again). Consumers lose the messages that they have in flight.",
      OPTIONS(group_seek_specs),
+     PARTITIONS(.runs_once = true, .positions = "to",
+                .question = "Set the position of group '$2' in", .may_lack = true,
+                .check = check_seek),
+     .connect = ctl_connect,
      .run = group_seek},
     {.usage = "adminctl group floor STREAM GROUP OFFSET [--note TEXT]",
      .summary = "store the position of a program that reads by itself",
@@ -151,12 +204,14 @@ const struct command group_control_commands[] = {
          "Store the position of a program that reads the stream itself: records up to OFFSET count "
          "as acknowledged, all others do not. Creates the group. Refused while it has consumers.",
      OPTIONS(group_set_floor_specs),
+     PARTITIONS(.offsets = "$3"),
      .run = group_set_floor},
     {.usage = "adminctl group release STREAM GROUP [--range FIRST-LAST] [--member N]",
      .summary = "deliver messages again that are in flight or delayed",
      .help = "Deliver messages that are in flight or delayed again at once, without counting a "
              "failure.",
      OPTIONS(group_release_specs),
+     PARTITIONS(.sums = "released", .offsets = "range member", .is_brief = true, .may_lack = true),
      .run = group_release},
     {0},
 };

@@ -5,6 +5,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
 enum { NODES_MAX = 5 };
@@ -24,7 +25,7 @@ static size_t read_nodes(const char *text, uint32_t nodes[NODES_MAX])
     return str_ends_with(text, ",") ? 0 : count;
 }
 
-/* Are all replicas on these nodes already? */
+/* Are all replicas on these nodes already, and does the first one lead? */
 static bool is_there(const Railgun__StreamInfo *info, const uint32_t *nodes, size_t count)
 {
     size_t found = 0;
@@ -33,7 +34,8 @@ static bool is_there(const Railgun__StreamInfo *info, const uint32_t *nodes, siz
             found += info->nodes[i] == nodes[k];
         }
     }
-    return found == count && info->n_nodes == count && !info->copying;
+    return found == count && info->n_nodes == count && !info->copying && count != 0 &&
+           info->leader == nodes[0];
 }
 
 /* Returns an exit code. A move that was refused does not begin later by itself. */
@@ -91,6 +93,7 @@ const struct command move_commands[] = {
              "stream info NAME` shows what the new ones still lack.\nUntil --auto, the cluster "
              "moves this stream only to replace a node.",
      OPTIONS(stream_move_specs),
+     PARTITIONS(0),
      .what = "move stream '$1'",
      .run = stream_move},
     {0},

@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/context.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/records/message.h"
 
 static uint64_t given_before = UINT64_MAX;
@@ -11,17 +13,16 @@ static bool given_forget_ids;
 static const char *given_confirm;
 static const struct option_spec stream_purge_specs[] = {
     {"before", 0, OPTION_NUMBER, &given_before, "OFFSET", "remove the records before this offset"},
-    {"keep", 0, OPTION_NUMBER, &given_keep, "N", "remove all but the newest N records"},
+    {"keep", 0, OPTION_NUMBER, &given_keep, "N",
+     "remove all but the newest N records, in each partition"},
     {"forget-ids", 0, OPTION_FLAG, &given_forget_ids, NULL,
      "forget the message IDs of removed records, so that they can be published again"},
     {"yes", 'y', OPTION_TEXT, &given_confirm, "NAME",
      "repeat the stream's name to confirm: this cannot be undone"},
 };
 
-static int stream_purge(struct ctl *ctl)
+static int check_purge(struct ctl *ctl)
 {
-    struct rg_purged purged;
-
     if (given_before != UINT64_MAX && given_keep != UINT64_MAX) {
         return ctl_usage("stream purge: use --before or --keep, not both");
     }
@@ -31,6 +32,12 @@ static int stream_purge(struct ctl *ctl)
     if (given_confirm == NULL || strcmp(given_confirm, ctl->arguments[0]) != 0) {
         return ctl_usage("stream purge: repeat the name to confirm: --yes %s", ctl->arguments[0]);
     }
+    return 0;
+}
+
+static int stream_purge(struct ctl *ctl)
+{
+    struct rg_purged purged;
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
@@ -47,6 +54,7 @@ static int stream_purge(struct ctl *ctl)
     output_number(out, "purged", purged.purged);
     output_number(out, "first_offset", purged.first_offset);
     output_number(out, "next_offset", purged.next_offset);
+    context_report(out, ctl);
     return report_end(&out);
 }
 
@@ -63,22 +71,33 @@ static const struct option_spec stream_remove_specs[] = {
     {"keep", 0, OPTION_NUMBER, &given_keep, "N", "with a key or filter: keep the newest N matches"},
 };
 
-static int stream_remove(struct ctl *ctl)
+static uint64_t given_first;
+static uint64_t given_last;
+
+static int check_remove(struct ctl *ctl)
 {
-    struct rg_remove what = {.key = message_bytes(given_key),
-                             .filter = given_filter,
-                             .before = given_before != UINT64_MAX ? given_before : 0,
-                             .keep = given_keep != UINT64_MAX ? given_keep : 0};
-    uint64_t removed = 0;
+    (void) ctl;
     if ((given_offsets != NULL) + (given_key != NULL) + (given_filter != NULL) != 1) {
         return ctl_usage("stream remove: give one of --offsets, --key and --filter");
     }
-    if (given_offsets != NULL && ctl_range_parse(given_offsets, &what.first, &what.last) != 0) {
+    if (given_offsets != NULL && ctl_range_parse(given_offsets, &given_first, &given_last) != 0) {
         return ctl_usage("stream remove: --offsets is like 7 or 7-9, not '%s'", given_offsets);
     }
     if (given_before == 0) {
         return ctl_usage("stream remove: --before is a number from 1");
     }
+    return 0;
+}
+
+static int stream_remove(struct ctl *ctl)
+{
+    struct rg_remove what = {.first = given_first,
+                             .last = given_last,
+                             .key = message_bytes(given_key),
+                             .filter = given_filter,
+                             .before = given_before != UINT64_MAX ? given_before : 0,
+                             .keep = given_keep != UINT64_MAX ? given_keep : 0};
+    uint64_t removed = 0;
     int result = ctl_connect(ctl);
     if (result != 0) {
         return result;
@@ -94,6 +113,7 @@ static int stream_remove(struct ctl *ctl)
     struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(ctl->arguments[0]));
     output_number(out, "removed", removed);
+    context_report(out, ctl);
     return report_end(&out);
 }
 
@@ -104,6 +124,8 @@ const struct command purge_commands[] = {
              "Offsets continue as before.\nGroups skip removed records that they have not "
              "acknowledged, and their consumers get a GAP event.",
      OPTIONS(stream_purge_specs),
+     PARTITIONS(.sums = "purged", .offsets = "before", .question = "Purge", .is_brief = true,
+                .check = check_purge),
      .run = stream_purge},
     {.usage = "adminctl stream remove NAME --offsets RANGE|--key KEY|--filter MATCHERS --yes NAME",
      .summary = "remove single records",
@@ -111,6 +133,8 @@ const struct command purge_commands[] = {
              "and consumers are not told.\nThe bytes are not erased: see docs/use/tables.md.",
      .confirm = "repeat the stream's name to confirm: this cannot be undone",
      OPTIONS(stream_remove_specs),
+     PARTITIONS(.sums = "removed", .offsets = "offsets before",
+                .question = "Remove these records from", .is_brief = true, .check = check_remove),
      .run = stream_remove},
     {0},
 };

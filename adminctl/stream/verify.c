@@ -12,6 +12,7 @@
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/namespaces.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/base/request.h"
 #include "adminctl/store/missing.h"
@@ -209,6 +210,24 @@ static int verify_stream(void *ud, struct ctl *ctl, const char *name)
     return result == 0 ? 0 : self->exit_code;
 }
 
+static int verify_argument(struct verifying *self, struct ctl *ctl, int index)
+{
+    struct partitions chosen = *ctl->partitions;
+    int result =
+        index != 0 ? partitions_choose(chosen.row, ctl, ctl->arguments[index], &chosen) : 0;
+    if (result != 0) {
+        self->exit_code = result;
+        return result;
+    }
+    uint32_t end = chosen.is_whole ? chosen.count : chosen.current + 1;
+    for (uint32_t i = chosen.current; i < end && result != CTL_UNAVAILABLE && result != CTL_DENIED;
+         i++) {
+        result = verify_stream(
+            self, ctl, chosen.exists || i != 0 ? PARTITION_NAME(chosen.topic, i) : chosen.topic);
+    }
+    return result;
+}
+
 static bool given_all;
 static const struct option_spec stream_verify_specs[] = {
     {"all", 0, OPTION_FLAG, &given_all, NULL,
@@ -225,7 +244,7 @@ static int stream_verify(struct ctl *ctl)
     int result = given_all ? namespaces_each_stream(ctl, verify_stream, &self) : 0;
     self.exit_code = result != 0 ? result : self.exit_code;
     for (int i = 0; i < ctl->argument_count && (result == 0 || result == CTL_NOT_FOUND); i++) {
-        result = verify_stream(&self, ctl, ctl->arguments[i]);
+        result = verify_argument(&self, ctl, i);
     }
     if (self.exit_code != CTL_OK && !self.has_rows) { /* only an error was printed */
         output_discard(&self.out);
@@ -248,6 +267,7 @@ const struct command verify_commands[] = {
          "these records.\nstore down: the objects cannot be read now.\nExit code 0: all are ok; 3: "
          "some are not. It can be interrupted.",
      OPTIONS(stream_verify_specs),
+     PARTITIONS(.runs_once = true),
      .run = stream_verify},
     {0},
 };

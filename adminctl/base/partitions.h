@@ -1,0 +1,100 @@
+/* partitions: lets a command treat a Kafka topic as one thing, although each partition is a stream.
+ * A row whose first argument names a stream says how:
+ *
+ *     PARTITIONS(.sums = "purged", .offsets = "before", .question = "Purge"),
+ *
+ * It then has --all-partitions and --partition N. With neither, a person gets the whole topic. A
+ * script gets partition 0, which is the stream of that name, and a warning. A plain stream is like
+ * a topic with one partition, and so is a partition that is called by its own name: "a._p3". */
+#ifndef ADMINCTL_BASE_PARTITIONS_H
+#define ADMINCTL_BASE_PARTITIONS_H
+
+#include "common/base/name.h"
+#include "common/wire/client.pb-c.h"
+
+#include "adminctl/base/command.h"
+
+/* What the user has chosen. It is in ctl->partitions while a row with PARTITIONS runs. Unless
+ * `is_whole`, ctl->arguments[0] is the one chosen stream, and the command need not know more. */
+struct partitions {
+    const struct command *row;
+    const char *topic;    /* as it was given */
+    const char *new_name; /* for the result, if the command renames the topic */
+    uint32_t count;       /* of the topic; 1 for a plain stream, and if there is no such stream */
+    uint32_t current;     /* the partition that ctl->arguments[0] names */
+    bool exists;          /* as far as the user can see */
+    bool is_whole;        /* all partitions are chosen, and there are several */
+    bool wants_whole;     /* by --all-partitions, or as a person; whatever `count` is */
+};
+
+struct partitions_rule {
+    /* false: the command runs once for each partition (partitions_each). true: it runs once. */
+    bool runs_once;
+    /* These members of the results are added up: "records bytes". */
+    const char *sums;
+    /* With one of these options, the whole topic is refused: "before after". "$3" is the third
+     * argument. An offset means nothing in another partition. */
+    const char *offsets;
+    /* The same for options with a position, if that is an offset: "from to". */
+    const char *positions;
+    /* The command destroys something: "Purge" asks "Purge all 12 partitions of 'a' at HOST?". $2 is
+     * the second argument. Without --all-partitions, only a person's yes gives the whole topic. */
+    const char *question;
+    /* Instead of `question`, if the options decide about it. Returns the question, or NULL. */
+    const char *(*question_of)(const struct ctl *ctl);
+    /* Some partitions may lack the thing, such as a group. It is "not found" only if all do. */
+    bool may_lack;
+    /* Partition 0 comes last, and only if all others have succeeded. */
+    bool ends_with_first;
+    /* A table has no row for each partition. */
+    bool is_brief;
+    /* No warning for scripts: the output has the whole topic's numbers anyway. */
+    bool is_silent;
+    /* Check the options, before anything is asked. Returns 0 or an exit code. May be NULL. */
+    int (*check)(struct ctl *ctl);
+    /* Correct the count, for a topic that is deleted or half deleted. May be NULL. */
+    int (*recount)(struct ctl *ctl, struct partitions *self);
+};
+#define PARTITIONS(...) .partitions = (&(const struct partitions_rule){__VA_ARGS__})
+
+/* Write the name of a partition's stream into `room`, and return `room`. */
+const char *partitions_name(const char *topic, uint32_t partition, char room[NAME_SIZE_MAX + 1]);
+/* The same, in memory that lives until the block ends. */
+#define PARTITION_NAME(topic, partition)                                                           \
+    partitions_name((topic), (partition), (char[NAME_SIZE_MAX + 1]){0})
+
+/* Is the stream named like a partition of the topic? */
+bool partitions_number(const char *topic, const char *stream, uint32_t *ret_partition);
+
+/* Visit all streams with such names, partition 0 first. Returns errors like partitions_count. */
+enum partitions_list { PARTITIONS_LIVING, PARTITIONS_COUNTED, PARTITIONS_DELETED };
+typedef void partitions_visit_fn(void *ud, uint32_t partition, const Railgun__ListItem *item);
+int partitions_walk(struct ctl *ctl, const char *topic, enum partitions_list which,
+                    partitions_visit_fn *visit, void *ud);
+
+/* Find the number of partitions of any name; 1 if it is no topic, or does not exist. Connects.
+ * Returns 0, or an exit code after printing the error. */
+int partitions_count(struct ctl *ctl, const char *name, uint32_t *ret_count);
+
+/* Call `run` for each chosen partition, with its stream in ctl->arguments[0] and ctl->what. For a
+ * whole topic, what the calls give to report_end becomes one result (common/show/output_merge.h).
+ * After a failure the others are still tried, unless the cluster is unavailable; the partitions
+ * that are left are named. Returns the exit code of the first failure. */
+int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl));
+/* Call `run` in the same way for one partition. */
+int partitions_call(struct ctl *ctl, uint32_t partition, int (*run)(struct ctl *ctl));
+
+/* Decide about a name, and warn or ask. A command needs this only for further names. Returns 0, or
+ * an exit code after printing the error. */
+int partitions_choose(const struct command *row, struct ctl *ctl, const char *name,
+                      struct partitions *ret_chosen);
+
+/* --- for command.c --- */
+
+/* Append the text, with the arguments in place of $1 and $2. */
+void partitions_expand(struct buf *out, const char *text, const char *const *arguments);
+size_t partitions_options(struct option_spec *specs);
+/* Choose the partitions, and call `run` as the row says. */
+int partitions_run(const struct command *row, struct ctl *ctl, int (*run)(struct ctl *ctl));
+
+#endif

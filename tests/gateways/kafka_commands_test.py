@@ -1,0 +1,232 @@
+"""adminctl's commands treat a Kafka topic as one thing, and scripts get what they got."""
+
+import json
+import os
+import subprocess
+from contextlib import closing
+from typing import Any
+
+import kafka  # type: ignore[import]
+from gateway_node import PATIENCE, Node, main, wait_for
+from kafka.partitioner.default import murmur2  # type: ignore[import]
+from kafka_groups_test import administrator, commit, options
+from kafka_settings_test import create
+from terminal import in_terminal
+
+ALL = "--all-partitions"
+VALUES = sorted(map(str, range(60)))
+LINES = "".join(f"{'é' * (i % 5)}k{i}:{i}\n" for i in range(60))
+
+
+def script(node: Node, line: str, code: int = 0, login: str = "") -> Any:
+    command = [node.program, *line.split()] if login else node.command(*line.split())
+    env = {**os.environ, "RAILGUN_SERVER": login}
+    done = subprocess.run(
+        command, input=LINES, env=env, capture_output=True, text=True, timeout=PATIENCE, check=False
+    )
+    assert done.returncode == code, done
+    return done
+
+
+def result(node: Node, line: str, code: int = 0) -> Any:
+    return json.loads(script(node, f"{line} -o json", code).stdout)
+
+
+def person(node: Node, line: str, typed: str | None = "", code: int = 0) -> str:
+    done = in_terminal(node.command(*line.split()), typed)
+    assert done.code == code, done
+    return done.text
+
+
+def fill(node: Node, topic: str, count: int = 4) -> None:
+    create(node, topic, count, {})
+    script(node, f"pub {topic} -K : {ALL}")
+
+
+def values(node: Node, topic: str, option: str = ALL) -> list[str]:
+    return sorted(script(node, f"read {topic} {option}").stdout.split())
+
+
+def streams(node: Node, prefix: str, option: str = "") -> list[str]:
+    return sorted(item["name"] for item in result(node, f"stream ls --prefix {prefix} {option}"))
+
+
+def check_homes(node: Node, topic: str, count: int) -> None:
+    assert values(node, topic) == VALUES
+    for line in script(node, f"read {topic} {ALL} -o json").stdout.splitlines():
+        record = json.loads(line)
+        assert record["partition"] == (murmur2(record["key"].encode()) & 0x7FFFFFFF) % count
+
+
+def test_only_an_option_or_a_yes_destroys_more_than_partition_0(node: Node) -> None:
+    fill(node, "purged")
+    purge = "stream purge purged --yes purged"
+    for typed in "", "\n", "n\n":
+        assert "all 4 partitions of 'purged' at 127.0.0.1:" in person(node, purge, typed, 1)
+    assert values(node, "purged") == VALUES
+    rest = 60 - len(values(node, "purged", "--partition 0"))
+    assert ALL in person(node, purge, None) and ALL in script(node, purge).stderr
+    assert len(values(node, "purged")) == rest
+    assert result(node, f"{purge} --keep 1 {ALL}")["purged"] == rest - 3
+    assert not script(node, f"{purge} --partition 2").stderr
+    assert "purged 2 " in " ".join(person(node, purge, "y\n").split())
+
+
+def test_an_offset_needs_one_partition(node: Node) -> None:
+    fill(node, "places")
+    for line in (
+        "stream purge places --before 3 --yes places",
+        "stream remove places --offsets 3 --yes places",
+        "group seek places g --to 3 --yes g",
+        "group floor places g 3",
+        "read places --to 3",
+        "consume places -g g --from 3",
+        "put places k v --if-offset 3",
+        "pub places x --expect-offset 3",
+    ):
+        assert "--partition N" in script(node, f"{line} {ALL}", 2).stderr
+        assert "--partition N" in person(node, line, "y\n", 2)
+    assert values(node, "places") == VALUES
+    assert values(node, "places", "--partition 3 --from 2 --to 4 -f %P/%o\\n") == ["3/2", "3/3"]
+    assert len(values(node, "places", f"{ALL} --from -3 --to -1")) == 8
+    assert len(values(node, "places", f"{ALL} -n 33")) == 33
+    script(node, "read places --partition 4", 3)
+    script(node, f"read places --partition 1 {ALL}", 2)
+
+
+def test_keys_go_where_kafka_puts_them_and_are_found_anywhere(node: Node) -> None:
+    fill(node, "odd..name", 5)
+    check_homes(node, "odd..name", 5)
+    create(node, "keyed", 3, {"cleanup.policy": "compact"})
+    script(node, f"pub keyed -K : --id {{n}} {ALL}")
+    check_homes(node, "keyed", 3)
+    home = result(node, f"put keyed k0 ours {ALL}")["partition"]
+    assert home == (murmur2(b"k0") & 0x7FFFFFFF) % 3
+    with closing(kafka.KafkaProducer(**options(node))) as out:
+        out.send("keyed", b"theirs", b"k0", partition=(home + 1) % 3).get()
+    assert person(node, "get keyed k0") == "theirs\n"
+    assert len(person(node, "keys keyed").split()) == 60
+    assert result(node, f"del keyed k0 {ALL}")["partitions"] == 2
+    assert "k0" not in person(node, "keys keyed").split()
+
+
+def test_consume_and_pipe_take_each_record_once(node: Node) -> None:
+    fill(node, "source")
+    create(node, "target", 20, {})
+    printed = [script(node, f"consume source -g g -n {n} {ALL}").stdout for n in (7, 53)]
+    assert sorted("".join(printed).split()) == VALUES
+    assert sum(g["lag"] for g in result(node, "group ls") if "source" in g["stream"]) == 0
+    script(node, f"pipe source -g p --to target -n 60 {ALL}")
+    check_homes(node, "target", 20)
+    script(node, f"pipe source -g p --to source._p1 {ALL}", 2)
+
+
+def test_follow_sees_new_records_in_all_partitions(node: Node) -> None:
+    fill(node, "followed", 40)
+    file = node.dir / "followed"
+    command = node.command("read", "followed", ALL, "-F", "-n", "120")
+    with file.open("w") as out, subprocess.Popen(command, stdout=out) as reader:
+        try:
+            wait_for(lambda: len(file.read_text().split()) == 60)
+            with administrator(node) as client:
+                client.create_partitions({"followed": kafka.admin.NewPartitions(50)})
+            script(node, f"pub followed -K : {ALL}")
+            assert reader.wait(PATIENCE) == 0
+        finally:
+            reader.kill()
+    assert sorted(file.read_text().split()) == sorted(VALUES * 2)
+
+
+def test_a_seek_also_moves_partitions_without_a_commit(node: Node) -> None:
+    fill(node, "sought")
+    commit(node, "billing", "sought", 1)
+    script(node, f"group seek sought typo --to latest --yes typo {ALL}", 3)
+    for to, total in ("first", 0), ("latest", 60):
+        person(node, f"group seek sought billing --to {to} --yes billing", "yes\n")
+        with administrator(node) as client:
+            offsets = client.list_consumer_group_offsets("billing").values()
+        assert (len(offsets), sum(each.offset for each in offsets)) == (4, total), offsets
+    script(node, "group delete sought billing --yes billing --partition 0")
+    assert result(node, f"group pause sought billing {ALL}")["partitions"] == 3
+    assert result(node, f"group delete sought billing --yes billing {ALL}")["partitions"] == 3
+    script(node, f"group resume sought billing {ALL}", 3)
+
+
+def test_a_missing_partition_is_named_and_the_others_are_served(node: Node) -> None:
+    fill(node, "holed")
+    lost = len(values(node, "holed._p1"))
+    script(node, "stream delete holed --yes holed --partition 1 --now")
+    assert len(script(node, f"read holed {ALL}", 3).stdout.split()) == 60 - lost
+    purged = result(node, f"stream purge holed --yes holed {ALL}", 3)
+    assert (purged["purged"], purged["failed_partitions"]) == (60 - lost, "1")
+    assert len(result(node, f"stream verify holed {ALL}", 3)) == 3
+    script(node, f"stream delete holed --yes holed {ALL}")
+    script(node, f"stream undelete holed {ALL}", 3)
+    assert len(streams(node, "holed")) == 3
+
+
+def test_a_half_deleted_topic_is_deleted_or_comes_back(node: Node) -> None:
+    fill(node, "half")
+    delete = "stream delete half --yes half"
+    for part in "", "--partition 2":
+        script(node, f"{delete} {part}")
+        person(node, "stream undelete half")
+        assert values(node, "half") == VALUES
+        script(node, f"{delete} {part}")
+        person(node, delete, "y\n")
+        assert not streams(node, "half")
+        person(node, "stream undelete half")
+        assert values(node, "half") == VALUES
+    script(node, f"{delete} --now")
+    script(node, f"{delete} --now {ALL}")
+    assert not streams(node, "half", "--deleted")
+    fill(node, "half")
+
+
+def test_topics_that_had_the_same_name_are_kept_apart(node: Node) -> None:
+    delete = f"stream delete again --yes again {ALL}"
+    fill(node, "again")
+    old = result(node, delete)["stream_id"]
+    create(node, "again", 3, {})
+    script(node, f"stream undelete again --id {old} {ALL}", 4)
+    assert len(streams(node, "again")) == 3
+    new = result(node, delete)["stream_id"]
+    script(node, f"{delete} --now", 2)
+    script(node, f"stream undelete again --id {old} {ALL}")
+    script(node, "stream delete again --yes again --partition 1")
+    assert result(node, f"{delete} --now --id {new}")["partitions"] == 3
+    script(node, delete)
+    create(node, "again", 2, {})
+    assert result(node, f"stream undelete again --as saved {ALL}")["stream"] == "saved"
+    assert (values(node, "saved"), values(node, "again")) == (VALUES, [])
+
+
+def test_a_user_with_narrow_rights_gets_no_more_and_no_false_success(node: Node) -> None:
+    def login(name: str, *rules: str) -> str:
+        return node.adminctl("user", "add", name, *(f"--rule={rule}" for rule in rules)).strip()
+
+    create(node, "narrow", 4, {})
+    script(node, f"pub narrow -K : {ALL}", login=login("writer", "allow pub stream:narrow"))
+    check_homes(node, "narrow", 4)
+    one = login("one", "allow sub stream:narrow._p1")
+    assert script(node, "read narrow --partition 1", login=one).stdout
+    script(node, f"read narrow {ALL}", 6, one)
+    most = login("most", "allow manage stream:narrow", "deny manage stream:narrow._p2")
+    script(node, f"stream delete narrow --yes narrow {ALL}", 6, most)
+    assert streams(node, "narrow") == ["narrow", "narrow._p2"]
+
+
+def test_a_person_gets_short_answers_and_the_keys_of_a_table(node: Node) -> None:
+    script(node, "stream ensure plain")
+    assert person(node, "pub plain x") == "stored in plain at offset 1\n"
+    assert "first_offset" in person(node, "pub plain x --all")
+    assert person(node, "read plain --to 2") == "x\n"
+    script(node, "stream ensure config --table")
+    for line in "put config a 1", "put config b 2", "del config b":
+        assert not script(node, line).stderr
+    assert person(node, "read config") == "a\t1\nb\t(deleted)\n"
+    assert script(node, "read config").stdout == "1\n\n"
+
+
+if __name__ == "__main__":
+    main(globals())
