@@ -14,6 +14,7 @@ unitdir ?= $(prefix)/lib/systemd/system
 # another machine, set it to a folder with programs that run on this one.
 NATIVE ?= build/release/bin
 PAGES := man/man1/adminctl.1 $(DAEMONS:%=man/man8/%.8) bash-completion/completions/adminctl zsh/site-functions/_adminctl
+GENERATOR = $(DESTDIR)$(unitdir)-generators/railgun-generator
 UNITS := $(notdir $(wildcard systemd/*.target systemd/*.service))
 # The manual, and the files that it links to. They keep their folders, so that the links work.
 # `install` first removes the pages of an earlier release, which may have other names.
@@ -35,6 +36,9 @@ install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, con
 	    [ -e $(DESTDIR)$(sysconfdir)/railgun/$${f#etc/} ] || install -m 644 $$f $(DESTDIR)$(sysconfdir)/railgun || exit 1; done
 	umask 022 && for unit in $(UNITS); do \
 	    sed 's|/usr/local|$(prefix)|; s|/etc/railgun|$(sysconfdir)/railgun|' systemd/$$unit > $(DESTDIR)$(unitdir)/$$unit || exit 1; done
+	install -d $(dir $(GENERATOR))
+	sed 's|^units=.*|units=$(unitdir)|; s|/etc/railgun|$(sysconfdir)/railgun|' systemd/railgun-generator > $(GENERATOR)
+	chmod 755 $(GENERATOR)
 	install -m 644 systemd/railgun.sysusers $(TO)/lib/sysusers.d/railgun.conf
 	rm -rf $(TO)/share/doc/railgun
 	@for f in $(MANUAL); do install -D -m 644 $$f $(TO)/share/doc/railgun/$$f || exit 1; done
@@ -45,7 +49,7 @@ install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, con
 uninstall: ## remove what install put there; configuration and data stay
 	rm -f $(PROGRAMS:%=$(TO)/bin/%) $(TO)/bin/railgun-copier* $(TO)/include/railgun.h $(LIB_TO)/librailgun.a $(LIB_TO)/librailgun.so $(LIB_TO)/librailgun.so.0 \
 	    $(LIB_TO)/pkgconfig/railgun.pc $(UNITS:%=$(DESTDIR)$(unitdir)/%) $(TO)/lib/sysusers.d/railgun.conf
-	rm -f $(PAGES:%=$(TO)/share/%)
+	rm -f $(PAGES:%=$(TO)/share/%) $(GENERATOR)
 	rm -rf $(TO)/share/doc/railgun $(TO)/share/railgun $(TO)/lib/railgun
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" -ne 0 ] || PATH="$$PATH:/usr/sbin:/sbin" ldconfig
 	@echo 'left in place: $(DESTDIR)$(sysconfdir)/railgun'

@@ -8,7 +8,7 @@
 #include "common/wire/fields.h"
 #include "pushd/copiers.h"
 
-enum { ASK_MS = 500 };
+enum { ASK_MS = 500, START_MS = 30000 };
 
 struct roster {
     struct push_context *context;
@@ -18,7 +18,8 @@ struct roster {
     struct wheel_timer timer;
     struct hash64 *pushes; /* by the ID of the group */
     struct copiers *copiers;
-    uint64_t revision; /* of the catalogue that they come from; 0: ask for all */
+    uint64_t quiet_until_ms; /* frontd may still be starting; 0: it has answered */
+    uint64_t revision;       /* of the catalogue that they come from; 0: ask for all */
 
     /* used by the worker: */
     struct rg_client *client;
@@ -126,7 +127,10 @@ static void on_asked(void *ud)
     copiers_look(self->copiers, loop_now_ms(self->context->loop));
     self->revision = self->error == 0 ? self->pages_revision : 0;
     buf_erase(&self->pages);
-    self->on_problem(self->ud, buf_text(&self->problem));
+    self->quiet_until_ms = self->error == 0 ? 0 : self->quiet_until_ms;
+    if (loop_now_ms(self->context->loop) >= self->quiet_until_ms) {
+        self->on_problem(self->ud, buf_text(&self->problem));
+    }
     loop_timer_start(self->context->loop, &self->timer, ASK_MS);
 }
 
@@ -146,6 +150,7 @@ struct roster *roster_new(struct push_context *context, roster_problem_fn *on_pr
     self->context = context;
     self->on_problem = on_problem;
     self->ud = ud;
+    self->quiet_until_ms = loop_now_ms(context->loop) + START_MS;
     self->pushes = hash64_new();
     task_init(&self->task, context->tasks, on_asked, self);
     wheel_timer_init(&self->timer, on_timer, self);

@@ -3,6 +3,8 @@
 
 #include <poll.h>
 
+#include "common/bus/presence.h"
+
 #include "adminctl/base/request.h"
 
 enum { PASS_MS = 2000, AGAIN_MS = 100 };
@@ -28,16 +30,56 @@ static bool may_pass(const Railgun__ClusterOk *answer)
     return reason_count(answer) != 0;
 }
 
-int health_ask(struct ctl *ctl, const char *what, Railgun__ClusterOk **ret_answer)
+static int ask_patiently(struct ctl *ctl, bool with_daemons, const char *what,
+                         Railgun__ClusterOk **ret_answer)
 {
+    Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS),
+                                UNLESS_0(with_daemons, with_daemons)};
     uint64_t until_ms = ctl_now_ms() + PASS_MS;
-    int result = health_ask_once(ctl, what, ret_answer);
+    int result = ASK(ctl, &request, what, ret_answer);
     while (result == 0 && may_pass(*ret_answer) && ctl_now_ms() < until_ms) {
         SCAN_FREE(ret_answer);
         (void) poll(NULL, 0, AGAIN_MS);
-        result = health_ask_once(ctl, what, ret_answer);
+        result = ASK(ctl, &request, what, ret_answer);
     }
     return result;
+}
+
+int health_ask(struct ctl *ctl, const char *what, Railgun__ClusterOk **ret_answer)
+{
+    return ask_patiently(ctl, false, what, ret_answer);
+}
+
+int health_ask_daemons(struct ctl *ctl, const char *what, Railgun__ClusterOk **ret_answer)
+{
+    return ask_patiently(ctl, true, what, ret_answer);
+}
+
+void health_name_gateway(const struct ctl *ctl, struct buf *text)
+{
+    LOCAL_BUF(named);
+    const char *rest = buf_text(text);
+    if (!ctl_is_for_person(ctl)) {
+        return;
+    }
+    for (const char *at; (at = strstr(rest, PRESENCE_GATEWAY_NAME " ")) != NULL;) {
+        buf_printf(&named, "%.*sthe gateway", (int) (at - rest), rest);
+        rest = at + strlen(PRESENCE_GATEWAY_NAME);
+    }
+    buf_append_text(&named, rest);
+    buf_set(text, buf_span(&named));
+}
+
+const char *health_daemon_name(const struct ctl *ctl, Railgun__DaemonInfo *const *daemons,
+                               size_t count, size_t index)
+{
+    const char *name = or_empty(daemons[index]->daemon);
+    bool is_gateway = strcmp(name, PRESENCE_GATEWAY_NAME) == 0 && ctl_is_for_person(ctl);
+    for (size_t i = 0; is_gateway && i < count; i++) { /* it may be the last of 16 frontds */
+        is_gateway = daemons[i]->node != daemons[index]->node ||
+                     strcmp(or_empty(daemons[i]->daemon), "frontd-14") != 0;
+    }
+    return is_gateway ? "gateway" : name;
 }
 
 int health_exit_code(const Railgun__ClusterOk *answer)
@@ -108,7 +150,10 @@ int health_finish(const struct ctl *ctl, struct output **out, const Railgun__Clu
     output_render(out, &text);
     for (size_t i = 0; ctl->format == OUTPUT_TABLE && i < reason_count(answer); i++) {
         buf_append_text(&text, i == 0 ? "\nreasons\n" : "");
-        put_lines(&text, answer->health->reasons[i]);
+        LOCAL_BUF(lines);
+        put_lines(&lines, answer->health->reasons[i]);
+        health_name_gateway(ctl, &lines);
+        buf_append(&text, buf_span(&lines));
     }
     (void) output_write(buf_span(&text)); /* main reports a failure */
     return output_is_lost() ? CTL_FAILED : CTL_OK;

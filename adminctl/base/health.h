@@ -14,6 +14,13 @@ int health_ask_once(struct ctl *ctl, const char *what, Railgun__ClusterOk **ret_
 /* The same, but ask again for a moment while all reasons are normal after a start or a change: a
  * new stream elects its leader, or a daemon connects. */
 int health_ask(struct ctl *ctl, const char *what, Railgun__ClusterOk **ret_answer);
+/* Like health_ask, with the daemons and the disk of each node. */
+int health_ask_daemons(struct ctl *ctl, const char *what, Railgun__ClusterOk **ret_answer);
+
+/* People know the gateway by this word, scripts as "frontd-15": in a sentence, and in a list. */
+void health_name_gateway(const struct ctl *ctl, struct buf *text);
+const char *health_daemon_name(const struct ctl *ctl, Railgun__DaemonInfo *const *daemons,
+                               size_t count, size_t index);
 
 int health_exit_code(const Railgun__ClusterOk *answer);
 const char *health_word(const Railgun__ClusterOk *answer); /* "ok", "degraded" or "no quorum" */

@@ -1,15 +1,20 @@
-/* node_conf: see the header. Reads only. */
+/* node_conf: see the header. */
 #include "adminctl/base/node_conf.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libconfig.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/daemon/disk.h"
 #include "common/run/conf_text.h"
 
 #include "adminctl/base/ctl.h"
@@ -18,7 +23,7 @@
 #include "common/tls/client_ca.h"
 #include "common/tls/company.h"
 
-enum { NODE_CONF_BYTES_MAX = 1 << 20 };
+enum { NODE_CONF_BYTES_MAX = 1 << 20, LOCK_TRIES = 200, LOCK_PAUSE_MS = 10 };
 
 int node_conf_load(const char *path, size_t size_max, struct buf *out)
 {
@@ -26,7 +31,35 @@ int node_conf_load(const char *path, size_t size_max, struct buf *out)
     return fd < 0 ? errno : conf_text_load(fd, size_max, out);
 }
 
-void node_conf_read(const char *dir, const char *daemon, const char *key, struct buf *out)
+int node_conf_update(const char *path, struct span content)
+{
+    LOCAL_SECRET(old);
+    const char *slash = strrchr(path, '/');
+    if (slash == NULL) {
+        return ERR_NOT_FOUND;
+    }
+    if (node_conf_load(path, content.size, &old) == 0 && span_equal(buf_span(&old), content)) {
+        return 0;
+    }
+    const char *folder = STR_FORMAT(NODE_PATH_MAX, "%.*s", (int) (slash - path), path);
+    int error = fs_make_dirs(folder);
+    LOCAL_FD(dir_fd, error < 0 ? error : fs_open_dir(folder));
+    /* Two writers would share the temporary file. Other programs may hold the lock for ever. */
+    for (int i = 0; i < LOCK_TRIES && flock(dir_fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+         i++) {
+        (void) poll(NULL, 0, LOCK_PAUSE_MS);
+    }
+    return dir_fd < 0 ? dir_fd : fs_write_file(NULL, dir_fd, slash + 1, content);
+}
+
+const char *node_settings_dir(const char *dir, char out[NODE_PATH_MAX])
+{
+    struct disk_mark mark;
+    bool is_further = disk_mark_read(dir, &mark) == 0 && mark.port != 0;
+    return is_further ? str_format(out, NODE_PATH_MAX, "%s/shared", dir) : dir;
+}
+
+static void read_key(const char *dir, const char *daemon, const char *key, struct buf *out)
 {
     char path[NODE_PATH_MAX];
     LOCAL_BUF(text);
@@ -34,13 +67,32 @@ void node_conf_read(const char *dir, const char *daemon, const char *key, struct
     config_t config;
     unsigned line = 0;
     const char *value = NULL;
-    const char *part = STR_FORMAT(64, "etc/%s.conf", daemon);
+    const char *part = STR_FORMAT(64, "%s.conf", daemon);
     if (node_path(dir, part, path) == 0 && node_conf_load(path, NODE_CONF_BYTES_MAX, &text) == 0 &&
         conf_text_parse(buf_span(&text), &config, &line, &problem) == 0) {
         if (config_lookup_string(&config, key, &value) == CONFIG_TRUE) {
             buf_append_text(out, value);
         }
         config_destroy(&config);
+    }
+}
+
+void node_conf_read(const char *dir, const char *daemon, const char *key, struct buf *out)
+{
+    read_key(STR_FORMAT(NODE_PATH_MAX, "%s/etc", dir), daemon, key, out);
+}
+
+void node_conf_value(const char *etc, const char *daemon, const char *key, struct buf *out)
+{
+    char *variable = STR_FORMAT(128, "RAILGUN_%s_%s", daemon, key);
+    for (char *at = variable; *at != '\0'; at++) {
+        *at = *at == '.' ? '_' : (char) toupper((unsigned char) *at);
+    }
+    const char *given = getenv(variable);
+    if (given != NULL) {
+        buf_append_text(out, given);
+    } else {
+        read_key(etc, daemon, key, out);
     }
 }
 

@@ -5,9 +5,18 @@
 
 #include "common/base/buf.h"
 
+#include "adminctl/base/node_folder.h"
+
 /* The value of a key ("listen.port") in DIR/etc/<daemon>.conf, as written there. Empty if the key
  * is missing or the file cannot be read. */
 void node_conf_read(const char *dir, const char *daemon, const char *key, struct buf *out);
+/* The same for a file in the folder `etc`, unless the environment has the key. */
+void node_conf_value(const char *etc, const char *daemon, const char *key, struct buf *out);
+
+/* The folder whose etc has the node's configuration: DIR, or DIR/shared for a further disk. */
+const char *node_settings_dir(const char *dir, char out[NODE_PATH_MAX]);
+/* Replace a file durably, unless it has this content. Creates its folder. Returns 0 or an error. */
+int node_conf_update(const char *path, struct span content);
 
 /* Find the data directory of a node that was moved or copied to `dir`. Its configuration file still
  * names the old folder. `out` stays empty if the file was written for `dir`. Returns 0, or

@@ -10,6 +10,7 @@
 #include "common/run/conf_text.h"
 #include "common/store/fs.h"
 
+#include "adminctl/base/node_conf.h"
 #include "adminctl/base/node_folder.h"
 
 enum { SCALE_FILE_MAX = 64 << 10 };
@@ -39,13 +40,6 @@ static int file_read(const char *dir, const char *part, const char *name, config
         }
     }
     return result;
-}
-
-static int file_write(const char *dir, const char *part, const char *name, const struct buf *text)
-{
-    char path[NODE_PATH_MAX];
-    int result = node_path(dir, part, path);
-    return result < 0 ? result : fs_save(path, name, buf_span(text));
 }
 
 static int number_read(const config_t *config, const char *name, uint64_t *ret_number)
@@ -90,6 +84,7 @@ static int counts_read(const config_t *config, struct scale *ret_scale, struct b
     text_read(config, "cluster_port", scale.cluster_port, SCALE_PORT_SIZE);
     text_read(config, "listen", scale.listen, SCALE_ADDRESS_SIZE);
     text_read(config, "zone", scale.zone, SCALE_ADDRESS_SIZE);
+    text_read(config, "machine", scale.machine, sizeof(scale.machine));
     text_read(config, "nats_domain", scale.nats_domain, SCALE_ADDRESS_SIZE);
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
         text_read(config, scale_protocols[i], scale.gateway[i], SCALE_PORT_SIZE);
@@ -103,7 +98,8 @@ static int counts_read(const config_t *config, struct scale *ret_scale, struct b
 int scale_read(const char *dir, struct scale *ret_scale, struct buf *problem)
 {
     config_t config;
-    int result = file_read(dir, "etc/.", scale_file, &config, problem);
+    char settings[NODE_PATH_MAX];
+    int result = file_read(node_settings_dir(dir, settings), "etc/.", scale_file, &config, problem);
     if (result == ERR_NOT_FOUND) {
         *ret_scale = (struct scale){.frontd = 1, .routerd = 1};
         return 0;
@@ -135,6 +131,10 @@ int scale_write(const char *dir, const struct scale *scale)
     if (scale->zone[0] != '\0') {
         buf_printf(&text, "# The last up --zone.\nzone = \"%s\";\n", scale->zone);
     }
+    if (scale->machine[0] != '\0') {
+        buf_printf(&text, "# From up --machine or --disk. Do not change it.\nmachine = \"%s\";\n",
+                   scale->machine);
+    }
     if (scale->listen[0] != '\0') {
         buf_printf(&text, "# The last up --listen.\nlisten = \"%s\";\n", scale->listen);
     }
@@ -148,7 +148,10 @@ int scale_write(const char *dir, const struct scale *scale)
         buf_printf(&text, "# The last up --nats-domain.\nnats_domain = \"%s\";\n",
                    scale->nats_domain);
     }
-    return file_write(dir, "etc/.", scale_file, &text);
+    char settings[NODE_PATH_MAX];
+    return node_conf_update(
+        STR_FORMAT(NODE_PATH_MAX, "%s/etc/%s", node_settings_dir(dir, settings), scale_file),
+        buf_span(&text));
 }
 
 int scale_state_write(const char *dir, const struct scale_state *state, const char *daemons)
@@ -164,7 +167,7 @@ int scale_state_write(const char *dir, const struct scale_state *state, const ch
         buf_append_byte(&text, is_plain ? (uint8_t) *at : *at == '"' ? '\'' : ' ');
     }
     buf_printf(&text, "\";\n%s", daemons);
-    return file_write(dir, ".", state_file, &text);
+    return fs_save(dir, state_file, buf_span(&text));
 }
 
 int scale_state_read(const char *dir, struct scale_state *ret_state)

@@ -9,6 +9,7 @@
 #include <sys/types.h>
 
 #include "common/base/buf.h"
+#include "common/wire/cluster.h"
 
 enum { SCALE_MAX = 16, SCALE_TEXT_MAX = 2048, SCALE_PORT_SIZE = 8, SCALE_ADDRESS_SIZE = 64 };
 
@@ -29,6 +30,7 @@ struct scale {
     char
         listen[SCALE_ADDRESS_SIZE]; /* address given with the last `up --listen`; "": never given */
     char zone[SCALE_ADDRESS_SIZE];  /* given with the last `up --zone`; "": none */
+    char machine[CLUSTER_MACHINE_SIZE]; /* "": none */
     /* for each of scale_protocols: "": off; "on": on, at the configured port; else the port */
     char gateway[SCALE_PROTOCOLS][SCALE_PORT_SIZE];
     char nats_domain[SCALE_ADDRESS_SIZE]; /* given with the last `up --nats-domain`; "": none */

@@ -16,6 +16,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/base/scale.h"
 #include "adminctl/diagnose/doctor.h"
+#include "adminctl/diagnose/doctor_machines.h"
 #include "adminctl/diagnose/narrowed.h"
 #include "adminctl/node/child.h"
 #include "adminctl/node/locate.h"
@@ -164,7 +165,7 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
     ctl->is_quiet = true;
     ctl->dir = place->dir[0] != '\0' ? place->dir : NULL;
     int result = ask_describe(ctl, NULL, NULL, NULL, &answer);
-    bool has_status = result == 0 && health_ask(ctl, NULL, ret_status) == 0;
+    bool has_status = result == 0 && health_ask_daemons(ctl, NULL, ret_status) == 0;
     uint32_t refusing = removed_by(*ret_status);
     ctl->is_quiet = false;
     ctl->dir = dir;
@@ -203,6 +204,8 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
     if (has_status) {
         check_health(doctor, *ret_status, answer->node->node);
         note_closed_nodes(*ret_status);
+        doctor_check_room(doctor, *ret_status);
+        doctor_note_hosts(*ret_status);
     } else if (doctor->count == 0) {
         doctor_add(doctor, "cluster", "adminctl cluster status",
                    "the state of the cluster cannot be read");
@@ -292,43 +295,108 @@ static int print(const struct ctl *ctl, const struct doctor *doctor, struct span
     return output_finish(&out);
 }
 
-static int cmd_doctor(struct ctl *ctl)
+static void check_folders(struct doctor *doctor, const struct place *place)
+{
+    doctor_check_disk(doctor, place->data[0]);
+    for (size_t i = 0; i < 2; i++) {
+        doctor_check_permission(doctor, place->data[i]);
+    }
+    doctor_check_permission(doctor, place->run);
+}
+
+static void check_running(struct doctor *doctor, const struct place *place)
+{
+    for (size_t i = 0; i < NODE_DAEMONS; i++) {
+        if (!place->is_running[i] && !is_left_out(place, node_daemons[i])) {
+            add_stopped(doctor, place, node_daemons[i], 0);
+        }
+    }
+    check_restarted(doctor, place);
+}
+
+static void check_failing(struct doctor *doctor, const struct place *place)
+{
+    LOCAL_BUF(failing);
+    if (place_put_failing(place, &failing)) {
+        doctor_add(doctor, "daemon", "read its log; it is started again every few seconds", "%s",
+                   buf_text(&failing));
+    }
+}
+
+/* The node that was asked for, and through it the cluster. */
+static int check_own(struct doctor *doctor, struct ctl *ctl, bool is_further,
+                     Railgun__ClusterOk **ret_status)
 {
     struct place place = {0};
-    struct doctor doctor = {0};
-    LOCAL_MESSAGE(Railgun__ClusterOk, status);
     int result = place_find(ctl, &place);
     if (result < 0) {
         return ctl_fail(ctl, result, NULL, "cannot find the folders of the node");
     }
-    doctor_check_limits(&doctor, place.pid);
-    doctor_check_clock(&doctor);
-    doctor_check_disk(&doctor, place.data[0]);
-    for (size_t i = 0; i < 2; i++) {
-        doctor_check_permission(&doctor, place.data[i]);
-    }
-    doctor_check_permission(&doctor, place.run);
-    if (place.running == 0) {
+    doctor_check_limits(doctor, place.pid);
+    doctor_check_clock(doctor);
+    check_folders(doctor, &place);
+    if (place.running != 0) {
+        check_running(doctor, &place);
+    } else {
         ctl_note("no node runs%s%s: only the machine is checked",
                  place.dir[0] != '\0' ? " in " : "", place.dir);
-        check_port(&doctor, &place);
-    } else {
-        for (size_t i = 0; i < NODE_DAEMONS; i++) {
-            if (!place.is_running[i] && !is_left_out(&place, node_daemons[i])) {
-                add_stopped(&doctor, &place, node_daemons[i], 0);
-            }
-        }
-        check_restarted(&doctor, &place);
+    }
+    if (place.running == 0 && !is_further) {
+        check_port(doctor, &place);
     }
     if (place.is_running[NODE_FRONTD_AT]) {
-        check_states(&doctor, ctl, &place, &status);
+        check_states(doctor, ctl, &place, ret_status);
     } else {
-        check_certificate(&doctor, &place);
+        check_certificate(doctor, &place);
     }
-    LOCAL_BUF(failing);
-    if (!has_finding(&doctor, "daemon") && place_put_failing(&place, &failing)) {
-        doctor_add(&doctor, "daemon", "read its log; it is started again every few seconds", "%s",
-                   buf_text(&failing));
+    if (!has_finding(doctor, "daemon")) {
+        check_failing(doctor, &place);
+    }
+    return 0;
+}
+
+static void check_sibling(struct doctor *doctor, const struct disks *disks, const struct disk *disk)
+{
+    struct place place;
+    place_of_disk(disks, disk, &place);
+    check_folders(doctor, &place);
+    unsigned first = doctor->count;
+    if (place.running != 0) {
+        check_running(doctor, &place);
+        check_failing(doctor, &place);
+    } else if (disks->items[disks->own].state.is_running) {
+        doctor_add(doctor, "daemon", "adminctl up starts it, or says why it cannot",
+                   "a node does not run");
+    }
+    if (place.running == 0 && disk->port != 0) {
+        doctor_check_port(doctor, "127.0.0.1", disk->port);
+    }
+    for (unsigned i = first; i < doctor->count; i++) {
+        buf_printf(&doctor->findings[i].problem, " (in %s)", disk->path);
+    }
+}
+
+static int cmd_doctor(struct ctl *ctl)
+{
+    static struct disks disks; /* ctl->dir may point into it */
+    struct doctor doctor = {0};
+    LOCAL_MESSAGE(Railgun__ClusterOk, status);
+    place_find_disks(ctl, true, &disks);
+    const struct disk_state *own = &disks.items[disks.own].state;
+    int result = own->fault[0] == '\0' || own->is_hidden
+                     ? check_own(&doctor, ctl, disks.own != 0, &status)
+                     : 0;
+    if (result != 0) {
+        return result;
+    }
+    doctor_check_folders(&doctor, &disks);
+    for (size_t i = 0; i < disks.count; i++) {
+        if (i != disks.own && disks.items[i].state.fault[0] == '\0') {
+            check_sibling(&doctor, &disks, &disks.items[i]);
+        }
+    }
+    for (unsigned i = 0; i < doctor.count; i++) {
+        health_name_gateway(ctl, &doctor.findings[i].problem);
     }
     LOCAL_BUF(losses);
     if (status != NULL && status->level < CLUSTER_LEVEL_SIZES) {
@@ -347,7 +415,8 @@ const struct command doctor_commands[] = {
              "permissions, port, daemons, and the health of its cluster. It needs no running node. "
              "Before an upgrade, it also names the users who will lose rights. "
              "Exit code 0 if nothing is wrong, else 1.\n`adminctl -d DIR doctor` checks the node "
-             "in DIR. Without -d it is the one in the folder 'run', or the installed services.",
+             "in DIR, and those on its other disks. Without -d it is the one in the folder 'run', "
+             "or the installed services.",
      .run = cmd_doctor},
     {0},
 };

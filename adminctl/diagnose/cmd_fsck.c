@@ -10,6 +10,7 @@
 #include "adminctl/base/node_conf.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/diagnose/fsck.h"
+#include "adminctl/node/disks.h"
 
 enum { FOLDERS_MAX = 2 };
 
@@ -77,11 +78,11 @@ static int refuse(const struct ctl *ctl, int error, const char *dir, int pid)
     return ctl_fail(ctl, error, err_reason(error), "cannot check '%s'", dir);
 }
 
-static int cmd_fsck(struct ctl *ctl)
+/* Returns 0 if the check was possible, or an exit code. */
+static int check_node(const struct ctl *ctl, const char *dir, struct findings *findings)
 {
     struct folders folders = {0};
     struct stat info;
-    const char *dir = ctl->arguments[0];
     if (stat(dir, &info) < 0) {
         return ctl_refuse(err_from_errno(errno), "cannot open '%s': %s", dir, strerror(errno));
     }
@@ -98,14 +99,45 @@ static int cmd_fsck(struct ctl *ctl)
                           "data_dir of logd or raftd",
                           dir);
     }
-    struct findings findings = {.out = report_list(ctl)};
     for (size_t i = 0; i < folders.count; i++) {
         int pid = 0;
-        int error = fsck_run(folders.paths[i], on_finding, &findings, &pid);
+        int error = fsck_run(folders.paths[i], on_finding, findings, &pid);
         if (error != 0) {
-            output_discard(&findings.out);
             return refuse(ctl, error, folders.paths[i], pid);
         }
+    }
+    return 0;
+}
+
+static int check_machine(const struct ctl *ctl, struct disks *disks, struct findings *findings)
+{
+    int result = 0;
+    disks_look(disks, false);
+    for (size_t i = 0; result == 0 && i < disks->count; i++) {
+        const struct disk *disk = &disks->items[i];
+        if (disk->state.fault[0] != '\0' && !disk->state.is_hidden) {
+            on_finding(findings, &(struct fsck_finding){.file = disk->path,
+                                                        .stream = "",
+                                                        .first = 1,
+                                                        .problem = disk->state.fault,
+                                                        .remedy = "its node does not start"});
+        } else if (!disk->state.is_joining) {
+            result = check_node(ctl, disk->path, findings);
+        }
+    }
+    return result;
+}
+
+static int cmd_fsck(struct ctl *ctl)
+{
+    struct disks disks;
+    const char *dir = ctl->arguments[0];
+    struct findings findings = {.out = report_list(ctl)};
+    bool is_first = dir[0] != '\0' && disks_find(dir, &disks) && disks.count != 0 && disks.own == 0;
+    int code = is_first ? check_machine(ctl, &disks, &findings) : check_node(ctl, dir, &findings);
+    if (code != 0) {
+        output_discard(&findings.out);
+        return code;
     }
     if (findings.count == 0 && ctl->format == OUTPUT_TABLE) {
         output_discard(&findings.out);
@@ -121,7 +153,8 @@ const struct command fsck_commands[] = {
      .help = "Check the data of a stopped node: every record, and all other files. Prints a line "
              "for each damage: the file, the stream and the offsets of its records, and what "
              "happens at the next start or what to do. Changes nothing.\nDIR is the node's folder, "
-             "or the data directory of logd or raftd.\nExit code 0: no record is missing, and "
+             "or the data directory of logd or raftd. The folder of a machine's first node "
+             "includes its other disks.\nExit code 0: no record is missing, and "
              "nothing else is damaged; 1: damage; others: the check was not possible.",
      .run = cmd_fsck},
     {0},

@@ -74,6 +74,7 @@ bool child_hear(struct child *self)
     while ((size = recv(self->notify_fd, text, sizeof(text) - 1, 0)) > 0) {
         text[size] = 0;
         self->silent_rounds = 0;
+        self->is_draining = self->is_draining || strstr(text, "STOPPING=1") != NULL;
         /* A daemon that still waits for another daemon sends "READY=1" together with "STATUS=not
          * ready", so that a service manager does not give up. It is not ready, so ignore this. */
         if (strstr(text, "READY=1") != NULL && strstr(text, "STATUS=not ready") == NULL &&
@@ -122,7 +123,7 @@ static void child_exec(const struct child *self, const struct child_place *place
     (void) setpgid(0, 0);
     (void) snprintf(part, sizeof(part), "etc/%s.conf", self->daemon);
     if (node_path(place->programs, self->daemon, program) < 0 ||
-        node_path(place->dir, part, config) < 0) {
+        node_path(node_settings_dir(place->dir, path), part, config) < 0) {
         _exit(CHILD_EXIT_USAGE);
     }
     if (place->to_files) {
@@ -188,6 +189,7 @@ int child_start(struct child *self, const struct child_place *place, const char 
     }
     self->ready = false;
     self->is_stopping = false;
+    self->is_draining = false;
     self->owes_reload = false; /* the new process reads the current configuration anyway */
     self->started_ms = ctl_now_ms();
     self->restart_at_ms = 0;

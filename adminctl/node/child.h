@@ -31,6 +31,7 @@ struct child {
     int notify_fd;              /* -1: never started */
     bool ready;
     bool was_ready;
+    bool is_draining;       /* it has said that it stops */
     bool has_watchdog;      /* set it before the start: the daemon reports twice in each round */
     unsigned silent_rounds; /* since its last report; the supervisor counts them */
     /* fields for the supervisor: */
@@ -40,7 +41,7 @@ struct child {
     bool owes_reload; /* send a SIGHUP when it is ready */
     uint64_t started_ms;
     uint64_t restart_at_ms;
-    uint64_t kill_at_ms;
+    uint64_t stop_ms; /* when it was asked to end; 0: it was killed */
     uint64_t delay_ms;
     unsigned restarts;
     unsigned failed_starts;

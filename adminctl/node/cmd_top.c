@@ -12,6 +12,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/health.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 #include "adminctl/node/top.h"
@@ -72,14 +73,41 @@ static int add_namespaces(struct ctl *ctl, const char *what, struct top_sample *
     return result;
 }
 
+static bool given_all;
+
+/* Of other nodes, the answer has the daemons that carry records: logd and the frontds. */
+static int add_daemons(struct ctl *ctl, const char *what, struct top_sample *sample)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_CLUSTER)};
+    int result = ctl_connect(ctl);
+    if (result == 0 && (given_all || ctl_is_for_person(ctl))) {
+        (void) ASK(ctl, &request, NULL, &answer); /* else only this node is shown */
+    }
+    if (result == 0 && (answer == NULL || answer->node == NULL)) {
+        SCAN_FREE(&answer);
+        result = ask_describe(ctl, NULL, NULL, what, &answer);
+    }
+    if (result != 0) {
+        return result;
+    }
+    const Railgun__NodeInfo *info = answer->node;
+    uint32_t own = 0;
+    for (size_t i = 0; i < info->n_daemons; i++) {
+        own = given_all || info->daemons[i]->node != 0 ? (uint32_t) info->node : own;
+    }
+    for (size_t i = 0; i < info->n_daemons; i++) {
+        const Railgun__DaemonInfo *daemon = info->daemons[i];
+        top_add_daemon(sample, daemon->node != 0 ? daemon->node : own,
+                       health_daemon_name(ctl, info->daemons, info->n_daemons, i), daemon);
+    }
+    return 0;
+}
+
 static int take_sample(struct ctl *ctl, const char *what, struct top_sample *ret_sample)
 {
     struct top_sample sample = {.at_ms = ctl_now_ms()};
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    int result = ask_describe(ctl, NULL, NULL, what, &answer);
-    for (size_t i = 0; result == 0 && i < answer->node->n_daemons; i++) {
-        top_add_daemon(&sample, answer->node->daemons[i]);
-    }
+    int result = add_daemons(ctl, what, &sample);
     result = result == 0 ? add_namespaces(ctl, what, &sample) : result;
     if (result != 0) {
         top_release(&sample);
@@ -219,6 +247,8 @@ static bool given_once;
 static uint64_t given_interval_ms = 1000;
 static const struct option_spec top_specs[] = {
     {"once", 0, OPTION_FLAG, &given_once, NULL, "print the tables once and end"},
+    {"all", 0, OPTION_FLAG, &given_all, NULL,
+     "also show logd and the frontds of other nodes, as on a terminal"},
     {"interval", 'i', OPTION_DURATION, &given_interval_ms, "TIME",
      "how often to look, and for how long rates are measured (default 1s)"},
 };
@@ -237,7 +267,7 @@ static int cmd_top(struct ctl *ctl)
 }
 
 const struct command top_commands[] = {
-    {.usage = "adminctl top [--once] [--interval TIME]",
+    {.usage = "adminctl top [--once] [--all] [--interval TIME]",
      .summary = "show the busiest streams and groups, live",
      .help =
          "Show streams, groups and daemons with their rates, the busiest first, until you press "

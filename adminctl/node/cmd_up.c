@@ -1,537 +1,80 @@
-/* up and down: a node in one folder. `up` creates DIR/{etc,run,data,log} and missing configuration
- * files, then supervises the daemons, in the foreground or in the background. On a running node it
- * tells the supervisor how many frontds and routerds to run. `down` asks the supervisor to stop,
- * and waits. */
-#include <errno.h>
-#include <fcntl.h>
-#include <poll.h>
-#include <signal.h>
-#include <stdio.h>
+/* up: reads and checks the options. machine.h and start.h do the work. */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/bus/presence.h"
-#include "common/daemon/waiting.h"
 #include "common/gateways/jet_domain.h"
 #include "common/run/address.h"
-#include "common/run/descriptors.h"
-#include "common/run/log.h"
-#include "common/store/fs.h"
-#include "common/store/lock.h"
-#include "common/wire/cluster.h"
-#include "common/wire/invitation.h"
-#include "common/wire/mode.h"
-#include "common/wire/scan.h"
 
-#include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
-#include "adminctl/base/health.h"
-#include "adminctl/base/node_conf.h"
-#include "adminctl/base/node_folder.h"
-#include "adminctl/node/join.h"
-#include "adminctl/node/removed.h"
-#include "adminctl/node/supervisor.h"
+#include "adminctl/node/machine.h"
+#include "adminctl/node/services.h"
 
-static const char *const dir_default = "./run";
+enum { READY_TIMEOUT_MS = 60000 };
 
-enum {
-    READY_TIMEOUT_MS = 60000,
-    TELL_MS = 2000, /* how often to check why the start takes longer than usual */
-    DOWN_TIMEOUT_MS = 150000,
-    MEET_TIMEOUT_MS = 10000,
-    SCALE_TIMEOUT_MS = 120000,
-    LOOK_MS = 20,
-    ENDING_MS = 1000,
-    NOT_GIVEN = 0,      /* the number of instances was not given: keep the current one */
-    INSTANCES_MAX = 64, /* limit of the daemons' key `instance` */
+static const char *given_dir;
+static const char *given_frontd;
+static const char *given_routerd;
+static struct disks_wish given_disks;
+static struct up_options given_options = {.timeout_ms = READY_TIMEOUT_MS};
+static const struct option_spec up_specs[] = {
+    {"dir", 'd', OPTION_TEXT, &given_dir, "DIR",
+     "folder of the node: etc, run, data, log (default ./run)"},
+    {"port", 'p', OPTION_TEXT, &given_options.port, "PORT",
+     "client port; 0: any free one (default: as last time, at first 7470)"},
+    {"listen", 0, OPTION_TEXT, &given_options.listen, "ADDRESS",
+     "where clients connect; 0.0.0.0: from everywhere (default: as last time, at first "
+     "127.0.0.1; with --join 0.0.0.0 if the cluster listens there)"},
+    {"frontd", 0, OPTION_TEXT, &given_frontd, "N",
+     "number of frontds, which share the port: 1 to 16 (default: as last time, at first 1)"},
+    {"routerd", 0, OPTION_TEXT, &given_routerd, "N",
+     "number of routerds: 1 to 16 (default: as last time, at first 1)"},
+    {"nats", 0, OPTION_FLAG, &given_options.gateway[SCALE_NATS], NULL,
+     "serve NATS clients, from now on"},
+    {"kafka", 0, OPTION_FLAG, &given_options.gateway[SCALE_KAFKA], NULL,
+     "serve Kafka clients, from now on"},
+    {"nats-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS], "PORT",
+     "like --nats, at this port instead of 4222; 0: any free one; off: serve them no more"},
+    {"kafka-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_KAFKA], "PORT",
+     "like --kafka, at this port instead of 9092; 0 and off as above"},
+    {"nats-monitor-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS_MONITOR], "PORT",
+     "like --nats, with NATS's monitoring pages at this port, such as 8222; 0 and off as above"},
+    {"nats-websocket-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS_WEBSOCKET],
+     "PORT", "like --nats, also over WebSocket at this port; 0 and off as above"},
+    {"nats-domain", 0, OPTION_TEXT, &given_options.nats_domain, "NAME",
+     "like --nats, with this JetStream domain (default: as last time, at first none)"},
+    {"join", 0, OPTION_TEXT, &given_options.join, "TOKEN",
+     "become a node of the cluster that made this token (`adminctl cluster token`)"},
+    {"cluster-port", 0, OPTION_TEXT, &given_options.cluster_port, "PORT",
+     "the first of 100 ports for other nodes (default: as last time, at first 7480)"},
+    {"zone", 0, OPTION_TEXT, &given_options.zone, "NAME",
+     "nodes that may fail together have the same zone (default: as last time, at first none)"},
+    {"disk", 0, OPTION_TEXTS, &given_disks.add, "DIR",
+     "run one more node in this empty folder, from now on; repeat it for each disk"},
+    {"disk-port", 0, OPTION_NUMBER, &given_disks.port, "PORT",
+     "a new disk gets the first 500 free ports from this one on (default 17000)"},
+    {"replace-disk", 0, OPTION_TEXTS, &given_disks.replace, "DIR",
+     "this folder's data are lost, and it has an empty disk: give it a new node"},
+    {"forget-disk", 0, OPTION_TEXTS, &given_disks.forget, "DIR",
+     "run no node in this folder any more, after `node remove`; its files stay"},
+    {"machine", 0, OPTION_TEXT, &given_options.machine, "NAME",
+     "name this machine, for ever (default: none; with --disk, the host's name and random digits)"},
+    {"systemd", 0, OPTION_FLAG, &given_disks.has_services, NULL,
+     "change the disks of the installed services, instead of those of DIR"},
+    {"peer", 0, OPTION_TEXT, &given_options.peer, "HOST[:PORT]",
+     "where another node of the cluster is now, after all addresses have changed"},
+    {"detach", 'D', OPTION_FLAG, &given_options.detach, NULL,
+     "run in the background; return when the node is ready"},
+    {"timeout", 0, OPTION_DURATION, &given_options.timeout_ms, "TIME",
+     "how long --detach waits for that (default 60s); the node goes on starting"},
 };
-
-/* A file or folder cannot be used: returns the error whose remedy fits the cause. */
-static int path_error(int error)
-{
-    bool is_denied = errno == EACCES || errno == EPERM;
-    return is_denied ? ERR_DENIED : error == ERR_STORAGE_FULL ? error : ERR_IO;
-}
-
-/* Write configuration files that do not exist. Existing ones belong to the user. Each file is
- * written completely or not at all, because the next start uses existing files. */
-static int write_configs(const char *etc)
-{
-    LOCAL_FD(dir_fd, fs_open_dir(etc));
-    int result = dir_fd < 0 ? dir_fd : 0;
-    for (int i = 0; result == 0 && i < NODE_DAEMONS; i++) {
-        LOCAL_BUF(text);
-        const char *name = STR_FORMAT(64, "%s.conf", node_daemons[i]);
-        if (fs_has_file(dir_fd, name)) {
-            continue;
-        }
-        buf_printf(
-            &text,
-            "# Written once by adminctl up; edit it as you like. All keys: %s --print-config\n# "
-            "$NODE_DIR is the folder that contains etc, so a copied node uses its own "
-            "files.\nrun_dir = \"$NODE_DIR/run\";\ndata_dir = \"$NODE_DIR/data/%s\";\n",
-            node_daemons[i], node_daemons[i]);
-        result = fs_write_file(NULL, dir_fd, name, buf_span(&text));
-    }
-    return result;
-}
-
-static void remove_port_files(const char *dir, const char *prefix)
-{
-    char path[NODE_PATH_MAX];
-    for (unsigned i = 0; i < 2 * INSTANCES_MAX; i++) {
-        const char *part =
-            STR_FORMAT(48, "run/frontd-%u.%s%s", i / 2, prefix, i % 2 ? "port" : "address");
-        if (node_path(dir, part, path) == 0) {
-            (void) unlink(path);
-        }
-    }
-}
-
-/* Create the folders and files. Returns 0 or an exit code. */
-static int lay_out(const struct ctl *ctl, const char *dir)
-{
-    static const char *const parts[] = {"run",         "log",          "data/logd", "data/raftd",
-                                        "data/frontd", "data/routerd", "etc"};
-    char path[NODE_PATH_MAX];
-    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
-        if (node_path(dir, parts[i], path) < 0) {
-            return ctl_usage("up: --dir: the path is too long");
-        }
-        int result = fs_make_dirs(path);
-        if (result < 0) {
-            return ctl_fail(ctl, path_error(result), err_reason(result),
-                            "cannot make the folder '%s'", path);
-        }
-    }
-    int result = write_configs(path);
-    if (result < 0) {
-        return ctl_fail(ctl, path_error(result), err_reason(result), "cannot write into '%s'",
-                        path);
-    }
-    /* Remove the port and state of an earlier run, so that they are not mistaken for those of this
-     * run. */
-    scale_state_remove(dir);
-    remove_port_files(dir, "");
-    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
-        remove_port_files(dir, STR_FORMAT(32, "%s.", scale_protocols[i]));
-    }
-    return 0;
-}
-
-/* Print why raftd waits for other nodes, if the reason is new. */
-static void tell_wait(const char *dir, struct buf *told)
-{
-    char run_dir[NODE_PATH_MAX];
-    LOCAL_BUF(reason);
-    if (node_path(dir, "run", run_dir) == 0 && waiting_read(run_dir, "raftd-0", &reason) &&
-        !span_equal(buf_span(&reason), buf_span(told))) {
-        ctl_note("%s", buf_text(&reason));
-        buf_set(told, buf_span(&reason));
-    }
-}
-
-/* Wait until the supervisor writes a line. Returns its size, or 0 if there is none in time. */
-static ssize_t wait_line(const char *dir, int fd, uint64_t timeout_ms, char *line, size_t size)
-{
-    LOCAL_BUF(told);
-    struct pollfd wait = {.fd = fd, .events = POLLIN};
-    uint64_t begun_ms = ctl_now_ms();
-    uint64_t passed_ms = 0;
-    int ready = 0;
-    while (ready == 0 && passed_ms < timeout_ms) {
-        uint64_t left_ms = timeout_ms - passed_ms;
-        ready = poll(&wait, 1, left_ms < TELL_MS ? (int) left_ms : TELL_MS);
-        if (ready == 0) {
-            tell_wait(dir, &told);
-        }
-        passed_ms = ctl_now_ms() - begun_ms;
-    }
-    return ready > 0 ? read(fd, line, size) : 0;
-}
-
-/* Append the address on which the node's frontds listen; nothing if it is the default. */
-static void read_listen(const char *dir, struct buf *out)
-{
-    const char *given = getenv("RAILGUN_FRONTD_LISTEN_ADDRESS"); /* replaces the configured one */
-    if (given != NULL) {
-        buf_append_text(out, given);
-    } else {
-        node_conf_read(dir, "frontd", "listen.address", out);
-    }
-}
-
-/* Say where clients on other machines can connect, or that they cannot. */
-static void tell_open(const char *dir, const Railgun__AccessOk *answer)
-{
-    union address address;
-    socklen_t size = 0;
-    LOCAL_BUF(listen);
-    read_listen(dir, &listen);
-    bool is_open = listen.size != 0 && address_parse(buf_text(&listen), 0, &address, &size) == 0 &&
-                   !address_is_loopback(&address);
-    if (is_open) {
-        ctl_note("other machines can connect to %s; `adminctl user add` makes their connection "
-                 "strings",
-                 answer->address != NULL ? answer->address : buf_text(&listen));
-    } else if (answer->others_open) {
-        ctl_note("this node listens only on loopback, but others of the cluster are open to other "
-                 "machines, whose programs cannot go on here. To open it, " ACCESS_OPEN_REMEDY);
-    }
-}
-
-/* Report whom the node serves. Returns 0, or an exit code if it serves nobody. */
-static int tell_clients(const struct ctl *ctl, const char *dir)
-{
-    LOCAL_MESSAGE(Railgun__AccessOk, answer);
-    struct ctl own = {.dir = dir, .timeout_ms = ctl->timeout_ms, .is_quiet = true};
-    int result = 0;
-    if (access_whoami(&own, &answer) == 0) {
-        if (answer->refusal != NULL) {
-            result =
-                ctl_refuse(ERR_DENIED, "%s. Stop it: adminctl down --dir '%s'; " REMOVED_REMEDY,
-                           answer->refusal, dir);
-        } else {
-            tell_open(dir, answer);
-        }
-    }
-    LOCAL_BUF(problem);
-    certificate_check(dir, &problem);
-    if (problem.size != 0) {
-        ctl_note("the certificate cannot be used: %s", buf_text(&problem));
-    }
-    rg_close(&own.client);
-    return result;
-}
-
-/* Show where NATS and Kafka clients connect. */
-static void tell_gateway(const char *dir, struct output *out)
-{
-    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
-        char run_dir[NODE_PATH_MAX];
-        LOCAL_BUF(text);
-        const char *name =
-            STR_FORMAT(48, "frontd-%d.%s.address", PRESENCE_GATEWAY, scale_protocols[i]);
-        if (node_path(dir, "run", run_dir) == 0 &&
-            fs_load(run_dir, name, ADDRESS_TEXT_SIZE + 1, &text) == 0 && text.size != 0) {
-            output_text(out, scale_protocols[i], span_make(text.data, text.size - 1));
-        }
-    }
-}
-
-/* Say what the gateway lacks with the data of an earlier version. */
-static void tell_level(struct ctl *ctl, const char *dir, bool has_kafka)
-{
-    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    ctl->is_quiet = true;
-    bool has_level = health_ask_once(ctl, NULL, &answer) == 0 && answer->has_level;
-    bool is_old = has_level && answer->level < CLUSTER_LEVEL_GROUPS;
-    ctl->is_quiet = false;
-    if (is_old && answer->n_nodes > 1) {
-        ctl_note("the cluster has level 2, so it refuses Kafka's producers and JetStream. When all "
-                 "nodes have this version, run: adminctl --dir '%s' cluster upgrade",
-                 dir);
-    } else if (is_old) {
-        ctl_note("the data have level 2. The first NATS or Kafka client that needs level 3 raises "
-                 "it; afterwards you cannot go back to version 0.1.0");
-    } else if (has_kafka && has_level && answer->level < CLUSTER_LEVEL_JOBS) {
-        ctl_note("the data have level 3, so Kafka has no SCRAM and no large records, and its "
-                 "groups lose their members in a restart. When all nodes have this version and "
-                 "need not go back, run: adminctl --dir '%s' cluster upgrade",
-                 dir);
-    }
-}
-
-/* In the parent of a detached supervisor: wait for the line that it writes. */
-static int wait_ready(struct ctl *ctl, const struct supervisor_options *options, int fd,
-                      uint64_t timeout_ms, bool joins)
-{
-    const char *dir = options->dir;
-    char line[2048] = "";
-    char address[64] = "";
-    ssize_t size = wait_line(dir, fd, timeout_ms, line, sizeof(line) - 1);
-    (void) close(fd);
-    if (size <= 0) {
-        return ctl_fail(ctl, ERR_CLOSED, "it is still starting in the background: see its logs",
-                        "the node is not ready after %g s (logs: %s/log)",
-                        (double) timeout_ms / 1000, dir);
-    }
-    line[strcspn(line, "\n")] = 0;
-    if (strcmp(line, "ready") != 0) {
-        return ctl_refuse(ERR_IO, "%s", line);
-    }
-    (void) node_address(dir, address, sizeof(address));
-    /* All daemons are ready. Now wait until they are connected to one another. */
-    ctl->dir = dir;
-    uint64_t until = ctl_now_ms() + MEET_TIMEOUT_MS;
-    bool is_up = ctl_node_is_up(ctl);
-    while (!is_up && ctl_now_ms() < until) {
-        (void) poll(NULL, 0, LOOK_MS);
-        is_up = ctl_node_is_up(ctl);
-    }
-    if (!is_up) {
-        (void) ctl_connect(ctl); /* prints an error if it fails */
-        return ctl_fail(ctl, ERR_NO_QUORUM,
-                        "a daemon runs but is not ready, or is refused by another one: see the "
-                        "warnings in its log",
-                        "the daemons of %s are not connected after %d s (still trying in the "
-                        "background; logs: %s/log)",
-                        dir, MEET_TIMEOUT_MS / 1000, dir);
-    }
-    uint32_t refusing = removed_wait(ctl, joins);
-    if (refusing != 0) {
-        return ctl_refuse(ERR_DENIED,
-                          "node %u refuses this node, which was removed from the cluster. Stop it: "
-                          "adminctl down --dir '%s'; " REMOVED_REMEDY,
-                          (unsigned) refusing, dir);
-    }
-    int result = tell_clients(ctl, dir);
-    if (result != 0) {
-        return result;
-    }
-    if (scale_has_gateway(&options->scale)) {
-        tell_level(ctl, dir, options->scale.gateway[SCALE_KAFKA][0] != '\0');
-    }
-    struct output *out = report_object(ctl);
-    output_text(out, "node", span_of("ready"));
-    output_text(out, "address", span_of(address));
-    tell_gateway(dir, out);
-    output_number(out, "frontd", options->scale.frontd);
-    output_number(out, "routerd", options->scale.routerd);
-    output_text(out, "dir", span_of(dir));
-    output_number(out, "pid", (uint64_t) node_owner(dir));
-    return report_end(&out);
-}
-
-static int run_detached(struct ctl *ctl, struct supervisor_options *options, int lock_fd,
-                        uint64_t timeout_ms, bool joins)
-{
-    int ends[2];
-    if (pipe2(ends, O_CLOEXEC) < 0) {
-        return ctl_fail(ctl, err_from_errno(errno), strerror(errno), "cannot make a pipe");
-    }
-    (void) fflush(stdout);
-    pid_t pid = fork();
-    if (pid < 0) {
-        return ctl_fail(ctl, err_from_errno(errno), strerror(errno), "cannot fork");
-    }
-    if (pid > 0) {
-        (void) close(ends[1]);
-        (void) close(lock_fd);
-        return wait_ready(ctl, options, ends[0], timeout_ms, joins);
-    }
-    char path[NODE_PATH_MAX];
-    char text[32];
-    int log_fd = node_path(options->dir, "log/up.log", path) < 0
-                     ? -1
-                     : open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
-    (void) close(ends[0]);
-    (void) setsid();
-    (void) dup2(null_fd, STDIN_FILENO);
-    (void) dup2(log_fd >= 0 ? log_fd : null_fd, STDOUT_FILENO);
-    (void) dup2(log_fd >= 0 ? log_fd : null_fd, STDERR_FILENO);
-    /* The lock was inherited with the descriptor, but the file must contain our pid. */
-    int length = snprintf(text, sizeof(text), "%d\n", (int) getpid());
-    struct iovec part = {text, (size_t) length};
-    if (ftruncate(lock_fd, 0) < 0 || fs_pwritev_all(NULL, lock_fd, &part, 1, 0) < 0) {
-        log_warn("cannot write the pid",
-                 "file=%s/lock action=\"adminctl down will not find the node\"", options->dir);
-    }
-    options->report_fd = ends[1];
-    _exit(supervisor_run(options));
-}
-
-/* --- on a running node --- */
-
-/* Read the supervisor's state, waiting if it is just starting. */
-static int wait_state(const char *dir, struct scale_state *ret_state)
-{
-    uint64_t until = ctl_now_ms() + MEET_TIMEOUT_MS;
-    int result = scale_state_read(dir, ret_state);
-    while ((result < 0 || ret_state->pid != node_owner(dir)) && ctl_now_ms() < until) {
-        (void) poll(NULL, 0, LOOK_MS);
-        result = scale_state_read(dir, ret_state);
-    }
-    return result < 0 ? result : ret_state->pid == node_owner(dir) ? 0 : ERR_NOT_FOUND;
-}
-
-static bool scale_equal(const struct scale *a, const struct scale *b)
-{
-    return a->frontd == b->frontd && a->routerd == b->routerd;
-}
-
-/* Wait until the supervisor runs the wanted number of daemons. */
-static int wait_scaled(struct ctl *ctl, const char *dir, const struct scale *wish)
-{
-    uint64_t until = ctl_now_ms() + SCALE_TIMEOUT_MS;
-    struct scale_state state = {0};
-    struct scale now = {0};
-    while (scale_state_read(dir, &state) < 0 || !state.is_settled ||
-           !scale_equal(&state.wish, wish)) {
-        if (state.failing[0] != 0 && scale_equal(&state.wish, wish)) {
-            return ctl_refuse(ERR_IO, "%s; the node runs without it and tries again",
-                              state.failing);
-        }
-        if (node_owner(dir) == 0) {
-            return ctl_fail(ctl, ERR_CLOSED, NULL, "the node in %s has ended", dir);
-        }
-        LOCAL_BUF(problem);
-        if (scale_read(dir, &now, &problem) == 0 && !scale_equal(&now, wish)) {
-            return ctl_refuse(ERR_DIFFERS,
-                              "another command has changed the numbers to %u frontd and %u routerd",
-                              now.frontd, now.routerd);
-        }
-        if (ctl_now_ms() > until) {
-            return ctl_fail(ctl, ERR_TIMEOUT, "still trying in the background: see DIR/state",
-                            "the node in %s does not run the wanted number of daemons", dir);
-        }
-        (void) poll(NULL, 0, LOOK_MS);
-    }
-    return CTL_OK;
-}
-
-/* Read the wanted numbers from the file, and change them as the given options say. */
-static int read_wish(struct ctl *ctl, const char *dir, const struct scale *asked,
-                     struct scale *ret_wish)
-{
-    LOCAL_BUF(problem);
-    int result = scale_read(dir, ret_wish, &problem);
-    if (result < 0) {
-        result = problem.size != 0 ? ctl_fail(ctl, result, buf_text(&problem),
-                                              "cannot read %s/etc/scale.conf", dir)
-                                   : ctl_fail(ctl, path_error(result), err_reason(result),
-                                              "cannot read %s/etc/scale.conf", dir);
-    }
-    if (asked->frontd != NOT_GIVEN) {
-        ret_wish->frontd = asked->frontd;
-    }
-    if (asked->routerd != NOT_GIVEN) {
-        ret_wish->routerd = asked->routerd;
-    }
-    return result;
-}
-
-static int check_gateway(const struct scale *wish)
-{
-    return scale_has_gateway(wish) && wish->frontd > PRESENCE_GATEWAY
-               ? ctl_usage("up: with NATS or Kafka, --frontd is at most %d", PRESENCE_GATEWAY)
-               : 0;
-}
-
-static int fail_signal(struct ctl *ctl, const char *dir, pid_t owner, int error)
-{
-    if (error == ERR_NOT_FOUND) {
-        return ctl_refuse(
-            ERR_LOCKED,
-            "the node in %s runs in another container or on another machine: run this "
-            "command there",
-            dir);
-    }
-    return ctl_fail(ctl, error, err_reason(error), "cannot send a signal to pid %d", (int) owner);
-}
-
-static int scale_running(struct ctl *ctl, const char *dir, const struct scale *asked)
-{
-    struct scale_state state = {0};
-    struct scale wish = {.frontd = 1, .routerd = 1};
-    if (wait_state(dir, &state) < 0) {
-        return ctl_fail(ctl, ERR_UNSUPPORTED, "stop the node, and start it again with this version",
-                        "the supervisor of the node in %s does not report its state", dir);
-    }
-    int result = read_wish(ctl, dir, asked, &wish);
-    result = result == 0 ? check_gateway(&wish) : result;
-    if (result != 0) {
-        return result;
-    }
-    result = scale_write(dir, &wish);
-    if (result < 0) {
-        return ctl_fail(ctl, path_error(result), err_reason(result),
-                        "cannot write etc/scale.conf in '%s'", dir);
-    }
-    result = node_signal(dir, state.pid, SIGHUP);
-    if (result < 0) {
-        return fail_signal(ctl, dir, state.pid, result);
-    }
-    result = wait_scaled(ctl, dir, &wish);
-    if (result != CTL_OK) {
-        return result;
-    }
-    struct output *out = report_object(ctl);
-    output_text(out, "node", span_of("scaled"));
-    output_number(out, "frontd", wish.frontd);
-    output_number(out, "routerd", wish.routerd);
-    output_text(out, "dir", span_of(dir));
-    output_number(out, "pid", (uint64_t) state.pid);
-    return report_end(&out);
-}
-
-/* --- the commands --- */
-
-struct up_options {
-    bool detach;
-    const char *port;
-    const char *frontd; /* NULL: keep the number */
-    const char *routerd;
-    const char *join;         /* a token; NULL: none */
-    const char *cluster_port; /* NULL: use the last one */
-    const char *listen;       /* NULL: use the last one */
-    const char *zone;         /* NULL: use the last one */
-    const char *peer;         /* NULL: none */
-    const char *nats_domain;  /* NULL: use the last one */
-    uint64_t timeout_ms;      /* how long --detach waits */
-    bool gateway[SCALE_PROTOCOLS];
-    const char *gateway_port[SCALE_PROTOCOLS]; /* or "off"; NULL: use the last one */
-};
-
-static bool names_gateway(const struct up_options *up)
-{
-    bool is_named = up->nats_domain != NULL;
-    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
-        is_named = is_named || up->gateway[i] || up->gateway_port[i] != NULL;
-    }
-    return is_named;
-}
-
-/* Returns 0 or an exit code. */
-static int choose_gateway(const struct up_options *up, struct scale *wish)
-{
-    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
-        const char *port = up->gateway_port[i];
-        if (port != NULL) {
-            (void) snprintf(wish->gateway[i], SCALE_PORT_SIZE, "%s",
-                            strcmp(port, "off") != 0 ? port : "");
-        } else if (up->gateway[i] && wish->gateway[i][0] == '\0') {
-            (void) snprintf(wish->gateway[i], SCALE_PORT_SIZE, "on");
-        }
-    }
-    bool needs_nats = up->nats_domain != NULL && up->nats_domain[0] != '\0';
-    for (size_t i = SCALE_NATS_MONITOR; i <= SCALE_NATS_WEBSOCKET; i++) {
-        needs_nats = needs_nats || (up->gateway_port[i] != NULL && wish->gateway[i][0] != '\0');
-    }
-    if (needs_nats && wish->gateway[SCALE_NATS][0] == '\0') {
-        if (up->gateway_port[SCALE_NATS] != NULL) {
-            return ctl_usage("up: the other --nats options do not work with --nats-port off");
-        }
-        (void) snprintf(wish->gateway[SCALE_NATS], SCALE_PORT_SIZE, "on");
-    }
-    if (up->nats_domain != NULL) {
-        (void) snprintf(wish->nats_domain, sizeof(wish->nats_domain), "%s", up->nats_domain);
-    }
-    return check_gateway(wish);
-}
 
 /* Parse a number of instances. Returns 0, or an exit code after printing the error. */
 static int read_count(const char *name, const char *text, unsigned *ret_count)
 {
     uint64_t number = 0;
     if (text == NULL) {
-        *ret_count = NOT_GIVEN;
         return 0;
     }
     if (str_to_u64(span_of(text), &number) < 0 || number < 1 || number > SCALE_MAX) {
@@ -541,8 +84,7 @@ static int read_count(const char *name, const char *text, unsigned *ret_count)
     return 0;
 }
 
-static int check_options(const struct ctl *ctl, const struct up_options *options,
-                         struct scale *ret_asked)
+static int check_options(const struct ctl *ctl, struct up_options *options)
 {
     uint64_t port = 0;
     if (options->port != NULL && (str_to_u64(span_of(options->port), &port) < 0 || port > 65535)) {
@@ -577,287 +119,70 @@ static int check_options(const struct ctl *ctl, const struct up_options *options
         return ctl_usage("up: --zone has at most 63 letters, digits, '.', '_' and '-', not '%s'",
                          options->zone);
     }
+    if (options->machine != NULL &&
+        (options->machine[0] == '\0' || !cluster_machine_is_valid(options->machine))) {
+        return ctl_usage("up: --machine has 1 to 253 letters, digits, '.', '_' and '-', not '%s'",
+                         options->machine);
+    }
     if (ctl->dir != NULL && ctl->dir[0] == 0) {
         return ctl_usage("up: --dir is empty");
     }
-    int result = read_count("frontd", options->frontd, &ret_asked->frontd);
-    return result != 0 ? result : read_count("routerd", options->routerd, &ret_asked->routerd);
+    int result = read_count("frontd", given_frontd, &options->frontd);
+    return result != 0 ? result : read_count("routerd", given_routerd, &options->routerd);
 }
 
-/* Use and remember the given port. If none is given, use the remembered one, but not if the
- * environment sets a port, or if the port in frontd.conf was changed in the meantime. */
-static void choose_port(const char *dir, const char *given, struct scale *wish,
-                        const char **ret_port)
+static int check_services(const struct ctl *ctl)
 {
-    LOCAL_BUF(configured);
-    node_conf_read(dir, "frontd", "listen.port", &configured);
-    if (given != NULL) {
-        (void) snprintf(wish->port, sizeof(wish->port), "%s", given);
-        (void) snprintf(wish->replaced_port, sizeof(wish->replaced_port), "%s",
-                        buf_text(&configured));
-    }
-    bool holds = strcmp(wish->replaced_port, buf_text(&configured)) == 0 &&
-                 getenv("RAILGUN_FRONTD_LISTEN_PORT") == NULL;
-    *ret_port = given != NULL || (wish->port[0] != '\0' && holds) ? wish->port : NULL;
+    return ctl->dir != NULL || start_is_needed(&given_options) || start_scales(&given_options)
+               ? ctl_usage("up: --systemd takes only --machine and the options for disks; all "
+                           "other settings are in " SERVICES_ETC)
+               : services_check();
 }
-
-/* Check the data folders of a node that was copied or moved. Returns 0 or an exit code. */
-static int check_data(struct ctl *ctl, const char *dir)
-{
-    LOCAL_BUF(data);
-    LOCAL_BUF(problem);
-    int result = 0;
-    for (int i = 0; result == 0 && i < NODE_DAEMONS; i++) {
-        result = node_conf_own_data(dir, node_daemons[i], &data, &problem);
-    }
-    if (result < 0) {
-        result = ctl_fail(ctl, result, buf_text(&problem), "cannot start the node in '%s'", dir);
-    } else if (data.size != 0) {
-        ctl_note("the configuration in %s/etc was written for another folder: using run and data "
-                 "of this folder instead of its run_dir and data_dir",
-                 dir);
-    }
-    return result;
-}
-
-/* Programs that clean up temporary folders also remove old data files. They leave out folders that
- * are locked (tmpfiles.d(5)), so lock this one until the supervisor ends. */
-static void keep_cleaners_away(const char *dir)
-{
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 || flock(fd, LOCK_SH | LOCK_NB) < 0) {
-        log_debug("cannot lock the folder", "dir=%s", dir); /* not all file systems have locks */
-    }
-}
-
-/* Should a node that joins with this token listen on all addresses? It should if the cluster does,
- * unless it was told where to listen. */
-static bool inherits_listen(const char *dir, const char *token, const struct scale *wish)
-{
-    struct invitation invitation;
-    LOCAL_BUF(configured);
-    read_listen(dir, &configured);
-    return token != NULL && wish->listen[0] == '\0' && configured.size == 0 &&
-           invitation_read(span_of(token), &invitation) == 0 && invitation.is_open;
-}
-
-/* Run the node. The caller holds the folder's lock. */
-static int run(struct ctl *ctl, const char *dir, const struct up_options *up,
-               const struct scale *asked, int lock_fd)
-{
-    struct scale wish = {.frontd = 1, .routerd = 1};
-    const char *port = NULL;
-    int result = lay_out(ctl, dir);
-    result = result == 0 ? check_data(ctl, dir) : result;
-    result = result == 0 ? read_wish(ctl, dir, asked, &wish) : result;
-    result = result == 0 ? choose_gateway(up, &wish) : result;
-    if (result != 0) {
-        return result;
-    }
-    unsigned others = wish.frontd + wish.routerd - 2;
-    LOCAL_BUF(problem);
-    if (!descriptors_take(DESCRIPTORS_DAEMON + others * DESCRIPTORS_PEER, &problem)) {
-        return ctl_refuse(ERR_IO, "%s", buf_text(&problem));
-    }
-    choose_port(dir, up->port, &wish, &port);
-    if (up->cluster_port != NULL) {
-        (void) snprintf(wish.cluster_port, sizeof(wish.cluster_port), "%s", up->cluster_port);
-    }
-    const char *listen =
-        up->listen == NULL && inherits_listen(dir, up->join, &wish) ? "0.0.0.0" : up->listen;
-    if (listen != NULL) {
-        (void) snprintf(wish.listen, sizeof(wish.listen), "%s", listen);
-    }
-    if (wish.listen[0] != '\0' &&
-        setenv("RAILGUN_FRONTD_LISTEN_ADDRESS", wish.listen, up->listen != NULL) != 0) {
-        return ctl_refuse(ERR_NO_MEMORY, "no memory");
-    }
-    if (up->zone != NULL) {
-        (void) snprintf(wish.zone, sizeof(wish.zone), "%s", up->zone);
-    }
-    if ((wish.zone[0] != '\0' &&
-         setenv("RAILGUN_RAFTD_CLUSTER_ZONE", wish.zone, up->zone != NULL) != 0) ||
-        (up->peer != NULL && setenv("RAILGUN_RAFTD_CLUSTER_PEERS", up->peer, 1) != 0)) {
-        return ctl_refuse(ERR_NO_MEMORY, "no memory");
-    }
-    result = up->join != NULL ? join_cluster(ctl, dir, up->join, wish.cluster_port) : 0;
-    if (up->join != NULL) {
-        /* Overwrite the token: everybody can read the arguments of a process in /proc. */
-        memset((char *) (uintptr_t) up->join, 'x', strlen(up->join));
-    }
-    if (result != 0) {
-        return result;
-    }
-    if (asked->frontd != NOT_GIVEN || asked->routerd != NOT_GIVEN || up->port != NULL ||
-        up->cluster_port != NULL || listen != NULL || up->zone != NULL || names_gateway(up)) {
-        result = scale_write(dir, &wish);
-        if (result < 0) {
-            return ctl_fail(ctl, path_error(result), err_reason(result),
-                            "cannot write etc/scale.conf in '%s'", dir);
-        }
-    }
-    log_setup("up", LOG_LEVEL_INFO);
-    keep_cleaners_away(dir);
-    struct supervisor_options options = {
-        .dir = dir, .port = port, .scale = wish, .to_files = up->detach, .report_fd = -1};
-    return up->detach ? run_detached(ctl, &options, lock_fd, up->timeout_ms, up->join != NULL)
-                      : supervisor_run(&options);
-}
-
-/* Is there an option that a running node cannot take? */
-static bool needs_start(const struct up_options *up)
-{
-    return up->port != NULL || up->join != NULL || up->cluster_port != NULL || up->listen != NULL ||
-           up->peer != NULL || up->zone != NULL || names_gateway(up);
-}
-
-static const char *given_dir;
-static struct up_options given_options = {.timeout_ms = READY_TIMEOUT_MS};
-static const struct option_spec up_specs[] = {
-    {"dir", 'd', OPTION_TEXT, &given_dir, "DIR",
-     "folder of the node: etc, run, data, log (default ./run)"},
-    {"port", 'p', OPTION_TEXT, &given_options.port, "PORT",
-     "client port; 0: any free one (default: as last time, at first 7470)"},
-    {"listen", 0, OPTION_TEXT, &given_options.listen, "ADDRESS",
-     "where clients connect; 0.0.0.0: from everywhere (default: as last time, at first "
-     "127.0.0.1; with --join 0.0.0.0 if the cluster listens there)"},
-    {"frontd", 0, OPTION_TEXT, &given_options.frontd, "N",
-     "number of frontds, which share the port: 1 to 16 (default: as last time, at first 1)"},
-    {"routerd", 0, OPTION_TEXT, &given_options.routerd, "N",
-     "number of routerds: 1 to 16 (default: as last time, at first 1)"},
-    {"nats", 0, OPTION_FLAG, &given_options.gateway[SCALE_NATS], NULL,
-     "serve NATS clients, from now on"},
-    {"kafka", 0, OPTION_FLAG, &given_options.gateway[SCALE_KAFKA], NULL,
-     "serve Kafka clients, from now on"},
-    {"nats-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS], "PORT",
-     "like --nats, at this port instead of 4222; 0: any free one; off: serve them no more"},
-    {"kafka-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_KAFKA], "PORT",
-     "like --kafka, at this port instead of 9092; 0 and off as above"},
-    {"nats-monitor-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS_MONITOR], "PORT",
-     "like --nats, with NATS's monitoring pages at this port, such as 8222; 0 and off as above"},
-    {"nats-websocket-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS_WEBSOCKET],
-     "PORT", "like --nats, also over WebSocket at this port; 0 and off as above"},
-    {"nats-domain", 0, OPTION_TEXT, &given_options.nats_domain, "NAME",
-     "like --nats, with this JetStream domain (default: as last time, at first none)"},
-    {"join", 0, OPTION_TEXT, &given_options.join, "TOKEN",
-     "become a node of the cluster that made this token (`adminctl cluster token`)"},
-    {"cluster-port", 0, OPTION_TEXT, &given_options.cluster_port, "PORT",
-     "the first of 100 ports for other nodes (default: as last time, at first 7480)"},
-    {"zone", 0, OPTION_TEXT, &given_options.zone, "NAME",
-     "nodes that may fail together have the same zone (default: as last time, at first none)"},
-    {"peer", 0, OPTION_TEXT, &given_options.peer, "HOST[:PORT]",
-     "where another node of the cluster is now, after all addresses have changed"},
-    {"detach", 'D', OPTION_FLAG, &given_options.detach, NULL,
-     "run in the background; return when the node is ready"},
-    {"timeout", 0, OPTION_DURATION, &given_options.timeout_ms, "TIME",
-     "how long --detach waits for that (default 60s); the node goes on starting"},
-};
 
 static int cmd_up(struct ctl *ctl)
 {
-    struct scale asked = {0};
-    char dir[NODE_PATH_MAX];
-    int owner = 0;
+    char dir[NODE_PATH_MAX] = SERVICES_DATA;
+    LOCAL_SECRET(token);
 
     ctl->dir = given_dir != NULL ? given_dir : ctl->dir;
-    int exit_code = check_options(ctl, &given_options, &asked);
-    if (exit_code != 0) {
-        return exit_code;
+    int result = check_options(ctl, &given_options);
+    result = result == 0 && given_disks.has_services ? check_services(ctl) : result;
+    if (result != 0) {
+        return result;
     }
-    if (given_options.detach) {
+    struct up_options up = given_options;
+    if (up.detach) {
         /* Close all other descriptors. Otherwise the node would keep files of our caller open, such
          * as the lock file of a script. */
         (void) close_range(STDERR_FILENO + 1, ~0U, 0);
     }
-    if (node_absolute(ctl->dir != NULL ? ctl->dir : dir_default, dir) < 0) {
+    if (up.join != NULL) {
+        /* Overwrite the token: everybody can read the arguments of a process in /proc. */
+        buf_append_text(&token, up.join);
+        memset((char *) (uintptr_t) up.join, 'x', token.size);
+        up.join = buf_text(&token);
+    }
+    if (!given_disks.has_services && node_absolute(ctl->dir != NULL ? ctl->dir : "run", dir) < 0) {
         return ctl_usage("up: --dir: the path is too long");
     }
-    int made = fs_make_dirs(dir);
-    if (made < 0) {
-        return ctl_fail(ctl, path_error(made), err_reason(made),
-                        "cannot make the folder '%s', choose another with --dir", dir);
-    }
-    int lock_fd = dirlock_take(dir, &owner);
-    bool may_scale = given_options.frontd != NULL || given_options.routerd != NULL;
-    for (int i = 0; lock_fd == ERR_LOCKED && !may_scale && i < ENDING_MS / LOOK_MS; i++) {
-        (void) poll(NULL, 0, LOOK_MS); /* a node that was killed takes a moment to end */
-        lock_fd = dirlock_take(dir, &owner);
-    }
-    if (lock_fd == ERR_LOCKED && may_scale && !needs_start(&given_options)) {
-        return scale_running(ctl, dir, &asked);
-    }
-    if (lock_fd == ERR_LOCKED) {
-        return ctl_refuse(ERR_LOCKED,
-                          "a node runs in %s already (pid %d): use it with: adminctl --dir '%s' "
-                          "COMMAND, or stop it with: adminctl down --dir '%s'",
-                          dir, owner, dir, dir);
-    }
-    if (lock_fd < 0) {
-        return ctl_fail(ctl, path_error(lock_fd), err_reason(lock_fd), "cannot write into '%s'",
-                        dir);
-    }
-    return run(ctl, dir, &given_options, &asked, lock_fd);
-}
-
-static const struct option_spec down_specs[] = {
-    {"dir", 'd', OPTION_TEXT, &given_dir, "DIR", "folder of the node (default ./run)"},
-};
-
-static int cmd_down(struct ctl *ctl)
-{
-    char dir[NODE_PATH_MAX];
-
-    ctl->dir = given_dir != NULL ? given_dir : ctl->dir;
-    if (ctl->dir != NULL && ctl->dir[0] == 0) {
-        return ctl_usage("down: --dir is empty");
-    }
-    int result = node_absolute(ctl->dir != NULL ? ctl->dir : dir_default, dir);
-    if (result < 0) {
-        return ctl_fail(ctl, result, NULL, "bad folder");
-    }
-    pid_t owner = node_owner(dir);
-    if (node_is_hidden(dir)) {
-        return ctl_fail(ctl, ERR_DENIED, strerror(EACCES), "cannot read the folder '%s'", dir);
-    }
-    if (owner == 0) {
-        return ctl_refuse(ERR_NOT_FOUND, "no node runs in %s", dir);
-    }
-    result = node_signal(dir, owner, SIGTERM);
-    if (result < 0) {
-        return fail_signal(ctl, dir, owner, result);
-    }
-    uint64_t until = ctl_now_ms() + DOWN_TIMEOUT_MS;
-    while (node_owner(dir) != 0) { /* the system releases the lock when the process ends */
-        if (ctl_now_ms() > until) {
-            return ctl_fail(ctl, ERR_TIMEOUT, "see its logs, or kill it", "pid %d has not stopped",
-                            (int) owner);
-        }
-        (void) poll(NULL, 0, 20);
-    }
-    struct output *out = report_object(ctl);
-    output_text(out, "node", span_of("stopped"));
-    output_text(out, "dir", span_of(dir));
-    return report_end(&out);
+    (void) unsetenv(DISK_VARIABLE); /* each supervisor sets its own */
+    return machine_up(ctl, dir, &up, &given_disks);
 }
 
 const struct command up_commands[] = {
     {.usage = "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
               "[--nats] [--kafka] [--nats-port PORT] [--kafka-port PORT] "
               "[--nats-monitor-port PORT] [--nats-websocket-port PORT] [--nats-domain NAME] "
-              "[--join TOKEN] "
+              "[--disk DIR] [--disk-port PORT] [--replace-disk DIR] [--forget-disk DIR] "
+              "[--machine NAME] [--systemd] [--join TOKEN] "
               "[--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout TIME]",
      .summary = "start a node on this machine",
      .help = "Start a node on this machine: frontd, routerd, logd, tierd, raftd, pushd. Daemons "
              "that die are restarted.\nWithout --detach it runs until Ctrl-C. Configuration files "
              "are written to DIR/etc once; edit them as you like.\nOn a running node, --frontd and "
-             "--routerd change the number of these daemons.",
+             "--routerd change the number of these daemons, and --disk adds a node.\nIf a disk is "
+             "missing, the other nodes start, and the exit code is 1.",
      OPTIONS(up_specs),
      .run = cmd_up},
-    {.usage = "adminctl down [--dir DIR]",
-     .summary = "stop a node",
-     .help = "Stop the node that `adminctl up` started in DIR. Each daemon finishes its open work "
-             "first, for at most 30 s.",
-     OPTIONS(down_specs),
-     .run = cmd_down},
     {0},
 };

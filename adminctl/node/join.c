@@ -3,7 +3,6 @@
 
 #include <netinet/in.h>
 #include <poll.h>
-#include <stdlib.h>
 #include <sys/socket.h>
 
 #include "common/base/err.h"
@@ -21,7 +20,18 @@ enum {
 
 static const char NEW_TOKEN[] = "Make a new one on a node of the cluster: adminctl cluster token";
 
-static bool port_is_free(uint16_t port)
+bool join_hold_port(uint16_t port)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0 || bind(fd, (struct sockaddr *) &address, sizeof(address)) != 0) {
+        fs_close(fd);
+        return false;
+    }
+    return true;
+}
+
+bool join_port_is_free(uint16_t port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
     int yes = 1;
@@ -62,16 +72,16 @@ static int check_folder(const struct ctl *ctl, const char *dir, const char *data
 
 /* Choose the range of ports that this node will use for other nodes. *ret_port is its first port.
  * Returns 0 or an exit code. */
-static int choose_port(const char *dir, const char *given, uint16_t *ret_port)
+static int choose_port(const char *etc, const char *given, uint16_t *ret_port)
 {
     uint64_t number = CLUSTER_PORT_DEFAULT;
     LOCAL_BUF(configured);
-    node_conf_read(dir, "raftd", "cluster.port", &configured);
+    node_conf_value(etc, "raftd", "cluster.port", &configured);
     const char *text = given[0] != '\0' ? given : buf_text(&configured);
     if (text[0] != '\0') {
         (void) str_to_u64(span_of(text), &number); /* raftd reports an invalid number */
     }
-    if (!port_is_free((uint16_t) number)) {
+    if (!join_port_is_free((uint16_t) number)) {
         return ctl_refuse(ERR_LOCKED,
                           "port %u is in use, perhaps by another node on this machine: choose 100 "
                           "free ports, for example with --cluster-port %u",
@@ -110,56 +120,70 @@ static int explain(const struct ctl *ctl, int error, const char *place, const ch
     }
 }
 
-static int join_new(const struct ctl *ctl, const char *dir, const char *data_dir,
-                    const struct invitation *invitation, const char *port)
+static int join_new(const struct ctl *ctl, const struct join_options *options, const char *data_dir,
+                    const struct invitation *invitation)
 {
     LOCAL_BUF(advertise);
-    LOCAL_BUF(machine);
+    LOCAL_BUF(configured);
     LOCAL_BUF(place);
     uint16_t cluster_port = 0;
-    int result = choose_port(dir, port, &cluster_port);
+    node_conf_value(options->etc, "raftd", "cluster.advertise", &advertise);
+    node_conf_value(options->etc, "raftd", "cluster.machine", &configured);
+    const char *machine = options->machine[0] != '\0' ? options->machine : buf_text(&configured);
+    int result = join_check_machine(machine, NULL);
+    result = result == 0 ? choose_port(options->etc, options->port, &cluster_port) : result;
     if (result != 0) {
         return result;
     }
-    node_conf_read(dir, "raftd", "cluster.advertise", &advertise);
-    const char *named = getenv("RAILGUN_RAFTD_CLUSTER_MACHINE"); /* it overrides the file */
-    if (named != NULL) {
-        buf_append_text(&machine, named);
-    } else {
-        node_conf_read(dir, "raftd", "cluster.machine", &machine);
-    }
-    if (!cluster_machine_is_valid(buf_text(&machine))) {
-        return ctl_refuse(ERR_BAD_CONFIG,
-                          "cluster.machine: at most 253 letters, digits, '.', '_' and '-'");
-    }
     int error = ERR_NO_QUORUM;
+    (void) fs_make_dirs(data_dir); /* admission_ask reports that it is missing */
     for (int i = 0; i < JOIN_ROUNDS && error == ERR_NO_QUORUM; i++) {
         (void) poll(NULL, 0, i > 0 ? JOIN_PAUSE_MS : 0);
         buf_reset(&place);
-        error = admission_ask(data_dir, invitation, cluster_port, buf_text(&advertise),
-                              buf_text(&machine), &place);
+        error = admission_ask(data_dir, invitation, cluster_port, buf_text(&advertise), machine,
+                              &place);
     }
-    if (error != 0) {
-        result = explain(ctl, error, buf_text(&place), data_dir);
-    }
-    return result;
+    return error != 0 ? explain(ctl, error, buf_text(&place), data_dir) : 0;
 }
 
-int join_cluster(const struct ctl *ctl, const char *dir, const char *token, const char *port)
+int join_cluster(const struct ctl *ctl, const struct join_options *options)
 {
     struct invitation invitation;
-    LOCAL_BUF(data_dir);
-    if (invitation_read(span_of(token), &invitation) != 0) {
+    LOCAL_BUF(configured);
+    if (invitation_read(span_of(options->token), &invitation) != 0) {
         return ctl_refuse(ERR_USAGE,
                           "up: --join: this is no join token, or a part of it is missing or "
                           "changed. Copy all of it again, or make a new one on a node of the "
                           "cluster: adminctl cluster token");
     }
-    node_conf_data_dir(dir, "raftd", &data_dir);
+    node_conf_data_dir(options->dir, "raftd", &configured);
+    const char *data_dir = options->data_dir != NULL ? options->data_dir : buf_text(&configured);
     bool is_member = false;
-    int result = check_folder(ctl, dir, buf_text(&data_dir), &invitation, &is_member);
-    if (result == 0 && !is_member) {
-        result = join_new(ctl, dir, buf_text(&data_dir), &invitation, port);
+    int result = check_folder(ctl, options->dir, data_dir, &invitation, &is_member);
+    return result == 0 && !is_member ? join_new(ctl, options, data_dir, &invitation) : result;
+}
+
+bool join_is_member(const char *dir, const char *token)
+{
+    struct invitation invitation;
+    struct cluster_identity identity;
+    LOCAL_BUF(data_dir);
+    node_conf_data_dir(dir, "raftd", &data_dir);
+    return invitation_read(span_of(token), &invitation) == 0 &&
+           nodes_read_identity(buf_text(&data_dir), &identity) == 0 &&
+           uuid_equal(&identity.cluster, &invitation.cluster);
+}
+
+int join_check_machine(const char *known, const char *given)
+{
+    if (!cluster_machine_is_valid(known)) {
+        return ctl_refuse(ERR_BAD_CONFIG,
+                          "cluster.machine: at most 253 letters, digits, '.', '_' and '-'");
     }
-    return result;
+    if (known[0] != '\0' && given != NULL && strcmp(known, given) != 0) {
+        return ctl_refuse(ERR_IMMUTABLE,
+                          "this machine is named %s, which cannot change: leave out --machine",
+                          known);
+    }
+    return 0;
 }

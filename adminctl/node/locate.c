@@ -12,18 +12,26 @@
 #include "adminctl/base/node_conf.h"
 #include "adminctl/base/scale.h"
 
-static int find_folders(const struct ctl *ctl, struct place *self)
+/* "": the services of the package */
+static const char *place_dir(const struct ctl *ctl)
+{
+    return ctl->dir != NULL                                                  ? ctl->dir
+           : access("run/etc", F_OK) < 0 && access(SERVICES_DATA, F_OK) == 0 ? ""
+                                                                             : "run";
+}
+
+static int find_folders(const char *dir, struct place *self)
 {
     const char *const daemons[] = {"logd", "raftd"};
-    if (ctl->dir == NULL && access("run/etc", F_OK) < 0 && access("/var/lib/railgun", F_OK) == 0) {
-        (void) snprintf(self->run, sizeof(self->run), "/run/railgun");
-        (void) snprintf(self->etc, sizeof(self->etc), "/etc/railgun");
+    if (dir[0] == '\0') {
+        (void) snprintf(self->run, sizeof(self->run), SERVICES_RUN);
+        (void) snprintf(self->etc, sizeof(self->etc), SERVICES_ETC);
         for (size_t i = 0; i < 2; i++) {
-            (void) snprintf(self->data[i], NODE_PATH_MAX, "/var/lib/railgun/%s", daemons[i]);
+            (void) snprintf(self->data[i], NODE_PATH_MAX, SERVICES_DATA "/%s", daemons[i]);
         }
         return 0;
     }
-    int result = node_absolute(ctl->dir != NULL ? ctl->dir : "run", self->dir);
+    int result = node_absolute(dir, self->dir);
     result = result == 0 ? node_path(self->dir, "run", self->run) : result;
     result = result == 0 ? node_path(self->dir, "etc", self->etc) : result;
     for (size_t i = 0; i < 2 && result == 0; i++) {
@@ -66,14 +74,43 @@ static void find_daemons(struct place *self)
     bus_dir_close(&dir);
 }
 
-int place_find(const struct ctl *ctl, struct place *ret_place)
+static int find(const char *dir, struct place *ret_place)
 {
     *ret_place = (struct place){0};
-    int result = find_folders(ctl, ret_place);
+    int result = find_folders(dir, ret_place);
     if (result == 0) {
         find_daemons(ret_place);
     }
     return result;
+}
+
+int place_find(const struct ctl *ctl, struct place *ret_place)
+{
+    return find(place_dir(ctl), ret_place);
+}
+
+void place_of_disk(const struct disks *disks, const struct disk *disk, struct place *ret_place)
+{
+    /* cannot fail: the path is absolute and short */
+    (void) find(disks->has_services && disk->port == 0 ? "" : disk->path, ret_place);
+}
+
+void place_find_disks(struct ctl *ctl, bool tries_writing, struct disks *ret_disks)
+{
+    (void) disks_find(place_dir(ctl), ret_disks); /* a copy has no list */
+    disks_look(ret_disks, tries_writing);
+    if (ret_disks->count == 0 || ret_disks->items[ret_disks->own].state.fault[0] == '\0' ||
+        ctl->dir == NULL || ctl->server != NULL) {
+        return;
+    }
+    for (size_t i = 0; i < ret_disks->count; i++) {
+        const struct disk *disk = &ret_disks->items[i];
+        if (disk->state.is_running && disk->state.fault[0] == '\0') {
+            ctl->dir = disk->path;
+            ret_disks->own = i;
+            return;
+        }
+    }
 }
 
 bool place_put_failing(const struct place *self, struct buf *out)

@@ -9,6 +9,7 @@
 
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/node_folder.h"
+#include "adminctl/node/disks.h"
 
 struct place {
     /* folder of the node that `adminctl up` runs; "": the services of the package */
@@ -27,6 +28,11 @@ struct place {
  * services of the package, if they have ever run. Zeroes `ret_place` first. Returns 0,
  * ERR_TOO_LARGE or ERR_IO. */
 int place_find(const struct ctl *ctl, struct place *ret_place);
+
+/* Find the disks of that node's machine, and look at them. If the disk of --dir has failed, another
+ * node that runs takes its place: ctl->dir then points into *ret_disks. */
+void place_find_disks(struct ctl *ctl, bool tries_writing, struct disks *ret_disks);
+void place_of_disk(const struct disks *disks, const struct disk *disk, struct place *ret_place);
 
 /* Append which daemon `adminctl up` cannot start, and why. Returns false if there is none. */
 bool place_put_failing(const struct place *self, struct buf *out);

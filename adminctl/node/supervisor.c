@@ -26,12 +26,14 @@
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/node/child.h"
+#include "adminctl/node/disk_guard.h"
 
 enum {
     RESTART_DELAY_MIN_MS = 50,
     RESTART_DELAY_MAX_MS = 5000,
     STEADY_MS = 10000, /* if a daemon has run this long, its next restart has the shortest delay */
     STOP_MS = 35000,   /* a little longer than a daemon's own drain_timeout */
+    REACT_MS = 5000,   /* a daemon that does not even begin to stop in this time hangs */
     /* a daemon counts as failing after this many failed starts */
     FAILED_STARTS_MAX = 3,
     SILENT_ROUNDS_MAX = 10, /* of the gateway, like WatchdogSec in its unit */
@@ -50,6 +52,8 @@ struct supervisor {
     char port[8];
     int signal_fd;
     uint64_t round_at_ms; /* of the watchdog */
+    struct disk_guard guard;
+    bool has_lost_disk;
     bool stopping;
     bool reported;
     int exit;
@@ -318,15 +322,24 @@ static void start(struct supervisor *self, struct child *child)
 static void stop(struct child *child)
 {
     child->is_stopping = true;
-    child->kill_at_ms = ctl_now_ms() + STOP_MS;
+    child->stop_ms = ctl_now_ms();
     (void) kill(child->pid, SIGTERM);
+}
+
+/* logd and raftd always get the whole time, because they may wait for a slow disk. */
+static uint64_t kill_time(const struct child *child)
+{
+    bool has_data = strcmp(child->daemon, "logd") == 0 || strcmp(child->daemon, "raftd") == 0;
+    return child->pid == 0 || !child->is_stopping || child->stop_ms == 0
+               ? UINT64_MAX
+               : child->stop_ms + (child->is_draining || has_data ? STOP_MS : REACT_MS);
 }
 
 static void kill_overdue(struct child *child)
 {
     log_warn("daemon does not stop", "daemon=%s action=\"killed\"", child->name);
     (void) kill(child->pid, SIGKILL);
-    child->kill_at_ms = UINT64_MAX;
+    child->stop_ms = 0;
 }
 
 /* Kafka's clients have no heartbeat: they wait for a gateway that hangs until their connections
@@ -370,12 +383,15 @@ static int tend(struct supervisor *self)
         if (may_start(self, child) && child->restart_at_ms < next) {
             next = child->restart_at_ms;
         }
-        if (child->pid != 0 && child->is_stopping && child->kill_at_ms <= now) {
+        if (kill_time(child) <= now) {
             kill_overdue(child);
         }
-        if (child->pid != 0 && child->is_stopping && child->kill_at_ms < next) {
-            next = child->kill_at_ms;
+        if (kill_time(child) < next) {
+            next = kill_time(child);
         }
+    }
+    if (self->guard.has_mark && now + DISK_GUARD_LOOK_MS < next) {
+        next = now + DISK_GUARD_LOOK_MS;
     }
     return next == UINT64_MAX ? -1 : next <= now ? 0 : (int) (next - now);
 }
@@ -415,6 +431,24 @@ static void reload(struct supervisor *self)
     }
 }
 
+/* Without their disk, the daemons are killed: what they still wrote would go to another one. */
+static bool has_disk(struct supervisor *self)
+{
+    if (!self->has_lost_disk && !disk_guard_look(&self->guard)) {
+        for (size_t i = 0; i < CHILDREN; i++) {
+            if (self->children[i].pid != 0) {
+                (void) kill(self->children[i].pid, SIGKILL);
+            }
+        }
+        log_error("the disk is gone",
+                  "dir=%s action=\"the node is stopped\" remedy=\"mount it, then: adminctl up\"",
+                  self->options->dir);
+        self->has_lost_disk = true;
+        self->exit = CTL_FAILED;
+    }
+    return !self->has_lost_disk;
+}
+
 /* Wait for signals and notifications. Returns true when asked to stop. */
 static bool turn(struct supervisor *self, int timeout_ms)
 {
@@ -433,9 +467,13 @@ static bool turn(struct supervisor *self, int timeout_ms)
     }
     struct signalfd_siginfo info;
     while (read(self->signal_fd, &info, sizeof(info)) == (ssize_t) sizeof(info)) {
-        stop_asked = stop_asked || info.ssi_signo == SIGTERM || info.ssi_signo == SIGINT ||
-                     info.ssi_signo == SIGXCPU;
-        if (info.ssi_signo == SIGHUP && !self->stopping) {
+        bool is_stop = info.ssi_signo == SIGTERM || info.ssi_signo == SIGINT;
+        stop_asked = stop_asked || is_stop || info.ssi_signo == SIGXCPU;
+        if (is_stop && info.ssi_code != SI_QUEUE) {
+            disk_guard_pass_on(&self->guard, SIGTERM);
+        }
+        if (info.ssi_signo == SIGHUP && !self->stopping && has_disk(self)) {
+            disk_guard_pass_on(&self->guard, SIGHUP);
             rescale(self);
             reload(self);
         }
@@ -476,7 +514,7 @@ static void stop_all(struct supervisor *self)
             (void) turn(self, 100);
             for (size_t i = 0; i < CHILDREN; i++) {
                 struct child *child = &self->children[i];
-                if (child->pid != 0 && child->is_stopping && child->kill_at_ms <= ctl_now_ms()) {
+                if (kill_time(child) <= ctl_now_ms()) {
                     kill_overdue(child);
                 }
             }
@@ -526,7 +564,7 @@ static int prepare(struct supervisor *self)
 
 int supervisor_run(const struct supervisor_options *options)
 {
-    struct supervisor self = {.options = options};
+    struct supervisor self = {.options = options, .guard.dir = options->dir};
     int error = prepare(&self);
     if (error < 0) {
         log_error("cannot prepare to start daemons", "error=%s reason=\"%s\"", err_name(error),
@@ -535,13 +573,16 @@ int supervisor_run(const struct supervisor_options *options)
         return CTL_FAILED;
     }
     bool stop_asked = false;
-    while (!self.stopping && !stop_asked) {
+    while (!self.stopping && !stop_asked && has_disk(&self)) {
+        disk_guard_tend(&self.guard);
         int timeout_ms = tend(&self);
         tell(&self);
         stop_asked = turn(&self, timeout_ms);
     }
     stop_all(&self);
-    scale_state_remove(options->dir);
+    if (has_disk(&self)) {
+        scale_state_remove(options->dir);
+    }
     report(&self, self.why[0] != 0 ? self.why : "stopped before it was ready\n");
     for (size_t i = 0; i < CHILDREN; i++) {
         child_release(&self.children[i]);

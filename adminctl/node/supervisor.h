@@ -1,7 +1,10 @@
 /* supervisor: starts the daemons of a node, learns from each when it is ready (sd_notify protocol
  * on an abstract socket), restarts those that end, and stops all in order. SIGHUP: read
  * DIR/etc/scale.conf, start or stop frontds and routerds, and pass the signal on to the daemons.
- * DIR/state shows the progress. */
+ * DIR/state shows the progress.
+ *
+ * The first node of a machine passes these signals on to the others, except for a SIGTERM that was
+ * sent with sigqueue. */
 #ifndef ADMINCTL_NODE_SUPERVISOR_H
 #define ADMINCTL_NODE_SUPERVISOR_H
 

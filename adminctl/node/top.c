@@ -60,10 +60,12 @@ static void take_health(struct top_sample *self, const Railgun__DaemonInfo *daem
     }
 }
 
-void top_add_daemon(struct top_sample *self, const Railgun__DaemonInfo *daemon)
+void top_add_daemon(struct top_sample *self, uint32_t node, const char *name,
+                    const Railgun__DaemonInfo *daemon)
 {
     take_health(self, daemon);
-    struct top_row *row = add(self, TOP_DAEMONS, daemon->daemon);
+    struct top_row *row = add(self, TOP_DAEMONS, name);
+    row->node = node;
     row->state = mem_strdup(daemon->state != NULL ? daemon->state : "unknown");
     row->is_known = daemon->n_counters != 0;
     row->size = daemon->rss_bytes;
@@ -77,6 +79,9 @@ static int compare_names(const void *a, const void *b)
 {
     const struct top_row *one = a;
     const struct top_row *other = b;
+    if (one->node != other->node) {
+        return one->node < other->node ? -1 : 1;
+    }
     int result = strcmp(one->name, other->name);
     return result != 0 || one->group == NULL ? result : strcmp(one->group, other->group);
 }
@@ -160,6 +165,9 @@ static void put_row(const struct top_sample *self, enum top_kind kind, const str
     output_text(out, kind == TOP_STREAMS ? "name" : "daemon", span_of(row->name));
     if (kind == TOP_DAEMONS) {
         output_text(out, "state", span_of(row->state));
+    }
+    if (row->node != 0) {
+        output_number(out, "node", row->node);
     }
 }
 

@@ -16,6 +16,7 @@ struct top_row {
     char *name;     /* name of the stream or daemon */
     char *group;    /* NULL: none */
     char *state;    /* state of a daemon; else NULL */
+    uint32_t node;  /* of a daemon; 0: only one node is shown */
     bool is_known;  /* logd has reported the numbers */
     uint64_t size;  /* bytes of a stream, or memory of a daemon */
     uint64_t count; /* records of a stream, or lag of a group */
@@ -42,7 +43,8 @@ struct top_sample {
 
 /* Add a stream or group. */
 void top_add_item(struct top_sample *self, const struct Railgun__ListItem *item);
-void top_add_daemon(struct top_sample *self, const struct Railgun__DaemonInfo *daemon);
+void top_add_daemon(struct top_sample *self, uint32_t node, const char *name,
+                    const struct Railgun__DaemonInfo *daemon);
 /* Set the rates since an earlier sample, and sort: the fastest first. */
 void top_compare(struct top_sample *self, struct top_sample *before);
 /* Add the lists to an open object, each with at most this many rows. */

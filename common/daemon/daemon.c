@@ -16,6 +16,7 @@
 #include "common/bus/nodes.h"
 #include "common/daemon/args.h"
 #include "common/daemon/core.h"
+#include "common/daemon/disk.h"
 #include "common/daemon/mesh_metrics.h"
 #include "common/daemon/monitor.h"
 #include "common/daemon/report.h"
@@ -128,6 +129,7 @@ static int daemon_read_conf(const struct daemon_program *program, const struct d
     }
     int environment_rc = conf_read_environment(program->table, values, problem);
     rc = rc < 0 ? rc : environment_rc;
+    rc = rc < 0 ? rc : disk_configure(program->table, values, problem);
     for (size_t i = 0; i < args->set_count; i++) {
         int set_rc = conf_set(program->table, args->sets[i], values, problem);
         rc = rc < 0 ? rc : set_rc;
@@ -507,6 +509,7 @@ static void daemon_prepare_process(void)
     signals_ignore_stray();
     loop_block_signals();
     core_without_secrets();
+    disk_protect();
     /* The loop's thread allocates and ZeroMQ's thread frees, so an arena for each thread would only
      * waste memory. */
     (void) mallopt(M_ARENA_MAX, 2);

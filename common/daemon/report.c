@@ -1,6 +1,8 @@
 /* daemon_report: see the header. Only reads. */
 #include "common/daemon/report.h"
 
+#include <unistd.h>
+
 #include "common/bus/nodes.h"
 #include "common/wire/report.view.h"
 
@@ -33,6 +35,8 @@ void daemon_report_write(const struct daemon_status *status, const struct bus *b
     VIEW_WRITE(out, daemon_report, WITH(daemon, span_of(status->daemon)),
                WITH(version, span_of(RAILGUN_VERSION)), WITH(level, BUS_LEVEL),
                WITH(state, span_of(status->state)), WITH(detail, span_of(status->detail)));
+    VIEW_WRITE(out, daemon_report, .pid = (uint32_t) getpid(), .uptime_ms = status->uptime_ms,
+               .rss_bytes = daemon_rss_bytes(), .http = span_or_empty(status->http));
     for (const struct bus_peer *peer = NULL; (peer = bus_peer_next(bus, peer)) != NULL;) {
         if (bus_peer_node(peer) != 0 && bus_peer_link(peer) == NULL) {
             daemon_report_unreachable(out, bus_peer_node(peer), bus_peer_name(peer));

@@ -22,6 +22,7 @@ struct asker {
     struct raftd *raftd;
     struct bus *bus;
     uint64_t ticket;
+    bool with_daemons;
 };
 
 static const char *state_of(struct raftd *raftd, const struct reports *reports,
@@ -34,8 +35,25 @@ static const char *state_of(struct raftd *raftd, const struct reports *reports,
                                                                              : "unknown";
 }
 
+static void put_daemons(const struct report *report, struct buf *out)
+{
+    struct daemon_report_view daemon;
+    for (struct view_list rest = report_daemons(report); report_next_daemon(&rest, &daemon);) {
+        struct daemon_info_view info = {.daemon = daemon.daemon,
+                                        .state = daemon.state,
+                                        .detail = daemon.detail,
+                                        .version = daemon.version,
+                                        .pid = daemon.pid,
+                                        .uptime_ms = daemon.uptime_ms,
+                                        .rss_bytes = daemon.rss_bytes,
+                                        .http = daemon.http};
+        VIEW_WRITE(out, cluster_node_info, .daemons_view = &info, .disk_bytes = daemon.disk_bytes,
+                   .disk_used = daemon.disk_used);
+    }
+}
+
 static void put_node(struct raftd *raftd, const struct reports *reports,
-                     const struct report *report, struct buf *out)
+                     const struct report *report, bool with_daemons, struct buf *out)
 {
     const struct cluster_node *node =
         cluster_table_find(catalog_nodes(raftd_catalog(raftd)), report->node);
@@ -61,6 +79,9 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
         out, cluster_node_info, .zone = span_of(node->zone), .machine = span_of(node->machine),
         .client = span_of(node->client), .nats = span_of(node->nats), .kafka = span_of(node->kafka),
         .nats_websocket = span_of(node->nats_websocket), .version = span_of(report->version));
+    if (with_daemons) {
+        put_daemons(report, out);
+    }
     pb_end(out, info);
 }
 
@@ -88,7 +109,7 @@ static void on_reports(void *ud, const struct reports *reports)
     LOCAL_BUF(meta);
     if (reports != NULL) {
         for (size_t i = 0; i < reports->count; i++) {
-            put_node(self->raftd, reports, &reports->nodes[i], &meta);
+            put_node(self->raftd, reports, &reports->nodes[i], self->with_daemons, &meta);
         }
         if (reports->is_large) {
             put_leads(reports, &meta);
@@ -118,7 +139,7 @@ int handle_status(struct raftd *self, struct call *call)
 {
     struct asker *asker = MEM_NEW(struct asker);
     struct bus_outgoing out = {.type = call->message->type, .meta = call->message->meta};
-    *asker = (struct asker){self, raftd_bus(self), call->ticket};
+    *asker = (struct asker){self, raftd_bus(self), call->ticket, call->cluster->with_daemons};
     if (raftd_leads(self) || bus_request(leader_link(raftd_leader(self)), &out, LEADER_MS,
                                          on_leader, asker, NULL) != 0) {
         survey_ask(raftd_survey(self), on_reports, asker);

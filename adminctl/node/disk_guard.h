@@ -1,0 +1,29 @@
+/* disk_guard: what a supervisor does on a machine with several disks. It notices when its own disk
+ * is gone. That of the first node also passes its configuration and signals on to the others. */
+#ifndef ADMINCTL_NODE_DISK_GUARD_H
+#define ADMINCTL_NODE_DISK_GUARD_H
+
+#include <sys/stat.h>
+
+#include "adminctl/node/disks.h"
+
+enum { DISK_GUARD_LOOK_MS = 500 };
+
+struct disk_guard { /* zeroed, except for `dir` */
+    const char *dir;
+    bool has_mark; /* then call disk_guard_look at least every DISK_GUARD_LOOK_MS */
+    bool is_first;
+    struct stat mark;
+    uint64_t share_at_ms;
+    pid_t helpers[DISKS_MAX];
+};
+
+/* Is the disk still there? Call it before writing into the folder, and before starting a daemon,
+ * which learns of the disk from the environment. */
+bool disk_guard_look(struct disk_guard *self);
+/* Update the configuration of the further nodes, if that is due. */
+void disk_guard_tend(struct disk_guard *self);
+/* Pass SIGHUP or SIGTERM on to their supervisors. Does not wait. */
+void disk_guard_pass_on(struct disk_guard *self, int signal_number);
+
+#endif

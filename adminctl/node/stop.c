@@ -1,0 +1,93 @@
+/* stop: see the header. Kills nothing: the supervisor does that with a daemon that hangs. */
+#include "adminctl/node/stop.h"
+
+#include <poll.h>
+#include <signal.h>
+
+#include "common/base/err.h"
+
+#include "adminctl/node/locate.h"
+
+enum { STOP_TIMEOUT_MS = 150000, TELL_MS = 4000, LOOK_MS = 20 };
+
+int stop_fail_signal(const char *dir, pid_t owner, int error)
+{
+    if (error == ERR_NOT_FOUND) {
+        return ctl_refuse(ERR_LOCKED,
+                          "the node in %s runs in another container or on another machine: run "
+                          "this command there",
+                          dir);
+    }
+    return ctl_fail_with(error, err_reason(error), NULL, "cannot send a signal to pid %d",
+                         (int) owner);
+}
+
+static int ask_to_stop(const char *dir, pid_t owner, bool is_alone)
+{
+    int error = node_signal(dir, owner, is_alone ? 0 : SIGTERM);
+    if (error == 0 && is_alone) {
+        (void) sigqueue(owner, SIGTERM, (union sigval){0}); /* it fails if the node has ended */
+    }
+    return error != 0 && node_owner(dir) != 0 ? stop_fail_signal(dir, owner, error) : 0;
+}
+
+/* Say what the supervisor waits for, if that is new. It stops the last daemon first. */
+static void tell_wait(const char *dir, const char **told)
+{
+    struct place place;
+    LOCAL_BUF(pids);
+    const char *daemon = "the supervisor";
+    (void) place_find(&(struct ctl){.dir = dir}, &place); /* else no daemon is named */
+    for (size_t i = 0; i < NODE_DAEMONS; i++) {
+        daemon = place.is_running[i] ? node_daemons[i] : daemon;
+    }
+    if (daemon != *told) {
+        place_put_pids(&place, daemon, &pids);
+        ctl_note("waiting for %s%s in %s to stop; a daemon that hangs is killed", daemon,
+                 buf_text(&pids), dir);
+        *told = daemon;
+    }
+}
+
+static int wait_stopped(const char *dir, pid_t owner, uint64_t begun_ms)
+{
+    const char *told = NULL;
+    uint64_t tell_ms = begun_ms + TELL_MS;
+    while (node_owner(dir) != 0) { /* the system releases the lock when the process ends */
+        if (ctl_now_ms() > begun_ms + STOP_TIMEOUT_MS) {
+            return ctl_fail_with(ERR_TIMEOUT, "see its logs, or kill it", NULL,
+                                 "pid %d has not stopped", (int) owner);
+        }
+        if (ctl_now_ms() > tell_ms) {
+            tell_wait(dir, &told);
+            tell_ms = ctl_now_ms() + TELL_MS;
+        }
+        (void) poll(NULL, 0, LOOK_MS);
+    }
+    return 0;
+}
+
+int stop_node(const char *dir, pid_t owner)
+{
+    int result = ask_to_stop(dir, owner, false);
+    return result != 0 ? result : wait_stopped(dir, owner, ctl_now_ms());
+}
+
+int stop_nodes(const struct disk *disks, size_t count)
+{
+    int codes[DISKS_MAX] = {0};
+    int result = 0;
+    uint64_t begun_ms = ctl_now_ms();
+    for (size_t i = 0; i < count; i++) {
+        if (disks[i].state.pid != 0) {
+            codes[i] = ask_to_stop(disks[i].path, disks[i].state.pid, true);
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (disks[i].state.pid != 0 && codes[i] == 0) {
+            codes[i] = wait_stopped(disks[i].path, disks[i].state.pid, begun_ms);
+        }
+        result = codes[i] != 0 ? codes[i] : result;
+    }
+    return result;
+}
