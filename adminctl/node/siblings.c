@@ -11,6 +11,7 @@
 #include "common/wire/mode.h"
 
 #include "adminctl/base/health.h"
+#include "adminctl/base/node_conf.h"
 #include "adminctl/base/request.h"
 #include "adminctl/node/join.h"
 #include "adminctl/node/shared_conf.h"

@@ -8,7 +8,7 @@
 
 #include "adminctl/node/locate.h"
 
-enum { STOP_TIMEOUT_MS = 150000, TELL_MS = 4000, LOOK_MS = 20 };
+enum { STOP_TIMEOUT_MS = 150000, TELL_MS = 3000, LOOK_MS = 20 };
 
 int stop_fail_signal(const char *dir, pid_t owner, int error)
 {
@@ -31,8 +31,13 @@ static int ask_to_stop(const char *dir, pid_t owner, bool is_alone)
     return error != 0 && node_owner(dir) != 0 ? stop_fail_signal(dir, owner, error) : 0;
 }
 
-/* Say what the supervisor waits for, if that is new. It stops the last daemon first. */
-static void tell_wait(const char *dir, const char **told)
+struct awaited {
+    const char *daemon;
+    uint64_t tell_at_ms;
+};
+
+/* Name a daemon for which the supervisor waits long. It stops the last daemon first. */
+static void tell_wait(const char *dir, struct awaited *awaited)
 {
     struct place place;
     LOCAL_BUF(pids);
@@ -41,27 +46,25 @@ static void tell_wait(const char *dir, const char **told)
     for (size_t i = 0; i < NODE_DAEMONS; i++) {
         daemon = place.is_running[i] ? node_daemons[i] : daemon;
     }
-    if (daemon != *told) {
+    if (daemon != awaited->daemon) {
+        *awaited = (struct awaited){daemon, ctl_now_ms() + TELL_MS};
+    } else if (ctl_now_ms() >= awaited->tell_at_ms) {
         place_put_pids(&place, daemon, &pids);
         ctl_note("waiting for %s%s in %s to stop; a daemon that hangs is killed", daemon,
                  buf_text(&pids), dir);
-        *told = daemon;
+        awaited->tell_at_ms = UINT64_MAX;
     }
 }
 
 static int wait_stopped(const char *dir, pid_t owner, uint64_t begun_ms)
 {
-    const char *told = NULL;
-    uint64_t tell_ms = begun_ms + TELL_MS;
+    struct awaited awaited = {0};
     while (node_owner(dir) != 0) { /* the system releases the lock when the process ends */
         if (ctl_now_ms() > begun_ms + STOP_TIMEOUT_MS) {
             return ctl_fail_with(ERR_TIMEOUT, "see its logs, or kill it", NULL,
                                  "pid %d has not stopped", (int) owner);
         }
-        if (ctl_now_ms() > tell_ms) {
-            tell_wait(dir, &told);
-            tell_ms = ctl_now_ms() + TELL_MS;
-        }
+        tell_wait(dir, &awaited);
         (void) poll(NULL, 0, LOOK_MS);
     }
     return 0;
