@@ -101,6 +101,7 @@ static void done(void *ud, int result, uint64_t offset)
 struct sent_line {
     struct pub *pub;
     uint64_t number;
+    uint32_t partition;
 };
 
 static void done_in_topic(void *ud, int result, uint64_t offset)
@@ -108,6 +109,10 @@ static void done_in_topic(void *ud, int result, uint64_t offset)
     struct sent_line *line = ud;
     line->pub->answered = line->number - 1;
     done(line->pub, result, offset);
+    if (line->pub->failed_line == line->number) {
+        line->pub->has_failed_partition = true;
+        line->pub->failed_partition = line->partition;
+    }
     mem_free(line);
 }
 
@@ -115,10 +120,10 @@ static void done_in_topic(void *ud, int result, uint64_t offset)
 static int send_to_topic(struct pub *self, const struct rg_message *message, uint64_t *bytes)
 {
     struct sent_line *line = MEM_NEW(struct sent_line);
-    *line = (struct sent_line){self, self->lines};
     pub_turn_to(self, message->key.size != 0
                           ? partition_of_key(message->key, self->partitions)
                           : (uint32_t) (*bytes / STICKY_BYTES % self->partitions));
+    *line = (struct sent_line){self, self->lines, self->partition};
     *bytes += message->payload.size + 1;
     int error = rg_publish_async(self->ctl->client, self->stream, message, done_in_topic, line);
     if (error != 0) {
@@ -396,6 +401,9 @@ static int explain(struct pub *self, bool has_rest, uint64_t us)
     enum { AT_ONCE_US = 3000000 }; /* a question about a stream without a leader would wait, too */
     bool deduplicates = true;
     uint64_t record_max = 0;
+    if (self->has_turned) {
+        pub_turn_to(self, self->has_failed_partition ? self->failed_partition : self->partition);
+    }
     if (self->error == RG_ERR_TOO_LARGE && self->detail[0] == 0) {
         look_at_stream(self, &deduplicates, &record_max);
         (void) snprintf(self->detail, sizeof(self->detail),

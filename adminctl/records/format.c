@@ -183,11 +183,6 @@ static void append_json(struct buf *out, const struct rg_record *record, const u
                     span_from(record->payload));
 }
 
-void format_json(struct buf *out, const struct rg_record *record)
-{
-    append_json(out, record, NULL);
-}
-
 static void format_delivery_json(struct buf *out, const struct rg_es_delivery *delivery)
 {
     buf_append_byte(out, '{');

@@ -1,4 +1,4 @@
-/* record_json: reads a record from a line of JSON, as format_json (format.h) writes it. */
+/* record_json: reads a record from a line of JSON, as format_record (format.h) writes it. */
 #ifndef ADMINCTL_RECORDS_RECORD_JSON_H
 #define ADMINCTL_RECORDS_RECORD_JSON_H
 

@@ -4,6 +4,8 @@ import json
 import os
 import subprocess
 from contextlib import closing
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
 from typing import Any
 
 import kafka  # type: ignore[import]
@@ -160,6 +162,7 @@ def test_a_missing_partition_is_named_and_the_others_are_served(node: Node) -> N
     purged = result(node, f"stream purge holed --yes holed {ALL}", 3)
     assert (purged["purged"], purged["failed_partitions"]) == (60 - lost, "1")
     assert len(result(node, f"stream verify holed {ALL}", 3)) == 3
+    assert "'holed._p1'" in script(node, f"pub holed -K : {ALL}", 3).stderr
     script(node, f"stream delete holed --yes holed {ALL}")
     script(node, f"stream undelete holed {ALL}", 3)
     assert len(streams(node, "holed")) == 3
@@ -199,6 +202,30 @@ def test_topics_that_had_the_same_name_are_kept_apart(node: Node) -> None:
     create(node, "again", 2, {})
     assert result(node, f"stream undelete again --as saved {ALL}")["stream"] == "saved"
     assert (values(node, "saved"), values(node, "again")) == (VALUES, [])
+
+
+def test_a_push_posts_all_partitions_with_one_secret(node: Node) -> None:
+    got: set[str] = set()
+
+    class Receiver(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            got.add(self.rfile.read(int(self.headers["Content-Length"])).decode())
+            self.send_response_only(204)
+            self.end_headers()
+
+    fill(node, "pushed")
+    with ThreadingHTTPServer(("127.0.0.1", 0), Receiver) as server:
+        Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}/"
+        for line in f"ensure pushed hook --url {url} --format single", "rotate pushed hook":
+            made = result(node, f"push {line} {ALL}")
+            assert [each["secret"] for each in made["by_partition"]] == [made["secret"]] * 4
+        wait_for(lambda: result(node, f"push info pushed hook {ALL}")["lag"] == 0)
+        assert sorted(got) == VALUES
+        assert len(result(node, f"push ls pushed {ALL}")) == 4
+        person(node, "push delete pushed hook --yes hook", "y\n")
+        assert not result(node, "push ls")
+        server.shutdown()
 
 
 def test_a_user_with_narrow_rights_gets_no_more_and_no_false_success(node: Node) -> None:

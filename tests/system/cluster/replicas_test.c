@@ -188,6 +188,12 @@ TEST_WITHIN(another_node_gets_the_copies_of_a_removed_one, 240)
     three_end(&three);
 }
 
+static bool move_says(struct cluster *cluster, const char *to, const char *result)
+{
+    return CLUSTER_CTL(cluster, 0, "stream", "move", load_usual.stream, "--to", to) == 0 &&
+           cluster_said(cluster, result);
+}
+
 /* The leader moves, and then returns to where it was. */
 TEST_WITHIN(a_stream_moves_to_other_nodes_and_back, 240)
 {
@@ -202,9 +208,9 @@ TEST_WITHIN(a_stream_moves_to_other_nodes_and_back, 240)
         ck_assert(WAIT_FOR(has_moved(&three.cluster, moves[i]), LONG));
         wait_for_progress(three.history, PROGRESS);
     }
-    ck_assert_int_eq(
-        CLUSTER_CTL(&three.cluster, 0, "stream", "move", load_usual.stream, "--to", "4,1,3"), 0);
-    ck_assert_ptr_nonnull(strstr(buf_text(&three.cluster.said.out), "\"unchanged\""));
+    ck_assert(WAIT_FOR(move_says(&three.cluster, "1,4,3", "\"unchanged\""), LONG));
+    ck_assert(move_says(&three.cluster, "4,1,3", "\"moving\""));
+    ck_assert(WAIT_FOR(move_says(&three.cluster, "4,1,3", "\"unchanged\""), LONG));
     three_end(&three);
 }
 

@@ -1,4 +1,4 @@
-/* Tests of adminctl/record_json: what format_json writes is read unchanged, and nothing else passes
+/* Tests of adminctl/record_json: the JSON of a record is read unchanged, and nothing else passes
  * for a record. */
 #include "adminctl/records/record_json.h"
 
@@ -78,11 +78,12 @@ TEST(every_record_is_read_as_it_was_written)
         batch_append(&batch, payload, id, key, buf_span(&encoded));
         struct span rest = buf_span(&batch);
         ck_assert_int_eq(batch_next(&rest, &record), 1);
-        format_json(&line, &(struct rg_record){.offset = 7,
-                                               .payload = {payload.data, payload.size},
-                                               .id = {id.data, id.size},
-                                               .key = {key.data, key.size},
-                                               .raw = {record.raw.data, record.raw.size}});
+        format_record(&line, NULL,
+                      &(struct rg_record){.offset = 7,
+                                          .payload = {payload.data, payload.size},
+                                          .id = {id.data, id.size},
+                                          .key = {key.data, key.size},
+                                          .raw = {record.raw.data, record.raw.size}});
 
         const char *problem =
             record_json_read(line.data, line.size, &room, &message, on_unknown, NULL);
