@@ -313,8 +313,9 @@ bool reports_lacks_replicas(const struct reports *self, const struct catalog_str
 {
     uint32_t nodes[CATALOG_REPLICAS_MAX];
     unsigned due = catalog_stream_replicas_due(stream);
-    return stream_wanted_nodes(stream, nodes) < due &&
-           reports_machines(self) >= CATALOG_REPLICAS_USUAL;
+    unsigned count = stream_wanted_nodes(stream, nodes);
+    return count < due &&
+           (count == 1 ? reports_machines(self) : self->count) >= CATALOG_REPLICAS_USUAL;
 }
 
 /* No leader says who votes. While a stream moves, its records are not where it is wanted, but with

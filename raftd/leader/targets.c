@@ -155,10 +155,15 @@ uint16_t target_choose(struct plan *self, const struct need *need)
 /* --- new streams --- */
 
 /* What speaks against a node. It may get a new stream nevertheless: otherwise three nodes could
- * create none while one of them is drained. */
+ * create none while one of them is drained.
+ *
+ * While one of three machines is down, a dead node that was replaced has the lowest load. But it
+ * will not return, and with a replica it would pause healing. */
 static unsigned against(const struct plan_node *node)
 {
-    return (unsigned) !node->is_up << 4 | (unsigned) !node->is_well << 3 |
+    unsigned dead =
+        node->machine != 0 && node->is_dead && !node->is_up ? 1U + (node->replicas == 0) : 0;
+    return dead << 5 | (unsigned) !node->is_up << 4 | (unsigned) !node->is_well << 3 |
            (unsigned) node->is_removing << 2 | (unsigned) node->is_drained << 1 |
            (unsigned) !has_room(node, 0, PERCENT_URGENT);
 }

@@ -69,6 +69,9 @@ TEST_WITH(site, with_three_machines_only_a_sibling_replaces_a_disk)
     ck_assert_uint_eq(pass(site, REPAIR_AFTER), 0);
     ck_assert_uint_eq(waiting(site, PLAN_WAIT_NO_TARGET), 1);
     ck_assert_uint_eq(site->results[5].movable, 0); /* so `node remove` does not wait for ever */
+    uint16_t nodes[CATALOG_REPLICAS_MAX];
+    ck_assert(plan_found(&site->plan, 3, nodes));
+    ck_assert_uint_eq(site->results[4].replicas, 0); /* it was replaced, and stays empty */
 }
 
 TEST_WITH(site, healing_pauses_only_if_several_machines_have_nodes_that_are_down)
