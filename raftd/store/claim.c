@@ -52,6 +52,7 @@ struct claim {
     bool is_warned;    /* the daemon's status says why nothing is stored */
     bool is_busy;      /* tierd has not answered yet */
     bool is_new;       /* look as soon as tierd uses the new address */
+    bool waits;        /* until it is sure that no copy of the cluster uses the store */
     uint64_t asked_ms; /* when the look began */
     uint64_t until_ms; /* changes are allowed */
     /* used while another node leads: */
@@ -89,8 +90,10 @@ static void allow(struct claim *self)
                       : self->misses >= MISSES_MAX           ? ELSEWHERE
                                                              : "";
     bool is_bad = why[0] != '\0' && !is_on_hold(self);
-    bool waits = why[0] == '\0' && !claim_may_change(self) && self->ownership.has_seen;
-    object_store_allow(self->store, claim_may_change(self), waits, waits ? WAITS : why);
+    /* The wait ends only when the own mark was read back, one look after it was written. */
+    self->waits = why[0] == '\0' && !claim_may_change(self) &&
+                  (self->ownership.has_seen || (self->waits && !self->is_new));
+    object_store_allow(self->store, claim_may_change(self), self->waits, self->waits ? WAITS : why);
     if (is_bad != self->is_warned) {
         const char *text =
             STR_FORMAT(sizeof(ELSEWHERE) + sizeof(OTHER), "the object store: %s", why);
