@@ -106,14 +106,40 @@ static void propose_down(struct reconciler *self)
     mem_free(nodes);
 }
 
+/* If one of three machines leaves, no node can take its replicas. Has it given away all else: the
+ * streams with one replica, and the records that the object store lacks? */
+static bool leaves_two_machines(struct reconciler *self, const struct plan_node *node)
+{
+    const struct plan *plan = &self->plan;
+    const struct cluster_table *table = catalog_nodes(raftd_catalog(self->raftd));
+    const struct reports *reports = survey_reports(raftd_survey(self->raftd));
+    struct daemon_report_view logd;
+    LOCAL_BUF(reason);
+    if (!node->is_removing || plan->machines != CATALOG_REPLICAS_USUAL || plan->is_old_level ||
+        plan->is_on_hold || node->movable != 0 || plan->moving != 0 || plan->change_count != 0) {
+        return false;
+    }
+    const struct cluster_node *own = cluster_table_find(table, node->number);
+    for (size_t i = 0; i < table->node_count; i++) {
+        if (!table->nodes[i].is_removing && cluster_share_machine(own, &table->nodes[i])) {
+            return false;
+        }
+    }
+    const struct report *report = reports_find(reports, node->number);
+    return report != NULL && report->logd == REPORT_LOGD_REPORTS &&
+           report_find_daemon(report, span_of("logd-0"), &logd) &&
+           daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING) == 0 &&
+           !catalog_needs_node(raftd_catalog(self->raftd), node->number, &reason);
+}
+
 /* A client that waits removes the node itself: it may be connected to that node. The leader of the
  * catalogue is drained, so it hands over first. */
 static bool may_forget(struct reconciler *self, const struct plan_node *node)
 {
     struct raftd *raftd = self->raftd;
     LOCAL_BUF(reason);
-    return plan_forgets(&self->plan, node) && !is_asked(self, node->number) &&
-           node->number != raftd_node(raftd) &&
+    return (plan_forgets(&self->plan, node) || leaves_two_machines(self, node)) &&
+           !is_asked(self, node->number) && node->number != raftd_node(raftd) &&
            (node->is_removing || !raftd_votes(raftd, node->number)) &&
            !raftd_is_pending(raftd, span_of(NODES_KEY)) &&
            quorum_can_spare(raftd_quorum(raftd), node->number) &&
@@ -128,7 +154,8 @@ static void propose_removal(struct reconciler *self)
         if (may_forget(self, node) &&
             propose(self, RAFTD_CLUSTER_COMMAND(WITH(remove_node, node->number)), NODES_KEY)) {
             log_info("a node is removed", "node=%" PRIu32 " why=\"%s\"", node->number,
-                     node->is_removing ? "it is empty now" : "it was down for 72 hours");
+                     node->is_removing ? "it has nothing left to move"
+                                       : "it was down for 72 hours");
         }
     }
 }

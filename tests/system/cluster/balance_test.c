@@ -196,6 +196,20 @@ TEST_WITHIN(a_removal_goes_on_without_its_command_until_it_is_cancelled, 240)
     MUST(c, cluster_shell(c, 1, "$A read solo") == 0 && cluster_said(c, "kept"));
 }
 
+TEST_WITHIN(the_removal_of_one_of_three_nodes_ends_without_its_command, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *c = &cluster;
+    cluster_open_healthy(c, 3);
+    fill(c, 3);
+    MUST(c, CLUSTER_CTL(c, 0, "stream", "ensure", "solo", "--replicas", "1") == 0);
+    MUST(c, CLUSTER_CTL(c, 0, "pub", "solo", "kept") == 0);
+    MUST(c, WAIT_FOR(begins_removal(c, "1"), LONG));
+    MUST(c, WAIT_FOR(plan_has(c, 1, "\"node\": 2,") && !cluster_said(c, "\"node\": 1,"), LONG));
+    expect_records(c, 1, 3);
+    MUST(c, cluster_shell(c, 1, "$A read solo") == 0 && cluster_said(c, "kept"));
+}
+
 TEST_WITHIN(a_setting_is_applied_through_each_node_while_its_logd_hangs, 240)
 {
     struct cluster cluster CLOSED_BY(cluster_close);
