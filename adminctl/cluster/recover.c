@@ -400,6 +400,8 @@ static void tell_next_steps(struct ctl *ctl, const Railgun__Cluster *request)
              "fences and deleted streams; then run `adminctl cluster resume`");
 }
 
+static bool given_dry_run;
+
 static int recover(struct ctl *ctl, const Railgun__Cluster *request)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
@@ -429,6 +431,7 @@ static int recover(struct ctl *ctl, const Railgun__Cluster *request)
     }
     if (result == 0 && is_preview) {
         ctl_note("nothing was changed. If the lost nodes never return, add --accept-loss");
+        result = given_dry_run ? CTL_OK : CTL_CONFLICT;
     } else if (result == 0) {
         tell_next_steps(ctl, request);
     }
@@ -441,13 +444,15 @@ static const struct option_spec cluster_recover_specs[] = {
     {"lost", 0, OPTION_TEXTS, &given_lists, "NODES", "the nodes that never return, such as 2,3"},
     {"accept-loss", 0, OPTION_FLAG, &given_accepts_loss, NULL,
      "do it; otherwise only show the result"},
+    {"dry-run", 0, OPTION_FLAG, &given_dry_run, NULL, "only show the result, with exit code 0"},
 };
 
 static int cluster_recover(struct ctl *ctl)
 {
     uint32_t lost[CLUSTER_NODES_MAX];
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__RECOVER),
-                                .lost = lost, WITH(accept_loss, given_accepts_loss)};
+                                .lost = lost,
+                                WITH(accept_loss, given_accepts_loss && !given_dry_run)};
     for (size_t i = 0; i < given_lists.count; i++) {
         if (!read_lost(given_lists.values[i], lost, &request.n_lost)) {
             return ctl_usage("cluster recover: --lost takes numbers of nodes, such as 2,3 "
@@ -465,14 +470,15 @@ const struct command recover_commands[] = {
              "need that. All nodes must be up.\nThis cannot be undone: older versions can no "
              "longer read the data of any node, or join.",
      .run = cluster_upgrade},
-    {.usage = "adminctl cluster recover [--lost NODES] [--accept-loss]",
+    {.usage = "adminctl cluster recover [--lost NODES] [--accept-loss] [--dry-run]",
      .summary = "continue after the catalogue has lost its majority",
      .help =
          "Continue with the newest catalogue that is left, after its majority was lost for good, "
          "or after `adminctl node restored` on all nodes. Run it on the machine of a node, as the "
          "node's user or with sudo. Every node must run, or be named in --lost.\nThe lost nodes "
          "and all join tokens are removed, the level is raised, and the cluster is on hold until "
-         "`adminctl cluster resume`. If the command is interrupted, run it again.",
+         "`adminctl cluster resume`. If the command is interrupted, run it again.\nExit code 4: a "
+         "recovery is needed, but --accept-loss was not given.",
      OPTIONS(cluster_recover_specs),
      .run = cluster_recover},
     {.usage = "adminctl cluster resume [--force]",

@@ -70,7 +70,9 @@ TEST_WITHIN(one_survivor_recovers_the_catalogue_and_grows_to_three_nodes_again, 
     cluster_crash(self, 0);
     cluster_crash(self, 1);
 
-    ck_assert(WAIT_FOR(CLUSTER_CTL(self, 2, "cluster", "recover", "--lost", "1,2") == 0, LONG));
+    ck_assert(WAIT_FOR(
+        CLUSTER_CTL(self, 2, "cluster", "recover", "--lost", "1,2", "--dry-run") == 0, LONG));
+    ck_assert_int_eq(CLUSTER_CTL(self, 2, "cluster", "recover", "--lost", "1,2"), CONFLICT);
     ck_assert(cluster_said(self, "\"preview\"") &&
               cluster_said(self, "\"without_majority\": \"default/orders\""));
     ck_assert_int_eq(CLUSTER_CTL(self, 2, "cluster", "recover", "--lost", "1", "--accept-loss"),
@@ -112,7 +114,8 @@ TEST_WITHIN(the_newest_catalogue_is_kept_also_after_an_interrupted_recovery, 240
     SHELL(self, 2, "printf '\\010\\007' >$D/data/raftd/recovery");
     cluster_begin(self, 2, NULL);
     cluster_begin(self, 3, NULL);
-    ck_assert(WAIT_FOR(CLUSTER_CTL(self, 3, "cluster", "recover", "--lost", "1,2") == 0, LONG));
+    ck_assert(WAIT_FOR(
+        CLUSTER_CTL(self, 3, "cluster", "recover", "--lost", "1,2", "--dry-run") == 0, LONG));
     SHELL(self, 3, "$A cluster recover --lost 1,2 --accept-loss | grep 'catalogue_of_node  *3'");
     ck_assert(WAIT_FOR(CLUSTER_CTL(self, 3, "es", "info", "last") == 0, LONG));
 
@@ -161,7 +164,8 @@ TEST_WITHIN(what_the_recovered_catalogue_lacks_stays_in_logd_and_in_the_store, 2
     SHELL(self, 2, "$A store key | cmp - $D/key && %s >$D/objects", list);
     cluster_restore_disk(self, 2, "data/raftd");
     cluster_begin(self, 2, NULL);
-    ck_assert(WAIT_FOR(CLUSTER_CTL(self, 2, "cluster", "recover", "--lost", "1,2") == 0, LONG));
+    ck_assert(WAIT_FOR(
+        CLUSTER_CTL(self, 2, "cluster", "recover", "--lost", "1,2", "--dry-run") == 0, LONG));
     SHELL(self, 2, "$A store key 2>$D/note | cmp - $D/key && grep 'no leader' $D/note");
     SHELL(self, 2, "$A cluster recover --lost 1,2 --accept-loss && $A stream ensure other");
     ck_assert(cluster_said(self, "only the object store has these streams (1): "));
@@ -186,7 +190,7 @@ TEST_WITHIN(a_cluster_whose_nodes_were_all_restored_continues_from_its_backup, 2
     for (int i = 0; i < 3; i++) {
         cluster_begin(self, i, NULL);
     }
-    ck_assert(WAIT_FOR(CLUSTER_CTL(self, 1, "cluster", "recover") == 0, LONG));
+    ck_assert(WAIT_FOR(CLUSTER_CTL(self, 1, "cluster", "recover", "--dry-run") == 0, LONG));
     SHELL(self, 1, "$A cluster recover --accept-loss && $A stream repair --all --accept-loss");
     SHELL(self, 1, "$A cluster resume && test $($A read orders | wc -l) = 20");
     ck_assert(WAIT_FOR(has_voters(self, 2, 3), LONG));

@@ -210,7 +210,7 @@ TEST_WITHIN(the_catalogue_is_recovered_from_ordinary_nodes, 240)
     SHELL(self, 4, "rm -r $D/data/raftd/db");
     cluster_begin(self, 3, NULL);
     cluster_begin(self, 4, NULL);
-    SOON(self, 3, "$A cluster recover --lost 1,2,3");
+    SOON(self, 3, "$A cluster recover --lost 1,2,3 --dry-run");
     SHELL(self, 3, "$A cluster recover --lost 1,2,3 --accept-loss");
     SOON(self, 3, "$A es info last");
     SHELL(self, 3, "$A cluster resume && $A es ensure after");
