@@ -10,6 +10,7 @@ import time
 
 import ageing
 import machine
+import many_disks
 import pages
 import report
 from many_things import THINGS, Node
@@ -79,7 +80,7 @@ def measure(settings: Settings, names: list[str]) -> list[list[str]]:
 
 
 def main() -> None:
-    known = [*THINGS, *ageing.ROWS]
+    known = [*THINGS, *ageing.ROWS, "disks"]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", default="build/release/bin", help="the programs to measure")
     part = parser.add_mutually_exclusive_group()
@@ -99,6 +100,7 @@ def main() -> None:
             for row in measure(settings, things[first:first + NODES_AT_ONCE])]
     tables = [report.table(["", *COLUMNS], rows)] if rows else []
     tables += [ageing.table(settings, aged)] if aged else []
+    tables += [many_disks.table(settings)] if "disks" in names else []
     text = f"- Machine: {machine.hardware()}\n\n" + "\n".join(tables)
     print(text, end="")
     if arguments.write:

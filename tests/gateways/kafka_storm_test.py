@@ -107,6 +107,12 @@ class Load:
         self.thread = threading.Thread(target=self.work, daemon=True)
         self.thread.start()
 
+    def close(self) -> None:
+        self.is_running = False
+        self.thread.join(PATIENCE)
+        for _, member in self.members:
+            member.close()
+
     def topics(self) -> dict[str, Any]:
         found: dict[str, Any] = {}
         wait_for(lambda: succeeds(lambda: found.update(self.client.list_topics(timeout=5).topics)))
@@ -305,13 +311,8 @@ def main() -> None:
     with ExitStack() as stack:
         cluster = Cluster(stack, "--kafka")
         load = Load()
-        try:
-            storm(cluster, load)
-        finally:
-            load.is_running = False
-            load.thread.join(PATIENCE)
-            for _, member in load.members:
-                member.close()
+        stack.callback(load.close)
+        storm(cluster, load)
     print("1 passed, 0 failed")
 
 

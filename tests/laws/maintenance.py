@@ -77,10 +77,10 @@ def change_leaders(world: World) -> None:
         world.wait_until_healthy()
 
 
-def move_to(world: World, first: int) -> None:
+def move_to(world: World, first: int, among: Set[int] = frozenset({1, 2, 3})) -> None:
     for name in names(world):
         count = len(world.node.get(f"streams/{name}")["replicas"])
-        nodes = [first, *({1, 2, 3} - {first})][: 3 if count > 2 else 1]
+        nodes = [first, *(among - {first})][: 3 if count > 2 else 1]
         succeed(world.node, "stream", "move", name, "--to", ",".join(map(str, nodes)))
     for name in names(world):
 
@@ -111,6 +111,31 @@ def move(world: World) -> None:
     lose_disks(world, [world.nodes[empty - 1]])
     succeed(world.node, "stream", "verify", "--all")
     move_to(world, empty)
+
+
+def move_within_machines(world: World) -> None:
+    among = [world.dice.choice([number, number + 3]) for number in (1, 2, 3)]
+    move_to(world, world.dice.choice(among), {*among})
+
+
+def reboot_machines(world: World) -> None:
+    """One machine is drained first, and another one fails."""
+    drained, failed = world.dice.sample([1, 2, 3], 2)
+    succeed(world.node, "node", "drain", "--machine", f"m{drained}")
+    stop(world.nodes[drained - 1 :: 3])
+    for node in world.nodes[drained - 1 :: 3]:
+        node.up()
+    world.node.insist("node", "undrain", "--machine", f"m{drained}")
+    world.wait_until_healthy()
+    for node in world.nodes[failed - 1 :: 3]:
+        node.kill()
+    start(world, world.nodes[failed - 1 :: 3])
+
+
+def check_replicas_are_apart(world: World) -> None:
+    for name in names(world):
+        nodes = [each["node"] for each in world.node.get(f"streams/{name}")["replicas"]]
+        expect(len({node % 3 for node in nodes}) == len(nodes), f"{name} is on the nodes {nodes}")
 
 
 def turn_journal(world: World) -> None:
@@ -238,6 +263,8 @@ KINDS: dict[str, tuple[Callable[[World], None], Callable[[Setup], bool]]] = {
     "lost database": (lose_database, lambda _: True),
     "new leader": (change_leaders, lambda setup: setup.nodes > 1),
     "move": (move, lambda setup: setup.nodes > 1),
+    "move within machines": (move_within_machines, lambda setup: setup.has_machines),
+    "reboot of machines": (reboot_machines, lambda setup: setup.has_machines),
     "sealing": (seal, lambda _: True),
     "eviction": (evict, lambda setup: setup.has_store),
     "repair": (repair, lambda setup: setup.nodes > 1),
@@ -248,6 +275,8 @@ KINDS: dict[str, tuple[Callable[[World], None], Callable[[Setup], bool]]] = {
     "switch there and back": (switch_there_and_back, lambda _: True),
 }
 EXCEPTIONS["switch there and back"] = EXCEPTIONS["planned switch"]
+EXCEPTIONS["move within machines"] = EXCEPTIONS.get("move", set())
+EXCEPTIONS["reboot of machines"] = EXCEPTIONS.get("crash", set())
 assert EXCEPTIONS.keys() <= KINDS.keys(), "the manual names a kind of maintenance that is not tried"
 
 
@@ -256,6 +285,8 @@ def perform(world: World, kind: str) -> None:
     with world.quietly():
         KINDS[kind][0](world)
         world.wait_until_healthy()
+        if world.setup.has_machines:
+            eventually(partial(check_replicas_are_apart, world))
 
 
 def check_ids(world: World, subject: Subject, free: Set[str]) -> None:

@@ -81,6 +81,7 @@ class Node:
     def __init__(self, machine: Machine) -> None:
         machine.nodes.append(self)
         self.machine = machine
+        self.env: dict[str, str] = {}
         self.dir = machine.folder / f"node{len(machine.nodes)}"
         self.port = 20000 + 200 * len(machine.nodes)
         self.nats_port, self.kafka_port = self.port + 1, self.port + 2
@@ -123,7 +124,7 @@ class Node:
             done = subprocess.run(
                 command,
                 input=stdin,
-                env=self.machine.env,
+                env=self.machine.env | self.env,
                 cwd=self.machine.folder,
                 capture_output=True,
                 text=True,

@@ -25,6 +25,11 @@ class Setup:
     has_store: bool
     has_quotas: bool
 
+    @property
+    def has_machines(self) -> bool:
+        """Node N then shares its machine with node N + 3."""
+        return self.nodes > 3
+
 
 @dataclass
 class Subject:
@@ -92,6 +97,8 @@ class World:
     def found_cluster(self) -> None:
         """Go on with new, empty nodes."""
         self.nodes = [Node(self.machine) for _ in range(self.setup.nodes)]
+        for at, node in enumerate(self.nodes if self.setup.has_machines else []):
+            node.env["RAILGUN_RAFTD_CLUSTER_MACHINE"] = f"m{at % 3 + 1}"
         self.node.up()
         for node in self.nodes[1:]:
             node.up("--join", eventually(lambda: self.node.run("cluster", "token")).strip())

@@ -1,6 +1,8 @@
 /* Moves within a machine. Node N shares its machine with node N + 3. @rooms logd/cluster */
 #include "tests/unit/logd/cluster_lib.h"
 
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "logd/stream/body.h"
 #include "tests/lib/test.h"
 
@@ -81,6 +83,45 @@ TEST_WITHIN(a_single_replica_grows_and_moves_within_its_machine_without_a_pair_o
     move_all(true, (const uint32_t[]){0, 2, 2, 2, 0, 0});
 }
 
+/* A placement has pairs if its machines were named later. */
+TEST_WITHIN(moves_between_any_placements_end, 120)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    uint32_t incarnations[TRIO_NODES_MAX] = {1, 1, 1};
+    /* a bit for each node */
+    const unsigned placements[] = {013, 031, 037, 070, 010, 001, 016, 011, 007, 025, 040, 004};
+    trio_init_nodes(&trio, TRIO_NODES_MAX);
+    trio_open(&trio);
+    ck_assert_uint_eq(trio_publish(&trio, 1, 10), 1);
+    for (unsigned at = 0; at < sizeof(placements) / sizeof(placements[0]); at++) {
+        for (unsigned i = 0; i < TRIO_NODES_MAX; i++) {
+            uint32_t kept = incarnations[i] != 0 ? incarnations[i] : at + 2;
+            incarnations[i] = (placements[at] >> i & 1) != 0 ? kept : 0;
+        }
+        trio_place(&trio, incarnations);
+        trio_settle(&trio);
+    }
+    trio_check_records(&trio, 11);
+}
+
+/* Publish one record as frontd does: its number makes it safe to send it again. */
+static void publish_once(struct trio *trio, uint64_t offset)
+{
+    struct answer answer CLOSED_BY(answer_clear) = {0};
+    struct slice batch = batch_make("r", offset, 1, 100);
+    LOCAL_BUF(meta);
+    pb_append_fixed64(&meta, LOG_PUBLISH__PRODUCER, 7);
+    pb_append_varint(&meta, LOG_PUBLISH__NUMBER, offset);
+    pb_append_varint(&meta, LOG_PUBLISH__OLDEST, offset);
+    do {
+        answer_clear(&answer);
+        node_ask(&trio->nodes[trio_leader(trio)].node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH,
+                 TRIO_STREAM, buf_span(&meta), &batch, &answer);
+    } while (answer.status == ERR_NOT_LEADER);
+    slice_release(&batch);
+    ck_assert_uint_eq(meta_number(buf_span(&answer.meta), PUBLISH_OK__BASE_OFFSET), offset);
+}
+
 /* The leader's replica moves to and fro. `victim` counts from the leader's machine. */
 static void kill_at_each_step(unsigned victim)
 {
@@ -90,7 +131,7 @@ static void kill_at_each_step(unsigned victim)
     trio_init_nodes(&trio, TRIO_NODES_MAX);
     trio_open(&trio);
     for (unsigned step = 1; step + 1 < TRIO_INCARNATIONS; step++) {
-        ck_assert_uint_eq(trio_publish(&trio, next, 1), next);
+        publish_once(&trio, next);
         unsigned leader = trio_leader(&trio);
         unsigned machine = (leader + victim) % TRIO;
         incarnations[leader] = 0;
@@ -103,7 +144,7 @@ static void kill_at_each_step(unsigned victim)
         }
         trio_kill(&trio, machine, 0);
         trio_kill(&trio, machine + TRIO, 0);
-        ck_assert_uint_eq(trio_publish(&trio, next + 1, 1), next + 1);
+        publish_once(&trio, next + 1);
         next += 2;
         trio_check_records(&trio, next);
         trio_start(&trio, machine);
