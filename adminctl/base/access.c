@@ -59,9 +59,24 @@ bool access_has_role(const Railgun__AccessOk *answer, const char *role)
     return false;
 }
 
-/* Connect again, by the Unix socket of the node. */
-static int connect_socket(struct ctl *ctl, const char *path)
+/* Through a tunnel, a node names a socket of its machine. Here, another node may have that path. */
+static int check_same_cluster(struct ctl *ctl, const Railgun__AccessOk *before)
 {
+    LOCAL_MESSAGE(Railgun__AccessOk, now);
+    int result = access_whoami(ctl, &now);
+    if (now == NULL || before->ca == NULL || now->ca == NULL || strcmp(before->ca, now->ca) == 0) {
+        return result;
+    }
+    rg_close(&ctl->client);
+    return ctl_fail(ctl, ERR_DENIED,
+                    "it belongs to another cluster; use a token with the role root",
+                    "cannot use %s", before->local_socket);
+}
+
+/* Connect again, by the Unix socket that the node has named. */
+static int connect_socket(struct ctl *ctl, const Railgun__AccessOk *node)
+{
+    const char *path = node->local_socket;
     char server[300];
     if (access(path, R_OK | W_OK) < 0) {
         return ctl->is_quiet ? CTL_DENIED
@@ -77,7 +92,7 @@ static int connect_socket(struct ctl *ctl, const char *path)
     int result = ctl_connect(ctl);
     ctl->login = NULL; /* `server` is only valid in this function */
     ctl->namespace_ = given;
-    return result;
+    return result != 0 ? result : check_same_cluster(ctl, node);
 }
 
 void access_connect_owner(struct ctl *ctl)
@@ -88,7 +103,7 @@ void access_connect_owner(struct ctl *ctl)
     if (ctl->server == NULL && access_whoami(ctl, &answer) == 0 &&
         (user_verbs(answer->user) & ACCESS_OPERATE) == 0 && answer->local_socket != NULL &&
         access(answer->local_socket, R_OK | W_OK) == 0) {
-        (void) connect_socket(ctl, answer->local_socket); /* the next request says what is wrong */
+        (void) connect_socket(ctl, answer); /* the next request says what is wrong */
     }
     ctl->is_quiet = was_quiet;
 }
@@ -141,7 +156,7 @@ int access_connect_root(struct ctl *ctl, struct access_node *ret_node)
         (void) snprintf(ret_node->ca, sizeof(ret_node->ca), "%s", or_empty(answer->ca));
     }
     if (!access_has_role(answer, "root") && answer->local_socket != NULL) {
-        result = connect_socket(ctl, answer->local_socket);
+        result = connect_socket(ctl, answer);
     } /* without a socket, the next request is refused, and its error says why */
     return result;
 }

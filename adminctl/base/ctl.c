@@ -240,8 +240,8 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
     }
     if (missing.size != 0 && is_vague(buf_text(&cause))) {
         buf_set(&cause, buf_span(&missing));
-    } else if (missing.size != 0) {
-        buf_printf(&cause, ": %s", buf_text(&missing));
+    } else {
+        buf_append_text(&cause, or_empty(strchr(buf_text(&missing), ';'))); /* only the hints */
     }
     if (remedy == NULL && error == ERR_NOT_FOUND && list.size != 0) {
         remedy = buf_text(&list);

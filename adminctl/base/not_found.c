@@ -135,7 +135,7 @@ static void put_nodes(struct look *self, struct buf *out)
     const struct things_search all = {THING_NODE, "", .visit = put_node, .ud = &nodes};
     buf_printf(out, "there is no node %s", self->name);
     if (things_list(self->ctl, &all) && nodes.size != 0 && nodes.size <= NODES_TEXT_MAX) {
-        buf_printf(out, "; the cluster has %s", buf_text(&nodes));
+        buf_printf(out, "; the nodes are: %s", buf_text(&nodes));
     }
 }
 

@@ -10,9 +10,10 @@
 #include "common/base/str.h"
 #include "common/store/fs.h"
 
-/* Kafka's ApiVersions with the correlation ID "port". Its client ID is an empty line, so an HTTP
- * server takes it for a bad request. NATS speaks first. */
-static const char question[] = "\0\0\0\x0e\0\x12\0\0port\0\x04\r\n\r\n";
+/* Kafka's ApiVersions with the correlation ID "port". An HTTP server refuses its first line, or
+ * skips it and answers the request in the client ID. NATS speaks first. Railgun's own port also
+ * serves HTTP, but not after these first bytes. */
+static const char question[] = "\0\0\0\x1f\0\x12\0\0port\0\x15\r\nHEAD / HTTP/1.0\r\n\r\n";
 
 static const char *protocol_at(const struct sockaddr_storage *target, socklen_t size)
 {

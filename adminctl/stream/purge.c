@@ -78,7 +78,8 @@ static int check_remove(struct ctl *ctl)
 {
     (void) ctl;
     if ((given_offsets != NULL) + (given_key != NULL) + (given_filter != NULL) != 1) {
-        return ctl_usage("stream remove: give one of --offsets, --key and --filter");
+        return ctl_usage("stream remove: give one of --offsets, --key and --filter; `stream "
+                         "delete` deletes the whole stream");
     }
     if (given_offsets != NULL && ctl_range_parse(given_offsets, &given_first, &given_last) != 0) {
         return ctl_usage("stream remove: --offsets is like 7 or 7-9, not '%s'", given_offsets);

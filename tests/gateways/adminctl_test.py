@@ -91,6 +91,35 @@ def test_each_context_has_its_own_cluster_and_token(node: Node) -> None:
         assert who() == ("lou", here)
 
 
+def test_a_running_command_stays_with_its_cluster(node: Node) -> None:
+    def readers() -> Any:
+        return {each["id"] for each in data(f"-d {node.dir} connection ls stays")}
+
+    def log_in(where: Node) -> None:
+        with_pin = where.adminctl("user", "add", "stays", "--role", "read")
+        ctl("login", stdin=with_pin.partition("?")[0])
+
+    with home(node), Node("--routerd", "1") as other:
+        ctl("stream ensure followed")
+        log_in(node)
+        wait_for(lambda: not readers())
+        with subprocess.Popen([node.program, "read", "followed", "--follow"]) as reader:
+            try:
+                wait_for(readers)
+                log_in(other)
+                (first,) = readers()
+                node.adminctl("connection", "close", first)
+                wait_for(lambda: reader.poll() is not None or readers() - {first})
+                assert reader.poll() is None, "it has sent the token of the other cluster"
+            finally:
+                reader.kill()
+
+        # as through a tunnel: on this machine, the path of its socket leads to another node
+        (other.dir / "run/clients-0.sock").unlink()
+        (other.dir / "run/clients-0.sock").symlink_to(node.dir / "run/clients-0.sock")
+        expect(f"-s {who()[1]} user rm stays --yes stays", 6, "belongs to another cluster")
+
+
 def test_a_context_has_a_namespace(node: Node) -> None:
     with home(node, "games"):
         ctl("stream ensure scores")
@@ -141,6 +170,7 @@ def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None
             "push ensure orders hook --url http://127.0.0.1:9/",
         ):
             ctl(line)
+        ctl("mirror ensure east --from railgun://127.0.0.1:9", 1)  # it exists all the same
         meant = "in namespace shop (context here); did you mean"
         for line in (
             "stream info order",
@@ -159,9 +189,9 @@ def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None
             "group info orders biling": f"no group 'biling' of stream 'orders' {meant} 'billing'?",
             "push pause orders hok": f"no push 'hok' of stream 'orders' {meant} 'hook'?",
             "es pub a b -x price": f"no exchange 'price' {meant} 'prices'?",
-            "mirror info east": "no mirror 'east' in namespace shop",
+            "mirror info eats": f"no mirror 'eats' {meant} 'east'?",
             "user token ls alic": "no user 'alic'; did you mean 'alice'?",
-            "node undrain 7": "there is no node 7; the cluster has 1",
+            "node undrain 7": "there is no node 7; the nodes are: 1",
             "read orders -N shp": "did you mean namespace 'shop'?",
             "read orders -N default": "namespace shop has one (-N shop)",
         }.items():
