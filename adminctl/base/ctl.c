@@ -238,7 +238,7 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
     if (exit_of(error) == CTL_NOT_FOUND) {
         not_found_explain(buf_text(&message), &missing, &list);
     }
-    if (missing.size != 0 && is_vague(buf_text(&cause))) {
+    if (missing.size != 0 && (error == ERR_ENSURE_FIRST || is_vague(buf_text(&cause)))) {
         buf_set(&cause, buf_span(&missing));
     } else {
         buf_append_text(&cause, or_empty(strchr(buf_text(&missing), ';'))); /* only the hints */

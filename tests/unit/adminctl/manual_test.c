@@ -118,6 +118,9 @@ static void look(struct looking *self, const char *name, const struct command *r
 
 TEST(help_texts_mention_only_existing_commands_and_options)
 {
+    /* those of main that the texts mention */
+    static const struct option_spec common[] = {{.name = "server"}, {.name = "namespace"}};
+    options_set_common(common, OPTIONS_COUNT(common));
     struct verb verbs[VERBS_MAX];
     struct verb commands[VERBS_MAX];
     for (size_t i = 0, count = verbs_list(NULL, commands); i < count; i++) {
