@@ -279,8 +279,8 @@ static int machine_find(struct ctl *ctl, Railgun__ClusterOk **ret_status, struct
     }
     const Railgun__ClusterNodeInfo *named = node_find(status, given, number);
     if (named == NULL) {
-        return ctl_refuse(ERR_NOT_FOUND, "there is no machine '%s': `adminctl node ls` lists them",
-                          or_empty(given));
+        return ctl_fail_with(ERR_NOT_FOUND, "there is no machine of this name", NULL,
+                             "cannot find the nodes of '%s'", or_empty(given));
     }
     *ret = (struct machine){.name = named->machine, .is_alone = true};
     for (int votes = 0; votes <= 1; votes++) {
