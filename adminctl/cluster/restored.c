@@ -13,6 +13,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/node_conf.h"
 #include "adminctl/base/node_folder.h"
+#include "adminctl/node/disks.h"
 
 enum { FOLDERS_MAX = 2 };
 
@@ -110,6 +111,11 @@ static int restored_node(struct ctl *ctl)
             ctl_refuse(ERR_LOCKED, "the node in '%s' runs: stop it first with adminctl down", dir);
     }
     result = result == 0 ? declare(ctl, &folders) : result;
+    struct disks disks;
+    if (result == 0 && disks_read(dir, &disks) && disks.count > 1) {
+        ctl_note("this machine has %zu disks: run this for each folder that was restored",
+                 disks.count);
+    }
     for (size_t i = 0; i < folders.count; i++) {
         fs_close(folders.locks[i]);
         buf_release(&folders.paths[i]);

@@ -234,6 +234,9 @@ static int cmd_status(struct ctl *ctl)
     report_columns(out, &node->base, "streams groups connections revision");
     put_damage(out, node);
     report_text(out, "health", cluster_state != NULL ? health_word(cluster_state) : NULL);
+    if (disks.count != 0) {
+        output_text(out, "machine", span_of(disks.machine));
+    }
     const struct table table = {
         ctl, out, wants_all && cluster_state != NULL && (given_all || cluster_state->n_nodes > 1)};
     output_list(out, "daemons");

@@ -458,7 +458,6 @@ void disks_put(const struct disks *self, struct output *out)
             serves[p] = serves[p] || self->items[i].state.gateway[p][0] != '\0';
         }
     }
-    output_text(out, "machine", span_of(self->machine));
     output_list(out, "disks");
     for (size_t i = 0; i < self->count; i++) {
         const struct disk_state *state = &self->items[i].state;

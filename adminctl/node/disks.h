@@ -66,7 +66,7 @@ bool disks_have_ports(unsigned first);
 /* Set the state of each folder. `tries_writing` also finds disks that are read-only or frozen. */
 void disks_look(struct disks *self, bool tries_writing);
 void disks_look_at(const struct disks *self, struct disk *disk, bool tries_writing);
-/* Add the machine and its folders to an open object. */
+/* Add the folders to an open object. */
 void disks_put(const struct disks *self, struct output *out);
 /* Append the fault of a folder, and what to do about it. */
 void disks_put_fault(const struct disks *self, const struct disk *disk, struct buf *out);

@@ -343,6 +343,7 @@ static int print(struct machine *self, const char *done)
         output_text(out, "node", span_of(self->result == 0 ? done : "running"));
         start_put(own->path, &scale, out);
     }
+    output_text(out, "machine", span_of(self->disks.machine));
     disks_put(&self->disks, out);
     note_result(self, report_end(&out));
     return self->result;

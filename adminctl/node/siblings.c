@@ -106,6 +106,7 @@ bool siblings_lack_machine(const struct disks *disks)
 struct invitation_wait {
     struct buf token;
     uint64_t token_ms;
+    uint64_t tell_at_ms;
     const struct disk *host; /* the node that was asked last */
 };
 
@@ -116,6 +117,12 @@ static int ask_host(const struct disks *disks, struct invitation_wait *wait)
     LOCAL_MESSAGE(Railgun__ClusterOk, invited);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     const Railgun__ClusterNodeInfo *host = siblings_ask(disks, wait->host, &status);
+    if (host != NULL && status->no_quorum && ctl_now_ms() >= wait->tell_at_ms) {
+        ctl_note("a new disk waits until the catalogue has a majority: see adminctl --dir '%s' "
+                 "cluster status",
+                 wait->host->path);
+        wait->tell_at_ms = UINT64_MAX;
+    }
     if (host == NULL || status->no_quorum) {
         return WAITING;
     }
@@ -201,7 +208,7 @@ static int join_with(const struct ctl *ctl, const struct disks *disks, const str
 
 int siblings_join(const struct ctl *ctl, struct disks *disks, const struct disk *disk)
 {
-    struct invitation_wait wait = {0};
+    struct invitation_wait wait = {.tell_at_ms = ctl_now_ms() + ALONE_MS};
     int result = wait_for_token(disks, disk, &wait);
     result = result == 0 ? join_with(ctl, disks, disk, &wait) : result;
     buf_erase(&wait.token);

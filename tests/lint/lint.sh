@@ -33,7 +33,7 @@ refuses() { # run a check on its bad sample: it must fail, and for the given rea
 sources=$(git ls-files '*.c' '*.h' '*.java' | grep -Ev "^($here/bad|tests/compat)/")
 ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*.c' 'raftd/*.c' 'tierd/*.c' 'pushd/*.c' 'copier/*.c' 'adminctl/*.c' 'examples/raft/*.c')
 python=$(git ls-files '*.py' '*.pyi' | grep -Ev "^(tests/compat|$here/bad)/")
-scripts=$(git ls-files '*.sh' | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
+scripts=$(git ls-files '*.sh' systemd/railgun-generator | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
 # Large files first, so that all processors end together.
 tidy_all() { echo "$ours" | xargs ls -S | xargs -P "$(nproc)" -n 1 sh $here/clang-tidy.sh build/tidy "$gen"; }
 has() { command -v "$1" > /dev/null || { echo "skipped $1: it is not installed"; false; }; }

@@ -125,15 +125,40 @@ nsenter -t "$booted" -n sh -c 'ip link add net0 type veth peer name net1 && ip l
     ip address add 192.0.2.7/24 dev net0 && ip link set net0 up'
 try "a node that others can join tells them the address of its network interface" \
     "adminctl cluster token > /dev/null; adminctl cluster status | grep -qF 192.0.2.7"
+try "further disks get nodes, with the units and edits of the first" \
+    "mkdir /srv/b /srv/c /mnt/b /mnt/c /etc/systemd/system/railgun-logd@.service.d
+     printf '[Service]\\nTasksMax=99\\n' > /etc/systemd/system/railgun-logd@.service.d/test.conf
+     echo '/srv/b /mnt/b none bind,nofail' >> /etc/fstab; systemctl enable --now railgun-gateway
+     adminctl up --systemd --disk /mnt/b 2>&1 | grep 'no disk is mounted'
+     systemctl start mnt-b.mount; mount --bind /srv/c /mnt/c
+     adminctl up --systemd --disk /mnt/b --disk /mnt/c; adminctl cluster status --wait
+     adminctl status | grep '/mnt/b .*running .*:17000 .*:17001'
+     test \$(systemctl show -P TasksMax railgun-17500-logd@0) = 99
+     test -z \"\$(find /mnt/b ! -user railgun)\""
+try "a daemon of a further node restarts alone" \
+    "old=\$(cat /mnt/b/run/raftd-0.lock /run/railgun/logd-0.lock); systemctl kill -s KILL railgun-17000-logd@0
+     sleep 1; adminctl cluster status --wait; test \$(systemctl show -P NRestarts railgun-17000-logd@0) = 1
+     test \"\$old\" = \"\$(cat /mnt/b/run/raftd-0.lock /run/railgun/logd-0.lock)\""
+try "a disk in fstab is mounted first; without another one, the other nodes start" \
+    "systemctl stop 'railgun*'; umount /mnt/b /mnt/c; chown railgun /mnt/c; systemctl start railgun.target
+     systemctl is-active railgun-17000-logd@0 railgun-logd@0 railgun-17500-logd@0 | xargs | grep -x 'active active inactive'
+     adminctl status 2>&1 | grep '/mnt/c is empty'; test -z \"\$(ls -A /mnt/c)\""
+try "a daemon refuses the disk of another node" \
+    "mount --bind /srv/b /mnt/c; systemctl start railgun-17500-logd@0 && exit 1
+     journalctl --sync; journalctl -t logd | grep 'disks may be swapped'; umount /mnt/c"
+try "a disk is replaced, and forgotten after its node was removed" \
+    "mkdir /srv/new; mount --bind /srv/new /mnt/c; adminctl node remove 3
+     adminctl up --systemd --replace-disk /mnt/c; adminctl cluster status --wait; adminctl node remove 4
+     adminctl up --systemd --forget-disk /mnt/c; test \$(pgrep -cx logd) = 2"
 try "removing stops the node and keeps the data" \
-    "dpkg -r railgun; ! pgrep -x logd; test -d /var/lib/railgun/logd"
+    "dpkg -r railgun; timeout 30 sh -c 'while pgrep -x logd; do sleep 0.1; done'; test -d /var/lib/railgun/logd"
 try "after installing again, everything is there" \
     "dpkg -i /deb/railgun_*.deb; $wait_for test \"\$(adminctl read orders | wc -l)\" = 2"
 try "purging without an answer keeps the data" \
-    "DEBIAN_FRONTEND=noninteractive dpkg -P railgun; test -d /var/lib/railgun/logd; ! test -e /etc/railgun"
+    "DEBIAN_FRONTEND=noninteractive dpkg -P railgun; test -d /var/lib/railgun/logd; test \$(ls /etc/railgun) = disks"
 try "purging deletes the data if told so" \
     "dpkg -i /deb/railgun_*.deb; echo 'railgun railgun/delete_data boolean true' | debconf-set-selections
-     DEBIAN_FRONTEND=noninteractive dpkg -P railgun; ! test -e /var/lib/railgun"
+     DEBIAN_FRONTEND=noninteractive dpkg -P railgun; test ! -e /var/lib/railgun; test ! -e /etc/railgun"
 try "the library installs and is found" \
     "dpkg -i /deb/librailgun0_*.deb; ldconfig -p | grep -q librailgun.so.0; dpkg -r librailgun0"
 unpacked=$(mktemp -d)
