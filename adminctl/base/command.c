@@ -1,6 +1,5 @@
 /* command: see the header. Knows no particular command. */
 #include "adminctl/base/command.h"
-#include "adminctl/base/partitions.h"
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -9,6 +8,8 @@
 #include "common/show/fields.h"
 
 #include "adminctl/base/context.h"
+#include "adminctl/base/listing.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
 enum { PAGE_ITEMS = 1000 };
@@ -132,6 +133,7 @@ size_t command_options(const struct command *self, struct option_spec specs[COMM
     for (size_t i = 0; i < self->option_count; i++) {
         specs[count++] = self->options[i];
     }
+    count += listing_sort_option(self, specs + count);
     count += self->partitions != NULL ? partitions_options(specs + count) : 0;
     return count + (self->more_options != NULL ? self->more_options(specs + count) : 0);
 }

@@ -56,6 +56,11 @@ void output_divert(struct output **place)
     diverted = place;
 }
 
+bool output_is_diverted(void)
+{
+    return diverted != NULL;
+}
+
 int output_finish(struct output **self)
 {
     LOCAL_BUF(out);

@@ -9,6 +9,7 @@
 int output_finish(struct output **self);
 /* From now on, output_finish moves its result into *place, and prints nothing. NULL ends that. */
 void output_divert(struct output **place);
+bool output_is_diverted(void);
 
 /* Write to standard output now. Returns 0; ERR_CLOSED: the reader has closed it, which is not a
  * failure; ERR_IO, for example if the disk is full. After an error, nothing more is written. */

@@ -6,6 +6,7 @@
 
 #include "adminctl/base/context.h"
 #include "adminctl/base/ctl.h"
+#include "adminctl/base/listing.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
 
@@ -25,6 +26,11 @@ struct output *report_list(const struct ctl *ctl)
 
 int report_end(struct output **out)
 {
+    int result = output_is_diverted() ? 0 : listing_arrange(*out);
+    if (result != 0) {
+        output_discard(out);
+        return result;
+    }
     return output_finish(out) < 0 ? CTL_FAILED : CTL_OK;
 }
 

@@ -8,6 +8,9 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
+#include "common/show/items.h"
+
+#include "adminctl/base/listing.h"
 
 int ask_explain(struct ctl *ctl, int error, const Railgun__Error *refusal, const char *what)
 {
@@ -55,6 +58,9 @@ int ask_quietly(struct ctl *ctl, const ProtobufCMessage *request, ProtobufCMessa
         INVARIANT(field + 1 <
                   railgun__frame__descriptor.fields + railgun__frame__descriptor.n_fields);
     }
+    const ProtobufCFieldDescriptor *expected = /* hot answers have low numbers */
+        field->id == FRAME__READ ? field_named(&railgun__frame__descriptor, span_of("read_ok"))
+                                 : field + 1;
     ret_answer = ret_answer != NULL ? ret_answer : &unwanted;
     if (ret_refusal != NULL) {
         *ret_refusal = NULL;
@@ -65,10 +71,10 @@ int ask_quietly(struct ctl *ctl, const ProtobufCMessage *request, ProtobufCMessa
     if (error < 0 && body != NULL && answer_field == FRAME__ERROR && ret_refusal != NULL) {
         /* If the Error cannot be parsed, *ret_refusal stays NULL. */
         (void) SCAN_UNPACK(span_make(body, size), railgun__error, ret_refusal);
-    } else if (error == 0 && answer_field != field[1].id) {
+    } else if (error == 0 && answer_field != expected->id) {
         error = ERR_PROTOCOL;
     } else if (error == 0) {
-        error = scan_unpack(span_make(body, size), field[1].descriptor, &scan_own, ret_answer);
+        error = scan_unpack(span_make(body, size), expected->descriptor, &scan_own, ret_answer);
     }
     if (error == 0) {
         note_unconfirmed(*ret_answer);
@@ -155,45 +161,62 @@ int ask_stream_id(struct ctl *ctl, const char *name, const char *what, struct uu
     return result;
 }
 
-int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list_fn *put)
+struct rows {
+    const Railgun__List *request;
+    const char *what;
+    ask_list_fn *put;
+    struct output *out;
+    bool lacks_counts;
+};
+
+static int add_rows(struct ctl *ctl, void *ud)
 {
+    struct rows *self = ud;
     char after[600] = "";
     bool more = true;
-    bool wants_counts = request->counts;
-    bool lacks_counts = false;
-    struct output *out = report_list(ctl);
-    request->has_kind = true;
-    request->after = after;
+    Railgun__List request = *self->request;
+    request.has_kind = true;
+    request.after = after;
     while (more) {
         LOCAL_MESSAGE(Railgun__ListOk, answer);
-        request->has_counts = request->counts;
-        int result = ASK(ctl, request, what, &answer);
+        request.has_counts = request.counts;
+        int result = ASK(ctl, &request, self->what, &answer);
         if (result != 0) {
-            output_discard(&out);
             return result;
         }
         INVARIANT(answer != NULL); /* set, because ask returned 0 */
         /* If this page comes without counts, do not wait for counts on the next page either. */
-        request->counts = false;
+        request.counts = false;
         for (size_t i = 0; i < answer->n_items; i++) {
             const Railgun__ListItem *item = answer->items[i];
-            output_object(out, NULL);
-            put(out, item);
-            output_end(out);
-            lacks_counts = lacks_counts || (wants_counts && !item->has_next_offset);
-            request->counts = request->counts || item->has_lag || item->has_records;
+            output_object(self->out, NULL);
+            self->put(self->out, item);
+            listing_end_row(ctl, self->out);
+            self->lacks_counts |= self->request->counts && !item->has_next_offset;
+            request.counts = request.counts || show_item_is_answered(item);
             (void) snprintf(after, sizeof(after), "%s%s%s", or_empty(item->name),
                             item->group != NULL ? "/" : "", or_empty(item->group));
         }
         more = answer->more && answer->n_items > 0;
-        if (more && request->deleted) { /* the server has no second page of deleted streams */
+        if (more && request.deleted) { /* the server has no second page of deleted streams */
             ctl_note("not all are shown: use --prefix to see the others");
             more = false;
         }
     }
-    if (lacks_counts && !request->deleted) {
+    return 0;
+}
+
+int ask_list(struct ctl *ctl, const Railgun__List *request, const char *what, ask_list_fn *put)
+{
+    struct rows rows = {request, what, put, report_list(ctl), false};
+    int result = listing_each_namespace(ctl, add_rows, &rows);
+    if (result != 0) {
+        output_discard(&rows.out);
+        return result;
+    }
+    if (rows.lacks_counts) {
         ctl_note("some numbers are unknown, because no leader of their stream answers: see "
                  "`adminctl cluster status`");
     }
-    return report_end(&out);
+    return report_end(&rows.out);
 }

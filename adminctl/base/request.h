@@ -50,6 +50,6 @@ int ask_stream_id(struct ctl *ctl, const char *name, const char *what, struct uu
 /* Print a list of streams, groups or exchanges. The request has a `kind`, and `counts` if records
  * or lag are wanted. `put` adds the fields of an item. Returns an exit code. */
 typedef void ask_list_fn(struct output *out, const Railgun__ListItem *item);
-int ask_list(struct ctl *ctl, Railgun__List *request, const char *what, ask_list_fn *put);
+int ask_list(struct ctl *ctl, const Railgun__List *request, const char *what, ask_list_fn *put);
 
 #endif

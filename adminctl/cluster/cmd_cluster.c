@@ -22,12 +22,15 @@ enum { WAIT_AGAIN_MS = 250 };
 
 /* --- nodes --- */
 
-/* How many streams the node leads. */
-static uint32_t leads_of(const Railgun__ClusterOk *answer, uint32_t node)
+/* How many streams the node leads. Those with one replica do not count on a drained node: nobody
+ * can take them over, and scripts wait for 0. */
+static uint32_t leads_of(const Railgun__ClusterOk *answer, const Railgun__ClusterNodeInfo *node)
 {
     uint32_t streams = 0;
+    bool is_serving = !node->drained && span_is(span_or_empty(node->state), "up");
     for (size_t i = 0; i < answer->n_leads; i++) {
-        streams += answer->leads[i]->node == node ? answer->leads[i]->streams : 0;
+        const Railgun__ClusterLeads *leads = answer->leads[i];
+        streams += leads->node == node->node ? leads->streams + (is_serving ? leads->alone : 0) : 0;
     }
     return streams;
 }
@@ -99,7 +102,7 @@ static void put_nodes(struct output *out, const struct ctl *ctl, const char *nam
         output_boolean(out, "leads_catalogue", node->leads_catalog);
         output_flag(out, "drained", node->drained);
         output_boolean(out, "is_removing", node->removing);
-        output_number(out, "leads", leads_of(answer, node->node));
+        output_number(out, "leads", leads_of(answer, node));
         output_text_as(out, "address", span_of(address), address[0] != '\0' ? address : "-");
         report_time(out, "joined", node->joined_us);
         report_text(out, "version", node->version);

@@ -26,6 +26,19 @@ static int show(const struct ctl *ctl, const struct ensure_object *object, const
                 int error, uint64_t version, const ProtobufCBinaryData *stream_id,
                 Railgun__Diff *const *diffs, size_t diff_count)
 {
+    if (error == 0 && diff_count == 0 && ctl_is_for_person(ctl) && !output_is_diverted()) {
+        LOCAL_BUF(line);
+        buf_printf(&line, "%s '%s'", object->kind, object->name);
+        if (object->stream != NULL) {
+            buf_printf(&line, " of stream '%s'", object->stream);
+        }
+        buf_printf(&line, ": %s", result);
+        if (version > 1) {
+            buf_printf(&line, ", version %" PRIu64, version);
+        }
+        buf_append_byte(&line, '\n');
+        return output_write(buf_span(&line)) == ERR_IO ? CTL_FAILED : CTL_OK;
+    }
     struct output *out = report_object(ctl);
     if (object->stream != NULL) {
         output_text(out, "stream", span_of(object->stream));

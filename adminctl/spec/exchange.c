@@ -7,6 +7,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/listing.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
@@ -134,6 +135,9 @@ static int exchange_info(struct ctl *ctl)
     }
     struct output *out = output_new(ctl->format);
     put_info(out, answer->exchange);
+    listing_set_form(ctl,
+                     "name:? description:? subscriptions:n live_topics:n published:n delivered:n "
+                     "unmatched:n dropped:n refused:n? queued:n? requests:n? groups:?");
     return report_end(&out);
 }
 
@@ -149,12 +153,14 @@ const struct command exchange_commands[] = {
      .help =
          "List the exchanges of the namespace. The default exchange comes first, without a name.",
      OPTIONS(exchange_ls_specs),
+     .more_options = listing_namespaces_option,
      .run = exchange_ls},
     {.usage = "adminctl es info [NAME]",
      .summary = "show subscriptions and counters of an exchange",
      .help = "Show subscriptions, groups and counters of an exchange, summed over all frontds. "
              "Without a NAME: those of the default exchange.",
      .what = "describe exchange '$1'",
+     .more_options = listing_all_option,
      .run = exchange_info},
     {.usage = "adminctl es ensure NAME [options]",
      .summary = "create an exchange, or check its configuration",

@@ -1,4 +1,4 @@
-/* dlq: the dead letters of a group: ls, show, replay, drop. */
+/* dlq: the dead letters of a group: show, replay, drop. ls is in dlq_list.c. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -6,10 +6,12 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/base/uuid.h"
+#include "common/show/words.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/format.h"
 
@@ -18,26 +20,6 @@ static int dlq_fail(struct ctl *ctl, int result)
     return CTL_FAIL_CALL(ctl, result, "cannot %s the dead letters of group '%s' of stream '%s'",
                          ctl->verb, ctl->arguments[1], ctl->arguments[0]);
 }
-
-static void put_letter(struct output *out, const void *item, const void *answer)
-{
-    const Railgun__DeadLetter *letter = item;
-    const Railgun__DeadLettersOk *page = answer;
-    const char *dlq_stream = letter->dlq_stream != NULL ? letter->dlq_stream : page->dlq_stream;
-    output_object(out, NULL);
-    output_number(out, "offset", letter->offset);
-    output_text(out, "state", span_of(letter->dlq_offset != 0 ? "dead" : "dying"));
-    output_number(out, "dlq_offset", letter->dlq_offset);
-    output_text(out, "dlq_stream", span_or_empty(dlq_stream));
-    report_columns(out, &letter->base, "reason failed attempts last_error");
-    output_end(out);
-}
-
-static struct command_page given_page = {.cursor = "offset", .limit = 1000};
-static const struct option_spec dlq_ls_specs[] = {
-    {"after", 0, OPTION_NUMBER, &given_page.after, "OFFSET", "start after this offset"},
-    {"limit", 'n', OPTION_NUMBER, &given_page.limit, "N", "at most N (default 1000)"},
-};
 
 /* --- show --- */
 
@@ -148,39 +130,70 @@ static const struct option_spec change_specs[] = {
     {"all", 'a', OPTION_FLAG, &given_all, NULL, "all dead letters of the group"},
 };
 
+static Railgun__OffsetRange given_ranges[OPTIONS_ARGUMENTS_MAX];
+static Railgun__OffsetRange *range_list[OPTIONS_ARGUMENTS_MAX];
+
+static int check_ranges(struct ctl *ctl)
+{
+    int ranges = ctl->argument_count - 2;
+    if (given_all == (ranges > 0)) {
+        return ctl_usage("dlq %s: give offsets (7, 10-20), or --all", ctl->verb);
+    }
+    for (int i = 0; i < ranges; i++) {
+        given_ranges[i] =
+            (Railgun__OffsetRange){MESSAGE(offset_range), .has_first = true, .has_last = true};
+        range_list[i] = &given_ranges[i];
+        if (ctl_range_parse(ctl->arguments[2 + i], &given_ranges[i].first, &given_ranges[i].last) <
+            0) {
+            return ctl_usage("dlq %s: a range is N or FIRST-LAST, not '%s'", ctl->verb,
+                             ctl->arguments[2 + i]);
+        }
+    }
+    return 0;
+}
+
+/* Append the arguments that name no dead letter. Returns errors like ask. */
+static int find_unknown(struct ctl *ctl, const Railgun__DeadLetters *change, const char *what,
+                        struct buf *unknown)
+{
+    int result = 0;
+    for (size_t i = 0; result == 0 && i < change->n_ranges; i++) {
+        LOCAL_MESSAGE(Railgun__DeadLettersOk, next);
+        const Railgun__OffsetRange *range = change->ranges[i];
+        Railgun__DeadLetters request = {MESSAGE(dead_letters),
+                                        WITH(op, RAILGUN__DEAD_LETTERS__OP__LIST),
+                                        .stream = change->stream,
+                                        .group = change->group,
+                                        WITH(after, range->first - (range->first != 0)),
+                                        WITH(limit, 1)};
+        result = ASK(ctl, &request, what, &next);
+        if (result == 0 && (next->n_items == 0 || next->items[0]->offset > range->last)) {
+            words_add(unknown, ctl->arguments[2 + i]);
+        }
+    }
+    return result;
+}
+
 static int replay_or_drop(struct ctl *ctl)
 {
     const char *stream = ctl->arguments[0];
     const char *group = ctl->arguments[1];
     int ranges = ctl->argument_count - 2;
-    Railgun__OffsetRange items[OPTIONS_ARGUMENTS_MAX];
-    Railgun__OffsetRange *list[OPTIONS_ARGUMENTS_MAX];
-    if (given_all == (ranges > 0)) {
-        return ctl_usage("dlq %s: give offsets (7, 10-20), or --all", ctl->verb);
-    }
-    for (int i = 0; i < ranges; i++) {
-        items[i] =
-            (Railgun__OffsetRange){MESSAGE(offset_range), .has_first = true, .has_last = true};
-        list[i] = &items[i];
-        if (ctl_range_parse(ctl->arguments[2 + i], &items[i].first, &items[i].last) < 0) {
-            return ctl_usage("dlq %s: a range is N or FIRST-LAST, not '%s'", ctl->verb,
-                             ctl->arguments[2 + i]);
-        }
-    }
+    LOCAL_BUF(unknown);
     LOCAL_MESSAGE(Railgun__DeadLettersOk, ok);
     Railgun__DeadLetters request = {MESSAGE(dead_letters),
                                     .stream = STR_FORMAT(512, "%s", stream),
                                     .group = STR_FORMAT(512, "%s", group),
-                                    .ranges = list,
+                                    .ranges = range_list,
                                     .n_ranges = (size_t) ranges,
                                     UNLESS_0(all, given_all),
                                     WITH(op, strcmp(ctl->verb, "replay") == 0
                                                  ? RAILGUN__DEAD_LETTERS__OP__REPLAY
                                                  : RAILGUN__DEAD_LETTERS__OP__DROP)};
-    int result = ASK(ctl, &request,
-                     STR_FORMAT(1024, "%s the dead letters of group '%s' of stream '%s'", ctl->verb,
-                                group, stream),
-                     &ok);
+    const char *what = STR_FORMAT(1024, "%s the dead letters of group '%s' of stream '%s'",
+                                  ctl->verb, group, stream);
+    int result = find_unknown(ctl, &request, what, &unknown);
+    result = result != 0 ? result : ASK(ctl, &request, what, &ok);
     if (result != 0) {
         return result;
     }
@@ -191,34 +204,36 @@ static int replay_or_drop(struct ctl *ctl)
         context_report(out, ctl);
     }
     if (ok->expired == 0) {
-        return report_end(&out);
+        result = report_end(&out);
+        if (unknown.size != 0) {
+            return ctl_refuse(ERR_NOT_FOUND, "no such dead letter: %s. See `adminctl dlq ls %s %s`",
+                              buf_text(&unknown), stream, group);
+        }
+        return ranges == 0 || ok->changed != 0
+                   ? result
+                   : ctl_refuse(ERR_NOT_FOUND,
+                                "no such dead letter yet: it is still being copied to '%s'",
+                                or_empty(ok->dlq_stream));
     }
     output_number(out, "expired", ok->expired);
     (void) report_end(&out);
-    return ctl_fail_with(ERR_NOT_FOUND,
-                         "neither the stream nor the dead-letter stream has them any more",
-                         "remove them from the list with 'adminctl dlq drop'",
-                         "cannot replay %" PRIu64 " expired dead letters", ok->expired);
+    result = ctl_fail_with(ERR_NOT_FOUND,
+                           "neither the stream nor the dead-letter stream has them any more",
+                           "remove them from the list with 'adminctl dlq drop'",
+                           "cannot replay %" PRIu64 " expired dead letters", ok->expired);
+    /* for a whole topic, "not found" would mean that this partition lacks the group */
+    return ctl->partitions->is_whole ? CTL_FAILED : result;
 }
 
 const struct command dlq_commands[] = {
     {.usage = "adminctl dlq VERB ...",
-     .summary = "list, show, replay and drop the dead letters of a group"},
-    {.usage = "adminctl dlq ls STREAM GROUP [--after OFFSET] [--limit N]",
-     .summary = "list the dead letters of a group, with the reasons",
-     .help =
-         "List the dead letters of a group that were neither replayed nor dropped: their offsets "
-         "in the stream and in the dead-letter stream (0: not copied yet), and the reason.",
-     OPTIONS(dlq_ls_specs),
-     .what = "list the dead letters of group '$2' of stream '$1'",
-     .request = "dead_letters op=list stream=$1 group=$2",
-     .part = "items",
-     .page = &given_page,
-     .put = put_letter},
+     .summary = "list, show, replay and drop the dead letters of a group",
+     .order = "ls show replay drop"},
     {.usage = "adminctl dlq show STREAM GROUP OFFSET",
      .summary = "print one of them with its headers",
      .help = "Print the dead letter that had this OFFSET in the stream. Its headers tell why it "
              "failed.",
+     PARTITIONS(.offsets = "$3"),
      .run = dlq_show},
     {.usage = "adminctl dlq replay STREAM GROUP OFFSET|FIRST-LAST ... | --all",
      .summary = "deliver them to the group again",
@@ -226,6 +241,8 @@ const struct command dlq_commands[] = {
              "attempts go on.",
      .arguments = {2, OPTIONS_ARGUMENTS_MAX},
      OPTIONS(change_specs),
+     PARTITIONS(.sums = "messages expired", .offsets = "$3", .may_lack = true,
+                .check = check_ranges),
      .run = replay_or_drop},
     {.usage = "adminctl dlq drop STREAM GROUP OFFSET|FIRST-LAST ... | --all",
      .summary = "forget them",
@@ -233,6 +250,8 @@ const struct command dlq_commands[] = {
              "stream stay.",
      .arguments = {2, OPTIONS_ARGUMENTS_MAX},
      OPTIONS(change_specs),
+     PARTITIONS(.sums = "messages", .offsets = "$3", .may_lack = true, .check = check_ranges,
+                .question = "Drop the dead letters of group '$2' in"),
      .run = replay_or_drop},
     {0},
 };

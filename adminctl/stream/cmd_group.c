@@ -1,24 +1,29 @@
 /* group: ls, info, pending and delete. ensure is in configure.c; pause, resume, seek and release
  * are in group_control.c. */
-#include "common/show/info.h"
+#include "common/show/items.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
+#include "adminctl/base/listing.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
+#include "adminctl/stream/summary.h"
+
+static int list_groups(struct ctl *ctl)
+{
+    Railgun__List request = {MESSAGE(list),       .kind = RAILGUN__KIND__KIND_GROUP,
+                             .counts = true,      .stream = borrowed(ctl->arguments[0]),
+                             WITH(details, true), WITH(sums, ctl->partitions->wants_whole)};
+    return ask_list(ctl, &request, ctl->what, show_group_item);
+}
 
 static int group_ls(struct ctl *ctl)
 {
-    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_GROUP, .counts = true,
-                             .stream = borrowed(ctl->arguments[0])};
-    return ask_list(ctl, &request, "list groups", show_group_item);
-}
-
-static void put_info(struct output *out, const void *info, const void *answer)
-{
-    (void) answer;
-    show_group(out, info);
+    /* JSON calls the age lag_ms */
+    listing_set_form(
+        ctl, "stream group state lag:n oldest oldest=lag_ms in_flight:n dead:n members partition");
+    return summary_lacks_sums(ctl) ? partitions_each(ctl, list_groups) : list_groups(ctl);
 }
 
 static struct command_page given_page = {.cursor = "last", .limit = 1000};
@@ -48,17 +53,21 @@ const struct command group_commands[] = {
      .order = "ensure ls info pending set lock unlock pause resume seek floor release delete"},
     {.usage = "adminctl group ls [STREAM]",
      .summary = "list groups and their lag",
-     .help = "List the consumer groups of a stream, or of all streams of the namespace: how many "
-             "messages are not acknowledged (lag) and in flight, and the number of members.",
+     .help = "List the consumer groups of a stream, or of the namespace: their state, how many "
+             "messages are not acknowledged (lag), the age of the oldest, dead letters and "
+             "members. A group without members is idle.",
+     .what = "list groups",
+     .more_options = listing_both_options,
+     PARTITIONS(.runs_once = true),
      .run = group_ls},
     {.usage = "adminctl group info STREAM GROUP",
      .summary = "show position, lag and members",
      .help = "Show the position of a group and its members. floor: all records up to this offset "
              "are acknowledged; lag: number of records that are not.",
      .what = "describe group '$2' of stream '$1'",
-     .request = "describe kind=group name=$1 group=$2",
-     .part = "group",
-     .put = put_info},
+     .more_options = listing_all_option,
+     PARTITIONS(.runs_once = true, .may_lack = true, .sums = "lag in_flight dead"),
+     .run = summary_of_group},
     {.usage = "adminctl group pending STREAM GROUP [--after OFFSET] [--limit N]",
      .summary = "show messages that are not acknowledged, and who has them",
      .help = "List the messages that are not acknowledged: offsets, the member that has them, for "

@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/listing.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/spec/ensure.h"
 #include "adminctl/stream/mirror_secret.h"
@@ -198,12 +199,14 @@ const struct command mirror_commands[] = {
      .summary = "list mirrors with their state and lag",
      .help = "List the mirrors of the namespace, each with the lag of its slowest copy.",
      .what = "list mirrors",
+     .more_options = listing_namespaces_option,
      .run = mirror_ls},
     {.usage = "adminctl mirror info MIRROR",
      .summary = "show each copy with its state and lag",
      .help = "Show a mirror, its copies, and what they lack. The lag is the time since a copy was "
              "last complete.",
      .what = "describe mirror '$1'",
+     .more_options = listing_all_option,
      .run = mirror_info},
     {.usage = "adminctl mirror promote MIRROR [STREAMS] [--accept-loss] [--timeout TIME]",
      .summary = "turn copies into normal streams",

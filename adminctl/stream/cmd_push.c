@@ -4,11 +4,13 @@
 
 #include "common/base/err.h"
 #include "common/show/info.h"
+#include "common/show/items.h"
 #include "common/wire/push_secret.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
+#include "adminctl/base/listing.h"
 #include "adminctl/base/node_conf.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
@@ -305,14 +307,18 @@ static void put_item(struct output *out, const Railgun__ListItem *item)
     report_text(out, "state", item->push_state);
     report_number_if(out, "lag", item->has_lag, item->lag);
     report_columns(out, &item->base, "url=push_url last_error=push_error");
+    show_group_backlog(out, item);
 }
 
 static int push_ls(struct ctl *ctl)
 {
     Railgun__List request = {
-        MESSAGE(list),      .kind = RAILGUN__KIND__KIND_GROUP,     .counts = true,
-        WITH(pushes, true), .stream = borrowed(ctl->arguments[0]),
+        MESSAGE(list),       .kind = RAILGUN__KIND__KIND_GROUP,
+        .counts = true,      WITH(pushes, true),
+        WITH(details, true), .stream = borrowed(ctl->arguments[0]),
     };
+    listing_set_form(
+        ctl, "stream partition push state lag:n oldest oldest=lag_ms dead:n url last_error:?");
     int result = check_server(ctl, "list pushes");
     return result != 0 ? result : ask_list(ctl, &request, "list pushes", put_item);
 }
@@ -382,6 +388,8 @@ static int push_info(struct ctl *ctl)
     }
     struct output *out = report_object(ctl);
     put_info(out, answer->group);
+    listing_set_form(ctl, "stream push state paused_by:? last_error:? last_error_time:? next_try:? "
+                          "remedy:? lost url format lag:n dead:n partitions=by_partition");
     return report_end(&out);
 }
 
@@ -466,12 +474,14 @@ const struct command push_commands[] = {
              "States: running, failing, paused, unserved (no pushd has joined), denied (its maker "
              "may not read the stream), no_secret.",
      PARTITIONS(0),
+     .more_options = listing_both_options,
      .run = push_ls},
     {.usage = "adminctl push info STREAM PUSH",
      .summary = "show state, last error and position",
      .help = "Show the state, last error and position of a push. `group info` shows more.",
      PARTITIONS(.sums = "lag dead", .may_lack = true),
      .what = "describe push '$2' of stream '$1'",
+     .more_options = listing_all_option,
      .run = push_info},
     {.usage = "adminctl push pause STREAM PUSH",
      .summary = "stop posting",

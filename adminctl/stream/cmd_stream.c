@@ -2,10 +2,14 @@
  * verify.c, export and import in backup/export.c, backup in backup/backup.c, restore in
  * backup/restore.c, delete in delete.c. */
 #include "common/show/info.h"
+#include "common/show/items.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/listing.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
+#include "adminctl/stream/summary.h"
 
 static void put_deleted(struct output *out, const Railgun__ListItem *item)
 {
@@ -17,8 +21,11 @@ static void put_deleted(struct output *out, const Railgun__ListItem *item)
 
 static const char *given_prefix;
 static bool given_deleted;
+static bool given_sums;
 static const struct option_spec stream_ls_specs[] = {
     {"prefix", 0, OPTION_TEXT, &given_prefix, "TEXT", "only names that begin with TEXT"},
+    {"all-partitions", 0, OPTION_FLAG, &given_sums, NULL,
+     "one row with sums for each Kafka topic; the default at a terminal"},
     {"deleted", 0, OPTION_FLAG, &given_deleted, NULL,
      "list streams that were deleted and can be undeleted"}};
 
@@ -31,13 +38,11 @@ static int stream_ls(struct ctl *ctl)
         request.limit = UINT32_MAX;
         return ask_list(ctl, &request, "list deleted streams", put_deleted);
     }
+    request.has_details = request.details = request.has_sums = true;
+    request.sums = given_sums || listing_is_short(ctl);
+    listing_set_form(ctl,
+                     "name kind records:n size=bytes keeps replicas groups last_write:t state:?");
     return ask_list(ctl, &request, "list streams", show_stream_item);
-}
-
-static void put_info(struct output *out, const void *info, const void *answer)
-{
-    (void) answer;
-    show_stream(out, info);
 }
 
 const struct command stream_commands[] = {
@@ -47,17 +52,20 @@ const struct command stream_commands[] = {
               "export import backup restore freeze delete undelete"},
     {.usage = "adminctl stream ls [--prefix TEXT] [--deleted]",
      .summary = "list streams",
-     .help = "List the streams by name, with their number of records and size.",
+     .help =
+         "List the streams by name, with kind, size, limits, working replicas and last write. At a "
+         "terminal, a Kafka topic is one row, and the column STATE appears if a stream is not ok.",
+     .more_options = listing_both_options,
      OPTIONS(stream_ls_specs),
      .run = stream_ls},
     {.usage = "adminctl stream info NAME",
      .summary = "show offsets, size and configuration",
      .help = "Show offsets, size, message IDs, groups and configuration of a stream, and damaged "
              "ranges if there are any. If the stream is unavailable, the error names the nodes of "
-             "its replicas.",
+             "its replicas. At a terminal, only the main facts and the changed settings are shown.",
      .what = "describe stream '$1'",
-     .request = "describe kind=stream name=$1",
-     .part = "stream",
-     .put = put_info},
+     .more_options = listing_all_option,
+     PARTITIONS(.runs_once = true, .sums = "records bytes keys"),
+     .run = summary_of_stream},
     {0},
 };

@@ -2,9 +2,12 @@
 #include "common/base/minmax.h"
 #include "common/wire/settings.h"
 
+#include "adminctl/base/listing.h"
 #include "adminctl/base/report.h"
 #include "adminctl/stream/mirror_survey.h"
 #include "adminctl/stream/mirror_verbs.h"
+
+enum { FEW_COPIES = 10 };
 
 static uint64_t max_lag_ms = SPEC_STREAM_MIRROR_MAX_LAG_DEFAULT; /* of the mirror that is shown */
 
@@ -35,11 +38,18 @@ static void put_state(struct output *out, const struct copy_info_view *copy)
     output_text(out, "problem", survey_problem_of(copy));
 }
 
-/* Fill the open list. `end` names the first offset that was not copied. */
-static void put_copies(struct output *out, const struct survey *self, const char *end)
+/* Fill the open list. `end` names the first offset that was not copied. Returns how many
+ * copies were left out, because they are well. */
+static size_t put_copies(struct output *out, const struct survey *self, const char *end,
+                         bool is_short)
 {
+    size_t well = 0;
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
         struct copy_info_view copy = copy_info_view(item.copy);
+        if (is_short && strcmp(state_of(&copy), "copying") == 0 &&
+            survey_problem_of(&copy).size == 0 && ++well > FEW_COPIES) {
+            continue;
+        }
         output_object(out, NULL);
         output_text(out, "stream", item.name);
         report_number_if(out, end, item.has_copy, copy.has_fork ? copy.fork : item.next_offset);
@@ -48,13 +58,14 @@ static void put_copies(struct output *out, const struct survey *self, const char
         put_state(out, &copy);
         output_end(out);
     }
+    return well > FEW_COPIES ? well - FEW_COPIES : 0;
 }
 
 /* A stream without a copy is lost as a whole. */
 int mirror_show_copies(const struct survey *self, const char *end)
 {
     struct output *out = report_list(self->ctl);
-    put_copies(out, self, end);
+    (void) put_copies(out, self, end, false); /* none is left out */
     VIEW_EACH (remark, remark, remarks_view(buf_span(&self->remarks)).items) {
         if (REMARK_IS(remark, MISSING) && remark.stream.size != 0) {
             output_object(out, NULL);
@@ -107,14 +118,18 @@ int mirror_info(struct ctl *ctl)
     struct output *out = report_object(ctl);
     int result = put_mirror(ctl, out, &survey, true);
     output_list(out, "copies");
-    put_copies(out, &survey, "end");
+    size_t more = put_copies(out, &survey, "end", listing_is_short(ctl));
     output_end(out);
     result = result != 0 ? result : survey_show_remarks(out, &survey, !survey.is_well);
     if (result != 0) {
         output_discard(&out);
         return result;
     }
-    return report_end(&out);
+    result = report_end(&out);
+    if (more != 0) {
+        ctl_note("%zu more copies are up to date: --all shows them", more);
+    }
+    return result;
 }
 
 static const struct ctl *listing; /* for put_listed */

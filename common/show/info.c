@@ -35,8 +35,7 @@ void ensure_put_stream_id(struct output *out, ProtobufCBinaryData id)
     output_text(out, "stream_id", span_of(text));
 }
 
-/* Print the field "locked": the paths, separated by spaces. */
-static void ensure_put_locked(struct output *out, char *const *paths, size_t count)
+void ensure_put_locked(struct output *out, char *const *paths, size_t count)
 {
     LOCAL_BUF(text);
     for (size_t i = 0; i < count; i++) {
@@ -78,27 +77,6 @@ void ensure_put_differences(struct output *out, Railgun__Diff *const *diffs, siz
 }
 
 /* --- streams --- */
-
-static void put_stream_counts(struct output *out, const Railgun__ListItem *item)
-{
-    if (item->has_records) {
-        output_number(out, "records", item->records);
-        put_bytes(out, "bytes", item->bytes);
-    } else {
-        output_unknown(out, "records");
-        output_unknown(out, "bytes");
-    }
-}
-
-void show_stream_item(struct output *out, const Railgun__ListItem *item)
-{
-    output_text(out, "name", span_of(item->name));
-    output_number(out, "version", item->version);
-    ensure_put_stream_id(out, item->stream_id);
-    put_time(out, "created", item->created_us);
-    put_text(out, "description", item->description);
-    put_stream_counts(out, item);
-}
 
 /* A zero stands for "none" or "without a limit", depending on the mode. */
 static void put_dedup(struct output *out, const Railgun__StreamInfo *info)
@@ -210,6 +188,17 @@ static void put_transactions(struct output *out, const Railgun__StreamInfo *info
     output_end(out);
 }
 
+/* In JSON, `keys` has always included the deleted ones. */
+static void put_table_keys(struct output *out, const Railgun__StreamInfo *info)
+{
+    uint64_t live = info->keys - info->deleted_keys;
+    output_number(out, "keys", output_is_json(out) ? info->keys : live);
+    put_bytes(out, "keys_bytes", info->keys_bytes);
+    if (output_is_json(out) && info->has_deleted_keys) {
+        output_number(out, "live_keys", live);
+    }
+}
+
 void show_stream(struct output *out, const Railgun__StreamInfo *info)
 {
     output_object(out, NULL);
@@ -227,8 +216,7 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
         output_number(out, "removed", info->removed);
     }
     if (info->has_keys) {
-        output_number(out, "keys", info->keys);
-        put_bytes(out, "keys_bytes", info->keys_bytes);
+        put_table_keys(out, info);
     }
     put_bytes(out, "bytes", info->bytes);
     output_number(out, "shipped", info->shipped);
@@ -290,36 +278,6 @@ void show_stream_deleted(struct output *out, const char *name, const Railgun__De
 }
 
 /* --- groups --- */
-
-static void put_group_counts(struct output *out, const Railgun__ListItem *item)
-{
-    static const char *const names[] = {"lag", "in_flight", "members"};
-    const uint64_t values[] = {item->lag, item->in_flight, item->members};
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        if (item->has_lag) {
-            output_number(out, names[i], values[i]);
-        } else {
-            output_unknown(out, names[i]);
-        }
-    }
-}
-
-void show_group_item(struct output *out, const Railgun__ListItem *item)
-{
-    output_text(out, "stream", span_of(item->name));
-    put_text(out, "group", item->group);
-    output_number(out, "version", item->version);
-    put_time(out, "created", item->created_us);
-    put_text(out, "description", item->description);
-    put_group_counts(out, item);
-    if (item->push_url != NULL) {
-        output_json_text(out, "push_url", span_of(item->push_url));
-    }
-    if (item->push_state != NULL) {
-        output_json_text(out, "push_state", span_of(item->push_state));
-        output_json_text(out, "push_error", span_or_empty(item->push_error));
-    }
-}
 
 static void put_members(struct output *out, const Railgun__GroupInfo *info)
 {

@@ -10,11 +10,11 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info);
 void show_group(struct output *out, const Railgun__GroupInfo *info);
 
 /* Add fields to the open object. */
-void show_stream_item(struct output *out, const Railgun__ListItem *item);
-void show_group_item(struct output *out, const Railgun__ListItem *item);
 void show_stream_deleted(struct output *out, const char *name, const Railgun__DeleteOk *answer);
 
 void ensure_put_stream_id(struct output *out, ProtobufCBinaryData id);
+/* Print the field "locked": the paths, separated by spaces. */
+void ensure_put_locked(struct output *out, char *const *paths, size_t count);
 /* Print the list "differences". */
 void ensure_put_differences(struct output *out, Railgun__Diff *const *diffs, size_t count);
 /* The number of differences in locked fields, which an ensure does not change. */

@@ -160,7 +160,8 @@ static const char *cell(const struct node *node, char out[CELL_MAX])
     }
     while (text.size > 0 && used < CELL_MAX - 8) {
         size_t size = utf8_size(text);
-        if (size == 0 || (size == 1 && (text.data[0] < 0x20 || text.data[0] == 0x7f))) {
+        if (size == 0 || (size == 1 && (text.data[0] < 0x20 || text.data[0] == 0x7f)) ||
+            (text.data[0] == 0xc2 && text.data[1] < 0xa0)) { /* terminals obey these, too */
             used += (size_t) snprintf(out + used, CELL_MAX - used, "\\x%02x", text.data[0]);
             size = 1;
         } else {
@@ -230,7 +231,8 @@ static void table_list(struct buf *out, const struct node *list)
             size_t name = row == list->first ? strlen(field->name) : 0;
             width[c] = own > width[c] ? own : width[c];
             width[c] = name > width[c] ? name : width[c];
-            right[c] = field->type == NODE_RAW;
+            bool is_unknown = field->type == NODE_RAW && span_is(buf_span(&field->text), "null");
+            right[c] = is_unknown && row != list->first ? right[c] : field->type == NODE_RAW;
             columns = c + 1 > columns ? c + 1 : columns;
         }
     }

@@ -92,6 +92,9 @@ function put_header(    r, id, prefix, member, k) {
         if (type[r] == "number" && high[r] !~ /^[A-Z]/ && c_default(r) + 0 > c_number(high[r]) + 0)
             fail("the default of " path[r] " is above its limit")
         add(prefix "ROWS", c_row(r, id))
+        if (!is_text(r))
+            add(prefix "NORMALS", "{\"" path[r] "\", " \
+                (type[r] == "list" ? id "_DEFAULT}" : "{" id "_DEFAULT}}"))
         if (row[r, "option"] != "") add(prefix "OPTIONS", c_option(r))
         member = path[r]
         sub(/.*\./, "", member)

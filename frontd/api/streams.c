@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/show/info.h"
+#include "common/show/items.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/message.h"
@@ -280,6 +281,8 @@ static void delete_one(struct web_call *call)
 
 struct listing {
     bool is_of_groups;
+    bool has_sums;
+    bool has_parts;
     bool has_counts; /* if a page lacks them, the next one does not wait for them */
     uint64_t left;
     struct buf after;
@@ -299,7 +302,8 @@ static void list_ask(struct web_call *call)
     VIEW_WRITE(&message, list, WITH(prefix, span_of(prefix != NULL ? prefix : "")),
                WITH(after, buf_span(&self->after)),
                WITH(limit, (uint32_t) min_u64(self->left, LIST_PAGE)),
-               WITH(counts, self->has_counts));
+               WITH(counts, self->has_counts), .details = true,
+               .sums = self->has_sums || self->has_parts, .parts = self->has_parts);
     web_ask(call, 0, BODY(LIST), buf_span(&message));
 }
 
@@ -323,13 +327,11 @@ static void listed(struct web_call *call, const struct gateway_answer *answer)
         if (!self->is_of_groups && item->has_next_offset) { /* it rises with the stream's rate */
             output_number(out, "next_offset", item->next_offset);
         }
-        if (item->has_lag_ms) {
-            output_number(out, "lag_ms", item->lag_ms);
-        }
+        show_item_parts(out, item);
         buf_append_text(&text, is_first && i == 0 ? "\n  " : ",\n  ");
         output_render(&out, &text);
         text.size--; /* its newline */
-        self->has_counts |= item->has_lag || item->has_records;
+        self->has_counts |= show_item_is_answered(item);
         buf_reset(&self->after);
         buf_printf(&self->after, "%s%s%s", item->name, item->group != NULL ? "/" : "",
                    item->group != NULL ? item->group : "");
@@ -359,7 +361,9 @@ static void list(struct web_call *call, bool is_of_groups)
     struct listing *self = web_use_state(call, &events, sizeof(*self));
     *self = (struct listing){.is_of_groups = is_of_groups, .has_counts = true, .left = UINT64_MAX};
     buf_append_text(&self->after, after != NULL ? after : "");
-    if (web_param_number(call, "limit", UINT64_MAX, &self->left) && self->left == 0) {
+    if (web_param_flag(call, "sums", &self->has_sums) &&
+        web_param_flag(call, "parts", &self->has_parts) &&
+        web_param_number(call, "limit", UINT64_MAX, &self->left) && self->left == 0) {
         web_fail(call, ERR_BAD_REQUEST, "limit: must be 1 or more");
     }
     list_ask(call);
@@ -376,12 +380,12 @@ static void list_groups(struct web_call *call)
 }
 
 static const struct web_route routes[] = {
-    {"GET", "/v1/streams", list_streams, "prefix after limit", 0},
+    {"GET", "/v1/streams", list_streams, "prefix after limit sums parts", 0},
     {"GET", "/v1/streams/{stream}", describe, NULL, 0},
     {"PUT", "/v1/streams/{stream}", ensure, "version mode allow_data_loss", WEB_CREATES},
     {"DELETE", "/v1/streams/{stream}", delete_one, "now", 0},
-    {"GET", "/v1/groups", list_groups, "prefix after limit", 0},
-    {"GET", "/v1/streams/{stream}/groups", list_groups, "prefix after limit", 0},
+    {"GET", "/v1/groups", list_groups, "prefix after limit sums parts", 0},
+    {"GET", "/v1/streams/{stream}/groups", list_groups, "prefix after limit sums parts", 0},
     {"GET", "/v1/streams/{stream}/groups/{group}", describe, NULL, 0},
     {"PUT", "/v1/streams/{stream}/groups/{group}", ensure, "version mode allow_data_loss",
      WEB_CREATES},

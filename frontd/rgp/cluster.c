@@ -12,6 +12,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/cluster.h"
+#include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/repair.pb-c.h"
 #include "common/wire/repair.view.h"
@@ -68,31 +69,44 @@ static bool op_is(uint32_t op, unsigned trait)
     return op < sizeof(operations) && (operations[op] & trait) != 0;
 }
 
-/* Append how many streams each node leads, as fields of a ClusterOk. A single replica that has
- * moved has a leader, too, but no other node can take it over. */
-static void put_leads(struct frontd *frontd, struct buf *out)
+static struct cluster_leads_view *leads_of(struct hash64 *by_node, uint32_t node)
 {
-    struct cluster_leads_view counts[CLUSTER_NODES_MAX];
-    size_t count = 0;
+    struct cluster_leads_view *leads = hash64_get(by_node, node);
+    if (leads == NULL) {
+        leads = MEM_NEW(struct cluster_leads_view);
+        *leads = (struct cluster_leads_view){.node = node, .has_streams = true};
+        (void) hash64_put(by_node, node, leads); /* it was not in the table */
+    }
+    return leads;
+}
+
+/* Append a ClusterOk: `status`, and how many streams each node leads. Those with a single replica
+ * are counted apart, because no other node can take them over. */
+static void put_with_leads(struct frontd *frontd, struct span status, struct buf *out)
+{
+    struct hash64 *by_node = hash64_new();
+    bool knows_leaders = !reach_is_partial(to_logd_reach(frontd->logd)); /* otherwise raftd does */
+    VIEW_EACH (cluster_leads, told, cluster_ok_view(status).leads) {
+        leads_of(by_node, told.node)->streams = knows_leaders ? 0 : told.streams;
+    }
     WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, frontd->catalog) {
-        bool has_several = stream->is_replicated && stream_spec_view(stream->spec).replicas > 1;
+        if (!stream->is_replicated || stream_spec_view(stream->spec).replicas <= 1) {
+            struct span moved = view_last_bytes(catalog_stream_view(stream->message).placement);
+            leads_of(by_node, moved.size != 0 ? catalog_replica_view(moved).node : stream->home)
+                ->alone++;
+            continue;
+        }
         const struct upstream *logd =
-            has_several ? leaders_find(frontd->leaders, stream->log_group) : NULL;
-        uint32_t node = logd != NULL ? to_logd_node(frontd, logd) : 0;
-        size_t at = 0;
-        while (at < count && counts[at].node != node) {
-            at++;
-        }
-        if (node != 0 && at == count && count < CLUSTER_NODES_MAX) {
-            counts[count++] = (struct cluster_leads_view){.node = node};
-        }
-        if (node != 0 && at < count) {
-            counts[at].streams++;
+            knows_leaders ? leaders_find(frontd->leaders, stream->log_group) : NULL;
+        if (logd != NULL && to_logd_node(frontd, logd) != 0) {
+            leads_of(by_node, to_logd_node(frontd, logd))->streams++;
         }
     }
-    for (size_t i = 0; i < count; i++) {
-        VIEW_WRITE(out, cluster_ok, .leads_view = &counts[i]);
+    pb_append_without(out, status, CLUSTER_OK__LEADS);
+    HASH64_EACH (const struct cluster_leads_view, leads, by_node) {
+        VIEW_WRITE(out, cluster_ok, .leads_view = leads);
     }
+    hash64_destroy_all(&by_node);
 }
 
 /* Append the nodes as this frontd last heard of them. */
@@ -150,10 +164,9 @@ static void status_done(struct request *request, enum bus_outcome outcome,
     } else {
         put_without_raftd(request->frontd, &meta);
     }
-    if (!reach_is_partial(to_logd_reach(request->frontd->logd))) { /* otherwise raftd has */
-        put_leads(request->frontd, &meta);
-    }
-    struct bus_message whole = {.meta = buf_span(&meta)};
+    LOCAL_BUF(body);
+    put_with_leads(request->frontd, buf_span(&meta), &body);
+    struct bus_message whole = {.meta = buf_span(&body)};
     session_pass_reply(request, BUS_OK, &whole, RAILGUN__FRAME__BODY_CLUSTER_OK, false);
 }
 

@@ -7,7 +7,6 @@
 #include "common/base/str.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 #include "common/wire/mirror.h"
@@ -15,6 +14,8 @@
 
 #include "frontd/rgp/gathering.h"
 #include "frontd/rgp/held_topics.h"
+#include "frontd/rgp/list_items.h"
+#include "frontd/rgp/list_join.h"
 #include "frontd/rgp/list_marks.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
@@ -23,7 +24,8 @@
 
 enum {
     LIST_LIMIT_DEFAULT = 1000,
-    LIST_BYTES_MAX = 1 << 20, /* the largest page, whatever its limit of names */
+    LIST_BYTES_MAX = 1 << 20,    /* the largest page, whatever its limit of names */
+    COUNTS_BYTES_MAX = 32 << 10, /* with details, a page ends after about 3,000 partitions */
     COUNTS_TIMEOUT_MS = 2000,
 };
 
@@ -31,14 +33,6 @@ enum {
 static struct span namespace_of(const struct session *self, const Railgun__List *list)
 {
     return list->namespace_ != NULL ? span_of(list->namespace_) : self->namespace_;
-}
-
-/* Append an item to the question for logd. */
-static void count_append(struct buf *counts, uint64_t log_group, uint64_t group_id)
-{
-    VIEW_WRITE(
-        counts, log_counts,
-        WITH_MESSAGE(items, log_count, WITH(log_group, log_group), WITH(group_id, group_id)));
 }
 
 static void stream_append(struct buf *out, const struct catalog_stream *stream,
@@ -55,7 +49,7 @@ static void stream_append(struct buf *out, const struct catalog_stream *stream,
         .deleted_us = stream->deleted_us,
         .undelete_until_us = stream->deleted_us != 0 ? catalog_undelete_until_us(stream) : 0,
     };
-    VIEW_WRITE(out, list_ok, .items_view = &item);
+    (void) list_item_view_write(out, &item); /* returns `out` */
 }
 
 /* Is there no room for another item? Then the answer says that more follow. */
@@ -83,13 +77,22 @@ static void list_deleted(const struct session *self, const Railgun__List *list, 
         if (page_is_full(out, &limit)) {
             break;
         }
+        size_t item = pb_begin(out, LIST_OK__ITEMS);
         stream_append(out, stream, span_of(""));
+        pb_end(out, item);
     }
 }
 
-static void list_streams(const struct session *self, const Railgun__List *list, uint32_t limit,
-                         struct buf *out, struct buf *counts)
+static bool items_are_full(const struct list_items *items, uint32_t *left)
 {
+    *left = items->list->details && items->counts->size > COUNTS_BYTES_MAX ? 0 : *left;
+    return page_is_full(items->out, left);
+}
+
+static void list_streams(const struct session *self, struct list_items *items, uint32_t limit)
+{
+    const Railgun__List *list = items->list;
+    struct buf *out = items->out;
     struct catalog *catalog = self->frontd->catalog;
     struct span prefix = span_of_field(list->prefix);
     struct span after = span_of_field(list->after);
@@ -101,27 +104,34 @@ static void list_streams(const struct session *self, const Railgun__List *list, 
         if ((stream->is_mirror && !with_mirrors) || !auth_sees(self, stream->name)) {
             continue;
         }
-        if (page_is_full(out, &limit)) {
+        struct listed_topic topic =
+            list->has_known ? (struct listed_topic){0} : list_topics_find(&items->topics, stream);
+        if (list_items_is_summed(items, &topic, prefix)) {
+            continue;
+        }
+        if (items_are_full(items, &limit)) {
             break;
         }
         LOCAL_BUF(waits_for);
+        size_t item = pb_begin(out, LIST_OK__ITEMS);
         held_topics_explain(&held, catalog, stream, &waits_for);
         stream_append(out, stream, buf_span(&waits_for));
         if (list->has_known) {
             bool is_counted = list_marks_counts(self->marks, stream->name);
-            VIEW_WRITE(counts, log_counts,
+            VIEW_WRITE(items->counts, log_counts,
                        WITH_MESSAGE(items, log_count, .for_mirror = true,
                                     .log_group = is_counted ? stream->log_group : 0));
         } else {
-            count_append(counts, stream->log_group, 0);
+            list_items_stream(items, stream, &topic);
         }
+        pb_end(out, item);
     }
     hash64_destroy(&held);
 }
 
-static void list_groups(const struct session *self, const Railgun__List *list, uint32_t limit,
-                        struct buf *out, struct buf *counts)
+static void list_groups(const struct session *self, struct list_items *items, uint32_t limit)
 {
+    const Railgun__List *list = items->list;
     struct catalog *catalog = self->frontd->catalog;
     struct span prefix = span_of_field(list->prefix);
     struct span only = span_of_field(list->stream);
@@ -135,24 +145,58 @@ static void list_groups(const struct session *self, const Railgun__List *list, u
         if (!auth_sees(self, group->stream) || (list->pushes && !pushes_is_in_spec(group->spec))) {
             continue;
         }
-        if (page_is_full(out, &limit)) {
+        if (items_are_full(items, &limit)) {
             break;
         }
-        size_t item = pb_begin(out, LIST_OK__ITEMS);
-        VIEW_WRITE(out, list_item, WITH(name, group->stream), WITH(group, group->name),
-                   WITH(version, group->version), WITH(created_us, group->created_us),
-                   .description = group_spec_view(group->spec).description,
-                   .copied = group_spec_view(group->spec).copied);
-        pushes_append_item(self->frontd, namespace_of(self, list), group, out);
-        if (list->counts) {
-            VIEW_WRITE(out, list_item,
-                       .members = describe_kafka_members(self->frontd, namespace_of(self, list),
-                                                         group->stream, group->name, NULL));
-        }
-        pb_end(out, item);
-        count_append(counts, group->log_group, group->group_id);
+        const struct catalog_stream *stream =
+            catalog_find_stream(catalog, namespace_of(self, list), group->stream);
+        struct listed_topic topic = list_topics_find(&items->topics, stream);
+        list_items_group(items, stream, &topic, group->name);
     }
-    VIEW_WRITE(out, list_ok, .pushes = list->pushes);
+    VIEW_WRITE(items->out, list_ok, .pushes = list->pushes);
+}
+
+/* Returns false if the page is full. */
+static bool list_groups_of(struct list_items *items, const struct catalog_stream *stream,
+                           struct span after, uint32_t *left)
+{
+    struct span prefix = span_of_field(items->list->prefix);
+    struct listed_topic topic = list_topics_find(&items->topics, stream);
+    struct listed_topic alone = {.first = stream, .name = stream->name, .count = 1};
+    const struct listed_topic *searched = topic.partition == 0 ? &topic : &alone;
+    if (!auth_sees(items->topics.session, stream->name) ||
+        list_items_is_summed(items, &topic, span_of_field(items->list->stream))) {
+        return true;
+    }
+    while ((after = list_topics_next_group(&items->topics, searched, after, prefix)).size != 0) {
+        if (items_are_full(items, left)) {
+            return false;
+        }
+        list_items_group(items, stream, &topic, after);
+    }
+    return true;
+}
+
+/* With sums, a topic's groups are listed under its first stream, even if that has none of them. */
+static void list_summed_groups(struct list_items *items, uint32_t limit)
+{
+    struct catalog *catalog = items->topics.catalog;
+    struct span namespace_ = items->topics.namespace_;
+    struct span only = span_of_field(items->list->stream);
+    struct span after_group = span_of_field(items->list->after);
+    struct span name = str_take(&after_group, '/');
+    if (span_compare(name, only) < 0) {
+        name = only;
+        after_group = span_of("");
+    }
+    const struct catalog_stream *stream = catalog_find_stream(catalog, namespace_, name);
+    bool goes_on = stream == NULL || (only.size != 0 && !span_equal(name, only)) ||
+                   list_groups_of(items, stream, after_group, &limit);
+    while (goes_on && only.size == 0 &&
+           (stream = catalog_next_stream(catalog, namespace_, name, span_of(""))) != NULL) {
+        name = stream->name;
+        goes_on = list_groups_of(items, stream, span_of(""), &limit);
+    }
 }
 
 /* The namespace's default exchange comes first. It has no name, is not in the catalogue and does
@@ -205,39 +249,10 @@ static void list_namespaces(const struct session *self, const Railgun__List *lis
 
 /* --- the numbers --- */
 
-/* Join the logds' answers item by item. Each answer has one item for each stream or group that was
- * asked about. The item is empty if another logd serves the stream. Encoded messages can be joined
- * by appending their bytes: the result has the fields of all. */
 static void counts_answer(struct request *asker, struct span parts)
 {
-    struct view_list answers[CLUSTER_NODES_MAX + 1];
-    size_t count = 0;
-    struct list_ok_view page = list_ok_view(buf_span(&asker->keep));
     LOCAL_BUF(body);
-    VIEW_EACH (list_ok, answer, list_ok_view(parts).items) { /* each part is a whole ListOk */
-        if (count < sizeof(answers) / sizeof(answers[0])) {
-            answers[count++] = answer.items;
-        }
-    }
-    VIEW_EACH (list_item, own, page.items) {
-        size_t item = pb_begin(&body, LIST_OK__ITEMS);
-        size_t start = body.size;
-        uint64_t members = own.members;
-        buf_append(&body, own.encoded);
-        for (size_t i = 0; i < count; i++) {
-            struct span more;
-            if (view_next_bytes(&answers[i], &more)) {
-                buf_append(&body, more);
-                members += list_item_view(more).members;
-            }
-        }
-        pushes_finish_item(own.encoded, start, &body);
-        if (own.members != 0) { /* the last value of a field counts */
-            pb_append_varint(&body, LIST_ITEM__MEMBERS, members);
-        }
-        pb_end(&body, item);
-    }
-    VIEW_WRITE(&body, list_ok, .more = page.more, .pushes = page.pushes);
+    list_join(buf_span(&asker->keep), parts, asker->number != 0, &body);
     list_marks_answer(asker->session->marks, asker->corr, &body);
     session_answer(asker, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
 }
@@ -252,19 +267,21 @@ static void counts_done(struct request *part, enum bus_outcome outcome,
 }
 
 /* Return values: see session_handler_fn. */
-static int counts_ask(struct session *self, const struct frame_view *view, struct span items,
-                      struct span counts)
+static int counts_ask(struct session *self, const struct frame_view *view,
+                      const struct list_items *items)
 {
     struct to_logd *logd = self->frontd->logd;
     struct gathering *gathering = NULL;
-    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS, .meta = counts};
+    struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_COUNTS,
+                               .meta = buf_span(items->counts)};
     int result = to_logd_has_room(logd) && reach_all(to_logd_reach(logd))
                      ? gathering_begin(self, view, counts_answer, &gathering)
                      : ERR_AGAIN;
     if (result != 0) {
         return result;
     }
-    buf_append(&gathering->asker->keep, items);
+    buf_append(&gathering->asker->keep, buf_span(items->out));
+    gathering->asker->number = items->list->parts != 0;
     WALK_EACH (struct upstream, upstream, to_logd_next, logd) {
         if (upstream_link(upstream) != NULL) {
             upstream_ask(upstream, gathering_part(gathering, counts_done), &out, COUNTS_TIMEOUT_MS);
@@ -274,15 +291,56 @@ static int counts_ask(struct session *self, const struct frame_view *view, struc
     return 0;
 }
 
+/* Return values: see session_handler_fn. */
+static int list_answer(struct session *self, const struct frame_view *view,
+                       const Railgun__List *list)
+{
+    struct frontd *frontd = self->frontd;
+    uint32_t limit = list->limit != 0 ? list->limit : (uint32_t) LIST_LIMIT_DEFAULT;
+    LOCAL_BUF(body);
+    LOCAL_BUF(counts);
+    LOCAL_BUF(joined);
+    struct list_items items = {
+        list, {self, frontd->catalog, namespace_of(self, list), NULL}, &body, &counts};
+    if (list->kind == RAILGUN__KIND__KIND_STREAM && list->deleted) {
+        list_deleted(self, list, limit, &body);
+    } else if (list->kind == RAILGUN__KIND__KIND_STREAM) {
+        list_streams(self, &items, limit);
+    } else if (list->kind == RAILGUN__KIND__KIND_EXCHANGE) {
+        list_exchanges(frontd->catalog, namespace_of(self, list), list, limit, &body);
+    } else if (list->kind == RAILGUN__KIND__KIND_NAMESPACE) {
+        list_namespaces(self, list, limit, &body);
+    } else if (list->sums) {
+        list_summed_groups(&items, limit);
+    } else {
+        list_groups(self, &items, limit);
+    }
+    list_topics_release(&items.topics);
+    if (list->counts && counts.size > 0 && to_logd_is_linked(frontd->logd)) {
+        return counts_ask(self, view, &items);
+    }
+    if (list->details) {
+        list_join(buf_span(&body), span_of(""), list->parts, &joined);
+        buf_set(&body, buf_span(&joined));
+    }
+    list_marks_answer(self->marks, view->corr, &body);
+    session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
+    return 0;
+}
+
 int handle_list(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     const Railgun__List *list = frame->list;
     struct frontd *frontd = self->frontd;
-    uint32_t limit = list->limit != 0 ? list->limit : (uint32_t) LIST_LIMIT_DEFAULT;
     if (list->kind != RAILGUN__KIND__KIND_STREAM && list->kind != RAILGUN__KIND__KIND_GROUP &&
         list->kind != RAILGUN__KIND__KIND_EXCHANGE && list->kind != RAILGUN__KIND__KIND_NAMESPACE) {
         return session_refuse(self, view, ERR_BAD_REQUEST,
                               "kind: stream, group, exchange or namespace is needed");
+    }
+    if ((list->details && list->has_known) || (list->sums && (!list->details || list->pushes))) {
+        return session_refuse(
+            self, view, ERR_BAD_REQUEST,
+            "sums: only with details, and not with pushes; details: not with known");
     }
     if (!span_equal(namespace_of(self, list), self->namespace_) &&
         !auth_allows(self, view, ACCESS_OPERATE)) {
@@ -316,23 +374,5 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
     if (problem != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, problem);
     }
-    LOCAL_BUF(body);
-    LOCAL_BUF(counts);
-    if (list->kind == RAILGUN__KIND__KIND_STREAM && list->deleted) {
-        list_deleted(self, list, limit, &body);
-    } else if (list->kind == RAILGUN__KIND__KIND_STREAM) {
-        list_streams(self, list, limit, &body, &counts);
-    } else if (list->kind == RAILGUN__KIND__KIND_EXCHANGE) {
-        list_exchanges(frontd->catalog, namespace_of(self, list), list, limit, &body);
-    } else if (list->kind == RAILGUN__KIND__KIND_NAMESPACE) {
-        list_namespaces(self, list, limit, &body);
-    } else {
-        list_groups(self, list, limit, &body, &counts);
-    }
-    if (list->counts && counts.size > 0 && to_logd_is_linked(frontd->logd)) {
-        return counts_ask(self, view, buf_span(&body), buf_span(&counts));
-    }
-    list_marks_answer(self->marks, view->corr, &body);
-    session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_LIST_OK, buf_span(&body));
-    return 0;
+    return list_answer(self, view, list);
 }

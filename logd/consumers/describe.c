@@ -88,7 +88,8 @@ static uint64_t oldest_ts_us(struct stream *stream, struct hosted *hosted, uint6
     return hosted->oldest_ts_us;
 }
 
-void groups_append_counts(const struct groups *self, uint64_t group_id, struct buf *item)
+void groups_append_counts(const struct groups *self, uint64_t group_id, bool with_details,
+                          struct buf *item)
 {
     struct hosted *hosted = groups_find(self, group_id);
     struct group_numbers numbers = {0};
@@ -110,6 +111,13 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, struct b
                WITH(members, hosted != NULL ? group_member_count(hosted->group) : 0));
     if (hosted != NULL) {
         push_report_append_item(hosted->group, item);
+    }
+    if (with_details) {
+        VIEW_WRITE(
+            item, list_item, WITH(floor, numbers.floor),
+            WITH(paused, hosted != NULL && group_pause_reason(hosted->group) != 0),
+            WITH(dead, hosted != NULL ? group_replicated(hosted->group)->dead.dead.total : 0),
+            .of_kafka = hosted != NULL && group_note(hosted->group).size != 0);
     }
 }
 

@@ -80,7 +80,8 @@ bool groups_matched_upto(const struct groups *self, uint64_t *offset);
 bool groups_apply_filters(struct groups *self, bool is_to_end);
 size_t groups_count(const struct groups *self);
 /* Append lag, messages in flight and members of a group, as fields of a ListItem. */
-void groups_append_counts(const struct groups *self, uint64_t group_id, struct buf *item);
+void groups_append_counts(const struct groups *self, uint64_t group_id, bool with_details,
+                          struct buf *item);
 
 /* --- replicated state --- */
 

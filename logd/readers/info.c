@@ -136,6 +136,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
     const struct key_index *index = table_peek(stream);
     if (index != NULL) {
         VIEW_WRITE(meta, stream_info, WITH(keys, index->keys),
+                   WITH(deleted_keys, index->deleted_keys),
                    WITH(keys_bytes, key_index_bytes(index)));
     }
     VIEW_WRITE(meta, stream_info, .unmatched_offset = retention_unmatched(stream));
@@ -157,6 +158,29 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO, buf_span(meta), NULL);
 }
 
+/* The leader, and the followers that answer and keep up. */
+static uint32_t replicas_up(const struct stream *stream)
+{
+    struct raft_id id;
+    uint64_t entries;
+    bool is_down;
+    uint32_t count = 0;
+    for (unsigned i = 0;
+         stream->replica != NULL && replica_behind(stream->replica, i, &id, &entries, &is_down);
+         i++) {
+        count += !is_down && is_caught_up(stream->replica, id.node);
+    }
+    return count != 0 ? count : 1;
+}
+
+static void info_put_details(struct buf *item, const struct stream *stream)
+{
+    const struct key_index *index = table_peek(stream);
+    VIEW_WRITE(item, list_item, WITH(replicas_up, replicas_up(stream)),
+               WITH(last_ts_us, stream->last_ts_us), .has_keys = index != NULL,
+               .keys = index != NULL ? index->keys - index->deleted_keys : 0);
+}
+
 static void info_put_count(struct buf *item, struct logd *logd,
                            const struct log_count_view *question)
 {
@@ -172,12 +196,15 @@ static void info_put_count(struct buf *item, struct logd *logd,
         } else if (question->own) {
             VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
                        WITH(bytes, size_shown(stream)));
+        } else if (question->details) {
+            pb_append_varint(item, LIST_ITEM__REPLICAS_UP, 1);
         }
         return;
     }
     pb_append_varint(item, LIST_ITEM__NEXT_OFFSET, stream->next_offset);
     if (group_id != 0) {
-        stream->logd->listeners->groups_append_counts(stream->groups, group_id, item);
+        stream->logd->listeners->groups_append_counts(stream->groups, group_id, question->details,
+                                                      item);
     } else if (question->for_mirror) {
         const uint64_t parts[] = {stream->applied_index, stream->first_offset, info_records(stream),
                                   logd->listeners->groups_settings_sum(stream->groups)};
@@ -187,6 +214,9 @@ static void info_put_count(struct buf *item, struct logd *logd,
         logd->listeners->groups_append_freeze(stream->groups, item);
         VIEW_WRITE(item, list_item, WITH(records, info_records(stream)),
                    WITH(bytes, is_any ? size_for_quota(stream) : size_shown(stream)));
+        if (question->details) {
+            info_put_details(item, stream);
+        }
         copy_append_info(stream, LIST_ITEM__COPY, item);
         if (stream->copy.applied.size != 0) {
             pb_append_varint(item, LIST_ITEM__LEADER,

@@ -252,11 +252,13 @@ static void remove_record(struct key_index *self, struct key_record *record)
     struct key_record *older = &self->records[record->older];
     older->newer = record->newer;
     self->records[record->newer].older = record->older;
+    self->deleted_keys -= record->is_newest && record->is_tombstone;
     if (--self->records[slot_position(self->slots[slot])].count == 0) {
         self->keys--;
         slot_free(self, slot);
     } else if (record->is_newest) {
         older->is_newest = true;
+        self->deleted_keys += older->is_tombstone;
         older->count = record->count;
         self->slots[slot] = slot_make(record->hash, record->older);
     }
@@ -274,8 +276,10 @@ static void link_newest(struct key_index *self, uint32_t position)
         self->records[record->newer].older = position;
         older->newer = position;
         older->is_newest = false;
+        self->deleted_keys -= older->is_tombstone;
     }
     self->keys += *slot == 0;
+    self->deleted_keys += record->is_tombstone;
     *slot = slot_make(record->hash, position);
 }
 

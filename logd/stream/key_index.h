@@ -49,6 +49,7 @@ struct key_sum {
 
 struct key_index {
     uint64_t keys;
+    uint64_t deleted_keys; /* those whose newest record is a tombstone */
     uint64_t kept;
     uint64_t kept_bytes;
     struct key_sum live; /* these three add up to the kept records */

@@ -58,7 +58,8 @@ struct stream_listeners {
     bool (*groups_apply_filters)(struct groups *self, bool is_to_end);
     bool (*finished_remove)(struct groups *self);
     size_t (*groups_count)(const struct groups *self);
-    void (*groups_append_counts)(const struct groups *self, uint64_t group_id, struct buf *item);
+    void (*groups_append_counts)(const struct groups *self, uint64_t group_id, bool with_details,
+                                 struct buf *item);
     void (*groups_append_freeze)(const struct groups *self, struct buf *item);
     uint64_t (*groups_settings_sum)(const struct groups *self);
     void (*outputs_append_info)(const struct stream *stream, struct buf *info);

@@ -661,6 +661,16 @@ static void compare_key(const struct key_index *index, const uint8_t *keys, uint
     ck_assert_ptr_null(record);
 }
 
+static uint64_t count_deleted(const struct key_index *index)
+{
+    uint64_t count = 0;
+    for (const struct key_record *record = key_index_at(index, 0); record != NULL;
+         record = key_index_next(index, record)) {
+        count += record->is_tombstone && key_index_newer(index, record) == NULL;
+    }
+    return count;
+}
+
 TEST(table_index_agrees_with_a_plain_list)
 {
     struct key_index index CLOSED_BY(key_index_release) = {0};
@@ -671,6 +681,7 @@ TEST(table_index_agrees_with_a_plain_list)
         struct key_record record = {.offset = offset,
                                     .has_key = true,
                                     .replaces = dice % 7 == 0,
+                                    .is_tombstone = offset % 3 == 0,
                                     .hash = key_hash((uint64_t[]){1, 2}, span_make(&key, 1))};
         ck_assert(key_index_put(&index, &record, 3, NULL));
         for (uint64_t at = offset, count = 0; at > 0; at--) {
@@ -682,5 +693,6 @@ TEST(table_index_agrees_with_a_plain_list)
         memset(keys + first, 0, last - first + 1);
         compare_key(&index, keys, key, 0);
         compare_key(&index, keys, (uint8_t) (1 + offset % MODEL_KEYS), last);
+        ck_assert_uint_eq(index.deleted_keys, count_deleted(&index));
     }
 }

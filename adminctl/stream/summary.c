@@ -1,0 +1,81 @@
+/* summary: what the summaries of streams and groups share. */
+#include "adminctl/stream/summary.h"
+
+#include "common/base/err.h"
+#include "common/show/changed.h"
+#include "common/show/fields.h"
+#include "common/show/info.h"
+
+#include "adminctl/base/listing.h"
+#include "adminctl/base/partitions.h"
+#include "adminctl/base/request.h"
+
+int summary_find(struct ctl *ctl, const char *group, bool with_counts, Railgun__ListOk **ret_page,
+                 const Railgun__ListItem **ret_item)
+{
+    const char *stream = ctl->arguments[0];
+    Railgun__List request = {
+        MESSAGE(list),
+        WITH(kind, group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
+        .stream = borrowed(group != NULL ? stream : NULL),
+        .prefix = borrowed(group != NULL ? group : stream),
+        WITH(limit, 1),
+        WITH(counts, with_counts),
+        WITH(details, true),
+        WITH(sums, ctl->partitions->wants_whole),
+        WITH(parts, with_counts)};
+    int result = ASK(ctl, &request, ctl->what, ret_page);
+    const Railgun__ListItem *item =
+        result == 0 && (*ret_page)->n_items != 0 ? (*ret_page)->items[0] : NULL;
+    bool is_wanted = item != NULL && strcmp(or_empty(group != NULL ? item->group : item->name),
+                                            request.prefix) == 0;
+    *ret_item = is_wanted ? item : NULL;
+    return result;
+}
+
+bool summary_lacks_sums(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__ListOk, page);
+    const Railgun__ListItem *item = NULL;
+    return ctl->partitions->is_whole && summary_find(ctl, NULL, false, &page, &item) == 0 &&
+           item != NULL && !item->has_partitions;
+}
+
+void summary_put_settings(const struct ctl *ctl, struct output *out, const ProtobufCMessage *spec,
+                          const char *shown)
+{
+    LOCAL_BUF(text);
+    if (listing_is_short(ctl)) {
+        setting_list_changed(spec, shown, &text);
+        output_text(out, "settings", buf_span(&text));
+    } else {
+        output_object(out, "spec");
+        setting_show(out, spec);
+        output_end(out);
+    }
+}
+
+int summary_end(struct output **out, const Railgun__ListItem *topic)
+{
+    int result = report_end(out);
+    return result != 0 || topic->unavailable == 0
+               ? result
+               : ctl_refuse(ERR_NO_QUORUM, "some partitions are unavailable, so the sums are "
+                                           "unknown: see `adminctl cluster status`");
+}
+
+int summary_in_full(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    int result = ask_describe(ctl, ctl->arguments[0], ctl->arguments[1], ctl->what, &answer);
+    if (result != 0) {
+        return result;
+    }
+    struct output *out = output_new(ctl->format);
+    if (ctl->arguments[1] != NULL) {
+        show_group(out, answer->group);
+    } else {
+        show_stream(out, answer->stream);
+    }
+    return report_end(&out);
+}

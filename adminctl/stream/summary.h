@@ -1,0 +1,27 @@
+/* summary: `stream info` and `group info`. A person gets a dozen lines; a script gets everything.
+ * Both return the exit code. */
+#ifndef ADMINCTL_STREAM_SUMMARY_H
+#define ADMINCTL_STREAM_SUMMARY_H
+
+#include "common/wire/client.pb-c.h"
+
+#include "adminctl/base/ctl.h"
+
+int summary_of_stream(struct ctl *ctl);
+int summary_of_group(struct ctl *ctl);
+
+/* Ask for the list that begins with the stream of the first argument, or with its `group`.
+ * *ret_item points into *ret_page; NULL: there is no such thing. Returns errors like ask. */
+int summary_find(struct ctl *ctl, const char *group, bool with_counts, Railgun__ListOk **ret_page,
+                 const Railgun__ListItem **ret_item);
+/* Is a whole topic chosen, whose partitions the server is too old to add up? */
+bool summary_lacks_sums(struct ctl *ctl);
+/* Add "settings": the changed ones for a person, except for those that are `shown`; else "spec". */
+void summary_put_settings(const struct ctl *ctl, struct output *out, const ProtobufCMessage *spec,
+                          const char *shown);
+/* Print the summary of a topic. It fails if a partition is unavailable. */
+int summary_end(struct output **out, const Railgun__ListItem *topic);
+/* Print all that Describe says about the stream, or its group. */
+int summary_in_full(struct ctl *ctl);
+
+#endif

@@ -1,0 +1,211 @@
+/* arrange: see the header. Changes no value. */
+#include "common/show/arrange.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#include "common/base/mem.h"
+#include "common/base/str.h"
+#include "common/show/output_tree.h"
+#include "common/show/words.h"
+
+struct choice {
+    struct span title;
+    struct span field;
+    struct span flags;
+};
+
+static struct choice choice_take(struct span *form)
+{
+    struct span flags = str_take(form, ' ');
+    struct span field = str_take(&flags, ':');
+    struct span title = str_take(&field, '=');
+    return (struct choice){title, field.size != 0 ? field : title, flags};
+}
+
+static struct node *field_of(const struct node *row, struct span name)
+{
+    struct node *field = row->first;
+    while (field != NULL && !span_is(name, or_empty(field->name))) {
+        field = field->next;
+    }
+    return field;
+}
+
+static bool is_unknown(const struct node *field)
+{
+    return field == NULL || (field->type == NODE_RAW && span_is(buf_span(&field->text), "null"));
+}
+
+/* --- the short form --- */
+
+static bool has_flag(struct choice choice, char flag)
+{
+    return choice.flags.size != 0 && memchr(choice.flags.data, flag, choice.flags.size) != NULL;
+}
+
+/* `rows` is the first one. */
+static bool says_something(const struct node *rows, struct span name)
+{
+    for (const struct node *row = rows; row != NULL; row = row->next) {
+        const struct node *field = field_of(row, name);
+        if (is_unknown(field)) {
+            continue;
+        }
+        struct span text = buf_span(&field->text);
+        const char *usual = field->type == NODE_RAW ? "0" : span_is(name, "state") ? "ok" : "";
+        if (field->first != NULL || (text.size != 0 && !span_is(text, usual))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Fill a new field with the content of an old one. */
+static void field_move(struct node *to, struct node *from, struct choice choice, uint64_t now_us)
+{
+    uint64_t value = 0;
+    to->type = from->type;
+    to->first = from->first;
+    to->last = from->last;
+    to->children = from->children;
+    from->first = NULL;
+    for (struct node *child = to->first; child != NULL; child = child->next) {
+        child->parent = to;
+    }
+    buf_set(&to->text, buf_span(&from->text));
+    bool is_number = str_to_u64(buf_span(&to->text), &value) == 0;
+    if (is_number && has_flag(choice, 'n')) {
+        buf_append_text(&to->human, COUNT_TEXT(value));
+    } else if (is_number && has_flag(choice, 't')) {
+        uint64_t age_ms = now_us > value ? (now_us - value) / 1000 : 0;
+        buf_append_text(&to->human,
+                        age_ms < 2000 ? "now" : STR_FORMAT(48, "%s ago", AGE_TEXT(age_ms)));
+    } else {
+        buf_set(&to->human, buf_span(&from->human));
+    }
+}
+
+void output_choose(struct output *self, const char *form, uint64_t now_us)
+{
+    enum { CHOICES_MAX = 32 };
+    struct choice chosen[CHOICES_MAX];
+    size_t count = 0;
+    struct output *old = output_new(self->format);
+    old->root = self->root;
+    self->root = self->open = NULL;
+    const struct node *rows = old->root;
+    if (rows->type == NODE_LIST) {
+        rows = rows->first;
+        output_list(self, NULL);
+    }
+    for (struct span rest = span_of(form); rest.size != 0 && count < CHOICES_MAX;) {
+        chosen[count] = choice_take(&rest);
+        count += !has_flag(chosen[count], '?') || says_something(rows, chosen[count].field);
+    }
+    for (const struct node *row = rows; row != NULL; row = row->next) {
+        output_object(self, NULL);
+        for (size_t i = 0; i < count; i++) {
+            struct node *field = field_of(row, chosen[i].field);
+            char title[64];
+            if (field != NULL && str_copy(title, sizeof(title), chosen[i].title) == 0) {
+                output_text(self, title, span_of(""));
+                field_move(self->open->last, field, chosen[i], now_us);
+            }
+        }
+        output_end(self);
+    }
+    output_discard(&old);
+}
+
+/* --- sorting --- */
+
+struct sorted {
+    struct node *row;
+    const char *text; /* NULL: unknown */
+    bool is_number;
+    int direction;
+    size_t place;
+};
+
+static int by_value(const void *one, const void *other)
+{
+    const struct sorted *a = one;
+    const struct sorted *b = other;
+    int order = (a->text == NULL) - (b->text == NULL);
+    if (a->text != NULL && b->text != NULL && a->is_number && b->is_number) {
+        long double more = strtold(a->text, NULL) - strtold(b->text, NULL);
+        order = a->direction * ((more > 0) - (more < 0));
+    } else if (a->text != NULL && b->text != NULL) {
+        order = a->direction * strverscmp(a->text, b->text);
+    }
+    return order != 0 ? order : (a->place > b->place) - (a->place < b->place);
+}
+
+static bool any_has(const struct node *list, struct span name)
+{
+    const struct node *row = list->first;
+    while (row != NULL && field_of(row, name) == NULL) {
+        row = row->next;
+    }
+    return row != NULL;
+}
+
+/* Find the field for what a user has typed: "IN FLIGHT", "size", or "lag" for "lag_ms". */
+static bool column_find(const struct node *list, const char *typed, struct span form,
+                        struct buf *name)
+{
+    for (; *typed != '\0'; typed++) {
+        buf_append_byte(name,
+                        strchr(" -", *typed) != NULL ? '_' : (uint8_t) tolower((uint8_t) *typed));
+    }
+    while (form.size != 0 && !any_has(list, buf_span(name))) {
+        struct choice choice = choice_take(&form);
+        if (span_equal(choice.title, buf_span(name))) {
+            buf_set(name, choice.field);
+        }
+    }
+    buf_append_text(name, any_has(list, buf_span(name)) ? "" : "_ms");
+    return any_has(list, buf_span(name));
+}
+
+bool output_sort(struct output *self, const char *column, const char *form, struct buf *names)
+{
+    LOCAL_BUF(name);
+    struct node *list = self->root;
+    bool is_reversed = column[0] == '-';
+    if (list != NULL && list->type == NODE_OBJECT) {
+        list = list->first;
+    }
+    while (list != NULL && list->type != NODE_LIST) {
+        list = list->next;
+    }
+    if (list == NULL || list->first == NULL) {
+        return true;
+    }
+    if (!column_find(list, column + is_reversed, span_of(form), &name)) {
+        for (const struct node *field = list->first->first; field != NULL; field = field->next) {
+            words_add(names, or_empty(field->name));
+        }
+        return false;
+    }
+    struct sorted *all = MEM_NEW_ARRAY(list->children, struct sorted);
+    size_t count = 0;
+    for (struct node *row = list->first; row != NULL; row = row->next, count++) {
+        struct node *field = field_of(row, buf_span(&name));
+        all[count] = (struct sorted){.row = row, .direction = is_reversed ? -1 : 1, .place = count};
+        if (!is_unknown(field)) {
+            all[count].text = buf_text(&field->text);
+            all[count].is_number =
+                field->type == NODE_RAW && !isalpha((uint8_t) all[count].text[0]);
+        }
+    }
+    qsort(all, count, sizeof(*all), by_value);
+    for (size_t i = 0; i < count; i++) {
+        all[i].row->next = i + 1 < count ? all[i + 1].row : NULL;
+    }
+    list->first = all[0].row;
+    list->last = all[count - 1].row;
+    mem_free(all);
+    return true;
+}

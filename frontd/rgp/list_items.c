@@ -1,0 +1,175 @@
+/* list_items: see the header. Must never count a partition that the user's rules hide. */
+#include "frontd/rgp/list_items.h"
+
+#include "common/base/mem.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/fields.h"
+#include "common/wire/log.view.h"
+
+#include "frontd/rgp/handle.h"
+#include "frontd/session/auth.h"
+#include "frontd/session/pushes.h"
+
+#define NO_GROUP UINT64_MAX /* logd answers as for a group that has never consumed */
+
+bool list_items_is_summed(const struct list_items *self, const struct listed_topic *topic,
+                          struct span stream_prefix)
+{
+    return self->list->sums && topic->partition != 0 &&
+           span_begins_with(topic->first->name, stream_prefix) &&
+           auth_sees(self->topics.session, topic->first->name);
+}
+
+static bool has_parts(const struct list_items *self, const struct listed_topic *topic)
+{
+    return self->list->details && topic->count > 1 && topic->partition == 0;
+}
+
+static bool is_sum(const struct list_items *self, const struct listed_topic *topic)
+{
+    return self->list->sums && has_parts(self, topic);
+}
+
+static bool is_hidden(const struct list_items *self, const struct catalog_stream *stream)
+{
+    return stream != NULL && !auth_sees(self->topics.session, stream->name);
+}
+
+/* Ask for the numbers of the open item. It is unavailable until they come. `stream` may be NULL. */
+static void ask(const struct list_items *self, const struct catalog_stream *stream,
+                uint64_t group_id)
+{
+    VIEW_WRITE(self->out, list_item, .unavailable = self->list->details && self->list->counts);
+    VIEW_WRITE(self->counts, log_counts,
+               WITH_MESSAGE(items, log_count,
+                            WITH(log_group, stream != NULL ? stream->log_group : 0),
+                            WITH(group_id, group_id), .details = self->list->details));
+}
+
+static void put_spec(const struct list_items *self, const struct catalog_stream *stream)
+{
+    if (!self->list->details || stream == NULL) {
+        return;
+    }
+    struct stream_spec_view spec = stream_spec_view(stream->spec);
+    VIEW_WRITE(self->out, list_item,
+               WITH_MESSAGE(spec, stream_spec, .replicas = spec.replicas,
+                            .max_age_ms = spec.max_age_ms, .max_bytes = spec.max_bytes,
+                            .max_records = spec.max_records, .retention = spec.retention,
+                            .retention_force = spec.retention_force, .restoring = spec.restoring,
+                            .table = spec.table, .per_key = spec.per_key, .frozen = spec.frozen));
+}
+
+/* What streams and groups have in common. */
+static void put_head(const struct list_items *self, const struct catalog_stream *stream,
+                     const struct listed_topic *topic, uint64_t group_id)
+{
+    if (topic->count > 1) {
+        VIEW_WRITE(self->out, list_item, .partitions = topic->count, .topic = topic->name,
+                   .has_partition = !is_sum(self, topic), .partition = topic->partition);
+    } else if (!span_equal(topic->name, stream->name)) {
+        VIEW_WRITE(self->out, list_item, .topic = topic->name);
+    }
+    put_spec(self, stream);
+    if (is_sum(self, topic)) { /* only its parts have numbers */
+        VIEW_WRITE(self->counts, log_counts, WITH_MESSAGE(items, log_count, WITH(log_group, 0)));
+    } else {
+        ask(self, stream, group_id);
+    }
+}
+
+void list_items_stream(struct list_items *self, const struct catalog_stream *stream,
+                       const struct listed_topic *topic)
+{
+    put_head(self, stream, topic, 0);
+    if (self->list->details) {
+        pb_append_varint(self->out, LIST_ITEM__GROUPS,
+                         self->list->sums && topic->partition == 0
+                             ? list_topics_count_groups(&self->topics, topic)
+                             : stream->group_count);
+    }
+    for (uint32_t i = 0; has_parts(self, topic) && i < topic->count; i++) {
+        const struct catalog_stream *each = list_topics_partition(&self->topics, topic, i);
+        if (!is_hidden(self, each)) {
+            size_t part = pb_begin(self->out, LIST_ITEM__PARTS);
+            pb_append_varint(self->out, LIST_ITEM__PARTITION, i);
+            put_spec(self, each);
+            ask(self, each, 0);
+            pb_end(self->out, part);
+        }
+    }
+}
+
+/* --- groups --- */
+
+static void put_owner(struct buf *out, struct span bytes)
+{
+    enum { CLIENT_SIZE_MAX = 100 }; /* it is repeated for each partition */
+    struct roster_member_view member = roster_member_view(bytes);
+    size_t owner = pb_begin(out, LIST_ITEM__OWNER);
+    buf_append(out, member.client.size <= CLIENT_SIZE_MAX ? member.client : span_of("a client"));
+    buf_append_text(out, " at ");
+    buf_append(out, member.host);
+    pb_end(out, owner);
+}
+
+/* Returns the group of the first partition that has one, or NULL. */
+static const struct catalog_group *
+put_group_parts(const struct list_items *self, const struct listed_topic *topic, struct span name)
+{
+    const struct catalog_group *first = NULL;
+    struct span *owners = list_topics_owners(
+        topic, self->list->parts ? list_topics_roster(&self->topics, name) : NULL);
+    for (uint32_t i = 0; i < topic->count; i++) {
+        const struct catalog_stream *stream = list_topics_partition(&self->topics, topic, i);
+        if (is_hidden(self, stream)) {
+            continue;
+        }
+        const struct catalog_group *group =
+            stream != NULL ? catalog_find_group(self->topics.catalog, stream, name) : NULL;
+        size_t part = pb_begin(self->out, LIST_ITEM__PARTS);
+        VIEW_WRITE(self->out, list_item, WITH(partition, i), .uncommitted = group == NULL);
+        if (group != NULL) {
+            pushes_append_item(self->topics.session->frontd, self->topics.namespace_, group,
+                               self->out);
+        }
+        if (owners[i].size != 0) {
+            put_owner(self->out, owners[i]);
+        }
+        ask(self, stream, group != NULL ? group->group_id : NO_GROUP);
+        pb_end(self->out, part);
+        first = first != NULL ? first : group;
+    }
+    mem_free(owners);
+    return first;
+}
+
+void list_items_group(struct list_items *self, const struct catalog_stream *stream,
+                      const struct listed_topic *topic, struct span name)
+{
+    const struct frontd *frontd = self->topics.session->frontd;
+    const struct catalog_group *group = catalog_find_group(frontd->catalog, stream, name);
+    struct buf *out = self->out;
+    size_t item = pb_begin(out, LIST_OK__ITEMS);
+    VIEW_WRITE(out, list_item, WITH(name, stream->name), WITH(group, name));
+    put_head(self, stream, topic, group != NULL ? group->group_id : NO_GROUP);
+    group = has_parts(self, topic) ? put_group_parts(self, topic, name) : group;
+    if (group != NULL) {
+        struct group_spec_view spec = group_spec_view(group->spec);
+        VIEW_WRITE(out, list_item, WITH(version, group->version),
+                   WITH(created_us, group->created_us), .description = spec.description,
+                   .copied = spec.copied);
+        pushes_append_item(frontd, stream->namespace_, group, out);
+    }
+    if (self->list->details) {
+        VIEW_WRITE(out, list_item, .copy_of = stream_spec_view(stream->spec).copy_of,
+                   .of_kafka = list_topics_roster(&self->topics, name) != NULL,
+                   .uncommitted = group == NULL);
+    }
+    if (self->list->counts) {
+        VIEW_WRITE(out, list_item,
+                   .members = describe_kafka_members(frontd, stream->namespace_, stream->name, name,
+                                                     NULL));
+    }
+    pb_end(out, item);
+}
