@@ -86,6 +86,33 @@ static void describe(struct web_call *call)
     ask_about(call, BODY(DESCRIBE), &(struct buf){0});
 }
 
+static void partitions_listed(struct web_call *call, const struct gateway_answer *answer)
+{
+    if (answer->type != BODY(DESCRIBE_OK)) {
+        return;
+    }
+    struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
+    struct output *out = output_new(OUTPUT_JSON);
+    struct span name;
+    output_list(out, NULL);
+    for (uint64_t i = 0; view_next_bytes(&info.partition_streams, &name); i++) {
+        output_object(out, NULL);
+        output_number(out, "partition", i);
+        output_text(out, "stream", name);
+        output_end(out);
+    }
+    respond(call, 200, out);
+}
+
+static void list_partitions(struct web_call *call)
+{
+    static const struct web_events events = {.on_answer = partitions_listed};
+    struct buf message = {0};
+    call->events = &events;
+    VIEW_WRITE(&message, describe, .only_settings = true, .partitions = true);
+    ask_about(call, BODY(DESCRIBE), &message);
+}
+
 /* --- ensure --- */
 
 static void put_names(struct output *out, const struct web_call *call, const char *result)
@@ -382,6 +409,7 @@ static void list_groups(struct web_call *call)
 static const struct web_route routes[] = {
     {"GET", "/v1/streams", list_streams, "prefix after limit sums parts", 0},
     {"GET", "/v1/streams/{stream}", describe, NULL, 0},
+    {"GET", "/v1/streams/{stream}/partitions", list_partitions, NULL, 0},
     {"PUT", "/v1/streams/{stream}", ensure, "version mode allow_data_loss", WEB_CREATES},
     {"DELETE", "/v1/streams/{stream}", delete_one, "now", 0},
     {"GET", "/v1/groups", list_groups, "prefix after limit sums parts", 0},

@@ -6,6 +6,7 @@
 
 #include "frontd/kafka_admin/member.h"
 #include "frontd/kafka_admin/mixed.h"
+#include "frontd/kafka_admin/pauses.h"
 #include "frontd/kafka_admin/private.h"
 #include "frontd/rgp/held_topics.h"
 
@@ -70,7 +71,7 @@ struct topic_walk {
     struct kafka_in in;
     bool has_partitions;
     struct span name;
-    struct span item; /* the name and the partitions, as in the array */
+    struct span partitions; /* an I32 for each */
 };
 
 static struct topic_walk walk_of(struct span array, bool has_partitions)
@@ -84,11 +85,9 @@ static struct topic_walk walk_of(struct span array, bool has_partitions)
 static bool walk_next(struct topic_walk *self)
 {
     for (int64_t count = 0; !self->in.is_bad;) {
-        self->item = self->in.rest;
         KAFKA_READ(&self->in, GET_BYTES(STRING, &self->name),
                    GET(ARRAY, &count, .since = self->has_partitions ? 0 : INT16_MAX));
-        (void) kafka_take(&self->in, 4 * (uint64_t) count);
-        self->item.size -= self->in.rest.size;
+        self->partitions = kafka_take(&self->in, 4 * (uint64_t) count);
         if (self->name.size != 0 && (count > 0 || !self->has_partitions)) {
             break;
         }
@@ -96,13 +95,34 @@ static bool walk_next(struct topic_walk *self)
     return !self->in.is_bad;
 }
 
-/* A hash of the closed ones, in any order; 0: there are none. */
+/* Those of the topic's partitions in the array that are not paused. Freed with the call. */
+static struct span running_of(struct closed_topics *self, const struct topic_walk *walk)
+{
+    const struct pauses *pauses = admin_pauses(self->call);
+    LOCAL_BUF(running);
+    for (struct kafka_in in = {.rest = walk->partitions}; in.rest.size != 0;) {
+        struct span bytes = span_make(in.rest.data, sizeof(int32_t));
+        int64_t partition = 0;
+        KAFKA_READ(&in, GET(I32, &partition));
+        if (!pauses_has(pauses, self->group, walk->name, partition)) {
+            buf_append(&running, bytes);
+        }
+    }
+    return kafka_keep(self->call, buf_span(&running));
+}
+
+/* A hash of what is closed or paused, in any order; 0: nothing is. */
 static uint64_t sum_closed(struct closed_topics *self, struct topic_walk walk)
 {
     uint64_t sum = 0;
     while (walk_next(&walk)) {
         if (is_closed(self, kafka_first_stream(self->call, walk.name))) {
             sum += hash_bytes(walk.name, 0);
+        }
+        uint64_t paused = pauses_of_topic(admin_pauses(self->call), self->group, walk.name);
+        if (paused != 0 &&
+            (!walk.has_partitions || running_of(self, &walk).size != walk.partitions.size)) {
+            sum += paused;
         }
     }
     return sum;
@@ -144,8 +164,11 @@ static struct span without_closed(struct closed_topics *self, struct span bytes,
     buf_append(&out.bytes, span_make(bytes.data, sizeof(int16_t))); /* the version */
     size_t begin = kafka_begin_array(&out);
     while (!is_streams && walk_next(&walk)) {
-        if (!is_closed(self, kafka_first_stream(self->call, walk.name))) {
-            buf_append(&out.bytes, walk.item);
+        struct span running = running_of(self, &walk);
+        if (running.size != 0 && !is_closed(self, kafka_first_stream(self->call, walk.name))) {
+            KAFKA_WRITE(&out, PUT_BYTES(STRING, walk.name),
+                        PUT(ARRAY, (int64_t) (running.size / sizeof(int32_t))));
+            buf_append(&out.bytes, running);
             count++;
         }
     }

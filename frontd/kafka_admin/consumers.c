@@ -8,6 +8,7 @@
 #include "frontd/kafka_admin/group_settings.h"
 #include "frontd/kafka_admin/mixed.h"
 #include "frontd/kafka_admin/pattern.h"
+#include "frontd/kafka_admin/pauses.h"
 
 enum {
     INTERVAL_MS = 2000, /* of heartbeats; librdkafka also waits only so long for a reply */
@@ -277,7 +278,7 @@ void admin_consumer_heartbeat(struct kafka_call *call)
     if (error != 0) {
         heartbeat_fail(call, error);
     } else {
-        groups_await(call, &self->who, heartbeat_begin);
+        pauses_await(call, &self->who, heartbeat_begin);
     }
 }
 

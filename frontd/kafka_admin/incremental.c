@@ -121,6 +121,17 @@ static void owners_restore(struct kafka_group *group)
     }
 }
 
+static void withhold_paused(const struct coordinator *self, struct kafka_group *group)
+{
+    SHARES_FOREACH(group, share)
+    {
+        if (self->pauses != NULL && share->target != NULL &&
+            self->is_paused(self->pauses, buf_span(&group->name), share->name, share->index)) {
+            share->target = NULL;
+        }
+    }
+}
+
 void incremental_plan(struct coordinator *self, struct span name)
 {
     struct kafka_group *group = hash_get(self->groups, name);
@@ -132,6 +143,7 @@ void incremental_plan(struct coordinator *self, struct span name)
     if (group->shares == NULL) {
         MEM_GROW(group->shares, group->share_count, group->share_capacity, 1);
         assignors_run(group, owners_restore);
+        withhold_paused(self, group);
         qsort(group->shares, group->share_count, sizeof(struct share), share_compare);
         self->bytes += group->share_count * SHARE_COST;
     }

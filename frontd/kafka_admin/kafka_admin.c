@@ -3,6 +3,7 @@
 #include "frontd/kafka_admin/kafka_admin.h"
 
 #include "frontd/kafka/brokers.h"
+#include "frontd/kafka_admin/pauses.h"
 #include "frontd/kafka_admin/share.h"
 #include "frontd/kafka_admin/user_edits.h"
 #include "frontd/stream/to_logd.h"
@@ -29,6 +30,7 @@ struct namespace_groups {
     struct buf name;
     struct coordinator *coordinator;
     struct handover *handover;
+    struct pauses *pauses;
     struct share_members *shares;
 };
 
@@ -38,6 +40,7 @@ static void namespace_remove(struct kafka_admin *self, struct namespace_groups *
 {
     (void) hash_remove(self->namespaces, buf_span(&groups->name));
     share_members_destroy(&groups->shares);
+    pauses_destroy(&groups->pauses);
     handover_destroy(&groups->handover);
     coordinator_destroy(&groups->coordinator);
     buf_release(&groups->name);
@@ -58,7 +61,8 @@ static void tick(struct wheel_timer *timer, void *ud)
             !was_away && coordinator_tick(each->coordinator, loop_now_ms(self->loop));
         bool has_rosters = !was_away && handover_tick(each->handover);
         bool has_shares = !was_away && share_members_tick(each->shares, loop_now_ms(self->loop));
-        if (!has_members && !has_rosters && !has_shares) {
+        bool has_watches = !was_away && pauses_tick(each->pauses);
+        if (!has_members && !has_rosters && !has_shares && !has_watches) {
             namespace_remove(self, each);
         }
     }
@@ -76,6 +80,7 @@ static struct namespace_groups *namespace_of(struct kafka_admin *self, struct sp
         groups->shares = share_members_new();
         buf_append(&groups->name, name);
         groups->handover = handover_new(self->frontd, buf_span(&groups->name), groups->coordinator);
+        groups->pauses = pauses_new(self->frontd, buf_span(&groups->name), groups->coordinator);
         (void) hash_put(self->namespaces, buf_span(&groups->name), groups);
     }
     loop_timer_ensure(self->loop, &self->timer, TICK_MS);
@@ -90,6 +95,11 @@ struct coordinator *admin_coordinator(const struct kafka_call *call)
 struct handover *admin_handover(const struct kafka_call *call)
 {
     return namespace_of(call->part, call->session->namespace_)->handover;
+}
+
+struct pauses *admin_pauses(const struct kafka_call *call)
+{
+    return namespace_of(call->part, call->session->namespace_)->pauses;
 }
 
 struct share_members *admin_share_members(const struct kafka_call *call)

@@ -5,6 +5,7 @@
 #include "frontd/kafka_admin/closed.h"
 #include "frontd/kafka_admin/member.h"
 #include "frontd/kafka_admin/mixed.h"
+#include "frontd/kafka_admin/pauses.h"
 
 struct waiting_call {
     struct group_waiter waiter; /* must come first */
@@ -143,7 +144,7 @@ void admin_join_group(struct kafka_call *call)
     struct group_caller who = {0};
     KAFKA_READ(&in, GET_BYTES(STRING, &who.group), SKIP(I32), SKIP(I32, .since = 1),
                GET_BYTES(STRING, &who.member));
-    groups_await(call, &who, join_begin);
+    pauses_await(call, &who, join_begin);
 }
 
 static void sync_done(struct group_waiter *waiter, int error, const struct kafka_member *member)
@@ -222,7 +223,7 @@ void admin_sync_group(struct kafka_call *call)
 {
     struct kafka_in in = call->in;
     const struct group_caller who = caller_read(&in);
-    groups_await(call, &who, sync_begin);
+    pauses_await(call, &who, sync_begin);
 }
 
 static void heartbeat_begin(struct kafka_call *call)
@@ -246,7 +247,7 @@ void admin_heartbeat(struct kafka_call *call)
 {
     struct kafka_in in = call->in;
     const struct group_caller who = caller_read(&in);
-    groups_await(call, &who, heartbeat_begin);
+    pauses_await(call, &who, heartbeat_begin);
 }
 
 void admin_leave_group(struct kafka_call *call)

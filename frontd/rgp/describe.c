@@ -206,6 +206,41 @@ static int group_ref(struct session *self, const struct frame_view *view,
     return name.size != 0 ? 0 : session_refuse_step(self, view, ERR_NOT_FOUND, "no such group");
 }
 
+static void partitions_append(struct buf *out, const struct catalog_stream *stream)
+{
+    struct span topic;
+    uint32_t count = kafka_partition_in(stream->name, stream->spec, &topic) == 0
+                         ? gateway_state_of(GATEWAY_STREAM, stream->spec).partitions
+                         : 1;
+    pb_append_bytes(out, STREAM_INFO__PARTITION_STREAMS, stream->name);
+    for (uint32_t i = 1; i < count; i++) {
+        char room[NAME_SIZE_MAX];
+        pb_append_bytes(out, STREAM_INFO__PARTITION_STREAMS, kafka_partition_name(topic, i, room));
+    }
+}
+
+/* Answer without logd. `group` is NULL for the stream itself. */
+static void describe_settings(struct session *self, const struct frame_view *view,
+                              const struct catalog_stream *stream,
+                              const struct catalog_group *group)
+{
+    LOCAL_BUF(body);
+    size_t info = pb_begin(&body, group != NULL ? DESCRIBE_OK__GROUP : DESCRIBE_OK__STREAM);
+    if (group != NULL) {
+        group_head(&body, self, stream, group);
+        (void) describe_kafka_members(self->frontd, stream->namespace_, stream->name, group->name,
+                                      &body); /* their number is not needed */
+    } else {
+        stream_head(&body, self, stream);
+    }
+    if (group == NULL && describe_view(view->body).partitions) {
+        partitions_append(&body, stream);
+    }
+    pb_end(&body, info);
+    session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_DESCRIBE_OK,
+                 buf_span(&body));
+}
+
 /* Ask logd. Return values: see session_handler_fn. */
 static int describe_ask(struct session *self, const struct frame_view *view,
                         const Railgun__Describe *describe)
@@ -222,6 +257,10 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     if (result == 0 && is_group) {
         group = catalog_find_group(frontd->catalog, stream, name);
         result = group_ref(self, view, group, name, &ref);
+    }
+    if (result == 0 && describe->only_settings && (!is_group || group != NULL)) {
+        describe_settings(self, view, stream, group);
+        return 0;
     }
     if (result == 0) {
         result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);
@@ -244,6 +283,9 @@ static int describe_ask(struct session *self, const struct frame_view *view,
         request->number = DESCRIBE_OK__STREAM;
         stream_head(&request->keep, self, stream);
         replicas_append(&request->keep, frontd, stream);
+        if (describe->partitions) {
+            partitions_append(&request->keep, stream);
+        }
         VIEW_WRITE(&ref, log_stream_info, WITH(ship, describe->ship != 0),
                    WITH(check, describe->check));
     }

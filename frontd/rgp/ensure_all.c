@@ -121,6 +121,9 @@ static void part_check(struct part *part, struct request *request, const struct 
         parts->only_tries = true;
         return;
     }
+    if (ensure->kind == RAILGUN__KIND__KIND_STREAM) {
+        (void) hash_put(session->plan->streams, ensure_view(view->body).name, part); /* a set */
+    }
     if (ensure->stream != NULL &&
         (ensure->stream->max_bytes != 0 || ensure->stream->max_records != 0)) {
         (void) hash_put(session->plan->limited, ensure_view(view->body).name, part); /* a set */
@@ -159,7 +162,7 @@ int handle_ensure_all(struct session *self, const struct frame_view *view, struc
 
     LOCAL_SECRET(passed);
     LOCAL_SECRET(meta);
-    struct session_plan plan = {.limited = hash_new()};
+    struct session_plan plan = {.streams = hash_new(), .limited = hash_new()};
     struct frame_view one = *view;
     one.field = RAILGUN__FRAME__BODY_ENSURE;
     self->plan = &plan;
@@ -169,6 +172,7 @@ int handle_ensure_all(struct session *self, const struct frame_view *view, struc
         part_check(part, request, &one, &passed);
     }
     self->plan = NULL;
+    hash_destroy(&plan.streams);
     hash_destroy(&plan.limited);
     VIEW_WRITE(&passed, ensure_all, .dry_run = parts->only_tries);
     VIEW_WRITE(&meta, catalog_ensure_all, .namespace_ = self->namespace_, .all = buf_span(&passed));

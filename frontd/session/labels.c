@@ -67,7 +67,9 @@ static bool adds_existing_partitions(const struct session *session, const struct
     uint32_t at = change->stored.partitions != 0 ? change->stored.partitions : 1;
     bool adds = at < change->wanted.partitions;
     for (; adds && at < change->wanted.partitions; at++) {
-        adds = session_stream(session, kafka_partition_name(change->ensure.name, at, room)) != NULL;
+        struct span name = kafka_partition_name(change->ensure.name, at, room);
+        adds = session_stream(session, name) != NULL ||
+               (session->plan != NULL && hash_get(session->plan->streams, name) != NULL);
     }
     return adds;
 }
@@ -119,7 +121,7 @@ static int check_user(const struct session *session, struct change *change, stru
                "nats.* that stand for it",
                field);
     if (strcmp(field, "partitions") == 0) {
-        buf_append_text(problem, "; you can raise it if the streams NAME._p1 and so on exist");
+        buf_append_text(problem, "; you can raise it with `adminctl stream set NAME --partitions N`");
     }
     return error;
 }

@@ -262,6 +262,19 @@ export class Stream {
     return (await this.#session.call({ describe }, "describeOk", options)).stream!;
   }
 
+  /** The names of a Kafka topic's streams, by partition. Any other stream gives its own name. */
+  async partitions(options: Abortable = {}): Promise<string[]> {
+    const { name } = this;
+    const describe = { kind: "stream", name, onlySettings: true, partitions: true } as const;
+    const info = (await this.#session.call({ describe }, "describeOk", options)).stream!;
+    if (info.partitionStreams?.length) {
+      return [...info.partitionStreams];
+    }
+    // Version 0.3.0 tells only their number, in a label.
+    const label = /^kafka\.partitions=([1-9]\d{0,2}|1000)$/m.exec(info.spec?.labels ?? "");
+    return Array.from({ length: Number(label?.[1] ?? 1) }, (_, i) => i ? `${name}._p${i}` : name);
+  }
+
   /** The stream can be undeleted for a while, unless `now` is set. */
   async delete(options: Abortable & { now?: boolean } = {}): Promise<void> {
     if (typeof options !== "object" || "byteLength" in options || "key" in options) {

@@ -216,6 +216,30 @@ static PyObject *stream_info(PyObject *Py_UNUSED(module), PyObject *arguments)
                          (unsigned long long) counts.keys);
 }
 
+static PyObject *partitions(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct rg_partitions found;
+    struct target to;
+    if (!target_from(arguments, "O!s", &to) || !link_enter(to.link)) {
+        return NULL;
+    }
+    int result = rg_stream_partitions(to.link->client, to.name, &found);
+    link_leave();
+    if (result < 0) {
+        return fail(result);
+    }
+    PyObject *list = PyList_New(0);
+    for (size_t i = 0; list != NULL && i < found.count; i++) {
+        PyObject *name = PyUnicode_FromString(found.streams[i]);
+        if (name == NULL || PyList_Append(list, name) < 0) {
+            Py_CLEAR(list);
+        }
+        Py_XDECREF(name);
+    }
+    rg_partitions_free(&found);
+    return list;
+}
+
 static PyObject *group_info(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     static const struct field fields[] = {
@@ -317,6 +341,7 @@ PyMethodDef admin_functions[] = {
     {"set_floor", set_floor, METH_VARARGS, NULL},
     {"get_texts", get_texts, METH_VARARGS, NULL},
     {"stream_info", stream_info, METH_VARARGS, NULL},
+    {"partitions", partitions, METH_VARARGS, NULL},
     {"group_info", group_info, METH_VARARGS, NULL},
     {"get", get, METH_VARARGS, NULL},
     {"put", put, METH_VARARGS, NULL},

@@ -227,6 +227,7 @@ class Stream:
     texts = blocking(aio.Stream.texts)
     delete_group = blocking(aio.Stream.delete_group)
     info = blocking(aio.Stream.info)
+    partitions = blocking(aio.Stream.partitions)
     delete = blocking(aio.Stream.delete)
 
 

@@ -273,6 +273,10 @@ class Stream:
         session = self._session
         return StreamInfo(*await session.call(_native.stream_info, session.link, self.name))
 
+    async def partitions(self) -> list[str]:
+        """Returns the names of a Kafka topic's streams, by partition. Others return their own."""
+        return await self._session.call(_native.partitions, self._session.link, self.name)
+
     async def delete(self) -> None:
         """Deletes the stream. `adminctl stream undelete` restores it during its `delete_grace`."""
         await self._session.call(_native.delete_stream, self._session.link, self.name)
