@@ -22,6 +22,7 @@
 #include "common/store/fs.h"
 
 #include "adminctl/base/output.h"
+#include "adminctl/base/progress.h"
 
 enum {
     BLOCK = 512,
@@ -151,6 +152,26 @@ int archive_read(const struct archive *self, const struct archive_file *file, st
         buf_advance(out, file->size);
     }
     return error;
+}
+
+const struct archive_file *archive_find(const struct archive *self, const char *prefix,
+                                        size_t *ret_count)
+{
+    size_t first = 0;
+    size_t end = self->count;
+    while (first < end) {
+        size_t middle = first + (end - first) / 2;
+        if (strcmp(self->files[middle].name, prefix) < 0) {
+            first = middle + 1;
+        } else {
+            end = middle;
+        }
+    }
+    while (end < self->count && strncmp(self->files[end].name, prefix, strlen(prefix)) == 0) {
+        end++;
+    }
+    *ret_count = end - first;
+    return &self->files[first];
 }
 
 /* Say what a file is that does not begin like a tar file. */
@@ -378,6 +399,8 @@ static int check_sums(struct archive *self, struct span sums, struct buf *proble
 {
     bool *is_checked = MEM_NEW_ARRAY(self->count + 1, bool);
     int error = 0;
+    struct progress progress;
+    progress_start(&progress, "checked file", self->count, 0);
     while (error == 0 && sums.size != 0) {
         struct span line = text_trim(str_take(&sums, '\n'));
         struct archive_file wanted = {0};
@@ -397,8 +420,10 @@ static int check_sums(struct archive *self, struct span sums, struct buf *proble
         } else if (!is_checked[file - self->files]) {
             error = check_sum(self, file, (const char *) line.data, problem);
             is_checked[file - self->files] = true;
+            progress_step(&progress, 1);
         }
     }
+    (void) progress_stop(&progress); /* the time is not shown */
     size_t count = 0;
     for (size_t i = 0; error == 0 && i < self->count; i++) {
         const char *name = self->files[i].name;

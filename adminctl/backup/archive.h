@@ -47,6 +47,9 @@ struct archive {
  * 0 (then close it), or an error with the reason and the place in `problem`. */
 int archive_open(const char *path, struct archive *ret_archive, struct buf *problem);
 void archive_close(struct archive *self);
+/* Returns the first of the files whose names begin with `prefix`. */
+const struct archive_file *archive_find(const struct archive *self, const char *prefix,
+                                        size_t *ret_count);
 /* Replace `out` by the content of a file. Returns 0, ERR_IO or ERR_NO_MEMORY. */
 int archive_read(const struct archive *self, const struct archive_file *file, struct buf *out);
 

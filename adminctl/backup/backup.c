@@ -1,5 +1,6 @@
 /* stream backup: writes a stream with its offsets, times, IDs, specification, groups and positions
- * to an archive. Keeps at most one chunk in memory. */
+ * to an archive; of a Kafka topic, one partition after the other.
+ * Keeps at most one chunk in memory. */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -19,9 +20,11 @@
 #include "adminctl/backup/manifest.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
+#include "adminctl/spec/stored.h"
 
 enum { RUN_BYTES = 128 << 10, RESTARTS_MAX = 3, LOOK_MS = 20 };
 /* A backup that has not caught up after so many times the stream's records, plus some, gives up. */
@@ -43,6 +46,13 @@ struct writing {
     bool is_file;      /* it can be written again */
     uint64_t next;     /* the offset after the last record that was taken; 0: none was */
     unsigned restarts; /* because records were removed before they were read */
+    char prefix[ARCHIVE_NAME_SIZE / 2]; /* of the stream's files */
+    /* what the partitions before this one have written: */
+    off_t earlier_bytes;
+    size_t earlier_sums;
+    uint64_t earlier_records;
+    uint32_t partitions;
+    struct hash *groups;
 };
 
 /* --- the description --- */
@@ -153,7 +163,7 @@ static int write_chunk(struct writing *self)
     int error = chunk_writer_finish(self->chunk, &chunk);
     chunk_writer_destroy(&self->chunk);
     const char *name =
-        STR_FORMAT(ARCHIVE_NAME_SIZE, "%020" PRIu64 BACKUP_CHUNK_END, self->chunk_first);
+        STR_FORMAT(ARCHIVE_NAME_SIZE, "%s%020" PRIu64 BACKUP_CHUNK_END, self->prefix, self->chunk_first);
     error = error == 0 ? archive_write(&self->archive, name, buf_span(&chunk)) : error;
     return error == 0 ? 0 : fail_writing(error);
 }
@@ -228,13 +238,12 @@ static int restart(struct writing *self)
     self->next = 0;
     self->restarts++;
     if (result == 0 && self->is_file) {
-        buf_reset(&self->archive.sums);
+        self->archive.sums.size = self->earlier_sums;
         bool is_empty =
-            ftruncate(self->archive.fd, 0) == 0 && lseek(self->archive.fd, 0, SEEK_SET) == 0;
+            ftruncate(self->archive.fd, self->earlier_bytes) == 0 && lseek(self->archive.fd, 0, SEEK_END) >= 0;
         result = is_empty ? 0 : fail_writing(ERR_IO);
     }
-    (void) progress_stop(&self->progress); /* the time is not shown */
-    progress_start(&self->progress, "backed up", self->records, 0);
+    self->progress.count = self->earlier_records;
     return result;
 }
 
@@ -367,12 +376,13 @@ static void settle(struct writing *self)
             backup->groups[i].position = backup->next_offset - 1;
         }
     }
+    const char *where = self->prefix[0] != '\0' ? STR_FORMAT(300, "%s: ", backup->name) : "";
     if (self->next == 0 && ends_early) {
-        ctl_note("all records of the stream were removed before they were read: the backup has "
-                 "none");
+        ctl_note("%sall records of the stream were removed before they were read: the backup has "
+                 "none", where);
     } else if (ends_early || self->restarts != 0) {
-        ctl_note("retention or a purge removed records before they were read, so the backup %s. It "
-                 "has the offsets %" PRIu64 " to %" PRIu64,
+        ctl_note("%sretention or a purge removed records before they were read, so the backup %s. "
+                 "It has the offsets %" PRIu64 " to %" PRIu64, where,
                  ends_early ? "ends before the stream's newest records" : "began again",
                  backup->first_offset, backup->next_offset - 1);
     }
@@ -380,7 +390,7 @@ static void settle(struct writing *self)
 
 /* --- the command --- */
 
-static int write_archive(struct writing *self)
+static int write_stream(struct writing *self)
 {
     LOCAL_BUF(json);
     int result = write_records(self);
@@ -389,20 +399,64 @@ static int write_archive(struct writing *self)
     }
     settle(self);
     backup_write(&self->backup, &json);
-    int error = archive_write(&self->archive, BACKUP_DESCRIPTION, buf_span(&json));
-    error = error == 0 ? archive_write_end(&self->archive) : error;
+    backup_name_groups(&self->backup, self->groups);
+    self->partitions++;
+    const char *name = STR_FORMAT(ARCHIVE_NAME_SIZE, "%s" BACKUP_DESCRIPTION, self->prefix);
+    int error = archive_write(&self->archive, name, buf_span(&json));
     return error != 0 ? fail_writing(error) : 0;
+}
+
+static int write_next_partition(struct writing *self)
+{
+    backup_release(&self->backup);
+    self->backup.name = mem_strdup(PARTITION_NAME(self->ctl->partitions->topic, self->partitions));
+    (void) str_format(self->prefix, sizeof(self->prefix), "%s", BACKUP_PREFIX(self->partitions));
+    self->earlier_bytes = self->is_file ? lseek(self->archive.fd, 0, SEEK_CUR) : 0;
+    self->earlier_sums = self->archive.sums.size;
+    self->earlier_records = self->progress.count;
+    self->next = self->run_ts_us = self->restarts = 0;
+    int result = describe(self);
+    return result == 0 ? write_stream(self) : result;
+}
+
+static void count_records(void *ud, uint32_t partition, const Railgun__ListItem *item)
+{
+    *(uint64_t *) ud += partition != 0 ? item->records : 0;
+}
+
+/* The description of partition 0 says how many the archive has, also if the topic has just grown. */
+static int write_topic(struct writing *self)
+{
+    (void) str_format(self->prefix, sizeof(self->prefix), "%s", BACKUP_PREFIX(0));
+    int result = partitions_walk(self->ctl, self->ctl->partitions->topic, PARTITIONS_COUNTED,
+                                 count_records, &self->progress.total);
+    result = result == 0 ? write_stream(self) : result;
+    uint32_t count = result == 0 ? stored_partitions(self->backup.spec) : 0;
+    while (result == 0 && self->partitions < count) {
+        result = write_next_partition(self);
+    }
+    return result;
+}
+
+static int write_archive(struct writing *self)
+{
+    int result = self->ctl->partitions->is_whole ? write_topic(self) : write_stream(self);
+    return result == 0 && archive_write_end(&self->archive) != 0 ? fail_writing(ERR_IO) : result;
 }
 
 static int show(const struct writing *self, const char *path)
 {
     struct output *out = report_object(self->ctl);
-    output_text(out, "stream", span_of(self->backup.name));
+    output_text(out, "stream", span_of(self->ctl->arguments[0]));
     output_text(out, "file", span_of(path));
     output_number(out, "records", self->progress.count);
+    if (self->ctl->partitions->is_whole) {
+        output_number(out, "partitions", self->partitions);
+    } else {
     output_number(out, "first_offset", self->backup.first_offset);
     output_number(out, "next_offset", self->backup.next_offset);
-    output_number(out, "groups", self->backup.group_count);
+    }
+    output_number(out, "groups", hash_count(self->groups));
     return report_end(&out);
 }
 
@@ -431,7 +485,7 @@ static int write_file(struct writing *self, const char *path)
 
 static int stream_backup(struct ctl *ctl)
 {
-    struct writing self = {.ctl = ctl};
+    struct writing self = {.ctl = ctl, .groups = hash_new()};
     self.backup.name = mem_strdup(ctl->arguments[0]);
     self.archive.now_s = timesource_real_us(timesource_system()) / 1000000;
     int result = ctl_connect(ctl);
@@ -441,6 +495,7 @@ static int stream_backup(struct ctl *ctl)
     archive_writer_release(&self.archive);
     backup_release(&self.backup);
     buf_release(&self.run);
+    hash_destroy_all(&self.groups);
     return result;
 }
 
@@ -452,7 +507,9 @@ const struct command backup_commands[] = {
          "and IDs, the configuration, and the groups with their positions. `stream restore` makes "
          "a stream of it.\nThe backup ends where the stream ended when it began; that of a table "
          "or compacted stream, when it has caught up. It has no removed records. If retention "
-         "removes records before they are read, it begins again, and says which offsets it has.",
+         "removes records before they are read, it begins again, and says which offsets it has.\n"
+         "All partitions of a Kafka topic go into one file, one after the other.",
+     PARTITIONS(.runs_once = true),
      .run = stream_backup},
     {0},
 };

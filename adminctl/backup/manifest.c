@@ -38,6 +38,14 @@ struct backup_group *backup_add_group(struct backup *self)
     return &self->groups[self->group_count++];
 }
 
+void backup_name_groups(const struct backup *self, struct hash *names)
+{
+    for (size_t i = 0; i < self->group_count; i++) {
+        char *name = mem_strdup(self->groups[i].name);
+        mem_free(hash_put(names, span_of(name), name));
+    }
+}
+
 /* --- writing --- */
 
 static void put_spec(struct output *out, const ProtobufCMessage *spec)

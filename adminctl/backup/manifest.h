@@ -1,6 +1,8 @@
 /* manifest: what `stream backup` and `stream restore` share: stream.json, a file of each backup.
  * It has the stream's specification, and its groups with their positions. The other files are
- * chunks (common/chunk/chunk.h), named after the offset of their first record. */
+ * chunks (common/chunk/chunk.h), named after the offset of their first record.
+ * The backup of a Kafka topic has these files for each partition, with BACKUP_PREFIX. So a release
+ * that would restore only a part of it finds no stream.json. */
 #ifndef ADMINCTL_BACKUP_MANIFEST_H
 #define ADMINCTL_BACKUP_MANIFEST_H
 
@@ -9,11 +11,15 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/hash.h"
+#include "common/base/str.h"
 #include "common/base/uuid.h"
 #include "common/wire/client.pb-c.h"
 
 #define BACKUP_DESCRIPTION "stream.json"
 #define BACKUP_CHUNK_END   ".rgc"
+
+#define BACKUP_PREFIX(partition) STR_FORMAT(24, "p%04llu-", (unsigned long long) (partition))
 
 struct ctl;
 
@@ -54,6 +60,8 @@ struct backup {
 void backup_release(struct backup *self);
 /* Add an empty group. */
 struct backup_group *backup_add_group(struct backup *self);
+/* Add the names of its groups to a set; free that with hash_destroy_all. */
+void backup_name_groups(const struct backup *self, struct hash *names);
 
 /* Write and read stream.json. Reading overwrites the text; returns 0, or ERR_BAD_FORMAT with the
  * reason in `problem`. */

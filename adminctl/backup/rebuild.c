@@ -12,8 +12,10 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
+#include "adminctl/spec/stored.h"
 
 enum { RETRY_MS = 60000, PAUSE_MS = 50, REPLICAS_USUAL = 3 };
 
@@ -143,6 +145,34 @@ int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backu
     return error == 0 || error == RG_ERR_DENIED /* the user need not be allowed to read */
                ? 0
                : CTL_FAIL_CALL(ctl, error, "stream '%s' is restored, but cannot be used", stream);
+}
+
+struct census {
+    uint32_t count;
+    uint32_t missing;
+};
+
+static void count_one(void *ud, uint32_t partition, const Railgun__ListItem *item)
+{
+    struct census *self = ud;
+    (void) item;
+    self->missing -= partition < self->count;
+}
+
+int rebuild_check_topic(struct ctl *ctl, const char *stream, const struct backup *backup,
+                        bool *ret_is_whole)
+{
+    uint32_t count = stored_partitions(backup->spec);
+    struct census census = {.count = count, .missing = count};
+    int result = count > 1 ? partitions_walk(ctl, stream, PARTITIONS_LIVING, count_one, &census) : 0;
+    *ret_is_whole = count == 1 || census.missing == 0;
+    if (result == 0 && !*ret_is_whole) {
+        ctl_note("warning: the Kafka topic '%s' does not work yet: %u of its %u partitions are "
+                 "missing. Restore them as '%s' and so on, or add them without records: adminctl "
+                 "stream ensure %s --partitions %u",
+                 stream, census.missing, count, PARTITION_NAME(stream, 1), stream, count);
+    }
+    return result;
 }
 
 /* Returns 0 or an rg_err. A note about an earlier position is left out. */

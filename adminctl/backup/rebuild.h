@@ -33,5 +33,8 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group
                   const struct uuid *origin);
 /* Let everybody use the stream, and wait until they can. */
 int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backup);
+/* Warn if the stream begins a Kafka topic of which the cluster lacks partitions. */
+int rebuild_check_topic(struct ctl *ctl, const char *stream, const struct backup *backup,
+                        bool *ret_is_whole);
 
 #endif

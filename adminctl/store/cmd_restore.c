@@ -26,6 +26,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
 #include "adminctl/base/namespaces.h"
+#include "adminctl/base/progress.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 #include "adminctl/store/key_file.h"
@@ -534,12 +535,16 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
     struct lost_stream *all = &self->live.items[first];
     size_t count = end - first;
     bool checks = !self->wish.is_own; /* else the store has what this cluster has done since */
+    struct progress progress;
     int result = 0;
+    progress_start(&progress, "restored stream", count, 0);
     for (size_t i = 0; result == 0 && i < count; i++) {
         result = !all[i].is_open ? add_stream(self, ctl, &all[i])
                  : checks        ? check_stream(self, ctl, &all[i])
                                  : 0;
+        progress_step(&progress, 1);
     }
+    (void) progress_stop(&progress); /* the time is not shown */
     for (size_t i = 0; result == 0 && i < count; i++) {
         self->doubts += !all[i].is_open || checks ? lost_rewind(&all[i], all, count) : 0;
     }
@@ -556,9 +561,16 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
             result = lost_access_locks(ctl, all[i].entry);
         }
     }
+    progress_start(&progress, "opened stream", count, 0);
     for (size_t i = 0; result == 0 && i < count; i++) {
+        const struct backup *backup = &all[i].backup;
+        bool is_whole = true;
         result = all[i].is_open ? 0 : open_stream(ctl, &all[i]);
+        result = result == 0 ? rebuild_check_topic(ctl, backup->name, backup, &is_whole) : result;
+        self->doubts += !is_whole;
+        progress_step(&progress, 1);
     }
+    (void) progress_stop(&progress); /* the time is not shown */
     return result;
 }
 
@@ -807,7 +819,7 @@ static const struct option_spec restore_specs[] = {
     {"cluster", 0, OPTION_TEXT, &given_cluster, "ID",
      "the lost cluster; default: the one that has used the store last"},
     {"id", 0, OPTION_TEXTS, &given_id_texts, "ID",
-     "also this stream, even if it was deleted; may be repeated"},
+     "also this stream or Kafka topic, even if it was deleted; may be repeated"},
     {"no-max-age", 0, OPTION_FLAG, &given_drops_max_age, NULL,
      "give the streams no max_age, so that old records do not expire at once"},
 };

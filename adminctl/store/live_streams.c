@@ -13,7 +13,8 @@
 #include "common/chunk/relatives.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/base/ctl.h"
+#include "adminctl/base/partitions.h"
+#include "adminctl/spec/stored.h"
 #include "adminctl/store/reader.h"
 #include "adminctl/store/saved_catalog.h"
 #include "adminctl/store/saved_streams.h"
@@ -167,6 +168,48 @@ static int add_wished(struct finding *self, const struct uuid *id)
     return result;
 }
 
+static uint64_t deleted_apart_us(const struct lost_entry *a, const struct lost_entry *b)
+{
+    uint64_t one = a->stream->deleted_us;
+    uint64_t other = b->stream->deleted_us;
+    return max_u64(one, other) - min_u64(one, other);
+}
+
+static int add_listed(struct finding *self, size_t number, const struct lost_entry *entry);
+
+/* The ID of a deleted topic stands for all its partitions. Of several streams with a partition's
+ * name, take the one that was deleted together with the first. */
+static int add_wished_partitions(struct finding *self, const struct uuid *id)
+{
+    const struct lost_copy *copy = self->live->copies[0];
+    const struct lost_entry *first = copy->list != NULL ? lost_copy_relative(copy, id) : NULL;
+    if (first == NULL || first->stream->deleted_us == 0) {
+        return 0;
+    }
+    uint32_t count = stored_partitions(first->stream->spec);
+    const struct lost_entry **found = MEM_NEW_ARRAY(count, const struct lost_entry *);
+    struct span namespace_ = name_path_namespace(span_of(first->path));
+    for (const struct lost_entry *each = copy->entries; each < copy->entries + copy->count; each++) {
+        uint32_t at = 0;
+        if (span_equal(name_path_namespace(span_of(each->path)), namespace_) &&
+            partitions_number(first->stream->name, each->stream->name, &at) && at < count &&
+            (found[at] == NULL ||
+             deleted_apart_us(each, first) < deleted_apart_us(found[at], first))) {
+            found[at] = each;
+        }
+    }
+    int result = 0;
+    for (uint32_t i = 1; result == 0 && i < count; i++) {
+        if (found[i] == NULL || hash_get(self->paths, span_of(found[i]->path)) != NULL) {
+            continue;
+        }
+        result = find_folder(self, &found[i]->id) != NULL ? add_wished(self, &found[i]->id)
+                                                          : add_listed(self, 0, found[i]);
+    }
+    mem_free((void *) found);
+    return result;
+}
+
 /* --- streams that a copy lists --- */
 
 static bool on_object(void *ud, const char *name)
@@ -271,7 +314,7 @@ static int read_listed(struct finding *self, size_t number, const struct lost_en
 static void note_deleted(struct finding *self, const struct lost_entry *entry)
 {
     const struct chosen *chosen = hash_get(self->paths, span_of(entry->path));
-    if (entry->stream->spec->restoring || (chosen != NULL && chosen->is_wished)) {
+    if (entry->stream->spec->restoring || (chosen != NULL && (chosen->is_wished || chosen->stream.entry == entry))) {
         return;
     }
     const char *id = UUID_TEXT(&entry->id);
@@ -593,6 +636,9 @@ int lost_live_find(struct ctl *ctl, struct span masters, const struct lost_wish 
         ret_live->folders = self.folders.count;
         for (size_t i = 0; result == 0 && i < wish->id_count; i++) {
             result = add_wished(&self, &wish->ids[i]);
+        }
+        for (size_t i = 0; result == 0 && i < wish->id_count; i++) {
+            result = add_wished_partitions(&self, &wish->ids[i]);
         }
         result = result == 0 ? add_all(&self) : result;
         /* The states that the master keys open may be older copies of those that they do not. */
