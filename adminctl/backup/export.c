@@ -6,11 +6,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/messages/pub.h"
 #include "adminctl/records/message.h"
@@ -64,45 +66,85 @@ static bool displaces_records(struct ctl *ctl, const char *stream)
             (ok->stream->spec->table || ok->stream->spec->per_key != 0));
 }
 
-static int export_run(struct ctl *ctl, const char *stream, const char *path,
-                      const struct rg_start *from, const struct rg_start *to, bool json)
+struct export_job {
+    const char *path; /* NULL: standard output */
+    struct rg_start from;
+    struct rg_start to;
+    bool json;
+    struct new_file file;
+    bool has_begun;
+    struct buf remedy;
+};
+
+static int export_stream(struct export_job *self, struct ctl *ctl, const char *stream,
+                         uint32_t partition)
 {
-    struct printing printing = {.json = json, .format = "%p\\n", .count = UINT64_MAX};
+    struct printing printing = {.json = self->json, .format = "%p\\n", .count = UINT64_MAX,
+                                .has_partition = ctl->partitions->is_whole, .partition = partition};
     struct rg_reader *reader = NULL;
-    struct new_file file = {.fd = -1};
-    int result = find_stop(ctl, stream, to, &printing.to);
-    if (result == RG_OK && to->at == RG_START_DEFAULT && displaces_records(ctl, stream)) {
+    int result = find_stop(ctl, stream, &self->to, &printing.to);
+    if (result == RG_OK && self->to.at == RG_START_DEFAULT && displaces_records(ctl, stream)) {
         printing.to = UINT64_MAX;
     }
     if (result == RG_OK) {
-        result = rg_reader_open(ctl->client, stream, *from, &reader);
+        result = rg_reader_open(ctl->client, stream, self->from, &reader);
     }
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot export stream '%s'", stream);
     }
-    if (path != NULL) {
-        result = write_to(&file, path);
+    if (self->path != NULL && !self->has_begun) {
+        result = write_to(&self->file, self->path);
     }
     if (result == 0) {
+        self->has_begun = true;
+        printing.has_partition |= options_has(span_of("partition"));
         message_catch_stop();
         result = printing_run(&printing, ctl, reader);
-        if (result == CTL_OK && message_is_stopped()) {
-            result = CTL_FAILED;
-        }
-        /* the file gets its name also if records are missing: they can be added */
-        int named = path != NULL ? new_file_end(&file) : 0;
-        if (named != 0) {
-            result = named;
-        } else if (result != CTL_OK && printing.next != 0 && printing.next < printing.to) {
-            ctl_note("not complete. To continue: adminctl stream export %s%s --from %" PRIu64
-                     "%s%s",
-                     stream, json ? "" : " --format raw", printing.next, path != NULL ? " >> " : "",
-                     or_empty(path));
-        }
+        result = result == CTL_OK && message_is_stopped() ? CTL_FAILED : result;
     }
-    new_file_release(&file);
+    if (result != CTL_OK && printing.next != 0 && printing.next < printing.to) {
+        const char *named =
+            STR_FORMAT(300, "%s --partition %" PRIu32, ctl->partitions->topic, partition);
+        buf_printf(&self->remedy, ". To continue: adminctl stream export %s%s --from %" PRIu64 "%s%s",
+                   printing.has_partition ? named : stream, self->json ? "" : " --format raw",
+                   printing.next, self->path != NULL ? " >> " : "", or_empty(self->path));
+    }
     rg_reader_close(&reader);
     return result;
+}
+
+/* A partition that cannot be read does not keep the others out. */
+static int export_topic(struct export_job *self, struct ctl *ctl)
+{
+    const struct partitions *chosen = ctl->partitions;
+    int result = 0;
+    for (uint32_t i = 0; i < chosen->count && !message_output_is_closed(); i++) {
+        if (message_is_stopped() || output_is_lost()) {
+            buf_printf(&self->remedy, ". The partitions from %" PRIu32 " on are missing", i);
+            return CTL_FAILED;
+        }
+        int outcome = export_stream(self, ctl, PARTITION_NAME(chosen->topic, i), i);
+        result = result != 0 ? result : outcome;
+        if (!self->has_begun) {
+            break;
+        }
+    }
+    return result;
+}
+
+static int export_run(struct export_job *self, struct ctl *ctl)
+{
+    int result = ctl->partitions->is_whole
+                     ? export_topic(self, ctl)
+                     : export_stream(self, ctl, ctl->arguments[0], ctl->partitions->current);
+    /* the file gets its name also if records are missing: they can be added */
+    int named = self->path != NULL && self->has_begun ? new_file_end(&self->file) : 0;
+    if (named == 0 && self->remedy.size != 0) {
+        ctl_note("not complete%s", buf_text(&self->remedy));
+    }
+    new_file_release(&self->file);
+    buf_release(&self->remedy);
+    return named != 0 ? named : result;
 }
 
 static unsigned given_format = FORMAT_JSONL;
@@ -118,20 +160,18 @@ static const struct option_spec stream_export_specs[] = {
 
 static int stream_export(struct ctl *ctl)
 {
-    struct rg_start places[2] = {0};
+    struct export_job self = {.json = given_format == FORMAT_JSONL, .file = {.fd = -1}};
 
-    if (ctl_start_parse(given_from, &places[0]) < 0) {
+    if (ctl_start_parse(given_from, &self.from) < 0) {
         return ctl_usage("stream export: --from is %s, not '%s'", CTL_START_FORMS, given_from);
     }
-    if (given_to != NULL && ctl_start_parse(given_to, &places[1]) < 0) {
+    if (given_to != NULL && ctl_start_parse(given_to, &self.to) < 0) {
         return ctl_usage("stream export: --to is %s, not '%s'", CTL_START_FORMS, given_to);
     }
-    const char *path =
+    self.path =
         ctl->argument_count == 2 && strcmp(ctl->arguments[1], "-") != 0 ? ctl->arguments[1] : NULL;
     int result = ctl_connect(ctl);
-    return result != 0 ? result
-                       : export_run(ctl, ctl->arguments[0], path, &places[0], &places[1],
-                                    given_format == FORMAT_JSONL);
+    return result != 0 ? result : export_run(&self, ctl);
 }
 
 /* --- import --- */
@@ -167,11 +207,14 @@ static const struct option_spec stream_import_specs[] = {
 
 static int stream_import(struct ctl *ctl)
 {
+    const struct partitions *chosen = ctl->partitions;
     struct lines lines = {0};
 
     const char *path = ctl->argument_count == 2 ? ctl->arguments[1] : "-";
     struct pub pub = {.ctl = ctl,
                       .stream = ctl->arguments[0],
+.topic = chosen->is_whole ? chosen->topic : NULL,
+.partitions = chosen->count,
                       .source = strcmp(path, "-") != 0 ? path : NULL,
                       .is_json = given_format == FORMAT_JSONL,
                       .once = true,
@@ -183,19 +226,22 @@ static int stream_import(struct ctl *ctl)
     }
     lines.is_text = pub.is_json;
     result = given_skip == UINT64_MAX ? check_stream(ctl, pub.stream) : 0;
+    for (uint32_t i = 1; result == 0 && given_skip == UINT64_MAX && chosen->is_whole && i < chosen->count; i++) {
+        result = check_stream(ctl, PARTITION_NAME(chosen->topic, i));
+    }
     if (result == 0) {
         result = pub_run(&pub, &(struct rg_expect){0}, &lines);
         uint64_t stored = pub.stored_line != 0 ? pub.stored_line : pub.skip;
         if (pub.unknown > 0) {
             ctl_note("line %" PRIu64 " and the next %" PRIu64 " may be stored. To see the newest "
                      "record: adminctl read %s --from -1",
-                     pub.failed_line, pub.unknown - 1, pub.stream);
+                     pub.failed_line, pub.unknown - 1, pub.has_turned ? pub.partition_name : pub.stream);
         }
         if (result != 0 && stored > 0) {
             bool has_dash = pub.stream[0] == '-' || (path[0] == '-' && path[1] != '\0');
             ctl_note("%" PRIu64 " lines are stored. To continue after them: adminctl stream "
-                     "import%s --skip %" PRIu64 " %s%s %s",
-                     stored, pub.is_json ? "" : " --format raw", stored, has_dash ? "-- " : "",
+                     "import%s%s --skip %" PRIu64 " %s%s %s",
+                     stored, pub.is_json ? "" : " --format raw", chosen->is_whole ? " --all-partitions" : "", stored, has_dash ? "-- " : "",
                      pub.stream, path);
         }
     }
@@ -209,6 +255,7 @@ const struct command export_commands[] = {
      .help = "Write the records of a stream to a new file or to standard output, one a line. "
              "`stream import` reads them.\nWith --format raw, payloads should have no newlines.",
      OPTIONS(stream_export_specs),
+     PARTITIONS(.runs_once = true, .positions = "from to"),
      .run = stream_export},
     {.usage = "adminctl stream import NAME [FILE] [options]",
      .summary = "publish the records of a file",
@@ -216,8 +263,10 @@ const struct command export_commands[] = {
          "Publish the records of a file, or of standard input, that `stream export` has written. "
          "They get new offsets and times. Each is stored exactly once, even if servers fail.\nIf "
          "the import is interrupted, repeat the command: a stream with deduplication leaves out "
-         "what it has. For other streams, the error says how to continue.",
+         "what it has. For other streams, the error says how to continue.\nIn a whole Kafka "
+         "topic, a record goes to the partition that its line names, or else to that of its key.",
      OPTIONS(stream_import_specs),
+     PARTITIONS(.runs_once = true),
      .run = stream_import},
     {0},
 };

@@ -3,13 +3,18 @@
 #include "adminctl/spec/configure.h"
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/wire/table_spec.h"
 
-#include "adminctl/base/command.h"
+#include "adminctl/base/doubts.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/spec/ensure.h"
 #include "adminctl/spec/plan.h"
+#include "adminctl/spec/warnings.h"
 
-static const struct configure_field stream_fields[] = {SPEC_STREAM_OPTIONS};
+static const struct configure_field stream_fields[] = {
+    {"partitions", "partitions", "N", "make it a Kafka topic with so many; they can only grow"},
+    SPEC_STREAM_OPTIONS};
 static const struct configure_field group_fields[] = {SPEC_GROUP_OPTIONS};
 
 enum { MODE_NOT_GIVEN = 99 };
@@ -64,8 +69,43 @@ int configure_put(bool is_group, ProtobufCMessage *spec, struct buf *problem)
         if (given_values[i] != NULL) {
             error = setting_put(spec, fields[i].path, given_values[i], problem);
         }
+        if (error == 0 && given_values[i] != NULL && strstr(fields[i].value_name, "TIME") != NULL) {
+            doubts_of_times(STR_FORMAT(64, "--%s", fields[i].option), given_values[i]);
+        }
     }
     return error;
+}
+
+int configure_assign(ProtobufCMessage *spec, const char *assignment, struct buf *problem)
+{
+    int error = setting_assign(spec, assignment, problem);
+    if (error == 0) {
+        int size = (int) strcspn(assignment, "=");
+        warnings_of_value(spec->descriptor, STR_FORMAT(128, "%.*s", size, assignment),
+                          assignment + size + 1);
+    }
+    return error;
+}
+
+int configure_partitions(struct planfile_object *object)
+{
+    const Railgun__StreamSpec *spec = (const Railgun__StreamSpec *) object->spec;
+    if (spec->has_partitions && options_has(span_of("partition"))) {
+        return ctl_usage("use --partitions or --partition, not both");
+    }
+    if (spec->partitions == 0 && options_has(span_of("partitions"))) {
+        return ctl_usage("--partitions is a number from 1");
+    }
+    const char *problem = planfile_take_partitions(object);
+    return problem != NULL ? ctl_usage("%s", problem) : 0;
+}
+
+const char *configure_question(const struct ctl *ctl)
+{
+    (void) ctl;
+    return options_has(span_of("allow-data-loss")) && !options_has(span_of("dry-run"))
+               ? "This may remove data. Change"
+               : NULL;
 }
 
 static uint64_t given_version = UINT64_MAX;
@@ -88,9 +128,12 @@ static const struct option_spec stream_specs[] = {
 };
 
 static const char *given_from;
+static struct option_texts given_group_modes;
+#define GROUP_MODE_WORDS ENSURE_MODE_WORDS "|shared|exclusive|keyed"
 static const struct option_spec group_specs[] = {
     ENSURE_VERSION_OPTION(&given_version),
-    ENSURE_MODE_OPTION(&given_mode),
+    {"mode", 'm', OPTION_TEXTS, &given_group_modes, GROUP_MODE_WORDS,
+     ENSURE_MODE_HELP "; the others: as --group-mode"},
     {"allow-data-loss", 0, OPTION_FLAG, &given_allow_data_loss, NULL,
      "allow changes that remove data"},
     {"set", 's', OPTION_TEXTS, &given_sets, "PATH=VALUE",
@@ -99,15 +142,46 @@ static const struct option_spec group_specs[] = {
      "where a new group starts (default: first): " CTL_START_FORMS},
 };
 
+/* As in `consume`, --mode may be the mode of the group. Returns 0 or an exit code. */
+static int take_group_mode(const char *word, Railgun__GroupSpec *spec)
+{
+    enum { ENSURE_MODES = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY + 1 };
+    struct span rest = span_of(GROUP_MODE_WORDS);
+    unsigned index = 0;
+    for (; !span_is(str_take(&rest, '|'), word); index++) {
+        if (rest.size == 0) {
+            return ctl_usage("--mode: '%s' is not " GROUP_MODE_WORDS, word);
+        }
+    }
+    if (index < ENSURE_MODES) {
+        given_mode = index;
+        return 0;
+    }
+    if (spec->has_mode && spec->mode != index - ENSURE_MODES) {
+        return ctl_usage("--mode %s: a group has only one mode", word);
+    }
+    spec->has_mode = true;
+    spec->mode = (Railgun__GroupSpec__Mode) (index - ENSURE_MODES);
+    return 0;
+}
+
 /* Fill in the fields. Returns 0 or an exit code. */
 static int configure_fill(bool is_group, ProtobufCMessage *spec)
 {
     LOCAL_BUF(problem);
     int error = configure_put(is_group, spec, &problem);
     for (size_t i = 0; error == 0 && i < given_sets.count; i++) {
-        error = setting_assign(spec, given_sets.values[i], &problem);
+        error = configure_assign(spec, given_sets.values[i], &problem);
     }
-    return error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem)) : 0;
+    int result = error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem)) : 0;
+    if (!is_group) {
+        table_spec_complete((Railgun__StreamSpec *) spec);
+        return result;
+    }
+    for (size_t i = 0; result == 0 && i < given_group_modes.count; i++) {
+        result = take_group_mode(given_group_modes.values[i], (Railgun__GroupSpec *) spec);
+    }
+    return result == 0 ? configure_start(given_from, (Railgun__GroupSpec *) spec) : result;
 }
 
 /* Is any option given that describes a single stream? */
@@ -117,54 +191,54 @@ static bool configure_is_given(void)
            configure_has_fields();
 }
 
-/* Show what would change. Returns 0 or an exit code. */
-static int configure_plan(struct ctl *ctl, const Railgun__Ensure *request)
+static int ensure_alone(struct ctl *ctl, const struct planfile_object *object)
 {
-    if (given_mode != MODE_NOT_GIVEN) {
-        return ctl_usage("stream ensure: use --dry-run or --mode, not both");
+    bool is_group = object->group != NULL;
+    const struct ensure_object shown = {ctl->noun, is_group ? object->name : NULL,
+                                        is_group ? object->group : object->name, 0};
+    const Railgun__Ensure request = plan_request(object, given_allow_data_loss);
+    int result = ctl_connect(ctl);
+    result = result == 0 ? ensure_ask(ctl, &shown, &request) : result;
+    if (result == 0) {
+        warnings_of_spec(ctl, object->name, object->group, object->spec);
     }
-    const struct planfile_object object = {.kind = request->kind,
-                                           .name = request->name,
-                                           .has_version = request->has_version,
-                                           .version = request->version,
-                                           .spec = &request->stream->base};
-    return plan_one(ctl, &object, given_allow_data_loss);
+    return result;
 }
 
 /* Ensure the stream, or with a second argument the group. */
 static int ensure_one(struct ctl *ctl)
 {
-    const char *stream = ctl->arguments[0];
-    const char *group = ctl->arguments[1];
-    bool is_group = group != NULL;
-    const struct ensure_object object = {ctl->noun, is_group ? stream : NULL,
-                                         is_group ? group : stream};
-    ProtobufCMessage *spec = setting_new(is_group ? &railgun__group_spec__descriptor
-                                                  : &railgun__stream_spec__descriptor);
-    Railgun__Ensure request = {
-        MESSAGE(ensure),
-        WITH(kind, is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
-        .name = borrowed(stream),
-        .group = borrowed(group),
+    bool is_group = ctl->arguments[1] != NULL;
+    LOCAL_MESSAGE(ProtobufCMessage, spec);
+    spec = setting_new(is_group ? &railgun__group_spec__descriptor
+                                : &railgun__stream_spec__descriptor);
+    int result = configure_fill(is_group, spec);
+    struct planfile_object object = {
+        .kind = is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM,
+        .name = borrowed(ctl->arguments[0]),
+        .group = borrowed(ctl->arguments[1]),
         .has_version = given_version != UINT64_MAX,
         .version = given_version != UINT64_MAX ? given_version : 1,
-        WITH(mode, given_mode != MODE_NOT_GIVEN ? (Railgun__Ensure__Mode) given_mode
-                                                : RAILGUN__ENSURE__MODE__MODE_UPDATE),
-        .has_allow_data_loss = given_allow_data_loss,
-        .allow_data_loss = given_allow_data_loss,
-        .stream = is_group ? NULL : (Railgun__StreamSpec *) spec,
-        .group_spec = is_group ? (Railgun__GroupSpec *) spec : NULL,
+        .spec = spec,
+        .mode = given_mode != MODE_NOT_GIVEN ? (Railgun__Ensure__Mode) given_mode
+                                             : RAILGUN__ENSURE__MODE__MODE_UPDATE,
+        .partitions = ctl->partitions->is_whole ? ctl->partitions->count : 0,
     };
-    int result = configure_fill(is_group, spec);
-    if (!is_group) {
-        table_spec_complete(request.stream);
+    result = result == 0 && !is_group ? configure_partitions(&object) : result;
+    if (result != 0) {
+        return result;
     }
-    result = result == 0 && is_group ? configure_start(given_from, request.group_spec) : result;
-    if (result == 0) {
-        result = given_dry_run ? configure_plan(ctl, &request) : ensure_ask(ctl, &object, &request);
+    if (ctl->partitions->current != 0 && !ctl->partitions->exists) {
+        return ctl_refuse(ERR_NOT_FOUND, "there is no topic '%s'. To create one: --partitions N",
+                          ctl->partitions->topic);
     }
-    scan_free(&spec);
-    return result;
+    if (given_dry_run) {
+        return given_mode != MODE_NOT_GIVEN
+                   ? ctl_usage("stream ensure: use --dry-run or --mode, not both")
+                   : plan_one(ctl, &object, given_allow_data_loss);
+    }
+    return object.partitions != 0 ? plan_ensure(ctl, &object, given_allow_data_loss)
+                                  : ensure_alone(ctl, &object);
 }
 
 static int stream_ensure(struct ctl *ctl)
@@ -213,10 +287,12 @@ const struct command configure_commands[] = {
          "1d."
          "\n\nadminctl stream ensure -f FILE [--dry-run] "
          "[--allow-data-loss]\nCreate streams with their groups, and exchanges, from a file (see "
-         "etc/streams.conf). If any part is refused, nothing is changed, and the exit code is 4.",
+         "etc/streams.conf). If any part is refused, nothing is changed, and the exit code is 4. "
+         "`stream plan` exports such a file.",
      .arguments = {0, 1},
      OPTIONS(stream_specs),
      .more_options = configure_stream_options,
+     PARTITIONS(.runs_once = true, .question_of = configure_question),
      .run = stream_ensure},
     {.usage = "adminctl group ensure STREAM GROUP [options]",
      .summary = "create a group, or check its configuration",
@@ -225,6 +301,7 @@ const struct command configure_commands[] = {
              "differences are shown.",
      OPTIONS(group_specs),
      .more_options = configure_group_options,
+     PARTITIONS(.runs_once = true, .positions = "from", .question_of = configure_question),
      .run = ensure_one},
     {0},
 };

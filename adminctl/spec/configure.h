@@ -4,6 +4,7 @@
 
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/options.h"
+#include "adminctl/spec/planfile.h"
 #include "common/show/fields.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/settings.h"
@@ -25,6 +26,13 @@ size_t configure_group_options(struct option_spec *specs);
 bool configure_has_fields(void);
 /* Set the given fields. Returns 0, or ERR_USAGE with the reason in `problem`. */
 int configure_put(bool is_group, ProtobufCMessage *spec, struct buf *problem);
+/* The same for PATH=VALUE. */
+int configure_assign(ProtobufCMessage *spec, const char *assignment, struct buf *problem);
+
+/* Like planfile_take_partitions, for the command line. Returns 0 or an exit code. */
+int configure_partitions(struct planfile_object *object);
+/* The question before a change of a whole topic (partitions.h). */
+const char *configure_question(const struct ctl *ctl);
 
 /* Set the start position of a group from --from (may be NULL). Returns 0 or an exit code. */
 int configure_start(const char *from, Railgun__GroupSpec *spec);

@@ -54,6 +54,9 @@ static int show(const struct ctl *ctl, const struct ensure_object *object, const
     if (stream_id != NULL) {
         ensure_put_stream_id(out, *stream_id);
     }
+    if (object->partitions != 0 && error == 0) {
+        output_number(out, "partitions", object->partitions);
+    }
     if (diff_count > 0) {
         ensure_put_differences(out, diffs, diff_count);
     }
@@ -77,6 +80,13 @@ int ensure_show(struct ctl *ctl, const struct ensure_object *object,
         ctl_note("nothing was changed: version %" PRIu64 " is stored", answer->version);
     }
     return result;
+}
+
+int ensure_refuse_locked(const Railgun__EnsureOk *answer)
+{
+    return ensure_count_locked(answer) != 0
+               ? ctl_refuse(ERR_LOCKED, "a locked field stays as it is: unlock it to change it")
+               : 0;
 }
 
 int ensure_explain(struct ctl *ctl, const struct ensure_object *object, int error,

@@ -7,13 +7,12 @@
 
 #include "adminctl/base/ctl.h"
 
+#define ENSURE_MODE_WORDS "update|check|warn|create-only"
+#define ENSURE_MODE_HELP \
+    "update (default); check: change nothing; warn: a difference is no error; create-only: " \
+    "never change what exists"
 /* The option --mode. `target` points to an unsigned, which gets a Railgun__Ensure__Mode. */
-#define ENSURE_MODE_OPTION(target)                                                                 \
-    {                                                                                              \
-        "mode", 'm', OPTION_CHOICE, (target), "update|check|warn|create-only",                     \
-            "update (default); check: change nothing; warn: a difference is no error; "            \
-            "create-only: never change what exists"                                                \
-    }
+#define ENSURE_MODE_OPTION(target) {"mode", 'm', OPTION_CHOICE, (target), ENSURE_MODE_WORDS, ENSURE_MODE_HELP}
 #define ENSURE_VERSION_OPTION(target)                                                              \
     {                                                                                              \
         "version", 'V', OPTION_NUMBER, (target), "N",                                              \
@@ -26,6 +25,7 @@ struct ensure_object {
     const char *kind;   /* name of the object's field in the output: "stream" */
     const char *stream; /* the stream of a group; otherwise NULL */
     const char *name;
+    uint32_t partitions; /* if the result is that of a whole topic; otherwise 0 */
 };
 
 /* Send the request and print the result. Returns an exit code: CTL_CONFLICT if the configuration
@@ -40,5 +40,7 @@ int ensure_show(struct ctl *ctl, const struct ensure_object *object,
  * `has_version`: the command has the option --version. */
 int ensure_explain(struct ctl *ctl, const struct ensure_object *object, int error,
                    const Railgun__Error *refusal, const char *what, bool has_version);
+/* For `set`: returns an exit code after printing the error if a locked field differs, or 0. */
+int ensure_refuse_locked(const Railgun__EnsureOk *answer);
 
 #endif

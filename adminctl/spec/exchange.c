@@ -71,7 +71,7 @@ static int exchange_ensure(struct ctl *ctl)
                                .version = given_version,
                                WITH(mode, (Railgun__Ensure__Mode) given_mode),
                                .exchange = (Railgun__ExchangeSpec *) spec};
-    const struct ensure_object object = {"exchange", NULL, ctl->arguments[0]};
+    const struct ensure_object object = {"exchange", NULL, ctl->arguments[0], 0};
     return ensure_ask(ctl, &object, &request);
 }
 

@@ -8,10 +8,16 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/show/fields.h"
 #include "common/show/info.h"
 
+#include "adminctl/base/held_errors.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
+#include "adminctl/spec/ensure.h"
+#include "adminctl/spec/topics.h"
+#include "adminctl/spec/warnings.h"
 
 /* The planned or actual result for one object. */
 struct step {
@@ -55,7 +61,7 @@ static void step_read(struct step *self, bool applied)
     self->version = self->answer->version;
 }
 
-static Railgun__Ensure request_of(const struct planfile_object *object, bool dry_run,
+Railgun__Ensure plan_request(const struct planfile_object *object,
                                   bool allow_data_loss)
 {
     Railgun__Ensure request = {
@@ -66,7 +72,7 @@ static Railgun__Ensure request_of(const struct planfile_object *object, bool dry
         .has_version = object->has_version,
         .version = object->version,
         WITH(mode,
-             dry_run ? RAILGUN__ENSURE__MODE__MODE_CHECK : RAILGUN__ENSURE__MODE__MODE_UPDATE),
+             object->mode),
         .has_allow_data_loss = allow_data_loss,
         .allow_data_loss = allow_data_loss,
     };
@@ -84,7 +90,8 @@ static void step_ask(struct ctl *ctl, const struct planfile_object *object, bool
                      bool allow_data_loss, struct step *ret_step)
 {
     struct step step = {.action = "refused"};
-    Railgun__Ensure request = request_of(object, dry_run, allow_data_loss);
+    Railgun__Ensure request = plan_request(object, allow_data_loss);
+    request.mode = dry_run ? RAILGUN__ENSURE__MODE__MODE_CHECK : request.mode;
     step.error = ASK_QUIETLY(ctl, &request, &step.answer, &step.refusal);
     if (step.error == 0 && !object->has_version) {
         ensure_without_version(step.answer);
@@ -385,7 +392,7 @@ static int run_all(const struct run *self, bool dry_run)
     LOCAL_MESSAGE(Railgun__EnsureAllOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     for (size_t i = 0; i < count; i++) {
-        ensures[i] = request_of(&self->file->objects[self->order[i]], false, self->allow_data_loss);
+        ensures[i] = plan_request(&self->file->objects[self->order[i]], self->allow_data_loss);
         request.ensures[i] = &ensures[i];
     }
     int error = ASK_QUIETLY(self->ctl, &request, &answer, &refusal);
@@ -402,16 +409,98 @@ static int run_all(const struct run *self, bool dry_run)
     return take_outcomes(self, answer, dry_run);
 }
 
+/* --- topics --- */
+
+/* The step with the highest rank stands for all partitions. */
+static int step_rank(const struct step *self)
+{
+    return self->action == NULL ? 3 : self->error != 0 ? 2 : strcmp(self->action, "unchanged") != 0;
+}
+
+/* Move the step that stands for the parts from `first` to `last` to *ret_step. */
+static void steps_fold(const struct run *self, size_t first, size_t last, struct step *ret_step)
+{
+    struct step *decider = &self->steps[last];
+    size_t best = last;
+    for (size_t i = first; i < last; i++) {
+        best = step_rank(&self->steps[i]) > step_rank(&self->steps[best]) ? i : best;
+    }
+    struct step *step = &self->steps[best];
+    if (best != last && step->error != 0) {
+        ctl_note("this concerns the partition '%s'", self->file->objects[best].name);
+    } else if (best != last && step->action != NULL) { /* a missing partition is added */
+        decider->action = str_ends_with(step->action, "ed") ? "updated" : "update";
+        decider->answer->result = RAILGUN__ENSURE_OK__RESULT__UPDATED;
+        step = decider;
+    }
+    *ret_step = *step;
+    *step = (struct step){0};
+}
+
+/* Fill in one step for each object of the file. Returns like run_all. */
+static int run_with_topics(struct ctl *ctl, const struct planfile *file, struct step *steps,
+                           bool dry_run, bool allow_data_loss)
+{
+    struct planfile parts = {0};
+    int result = ctl_connect(ctl);
+    for (size_t i = 0; result == 0 && i < file->count; i++) {
+        const struct planfile_object *object = &file->objects[i];
+        warnings_of_spec(ctl, object->name, object->group, object->spec);
+    }
+    result = result == 0 ? topics_expand(ctl, file, &parts) : result;
+    const struct run run = {ctl, &parts, MEM_NEW_ARRAY(parts.count + 1, struct step),
+                            order_of(&parts), allow_data_loss};
+    result = result == 0 ? run_all(&run, dry_run) : result;
+    for (size_t first = 0, i = 0; i < parts.count; i++) {
+        if (i + 1 == parts.count || parts.objects[i + 1].origin != parts.objects[i].origin) {
+            steps_fold(&run, first, i, &steps[parts.objects[i].origin]);
+            first = i + 1;
+        }
+    }
+    for (size_t i = 0; i < parts.count; i++) {
+        step_release(&run.steps[i]);
+    }
+    mem_free(run.steps);
+    mem_free(run.order);
+    planfile_release(&parts);
+    return result;
+}
+
+/* An entry without `partitions` means one stream, wherever the file is applied. Only the option
+ * --all-partitions widens it. Returns 0 or an exit code. */
+static int find_topics(struct ctl *ctl, struct planfile *file)
+{
+    bool widens = options_has(span_of("all-partitions"));
+    uint32_t count = 1;
+    int result = 0;
+    for (size_t i = 0; result == 0 && i < file->count; i++) {
+        struct planfile_object *object = &file->objects[i];
+        if (object->partitions != 0 || object->kind == RAILGUN__KIND__KIND_EXCHANGE) {
+            continue;
+        }
+        if (object->group == NULL) { /* its groups follow */
+            LOCAL_BUF(ignored);
+            ctl_hold_errors(widens ? NULL : &ignored);
+            result = partitions_count(ctl, object->name, &count);
+            ctl_hold_errors(NULL);
+        }
+        if (count > 1 && widens) {
+            object->partitions = count;
+        } else if (count > 1 && object->group == NULL) {
+            ctl_note("warning: '%s' is a Kafka topic, and this is only partition 0. Write "
+                     "`partitions = %" PRIu32 ";` in the file, or add --all-partitions",
+                     object->name, count);
+        }
+    }
+    return widens ? result : 0;
+}
+
+/* --- the commands --- */
+
 static int plan_file(struct ctl *ctl, const struct planfile *file, struct step *steps, bool dry_run,
                      bool allow_data_loss)
 {
-    int result = ctl_connect(ctl);
-    if (result != 0) {
-        return result;
-    }
-    const struct run run = {ctl, file, steps, order_of(file), allow_data_loss};
-    result = run_all(&run, dry_run);
-    mem_free(run.order);
+    int result = run_with_topics(ctl, file, steps, dry_run, allow_data_loss);
     if (result == CTL_CONFLICT && !dry_run) {
         ctl_note("nothing was applied, because a part of the file is refused");
     }
@@ -437,7 +526,9 @@ int plan_run(struct ctl *ctl, const char *path, bool dry_run, bool allow_data_lo
         ctl_note("nothing to do: the file names no streams and no exchanges");
     }
     struct step *steps = MEM_NEW_ARRAY(file.count, struct step);
-    int result = plan_file(ctl, &file, steps, dry_run, allow_data_loss);
+    int result = ctl_connect(ctl);
+    result = result == 0 ? find_topics(ctl, &file) : result;
+    result = result == 0 ? plan_file(ctl, &file, steps, dry_run, allow_data_loss) : result;
     for (size_t i = 0; i < file.count; i++) {
         step_release(&steps[i]);
     }
@@ -449,9 +540,35 @@ int plan_run(struct ctl *ctl, const char *path, bool dry_run, bool allow_data_lo
 int plan_one(struct ctl *ctl, const struct planfile_object *object, bool allow_data_loss)
 {
     struct planfile_object copy = *object;
-    const struct planfile file = {&copy, 1};
+    const struct planfile file = {.objects = &copy, .count = 1};
     struct step step = {0};
     int result = plan_file(ctl, &file, &step, true, allow_data_loss);
+    step_release(&step);
+    return result;
+}
+
+int plan_ensure(struct ctl *ctl, const struct planfile_object *object, bool allow_data_loss)
+{
+    struct planfile_object copy = *object;
+    const struct planfile file = {.objects = &copy, .count = 1};
+    bool is_group = object->group != NULL;
+    const struct ensure_object shown = {kind_text(object->kind), is_group ? object->name : NULL,
+                                        is_group ? object->group : object->name,
+                                        object->partitions};
+    struct step step = {0};
+    int result = run_with_topics(ctl, &file, &step,
+                                 object->mode == RAILGUN__ENSURE__MODE__MODE_CHECK, allow_data_loss);
+    if (step.action != NULL && (result == 0 || result == CTL_CONFLICT)) {
+        const char *what = STR_FORMAT(320, "%s %s '%.255s'", ctl->verb, shown.kind, shown.name);
+        bool warns = object->mode == RAILGUN__ENSURE__MODE__MODE_WARN;
+        result = step.answer != NULL
+                     ? ensure_show(ctl, &shown, step.answer, warns)
+                     : ensure_explain(ctl, &shown, step.error != 0 ? step.error : ERR_NOT_FOUND,
+                                      step.refusal, what, strcmp(ctl->verb, "ensure") == 0);
+    }
+    if (result == 0 && strcmp(ctl->verb, "set") == 0 && step.answer != NULL) {
+        result = ensure_refuse_locked(step.answer);
+    }
     step_release(&step);
     return result;
 }

@@ -15,5 +15,10 @@ int plan_run(struct ctl *ctl, const char *path, bool dry_run, bool allow_data_lo
 
 /* Show what would change for one stream or exchange, as if it were alone in a file. */
 int plan_one(struct ctl *ctl, const struct planfile_object *object, bool allow_data_loss);
+/* Ensure a topic, or a group in all its partitions, and print one result as ensure_ask does. */
+int plan_ensure(struct ctl *ctl, const struct planfile_object *object, bool allow_data_loss);
+
+/* The request for one object. It borrows from it. */
+Railgun__Ensure plan_request(const struct planfile_object *object, bool allow_data_loss);
 
 #endif

@@ -11,21 +11,42 @@
 #include "common/run/conf_text.h"
 #include "common/show/fields.h"
 #include "common/wire/scan.h"
+#include "common/wire/settings.h"
 #include "common/wire/table_spec.h"
 
 #include "adminctl/base/node_conf.h"
-
-enum { PLANFILE_BYTES_MAX = 4 << 20, PLANFILE_OBJECTS_MAX = 10000 };
+#include "adminctl/spec/warnings.h"
 
 void planfile_release(struct planfile *self)
 {
     for (size_t i = 0; i < self->count; i++) {
         mem_free(self->objects[i].name);
         mem_free(self->objects[i].group);
+        mem_free(self->objects[i].only);
         scan_free(&self->objects[i].spec);
     }
     MEM_FREE(self->objects);
-    self->count = 0;
+    self->count = self->capacity = 0;
+}
+
+struct planfile_object *planfile_add(struct planfile *self)
+{
+    MEM_GROW(self->objects, self->count, self->capacity, 1);
+    self->objects[self->count] = (struct planfile_object){0};
+    return &self->objects[self->count++];
+}
+
+const char *planfile_take_partitions(struct planfile_object *object)
+{
+    Railgun__StreamSpec *spec = (Railgun__StreamSpec *) object->spec;
+    if (spec->partitions > SPEC_STREAM_PARTITIONS_LIMIT) {
+        return "partitions: a topic has at most 10,000";
+    }
+    if (spec->has_partitions) {
+        object->partitions = spec->partitions > 1 ? spec->partitions : 1;
+        spec->partitions = spec->partitions > 1 ? spec->partitions : 0;
+    }
+    return NULL;
 }
 
 static int refuse(struct buf *problem, const config_setting_t *setting, const char *reason)
@@ -64,16 +85,17 @@ static int field_put(ProtobufCMessage *spec, const char *path, const config_sett
         error = setting_put(spec, path, buf_text(&value), &reason);
     }
     if (error != 0) {
-        error = refuse(problem, setting, buf_text(&reason));
+        return refuse(problem, setting, buf_text(&reason));
     }
-    return error;
+    warnings_of_value(spec->descriptor, path, buf_text(&value));
+    return 0;
 }
 
 /* --- objects --- */
 
 static bool is_own_key(const char *key)
 {
-    return strcmp(key, "name") == 0 || strcmp(key, "version") == 0 || strcmp(key, "groups") == 0;
+    return strcmp(key, "name") == 0 || strcmp(key, "version") == 0 || strcmp(key, "groups") == 0 || strcmp(key, "only_partitions") == 0;
 }
 
 /* Read the fields of a configuration group. It may contain groups, but only one level. */
@@ -126,7 +148,7 @@ static const ProtobufCMessageDescriptor *spec_type(Railgun__Kind kind)
 }
 
 static int list_take(struct planfile *self, const config_setting_t *list, Railgun__Kind kind,
-                     const char *stream, struct buf *problem);
+                     const struct planfile_object *stream, struct buf *problem);
 
 static int object_compare(const void *left, const void *right)
 {
@@ -137,6 +159,15 @@ static int object_compare(const void *left, const void *right)
         order = strcmp(a->name, b->name);
     }
     return order != 0 || a->group == NULL ? order : strcmp(a->group, b->group);
+}
+
+static bool objects_overlap(const struct planfile_object *a, const struct planfile_object *b)
+{
+    bool overlap = a->only == NULL || b->only == NULL || a->partitions != b->partitions;
+    for (uint32_t i = 0; !overlap && i < a->partitions; i++) {
+        overlap = a->only[i] && b->only[i];
+    }
+    return overlap;
 }
 
 /* Refuse equal names. Otherwise the second object would fail after the first one was applied. */
@@ -152,7 +183,7 @@ static int names_check(const struct planfile *self, struct buf *problem)
         qsort(sorted, self->count, sizeof(*sorted), object_compare);
     }
     for (size_t i = 1; i < self->count && twice == NULL; i++) {
-        twice = object_compare(&sorted[i - 1], &sorted[i]) == 0 ? sorted[i] : NULL;
+        twice = object_compare(&sorted[i - 1], &sorted[i]) == 0 && objects_overlap(sorted[i - 1], sorted[i]) ? sorted[i] : NULL;
     }
     mem_free(sorted);
     if (twice == NULL) {
@@ -163,10 +194,32 @@ static int names_check(const struct planfile *self, struct buf *problem)
     return ERR_BAD_FORMAT;
 }
 
+static int partitions_take(struct planfile_object *object, const config_setting_t *from,
+                           struct buf *problem)
+{
+    const config_setting_t *only = config_setting_get_member(from, "only_partitions");
+    const char *reason =
+        object->kind == RAILGUN__KIND__KIND_STREAM ? planfile_take_partitions(object) : NULL;
+    LOCAL_BUF(text);
+    if (reason != NULL || only == NULL) {
+        return reason != NULL ? refuse(problem, from, reason) : 0;
+    }
+    bool is_good = object->group != NULL && value_append(only, &text) == 0 && text.size != 0;
+    object->only = MEM_NEW_ARRAY(object->partitions + 1, bool);
+    for (struct span rest = buf_span(&text); is_good && rest.size != 0;) {
+        uint64_t number = 0;
+        is_good = str_to_u64(str_take(&rest, ','), &number) == 0 && number < object->partitions;
+        object->only[is_good ? number : 0] = true;
+    }
+    return is_good ? 0
+                   : refuse(problem, only,
+                            "only_partitions: must list partitions of a group's topic, from 0");
+}
+
 /* Read one object and the groups in it. `stream`: if the object is a group, the stream that it
  * belongs to; otherwise NULL. */
 static int object_take(struct planfile *self, const config_setting_t *from, Railgun__Kind kind,
-                       const char *stream, struct buf *problem)
+                       const struct planfile_object *stream, struct buf *problem)
 {
     const char *name = NULL;
     uint64_t version = 1;
@@ -181,11 +234,10 @@ static int object_take(struct planfile *self, const config_setting_t *from, Rail
     if (self->count == PLANFILE_OBJECTS_MAX) {
         return refuse(problem, from, "the file has more than 10,000 objects");
     }
-    self->objects = (struct planfile_object *) mem_resize(self->objects, self->count + 1,
-                                                          sizeof(*self->objects));
-    struct planfile_object *object = &self->objects[self->count++];
+    struct planfile_object *object = planfile_add(self);
     object->kind = kind;
-    object->name = mem_strdup(stream != NULL ? stream : name);
+    object->name = mem_strdup(stream != NULL ? stream->name : name);
+    object->partitions = stream != NULL ? stream->partitions : 0;
     object->group = stream != NULL ? mem_strdup(name) : NULL;
     object->has_version = config_setting_get_member(from, "version") != NULL;
     object->version = version;
@@ -194,14 +246,16 @@ static int object_take(struct planfile *self, const config_setting_t *from, Rail
     if (kind == RAILGUN__KIND__KIND_STREAM) {
         table_spec_complete((Railgun__StreamSpec *) object->spec);
     }
+    error = error == 0 ? partitions_take(object, from, problem) : error;
     if (error == 0 && groups != NULL) {
-        error = list_take(self, groups, RAILGUN__KIND__KIND_GROUP, name, problem);
+        const struct planfile_object copy = *object; /* the objects move */
+        error = list_take(self, groups, RAILGUN__KIND__KIND_GROUP, &copy, problem);
     }
     return error;
 }
 
 static int list_take(struct planfile *self, const config_setting_t *list, Railgun__Kind kind,
-                     const char *stream, struct buf *problem)
+                     const struct planfile_object *stream, struct buf *problem)
 {
     if (!config_setting_is_list(list)) {
         return refuse(problem, list, "must be a list: ( { name = ...; }, ... )");

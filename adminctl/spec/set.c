@@ -3,12 +3,10 @@
  * the meantime, `set` starts again, so that changes made at the same time all succeed. Before each
  * Ensure it asks what would change: a `set` that changes nothing, or only locked fields, must not
  * raise the version. */
-#include <inttypes.h>
 #include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/str.h"
-#include "common/gateways/gateway_state.h"
 #include "common/show/fields.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -18,6 +16,9 @@
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
+#include "adminctl/spec/plan.h"
+#include "adminctl/spec/topic_spec.h"
+#include "adminctl/spec/warnings.h"
 
 enum { CHANGE_TRIES = 20 };
 
@@ -35,20 +36,6 @@ static int replicas_check(const Railgun__StreamSpec *wanted, const Railgun__Stre
                       what, (unsigned) stored->replicas);
 }
 
-static void note_partitions(const char *name, const Railgun__StreamSpec *stored)
-{
-    LOCAL_BUF(spec);
-    if (stored != NULL) {
-        scan_pack(&spec, &stored->base);
-    }
-    uint32_t count = gateway_state_of(GATEWAY_STREAM, buf_span(&spec)).partitions;
-    if (count > 1) {
-        ctl_note("'%s' is only partition 0 of a Kafka topic with %" PRIu32 " partitions. To "
-                 "change all of them, use a Kafka client or the dashboard",
-                 name, count);
-    }
-}
-
 /* Read the stored version, and check the replicas. Returns 0 or an exit code. */
 static int version_read(struct ctl *ctl, const Railgun__Ensure *request, const char *group,
                         const char *what, uint64_t *ret_version)
@@ -58,9 +45,6 @@ static int version_read(struct ctl *ctl, const Railgun__Ensure *request, const c
     if (result == 0) {
         *ret_version = group != NULL ? answer->group->version : answer->stream->version;
         result = group != NULL ? 0 : replicas_check(request->stream, answer->stream->spec, what);
-        if (result == 0 && group == NULL && !request->has_version) { /* only in the first try */
-            note_partitions(request->name, answer->stream->spec);
-        }
     }
     return result;
 }
@@ -70,10 +54,7 @@ static int set_show(struct ctl *ctl, const struct ensure_object *object,
                     const Railgun__EnsureOk *answer)
 {
     int result = ensure_show(ctl, object, answer, false);
-    if (result == 0 && ensure_count_locked(answer) != 0) {
-        result = ctl_refuse(ERR_LOCKED, "a locked field stays as it is: unlock it to change it");
-    }
-    return result;
+    return result == 0 ? ensure_refuse_locked(answer) : result;
 }
 
 /* Send the request in this mode. Returns 0 and the answer, or an error. ERR_VERSION_CONFLICT:
@@ -115,7 +96,7 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
     int result = 0;
     const struct ensure_object object = {group != NULL ? "group" : "stream",
                                          group != NULL ? request->name : NULL,
-                                         group != NULL ? group : request->name};
+                                         group != NULL ? group : request->name, 0};
     for (unsigned tries = 1; result == 0; tries++) {
         uint64_t version = 0;
         LOCAL_MESSAGE(Railgun__EnsureOk, answer);
@@ -142,7 +123,7 @@ static int set_fill(ProtobufCMessage *spec, const struct ctl *ctl, int first, bo
     LOCAL_BUF(problem);
     int error = configure_put(is_group, spec, &problem);
     for (int i = first; error == 0 && i < ctl->argument_count; i++) {
-        error = setting_assign(spec, ctl->arguments[i], &problem);
+        error = configure_assign(spec, ctl->arguments[i], &problem);
     }
     return error != 0 ? ctl_usage("set: %s", buf_text(&problem)) : 0;
 }
@@ -153,6 +134,43 @@ static const struct option_spec set_specs[] = {
      "allow changes that remove data"},
 };
 
+static ProtobufCMessage *given_spec;
+
+static int set_one(struct ctl *ctl)
+{
+    bool is_group = strcmp(ctl->noun, "group") == 0;
+    LOCAL_MESSAGE(Railgun__StreamSpec, shared);
+    if (!is_group && ctl->partitions->is_whole && ctl->partitions->current != 0) {
+        shared = topic_spec_shared((const Railgun__StreamSpec *) given_spec);
+    }
+    const struct planfile_object object = {
+        .kind = is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM,
+        .name = borrowed(ctl->arguments[0]),
+        .group = borrowed(is_group ? ctl->arguments[1] : NULL),
+        .spec = shared != NULL ? &shared->base : given_spec,
+    };
+    Railgun__Ensure request = plan_request(&object, given_allow_data_loss);
+    return set_ask(ctl, &request, object.group, ctl->what);
+}
+
+/* New partitions come in one step with the other changes. */
+static int set_partitions(struct ctl *ctl)
+{
+    struct planfile_object object = {.kind = RAILGUN__KIND__KIND_STREAM,
+                                     .name = borrowed(ctl->arguments[0]),
+                                     .has_version = true,
+                                     .spec = given_spec};
+    int result = configure_partitions(&object);
+    if (result != 0 || object.partitions == ctl->partitions->count) {
+        ((Railgun__StreamSpec *) given_spec)->has_partitions = false;
+        return result != 0 ? result : partitions_each(ctl, set_one);
+    }
+    const Railgun__Ensure request = plan_request(&object, given_allow_data_loss);
+    result = version_read(ctl, &request, NULL, ctl->what, &object.version);
+    object.version++;
+    return result == 0 ? plan_ensure(ctl, &object, given_allow_data_loss) : result;
+}
+
 static int set_run(struct ctl *ctl)
 {
     bool is_group = strcmp(ctl->noun, "group") == 0;
@@ -161,27 +179,15 @@ static int set_run(struct ctl *ctl)
     if (ctl->argument_count == first && !configure_has_fields()) {
         return ctl_usage("set: name a field, for example max_age=7d or --max-age 7d");
     }
-    ProtobufCMessage *spec = setting_new(is_group ? &railgun__group_spec__descriptor
-                                                  : &railgun__stream_spec__descriptor);
-    Railgun__Ensure request = {
-        MESSAGE(ensure),
-        .name = borrowed(ctl->arguments[0]),
-        WITH(kind, is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
-        .has_mode = true,
-        .has_allow_data_loss = given_allow_data_loss,
-        .allow_data_loss = given_allow_data_loss,
-    };
-    if (is_group) {
-        request.group = borrowed(ctl->arguments[1]);
-        request.group_spec = (Railgun__GroupSpec *) spec;
-    } else {
-        request.stream = (Railgun__StreamSpec *) spec;
+    given_spec = setting_new(is_group ? &railgun__group_spec__descriptor
+                                      : &railgun__stream_spec__descriptor);
+    int result = set_fill(given_spec, ctl, first, is_group);
+    if (result == 0 && options_has(span_of("partitions"))) {
+        result = set_partitions(ctl);
+    } else if (result == 0 && (result = partitions_each(ctl, set_one)) == 0) {
+        warnings_of_spec(ctl, ctl->arguments[0], is_group ? ctl->arguments[1] : NULL, given_spec);
     }
-    int result = set_fill(spec, ctl, first, is_group);
-    if (result == 0) {
-        result = set_ask(ctl, &request, is_group ? ctl->arguments[1] : NULL, ctl->what);
-    }
-    scan_free(&spec);
+    scan_free(&given_spec);
     return result;
 }
 
@@ -251,6 +257,7 @@ const struct command set_commands[] = {
      .arguments = {1, OPTIONS_ARGUMENTS_MAX},
      OPTIONS(set_specs),
      .more_options = configure_stream_options,
+     PARTITIONS(.runs_once = true, .question_of = configure_question, .is_brief = true),
      .what = "set stream '$1'",
      .run = set_run},
     {.usage = "adminctl stream lock NAME [PATH...]",
@@ -272,6 +279,7 @@ const struct command set_commands[] = {
      .arguments = {2, OPTIONS_ARGUMENTS_MAX},
      OPTIONS(set_specs),
      .more_options = configure_group_options,
+     PARTITIONS(.runs_once = true, .question_of = configure_question, .is_brief = true, .may_lack = true),
      .what = "set group '$2'",
      .run = set_run},
     {.usage = "adminctl group lock STREAM GROUP [PATH...]",

@@ -132,7 +132,7 @@ static bool has_stored(const Railgun__EnsureOk *answer)
 static int ensure_send(struct ctl *ctl, Railgun__Ensure *request, const char *secret,
                        bool is_made_here)
 {
-    const struct ensure_object object = {"push", ctl->arguments[0], ctl->arguments[1]};
+    const struct ensure_object object = {"push", ctl->arguments[0], ctl->arguments[1], 0};
     Railgun__PushSpec *spec = request->group_spec->push;
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
@@ -249,7 +249,7 @@ static int push_ensure(struct ctl *ctl)
 /* Give the push the secrets of `change`. Returns 0 or an exit code. */
 static int change_secrets(struct ctl *ctl, Railgun__PushSpec change)
 {
-    const struct ensure_object object = {"push", ctl->arguments[0], ctl->arguments[1]};
+    const struct ensure_object object = {"push", ctl->arguments[0], ctl->arguments[1], 0};
     LOCAL_MESSAGE(Railgun__DescribeOk, stored);
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
