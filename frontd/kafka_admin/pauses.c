@@ -253,13 +253,15 @@ static void watch_remove(struct watch *self)
     mem_free(self);
 }
 
-/* Begin a round if one is due. For a group's first member it always is. May return NULL. */
+/* Begin a round if one is due. Before a new assignment it always is. May return NULL. */
 static struct watch *watch_renew(struct pauses *self, struct span name, struct span native)
 {
     struct watch *watch = hash_get(self->watches, name);
+    const struct kafka_group *group = coordinator_find(self->coordinator, name);
+    bool assigns = group == NULL || (!group->is_incremental && group->state == GROUP_COMPLETING);
     if (watch == NULL ||
         (watch->unanswered == 0 &&
-         (coordinator_find(self->coordinator, name) == NULL ||
+         (assigns ||
           loop_now_ms(self->frontd->loop) >= watch->began_ms + ROUND_MS + self->places))) {
         const struct catalog_group **groups =
             catalog_find_groups(self->frontd->catalog, self->namespace_, native);

@@ -83,6 +83,7 @@ for thing, right in (STREAM, stream), (GROUP, group):
     row(f"PUT {thing}", right("ensure"))
     row(f"DELETE {thing}", right("manage"))
 row(f"GET {STREAM}/groups", sees)
+row(f"GET {STREAM}/partitions", sees)
 row("GET /v1/streams", sees, shows='"{stream}"')
 row("GET /v1/groups", sees, shows='"{stream}"')
 row("GET /v1/events", group("sub"), "?stream={stream}&group={group}")

@@ -389,3 +389,11 @@ test("idle handlers ask for nothing while a suspect is at work", async (t) => {
   await until(() => told.length === 3);
   assert.deepEqual(told, ["busy", "done", "asks"]);
 });
+
+test("a worker finds the partitions of a Kafka topic", async (t) => {
+  const client = await clientFor(t, node.address);
+  const second = await client.ensureStream("wide._p1");
+  const topic = await client.ensureStream("wide", { partitions: 2 });
+  assert.deepEqual(await topic.partitions(), ["wide", "wide._p1"]);
+  assert.deepEqual(await second.partitions(), ["wide._p1"]);
+});

@@ -86,6 +86,14 @@ def test_a_reader_ends_where_the_stream_ended(stream: Stream) -> None:
     assert not list(stream.read("latest")) and not list(stream.read(filter="none"))
 
 
+def test_a_topic_lists_its_partitions(node: Node, client: Client, stream: Stream) -> None:
+    node.adminctl("stream", "ensure", "wide", "--partitions", "3")
+    assert client.stream("wide").partitions() == ["wide", "wide._p1", "wide._p2"]
+    assert stream.partitions() == [stream.name]
+    with pytest.raises(railgun.NotFoundError):
+        client.stream("missing").partitions()
+
+
 def test_settings_info_and_delete(client: Client, stream: Stream) -> None:
     client.ensure_stream(stream.name, version=2, max_age=timedelta(days=1), max_records=0,
                          allow_data_loss=True)

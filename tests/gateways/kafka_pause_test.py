@@ -1,0 +1,90 @@
+"""`group pause` stops the members of each kind of Kafka group, and `group resume` ends that."""
+
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+from confluent_kafka import Consumer  # type: ignore[import]
+from gateway_node import Node, main, wait_for
+from kafka_consumer_test import Member, create
+from kafka_share_test import publish, start
+from kafka_wire_test import Client
+
+
+def prepare(node: Node, name: str) -> None:
+    """The group has no offset in the last of three partitions."""
+    create(node, **{name: 3})
+    for stream in name, f"{name}._p1":
+        node.adminctl("group", "floor", stream, name, "0")
+
+
+def pause(node: Node, name: str, which: str, work: Callable[[], object]) -> None:
+    """The command waits for the member, which must work meanwhile."""
+    with ThreadPoolExecutor() as pool:
+        command = pool.submit(node.adminctl, "group", "pause", name, name, which)
+        wait_for(lambda: (work(), command.done())[1])
+        command.result()
+
+
+def check_classic(node: Node, name: str) -> None:
+    def held() -> list[int]:
+        got.extend(each.partition() for each in member.consume(9, 0.02))
+        return sorted(each.partition for each in member.assignment())
+
+    prepare(node, name)
+    got: list[int] = []
+    settings = {
+        "bootstrap.servers": node.address("kafka"),
+        "group.id": name,
+        "partition.assignment.strategy": name,
+        "heartbeat.interval.ms": 100,
+        "fetch.wait.max.ms": 20,
+        "auto.offset.reset": "earliest",
+    }
+    with closing(Consumer(settings)) as member:
+        member.subscribe([name])
+        wait_for(lambda: held() == [0, 1, 2])
+        pause(node, name, "--partition=1", held)
+        wait_for(lambda: held() == [0, 2])
+        pause(node, name, "--all-partitions", held)
+        wait_for(lambda: held() == [])
+        for stream in name, f"{name}._p1", f"{name}._p2":
+            publish(node, stream, 1)
+        assert held() == [] and got == []
+        node.adminctl("group", "resume", name, name, "--all-partitions")
+        wait_for(lambda: held() and sorted(got) == [0, 1, 2])
+
+
+def test_classic_members(node: Node) -> None:
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(check_classic, (node, node), ("range", "cooperative-sticky")))
+
+
+def test_the_new_protocol_also_after_a_restart(_: Node) -> None:
+    with Node() as node:
+        prepare(node, "new")
+        node.adminctl("group", "pause", "new", "new", "--partition=1")
+        member = Member(Client(node), "new", "a")
+        assert member.beat(topics=["new"]) == 0 and list(member.told.values()) == [[0, 2]]
+        pause(node, "new", "--all-partitions", member.partitions)
+        assert member.partitions() == []
+        node.adminctl("down")
+        node.up()
+        member.client = Client(node)
+        wait_for(lambda: member.beat(owns={}) == 0)
+        assert member.told == {} and member.partitions() == []
+        node.adminctl("group", "resume", "new", "new", "--all-partitions")
+        wait_for(lambda: member.partitions() == [0, 1, 2])
+
+
+def test_a_share_group(node: Node) -> None:
+    worker = start(node, "share", 0, partitions=2)
+    node.adminctl("group", "pause", "share", "share", "--all-partitions")
+    publish(node, "share._p1", 1)
+    assert worker.fetch(wait_ms=100) == [] and worker.errors == []
+    node.adminctl("group", "resume", "share", "share", "--all-partitions")
+    assert worker.take(1) == [(1, 0, 1)]
+
+
+if __name__ == "__main__":
+    main(globals())
