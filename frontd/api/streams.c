@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/show/info.h"
 #include "common/show/items.h"
 #include "common/wire/client.view.h"
@@ -248,6 +249,16 @@ static bool read_ensure(struct web_call *call, struct buf *out)
     return read_flag(call, "allow_data_loss", ENSURE__ALLOW_DATA_LOSS, out);
 }
 
+/* A request makes only one stream. */
+static bool lacks_partitions(const struct web_call *call, const Railgun__StreamSpec *spec)
+{
+    char room[NAME_SIZE_MAX];
+    struct span topic = span_of(web_param(call, "stream"));
+    return spec->partitions > 1 && spec->partitions <= KAFKA_PARTITIONS_MAX &&
+           catalog_find_stream(call->frontd->catalog, call->session->namespace_,
+                               kafka_partition_name(topic, spec->partitions - 1, room)) == NULL;
+}
+
 static void ensure(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = ensured, .on_end = ensure_end};
@@ -259,6 +270,10 @@ static void ensure(struct web_call *call)
     call->events = &events;
     if (api_spec_read(call->body, spec, &problem) != 0) {
         web_fail(call, ERR_BAD_CONFIG, buf_text(&problem));
+    } else if (!is_group && lacks_partitions(call, (Railgun__StreamSpec *) spec)) {
+        web_fail(call, ERR_BAD_CONFIG,
+                 "partitions: create the streams NAME._p1 and so on first, or use `adminctl stream "
+                 "ensure --partitions`");
     } else if (read_ensure(call, &message)) {
         if (is_group && ((Railgun__GroupSpec *) spec)->push != NULL) {
             make_secret(call, (Railgun__GroupSpec *) spec, &message);

@@ -81,6 +81,8 @@ def test_a_new_topic_is_as_kafka_makes_it(node: Node) -> None:
     address = (node.dir / "run/frontd-0.address").read_text().strip()
     listed = run("curl", "-sf", "--noproxy", "*", f"{address}/v1/streams/ours/partitions")
     assert [tuple(each.values()) for each in json.loads(listed)] == [(0, "ours"), (1, "ours._p1")]
+    put = "-X", "PUT", "-d", '{"partitions": 2}', f"{address}/v1/streams/torn"
+    assert "BAD_CONFIG" in run("curl", "-s", "--noproxy", "*", *put)
 
 
 def test_a_topic_grows_as_a_whole_and_never_shrinks(node: Node) -> None:
