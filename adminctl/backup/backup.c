@@ -162,8 +162,8 @@ static int write_chunk(struct writing *self)
     }
     int error = chunk_writer_finish(self->chunk, &chunk);
     chunk_writer_destroy(&self->chunk);
-    const char *name =
-        STR_FORMAT(ARCHIVE_NAME_SIZE, "%s%020" PRIu64 BACKUP_CHUNK_END, self->prefix, self->chunk_first);
+    const char *name = STR_FORMAT(ARCHIVE_NAME_SIZE, "%s%020" PRIu64 BACKUP_CHUNK_END, self->prefix,
+                                  self->chunk_first);
     error = error == 0 ? archive_write(&self->archive, name, buf_span(&chunk)) : error;
     return error == 0 ? 0 : fail_writing(error);
 }
@@ -239,8 +239,8 @@ static int restart(struct writing *self)
     self->restarts++;
     if (result == 0 && self->is_file) {
         self->archive.sums.size = self->earlier_sums;
-        bool is_empty =
-            ftruncate(self->archive.fd, self->earlier_bytes) == 0 && lseek(self->archive.fd, 0, SEEK_END) >= 0;
+        bool is_empty = ftruncate(self->archive.fd, self->earlier_bytes) == 0 &&
+                        lseek(self->archive.fd, 0, SEEK_END) >= 0;
         result = is_empty ? 0 : fail_writing(ERR_IO);
     }
     self->progress.count = self->earlier_records;
@@ -379,11 +379,12 @@ static void settle(struct writing *self)
     const char *where = self->prefix[0] != '\0' ? STR_FORMAT(300, "%s: ", backup->name) : "";
     if (self->next == 0 && ends_early) {
         ctl_note("%sall records of the stream were removed before they were read: the backup has "
-                 "none", where);
+                 "none",
+                 where);
     } else if (ends_early || self->restarts != 0) {
         ctl_note("%sretention or a purge removed records before they were read, so the backup %s. "
-                 "It has the offsets %" PRIu64 " to %" PRIu64, where,
-                 ends_early ? "ends before the stream's newest records" : "began again",
+                 "It has the offsets %" PRIu64 " to %" PRIu64,
+                 where, ends_early ? "ends before the stream's newest records" : "began again",
                  backup->first_offset, backup->next_offset - 1);
     }
 }
@@ -453,8 +454,8 @@ static int show(const struct writing *self, const char *path)
     if (self->ctl->partitions->is_whole) {
         output_number(out, "partitions", self->partitions);
     } else {
-    output_number(out, "first_offset", self->backup.first_offset);
-    output_number(out, "next_offset", self->backup.next_offset);
+        output_number(out, "first_offset", self->backup.first_offset);
+        output_number(out, "next_offset", self->backup.next_offset);
     }
     output_number(out, "groups", hash_count(self->groups));
     return report_end(&out);

@@ -79,8 +79,11 @@ struct export_job {
 static int export_stream(struct export_job *self, struct ctl *ctl, const char *stream,
                          uint32_t partition)
 {
-    struct printing printing = {.json = self->json, .format = "%p\\n", .count = UINT64_MAX,
-                                .has_partition = ctl->partitions->is_whole, .partition = partition};
+    struct printing printing = {.json = self->json,
+                                .format = "%p\\n",
+                                .count = UINT64_MAX,
+                                .has_partition = ctl->partitions->is_whole,
+                                .partition = partition};
     struct rg_reader *reader = NULL;
     int result = find_stop(ctl, stream, &self->to, &printing.to);
     if (result == RG_OK && self->to.at == RG_START_DEFAULT && displaces_records(ctl, stream)) {
@@ -105,7 +108,8 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
     if (result != CTL_OK && printing.next != 0 && printing.next < printing.to) {
         const char *named =
             STR_FORMAT(300, "%s --partition %" PRIu32, ctl->partitions->topic, partition);
-        buf_printf(&self->remedy, ". To continue: adminctl stream export %s%s --from %" PRIu64 "%s%s",
+        buf_printf(&self->remedy,
+                   ". To continue: adminctl stream export %s%s --from %" PRIu64 "%s%s",
                    printing.has_partition ? named : stream, self->json ? "" : " --format raw",
                    printing.next, self->path != NULL ? " >> " : "", or_empty(self->path));
     }
@@ -213,8 +217,8 @@ static int stream_import(struct ctl *ctl)
     const char *path = ctl->argument_count == 2 ? ctl->arguments[1] : "-";
     struct pub pub = {.ctl = ctl,
                       .stream = ctl->arguments[0],
-.topic = chosen->is_whole ? chosen->topic : NULL,
-.partitions = chosen->count,
+                      .topic = chosen->is_whole ? chosen->topic : NULL,
+                      .partitions = chosen->count,
                       .source = strcmp(path, "-") != 0 ? path : NULL,
                       .is_json = given_format == FORMAT_JSONL,
                       .once = true,
@@ -226,7 +230,8 @@ static int stream_import(struct ctl *ctl)
     }
     lines.is_text = pub.is_json;
     result = given_skip == UINT64_MAX ? check_stream(ctl, pub.stream) : 0;
-    for (uint32_t i = 1; result == 0 && given_skip == UINT64_MAX && chosen->is_whole && i < chosen->count; i++) {
+    for (uint32_t i = 1;
+         result == 0 && given_skip == UINT64_MAX && chosen->is_whole && i < chosen->count; i++) {
         result = check_stream(ctl, PARTITION_NAME(chosen->topic, i));
     }
     if (result == 0) {
@@ -235,14 +240,16 @@ static int stream_import(struct ctl *ctl)
         if (pub.unknown > 0) {
             ctl_note("line %" PRIu64 " and the next %" PRIu64 " may be stored. To see the newest "
                      "record: adminctl read %s --from -1",
-                     pub.failed_line, pub.unknown - 1, pub.has_turned ? pub.partition_name : pub.stream);
+                     pub.failed_line, pub.unknown - 1,
+                     pub.has_turned ? pub.partition_name : pub.stream);
         }
         if (result != 0 && stored > 0) {
             bool has_dash = pub.stream[0] == '-' || (path[0] == '-' && path[1] != '\0');
             ctl_note("%" PRIu64 " lines are stored. To continue after them: adminctl stream "
                      "import%s%s --skip %" PRIu64 " %s%s %s",
-                     stored, pub.is_json ? "" : " --format raw", chosen->is_whole ? " --all-partitions" : "", stored, has_dash ? "-- " : "",
-                     pub.stream, path);
+                     stored, pub.is_json ? "" : " --format raw",
+                     chosen->is_whole ? " --all-partitions" : "", stored, has_dash ? "-- " : "",
+                     ctl->arguments[0], path);
         }
     }
     pub_close(&lines);

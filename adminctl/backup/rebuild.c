@@ -164,7 +164,8 @@ int rebuild_check_topic(struct ctl *ctl, const char *stream, const struct backup
 {
     uint32_t count = stored_partitions(backup->spec);
     struct census census = {.count = count, .missing = count};
-    int result = count > 1 ? partitions_walk(ctl, stream, PARTITIONS_LIVING, count_one, &census) : 0;
+    int result =
+        count > 1 ? partitions_walk(ctl, stream, PARTITIONS_LIVING, count_one, &census) : 0;
     *ret_is_whole = count == 1 || census.missing == 0;
     if (result == 0 && !*ret_is_whole) {
         ctl_note("warning: the Kafka topic '%s' does not work yet: %u of its %u partitions are "

@@ -28,8 +28,8 @@ static int open_chunk(struct restoring *self, const struct archive_file *file, s
 
 static int refuse_block(const struct restoring *self, const struct chunk_block *block)
 {
-    return ctl_refuse(ERR_BAD_FORMAT, "'%s' has damaged records at offset %" PRIu64, self->from->path,
-                      block->first);
+    return ctl_refuse(ERR_BAD_FORMAT, "'%s' has damaged records at offset %" PRIu64,
+                      self->from->path, block->first);
 }
 
 static int read_block(struct restoring *self, const struct chunk *chunk,
@@ -37,7 +37,8 @@ static int read_block(struct restoring *self, const struct chunk *chunk,
 {
     int error = ERR_BAD_FORMAT;
     if ((uint64_t) block->position + block->bytes <= self->from->file.size) {
-        error = chunk_read(chunk, block, span_make(self->from->file.data + block->position, block->bytes),
+        error = chunk_read(chunk, block,
+                           span_make(self->from->file.data + block->position, block->bytes),
                            &self->from->content, ret_records);
     }
     return error == 0 ? 0 : refuse_block(self, block);
@@ -74,8 +75,8 @@ static int find_block(struct restoring *self, uint64_t offset, struct chunk *chu
     int result = file != NULL ? open_chunk(self, file, chunk) : 0;
     if (result == 0 && (file == NULL || !chunk_find_offset(chunk, offset, ret_block) ||
                         ret_block->first > offset)) {
-        result = ctl_refuse(ERR_BAD_FORMAT, "'%s' has no record with offset %" PRIu64, self->from->path,
-                            offset);
+        result = ctl_refuse(ERR_BAD_FORMAT, "'%s' has no record with offset %" PRIu64,
+                            self->from->path, offset);
     }
     return result;
 }
@@ -209,8 +210,8 @@ int restoring_create(struct restoring *self)
             self->backup.groups[i].spec->has_copied = false;
         }
     }
-    int result =
-        rebuild_create(self->from->ctl, self->stream, &self->backup, NULL, &self->stream_id, &is_new);
+    int result = rebuild_create(self->from->ctl, self->stream, &self->backup, NULL,
+                                &self->stream_id, &is_new);
     return result == 0 && !is_new ? continue_stream(self) : result;
 }
 

@@ -21,31 +21,14 @@ void doubts_of_times(const char *name, const char *value)
     }
 }
 
-/* Returns true after a warning. */
-static bool doubt_matcher(struct span matcher)
-{
-    const char *text = STR_ESCAPE(300, matcher);
-    for (struct span rest = matcher; rest.size != 0;) {
-        struct span word = str_take(&rest, '.');
-        if (span_is(word, ">") && rest.size == 0) {
-            ctl_note("warning: '>' is no wildcard in a filter: write '%.*s*.#' for '%s'",
-                     (int) strlen(text) - 1, text, text);
-            return true;
-        }
-        if (word.size > 1 && (memchr(word.data, '*', word.size) != NULL ||
-                              word.data[0] == '#' || word.data[word.size - 1] == '#')) {
-            ctl_note("warning: in the filter '%s', * and # are wildcards only as whole words "
-                     "between dots. Commas separate matchers",
-                     text);
-            return true;
-        }
-    }
-    return false;
-}
-
 void doubts_of_filter(const char *value)
 {
-    struct span rest = span_of(value);
-    while (rest.size != 0 && !doubt_matcher(str_trim(str_take(&rest, ',')))) {
+    for (struct span rest = span_of(value); rest.size != 0;) {
+        const char *matcher = STR_ESCAPE(300, str_trim(str_take(&rest, ',')));
+        if (strcmp(matcher, ">") == 0 || str_ends_with(matcher, ".>")) {
+            ctl_note("warning: '>' is no wildcard in a filter: write '%.*s*.#' for '%s'",
+                     (int) strlen(matcher) - 1, matcher, matcher);
+            return;
+        }
     }
 }

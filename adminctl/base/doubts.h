@@ -4,7 +4,7 @@
 
 /* A small time without a unit, or several with commas. `name` is as the user has written it. */
 void doubts_of_times(const char *name, const char *value);
-/* A filter of keys with the wildcards of another system. */
+/* A filter of keys with the wildcard of NATS. */
 void doubts_of_filter(const char *value);
 
 #endif

@@ -12,9 +12,7 @@
 #include "common/show/suggest.h"
 
 #include "adminctl/base/ctl.h"
-
-/* below this number, a time without a unit was probably meant in seconds, not milliseconds */
-enum { SECONDS_MEANT = 100 };
+#include "adminctl/base/doubts.h"
 
 static const struct option_spec *common_specs;
 static size_t common_count;
@@ -290,13 +288,22 @@ static int take_value(const struct option_spec *spec, const char *value, int arg
         return ctl_usage("--%s: '%s' is not %s", spec->name, value, type_text(spec));
     }
     join_earlier(spec, value);
-    uint64_t number = 0;
-    if (spec->type == OPTION_DURATION && str_to_u64(span_of(value), &number) == 0 && number > 0 &&
-        number < SECONDS_MEANT) {
-        ctl_note("--%s %s is %s milliseconds; for seconds write %ss", spec->name, value, value,
-                 value);
+    if (spec->type == OPTION_DURATION) {
+        doubts_of_times(STR_FORMAT(64, "--%s", spec->name), value);
+    } else if (strcmp(spec->name, "filter") == 0) {
+        doubts_of_filter(value);
     }
     return 0;
+}
+
+/* Some commands have -s for --set. Before an address, it is the option of all commands. */
+static const struct option_spec *meant_by(const struct option_spec *spec, const char *value)
+{
+    const struct option_spec *common = find_letter(common_specs, common_count, spec->letter);
+    return common != NULL && strcmp(spec->value_name, "PATH=VALUE") == 0 &&
+                   value[strcspn(value, "=:/?")] != '='
+               ? common
+               : spec;
 }
 
 /* Parse "-n5", "-n 5", or several flags in one word. */
@@ -310,6 +317,9 @@ static int take_letters(const struct option_spec *specs, size_t spec_count, int 
             return refuse_unknown(specs, spec_count, word);
         }
         if (spec->type != OPTION_FLAG) {
+            spec = meant_by(spec, letter[1] != 0   ? letter + 1
+                                  : *at + 1 < argc ? argv[*at + 1]
+                                                   : "=");
             return take_value(spec, letter[1] != 0 ? letter + 1 : NULL, argc, argv, at);
         }
         (void) assign(spec, NULL); /* cannot fail for a flag */

@@ -240,6 +240,22 @@ static int send_once(struct pub *self, void *ud, const struct rg_message *messag
     return 0;
 }
 
+/* The same for a partition, whose end is not known yet. */
+static int send_once_to_topic(struct pub *self, void *ud, const struct rg_message *messages,
+                              size_t count, uint64_t line)
+{
+    struct rg_stream_info end = {0};
+    int result = find_end(self, &end);
+    (void) ud;
+    if (result < 0) {
+        pub_note_failure(self, line, count, result, rg_last_error(self->ctl->client));
+        return 0;
+    }
+    struct rg_expect expect = {
+        .what = RG_EXPECT_NEXT_OFFSET, .next_offset = end.next_offset, .stream_id = end.stream_id};
+    return send_once(self, &expect, messages, count, line);
+}
+
 static void pub_once(struct pub *self, struct lines *lines)
 {
     struct rg_stream_info end = {0};
@@ -254,7 +270,8 @@ static void pub_once(struct pub *self, struct lines *lines)
     }
     struct rg_expect expect = {
         .what = RG_EXPECT_NEXT_OFFSET, .next_offset = end.next_offset, .stream_id = end.stream_id};
-    pub_batches(self, lines, lines_max, send_once, &expect);
+    pub_batches(self, lines, lines_max, self->topic != NULL ? send_once_to_topic : send_once,
+                &expect);
 }
 
 /* An error is reported when the next line is read. */

@@ -90,6 +90,7 @@ struct noting {
     struct pub_batch *batch;
     const char *source;
     uint64_t line;
+    bool uses_partitions;
 };
 
 /* Say each thing once, for the first line that has it. */
@@ -113,13 +114,16 @@ static void on_unknown(void *ud, struct span field, bool is_of_header)
 {
     const char *text = STR_FORMAT(PUB_NOTE_SIZE, "the unknown field '%s'%s is not stored",
                                   STR_ESCAPE(48, field), is_of_header ? " of a header" : "");
-    note_once(ud, text);
+    if (!((struct noting *) ud)->uses_partitions || is_of_header || !span_is(field, "partition")) {
+        note_once(ud, text);
+    }
 }
 
 /* Make the messages from lines in JSON. They end before the first line that is no record. */
 static void batch_read_json(struct pub_batch *self, const struct pub *pub)
 {
-    struct noting noting = {self, pub->source != NULL ? pub->source : "standard input", 0};
+    struct noting noting = {self, pub->source != NULL ? pub->source : "standard input", 0,
+                            pub->topic != NULL};
     if (self->rooms == NULL) {
         self->rooms = MEM_NEW_ARRAY(PUB_BATCH_LINES, struct record_room);
     }
@@ -135,6 +139,8 @@ static void batch_read_json(struct pub_batch *self, const struct pub *pub)
         if (self->problem != NULL) {
             self->dropped = self->count - i - 1;
             self->count = i;
+        } else if (pub->topic != NULL && self->rooms[i].partition >= pub->partitions) {
+            note_once(&noting, "the topic has fewer partitions, so some of the file's are joined");
         }
     }
 }
@@ -182,17 +188,22 @@ static int batch_fill(struct pub_batch *self, struct pub *pub, struct lines *lin
 }
 
 /* Without a key, it must be the same in each run: only there is its ID known. */
-static uint32_t partition_of(const struct pub *self, const struct rg_message *message)
+static uint32_t partition_of(const struct pub *self, const struct pub_batch *batch, size_t at)
 {
-    return message->key.size != 0 ? partition_of_key(message->key, self->partitions) : 0;
+    struct rg_bytes key = batch->messages[at].key;
+    if (self->is_json && batch->rooms[at].has_partition) {
+        return (uint32_t) (batch->rooms[at].partition % self->partitions);
+    }
+    return key.size != 0 ? partition_of_key(key, self->partitions) : 0;
 }
 
-/* Turn to the partition of the first message. Returns how many in a row belong there. */
-static size_t turn_to_first(struct pub *self, const struct rg_message *messages, size_t count)
+/* Turn to the partition of the message `first`. Returns how many in a row belong there. */
+static size_t turn_to_first(struct pub *self, const struct pub_batch *batch, size_t first,
+                            size_t count)
 {
     size_t same = 1;
-    pub_turn_to(self, partition_of(self, messages));
-    while (same < count && partition_of(self, &messages[same]) == self->partition) {
+    pub_turn_to(self, partition_of(self, batch, first));
+    while (same < count && partition_of(self, batch, first + same) == self->partition) {
         same++;
     }
     return same;
@@ -206,7 +217,7 @@ static void batch_send(struct pub *self, const struct pub_batch *batch, pub_send
     while (sent < batch->count && self->error == 0) {
         uint64_t line = batch->numbers[sent];
         size_t count = most < batch->count - sent ? most : batch->count - sent;
-        count = self->topic != NULL ? turn_to_first(self, &batch->messages[sent], count) : count;
+        count = self->topic != NULL ? turn_to_first(self, batch, sent, count) : count;
         int error = send(self, ud, &batch->messages[sent], count, line);
         if (error != 0 && count > 1) {
             most = count / 2;

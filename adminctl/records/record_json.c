@@ -21,6 +21,8 @@ const char *record_json_read(uint8_t *line, size_t size, struct record_room *roo
     for (size_t i = 0; i < record.header_count; i++) {
         headers[i] = (struct rg_header){to_bytes(found[i].name), to_bytes(found[i].value)};
     }
+    room->has_partition = record.has_partition;
+    room->partition = record.partition;
     room->event_ms = record.extras.event_ms;
     if (record.extras.has_event_ms) {
         headers[record.header_count++] = rg_with_event_ms(&room->event_ms);

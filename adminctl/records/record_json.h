@@ -14,6 +14,8 @@ struct record_room {
     struct rg_header headers[RECORD_JSON_HEADERS_MAX + 4]; /* with those of rg_with_... */
     uint64_t event_ms;
     uint64_t ttl_ms;
+    bool has_partition; /* the line names one */
+    uint64_t partition;
 };
 
 /* Like record_json_parse, for a message of the library. */

@@ -8,11 +8,14 @@
 #include "adminctl/base/ctl.h"
 
 #define ENSURE_MODE_WORDS "update|check|warn|create-only"
-#define ENSURE_MODE_HELP \
-    "update (default); check: change nothing; warn: a difference is no error; create-only: " \
+#define ENSURE_MODE_HELP                                                                           \
+    "update (default); check: change nothing; warn: a difference is no error; create-only: "       \
     "never change what exists"
 /* The option --mode. `target` points to an unsigned, which gets a Railgun__Ensure__Mode. */
-#define ENSURE_MODE_OPTION(target) {"mode", 'm', OPTION_CHOICE, (target), ENSURE_MODE_WORDS, ENSURE_MODE_HELP}
+#define ENSURE_MODE_OPTION(target)                                                                 \
+    {                                                                                              \
+        "mode", 'm', OPTION_CHOICE, (target), ENSURE_MODE_WORDS, ENSURE_MODE_HELP                  \
+    }
 #define ENSURE_VERSION_OPTION(target)                                                              \
     {                                                                                              \
         "version", 'V', OPTION_NUMBER, (target), "N",                                              \

@@ -61,8 +61,7 @@ static void step_read(struct step *self, bool applied)
     self->version = self->answer->version;
 }
 
-Railgun__Ensure plan_request(const struct planfile_object *object,
-                                  bool allow_data_loss)
+Railgun__Ensure plan_request(const struct planfile_object *object, bool allow_data_loss)
 {
     Railgun__Ensure request = {
         MESSAGE(ensure),
@@ -71,8 +70,7 @@ Railgun__Ensure plan_request(const struct planfile_object *object,
         .group = object->group,
         .has_version = object->has_version,
         .version = object->version,
-        WITH(mode,
-             object->mode),
+        WITH(mode, object->mode),
         .has_allow_data_loss = allow_data_loss,
         .allow_data_loss = allow_data_loss,
     };
@@ -556,8 +554,8 @@ int plan_ensure(struct ctl *ctl, const struct planfile_object *object, bool allo
                                         is_group ? object->group : object->name,
                                         object->partitions};
     struct step step = {0};
-    int result = run_with_topics(ctl, &file, &step,
-                                 object->mode == RAILGUN__ENSURE__MODE__MODE_CHECK, allow_data_loss);
+    int result = run_with_topics(
+        ctl, &file, &step, object->mode == RAILGUN__ENSURE__MODE__MODE_CHECK, allow_data_loss);
     if (step.action != NULL && (result == 0 || result == CTL_CONFLICT)) {
         const char *what = STR_FORMAT(320, "%s %s '%.255s'", ctl->verb, shown.kind, shown.name);
         bool warns = object->mode == RAILGUN__ENSURE__MODE__MODE_WARN;

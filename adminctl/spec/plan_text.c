@@ -118,11 +118,7 @@ void plan_text_of_stream(struct buf *out, const Railgun__StreamSpec *spec, uint3
 
 void plan_text_of_group(struct buf *out, const Railgun__GroupSpec *spec)
 {
-    Railgun__GroupSpec shown = *spec;
-    shown.has_max_in_flight_member = false;
-    const char *kept =
-        spec->max_in_flight_member != spec->max_in_flight ? " max_in_flight_member " : "";
-    put_fields(&(struct writing){out, spec->base.descriptor, "        ", kept}, &shown.base, "");
+    put_fields(&(struct writing){out, spec->base.descriptor, "        ", ""}, &spec->base, "");
 }
 
 void plan_text_of_exchange(struct buf *out, const Railgun__ExchangeSpec *spec)

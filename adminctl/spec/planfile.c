@@ -95,7 +95,8 @@ static int field_put(ProtobufCMessage *spec, const char *path, const config_sett
 
 static bool is_own_key(const char *key)
 {
-    return strcmp(key, "name") == 0 || strcmp(key, "version") == 0 || strcmp(key, "groups") == 0 || strcmp(key, "only_partitions") == 0;
+    return strcmp(key, "name") == 0 || strcmp(key, "version") == 0 || strcmp(key, "groups") == 0 ||
+           strcmp(key, "only_partitions") == 0;
 }
 
 /* Read the fields of a configuration group. It may contain groups, but only one level. */
@@ -183,7 +184,10 @@ static int names_check(const struct planfile *self, struct buf *problem)
         qsort(sorted, self->count, sizeof(*sorted), object_compare);
     }
     for (size_t i = 1; i < self->count && twice == NULL; i++) {
-        twice = object_compare(&sorted[i - 1], &sorted[i]) == 0 && objects_overlap(sorted[i - 1], sorted[i]) ? sorted[i] : NULL;
+        twice = object_compare(&sorted[i - 1], &sorted[i]) == 0 &&
+                        objects_overlap(sorted[i - 1], sorted[i])
+                    ? sorted[i]
+                    : NULL;
     }
     mem_free(sorted);
     if (twice == NULL) {

@@ -189,7 +189,8 @@ static int add_wished_partitions(struct finding *self, const struct uuid *id)
     uint32_t count = stored_partitions(first->stream->spec);
     const struct lost_entry **found = MEM_NEW_ARRAY(count, const struct lost_entry *);
     struct span namespace_ = name_path_namespace(span_of(first->path));
-    for (const struct lost_entry *each = copy->entries; each < copy->entries + copy->count; each++) {
+    for (const struct lost_entry *each = copy->entries; each < copy->entries + copy->count;
+         each++) {
         uint32_t at = 0;
         if (span_equal(name_path_namespace(span_of(each->path)), namespace_) &&
             partitions_number(first->stream->name, each->stream->name, &at) && at < count &&
@@ -314,7 +315,8 @@ static int read_listed(struct finding *self, size_t number, const struct lost_en
 static void note_deleted(struct finding *self, const struct lost_entry *entry)
 {
     const struct chosen *chosen = hash_get(self->paths, span_of(entry->path));
-    if (entry->stream->spec->restoring || (chosen != NULL && (chosen->is_wished || chosen->stream.entry == entry))) {
+    if (entry->stream->spec->restoring ||
+        (chosen != NULL && (chosen->is_wished || chosen->stream.entry == entry))) {
         return;
     }
     const char *id = UUID_TEXT(&entry->id);

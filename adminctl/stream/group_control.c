@@ -6,6 +6,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
+#include "adminctl/stream/paused_members.h"
 
 static int pause_or_resume(struct ctl *ctl)
 {
@@ -23,6 +24,12 @@ static int pause_or_resume(struct ctl *ctl)
     output_text(out, "state", span_of(is_pause ? "paused" : "running"));
     output_flag(out, "changed", changed);
     return report_end(&out);
+}
+
+static int group_pause(struct ctl *ctl)
+{
+    int result = partitions_each(ctl, pause_or_resume);
+    return result == 0 ? paused_members_wait(ctl) : result;
 }
 
 static const char *given_to;
@@ -177,10 +184,11 @@ static int group_release(struct ctl *ctl)
 const struct command group_control_commands[] = {
     {.usage = "adminctl group pause STREAM GROUP",
      .summary = "stop delivering",
-     .help = "Stop delivering to the group until it is resumed. Consumers can still acknowledge.",
-     PARTITIONS(.may_lack = true),
+     .help = "Stop delivering to the group until it is resumed. Consumers can still acknowledge.\n"
+             "Members of a Kafka group lose their partitions; the command waits until they know.",
+     PARTITIONS(.runs_once = true, .may_lack = true),
      .connect = ctl_connect,
-     .run = pause_or_resume},
+     .run = group_pause},
     {.usage = "adminctl group resume STREAM GROUP",
      .summary = "deliver again",
      .help = "Continue delivery after `group pause`, or after too many dead letters have paused "

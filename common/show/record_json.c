@@ -259,7 +259,13 @@ void record_json_take(struct parser *from, struct record_json_header *headers,
                    !take_field(parser, field, "id", &record.id) &&
                    !take_field(parser, field, "key", &record.key) &&
                    !take_extra(parser, field, &record.extras)) {
+            const uint8_t *start = parser->at;
             skip_field(&reading, field, false);
+            if (span_is(span_make(field.data, field.size), "partition") &&
+                parser->problem == NULL) {
+                struct span value = text_trim(span_make(start, (size_t) (parser->at - start)));
+                record.has_partition = str_to_u64(value, &record.partition) == 0;
+            }
         }
     }
     if (record.extras.is_null && record.payload.size != 0) {

@@ -39,6 +39,8 @@ struct record_json {
     const struct record_json_header *headers;
     size_t header_count;
     struct batch_record extras; /* only what batch_extras reads */
+    bool has_partition;         /* it is not stored, so it also counts as an unknown field */
+    uint64_t partition;
 };
 
 /* Gets the name of a field that is left out. */

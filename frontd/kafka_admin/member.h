@@ -12,7 +12,7 @@ struct coordinator {
     struct hash *groups;
     struct hash *offers; /* by ID */
     size_t bytes;
-    int32_t skipped; /* see coordinator_skip_generations */
+    int32_t skipped;             /* see coordinator_skip_generations */
     const struct pauses *pauses; /* NULL: nothing is paused */
     bool (*is_paused)(const struct pauses *pauses, struct span group, struct span topic,
                       int64_t partition);

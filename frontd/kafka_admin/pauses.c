@@ -260,9 +260,8 @@ static struct watch *watch_renew(struct pauses *self, struct span name, struct s
     const struct kafka_group *group = coordinator_find(self->coordinator, name);
     bool assigns = group == NULL || (!group->is_incremental && group->state == GROUP_COMPLETING);
     if (watch == NULL ||
-        (watch->unanswered == 0 &&
-         (assigns ||
-          loop_now_ms(self->frontd->loop) >= watch->began_ms + ROUND_MS + self->places))) {
+        (watch->unanswered == 0 && (assigns || loop_now_ms(self->frontd->loop) >=
+                                                   watch->began_ms + ROUND_MS + self->places))) {
         const struct catalog_group **groups =
             catalog_find_groups(self->frontd->catalog, self->namespace_, native);
         watch = watch == NULL && groups[0] != NULL ? watch_add(self, name) : watch;

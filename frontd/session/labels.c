@@ -121,7 +121,8 @@ static int check_user(const struct session *session, struct change *change, stru
                "nats.* that stand for it",
                field);
     if (strcmp(field, "partitions") == 0) {
-        buf_append_text(problem, "; you can raise it with `adminctl stream set NAME --partitions N`");
+        buf_append_text(problem,
+                        "; you can raise it with `adminctl stream set NAME --partitions N`");
     }
     return error;
 }

@@ -134,7 +134,7 @@ def test_a_backup_has_all_partitions_and_offsets(node: Node) -> None:
     assert records(node, "paid..again") == before
     assert offsets(node, "paid..again") == {1: (1, "note"), 2: (2, "note")}
     do(node, "stream delete paid._p2 --yes paid._p2")
-    do(node, "stream backup paid broken.tar --all-partitions", NOT_FOUND)
+    do(node, "stream backup paid broken.tar --all-partitions", CONFLICT)
     assert not list(node.dir.glob("broken.tar*"))
     do(node, "stream restore paid.tar --partition 12", NOT_FOUND)
     do(node, "stream restore paid.tar --partition 2")
@@ -148,10 +148,10 @@ def test_an_interrupted_restore_continues_only_with_its_own_file(node: Node) -> 
     do(node, "pub cut._p3 later")
     do(node, "stream backup cut later.tar --all-partitions")
     for quota in "--streams 2", "--streams 4 --groups 1":
-        do(node, f"-N small quota set {quota}")
+        do(node, f"quota set small {quota}")
         assert "QUOTA" in do(node, "-N small stream restore cut.tar", 1)
         assert ask(node, "-N small stream info cut")["spec"]["restoring"] == "true"
-    do(node, "-N small quota set --groups 2")
+    do(node, "quota set small --groups 2")
     do(node, "-N small stream set cut._p3 restoring=false")  # as the last steps do
     assert "not from this backup" in do(node, "-N small stream restore later.tar", CONFLICT)
     do(node, "-N small stream restore cut.tar")
@@ -174,8 +174,8 @@ def test_an_import_keeps_the_partitions_of_an_export(node: Node) -> None:
     do(node, "stream export lines lines.jsonl --all-partitions")
     do(node, "stream ensure copied --partitions 4")
     lines = (node.dir / "lines.jsonl").read_text().splitlines(keepends=True)
-    said = do(node, "stream import copied --all-partitions", 1, "".join(lines[:60]) + "cut off\n")
-    assert "--all-partitions --skip 60" in said and "unknown field" not in said
+    said = do(node, "stream import copied --all-partitions", USAGE, "".join(lines[:60]) + "cut\n")
+    assert "--all-partitions --skip 60 copied -" in said and "unknown field" not in said
     do(node, "stream import copied lines.jsonl --all-partitions", CONFLICT)
     do(node, "stream import copied lines.jsonl --all-partitions --skip 60")
     assert records(node, "copied") == before
@@ -240,7 +240,7 @@ def test_settings_that_would_do_something_else_get_a_warning(node: Node) -> None
         ("stream ensure r --retention interest --max-age 1d", "--retention-force"),
         ("stream set q --dedup-window 1h", "with --dedup"),
         ("group ensure q a --filter 'us.*,eu.>'", "write 'eu.*.#' for 'eu.>'"),
-        ("group set q a filter=eu*", "whole words"),
+        ("group set q a filter=us.>", "write 'us.*.#'"),
         ("read q --filter '>'", "write '*.#'"),
         ("group set q a --ack-wait 30", "30 milliseconds"),
         ("group set q a backoff=1s,5", "5 milliseconds"),
