@@ -214,31 +214,44 @@ static int choose_max_age(struct restore *self)
     return 0;
 }
 
-static int each_closed(struct restore *self, int (*step)(struct restoring *part))
+/* `what` is for the progress. */
+static int each_closed(struct restore *self, const char *what, bool goes_back,
+                       int (*step)(struct restoring *part))
 {
+    struct progress progress;
     int result = 0;
+    progress_start(&progress, what, self->count, 0);
     for (uint32_t i = 0; result == 0 && i < self->count; i++) {
-        result = self->parts[i].is_open ? 0 : step(&self->parts[i]);
+        struct restoring *part = &self->parts[goes_back ? self->count - 1 - i : i];
+        if (message_is_stopped()) {
+            result = ctl_refuse(ERR_IO, "stopped. To continue, repeat the command");
+        } else if (!part->is_open && (result = step(part)) == 0) {
+            progress_step(&progress, 1);
+        }
     }
+    (void) progress_stop(&progress); /* the time is not shown */
     return result;
 }
 
-static int fill_and_open(struct restore *self)
+static int fill(struct restore *self)
 {
     uint64_t left = 0;
+    int result = 0;
     for (uint32_t i = 0; i < self->count; i++) {
         left += self->parts[i].is_open ? 0 : restoring_left(&self->parts[i]);
     }
     message_catch_stop();
     progress_start(&self->from.progress, "restored", left, 0);
-    int result = each_closed(self, restoring_send);
-    (void) progress_stop(&self->from.progress); /* the time is not shown */
-    result = result == 0 ? each_closed(self, restoring_add_groups) : result;
-    for (uint32_t i = self->count; result == 0 && i-- > 0;) {
-        const struct restoring *part = &self->parts[i];
-        result = part->is_open ? 0 : rebuild_open(self->from.ctl, part->stream, &part->backup);
+    for (uint32_t i = 0; result == 0 && i < self->count; i++) {
+        result = self->parts[i].is_open ? 0 : restoring_send(&self->parts[i]);
     }
+    (void) progress_stop(&self->from.progress); /* the time is not shown */
     return result;
+}
+
+static int open_part(struct restoring *part)
+{
+    return rebuild_open(part->from->ctl, part->stream, &part->backup);
 }
 
 static int show(const struct restore *self)
@@ -269,8 +282,11 @@ static int restore_run(struct restore *self)
     int result = rebuild_check(ctl, first->stream);
     result = result == 0 && self->count > 1 ? check_names(self) : result;
     result = result == 0 ? choose_max_age(self) : result;
-    result = result == 0 ? each_closed(self, restoring_create) : result;
-    result = result == 0 ? fill_and_open(self) : result;
+    result = result == 0 ? each_closed(self, "created stream", false, restoring_create) : result;
+    result = result == 0 ? fill(self) : result;
+    result =
+        result == 0 ? each_closed(self, "groups of stream", false, restoring_add_groups) : result;
+    result = result == 0 ? each_closed(self, "opened stream", true, open_part) : result;
     result = result == 0 ? show(self) : result;
     /* A missing partition is no error: scripts restore one after the other. */
     return result == 0 ? rebuild_check_topic(ctl, first->stream, &first->backup, &is_whole)
