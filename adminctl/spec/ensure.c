@@ -33,6 +33,9 @@ static int show(const struct ctl *ctl, const struct ensure_object *object, const
             buf_printf(&line, " of stream '%s'", object->stream);
         }
         buf_printf(&line, ": %s", result);
+        if (object->partitions > 1) {
+            buf_printf(&line, ", %" PRIu32 " partitions", object->partitions);
+        }
         if (version > 1) {
             buf_printf(&line, ", version %" PRIu64, version);
         }
