@@ -14,8 +14,8 @@
 const char *format_check(const char *format);
 const char *format_check_delivery(const char *format);
 
-/* Append the record in this format, which format_check has accepted. NULL: as one line of JSON, with
- * offset, ts_us, payload (or payload_base64 if it is not UTF-8), id, key, headers, attempt. */
+/* Append the record in this format, which format_check has accepted. NULL: as one line of JSON,
+ * with offset, ts_us, payload (or payload_base64 if it is not UTF-8), id, key, headers, attempt. */
 void format_record(struct buf *out, const char *format, const struct rg_record *record);
 /* The same for a record of a Kafka topic. JSON gains `partition`, unless that is NULL. */
 void format_record_in(struct buf *out, const char *format, const struct rg_record *record,

@@ -13,8 +13,8 @@ void topic_streams_add(struct topic_streams *self, struct topic_stream stream)
     }
 }
 
-/* A topic is deleted with partition 0 last. So the owner is the first one that was deleted after the
- * stream. If there is none, the last one before it has left the stream behind. */
+/* A topic is deleted with partition 0 last. So the owner is the first one that was deleted after
+ * the stream. If there is none, the last one before it has left the stream behind. */
 const struct topic_stream *topic_streams_owner(const struct topic_streams *self,
                                                const struct topic_stream *stream)
 {

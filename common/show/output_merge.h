@@ -1,8 +1,8 @@
 /* output_merge: makes one result from those of a topic's partitions.
  * Lists are joined, and each row gains `partition`. Objects become one object with the same
  * members: a sum, the value on which all agree, or null. It gains `partitions`, their number, and
- * the list `by_partition`. In a table, that list has only what differs. As in Kafka, a topic has one
- * ID: that of partition 0. */
+ * the list `by_partition`. In a table, that list has only what differs. As in Kafka, a topic has
+ * one ID: that of partition 0. */
 #ifndef COMMON_SHOW_OUTPUT_MERGE_H
 #define COMMON_SHOW_OUTPUT_MERGE_H
 
