@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/text.h"
 #include "common/run/credentials.h"
+#include "tierd/store/role_source.h"
 #include "tierd/store/s3_address.h"
 #include "tierd/store/s3_list.h"
 #include "tierd/store/xml.h"
@@ -43,10 +44,17 @@ static void fuzz_list(struct span text)
     buf_release(&visited.last);
 }
 
-static void fuzz_error(struct span text)
+static void fuzz_answer(struct span text)
 {
     struct span code = xml_find(text, "Code");
     INVARIANT(code.size <= text.size);
+    for (enum role_kind kind = ROLE_STS; kind <= ROLE_AGENT; kind++) {
+        struct role_keys keys = {0};
+        if (role_keys_read(kind, text, &keys) == 0) {
+            INVARIANT(keys.expiry_s != 0 && keys.credentials.secret_key[0] != '\0');
+            INVARIANT(strpbrk(keys.credentials.session_token, "\r\n") == NULL);
+        }
+    }
 }
 
 static void fuzz_address(struct span text)
@@ -87,7 +95,7 @@ static void fuzz_credentials(struct span text)
 /* A copy of exactly the given size, so that a sanitizer finds reads past the end. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static void (*const choices[])(struct span) = {fuzz_list, fuzz_error, fuzz_address,
+    static void (*const choices[])(struct span) = {fuzz_list, fuzz_answer, fuzz_address,
                                                    fuzz_credentials};
     if (size > 0) {
         uint8_t *copy = mem_copy(data + 1, size - 1);

@@ -10,6 +10,7 @@
 #include "common/base/str.h"
 #include "common/run/aws_address.h"
 #include "tierd/store/private.h"
+#include "tierd/store/role.h"
 #include "tierd/store/s3_address.h"
 #include "tierd/store/s3_exchange.h"
 #include "tierd/store/s3_list.h"
@@ -44,6 +45,7 @@ struct s3 {
     char region[64];
     struct credentials credentials;
     bool finds_credentials; /* they come from the environment or a file of this process */
+    bool has_role;          /* none were found there: see role.h */
     int64_t skew_s;         /* the clock of the store minus ours */
 };
 
@@ -234,13 +236,27 @@ static bool correct_clock(struct s3 *self)
     return true;
 }
 
-/* Credentials in files may have been renewed. */
+static int get_role(const struct s3 *self, struct buf *problem, struct credentials *ret_credentials)
+{
+    const struct role_call call = {.now_ms = timesource_boot_us(timesource_system()) / 1000,
+                                   .time_ms = store_time_left_ms(&self->base),
+                                   .is_stopping = self->base.is_stopping};
+    return role_get(&call, problem, ret_credentials);
+}
+
+/* Credentials in files may have been renewed, and those of a role revoked. */
 static bool correct_credentials(struct s3 *self)
 {
     struct credentials found = {0};
     LOCAL_BUF(problem);
-    bool is_new = self->finds_credentials && credentials_find(&found, &problem) == 0 &&
-                  !credentials_equal(&found, &self->credentials);
+    int error = ERR_NOT_FOUND;
+    if (self->has_role) {
+        role_doubt(&self->credentials, false);
+        error = get_role(self, &problem, &found);
+    } else if (self->finds_credentials) {
+        error = credentials_find(&found, &problem);
+    }
+    bool is_new = error == 0 && !credentials_equal(&found, &self->credentials);
     if (is_new) {
         self->credentials = found;
     }
@@ -270,7 +286,11 @@ static enum next judge(struct s3 *self)
     if (status < HTTP_OK_END || status == HTTP_RANGE) {
         return FINISHED;
     }
-    if (is_passing(self)) {
+    bool has_role_expired = self->has_role && span_is(code_of(self), "ExpiredToken");
+    if (has_role_expired) {
+        role_doubt(&self->credentials, true);
+    }
+    if (has_role_expired || is_passing(self)) {
         tell_answer(self);
         return REPEAT_LATER;
     }
@@ -280,6 +300,20 @@ static enum next judge(struct s3 *self)
     }
     tell_answer(self);
     return REFUSED;
+}
+
+static enum next try_once(struct s3 *self, const struct request *request)
+{
+    LOCAL_BUF(problem);
+    int error = self->has_role ? get_role(self, &problem, &self->credentials) : 0;
+    if (error != 0) {
+        /* An earlier answer, such as NoSuchKey, must not count for this request. */
+        self->answer = (struct s3_answer){.failure = S3_GIVE_UP, .error = self->answer.error};
+        buf_set(&self->base.problem, buf_span(&problem));
+        return error == ERR_TIER_UNAVAILABLE ? REPEAT_LATER : REFUSED;
+    }
+    send_request(self, request);
+    return judge(self);
 }
 
 /* Wait a random time, so that many clients do not come back together. Returns false if there is no
@@ -307,8 +341,7 @@ static int ask(struct s3 *self, const struct request *request)
     unsigned corrections = 0;
     size_t before = request->out->size;
     for (;;) {
-        send_request(self, request);
-        enum next next = judge(self);
+        enum next next = try_once(self, request);
         if (next == FINISHED) {
             buf_reset(&self->base.problem);
             return 0;
@@ -471,6 +504,18 @@ static int take_address(struct s3 *self, const char *address, struct buf *proble
     return error;
 }
 
+static int take_credentials(struct s3 *self, struct buf *problem)
+{
+    LOCAL_BUF(reason);
+    int error = credentials_find(&self->credentials, &reason);
+    self->has_role = error == ERR_NOT_FOUND && role_is_named();
+    if (error == 0 || self->has_role) {
+        return 0;
+    }
+    buf_append(problem, buf_span(&reason));
+    return ERR_BAD_CONFIG;
+}
+
 int store_open_s3(const struct store_options *options, struct buf *problem,
                   struct store_base **ret_store)
 {
@@ -481,7 +526,7 @@ int store_open_s3(const struct store_options *options, struct buf *problem,
     self->finds_credentials = self->credentials.access_key[0] == '\0';
     int error = take_address(self, options->address, problem);
     if (error == 0 && self->finds_credentials) {
-        error = credentials_find(&self->credentials, problem) != 0 ? ERR_BAD_CONFIG : 0;
+        error = take_credentials(self, problem);
     }
     if (error != 0) {
         credentials_clear(&self->credentials);

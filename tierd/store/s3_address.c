@@ -200,6 +200,14 @@ static bool is_in_host(const struct s3_address *self)
     return self->host[0] == '\0' && self->bucket[strspn(self->bucket, allowed)] == '\0';
 }
 
+const char *s3_aws_domain(const char *region)
+{
+    if (strncmp(region, "eusc-", strlen("eusc-")) == 0) {
+        return "amazonaws.eu";
+    }
+    return strncmp(region, "cn-", strlen("cn-")) == 0 ? "amazonaws.com.cn" : "amazonaws.com";
+}
+
 void s3_address_host(const struct s3_address *self, const char *region, struct buf *out)
 {
     if (is_in_host(self)) {
@@ -209,7 +217,7 @@ void s3_address_host(const struct s3_address *self, const char *region, struct b
         buf_append_text(out, self->host);
         return;
     }
-    buf_printf(out, "s3.%s.amazonaws.com%s", region, strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
+    buf_printf(out, "s3.%s.%s", region, s3_aws_domain(region));
 }
 
 void s3_address_path(const struct s3_address *self, const char *name, struct buf *out)

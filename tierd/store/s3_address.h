@@ -34,4 +34,7 @@ void s3_url_encode(struct buf *out, struct span text, bool keep_slashes);
 /* Returns 0 or ERR_BAD_FORMAT. */
 int s3_url_decode(struct buf *out, struct span text);
 
+/* The domain of the services of AWS in a region. */
+const char *s3_aws_domain(const char *region);
+
 #endif

@@ -234,7 +234,11 @@ static void prepare(struct s3_exchange *self, struct curl_slist *headers)
     if (call->ca_file[0] != '\0') {
         SET(CURLOPT_CAINFO, call->ca_file);
     }
-    if (strcmp(call->method, "PUT") == 0) {
+    if (call->is_local) {
+        SET(CURLOPT_PROXY, "");
+        SET(CURLOPT_OPENSOCKETFUNCTION, NULL);
+    }
+    if (strcmp(call->method, "PUT") == 0 || strcmp(call->method, "POST") == 0) {
         SET(CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t) call->content.size);
         SET(CURLOPT_POSTFIELDS, call->content.size != 0 ? (const char *) call->content.data : "");
     }

@@ -12,8 +12,9 @@ struct s3_exchange;
 struct s3_call {
     const char *method;
     const char *url;
+    bool is_local;       /* the agent with the keys of a role: no proxy, and it may be link-local */
     struct span headers; /* lines that end with \n */
-    struct span content; /* sent if the method is PUT; must live until the call returns */
+    struct span content; /* sent if the method is PUT or POST; must live until the call returns */
     const char *ca_file; /* "": those of the system */
     uint64_t time_ms;    /* give up after this time */
     const atomic_bool *is_stopping; /* give up when it becomes true; may be NULL */
@@ -49,8 +50,8 @@ void s3_exchange_destroy(struct s3_exchange **self); /* accepts NULL */
 void s3_exchange_run(struct s3_exchange *self, const struct s3_call *call,
                      struct s3_answer *answer);
 
-/* Is this a link-local address? Clouds serve the machine's secrets there, so tierd sends no request
- * to it. */
+/* Is this a link-local address? Clouds serve the machine's secrets there, so no store or cache
+ * may have it. */
 bool s3_address_is_forbidden(const struct sockaddr *address);
 
 /* For other connections with libcurl: a new handle, and the options that all of them need, such as

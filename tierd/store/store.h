@@ -21,7 +21,7 @@ struct store;
 struct store_options {
     /* dir:/PATH or s3://BUCKET/PREFIX?endpoint=URL&region=NAME&ca_file=PATH */
     const char *address;
-    const struct credentials *credentials; /* NULL: found by credentials_find */
+    const struct credentials *credentials; /* NULL: by credentials_find, or else of the role */
     const atomic_bool *is_stopping;        /* ends a call early; may be NULL */
 };
 

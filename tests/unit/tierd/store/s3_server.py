@@ -27,11 +27,17 @@ Some kinds last until the next `PUT /fail/`:
   blind          lists nothing
   sizeless       lists each object with the size 0
   full           has 3,000 other objects, and refuses all but the next N requests
+  keyless        answers the next N requests for the keys of a role with 503
+  expired        the first keys of the role have expired
+
+/sts and /agent give the keys of a role for an hour, for a token that begins with "good". Their
+session token is NUMBER/TOKEN.
 """
 
 import base64
 import hashlib
 import hmac
+import json
 import time
 from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -54,6 +60,7 @@ class State:
     """What the service knows."""
 
     objects: dict[str, bytes] = {}
+    sessions: list[str] = []
     newest = ""
     archived = ""
     kind = ""
@@ -114,7 +121,10 @@ class Handler(BaseHTTPRequestHandler):
         key, day, named, service, _ = (fields.get("Credential", "") + "////").split("/")[:5]
         date = self.headers.get("x-amz-date", "19700101T000000Z")
         signed = time.mktime(time.strptime(date, "%Y%m%dT%H%M%SZ")) - time.timezone
-        if key not in ("AK", "RO"):
+        session = self.headers.get("x-amz-security-token", "")
+        if State.kind == "expired" and session.startswith("1/"):
+            return 400, "ExpiredToken", ""
+        if key not in ("AK", "RO") and (key != "ROLE" or session not in State.sessions):
             return 403, "InvalidAccessKeyId", ""
         if key == "RO" and self.command != "GET":
             return 403, "AccessDenied", ""
@@ -155,6 +165,9 @@ class Handler(BaseHTTPRequestHandler):
             self.answer(200)
             return
         State.left -= 1
+        if (self.command, self.path) in (("POST", "/sts"), ("GET", "/agent")):
+            self.give_keys(body)
+            return
         if State.fails("reset"):
             self.close_connection = True
             return
@@ -194,6 +207,36 @@ class Handler(BaseHTTPRequestHandler):
             self.refuse(403, "InvalidObjectState")
         else:
             self.get(State.objects[key])
+
+    def give_keys(self, body: bytes) -> None:
+        """Answer as STS does, or the agent of EKS Pod Identity."""
+        token = self.headers.get("Authorization", "")
+        if self.path == "/sts":
+            form = dict(parse_qsl(body.decode()))
+            token = form.pop("WebIdentityToken")
+            assert self.headers["Content-Type"] == "application/x-www-form-urlencoded"
+            assert form == {
+                "Action": "AssumeRoleWithWebIdentity",
+                "Version": "2011-06-15",
+                "RoleArn": "arn:aws:iam::1:role/a+b",
+                "RoleSessionName": "railgun",
+            }
+        if State.kind == "keyless" and State.left >= 0:
+            self.refuse(503, "ServiceUnavailable")
+            return
+        if not token.startswith("good"):
+            self.refuse(400, "InvalidIdentityToken", f"<Message>cannot use {token}</Message>")
+            return
+        State.sessions.append(f"{len(State.sessions) + 1}/{token}")
+        keys = {
+            "AccessKeyId": "ROLE",
+            "SecretAccessKey": SECRET,
+            "SessionToken" if self.path == "/sts" else "Token": State.sessions[-1],
+            "Expiration": time.strftime("%FT%TZ", time.gmtime(self.clock() + 3600)),
+        }
+        items = "".join(f"<{name}>{value}</{name}>" for name, value in keys.items())
+        text = f"<Credentials>{items}</Credentials>" if self.path == "/sts" else json.dumps(keys)
+        self.answer(200, text.encode())
 
     def has_sum(self, body: bytes) -> bool:
         """Return whether the request has the right MD5 sum."""
@@ -242,7 +285,7 @@ class Handler(BaseHTTPRequestHandler):
         )
         self.answer(200, text.encode())
 
-    do_GET = do_PUT = do_DELETE = serve
+    do_GET = do_PUT = do_POST = do_DELETE = serve
 
 
 def main() -> None:
