@@ -113,9 +113,9 @@ spec:
       initContainers:
         - name: raftd
           image: railgun/raftd:latest
-          imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: ["--set=http.address=::"]
+          args:
+            - "--set=http.address=::"
           command:
             - sh
             - -c
@@ -164,8 +164,10 @@ spec:
             httpGet: {path: /livez, port: 8473}
             periodSeconds: 1
             failureThreshold: 3600
+          imagePullPolicy: IfNotPresent
           resources:
-            limits: {memory: 192Mi}
+            limits:
+              memory: 192Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -176,9 +178,9 @@ spec:
             - {name: secret, mountPath: /etc/railgun, readOnly: true}
         - name: tierd
           image: railgun/tierd:latest
-          imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: ["--set=http.address=::"]
+          args:
+            - "--set=http.address=::"
           livenessProbe:
             httpGet: {path: /livez, port: 8474}
             failureThreshold: 6
@@ -189,8 +191,10 @@ spec:
             httpGet: {path: /livez, port: 8474}
             periodSeconds: 1
             failureThreshold: 3600
+          imagePullPolicy: IfNotPresent
           resources:
-            limits: {memory: 1Gi}
+            limits:
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -200,9 +204,9 @@ spec:
             - {name: data, mountPath: /var/lib/railgun}
         - name: logd
           image: railgun/logd:latest
-          imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: ["--set=http.address=::"]
+          args:
+            - "--set=http.address=::"
           livenessProbe:
             httpGet: {path: /livez, port: 8471}
             failureThreshold: 6
@@ -213,8 +217,10 @@ spec:
             httpGet: {path: /livez, port: 8471}
             periodSeconds: 1
             failureThreshold: 3600
+          imagePullPolicy: IfNotPresent
           resources:
-            limits: {memory: 640Mi}
+            limits:
+              memory: 640Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -224,9 +230,9 @@ spec:
             - {name: data, mountPath: /var/lib/railgun}
         - name: routerd
           image: railgun/routerd:latest
-          imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: ["--set=http.address=::"]
+          args:
+            - "--set=http.address=::"
           livenessProbe:
             httpGet: {path: /livez, port: 8472}
             failureThreshold: 6
@@ -237,8 +243,10 @@ spec:
             httpGet: {path: /livez, port: 8472}
             periodSeconds: 1
             failureThreshold: 3600
+          imagePullPolicy: IfNotPresent
           resources:
-            limits: {memory: 768Mi}
+            limits:
+              memory: 768Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -248,9 +256,9 @@ spec:
             - {name: data, mountPath: /var/lib/railgun}
         - name: pushd
           image: railgun/pushd:latest
-          imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: ["--set=http.address=::"]
+          args:
+            - "--set=http.address=::"
           livenessProbe:
             httpGet: {path: /livez, port: 8475}
             failureThreshold: 6
@@ -261,8 +269,10 @@ spec:
             httpGet: {path: /livez, port: 8475}
             periodSeconds: 1
             failureThreshold: 3600
+          imagePullPolicy: IfNotPresent
           resources:
-            limits: {memory: 1Gi}
+            limits:
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -273,7 +283,6 @@ spec:
       containers:
         - name: frontd
           image: railgun/frontd:latest
-          imagePullPolicy: IfNotPresent
           args:
             # All addresses, in IPv4 and IPv6.
             - "--set=http.address=::"
@@ -330,8 +339,10 @@ spec:
             httpGet: {path: /livez, port: 8470}
             periodSeconds: 1
             failureThreshold: 3600
+          imagePullPolicy: IfNotPresent
           resources:
-            limits: {memory: 1Gi}
+            limits:
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -3,6 +3,12 @@
 
 # Number of nodes. With three or more, any one may fail.
 replicas: 3
+# Containers of these daemons in each pod, up to 16.
+routerds: 1
+frontds: 1
+# Tell each node its machine, so that pods on one machine never hold two replicas of a stream.
+# Only for local volumes. See docs/operate/kubernetes.md.
+machines: false
 # How long a pod that is scaled away may take to move its replicas to the others.
 scaleDownSeconds: 3600
 # Let the pods read the zone of their machine from the API of Kubernetes. That needs a ClusterRole,
@@ -49,6 +55,41 @@ storage:
   class: ""
 # Memory limits of the containers.
 memory: {raftd: 192Mi, tierd: 1Gi, logd: 640Mi, routerd: 768Mi, frontd: 1Gi, pushd: 1Gi}
-# Keys of the daemons' configuration, such as {logd: [workers=8, memory.tail=1G]}. Those of frontd
-# are also for the gateway. See docs/operate/sizing.md.
-settings: {}
+# Any key of etc/DAEMON.conf, such as {logd: {memory: {keys: 1G}}, frontd: {kafka.partitions: 12}}.
+# The gateway gets the keys of frontd, and then those of `gateway`.
+config: {}
+# Such as {requests: {cpu: 100m}, logd: {requests: {cpu: 2}}}: for each container, and then for those
+# of one daemon, as in `config`. A memory limit here replaces that of `memory`.
+resources: {}
+
+serviceAccount:
+  # false: the account exists already.
+  create: true
+  # "": the name of the release.
+  name: ""
+  annotations: {}
+# The service for clients.
+service:
+  # "": ClusterIP.
+  type: ""
+  annotations: {}
+# For all objects except the volume claims.
+commonLabels: {}
+
+# For the pods, written as in Kubernetes.
+podLabels: {}
+podAnnotations: {}
+imagePullSecrets: []
+imagePullPolicy: IfNotPresent
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+extraVolumes: []
+# These two replace the chart's own, which spread over machines and zones, and run as user 7470.
+topologySpreadConstraints: []
+podSecurityContext: {}
+# For each container.
+extraEnv: []
+extraEnvFrom: []
+extraVolumeMounts: []

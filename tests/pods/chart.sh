@@ -41,10 +41,14 @@ refused() { # refused TEXT OPTIONS
 }
 refused acess --set acess=none
 refused access --set access=nobody
-refused settings --set 'settings.logd={workers}'
-[ "$(helm template railgun docker/chart --set 'kafka=true,settings.logd={workers=8},settings.frontd={workers=8}' |
-    grep -c '"--set=workers=8"')" = 3 ]
-report $? "settings reach logd, frontd and the gateway"
+refused logdd --set config.logdd.workers=8
+refused 'value access' --set config.frontd.listen.local=root
+refused 'fixed port' --set config.frontd.listen.port=0
+refused quotes --set-json config.logd.memory.keys=9007199254740993
+refused routerds --set routerds=17
+refused 'at most 15' --set frontds=16,nats=true
+refused 'label app' --set podLabels.app=other
+refused serviceAccount.name --set serviceAccount.create=false
 refused oidc.audience --set oidc.issuer=https://login.example
 refused replicas --set replicas=0
 refused access=none --set access=read,plaintext=false
@@ -107,6 +111,56 @@ step 'none false' upgrade fresh $new --reuse-values --set replicas=5
 step 'none false' upgrade fresh $new --set tag=b
 step 'read true' upgrade fresh $new --reuse-values --set access=read
 step 'read true' upgrade fresh $new --set tag=c
+
+# --- from the released chart to all values ---
+released=$TEST_DIR/released/docker/chart
+mkdir "$TEST_DIR/released"
+git archive 88a3927a docker/chart 2> /dev/null | tar -x -C "$TEST_DIR/released" 2> /dev/null ||
+    { released=$new; echo "skipped: upgrades from 0.3.0, which need the history of git"; }
+objects() { helm template same "$@" | kubectl create --dry-run=client -o json -f - | jq -S .; }
+most=nats=true,kafka=true,tlsSecret=own,readMachines=true,push.allow=10.0.0.0/8,memory.logd=2Gi,storeMaxLag=1m
+for values in replicas=3 push.enabled=false,access=read $most; do
+    before=$(objects "$released" --set "$values") && diff - <(objects $new --set "$values") <<< "$before"
+    report $? "the released chart makes the same objects of $values"
+done
+has() { # has KIND/NAME CONDITION: in it, pod is the template, and box(NAME) a container
+    kubectl get "$1" -o json | jq -e 'def pod: .spec.template.spec; def boxes: pod | .initContainers + .containers;
+        def box($name): boxes[] | select(.name == $name); '"$2" > /dev/null
+    report $? "$1: $2"
+}
+step 'none false' install firm "$released" --set $most
+step 'none false' upgrade firm $new --reuse-values
+has sts/firm '.metadata.generation == 1'
+step 'none false' upgrade firm $new --reuse-values --values tests/pods/company.yaml
+step 'none false' upgrade firm $new --reuse-values
+while read -r object condition; do has "$object" "$condition"; done <<'EOF'
+sts/firm .metadata.generation == 2
+sts/firm [boxes[].name][3:] == ["routerd", "routerd-1", "pushd", "frontd", "frontd-1", "frontd-2", "gateway"]
+sts/firm [boxes[].readinessProbe.httpGet.port][2:] == [9471, 8472, 8482, 8475, 8470, 8480, 8490, 8620]
+sts/firm [boxes[] | select(.lifecycle).name] == ["frontd"]
+sts/firm ["--instance=1", "--set=log_level=debug"] - box("routerd-1").args == []
+sts/firm box("frontd-2").args == ["--instance=2"] + box("frontd").args
+sts/firm box("logd").args | index("--set=memory.keys=4294967296")
+sts/firm box("frontd").args | index("--set=oidc.audience=it's \"$$(POD_NAME)\": \\ #")
+sts/firm ["--set=kafka.partitions=12", "--set=nats_monitor.enabled=false"] - box("gateway").args == []
+sts/firm box("gateway").args | map(select(test("tls.names"))) | last | endswith(".local,a.example,b.example")
+sts/firm box("logd").resources == {requests: {cpu: "2"}, limits: {memory: "17179869184"}}
+sts/firm box("gateway").resources == {requests: {cpu: "100m"}, limits: {cpu: "1500m", memory: "1Gi"}}
+sts/firm boxes | all(.env[-2].value == "5000000" and .envFrom and any(.volumeMounts[]; .name == "archive"))
+sts/firm pod | .imagePullSecrets == [{name: "first"}, {name: "second"}] and .nodeSelector.fast == "true"
+sts/firm pod | .tolerations[0].tolerationSeconds == 0 and .affinity and .serviceAccountName == "streams"
+sts/firm .spec.template.metadata.labels == {app: "firm", team: "data", "cost-centre": "12345678"}
+sts/firm .spec.template.metadata.annotations["prometheus.io/scrape"] == "true"
+service/firm [.spec.ports[].targetPort] | sort == [4222, 7000, 9093]
+serviceaccount/streams .metadata.annotations["eks.amazonaws.com/role-arn"]
+rolebinding/firm .subjects[0].name == "streams"
+EOF
+# Each of these changes restarts the pods.
+step 'none false' upgrade firm $new --reuse-values --set config.logd.http.port=9571
+step 'none false' upgrade firm $new --reuse-values --set serviceAccount.annotations.role=other
+step 'none false' upgrade firm $new --reset-then-reuse-values --set config.routerd.log_level=null
+has sts/firm '.metadata.generation == 5 and (box("routerd").args | length) == 1'
+step 'none false' upgrade firm $new --reset-values
 
 # --- the scripts of the pods, with the rights of their service account ---
 pod=$TEST_DIR/pod

@@ -16,8 +16,22 @@ startupProbe:
   failureThreshold: 3600
 {{- end }}
 
-{{- /* Ends with the list of mounts. */}}
+{{- /* Takes the values, and the name of a daemon or "gateway". Ends with the list of mounts. */}}
 {{- define "railgun.container" -}}
+{{- $v := index . 0 }}
+{{- $role := index . 1 }}
+{{- $daemon := $role | replace "gateway" "frontd" }}
+{{- $given := $v.resources | default dict }}
+{{- $resources := dict "limits" (dict "memory" (get $v.memory $daemon | default "1Gi")) }}
+{{- range list (pick $given "requests" "limits") (get $given $daemon) (get $given $role) | compact }}
+  {{- $resources = deepCopy . | mergeOverwrite $resources }}
+{{- end -}}
+imagePullPolicy: {{ $v.imagePullPolicy | default "IfNotPresent" }}
+{{- with $v.extraEnvFrom }}
+envFrom: {{ toJson . }}
+{{- end }}
+resources:
+  {{- toYaml $resources | nindent 2 }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -25,6 +39,32 @@ securityContext:
 volumeMounts:
   - {name: run, mountPath: /run/railgun}
   - {name: data, mountPath: /var/lib/railgun}
+  {{- range $v.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{- /* More items for a container's `env`. Kubernetes takes only texts. */}}
+{{- define "railgun.extraEnv" }}
+            {{- range .extraEnv }}
+            {{- if kindIs "invalid" .value }}
+            - {{ toJson . }}
+            {{- else }}
+            - {{ dict "name" .name "value" (include "railgun.text" .value) | toJson }}
+            {{- end }}
+            {{- end }}
+{{- end }}
+
+{{- /* Takes the name of the release, and maps of further labels. */}}
+{{- define "railgun.labels" }}
+  {{- $labels := dict }}
+  {{- range rest . | compact }}
+    {{- $labels = include "railgun.texts" . | fromJson | mergeOverwrite $labels }}
+  {{- end }}
+  {{- if hasKey $labels "app" }}
+    {{- fail "the label app selects the pods, and cannot be changed: choose another label" }}
+  {{- end -}}
+{app: {{ first . }}{{ range $key, $text := $labels }}, {{ quote $key }}: {{ quote $text }}{{ end }}}
 {{- end }}
 
 {{- /* The parts of this pod's name in DNS. */}}

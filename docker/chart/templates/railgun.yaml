@@ -1,55 +1,75 @@
 {{- $name := .Release.Name }}
 {{- $v := .Values }}
 {{- $chosen := include "railgun.chosen" . | fromYaml }}
+{{- $config := include "railgun.config" . | fromJson }}
+{{- $ports := include "railgun.ports" . | fromJson }}
+{{- $labels := include "railgun.labels" (list $name $v.commonLabels) }}
+{{- /* With --reuse-values, values that an earlier chart lacked are missing. */}}
+{{- $service := $v.service | default dict }}
+{{- $account := $v.serviceAccount | default dict }}
+{{- $accountName := $account.name | default $name | toYaml }}
 # The nodes find each other here, also before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-nodes
-  labels: {app: {{ $name }}}
+  labels: {{ $labels }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {app: {{ $name }}}
   ports:
-    - {name: railgun, port: 7480}
+    - {name: railgun, port: {{ $ports.nodes }}}
 ---
 # For clients.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  labels: {{ $labels }}
+  {{- with $service.annotations }}
+  annotations: {{ include "railgun.texts" . }}
+  {{- end }}
 spec:
+  {{- with $service.type }}
+  type: {{ . }}
+  {{- end }}
   ipFamilyPolicy: PreferDualStack
   selector: {app: {{ $name }}}
   ports:
-    - {name: clients, port: 7470}
+    - {name: clients, port: {{ $ports.clients }}}
     {{- if $v.nats }}
-    - {name: nats, port: 4222}
+    - {name: nats, port: {{ $ports.nats }}}
     {{- if $v.natsMonitor }}
-    - {name: nats-monitor, port: 8222}
+    - {name: nats-monitor, port: {{ $ports.monitor }}}
     {{- end }}
     {{- if $v.natsWebsocket }}
-    - {name: nats-websocket, port: 8080}
+    - {name: nats-websocket, port: {{ $ports.websocket }}}
     {{- end }}
     {{- end }}
     {{- if $v.kafka }}
-    - {name: kafka, port: 9092}
+    - {name: kafka, port: {{ $ports.kafka }}}
     {{- end }}
 ---
+{{- if dig "create" true $account }}
 # A pod that stops asks whether the StatefulSet was scaled down.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ $name }}
-  labels: {app: {{ $name }}}
+  name: {{ $accountName }}
+  labels: {{ $labels }}
+  {{- with $account.annotations }}
+  annotations: {{ include "railgun.texts" . }}
+  {{- end }}
 ---
+{{- else if or (not $account.name) $account.annotations }}
+  {{- fail "serviceAccount.create=false needs serviceAccount.name, and takes no annotations" }}
+{{- end }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  labels: {{ $labels }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets/scale], resourceNames: [{{ $name }}], verbs: [get]}
 ---
@@ -57,10 +77,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  labels: {{ $labels }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}}
+  - {kind: ServiceAccount, name: {{ $accountName }}}
 ---
 {{- if $v.readMachines }}
 {{- $role := printf "railgun:%s:%s" .Release.Namespace $name | quote }}
@@ -68,6 +88,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $role }}
+  {{- with $v.commonLabels }}
+  labels: {{ $labels }}
+  {{- end }}
 rules:
   - {apiGroups: [""], resources: [nodes], verbs: [get]}
 ---
@@ -75,16 +98,19 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ $role }}
+  {{- with $v.commonLabels }}
+  labels: {{ $labels }}
+  {{- end }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $role }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace }}}
+  - {kind: ServiceAccount, name: {{ $accountName }}, namespace: {{ .Release.Namespace }}}
 ---
 {{- end }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  labels: {{ $labels }}
 spec:
   maxUnavailable: 1
   selector:
@@ -94,7 +120,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  labels: {{ $labels }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ $v.replicas }}
@@ -104,20 +130,53 @@ spec:
     matchLabels: {app: {{ $name }}}
   template:
     metadata:
-      labels: {app: {{ $name }}}
+      labels: {{ include "railgun.labels" (list $name $v.commonLabels $v.podLabels) }}
+      {{- $annotations := $v.podAnnotations | default dict | deepCopy }}
+      {{- /* EKS gives a pod its role when it is created, so a new role needs new pods. */}}
+      {{- with $account.annotations }}
+        {{- $_ := include "railgun.texts" . | sha256sum | set $annotations "checksum/service-account" }}
+      {{- end }}
+      {{- with $annotations }}
+      annotations: {{ include "railgun.texts" . }}
+      {{- end }}
     spec:
       # Other nodes take over first (60 s at most). Then frontd finishes its open work, and after it
       # the others: each for at most 30 s. Only a pod that is scaled away needs longer: it moves its
       # replicas first.
       terminationGracePeriodSeconds: {{ $v.scaleDownSeconds | default 3600 | int }}
-      serviceAccountName: {{ $name }}
+      serviceAccountName: {{ $accountName }}
+      {{- with $v.imagePullSecrets }}
+      imagePullSecrets:
+        {{- range . }}
+        - {{ ternary (dict "name" .) . (kindIs "string" .) | toJson }}
+        {{- end }}
+      {{- end }}
+      {{- with $v.nodeSelector }}
+      nodeSelector: {{ include "railgun.texts" . }}
+      {{- end }}
+      {{- with $v.tolerations }}
+      tolerations:
+        {{- range . }}
+        - {{ pick . "value" | include "railgun.texts" | fromJson | merge (omit . "value") | toJson }}
+        {{- end }}
+      {{- end }}
+      {{- range $key := list "affinity" "priorityClassName" "topologySpreadConstraints" }}
+      {{- with get $v $key }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
       enableServiceLinks: false
       securityContext:
+        {{- with $v.podSecurityContext }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
         runAsNonRoot: true
         runAsUser: 7470
         runAsGroup: 7470
         fsGroup: 7470
         seccompProfile: {type: RuntimeDefault}
+        {{- end }}
+      {{- if not $v.topologySpreadConstraints }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -129,6 +188,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: {{ $name }}}
+      {{- end }}
       volumes:
         - name: run
           emptyDir: {}
@@ -147,21 +207,33 @@ spec:
         - name: oidc-ca
           secret: {secretName: {{ . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
         {{- end }}
+        {{- range $v.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
       # With restartPolicy they run beside frontd. They start before it and are stopped after it.
       initContainers:
-        {{- $daemons := list (list "raftd" 8473) (list "tierd" 8474) (list "logd" 8471) (list "routerd" 8472) }}
+        {{- $daemons := list (list "raftd" 0) (list "tierd" 0) (list "logd" 0) }}
+        {{- range $v.routerds | default 1 | int | until }}
+          {{- $daemons = append $daemons (list "routerd" .) }}
+        {{- end }}
+        {{- $http := dict "logd" 8471 "routerd" 8472 "raftd" 8473 "tierd" 8474 "pushd" 8475 }}
         {{- $push := $v.push | default dict }}
         {{- if $push.enabled }}
-          {{- $daemons = append $daemons (list "pushd" 8475) }}
+          {{- $daemons = append $daemons (list "pushd" 0) }}
         {{- end }}
         {{- range $daemons }}
         {{- $daemon := index . 0 }}
-        {{- $port := index . 1 }}
-        - name: {{ $daemon }}
+        {{- $instance := index . 1 }}
+        {{- $port := dig $daemon "http.port" (get $http $daemon) $config | add (mul 10 $instance) }}
+        - name: {{ $daemon }}{{ with $instance }}-{{ . }}{{ end }}
           image: {{ $v.images }}/{{ $daemon }}:{{ $chosen.tag }}
-          imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          args: ["--set=http.address=::"{{ range get ($v.settings | default dict) $daemon | default list }}, {{ print "--set=" . | quote }}{{ end }}]
+          args:
+            {{- with $instance }}
+            - --instance={{ . }}
+            {{- end }}
+            - "--set=http.address=::"
+            {{- include "railgun.arguments" (get $config $daemon) }}
           {{- if eq $daemon "raftd" }}
           command:
             - sh
@@ -178,6 +250,10 @@ spec:
             - name: POD_MACHINE
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             {{- end }}
+            {{- if $v.machines }}
+            - name: RAILGUN_RAFTD_CLUSTER_MACHINE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            {{- end }}
             - name: RAILGUN_RAFTD_CLUSTER_ADVERTISE
               value: $(POD_NAME).{{ $name }}-nodes.$(POD_NAMESPACE).svc
             - name: RAILGUN_RAFTD_CLUSTER_SEEDS
@@ -190,25 +266,39 @@ spec:
             - name: RAILGUN_RAFTD_STORE_MAX_LAG
               value: {{ . | quote }}
             {{- end }}
-          {{- end }}
-          {{- if and (eq $daemon "pushd") $push.allow }}
+          {{- else if and (eq $daemon "pushd") $push.allow }}
           env:
             - name: RAILGUN_PUSHD_PUSH_ALLOW
               value: {{ $push.allow | quote }}
+          {{- else if $v.extraEnv }}
+          env:
           {{- end }}
+            {{- include "railgun.extraEnv" $v }}
           {{- include "railgun.probes" $port | nindent 10 }}
-          resources:
-            limits: {memory: {{ index $v.memory $daemon | default "1Gi" }}}
-          {{- include "railgun.container" . | nindent 10 }}
+          {{- include "railgun.container" (list $v $daemon) | nindent 10 }}
             {{- if eq $daemon "raftd" }}
             - {name: secret, mountPath: /etc/railgun, readOnly: true}
             {{- end }}
         {{- end }}
       containers:
-        {{- range $role := ternary (list "frontd" "gateway") (list "frontd") (not (empty (or $v.nats $v.kafka))) }}
-        - name: {{ $role }}
+        {{- /* The frontds share one port: the kernel spreads the connections over them. */}}
+        {{- $frontds := list }}
+        {{- range $v.frontds | default 1 | int | until }}
+          {{- $frontds = append $frontds (list "frontd" .) }}
+        {{- end }}
+        {{- if or $v.nats $v.kafka }}
+          {{- if gt (len $frontds) 15 }}
+            {{- fail "with nats or kafka, frontds is at most 15" }}
+          {{- end }}
+          {{- $frontds = append $frontds (list "gateway" 15) }}
+        {{- end }}
+        {{- range $frontds }}
+        {{- $role := index . 0 }}
+        {{- $instance := index . 1 }}
+        {{- $keys := get $config $role }}
+        {{- $port := dig "http.port" 8470 $keys | add (mul 10 $instance) }}
+        - name: {{ $role }}{{ if and $instance (eq $role "frontd") }}-{{ $instance }}{{ end }}
           image: {{ $v.images }}/frontd:{{ $chosen.tag }}
-          imagePullPolicy: IfNotPresent
           args:
             {{- if eq $role "gateway" }}
             - --instance=gateway
@@ -221,8 +311,16 @@ spec:
             - --set=nats_websocket.enabled=true
             {{- end }}
             # These clients compare the name of the service with the certificate.
-            {{- $service := printf "%s.%s" $name $.Release.Namespace }}
-            - --set=tls.names={{ $name }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.cluster.local
+            {{- $host := printf "%s.%s" $name $.Release.Namespace }}
+            {{- $names := list $name $host (print $host ".svc") (print $host ".svc.cluster.local") }}
+            {{- $names = get $keys "tls.names" | nospace | splitList "," | concat $names | compact | uniq }}
+            {{- if gt (len $names) 8 }}
+              {{- fail "with nats or kafka, tls.names has room for 4 names beside those of the service" }}
+            {{- end }}
+            {{- $keys = omit $keys "tls.names" }}
+            - {{ join "," $names | print "--set=tls.names=" | quote }}
+            {{- else if $instance }}
+            - --instance={{ $instance }}
             {{- end }}
             # All addresses, in IPv4 and IPv6.
             - "--set=http.address=::"
@@ -243,34 +341,35 @@ spec:
             {{- if $oidc.caSecret }}
             - --set=oidc.ca_file=/etc/railgun/oidc-ca/ca.crt
             {{- end }}
-            {{- range get ($v.settings | default dict) "frontd" | default list }}
-            - {{ print "--set=" . | quote }}
-            {{- end }}
+            {{- include "railgun.arguments" $keys }}
           env:
             {{- include "railgun.address" $ | nindent 12 }}
             - name: RAILGUN_FRONTD_LISTEN_ADVERTISE
               value: $(POD_NAME).{{ $name }}-nodes.$(POD_NAMESPACE).svc
+            {{- include "railgun.extraEnv" $v }}
           {{- if eq $role "gateway" }}
           ports:
-            - {containerPort: 4222}
-            - {containerPort: 9092}
+            - {containerPort: {{ $ports.nats }}}
+            - {containerPort: {{ $ports.kafka }}}
             {{- if $v.natsMonitor }}
-            - {containerPort: 8222}
+            - {containerPort: {{ $ports.monitor }}}
             {{- end }}
             {{- if $v.natsWebsocket }}
-            - {containerPort: 8080}
+            - {containerPort: {{ $ports.websocket }}}
             {{- end }}
           # Kafka's clients wait for a gateway that hangs until it is killed.
           livenessProbe:
-            httpGet: {path: /livez, port: 8620}
+            httpGet: {path: /livez, port: {{ $port }}}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 5
             terminationGracePeriodSeconds: 1
-          {{- include "railgun.readyProbes" 8620 | nindent 10 }}
+          {{- include "railgun.readyProbes" $port | nindent 10 }}
+          {{- else if $instance }}
+          {{- include "railgun.probes" $port | nindent 10 }}
           {{- else }}
           ports:
-            - containerPort: 7470
+            - containerPort: {{ $ports.clients }}
           lifecycle:
             preStop:
               exec:
@@ -279,11 +378,9 @@ spec:
                   - -c
                   - |
                     {{- $.Files.Get "files/stop.sh" | trim | nindent 20 }}
-          {{- include "railgun.probes" 8470 | nindent 10 }}
+          {{- include "railgun.probes" $port | nindent 10 }}
           {{- end }}
-          resources:
-            limits: {memory: {{ $v.memory.frontd }}}
-          {{- include "railgun.container" $ | nindent 10 }}
+          {{- include "railgun.container" (list $v $role) | nindent 10 }}
             {{- if $v.tlsSecret }}
             - {name: tls, mountPath: /etc/railgun/tls, readOnly: true}
             {{- end }}
