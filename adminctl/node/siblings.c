@@ -181,6 +181,21 @@ static int wait_for_token(struct disks *disks, const struct disk *disk,
                       disk->path);
 }
 
+/* So that the numbers of the nodes have the order of their disks. Nothing depends on that. */
+static void wait_for_turn(const struct disks *disks, const struct disk *disk)
+{
+    uint64_t until_ms = ctl_now_ms() + ANSWER_MS;
+    for (const struct disk *at = disks->items; at < disk; at++) {
+        struct disk earlier = *at;
+        bool waits = earlier.state.is_joining && earlier.state.fault[0] == '\0';
+        while (waits && ctl_now_ms() < until_ms) {
+            disks_look_at(disks, &earlier, false);
+            waits = earlier.state.is_joining && earlier.state.pid != 0;
+            (void) poll(NULL, 0, waits ? LOOK_MS : 0);
+        }
+    }
+}
+
 static int join_with(const struct ctl *ctl, const struct disks *disks, const struct disk *disk,
                      struct invitation_wait *wait)
 {
@@ -210,7 +225,10 @@ int siblings_join(const struct ctl *ctl, struct disks *disks, const struct disk 
 {
     struct invitation_wait wait = {.tell_at_ms = ctl_now_ms() + ALONE_MS};
     int result = wait_for_token(disks, disk, &wait);
-    result = result == 0 ? join_with(ctl, disks, disk, &wait) : result;
+    if (result == 0) {
+        wait_for_turn(disks, disk);
+        result = join_with(ctl, disks, disk, &wait);
+    }
     buf_erase(&wait.token);
     if (result != 0) {
         return result;

@@ -91,6 +91,7 @@ def test_each_disk_gets_a_node_that_all_commands_know(_: Node) -> None:
         first = m.ask("up", "--detach", *options)
         ports = [[int(d[k].split(":")[1]) for d in first["disks"]] for k in ("address", "kafka")]
         assert ports == [[7470, 17000, 17500], [9092, 17001, 17501]]
+        assert [disk["node"] for disk in first["disks"]] == [1, 2, 3]
         nodes = m.ask("cluster", "status", "--wait")["nodes"]
         assert [(n["machine"], n["zone"]) for n in nodes] == [(first["machine"], "west")] * 3
         m.says(4, "already", "up", "--detach", *options)
@@ -125,7 +126,7 @@ def test_each_disk_gets_a_node_that_all_commands_know(_: Node) -> None:
 def test_a_disk_that_is_not_there_is_refused_and_the_others_start(_: Node) -> None:
     with machine() as m:
         m.up("--disk", m.b, "--disk", m.c)
-        wait_for(lambda: all(node["voter"] for node in m.ask("node", "ls")))
+        wait_for(lambda: all(node["voter"] == "yes" for node in m.ask("node", "ls")))
         supervisor, logd = pid_of(m.b), pid_of(m.b, "logd-0")
         with unmounted(m.b):
             with suppress(ProcessLookupError):
@@ -176,7 +177,7 @@ def test_disks_are_added_replaced_and_forgotten_while_the_machine_runs(_: Node) 
         m.up("--replace-disk", m.b, code=1, says="needs an empty one")
 
         for number, folder in ("2", m.b), ("1", m.a):
-            wait_for(lambda: all(node["voter"] for node in m.ask("node", "ls")))
+            wait_for(lambda: all(node["voter"] == "yes" for node in m.ask("node", "ls")))
             m.ask("down", "--disk", folder)
             shutil.rmtree(folder)
             assert m.up("--replace-disk", folder) == ["running"] * 3
@@ -186,7 +187,7 @@ def test_disks_are_added_replaced_and_forgotten_while_the_machine_runs(_: Node) 
         assert len({n["machine"] for n in nodes}) == 1
 
         m.up("--forget-disk", m.c, code=4, says="node remove 3")
-        wait_for(lambda: all(node["voter"] for node in m.ask("node", "ls")))
+        wait_for(lambda: all(node["voter"] == "yes" for node in m.ask("node", "ls")))
         m.ask("node", "remove", "3")
         assert m.up("--forget-disk", m.c) == ["running"] * 2
         assert (m.c / "data/raftd/node-key").exists()
