@@ -1,6 +1,7 @@
 /* spare: see the header. Computes values, and changes nothing. */
 #include "raftd/health/spare.h"
 #include "common/base/search.h"
+#include "common/wire/machines.h"
 
 #include <inttypes.h>
 
@@ -104,6 +105,20 @@ static enum spare spare_for_stream(const struct reports *reports,
                : SPARE_NO;
 }
 
+/* With two machines, the vote of a drained node passes to any other node. Will those that stay get
+ * a majority in this way? */
+static bool will_get_votes(const struct catalog *catalog, const struct reports *reports,
+                           uint32_t node)
+{
+    unsigned staying = 0;
+    for (size_t i = 0; i < reports->count; i++) {
+        const struct report *report = &reports->nodes[i];
+        staying += report->is_up && !report->is_drained && report->node != node;
+    }
+    return reports->count > VOTERS && 2 * staying > VOTERS &&
+           cluster_machines(catalog_nodes(catalog), NULL) == 2;
+}
+
 static enum spare spare_for_catalog(const struct reports *reports, uint32_t node,
                                     struct obstacle *ret_obstacle)
 {
@@ -174,6 +189,11 @@ enum spare spare_node(const struct catalog *catalog, const struct reports *repor
     }
     struct obstacle voter = {0};
     enum spare for_catalog = spare_for_catalog(reports, node, &voter);
+    const struct report *other = reports_find(reports, voter.node);
+    if (for_catalog == SPARE_NO && other != NULL && other->is_drained &&
+        will_get_votes(catalog, reports, node)) {
+        for_catalog = SPARE_SOON;
+    }
     if (for_catalog > worst) {
         worst = for_catalog;
         buf_append_text(reason, "the catalogue would have no majority");

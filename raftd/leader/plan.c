@@ -214,7 +214,8 @@ static bool draft_fill(struct draft *self, struct plan *plan, const struct plan_
         }
         self->source = node != PLAN_NONE ? node : self->source;
         /* A pair that has no machine to go to must still survive the loss of a disk. */
-        need.keeps_pair = node < PLAN_GONE && plan->machines < stream->count;
+        bool has_machine = node < PLAN_GONE || (node == PLAN_GONE && plan->machines == 1);
+        need.keeps_pair = has_machine && plan->machines < stream->count;
         uint16_t target = need.other_count < due ? target_choose(plan, &need) : PLAN_NONE;
         if (back != PLAN_NONE && !stream->is_source_paired && target_is_paired(plan, &need, back)) {
             back = PLAN_NONE;

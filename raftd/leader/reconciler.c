@@ -115,8 +115,9 @@ static bool leaves_two_machines(struct reconciler *self, const struct plan_node 
     const struct reports *reports = survey_reports(raftd_survey(self->raftd));
     struct daemon_report_view logd;
     LOCAL_BUF(reason);
-    if (!node->is_removing || plan->machines != CATALOG_REPLICAS_USUAL || plan->is_old_level ||
-        plan->is_on_hold || node->movable != 0 || plan->moving != 0 || plan->change_count != 0) {
+    if (!node->is_removing || plan->machines != CATALOG_REPLICAS_USUAL ||
+        catalog_level(raftd_catalog(self->raftd)) < CLUSTER_LEVEL_SIZES || plan->is_on_hold ||
+        node->movable != 0 || plan->moving != 0 || plan->change_count != 0) {
         return false;
     }
     const struct cluster_node *own = cluster_table_find(table, node->number);

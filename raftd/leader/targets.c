@@ -44,7 +44,8 @@ static bool is_free(const struct plan *self, const struct need *need, uint16_t n
         }
     }
     bool is_kept =
-        need->keeps_pair && plan_machine(self, node) == plan_machine(self, need->avoided);
+        need->keeps_pair &&
+        (self->machines == 1 || plan_machine(self, node) == plan_machine(self, need->avoided));
     return node != need->avoided && self->nodes[node].has_disk &&
            (is_kept || !target_is_paired(self, need, node));
 }

@@ -138,9 +138,11 @@ def check_replicas_are_apart(world: World) -> None:
         expect(len({node % 3 for node in nodes}) == len(nodes), f"{name} is on the nodes {nodes}")
 
 
-def turn_journal(world: World) -> None:
-    """Publish to the stream `busy`, until none of the journal's present files is left."""
-    files = [sorted(node.disk.glob("logd/journal/*.jnl")) for node in world.nodes]
+def turn_journal(world: World, first: int = 0) -> None:
+    """Publish to the stream `busy`, until none of the journal's present files is left.
+
+    `first` is the index of its first node."""
+    files = [sorted(node.disk.glob("logd/journal/*.jnl")) for node in world.nodes[first:][:3]]
 
     def turn() -> None:
         world.node.run("pub", "busy", stdin=f"{'x' * 60_000}\n" * 30)
@@ -153,6 +155,10 @@ def turn_journal(world: World) -> None:
 
 def seal(world: World) -> None:
     world.node.ensure("streams/busy")
+    if world.setup.has_machines:
+        succeed(world.node, "stream", "move", "busy", "--to", "4,5,6")
+        turn_journal(world, 3)
+        succeed(world.node, "stream", "move", "busy", "--to", "1,2,3")
     turn_journal(world)
     delete(world, "busy")
 

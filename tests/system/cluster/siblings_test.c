@@ -98,3 +98,29 @@ TEST_WITHIN(replicas_that_turn_out_to_share_a_machine_are_reported_and_moved_apa
     cluster_wait_ok(c, 0);
     expect_replicas(c, "0 1 1 1");
 }
+
+TEST_WITHIN(one_machine_or_either_of_two_can_be_drained, 240)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *c = &cluster;
+    char token[CLUSTER_TOKEN_SIZE];
+    cluster_open(c, 4);
+    up_on(c, 0, "a", NULL);
+    cluster_token(c, 0, token);
+    up_on(c, 1, "a", token);
+    cluster_wait_ok(c, 0);
+    MUST(c, cluster_shell(c, 0, "$A stream ensure s1 && $A stream ensure s2") == 0);
+    MUST(c, CLUSTER_CTL(c, 0, "node", "drain", "--machine") == 0 &&
+                cluster_said(c, "2 streams are unavailable"));
+    MUST(c, CLUSTER_CTL(c, 0, "node", "undrain", "--machine", "2") == 0);
+    MUST(c, CLUSTER_CTL(c, 0, "node", "drain", "--machine", "b") == 3);
+    up_on(c, 2, "b", token);
+    up_on(c, 3, "b", token);
+    cluster_wait_ok(c, 0);
+    MUST(c, CLUSTER_CTL(c, 0, "node", "drain", "--machine", "a") == 0);
+    MUST(c, CLUSTER_CTL(c, 0, "node", "undrain", "--machine", "a") == 0);
+    MUST(c, CLUSTER_CTL(c, 0, "node", "drain", "--machine", "b") == 0);
+    cluster_down(c, 2);
+    cluster_down(c, 3);
+    MUST(c, WAIT_FOR(CLUSTER_CTL(c, 0, "stream", "ensure", "s3") == 0, LONG));
+}

@@ -128,3 +128,12 @@ TEST_WITH(site, five_replicas_become_three_without_their_pairs)
     ck_assert_uint_eq(settle(site), 2);
     ck_assert_str_eq(nodes_of(stream), "024");
 }
+
+TEST_WITH(site, three_replicas_on_a_lone_machine_heal_after_a_node_was_removed)
+{
+    set_machines(site, "aaa");
+    struct plan_stream *stream = add_streams(site, 1, "012", GB);
+    stream->nodes[2] = PLAN_GONE;
+    ck_assert_uint_eq(pass(site, 0), 1);
+    ck_assert_str_eq(nodes_of(stream), "012");
+}
