@@ -7,12 +7,13 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
+#include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/show/fields.h"
 #include "common/show/info.h"
 
-#include "adminctl/base/held_errors.h"
+#include "adminctl/base/namespaces.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/ensure.h"
@@ -435,16 +436,24 @@ static void steps_fold(const struct run *self, size_t first, size_t last, struct
     *step = (struct step){0};
 }
 
+/* Only a change needs a further request. */
+static void step_warn(struct ctl *ctl, const struct planfile_object *object,
+                      const struct step *step)
+{
+    size_t changes = 0;
+    bool is_new = span_begins_with(span_or_empty(step->action), span_of("create"));
+    (void) step_diffs(step, &changes); /* only their number */
+    if (is_new || changes != 0) {
+        warnings_of_spec(is_new ? NULL : ctl, object->name, object->group, object->spec);
+    }
+}
+
 /* Fill in one step for each object of the file. Returns like run_all. */
 static int run_with_topics(struct ctl *ctl, const struct planfile *file, struct step *steps,
                            bool dry_run, bool allow_data_loss)
 {
     struct planfile parts = {0};
     int result = ctl_connect(ctl);
-    for (size_t i = 0; result == 0 && i < file->count; i++) {
-        const struct planfile_object *object = &file->objects[i];
-        warnings_of_spec(ctl, object->name, object->group, object->spec);
-    }
     result = result == 0 ? topics_expand(ctl, file, &parts) : result;
     const struct run run = {ctl, &parts, MEM_NEW_ARRAY(parts.count + 1, struct step),
                             order_of(&parts), allow_data_loss};
@@ -455,6 +464,9 @@ static int run_with_topics(struct ctl *ctl, const struct planfile *file, struct 
             first = i + 1;
         }
     }
+    for (size_t i = 0; result == 0 && i < file->count; i++) {
+        step_warn(ctl, &file->objects[i], &steps[i]);
+    }
     for (size_t i = 0; i < parts.count; i++) {
         step_release(&run.steps[i]);
     }
@@ -464,23 +476,30 @@ static int run_with_topics(struct ctl *ctl, const struct planfile *file, struct 
     return result;
 }
 
+static int add_name(void *ud, const Railgun__ListItem *item)
+{
+    char *name = mem_strdup(item->name);
+    mem_free(hash_put(ud, span_of(name), name));
+    return 0;
+}
+
 /* An entry without `partitions` means one stream, wherever the file is applied. Only the option
  * --all-partitions widens it. Returns 0 or an exit code. */
 static int find_topics(struct ctl *ctl, struct planfile *file)
 {
+    const Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
     bool widens = options_has(span_of("all-partitions"));
+    struct hash *names = hash_new();
     uint32_t count = 1;
-    int result = 0;
+    int result = namespaces_walk(ctl, &request, widens ? "look for topics" : NULL, add_name, names);
     for (size_t i = 0; result == 0 && i < file->count; i++) {
         struct planfile_object *object = &file->objects[i];
-        if (object->partitions != 0 || object->kind == RAILGUN__KIND__KIND_EXCHANGE) {
+        if (object->partitions != 0 || object->kind == RAILGUN__KIND__KIND_EXCHANGE ||
+            hash_get(names, span_of(PARTITION_NAME(object->name, 1))) == NULL) {
             continue;
         }
         if (object->group == NULL) { /* its groups follow */
-            LOCAL_BUF(ignored);
-            ctl_hold_errors(widens ? NULL : &ignored);
             result = partitions_count(ctl, object->name, &count);
-            ctl_hold_errors(NULL);
         }
         if (count > 1 && widens) {
             object->partitions = count;
@@ -490,6 +509,7 @@ static int find_topics(struct ctl *ctl, struct planfile *file)
                      object->name, count);
         }
     }
+    hash_destroy_all(&names);
     return widens ? result : 0;
 }
 

@@ -38,7 +38,7 @@ static void of_stream(struct ctl *ctl, const char *name, const Railgun__StreamSp
     if (!gives_limits && !tunes_ids) {
         return;
     }
-    stored = stored_peek(ctl, name, NULL);
+    stored = ctl != NULL ? stored_peek(ctl, name, NULL) : NULL;
     spec = stored_merge(stored != NULL ? &stored->stream->spec->base : NULL, &wanted->base);
     bool keeps = gives_limits && spec->retention != 0 && !spec->retention_force;
     bool has_size = spec->max_records != 0 || spec->max_bytes != 0;
@@ -62,7 +62,7 @@ static void of_group(struct ctl *ctl, const char *stream, const char *name,
     if (wanted->push != NULL || (!tunes_dlq && !wanted->has_order && !wanted->has_max_waiting)) {
         return;
     }
-    stored = stored_peek(ctl, stream, name);
+    stored = ctl != NULL ? stored_peek(ctl, stream, name) : NULL;
     spec = stored_merge(stored != NULL ? &stored->group->spec->base : NULL, &wanted->base);
     warn_if(tunes_dlq && or_empty(spec->dlq->stream)[0] == '\0' && spec->gateway == NULL, name,
             "the settings for dead letters have no effect without --dlq STREAM");

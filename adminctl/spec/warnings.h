@@ -8,7 +8,7 @@
 /* For PATH=VALUE, and for a line of a plan. */
 void warnings_of_value(const ProtobufCMessageDescriptor *type, const char *path, const char *value);
 /* For the given fields that have no effect together with the stored ones. `group` is NULL for a
- * stream. Needs a connection. */
+ * stream. `ctl` is connected, or NULL if nothing is stored. */
 void warnings_of_spec(struct ctl *ctl, const char *stream, const char *group,
                       const ProtobufCMessage *wanted);
 
