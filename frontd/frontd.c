@@ -38,6 +38,7 @@
 #include "frontd/stream/attach.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/crowd.h"
+#include "frontd/conn/advertise.h"
 #include "frontd/conn/conn.h"
 #include "frontd/dashboard/dashboard.h"
 #include "frontd/dashboard/history.h"
@@ -120,7 +121,9 @@ static void tell_peers(void *ud, struct conn *conn)
 static void frontd_nodes_changed(struct frontd *self, struct span changes)
 {
     to_logd_learn(self->logd, changes);
-    if (peers_learn(self->peers, changes, self->node)) {
+    bool is_forwarded =
+        advertise_is_forwarded(self->settings->listen_advertise, self->settings->listen_address);
+    if (peers_learn(self->peers, changes, self->node, is_forwarded)) {
         conn_set_each(self->conns, tell_peers, self);
         if (self->settings->nats.is_enabled) {
             certificates_renew(self->certificates); /* it names the other nodes */

@@ -16,7 +16,7 @@ struct cluster_table *peers_load_nodes(struct span changes)
     return last.size != 0 ? cluster_table_load(last) : NULL;
 }
 
-bool peers_learn(struct peers *self, struct span changes, uint64_t node)
+bool peers_learn(struct peers *self, struct span changes, uint64_t node, bool is_forwarded)
 {
     struct cluster_table *table = peers_load_nodes(changes);
     if (table == NULL) {
@@ -43,7 +43,7 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node)
         const struct cluster_node *other = &table->nodes[i];
         bool is_near = own != NULL && strcmp(own->host, other->host) == 0;
         if (other != own && other->client[0] != '\0' &&
-            (is_near || !client_address_is_loopback(other->client))) {
+            (is_near || is_forwarded || !client_address_is_loopback(other->client))) {
             char *address = self->address[self->count];
             is_changed = is_changed || strcmp(address, other->client) != 0;
             is_changed = is_changed || strcmp(self->nats[self->count], other->nats) != 0;

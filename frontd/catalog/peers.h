@@ -25,9 +25,9 @@ struct peers {
 };
 
 /* Read the list of nodes from these changes of the catalogue, if they contain it. `node` is our
- * own. The loopback address of a node on another machine is left out. Returns true if the addresses
- * have changed. */
-bool peers_learn(struct peers *self, struct span changes, uint64_t node);
+ * own. The loopback address of a node on another machine is left out, unless `is_forwarded` (see
+ * advertise.h). Returns true if the addresses have changed. */
+bool peers_learn(struct peers *self, struct span changes, uint64_t node, bool is_forwarded);
 bool peers_is_removed(const struct peers *self, uint64_t node);
 /* Append to an AccessOk where the nodes listen. */
 void peers_describe(const struct peers *self, struct buf *out);

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/str.h"
+#include "common/run/address.h"
 
 static const char FORM[] = "must be one host name or address, as HOST, HOST:PORT or [IPv6]:PORT";
 
@@ -63,4 +64,15 @@ void advertise_format(const struct advertised *self, uint16_t own_port, char *ou
     /* the caller has room for the longest */
     (void) snprintf(out, capacity, strchr(self->host, ':') != NULL ? "[%s]:%u" : "%s:%u",
                     self->host, self->port != 0 ? self->port : own_port);
+}
+
+bool advertise_is_forwarded(const char *text, const char *listen_address)
+{
+    struct advertised given = {0};
+    union address told = {0};
+    union address bound = {0};
+    socklen_t size = 0;
+    return advertise_parse(text, &given) == NULL &&
+           address_parse(given.host, 0, &told, &size) == 0 && address_is_loopback(&told) &&
+           address_parse(listen_address, 0, &bound, &size) == 0 && !address_is_loopback(&bound);
 }

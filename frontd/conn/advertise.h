@@ -2,6 +2,7 @@
 #ifndef FRONTD_CONN_ADVERTISE_H
 #define FRONTD_CONN_ADVERTISE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -17,5 +18,8 @@ struct advertised {
 const char *advertise_parse(const char *text, struct advertised *ret_advertised);
 /* Write host:port for connection strings. */
 void advertise_format(const struct advertised *self, uint16_t own_port, char *out, size_t capacity);
+/* Does a node that is open to other machines advertise a loopback address? Then the ports of its
+ * cluster are forwarded to the clients' machine, as those of containers are. */
+bool advertise_is_forwarded(const char *text, const char *listen_address);
 
 #endif

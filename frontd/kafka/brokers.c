@@ -138,9 +138,13 @@ static const struct kafka_broker *list_brokers(struct kafka_call *call, bool lis
     struct kafka_broker *brokers = KAFKA_NEW(call, nodes.count + 1, struct kafka_broker);
     brokers[count++] = own_broker(call, nodes.count <= 1);
     /* A client learns about the cluster only after its login. A client on another machine cannot
-     * use a loopback address. */
+     * use a loopback address, unless the ports are forwarded there. */
+    const struct settings *settings = frontd->settings;
+    const char *advertised = settings->kafka.advertise[0] != '\0' ? settings->kafka.advertise
+                                                                  : settings->listen_advertise;
     bool is_known = conn_state(call->session->conn) != CONN_CONNECTED;
-    bool is_local = limits_address_is_loopback(&call->session->address);
+    bool is_local = limits_address_is_loopback(&call->session->address) ||
+                    advertise_is_forwarded(advertised, settings->listen_address);
     VIEW_EACH (cluster_node, node, is_known ? nodes : (struct view_list){0}) {
         uint32_t id = node.node;
         bool is_drained = node.drained != 0;
