@@ -1,4 +1,4 @@
-# An image for each daemon, and one for adminctl:
+# An image for each daemon, one for adminctl, and one for a whole node:
 #   docker build -f docker/Dockerfile --target frontd -t railgun/frontd .
 # docker/build.sh builds all of them.
 ARG DEBIAN=docker.io/library/debian:bookworm-slim
@@ -51,6 +51,11 @@ COPY --from=build /src/build/release/bin/frontd /src/build/release/bin/adminctl 
 ENV RAILGUN_SERVER=unix:/run/railgun/clients-0.sock
 EXPOSE 7470
 ENTRYPOINT ["frontd"]
+
+FROM pushd AS node
+COPY --from=build /src/build/release/bin/ /usr/bin/
+ENV RAILGUN_SERVER=unix:/var/lib/railgun/run/clients-0.sock
+ENTRYPOINT ["adminctl", "up", "--dir", "/var/lib/railgun"]
 
 FROM base AS adminctl
 COPY --from=build /src/build/release/bin/adminctl /usr/bin/

@@ -16,7 +16,7 @@ check-all) packages="$packages $tests" ;;
 lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy node-typescript" ;;
 deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf python3-pip librdkafka-dev libnats-dev" ;;
 packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev kcat libnats-dev" ;;
-pods) packages="podman iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev" ;;
+pods) packages="podman curl iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev" ;;
 java) packages="default-jdk-headless maven" ;;
 bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev libnats-dev librabbitmq-dev libnetfilter-queue-dev iptables iproute2 openssl python3 python3-kafka python3-confluent-kafka" ;;
 *) echo "usage: deps.sh build|demo|sdk|check|check-all|lint|deb|packages|pods|java|bench" >&2; exit 2 ;;

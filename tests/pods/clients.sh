@@ -1,7 +1,8 @@
 #!/bin/bash
 # clients: Kafka and NATS clients use a gateway from another address, with a token and TLS.
 # Usage: clients.sh CONNECTION-STRING HOST BROKER... < CA-FILE
-# The brokers are the hosts that the gateway must name. HOSTS: lines that replace /etc/hosts.
+# The brokers are what the gateway must name, as HOST:PORT.
+# HOSTS: lines that replace /etc/hosts.
 set -euo pipefail
 if [ -n "${HOSTS:-}" ]; then
     # shellcheck disable=SC2016 # expanded by the inner shell
@@ -19,7 +20,7 @@ kafka() {
         -X "sasl.password=$token" -X "ssl.ca.location=$dir/ca.pem" -X ssl.endpoint.identification.algorithm=https "$@"
 }
 names_brokers() {
-    kafka -L | sed -n 's/^ *broker [0-9]* at \([^ ]*\).*/\1/p' | sort | cmp -s - <(printf '%s:9092\n' "$@")
+    kafka -L | sed -n 's/^ *broker [0-9]* at \([^ ]*\).*/\1/p' | sort | cmp -s - <(printf '%s\n' "$@")
 }
 for _ in $(seq 100); do names_brokers "${@:3}" && break; sleep 0.2; done
 names_brokers "${@:3}" || { kafka -L; exit 1; }

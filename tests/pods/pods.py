@@ -24,6 +24,9 @@ for number in range(stateful_set["spec"]["replicas"]):
             del container[probe]
         for mount in container["volumeMounts"]:
             mount["name"] += f"-{number}"  # podman's pods share volumes with the same name
+        for item in container.get("env", []):
+            if item.pop("valueFrom", None) == {"fieldRef": {"fieldPath": "spec.nodeName"}}:
+                item["value"] = f"m{number}"
         variables = [item for item in container.get("env", []) if "value" in item]
         for item in variables:
             value = item["value"].replace("$(POD_NAME)", name)

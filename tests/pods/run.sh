@@ -1,6 +1,7 @@
 #!/bin/bash
 # run: builds the images of docker/, runs docker/pod.yaml with podman and publishes while a daemon
-# is killed, and lets NATS and Kafka clients in. Then three.sh runs the three pods of docker/statefulset.yaml.
+# is killed, and lets NATS and Kafka clients in. Then three.sh runs the three pods of the chart,
+# and compose.sh the three nodes of docker/compose-cluster.yaml.
 # Ends with "N passed, N failed". Skipped where podman cannot run.
 # BUILT=build/release/bin: put these programs into the images, instead of building them again.
 # Everything runs in namespaces of its own and ends with this script; only the images stay.
@@ -12,6 +13,10 @@ if [ "${1:-}" != inside ]; then
     [ "$(id -u)" = 0 ] || skip "needs root"
     unshare -m -p -n -f --mount-proc true 2> /dev/null || skip "this machine allows no namespaces"
     sh tests/lib/deps.sh pods || skip "no podman"
+    export PATH=$PWD/build/pods/bin:$PATH
+    if [ ! -d build/pods ] && command -v micromamba > /dev/null; then # else their checks are skipped
+        micromamba create -y -q -p "$PWD/build/pods" -c conda-forge kubernetes-helm docker-compose > /dev/null 2>&1
+    fi
     base=localhost/railgun/debian # made from packages: no image registry is needed
     podman image exists $base || {
         mmdebstrap --variant=minbase bookworm - 2> /dev/null |
@@ -63,6 +68,14 @@ podman network create --subnet 10.77.0.0/24 pods > /dev/null || skip "no contain
 podman run --rm railgun/adminctl --version > /dev/null || skip "podman cannot run containers here"
 pod=$(mktemp)
 sed 's/^    #|/   /' docker/pod.yaml > "$pod" # with the gateway
+cat >> "$pod" <<'EOF'
+    - name: routerd-1
+      image: railgun/routerd:latest
+      imagePullPolicy: Never
+      args: [--instance=1, "--set=http.address=::"]
+      securityContext: *secure
+      volumeMounts: *volumes
+EOF
 # shellcheck disable=SC2329 # called by the trap
 end() { podman kube down "$pod"; rm -f "$pod"; podman volume rm railgun-data; podman network rm -f pods; }
 trap 'end > /dev/null 2>&1' EXIT
@@ -90,11 +103,11 @@ ctl read orders | cmp - <(seq 20000)
 report $? "each record is there once, in order"
 ctl consume orders -g shop --idle 2s | sort -n | cmp - <(seq 20000)
 report $? "a group consumes all of it"
-podman exec railgun-frontd adminctl cert ca | HOSTS='10.77.0.11 railgun' bash tests/pods/clients.sh "$RAILGUN_SERVER" railgun railgun
+podman exec railgun-frontd adminctl cert ca | HOSTS='10.77.0.11 railgun' bash tests/pods/clients.sh "$RAILGUN_SERVER" railgun railgun:9092
 report $? "NATS and Kafka clients get in"
 get() { python3 -c 'import sys, http.client as h; c = h.HTTPConnection(sys.argv[1]); c.request("GET", sys.argv[2])
 r = c.getresponse(); print(r.read().decode()); sys.exit(r.status != 200)' "$@"; }
-for port in 8470 8471 8472 8473 8620; do
+for port in 8470 8471 8472 8473 8482 8620; do
     get 10.77.0.11:$port /readyz > /dev/null
     report $? "the probe of port $port says ready"
 done
@@ -102,8 +115,9 @@ done
 report $? "the dashboard shows nothing without a token"
 end > /dev/null 2>&1
 
-for family in 4 6; do
-    three=$(bash tests/pods/three.sh $family)
+for script in "three.sh 4" "three.sh 6" compose.sh; do
+    # shellcheck disable=SC2086 # several words
+    three=$(bash tests/pods/$script)
     sed '$d' <<< "$three" # what failed
     read -r more _ wrong _ <<< "$(tail -n 1 <<< "$three")"
     passed=$((passed + more)) failed=$((failed + ${wrong:-1}))

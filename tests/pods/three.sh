@@ -7,6 +7,7 @@ set -uo pipefail
 tag=${TAG:-latest}
 family=$1
 if [ "$family" = 6 ]; then net=fd78:: bits=64 record=AAAA ip=ip6; else net=10.78.0. bits=24 record=A ip=ip; fi
+if [ "$family" = 6 ]; then first=[${net}11]; else first=${net}11; fi
 passed=0 failed=0
 report() { # report CODE TEXT
     if [ "$1" -eq 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); echo "FAILED IPv$family: $2"; fi
@@ -44,7 +45,8 @@ unbound -d -c "$dir/unbound.conf" 2> "$dir/unbound.log" &
 names=$!
 
 PATH=$PATH:$PWD/build/kubernetes/bin # where chart.sh puts helm
-helm template railgun docker/chart --set nats=true,kafka=true > "$dir/all.yaml" 2> /dev/null ||
+helm template railgun docker/chart --set nats=true,kafka=true,routerds=2,frontds=2,machines=true \
+    --set-json 'config={"logd": {"memory": {"keys": 134217728}}}' > "$dir/all.yaml" 2> /dev/null ||
     cp docker/statefulset.yaml "$dir/all.yaml"
 mkdir "$dir/shared"
 openssl rand -hex 32 > "$dir/shared/secret"
@@ -67,10 +69,26 @@ if grep -q 'name: gateway' "$dir/all.yaml"; then
     brokers=(railgun-{0,1,2}.railgun-nodes.default.svc)
     hosts=$(echo "${net}12 railgun.default.svc"; for i in 0 1 2; do echo "${net}1$((i + 1)) ${brokers[i]}"; done)
     podman exec railgun-0-frontd adminctl cert ca |
-        HOSTS=$hosts bash tests/pods/clients.sh "$login" railgun.default.svc "${brokers[@]}"
+        HOSTS=$hosts bash tests/pods/clients.sh "$login" railgun.default.svc "${brokers[@]/%/:9092}"
     report $? "NATS and Kafka clients get in through the service"
+    podman exec railgun-0-frontd adminctl cluster status -o json | jq -e '[.nodes[].machine] | sort == ["m0", "m1", "m2"]' > /dev/null
+    report $? "each node knows its machine"
+    accepted() { curl -s -m 10 --noproxy '*' "$first:$1/metrics" | awk '/^railgun_connections_accepted_total/ {print $NF}'; }
+    # shellcheck disable=SC2329 # called by wait_for
+    reaches_second() { local before; before=$(accepted 8480) && ctl 1 stream ls && [ "$(accepted 8480)" -gt "$before" ]; }
+    wait_for reaches_second
+    report $? "clients of the pod's port reach its second frontd"
+    # shellcheck disable=SC2329 # called by wait_for
+    arrives() { ctl 2 es pub "$1" hello; grep -q hello "$dir/$1"; }
+    for stopped in routerd routerd-1; do
+        podman stop "railgun-0-$stopped" > /dev/null
+        podman exec railgun-0-frontd timeout 60 adminctl es sub "$stopped" --count 1 > "$dir/$stopped" 2> /dev/null &
+        wait_for arrives $stopped
+        report $? "a new subscription works without the container $stopped"
+        podman start "railgun-0-$stopped" > /dev/null
+    done
 else
-    echo "skipped: the chart's gateways, which need helm"
+    echo "skipped: the chart's gateways and further daemons, which need helm"
 fi
 ctl 3 consume orders -g shop --idle 8s > "$dir/consumed" &
 consumer=$!
