@@ -15,7 +15,7 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
-enum { PROBLEMS_SIZE_MAX = 300 };
+enum { PROBLEMS_SIZE_MAX = 300, DESCRIBED_MAX = 500 };
 
 #define FORM(replicas)                                                                             \
     "name description:? kind state problems:? records:n offsets keys size=bytes keeps " replicas   \
@@ -147,6 +147,10 @@ static int put_partitions(struct ctl *ctl, struct output *out, const Railgun__Li
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, first);
     LOCAL_BUF(problems);
+    size_t most = listing_is_short(ctl) ? DESCRIBED_MAX : SIZE_MAX;
+    if (item->n_parts > most) {
+        ctl_note("only %zu partitions are asked for their problems: --all asks all", most);
+    }
     for (size_t i = 0; i < item->n_parts; i++) {
         LOCAL_MESSAGE(Railgun__DescribeOk, other);
         LOCAL_BUF(own);
@@ -155,7 +159,7 @@ static int put_partitions(struct ctl *ctl, struct output *out, const Railgun__Li
         const char *name = PARTITION_NAME(ctl->partitions->topic, part.partition);
         if (part.unavailable != 0) {
             words_add(&own, part.has_spec ? "no leader" : "its stream was deleted");
-        } else {
+        } else if (i < most) {
             int result = ask_describe(ctl, name, NULL, ctl->what, answer);
             if (result != 0) {
                 return result;

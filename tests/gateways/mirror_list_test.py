@@ -6,6 +6,7 @@ import time
 
 from gateway_node import PATIENCE, Node, main, wait_for
 from mirror_sites import Site
+from terminal import in_terminal
 
 WEST = Node("--listen", "127.0.0.1")
 
@@ -28,6 +29,20 @@ def run(site: Site, words: str, stdin: str = "") -> subprocess.CompletedProcess[
 
 def ensure(east: Site, west: Site, options: str) -> subprocess.CompletedProcess[str]:
     return run(west, f"mirror ensure m --from {east.url} --secret-file - {options}", east.secret)
+
+
+def test_a_person_sees_only_a_few_of_the_copies_that_are_well(node: Node) -> None:
+    def seen(words: str) -> str:
+        return in_terminal(WEST.command("-N", "few", *words.split())).text
+
+    east, west = sites(node, "few", *"abcdefghijkl")
+    assert ensure(east, west, "--streams #").returncode == 0
+    wait_for(lambda: "2 more copies" in seen("mirror info m"))
+    assert seen("mirror info m --all").count("copying") == 13
+    assert seen("stream ls").count("copy of m") == 12
+    mirrors = json.loads(WEST.adminctl("mirror", "ls", "-A", "-o", "json"))
+    assert [each["state"] for each in mirrors if each["namespace"] == "few"] == ["copying"]
+    west.do("mirror delete m --yes m")
 
 
 def test_what_is_missing_is_named_also_after_a_restart_without_the_source(node: Node) -> None:

@@ -351,8 +351,9 @@ static uint64_t ctl_messages(const struct node *node, const char *verb, const ch
 {
     struct process ctl CLOSED_BY(process_release) = {0};
     int code = NODE_CTL(node, &ctl, "dlq", verb, stream, group, range);
-    ck_assert_msg(code == 0, "%s", buf_text(&ctl.err));
     uint64_t number = json_number(buf_text(&ctl.out), NULL, "messages");
+    bool is_unknown = number == 0 && strcmp(range, "--all") != 0;
+    ck_assert_msg(code == (is_unknown ? 3 : 0), "%s", buf_text(&ctl.err));
     return number;
 }
 

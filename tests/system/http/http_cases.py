@@ -55,8 +55,7 @@ def manage() -> None:
     group = "/v1/streams/s/groups/g"
     ask("PUT", group, body=b'{"backoff": ["1s", 2000], "start.at": "latest"}').json(201)
     wait_for(lambda: ask("GET", group).json() == ctl("group", "info", "s", "g"))
-    wait_for(lambda: ask("GET", "/v1/streams/s/groups").json() ==
-             [each | {"lag_ms": 0} for each in ctl("group", "ls", "s")])
+    wait_for(lambda: ask("GET", "/v1/streams/s/groups").json() == ctl("group", "ls", "s"))
     wait_for(lambda: ask("GET", "/v1/streams").json() ==
              [each | {"next_offset": 1} for each in ctl("stream", "ls")])
     assert [each["name"] for each in ask("GET", "/v1/streams?limit=1&after=orders").json()] == ["s"]
