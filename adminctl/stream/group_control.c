@@ -28,6 +28,7 @@ static int pause_or_resume(struct ctl *ctl)
 
 static int group_pause(struct ctl *ctl)
 {
+    paused_members_prepare(ctl);
     int result = partitions_each(ctl, pause_or_resume);
     return result == 0 ? paused_members_wait(ctl) : result;
 }

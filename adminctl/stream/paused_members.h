@@ -4,6 +4,10 @@
 
 #include "adminctl/base/ctl.h"
 
+/* Before `group pause`: give a group with such members a position in each chosen partition. Without
+ * one, they would go on at its end, and their first commit there would make a group that is not
+ * paused. Errors are printed, but must not prevent the pause. */
+void paused_members_prepare(struct ctl *ctl);
 /* After `group pause`: wait until no such member has one of the chosen partitions. Returns 0, or
  * an exit code after printing the error. */
 int paused_members_wait(struct ctl *ctl);

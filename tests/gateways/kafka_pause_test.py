@@ -6,6 +6,7 @@ from contextlib import closing
 
 from confluent_kafka import Consumer  # type: ignore[import]
 from gateway_node import Node, main, wait_for
+from kafka.protocol.commit import OffsetFetchRequest  # type: ignore[import]
 from kafka_consumer_test import Member, create
 from kafka_share_test import publish, start
 from kafka_wire_test import Client
@@ -39,7 +40,7 @@ def check_classic(node: Node, name: str) -> None:
         "partition.assignment.strategy": name,
         "heartbeat.interval.ms": 100,
         "fetch.wait.max.ms": 20,
-        "auto.offset.reset": "earliest",
+        "auto.offset.reset": "latest",  # a partition without an offset would lose its record
     }
     with closing(Consumer(settings)) as member:
         member.subscribe([name])
@@ -75,6 +76,17 @@ def test_the_new_protocol_also_after_a_restart(_: Node) -> None:
         assert member.told == {} and member.partitions() == []
         node.adminctl("group", "resume", "new", "new", "--all-partitions")
         wait_for(lambda: member.partitions() == [0, 1, 2])
+
+
+def test_a_first_commit_during_the_pause_counts_and_does_not_end_it(node: Node) -> None:
+    prepare(node, "late")
+    member = Member(Client(node), "late", "a")
+    assert member.beat(topics=["late"]) == 0 and member.partitions() == [0, 1, 2]
+    asked = Client(node).send(OffsetFetchRequest[1]("late", [("late", [2])]))
+    assert asked.receive().topics[0][1][0][1] == -1
+    pause(node, "late", "--all-partitions", member.beat)
+    assert member.commit("late", 2) == 0 and member.partitions() == []
+    assert '"is_paused": true' in node.adminctl("group", "info", "late._p2", "late", "-o", "json")
 
 
 def test_a_share_group(node: Node) -> None:
