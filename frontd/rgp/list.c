@@ -301,7 +301,7 @@ static int list_answer(struct session *self, const struct frame_view *view,
     LOCAL_BUF(counts);
     LOCAL_BUF(joined);
     struct list_items items = {
-        list, {self, frontd->catalog, namespace_of(self, list), NULL}, &body, &counts};
+        list, {self, frontd->catalog, namespace_of(self, list), NULL, NULL}, &body, &counts};
     if (list->kind == RAILGUN__KIND__KIND_STREAM && list->deleted) {
         list_deleted(self, list, limit, &body);
     } else if (list->kind == RAILGUN__KIND__KIND_STREAM) {

@@ -168,8 +168,7 @@ void list_items_group(struct list_items *self, const struct catalog_stream *stre
     }
     if (self->list->counts) {
         VIEW_WRITE(out, list_item,
-                   .members = describe_kafka_members(frontd, stream->namespace_, stream->name, name,
-                                                     NULL));
+                   .members = list_topics_count_members(&self->topics, topic, name));
     }
     pb_end(out, item);
 }

@@ -7,6 +7,7 @@
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/catalog.view.h"
 
+#include "frontd/rgp/handle.h"
 #include "frontd/session/auth.h"
 
 struct readers {
@@ -21,6 +22,7 @@ void list_topics_release(struct list_topics *self)
         mem_free(readers->rosters);
     }
     hash64_destroy_all(&self->readers);
+    hash_destroy_all(&self->members);
 }
 
 static const struct catalog_stream *stream_of(const struct list_topics *self, struct span topic,
@@ -57,6 +59,28 @@ const struct roster *list_topics_roster(const struct list_topics *self, struct s
     uint8_t room[NAME_PATH_SIZE_MAX];
     return hash_get(catalog_rosters(self->catalog)->by_key,
                     name_path(self->namespace_, group, room));
+}
+
+/* A roster may be large, and each partition has the same count. */
+uint64_t list_topics_count_members(struct list_topics *self, const struct listed_topic *topic,
+                                   struct span group)
+{
+    struct counted {
+        const void *key[2];
+        uint64_t members;
+    } wanted = {{list_topics_roster(self, group), topic->first}, 0};
+    if (wanted.key[0] == NULL) {
+        return 0;
+    }
+    self->members = self->members != NULL ? self->members : hash_new();
+    struct counted *found = hash_get(self->members, span_make(wanted.key, sizeof(wanted.key)));
+    if (found == NULL) {
+        wanted.members = describe_kafka_members(self->session->frontd, self->namespace_,
+                                                topic->first->name, group, NULL);
+        found = mem_copy(&wanted, sizeof(wanted));
+        (void) hash_put(self->members, span_make(found->key, sizeof(found->key)), found);
+    }
+    return found->members;
 }
 
 static struct view_list members_of(const struct roster *roster)

@@ -7,12 +7,13 @@
 
 struct session;
 
-/* Set all members but the last. */
+/* Set the first three members; the rest is zeroed. */
 struct list_topics {
     const struct session *session;
     struct catalog *catalog;
     struct span namespace_;
     struct hash64 *readers; /* by log group: the rosters whose members have that topic */
+    struct hash *members;   /* by roster and topic: their number */
 };
 void list_topics_release(struct list_topics *self);
 
@@ -38,6 +39,9 @@ size_t list_topics_count_groups(struct list_topics *self, const struct listed_to
 
 /* NULL: Kafka does not know the group. */
 const struct roster *list_topics_roster(const struct list_topics *self, struct span group);
+/* How many members of Kafka read the topic in this group, or wait for partitions? */
+uint64_t list_topics_count_members(struct list_topics *self, const struct listed_topic *topic,
+                                   struct span group);
 /* The RosterMember that reads each partition, or an empty span. Free the array. */
 struct span *list_topics_owners(const struct listed_topic *topic, const struct roster *roster);
 
