@@ -88,11 +88,12 @@ spec:
       serviceAccountName: railgun
       enableServiceLinks: false
       securityContext:
+        fsGroup: 7470
+        runAsGroup: 7470
         runAsNonRoot: true
         runAsUser: 7470
-        runAsGroup: 7470
-        fsGroup: 7470
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

@@ -59,7 +59,8 @@ memory: {raftd: 192Mi, tierd: 1Gi, logd: 640Mi, routerd: 768Mi, frontd: 1Gi, pus
 # The gateway gets the keys of frontd, and then those of `gateway`.
 config: {}
 # Such as {requests: {cpu: 100m}, logd: {requests: {cpu: 2}}}: for each container, and then for those
-# of one daemon, as in `config`. A memory limit here replaces that of `memory`.
+# of one daemon, as in `config`. A memory limit here replaces that of `memory`, and a larger request
+# raises it. A pod has six containers or more, so give a CPU limit only together with a request.
 resources: {}
 
 serviceAccount:
@@ -86,9 +87,12 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 extraVolumes: []
-# These two replace the chart's own, which spread over machines and zones, and run as user 7470.
+# Replaces the chart's own, which spread over machines and zones.
 topologySpreadConstraints: []
+# Adds to the chart's own, which runs as user and group 7470.
 podSecurityContext: {}
+# true: the cluster chooses user and group, as OpenShift does.
+anyUser: false
 # For each container.
 extraEnv: []
 extraEnvFrom: []

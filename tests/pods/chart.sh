@@ -145,6 +145,8 @@ sts/firm box("frontd").args | index("--set=oidc.audience=it's \"$$(POD_NAME)\": 
 sts/firm ["--set=kafka.partitions=12", "--set=nats_monitor.enabled=false"] - box("gateway").args == []
 sts/firm box("gateway").args | map(select(test("tls.names"))) | last | endswith(".local,a.example,b.example")
 sts/firm box("logd").resources == {requests: {cpu: "2"}, limits: {memory: "17179869184"}}
+sts/firm box("raftd").resources.limits.memory == "1Gi"
+sts/firm .spec.template.spec.securityContext | .fsGroup == 7470 and .fsGroupChangePolicy != null
 sts/firm box("gateway").resources == {requests: {cpu: "100m"}, limits: {cpu: "1500m", memory: "1Gi"}}
 sts/firm boxes | all(.env[-2].value == "5000000" and .envFrom and any(.volumeMounts[]; .name == "archive"))
 sts/firm pod | .imagePullSecrets == [{name: "first"}, {name: "second"}] and .nodeSelector.fast == "true"

@@ -15,6 +15,7 @@ config:
 resources:
   requests: {cpu: 100m}
   logd: {requests: {cpu: 2}, limits: {memory: 17179869184}}
+  raftd: {requests: {memory: 1Gi}}
   frontd: {limits: {cpu: 1.5}}
 serviceAccount:
   name: streams
@@ -33,7 +34,7 @@ affinity:
       - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: database}}}
 priorityClassName: high
 topologySpreadConstraints: [{maxSkew: 2, topologyKey: rack, whenUnsatisfiable: DoNotSchedule}]
-podSecurityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+podSecurityContext: {fsGroupChangePolicy: OnRootMismatch}
 extraEnv: [{name: NUMBER, value: 5000000}, {name: IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}]
 extraEnvFrom: [{secretRef: {name: proxy}}]
 extraVolumes: [{name: archive, persistentVolumeClaim: {claimName: archive}}]

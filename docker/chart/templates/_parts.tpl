@@ -16,6 +16,13 @@ startupProbe:
   failureThreshold: 3600
 {{- end }}
 
+{{- /* The bytes of a quantity such as 1.5Gi. */}}
+{{- define "railgun.bytes" -}}
+{{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := toString . | regexFind "[A-Za-z]*$" }}
+{{- toString . | trimSuffix $unit | float64 | mulf (get $units $unit | default 1) }}
+{{- end }}
+
 {{- /* Takes the values, and the name of a daemon or "gateway". Ends with the list of mounts. */}}
 {{- define "railgun.container" -}}
 {{- $v := index . 0 }}
@@ -25,6 +32,10 @@ startupProbe:
 {{- $resources := dict "limits" (dict "memory" (get $v.memory $daemon | default "1Gi")) }}
 {{- range list (pick $given "requests" "limits") (get $given $daemon) (get $given $role) | compact }}
   {{- $resources = deepCopy . | mergeOverwrite $resources }}
+{{- end }}
+{{- $request := get ($resources.requests | default dict) "memory" | default 0 }}
+{{- if gt (include "railgun.bytes" $request | float64) (include "railgun.bytes" $resources.limits.memory | float64) }}
+  {{- $_ := set $resources.limits "memory" $request }}
 {{- end -}}
 imagePullPolicy: {{ $v.imagePullPolicy | default "IfNotPresent" }}
 {{- with $v.extraEnvFrom }}

@@ -167,15 +167,12 @@ spec:
       {{- end }}
       enableServiceLinks: false
       securityContext:
-        {{- with $v.podSecurityContext }}
-        {{- toYaml . | nindent 8 }}
-        {{- else }}
-        runAsNonRoot: true
-        runAsUser: 7470
-        runAsGroup: 7470
-        fsGroup: 7470
-        seccompProfile: {type: RuntimeDefault}
+        {{- $security := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+        {{- range list "runAsUser" "runAsGroup" "fsGroup" }}
+          {{- if not $v.anyUser }}{{ $_ := set $security . 7470 }}{{ end }}
         {{- end }}
+        {{- range $key, $value := $v.podSecurityContext }}{{ $_ := set $security $key $value }}{{ end }}
+        {{- toYaml $security | nindent 8 }}
       {{- if not $v.topologySpreadConstraints }}
       topologySpreadConstraints:
         - maxSkew: 1
