@@ -197,7 +197,7 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
                    "%llu records are damaged, and no other copy exists", (unsigned long long) lost);
     }
     if (refusing != 0) {
-        doctor_add(doctor, "cluster", REMOVED_REMEDY,
+        doctor_add(doctor, "cluster", removed_remedy(place->dir),
                    "node %u refuses this node, which was removed from the cluster",
                    (unsigned) refusing);
     }
@@ -206,6 +206,7 @@ static void check_states(struct doctor *doctor, struct ctl *ctl, const struct pl
         note_closed_nodes(*ret_status);
         doctor_check_room(doctor, *ret_status);
         doctor_note_hosts(*ret_status);
+        doctor_note_names(*ret_status);
     } else if (doctor->count == 0) {
         doctor_add(doctor, "cluster", "adminctl cluster status",
                    "the state of the cluster cannot be read");

@@ -1,6 +1,7 @@
 /* doctor_machines: see the header. Changes nothing. */
 #include "adminctl/diagnose/doctor_machines.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -94,6 +95,23 @@ void doctor_check_room(struct doctor *self, const Railgun__ClusterOk *status)
                        "if the disk of node %u fails, the other nodes of the machine %s lack the "
                        "room for its %s: they can take %s",
                        node->node, node->machine, BYTES_TEXT(node->disk_used), BYTES_TEXT(room));
+        }
+    }
+}
+
+void doctor_note_names(const Railgun__ClusterOk *status)
+{
+    bool is_in_pod = getenv("KUBERNETES_SERVICE_HOST") != NULL; /* each has its own address */
+    for (size_t i = 0; !is_in_pod && i < status->n_nodes; i++) {
+        const Railgun__ClusterNodeInfo *node = status->nodes[i];
+        for (size_t k = 0; node->host != NULL && k < i; k++) {
+            const Railgun__ClusterNodeInfo *other = status->nodes[k];
+            if (share_machine(node, other) && strcmp(node->host, or_empty(other->host)) != 0) {
+                ctl_note("warning: nodes %u and %u both name the machine %s, but are at %s and %s. "
+                         "Two machines with one name count as one",
+                         other->node, node->node, node->machine, or_empty(other->host), node->host);
+                return;
+            }
         }
     }
 }

@@ -13,5 +13,7 @@ void doctor_check_folders(struct doctor *self, const struct disks *disks);
 void doctor_check_room(struct doctor *self, const Railgun__ClusterOk *status);
 /* Warn of nodes on one host that count as several machines. It is a note, since trials do that. */
 void doctor_note_hosts(const Railgun__ClusterOk *status);
+/* Warn of two hosts that count as one machine. */
+void doctor_note_names(const Railgun__ClusterOk *status);
 
 #endif

@@ -260,8 +260,8 @@ static int cmd_status(struct ctl *ctl)
         return result;
     }
     if (refusing != 0) {
-        ctl_note("node %u refuses this node, which was removed from the cluster; " REMOVED_REMEDY,
-                 (unsigned) refusing);
+        ctl_note("node %u refuses this node, which was removed from the cluster; %s",
+                 (unsigned) refusing, removed_remedy(is_local ? place.dir : NULL));
     }
     return all_up && all_run && refusing == 0 ? CTL_OK : CTL_UNAVAILABLE;
 }

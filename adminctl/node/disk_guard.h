@@ -13,9 +13,12 @@ struct disk_guard { /* zeroed, except for `dir` */
     const char *dir;
     bool has_mark; /* then call disk_guard_look at least every DISK_GUARD_LOOK_MS */
     bool is_first;
+    struct uuid id;
     struct stat mark;
+    struct stat folder;
     uint64_t share_at_ms;
     pid_t helpers[DISKS_MAX];
+    bool is_behind[DISKS_MAX]; /* the last copy of the configuration has failed */
 };
 
 /* Is the disk still there? Call it before writing into the folder, and before starting a daemon,
@@ -23,6 +26,8 @@ struct disk_guard { /* zeroed, except for `dir` */
 bool disk_guard_look(struct disk_guard *self);
 /* Update the configuration of the further nodes, if that is due. */
 void disk_guard_tend(struct disk_guard *self);
+/* Call it for each child process that has ended. */
+void disk_guard_on_exit(struct disk_guard *self, pid_t pid, int status);
 /* Pass SIGHUP or SIGTERM on to their supervisors. Does not wait. */
 void disk_guard_pass_on(struct disk_guard *self, int signal_number);
 

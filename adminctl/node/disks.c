@@ -2,7 +2,7 @@
  * mark.
  *
  * The fields of a line are separated by tabs. systemd/railgun-generator reads them, too:
- *     machine VERSION NAME up|systemd
+ *     machine VERSION NAME up|systemd SERIAL
  *     disk PORT ID FOLDER MOUNT_POINT */
 #include "adminctl/node/disks.h"
 
@@ -69,8 +69,12 @@ void disks_mount_point(const char *table, const char *path, char ret_mount[DISK_
     size_t longest = 1;
     FILE *file = setmntent(table != NULL ? table : "/proc/self/mounts", "re");
     for (const struct mntent *entry; file != NULL && (entry = getmntent(file)) != NULL;) {
-        size_t size = strlen(entry->mnt_dir) - str_ends_with(entry->mnt_dir, "/");
-        if (size > longest && strncmp(entry->mnt_dir, path, size) == 0 &&
+        char resolved[DISK_PATH_SIZE];
+        bool may_have_links = table != NULL && entry->mnt_dir[0] == '/';
+        const char *mount =
+            may_have_links && disks_resolve(entry->mnt_dir, resolved) ? resolved : entry->mnt_dir;
+        size_t size = strlen(mount);
+        if (size > longest && strncmp(mount, path, size) == 0 &&
             (path[size] == '/' || path[size] == '\0')) {
             longest = size;
         }
@@ -141,8 +145,9 @@ static bool parse_line(struct disks *self, struct span line)
     if (span_is(kind, "machine")) {
         bool is_valid = span_is(str_take(&line, '\t'), "1") &&
                         str_copy(self->machine, sizeof(self->machine), str_take(&line, '\t')) == 0;
-        self->has_services = span_is(line, "systemd");
-        return is_valid && cluster_machine_is_valid(self->machine);
+        self->has_services = span_is(str_take(&line, '\t'), "systemd");
+        return is_valid && str_to_u64(line, &self->serial) == 0 &&
+               cluster_machine_is_valid(self->machine);
     }
     if (!span_is(kind, "disk")) {
         return kind.size == 0 || kind.data[0] == '#';
@@ -173,8 +178,9 @@ static bool load(const char *file, struct disks *self)
 static int save(const struct disks *self, const char *file)
 {
     LOCAL_BUF(text);
-    buf_printf(&text, "# Written by adminctl up --disk. Do not edit.\nmachine\t1\t%s\t%s\n",
-               self->machine, self->has_services ? "systemd" : "up");
+    buf_printf(&text, "# Written by adminctl up --disk. Do not edit.\nmachine\t1\t%s\t%s\t%llu\n",
+               self->machine, self->has_services ? "systemd" : "up",
+               (unsigned long long) self->serial);
     for (size_t i = 0; i < self->count; i++) {
         const struct disk *disk = &self->items[i];
         buf_printf(&text, "disk\t%u\t%s\t%s\t%s\n", disk->port, UUID_TEXT(&disk->id), disk->path,
@@ -245,6 +251,8 @@ int disks_save(struct disks *self)
 struct reading {
     const char *folder;
     int error; /* of reading the mark */
+    bool is_missing;
+    bool is_damaged; /* the list */
     struct disk_mark mark;
     struct disks list;
 };
@@ -258,9 +266,9 @@ static void read_now(void *job)
 {
     struct reading *self = job;
     self->error = disk_mark_read(self->folder, &self->mark);
-    if (self->error == 0) {
-        (void) disks_read_now(self->folder, &self->list); /* else it is empty */
-    }
+    self->is_missing = access(self->folder, F_OK) != 0 && errno == ENOENT;
+    self->is_damaged = self->error == 0 && !disks_read_now(self->folder, &self->list) &&
+                       access(STR_FORMAT(PATH_MAX, "%s/etc/disks", self->folder), F_OK) == 0;
 }
 
 static void read_folder(const char *folder, struct reading *ret_reading)
@@ -284,17 +292,25 @@ static bool may_be_there(const struct disk *disk)
     return found.error == 0 ? uuid_equal(&found.mark.id, &disk->id) : found.error != ERR_NOT_FOUND;
 }
 
-/* If all disks are mounted and none has its node, somebody has deleted them all. */
+/* Has somebody deleted all these nodes? An empty folder may have a wrong disk, or none behind a
+ * container's mount. So it counts only in a trial, where all folders share one file system. */
 static bool is_deleted(const struct disks *self)
 {
-    for (size_t i = 0; i < self->count; i++) {
+    bool is_trial = true;
+    bool has_empty = false;
+    for (const struct disk *disk = self->items; disk < self->items + self->count; disk++) {
         char mount[DISK_PATH_SIZE];
-        disks_mount_point(NULL, self->items[i].path, mount);
-        if (strcmp(mount, self->items[i].mount) != 0 || may_be_there(&self->items[i])) {
+        struct reading found;
+        disks_mount_point(NULL, disk->path, mount);
+        if (strcmp(mount, disk->mount) != 0 || may_be_there(disk)) {
             return false;
         }
+        read_folder(disk->path, &found);
+        has_empty = has_empty || (found.error != 0 && !found.is_missing);
+        is_trial =
+            is_trial && strcmp(mount, self->items[0].mount) == 0 && strcmp(mount, disk->path) != 0;
     }
-    return true;
+    return is_trial || !has_empty;
 }
 
 bool disks_have_ports(unsigned first)
@@ -323,6 +339,24 @@ static bool choose(struct disks *self, const char *path)
     return disk != NULL;
 }
 
+static void take_if_newer(struct disks *self, struct disks *other)
+{
+    if (other->serial > self->serial && strcmp(other->machine, self->machine) == 0 &&
+        choose(other, self->items[self->own].path)) {
+        *self = *other;
+    }
+}
+
+void disks_take_newest(struct disks *self)
+{
+    struct disks other;
+    for (size_t i = 0; i < self->count; i++) {
+        if (disks_read(self->items[i].path, &other)) {
+            take_if_newer(self, &other);
+        }
+    }
+}
+
 bool disks_find(const char *dir, struct disks *ret_disks)
 {
     char file[NODE_PATH_MAX];
@@ -342,6 +376,9 @@ bool disks_find(const char *dir, struct disks *ret_disks)
     read_folder(path, &found);
     if (choose(&found.list, path)) {
         *ret_disks = found.list;
+        if (load(disks_memory(path, file), &found.list)) {
+            take_if_newer(ret_disks, &found.list);
+        }
         return true;
     }
     if (load(disks_memory(path, file), ret_disks) && choose(ret_disks, path) &&
@@ -349,7 +386,7 @@ bool disks_find(const char *dir, struct disks *ret_disks)
         return true;
     }
     memset(ret_disks, 0, sizeof(*ret_disks));
-    if (found.error != 0 || found.mark.port != 0 ||
+    if (found.error != 0 || found.is_damaged || found.mark.port != 0 ||
         (found.list.count != 0 && may_be_there(&found.list.items[0]))) {
         return found.error != 0;
     }
@@ -403,6 +440,18 @@ static void look_at_node(const char *run_dir, struct disk_state *state)
     }
 }
 
+static void put_true_place(const struct looking *self, struct buf *out)
+{
+    struct disk_mark mark;
+    bool has_mark = disk_mark_read(self->disk->path, &mark) == 0;
+    for (size_t i = 0; has_mark && i < self->disks->count; i++) {
+        const struct disk *other = &self->disks->items[i];
+        if (other->port != self->disk->port && uuid_equal(&other->id, &mark.id)) {
+            buf_printf(out, "; this one belongs at %s", other->path);
+        }
+    }
+}
+
 static void look_now(void *job)
 {
     struct looking *self = job;
@@ -414,6 +463,7 @@ static void look_now(void *job)
         access(STR_FORMAT(PATH_MAX, "%s/" DISK_MARK_FILE, path), R_OK) != 0 && errno == EACCES;
     if (disk_is_there(path, &self->disk->id, &why)) {
         state->is_joining = disk_is_joining(path);
+        state->is_removed = access(STR_FORMAT(PATH_MAX, "%s/data/frontd/removed", path), F_OK) == 0;
         state->pid = node_owner(path);
         look_at_node(disks_run_dir(self->disks, self->disk, run_dir), state);
         /* A node starts on a full disk, and not all file systems have files without a name. */
@@ -421,6 +471,8 @@ static void look_now(void *job)
             (errno == EROFS || errno == EIO || errno == EACCES || errno == EPERM)) {
             buf_printf(&why, "cannot be written: %s", strerror(errno));
         }
+    } else {
+        put_true_place(self, &why);
     }
     (void) snprintf(state->fault, sizeof(state->fault), "%s", buf_text(&why));
 }
@@ -446,6 +498,7 @@ static const char *state_name(const struct disk_state *state)
     return state->is_hidden          ? "unknown"
            : state->fault[0] != '\0' ? "failed"
            : state->is_joining       ? "not joined"
+           : state->is_removed       ? "removed"
            : state->is_running       ? "running"
                                      : "stopped";
 }

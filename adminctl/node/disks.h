@@ -1,6 +1,6 @@
 /* disks: the *list* of a machine's folders, each with one node (common/daemon/disk.h).
  *
- * Each folder has the list in etc/disks; that of the first node counts. The *memory* is a copy
+ * Each folder has the list in etc/disks; the newest one counts. The *memory* is a copy
  * outside all these disks, so that a folder is known while its disk is not mounted. It is in the
  * user's ~/.local/state/railgun, or /etc/railgun/disks for the services of systemd.
  *
@@ -31,6 +31,7 @@ struct disk {
         char fault[DISK_FAULT_SIZE]; /* "is empty: ..."; "": none */
         bool is_hidden;              /* this user may not look into it */
         bool is_joining;
+        bool is_removed; /* it has learnt that it is no longer in the cluster */
         bool is_running;
         pid_t pid; /* of its supervisor; 0: none */
         uint32_t node;
@@ -42,6 +43,7 @@ struct disk {
 
 struct disks {
     char machine[CLUSTER_MACHINE_SIZE];
+    uint64_t serial;   /* grows with each change */
     bool has_services; /* systemd runs the nodes */
     size_t count;      /* 0: the folder belongs to no list */
     size_t own;        /* the folder that was asked for */
@@ -49,8 +51,11 @@ struct disks {
 };
 
 /* Find the list that has the folder `dir`; "": that of the services. Returns false, with an empty
- * list, if the folder is only a copy of a listed one, or is a further disk in another place. */
+ * list, if the folder is only a copy of a listed one, is a further disk in another place, or has a
+ * damaged list. */
 bool disks_find(const char *dir, struct disks *ret_disks);
+/* If another folder has a newer list, take that: this one may have come from a snapshot. */
+void disks_take_newest(struct disks *self);
 /* Read the list in a folder, whatever it is about. disks_read_now may hang. */
 bool disks_read(const char *folder, struct disks *ret_disks);
 bool disks_read_now(const char *folder, struct disks *ret_disks);

@@ -140,11 +140,13 @@ static int mark_folder(struct marking *job, const char *mount)
     return 0;
 }
 
-static void take_mark(const struct disks *self, struct disk *disk, const struct marking *job)
+static void take_mark(struct disks *self, struct disk *disk, const struct marking *job)
 {
     *disk = (struct disk){.id = job->mark.id, .port = job->mark.port};
     (void) snprintf(disk->path, sizeof(disk->path), "%s", job->path);
+    disks_mount_point(NULL, disk->path, disk->mount);
     disks_look_at(self, disk, true);
+    self->serial++;
 }
 
 /* --- the first node --- */
@@ -214,6 +216,25 @@ static uint16_t choose_ports(struct disks *self, unsigned from)
     return 0;
 }
 
+/* Does this mount point contain that of a listed folder? A new folder there is on no new disk. */
+static bool is_above(const char *mount, const struct disk *disk)
+{
+    size_t size = strlen(mount);
+    return strlen(disk->mount) > size && strncmp(disk->mount, mount, size) == 0 &&
+           (size == 1 || disk->mount[size] == '/');
+}
+
+static void warn_if_no_disk(const struct disks *self, const struct disk *added)
+{
+    for (const struct disk *disk = self->items; disk < added; disk++) {
+        if (is_above(added->mount, disk) || strcmp(added->mount, disk->mount) == 0) {
+            ctl_note("warning: %s has no disk of its own: it is on the file system of %s",
+                     added->path, added->mount);
+            return;
+        }
+    }
+}
+
 static int add(struct disks *self, const char *path, unsigned from)
 {
     struct disks other;
@@ -224,6 +245,13 @@ static int add(struct disks *self, const char *path, unsigned from)
                           "the folder %s belongs to the nodes of %s. If they are gone for good, "
                           "empty it, and delete %s",
                           path, other.items[0].path, disks_memory(path, memory));
+    }
+    char mount[DISK_PATH_SIZE];
+    disks_mount_point(NULL, path, mount);
+    for (size_t i = 0; i < self->count; i++) {
+        if (is_above(mount, &self->items[i]) && access(path, F_OK) != 0) {
+            return ctl_refuse(ERR_IO, "the folder %s is missing: mount a disk there", path);
+        }
     }
     struct marking job = {
         .disks = self, .path = path, .is_new = true, .mark.port = choose_ports(self, from)};
@@ -239,7 +267,11 @@ static int add(struct disks *self, const char *path, unsigned from)
     }
     struct disk *known = job.mark.port != 0 ? disks_with_ports(self, job.mark.port) : self->items;
     if (known != NULL && !uuid_equal(&known->id, &job.mark.id)) {
-        return ctl_refuse(ERR_IO, "the folder %s has a node that was replaced: empty it", path);
+        return ctl_refuse(ERR_IO,
+                          "the node in %s was replaced by that in %s, but may have the only copy "
+                          "of some streams. To use it again, first remove the new node, and forget "
+                          "its folder with --forget-disk",
+                          path, known->path);
     }
     if (known != NULL && known->state.fault[0] == '\0') {
         return ctl_refuse(ERR_IO, "the folder %s has the same node as %s", path, known->path);
@@ -249,10 +281,39 @@ static int add(struct disks *self, const char *path, unsigned from)
         (void) unlink(disks_memory(known->path, memory)); /* there may be none */
     }
     take_mark(self, known != NULL ? known : &self->items[self->count++], &job);
+    if (known == NULL) {
+        warn_if_no_disk(self, &self->items[self->count - 1]);
+    }
     return 0;
 }
 
 /* --- replacing and forgetting --- */
+
+/* Ask the other nodes of the machine for the number of this folder's node; 0: it is not in the
+ * cluster. Returns false if none answers. A failed disk is known by its ports. */
+static bool ask_number(struct disks *self, const struct disk *disk, uint32_t *ret_node)
+{
+    for (const struct disk *other = self->items; other < self->items + self->count; other++) {
+        LOCAL_MESSAGE(Railgun__ClusterOk, status);
+        if (other == disk || other->state.is_removed ||
+            siblings_ask(self, other, &status) == NULL) {
+            continue;
+        }
+        *ret_node = 0;
+        for (size_t i = 0; i < status->n_nodes; i++) {
+            const Railgun__ClusterNodeInfo *node = status->nodes[i];
+            const struct disk *owner =
+                disks_with_ports(self, node->cluster_port - DISK_PORT_CLUSTER);
+            if (disk->state.node != 0 ? node->node == disk->state.node
+                                      : (owner != NULL ? owner : self->items) == disk &&
+                                            strcmp(or_empty(node->machine), self->machine) == 0) {
+                *ret_node = node->node;
+            }
+        }
+        return true;
+    }
+    return false;
+}
 
 static int replace(struct disks *self, struct disk *disk, const char *path)
 {
@@ -266,37 +327,32 @@ static int replace(struct disks *self, struct disk *disk, const char *path)
                           path);
     }
     take_mark(self, disk, &job);
-    ctl_note("%s gets a new node. If `adminctl node ls` still shows the old one, remove it: "
-             "adminctl node remove NODE",
-             path);
+    uint32_t old = 0;
+    if (!ask_number(self, disk, &old)) {
+        ctl_note("%s gets a new node. If `adminctl node ls` still shows the old one, remove it",
+                 path);
+    } else if (old != 0) {
+        ctl_note("%s gets a new node. Remove the old one: adminctl node remove %u", path, old);
+    }
     return 0;
 }
 
 /* Returns 0 if the cluster does not need the node of this folder, or an exit code. */
-static int check_removed(const struct disks *self, const struct disk *disk)
+static int check_removed(struct disks *self, const struct disk *disk)
 {
-    LOCAL_MESSAGE(Railgun__ClusterOk, status);
-    if (siblings_ask(self, &self->items[0], &status) == NULL) {
-        return disk->state.fault[0] != '\0' || disk->state.is_joining ||
-                       access(STR_FORMAT(PATH_MAX, "%s/data/frontd/removed", disk->path), F_OK) == 0
-                   ? 0
-                   : ctl_refuse(ERR_CLOSED,
-                                "cannot tell whether the node in %s was removed: repeat this "
-                                "command when the machine's first node runs",
-                                disk->path);
+    uint32_t node = 0;
+    if (!ask_number(self, disk, &node) && !disk->state.is_joining && !disk->state.is_removed) {
+        return ctl_refuse(ERR_CLOSED,
+                          "cannot tell whether the node of %s was removed: repeat this command "
+                          "when another node of the machine runs",
+                          disk->path);
     }
-    for (size_t i = 0; i < status->n_nodes; i++) {
-        const Railgun__ClusterNodeInfo *node = status->nodes[i];
-        if (node->node == disk->state.node ||
-            (node->cluster_port == (uint32_t) disk->port + DISK_PORT_CLUSTER &&
-             strcmp(or_empty(node->machine), self->machine) == 0)) {
-            return ctl_refuse(ERR_LOCKED,
-                              "the node of %s is still in the cluster. First run: adminctl node "
-                              "remove %u",
-                              disk->path, node->node);
-        }
-    }
-    return 0;
+    return node == 0
+               ? 0
+               : ctl_refuse(
+                     ERR_LOCKED,
+                     "the node of %s is still in the cluster. First run: adminctl node remove %u",
+                     disk->path, node);
 }
 
 static int forget(struct disks *self, struct disk *disk)
@@ -311,6 +367,7 @@ static int forget(struct disks *self, struct disk *disk)
     if (result == 0) {
         ctl_note("%s is forgotten; its files stay", disk->path);
         (void) unlink(disks_memory(disk->path, memory)); /* there may be none */
+        self->serial++;
         self->count--;
         memmove(disk, disk + 1, (size_t) (self->items + self->count - disk) * sizeof(*disk));
     }
@@ -338,6 +395,21 @@ static int change_one(struct disks *self, const struct disks_wish *wish,
                                       : forget(self, disk);
 }
 
+/* If all disks were replaced, no node is left to admit the others: the first starts as a new one. */
+static void begin_anew(struct disks *self)
+{
+    struct disk *first = &self->items[0];
+    for (size_t i = 0; i < self->count; i++) {
+        if (!self->items[i].state.is_joining) {
+            return;
+        }
+    }
+    if (unlink(STR_FORMAT(PATH_MAX, "%s/" DISK_JOINING_FILE, first->path)) == 0) {
+        ctl_note("all disks are new: without a join token or seeds, they form a new cluster");
+        first->state.is_joining = false;
+    }
+}
+
 int disks_change(struct disks *self, const struct disks_wish *wish)
 {
     /* Forgetting is last, so that the usual command with all its --disk does not undo it. */
@@ -348,6 +420,9 @@ int disks_change(struct disks *self, const struct disks_wish *wish)
             int code = change_one(self, wish, options[kind], options[kind]->values[i]);
             result = code != 0 ? code : result;
         }
+    }
+    if (wish->replace.count == self->count) {
+        begin_anew(self);
     }
     return result;
 }

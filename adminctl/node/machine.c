@@ -117,6 +117,7 @@ static int prepare(struct machine *self, const char *given, const struct disks_w
     (void) disks_resolve(given, dir); /* it was checked */
     (void) disks_find(dir, disks);    /* again, with the lock */
     find_by_disks(disks, dir, &wish->add);
+    disks_take_newest(disks);
     disks_look(disks, true);
     result = check(self, dir, wish);
     if (result == 0 && disks->count == 0) {
@@ -147,7 +148,8 @@ static void refuse_failed(struct machine *self)
         }
     }
     if (failed == self->disks.count && !self->disks.has_services) {
-        ctl_note("if all these disks are gone for good, delete %s to begin anew",
+        ctl_note("if all these data are lost, give --replace-disk for each folder; or delete %s to "
+                 "forget them",
                  disks_memory(self->disks.items[0].path, memory));
     }
 }
@@ -184,7 +186,8 @@ static int start_one(struct machine *self, const struct disk *disk)
         self->up.has_joined = true;
     } else if (result == 0 && disk != first && first->state.fault[0] == '\0' &&
                !shared_conf_copy(first, disk, &problem)) {
-        result = ctl_refuse(ERR_IO, "cannot copy the configuration: %s", buf_text(&problem));
+        ctl_note("warning: the node in %s keeps its old configuration: %s", disk->path,
+                 buf_text(&problem));
     }
     self->up.is_further = disk != first;
     self->up.join = disk == first ? self->up.join : NULL;
@@ -380,7 +383,8 @@ int machine_up(struct ctl *ctl, const char *dir, const struct up_options *up,
     struct machine self = {.ctl = ctl, .up = *up};
     if (!disks_find(dir, &self.disks)) {
         return ctl_refuse(ERR_IO,
-                          "the folder %s has a node that %s/etc/disks expects elsewhere. A copy "
+                          "the folder %s has a node that %s/etc/disks expects elsewhere, or that "
+                          "file is damaged: each disk has it. A copy "
                           "cannot run beside its original. If a further disk was moved, name it "
                           "with --disk, and the first node with --dir",
                           dir, dir);

@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <string.h>
 
+#include "common/daemon/disk.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -13,6 +14,12 @@
 #include "adminctl/base/health.h"
 
 enum { WAIT_MS = 3000, LOOK_MS = 100 };
+
+const char *removed_remedy(const char *dir)
+{
+    struct disk_mark mark;
+    return dir != NULL && disk_mark_read(dir, &mark) == 0 ? REMOVED_DISK_REMEDY : REMOVED_REMEDY;
+}
 
 static bool is_operator(struct ctl *ctl)
 {

@@ -12,6 +12,13 @@ struct Railgun__ClusterOk;
     "to use this machine in the cluster again, join with a new folder: adminctl up --dir NEW "     \
     "--join TOKEN"
 
+#define REMOVED_DISK_REMEDY                                                                        \
+    "to give up its disk: adminctl up --forget-disk FOLDER (not for the first). To use it again, " \
+    "stop the node, empty the folder, and run: adminctl up --replace-disk FOLDER"
+
+/* The one of these remedies that fits the node in `dir`, which may be NULL. */
+const char *removed_remedy(const char *dir);
+
 /* Was the connected node removed from its cluster? If so, returns the number of a node that refuses
  * it for this reason. Otherwise returns 0. */
 uint32_t removed_by(const struct Railgun__ClusterOk *status); /* accepts NULL */

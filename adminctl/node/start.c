@@ -16,6 +16,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
+#include "common/daemon/disk.h"
 #include "common/daemon/waiting.h"
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
@@ -180,6 +181,13 @@ static void tell_open(const char *dir, const Railgun__AccessOk *answer)
     }
 }
 
+static int refuse_removed(const char *dir, const char *why)
+{
+    struct disk_mark mark;
+    return ctl_refuse(ERR_DENIED, "%s. Stop it: adminctl down --%s '%s'; %s", why,
+                      disk_mark_read(dir, &mark) == 0 ? "disk" : "dir", dir, removed_remedy(dir));
+}
+
 /* Report whom the node serves. Returns 0, or an exit code if it serves nobody. */
 static int tell_clients(const struct ctl *ctl, const char *dir)
 {
@@ -188,9 +196,7 @@ static int tell_clients(const struct ctl *ctl, const char *dir)
     int result = 0;
     if (access_whoami(&own, &answer) == 0) {
         if (answer->refusal != NULL) {
-            result =
-                ctl_refuse(ERR_DENIED, "%s. Stop it: adminctl down --dir '%s'; " REMOVED_REMEDY,
-                           answer->refusal, dir);
+            result = refuse_removed(dir, answer->refusal);
         } else {
             tell_open(dir, answer);
         }
@@ -290,10 +296,9 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     }
     uint32_t refusing = removed_wait(ctl, joins);
     if (refusing != 0) {
-        return ctl_refuse(ERR_DENIED,
-                          "node %u refuses this node, which was removed from the cluster. Stop it: "
-                          "adminctl down --dir '%s'; " REMOVED_REMEDY,
-                          (unsigned) refusing, dir);
+        return refuse_removed(
+            dir, STR_FORMAT(80, "node %u refuses this node, which was removed from the cluster",
+                            (unsigned) refusing));
     }
     int result = tell_clients(ctl, dir);
     if (result != 0) {

@@ -217,6 +217,7 @@ static void reap(struct supervisor *self)
     int status = 0;
     pid_t pid = 0;
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        disk_guard_on_exit(&self->guard, pid, status);
         for (size_t i = 0; i < CHILDREN; i++) {
             struct child *child = &self->children[i];
             if (child->pid == pid) {

@@ -344,6 +344,14 @@ int listener_check(const struct settings *settings, struct buf *problem)
     return 0;
 }
 
+/* On a full disk, a gateway does without the files that name its port: its clients know it. */
+static int unless_full(const struct listener *self, int error)
+{
+    return error == ERR_STORAGE_FULL && self->gateway.name != NULL && self->wanted_port != 0
+               ? 0
+               : error;
+}
+
 static int listener_start(struct listener *self, struct frontd *frontd,
                           struct listener **ret_listener)
 {
@@ -386,14 +394,14 @@ static int listener_start(struct listener *self, struct frontd *frontd,
         address_choose(self, &address);
         /* Write the file before listening. If another frontd finds the port in use, it reads this
          * file (run_files_share_port). */
-        result = run_files_write_address(&self->files, &address);
+        result = unless_full(self, run_files_write_address(&self->files, &address));
     }
     if (result == 0 && listen(self->fd, BACKLOG) < 0) {
         result = err_from_errno(errno);
     }
     if (result == 0) {
         twin_open(self, &bound);
-        result = run_files_write_port(&self->files, self->port);
+        result = unless_full(self, run_files_write_port(&self->files, self->port));
     }
     if (result == 0) {
         self->watch = loop_fd_add(frontd->loop, self->fd, LOOP_READ, listener_readable, self);

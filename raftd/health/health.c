@@ -370,6 +370,22 @@ static void check_daemon(struct decision *self, uint32_t node,
     }
 }
 
+/* The name of the node's machine, if it has several nodes and none is up; otherwise NULL. */
+static const char *silent_machine(const struct decision *self, const struct report *report)
+{
+    size_t count = 0;
+    for (size_t i = 0; report->machine != 0 && i < self->reports->count; i++) {
+        const struct report *other = &self->reports->nodes[i];
+        if (other->machine == report->machine && other->is_up) {
+            return NULL;
+        }
+        count += other->machine == report->machine;
+    }
+    const struct cluster_node *node =
+        count > 1 ? cluster_table_find(catalog_nodes(self->input->catalog), report->node) : NULL;
+    return node != NULL ? node->machine : NULL;
+}
+
 /* Judge a node without a report by what the others reach. */
 static void check_silent_node(struct decision *self, const struct report *report)
 {
@@ -383,7 +399,9 @@ static void check_silent_node(struct decision *self, const struct report *report
         /* without a leader of the catalogue, no node can be removed */
         reason.remedy =
             health_has_catalog_leader(reports) ? NULL : "start it, and check the network";
-        reasons_add(self->reasons, reason, "node %" PRIu32 " is down, or cannot be reached", node);
+        const char *machine = silent_machine(self, report);
+        reasons_add(self->reasons, reason, "node %" PRIu32 " is down, or cannot be reached%s%s",
+                    node, machine != NULL ? ", like its whole machine " : "", or_empty(machine));
         return;
     } else if (!report->is_up) {
         reasons_add(self->reasons, about(REASON_DAEMON_DOWN, node),

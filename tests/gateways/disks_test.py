@@ -10,7 +10,7 @@ import sys
 import tarfile
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -136,7 +136,8 @@ def test_a_disk_that_is_not_there_is_refused_and_the_others_start(_: Node) -> No
             m.says(1, f"{m.b} is empty", "doctor")
             m.says(1, f"{m.b} is empty", "up", "--detach", "--dir", m.b)
             m.ask("down")
-            states = m.up("--disk", m.b, code=1, says=f"{m.b} is empty: its disk may not be mount")
+            refusals = f"(?s)cannot tell whether.*{m.b} is empty: its disk may not be mounted"
+            states = m.up("--disk", m.b, "--forget-disk", m.b, code=5, says=refusals)
             assert states == ["running", "failed", "running"]
         assert m.up() == ["running"] * 3
         m.ask("down")
@@ -154,7 +155,7 @@ def test_a_disk_that_is_not_there_is_refused_and_the_others_start(_: Node) -> No
         m.says(1, "A copy cannot run", "up", "--detach", "--dir", m.root / "copy")
         m.b.rename(m.root / "d")
         m.c.rename(m.b)
-        states = m.up(code=1, says=f"(?s){m.b} has another node.*{m.c} is missing")
+        states = m.up(code=1, says=f"(?s){m.b} has.*belongs at {m.c}.*{m.c} is missing")
         assert states == ["running", "failed", "failed"] and not m.c.exists()
         m.b.rename(m.c)
         assert m.up("--disk", m.root / "d", says="is now at") == ["running"] * 3
@@ -172,7 +173,16 @@ def test_disks_are_added_replaced_and_forgotten_while_the_machine_runs(_: Node) 
         (m.c / "photos").mkdir(parents=True)
         assert m.up("--disk", m.b, "--disk", m.c, code=1, says="not empty") == ["running"] * 2
         (m.c / "photos").rmdir()
-        assert m.up("--disk", m.c) == ["running"] * 3 and not has_ended(logd)
+        old_list = (m.a / "etc/disks").read_text()
+        Path(shutil.copy(m.a / "railgun-disk", m.a / "equal")).replace(m.a / "railgun-disk")
+        assert m.up("--disk", m.c, says="no disk of its own") == ["running"] * 3
+        assert not has_ended(logd)
+        shutil.rmtree(Path(os.environ["XDG_STATE_HOME"], "railgun"))
+        (m.a / "etc/disks").write_text("damaged")
+        m.says(1, "that file is damaged", "up", "--detach")
+        (m.a / "etc/disks").write_text(old_list)
+        m.says(4, "already", "up", "--detach")
+        assert len(m.ask("status")["disks"]) == 3
         m.ask("cluster", "status", "--wait")
         m.up("--replace-disk", m.b, code=1, says="needs an empty one")
 
@@ -180,7 +190,7 @@ def test_disks_are_added_replaced_and_forgotten_while_the_machine_runs(_: Node) 
             wait_for(lambda: all(node["voter"] == "yes" for node in m.ask("node", "ls")))
             m.ask("down", "--disk", folder)
             shutil.rmtree(folder)
-            assert m.up("--replace-disk", folder) == ["running"] * 3
+            assert m.up("--replace-disk", folder, says=f"node remove {number}") == ["running"] * 3
             m.ask("node", "remove", number)
             nodes = m.ask("cluster", "status", "--wait")["nodes"]
         assert [(n["node"], n["zone"]) for n in nodes] == [(3, "west"), (4, "west"), (5, "west")]
@@ -237,6 +247,7 @@ def test_machines_with_seeds_and_a_token_share_their_settings_with_their_disks(_
             finally:
                 foreground.terminate()
             assert foreground.wait(PATIENCE) == 0 and has_ended(pid_of(o.b))
+        wait_for(lambda: "its whole machine third" in str(m.ask("status")["reasons"]))
 
 
 def test_a_real_disk_that_is_read_only_frozen_or_unmounted_is_refused(_: Node) -> None:
@@ -263,6 +274,34 @@ def test_a_real_disk_that_is_read_only_frozen_or_unmounted_is_refused(_: Node) -
             run("umount", "--lazy", m.b)
         m.up("--replace-disk", m.b, code=1, says="no disk is mounted")
         assert not list(m.b.iterdir())
+
+
+def test_full_disks_start_and_empty_ones_begin_anew_only_if_told(_: Node) -> None:
+    if "OWN_MOUNTS" not in os.environ:
+        raise Skipped("it cannot mount a file system")
+    with machine() as m, ExitStack() as mounts:
+
+        def mount_empty_disks() -> None:
+            for folder in m.a, m.b:
+                folder.mkdir(exist_ok=True)
+                run("mount", "-t", "tmpfs", "-o", "size=400M", "none", folder)
+                mounts.callback(run, "umount", "--lazy", folder)
+
+        mount_empty_disks()
+        m.up("--kafka", "--disk", m.b, "--disk", m.c, code=1, says=f"{m.c} is missing")
+        m.ask("down")
+        with suppress(OSError), (m.b / "fill").open("wb", buffering=0) as fill:
+            while fill.write(bytes(1 << 20)):
+                pass
+        with (m.a / "etc/logd.conf").open("a") as conf:
+            conf.write("# changed\n" * 20000)
+        assert m.up(says="keeps its old configuration") == ["running"] * 2
+        wait_for(lambda: "cannot copy the conf" in (m.a / "log/up.log").read_text())
+        m.ask("down")
+        mount_empty_disks()
+        assert m.up("--disk", m.b, code=1, says="is empty") == ["failed"] * 2
+        assert m.up("--replace-disk", m.a, "--replace-disk", m.b) == ["running"] * 2
+        m.ask("down")
 
 
 def test_down_names_a_frontd_that_hangs_and_a_fresh_status_has_no_complaint(_: Node) -> None:
