@@ -395,7 +395,7 @@ static int change_one(struct disks *self, const struct disks_wish *wish,
                                       : forget(self, disk);
 }
 
-/* If all disks were replaced, no node is left to admit the others: the first starts as a new one. */
+/* If all disks were replaced, no node can admit the others: the first starts as a new one. */
 static void begin_anew(struct disks *self)
 {
     struct disk *first = &self->items[0];
