@@ -14,6 +14,7 @@ struct node_history {
     uint64_t down_ms;        /* since it was last up for a while */
     uint64_t up_ms;          /* since it was last down */
     uint64_t rests_until_ms; /* after a move that evens out loads */
+    uint64_t turn; /* history.turns when it last got a new stream with one replica; 0: never */
     bool was_down;
     uint64_t freed[HISTORY_SLOTS]; /* bytes moved away, in each part of the last hour */
 };
@@ -29,6 +30,7 @@ struct history {
     unsigned slots_passed;
     uint64_t braked_until_ms;
     uint64_t leaders_due_ms;
+    uint64_t turns; /* new streams with one replica */
     bool is_balancing;
     struct prng prng;
 };

@@ -187,17 +187,21 @@ static uint16_t found_next(const struct plan *self, const struct need *need, boo
     return best.node;
 }
 
-/* The best node on the machine of this one, for a stream with one replica. */
+/* The best node on the machine of this one, for a stream with one replica. Nodes that have room
+ * take turns, the lightest first: by load alone, all partitions of a topic would share one disk. */
 static uint16_t found_on_machine(const struct plan *self, uint16_t sibling)
 {
     struct choice best = {.node = PLAN_NONE};
     for (uint16_t node = 0; node < (uint16_t) self->node_count; node++) {
         const struct plan_node *it = &self->nodes[node];
         if (it->has_disk && plan_machine(self, node) == plan_machine(self, sibling)) {
-            offer(&best, node, against(it) << 1 | !has_room(it, 0, PERCENT_TARGET),
-                  plan_load(self, it));
+            uint64_t turn = it->history->turn;
+            unsigned rank = against(it) << 1 | !has_room(it, 0, PERCENT_TARGET);
+            offer(&best, node, rank << 1 | (turn != 0),
+                  turn != 0 ? (double) turn : plan_load(self, it));
         }
     }
+    self->nodes[best.node].history->turn = ++self->history->turns;
     return best.node;
 }
 

@@ -42,6 +42,18 @@ TEST_WITH(site, single_replicas_spread_over_the_nodes_of_a_machine_that_are_up)
     }
 }
 
+TEST_WITH(site, new_single_replicas_do_not_all_go_to_a_new_disk)
+{
+    uint16_t nodes[CATALOG_REPLICAS_MAX];
+    set_machines(site, "aa");
+    (void) add_streams(site, 12, "0", GB);
+    for (int i = 1; i <= 12; i++) {
+        (void) pass(site, 0);
+        ck_assert(plan_found(&site->plan, 1, nodes));
+        ck_assert_int_eq(nodes[0], i % 2);
+    }
+}
+
 TEST_WITH(site, an_only_replica_moves_on_two_machines_and_grows_on_three_after_the_move)
 {
     set_machines(site, "aabb");
