@@ -45,7 +45,7 @@ int access_show_who(struct ctl *ctl)
     }
     access_put_roles(out, user);
     output_text(out, "namespace", span_or_empty(user->namespace_));
-    context_report(out, ctl);
+    context_put(out, ctl);
     return report_end(&out);
 }
 

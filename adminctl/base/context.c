@@ -238,11 +238,18 @@ const char *context_cluster(const struct ctl *ctl)
                : str_format(text, sizeof(text), "%s (context %s)", address, name);
 }
 
-void context_report(struct output *out, const struct ctl *ctl)
+void context_put(struct output *out, const struct ctl *ctl)
 {
     const char *name = context_name(ctl);
     output_text_as(out, "server", span_of(rg_server_address(ctl->client)), context_cluster(ctl));
     if (name != NULL) {
         output_json_text(out, "context", span_of(name));
+    }
+}
+
+void context_report(struct output *out, const struct ctl *ctl)
+{
+    if (ctl_is_for_person(ctl) || output_is_json(out)) {
+        context_put(out, ctl);
     }
 }

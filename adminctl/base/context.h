@@ -24,7 +24,9 @@ int context_server(const struct ctl *ctl, const char **server);
 const char *context_namespace(const struct ctl *ctl);
 /* For people: "10.0.0.1:7470 (context prod)". Connect first. Valid until the next call. */
 const char *context_cluster(const struct ctl *ctl);
-/* Add it to the result of a deletion, as the last field. */
+/* Add it to a result, as the last field. */
+void context_put(struct output *out, const struct ctl *ctl);
+/* The same for a deletion, but not for a table in a pipe: a script may read its last row. */
 void context_report(struct output *out, const struct ctl *ctl);
 
 /* --- the files: each function returns 0 or an error --- */

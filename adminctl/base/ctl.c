@@ -377,7 +377,6 @@ static int fail_to_connect(const struct ctl *ctl, int error, const char *server)
     const char *protocol = may_be_wrong_port(ctl, error, detail) ? wrong_port_of(server) : NULL;
     const char *wrong = STR_FORMAT(64, "this is %s port", or_empty(protocol));
     if (protocol != NULL) {
-        error = ERR_PROTOCOL;
         detail = wrong;
         remedy = "use Railgun's own port, by default 7470";
     } else if (error == ERR_USAGE && !url_is(span_of(server)) && strstr(server, "://") != NULL) {

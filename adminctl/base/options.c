@@ -195,50 +195,33 @@ static const char *type_text(const struct option_spec *spec)
 
 static struct earlier {
     const void *target;
-    char *value;
+    const char *value;
 } * earlier;
 static size_t earlier_count;
 static size_t earlier_capacity;
-static bool may_destroy; /* the command has --yes: never widen what it selects */
 
-/* What stands between the members, if the value of the option is a set. Else NULL. */
-static const char *separator_of(const struct option_spec *spec)
+static void warn_if_repeated(const struct option_spec *spec, const char *value)
 {
-    if (spec->type != OPTION_TEXT || may_destroy) {
-        return NULL;
-    }
-    if (strcmp(spec->value_name, "MATCHERS") == 0 || strstr(spec->value_name, "[,") != NULL) {
-        return ",";
-    }
-    return strcmp(spec->name, "labels") == 0 ? "\n" : NULL;
-}
-
-/* Call it after `assign`. Joins the values of a set, and warns if another value is lost. */
-static void join_earlier(const struct option_spec *spec, const char *value)
-{
-    LOCAL_BUF(all);
     size_t at = 0;
     while (at < earlier_count && earlier[at].target != spec->target) {
         at++;
     }
     if (at == earlier_count) {
         MEM_GROW(earlier, earlier_count, earlier_capacity, 8);
-        earlier[earlier_count++] = (struct earlier){spec->target, mem_strdup(value)};
+        earlier[earlier_count++] = (struct earlier){spec->target, value};
     }
     struct earlier *self = &earlier[at];
     if (spec->type == OPTION_TEXTS || strcmp(self->value, value) == 0) {
         return;
     }
-    if (separator_of(spec) != NULL && self->value[0] != '\0' && value[0] != '\0') {
-        buf_printf(&all, "%s%s", self->value, separator_of(spec));
-    } else if (strcmp(spec->name, "output") != 0 && strcmp(spec->name, "timeout") != 0) {
-        /* those two are often in an alias of the shell, as defaults */
-        ctl_note("warning: --%s is given more than once; only the last one counts", spec->name);
+    self->value = value;
+    /* these two are often in an alias of the shell, as defaults */
+    if (strcmp(spec->name, "output") != 0 && strcmp(spec->name, "timeout") != 0) {
+        bool is_set =
+            strcmp(spec->value_name, "MATCHERS") == 0 || strstr(spec->value_name, "[,") != NULL;
+        ctl_note("warning: --%s is given more than once; only the last one counts%s", spec->name,
+                 is_set ? ". For several values, write a,b" : "");
     }
-    buf_append_text(&all, value);
-    mem_free(self->value);
-    self->value = mem_strdup(buf_text(&all));
-    (void) assign(spec, self->value); /* it is a text, or was accepted before */
 }
 
 /* --- parsing all words --- */
@@ -287,7 +270,7 @@ static int take_value(const struct option_spec *spec, const char *value, int arg
     if (assign(spec, value) < 0) {
         return ctl_usage("--%s: '%s' is not %s", spec->name, value, type_text(spec));
     }
-    join_earlier(spec, value);
+    warn_if_repeated(spec, value);
     if (spec->type == OPTION_DURATION) {
         doubts_of_times(STR_FORMAT(64, "--%s", spec->name), value);
     } else if (strcmp(spec->name, "filter") == 0) {
@@ -301,7 +284,7 @@ static const struct option_spec *meant_by(const struct option_spec *spec, const 
 {
     const struct option_spec *common = find_letter(common_specs, common_count, spec->letter);
     return common != NULL && strcmp(spec->value_name, "PATH=VALUE") == 0 &&
-                   value[strcspn(value, "=:/?")] != '='
+                   value[strcspn(value, "=:")] == ':'
                ? common
                : spec;
 }
@@ -375,7 +358,6 @@ bool options_read(const struct command_help *help, const struct option_spec *spe
 {
     struct options_result *self = ret_result;
     *self = (struct options_result){.exit_code = CTL_OK};
-    may_destroy = find_name(specs, spec_count, "yes", 3) != NULL;
     bool is_behind = false; /* after "--" all words are arguments */
     for (int i = 1; i < argc; i++) {
         if (!is_behind && strcmp(argv[i], "--") == 0) {

@@ -213,6 +213,13 @@ static int refuse_offset(const struct partitions *self, struct span word)
                      self->topic, self->count, word.data[0] == '$' ? "an offset" : option);
 }
 
+int partitions_refuse_loss(const struct partitions *self)
+{
+    return ctl_usage("this may remove data in all %" PRIu32
+                     " partitions of '%s': add --all-partitions",
+                     self->count, self->topic);
+}
+
 static int ask_person(const struct partitions *self, const struct ctl *ctl, const char *question)
 {
     LOCAL_BUF(text);
@@ -255,12 +262,12 @@ int partitions_choose(const struct command *row, struct ctl *ctl, const char *na
     const char *question = rule->question_of != NULL ? rule->question_of(ctl) : rule->question;
     struct span offset = find_offset(rule, ctl);
     bool is_one = given_partition != NOT_GIVEN;
-    bool is_person =
-        ctl_is_for_person(ctl) && ((question == NULL && offset.size == 0) || can_ask());
+    bool is_person = ctl_is_for_person(ctl) && (question != NULL ? can_ask() : offset.size == 0);
+    bool has_count = options_has(span_of("partitions")); /* it speaks of the whole topic */
     *self = (struct partitions){.row = row,
                                 .topic = name,
                                 .current = is_one ? (uint32_t) given_partition : 0,
-                                .wants_whole = given_all || (is_person && !is_one)};
+                                .wants_whole = given_all || has_count || (is_person && !is_one)};
     int result = name != NULL && ctl_try_connect(ctl) ? count_partitions(ctl, self) : 0;
     if (result != 0) {
         return result;
@@ -280,13 +287,16 @@ int partitions_choose(const struct command *row, struct ctl *ctl, const char *na
     if (self->is_whole && offset.size != 0) {
         return refuse_offset(self, offset);
     }
-    return self->is_whole && !given_all && question != NULL ? ask_person(self, ctl, question) : 0;
+    if (!self->is_whole || given_all || question == NULL) {
+        return 0;
+    }
+    return is_person ? ask_person(self, ctl, question) : partitions_refuse_loss(self);
 }
 
 static int check_options(const struct command *row, struct ctl *ctl)
 {
-    if (given_partition != NOT_GIVEN && given_all) {
-        return ctl_usage("use --all-partitions or --partition, not both");
+    if (given_partition != NOT_GIVEN && (given_all || options_has(span_of("partitions")))) {
+        return ctl_usage("use --%spartitions or --partition, not both", given_all ? "all-" : "");
     }
     if (given_partition != NOT_GIVEN && given_partition >= KAFKA_PARTITIONS_MAX) {
         return ctl_usage("--partition is a number from 0 to %d", KAFKA_PARTITIONS_MAX - 1);
@@ -300,7 +310,6 @@ static int check_options(const struct command *row, struct ctl *ctl)
 int partitions_run(const struct command *row, struct ctl *ctl, int (*run)(struct ctl *ctl))
 {
     struct partitions chosen = {0};
-    given_all |= options_has(span_of("partitions")); /* it speaks of the whole topic */
     int result = check_options(row, ctl);
     result = result == 0 ? partitions_choose(row, ctl, ctl->arguments[0], &chosen) : result;
     if (result != 0) {

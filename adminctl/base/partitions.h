@@ -33,7 +33,8 @@ struct partitions_rule {
     /* These members of the results are added up: "records bytes". */
     const char *sums;
     /* With one of these options, the whole topic is refused: "before after". "$3" is the third
-     * argument. An offset means nothing in another partition. */
+     * argument. An offset means nothing in another partition. If the command destroys nothing, a
+     * person gets partition 0, as a script does. */
     const char *offsets;
     /* The same for options with a position, if that is an offset: "from to". */
     const char *positions;
@@ -46,6 +47,8 @@ struct partitions_rule {
     bool may_lack;
     /* Partition 0 comes last, and only if all others have succeeded. */
     bool ends_with_first;
+    /* If partition 0 fails, no other is tried: only it checks the whole request. */
+    bool first_decides;
     /* A table has no row for each partition. */
     bool is_brief;
     /* No warning for scripts: the output has the whole topic's numbers anyway. */
@@ -88,6 +91,8 @@ int partitions_call(struct ctl *ctl, uint32_t partition, int (*run)(struct ctl *
  * an exit code after printing the error. */
 int partitions_choose(const struct command *row, struct ctl *ctl, const char *name,
                       struct partitions *ret_chosen);
+/* A script would change the whole topic without --all-partitions. Prints that; returns CTL_USAGE. */
+int partitions_refuse_loss(const struct partitions *self);
 
 /* --- for command.c --- */
 

@@ -149,6 +149,9 @@ int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl))
             break;
         }
         unavailable = try_one(&self, ctl, partition, run) == CTL_UNAVAILABLE ? unavailable + 1 : 0;
+        if (partition == 0 && self.exit_code != 0 && chosen->row->partitions->first_decides) {
+            break;
+        }
     }
     int result = report(&self);
     for (uint32_t i = 0; i < chosen->count; i++) {

@@ -306,6 +306,11 @@ static int cmd_login(struct ctl *ctl)
                          "those: adminctl login < FILE");
     }
     if (given_forget) {
+        const char *in_use = context_name(ctl);
+        if (in_use != NULL && strcmp(in_use, name) != 0) {
+            ctl_note("context '%s' stays in use. To forget it: adminctl context delete %s", in_use,
+                     in_use);
+        }
         return forget(name);
     }
     int result = read_string(text, &problem)

@@ -15,6 +15,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/records/exec.h"
 #include "adminctl/records/message.h"
+#include "adminctl/spec/spread.h"
 
 enum { RETRY_FIRST_MS = 100, RETRY_MAX_MS = 60000, USUAL_PREFETCH = 4096 };
 enum { COMMAND_DRAIN_MS = 600 * 1000 }; /* the longest that a server allows */
@@ -173,6 +174,13 @@ int member_join(struct member *self, const char *stream, unsigned flags)
 {
     const struct partitions *chosen = self->ctl->partitions;
     struct rg_consume_options *options = &self->options;
+    if (self->group != NULL && !options->ephemeral && (chosen->is_whole || chosen->current != 0)) {
+        /* for the topic, the group is not new: --from must not skip records of added partitions */
+        int result = spread_group(self->ctl, self->group, chosen->is_whole ? NULL : self->from);
+        if (result != 0) {
+            return result;
+        }
+    }
     self->lane_count = chosen->is_whole ? chosen->count : 1;
     self->lanes = MEM_NEW_ARRAY(self->lane_count, struct member_lane);
     (void) sem_init(&self->arrivals, 0, 0); /* cannot fail */

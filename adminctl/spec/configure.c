@@ -232,6 +232,10 @@ static int ensure_one(struct ctl *ctl)
         return ctl_refuse(ERR_NOT_FOUND, "there is no topic '%s'. To create one: --partitions N",
                           ctl->partitions->topic);
     }
+    if (object.partitions != 0 && ctl->partitions->count > 1 && !ctl->partitions->is_whole &&
+        configure_question(ctl) != NULL) {
+        return partitions_refuse_loss(ctl->partitions);
+    }
     if (given_dry_run) {
         return given_mode != MODE_NOT_GIVEN
                    ? ctl_usage("stream ensure: use --dry-run or --mode, not both")

@@ -17,6 +17,7 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/ensure.h"
+#include "adminctl/spec/spread.h"
 #include "adminctl/spec/topics.h"
 #include "adminctl/spec/warnings.h"
 
@@ -454,10 +455,17 @@ static int run_with_topics(struct ctl *ctl, const struct planfile *file, struct 
 {
     struct planfile parts = {0};
     int result = ctl_connect(ctl);
-    result = result == 0 ? topics_expand(ctl, file, &parts) : result;
+    uint32_t *old_counts = MEM_NEW_ARRAY(file->count + 1, uint32_t);
+    result = result == 0 ? topics_expand(ctl, file, &parts, old_counts) : result;
     const struct run run = {ctl, &parts, MEM_NEW_ARRAY(parts.count + 1, struct step),
                             order_of(&parts), allow_data_loss};
     result = result == 0 ? run_all(&run, dry_run) : result;
+    for (size_t i = 0; result == 0 && !dry_run && i < file->count; i++) {
+        if (old_counts[i] != 0 && old_counts[i] < file->objects[i].partitions) {
+            result = spread_after_growth(ctl, file, &file->objects[i], old_counts[i]);
+        }
+    }
+    mem_free(old_counts);
     for (size_t first = 0, i = 0; i < parts.count; i++) {
         if (i + 1 == parts.count || parts.objects[i + 1].origin != parts.objects[i].origin) {
             steps_fold(&run, first, i, &steps[parts.objects[i].origin]);

@@ -36,6 +36,8 @@ static void put_quoted(struct buf *out, struct span text)
         uint8_t byte = text.data[i];
         if (byte == '\n' || byte == '"' || byte == '\\') {
             buf_printf(out, "\\%c", byte == '\n' ? 'n' : byte);
+        } else if (byte == 0xc2 && i + 1 < text.size && (text.data[i + 1] & 0xe0) == 0x80) {
+            buf_printf(out, "\\xc2\\x%02x", text.data[++i]); /* a C1 control */
         } else if (byte < ' ' || byte == 0x7f) {
             buf_printf(out, "\\x%02x", byte);
         } else {

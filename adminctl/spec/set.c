@@ -182,7 +182,10 @@ static int set_run(struct ctl *ctl)
     given_spec = setting_new(is_group ? &railgun__group_spec__descriptor
                                       : &railgun__stream_spec__descriptor);
     int result = set_fill(given_spec, ctl, first, is_group);
-    if (result == 0 && options_has(span_of("partitions"))) {
+    /* On one stream, partitions=N sets only that field: it mends a topic that has lost its count. */
+    bool counts_topic = !is_group && ctl->partitions->is_whole &&
+                        ((Railgun__StreamSpec *) given_spec)->has_partitions;
+    if (result == 0 && (counts_topic || options_has(span_of("partitions")))) {
         result = set_partitions(ctl);
     } else if (result == 0 && (result = partitions_each(ctl, set_one)) == 0) {
         warnings_of_spec(ctl, ctl->arguments[0], is_group ? ctl->arguments[1] : NULL, given_spec);
@@ -257,7 +260,8 @@ const struct command set_commands[] = {
      .arguments = {1, OPTIONS_ARGUMENTS_MAX},
      OPTIONS(set_specs),
      .more_options = configure_stream_options,
-     PARTITIONS(.runs_once = true, .question_of = configure_question, .is_brief = true),
+     PARTITIONS(.runs_once = true, .question_of = configure_question, .is_brief = true,
+                .first_decides = true),
      .what = "set stream '$1'",
      .run = set_run},
     {.usage = "adminctl stream lock NAME [PATH...]",
@@ -280,7 +284,7 @@ const struct command set_commands[] = {
      OPTIONS(set_specs),
      .more_options = configure_group_options,
      PARTITIONS(.runs_once = true, .question_of = configure_question, .is_brief = true,
-                .may_lack = true),
+                .may_lack = true, .first_decides = true),
      .what = "set group '$2'",
      .run = set_run},
     {.usage = "adminctl group lock STREAM GROUP [PATH...]",

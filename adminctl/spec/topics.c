@@ -85,7 +85,10 @@ static int expand_group(struct expansion *self)
     }
     for (uint32_t i = 0; i < object->partitions && !is_stale(self); i++) {
         if (i != decider && (object->only == NULL || object->only[i])) {
-            add_follower(self, PARTITION_NAME(object->name, i), stored_merge(NULL, object->spec),
+            /* one that exists keeps its start: a later partition has begun at its first record */
+            Railgun__GroupSpec spec = *(const Railgun__GroupSpec *) object->spec;
+            spec.start = versions[i] != 0 ? NULL : spec.start;
+            add_follower(self, PARTITION_NAME(object->name, i), stored_merge(NULL, &spec.base),
                          versions[i]);
         }
     }
@@ -177,7 +180,7 @@ static Railgun__StreamSpec *first_of(const struct expansion *self, const Railgun
                             brokers != NULL ? brokers->stream->spec : NULL);
 }
 
-static int expand_topic(struct expansion *self)
+static int expand_topic(struct expansion *self, uint32_t *ret_old_count)
 {
     const struct planfile_object *object = self->object;
     const char *name = PARTITION_NAME(object->name, 0);
@@ -186,6 +189,7 @@ static int expand_topic(struct expansion *self)
     int result = stored_find(self->ctl, name, NULL, &answer);
     const Railgun__StreamInfo *info = answer != NULL ? answer->stream : NULL;
     uint32_t old_count = info != NULL ? stored_partitions(info->spec) : 0;
+    *ret_old_count = old_count;
     self->version = info != NULL ? info->version : 0;
     result = result == 0 ? check_count(self, old_count) : result;
     if (result != 0) {
@@ -206,7 +210,8 @@ static int expand_topic(struct expansion *self)
     return result;
 }
 
-int topics_expand(struct ctl *ctl, const struct planfile *file, struct planfile *ret_parts)
+int topics_expand(struct ctl *ctl, const struct planfile *file, struct planfile *ret_parts,
+                  uint32_t *old_counts)
 {
     struct expansion self = {ctl, file, ret_parts, .named = hash_new()};
     int result = 0;
@@ -222,7 +227,8 @@ int topics_expand(struct ctl *ctl, const struct planfile *file, struct planfile 
         if (self.object->partitions == 0) {
             (void) add(&self, self.object->name, stored_merge(NULL, self.object->spec));
         } else {
-            result = self.object->group != NULL ? expand_group(&self) : expand_topic(&self);
+            result = self.object->group != NULL ? expand_group(&self)
+                                                : expand_topic(&self, &old_counts[i]);
         }
         if (result == 0 && ret_parts->count > PLANFILE_OBJECTS_MAX) {
             result = ctl_refuse(ERR_USAGE, "with all partitions, the file has more than 10,000 "

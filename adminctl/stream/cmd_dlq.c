@@ -174,6 +174,25 @@ static int find_unknown(struct ctl *ctl, const Railgun__DeadLetters *change, con
     return result;
 }
 
+/* Only a replay that has done nothing fails. Otherwise, returns `result`. */
+static int tell_unknown(const struct ctl *ctl, const Railgun__DeadLettersOk *ok,
+                        struct buf *unknown, int result)
+{
+    LOCAL_BUF(text);
+    if (unknown->size != 0) {
+        buf_printf(&text, "no such dead letter: %s. See `adminctl dlq ls %s %s`", buf_text(unknown),
+                   ctl->arguments[0], ctl->arguments[1]);
+    } else {
+        buf_printf(&text, "no such dead letter yet: it is still being copied to '%s'",
+                   or_empty(ok->dlq_stream));
+    }
+    if (ok->changed == 0 && strcmp(ctl->verb, "replay") == 0) {
+        return ctl_refuse(ERR_NOT_FOUND, "%s", buf_text(&text));
+    }
+    ctl_note("warning: %s", buf_text(&text));
+    return result;
+}
+
 static int replay_or_drop(struct ctl *ctl)
 {
     const char *stream = ctl->arguments[0];
@@ -205,15 +224,9 @@ static int replay_or_drop(struct ctl *ctl)
     }
     if (ok->expired == 0) {
         result = report_end(&out);
-        if (unknown.size != 0) {
-            return ctl_refuse(ERR_NOT_FOUND, "no such dead letter: %s. See `adminctl dlq ls %s %s`",
-                              buf_text(&unknown), stream, group);
-        }
-        return ranges == 0 || ok->changed != 0
-                   ? result
-                   : ctl_refuse(ERR_NOT_FOUND,
-                                "no such dead letter yet: it is still being copied to '%s'",
-                                or_empty(ok->dlq_stream));
+        return unknown.size != 0 || (ranges != 0 && ok->changed == 0)
+                   ? tell_unknown(ctl, ok, &unknown, result)
+                   : result;
     }
     output_number(out, "expired", ok->expired);
     (void) report_end(&out);

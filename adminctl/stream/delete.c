@@ -192,12 +192,14 @@ static int shred_wait(struct ctl *ctl, struct shred *self, struct span id)
 static int find_to_delete(struct ctl *ctl, struct partitions *chosen)
 {
     const struct topic_wish wish = {given_id != NULL ? &parsed_id : NULL,
-                                    .with_deleted = given_now || given_shred};
+                                    .with_deleted = given_now || given_shred,
+                                    .is_for_good = given_now || given_shred};
     int result = topic_members_find(&members, ctl, wish, chosen);
     if (chosen->wants_whole && members.strangers != 0 && given_id == NULL) {
         ctl_note("%u other streams are named like partitions of '%s', and stay. To delete them, "
-                 "too, repeat the command",
-                 (unsigned) members.strangers, chosen->topic);
+                 "too, repeat the command%s",
+                 (unsigned) members.strangers, chosen->topic,
+                 wish.is_for_good ? ", first without --now and --shred" : "");
     }
     return result;
 }

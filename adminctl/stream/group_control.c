@@ -6,6 +6,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
+#include "adminctl/spec/spread.h"
 #include "adminctl/stream/paused_members.h"
 
 static int pause_or_resume(struct ctl *ctl)
@@ -45,7 +46,6 @@ static const struct option_spec group_seek_specs[] = {
 };
 
 static struct rg_start given_start;
-static Railgun__DescribeOk *model; /* the group in a partition that has it */
 
 static int check_seek(struct ctl *ctl)
 {
@@ -58,36 +58,11 @@ static int check_seek(struct ctl *ctl)
     return 0;
 }
 
-/* A Kafka group exists only in the partitions for which it has committed. Without a position in the
- * others, its members would start there as their own settings say. */
-static int add_group(struct ctl *ctl)
-{
-    Railgun__GroupSpec spec = *model->group->spec;
-    spec.start = NULL;
-    Railgun__Ensure request = {MESSAGE(ensure),
-                               WITH(kind, RAILGUN__KIND__KIND_GROUP),
-                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
-                               .name = borrowed(ctl->arguments[0]),
-                               .group = borrowed(ctl->arguments[1]),
-                               .group_spec = &spec};
-    return ASK_QUIETLY(ctl, &request, NULL, NULL);
-}
-
-static int send_seek(struct ctl *ctl, uint64_t *ret_floor)
-{
-    return rg_group_seek(ctl->client, ctl->arguments[0], ctl->arguments[1], given_start,
-                         (enum rg_on_gap) given_on_gap, ret_floor);
-}
-
 static int seek_one(struct ctl *ctl)
 {
     uint64_t floor = 0;
-    int result = send_seek(ctl, &floor);
-    if (result == RG_ERR_NOT_FOUND && model != NULL && !model->group->ephemeral &&
-        model->group->spec != NULL && model->group->spec->push == NULL) {
-        result = add_group(ctl);
-        result = result == 0 ? send_seek(ctl, &floor) : result;
-    }
+    int result = rg_group_seek(ctl->client, ctl->arguments[0], ctl->arguments[1], given_start,
+                               (enum rg_on_gap) given_on_gap, &floor);
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot seek in group '%s' of stream '%s'",
                              ctl->arguments[1], ctl->arguments[0]);
@@ -99,22 +74,13 @@ static int seek_one(struct ctl *ctl)
     return report_end(&out);
 }
 
+/* A Kafka group exists only in the partitions for which it has committed. Without a position in the
+ * others, its members would start there as their own settings say. */
 static int group_seek(struct ctl *ctl)
 {
-    const struct partitions *chosen = ctl->partitions;
-    int error = chosen->is_whole ? RG_ERR_NOT_FOUND : 0;
-    for (uint32_t i = 0; error == RG_ERR_NOT_FOUND && i < chosen->count; i++) {
-        Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_GROUP),
-                                     .name = borrowed(PARTITION_NAME(chosen->topic, i)),
-                                     .group = borrowed(ctl->arguments[1])};
-        error = ASK_QUIETLY(ctl, &request, &model, NULL); /* the seek reports errors */
-    }
-    if (model != NULL && model->group == NULL) {
-        SCAN_FREE(&model);
-    }
+    int added = ctl->partitions->is_whole ? spread_group(ctl, ctl->arguments[1], NULL) : 0;
     int result = partitions_each(ctl, seek_one);
-    SCAN_FREE(&model);
-    return result;
+    return added != 0 ? added : result;
 }
 
 static const char *given_note;
@@ -213,7 +179,7 @@ const struct command group_control_commands[] = {
          "Store the position of a program that reads the stream itself: records up to OFFSET count "
          "as acknowledged, all others do not. Creates the group. Refused while it has consumers.",
      OPTIONS(group_set_floor_specs),
-     PARTITIONS(.offsets = "$3"),
+     PARTITIONS(.offsets = "$3", .question = "Set the position of group '$2' in"),
      .run = group_set_floor},
     {.usage = "adminctl group release STREAM GROUP [--range FIRST-LAST] [--member N]",
      .summary = "deliver messages again that are in flight or delayed",

@@ -5,7 +5,6 @@
 #include <poll.h>
 
 #include "common/base/err.h"
-#include "common/base/minmax.h"
 #include "common/gateways/kafka_definitions.h"
 #include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_topic.h"
@@ -23,12 +22,10 @@ enum {
 };
 
 /* The members of a share group keep their partitions, but get nothing. */
-static bool is_held(struct ctl *ctl, const char *stream)
+static bool is_held(const struct ctl *ctl, const char *stream, const Railgun__DescribeOk *answer)
 {
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     struct span topic;
     const char *number = STR_FORMAT(24, "%" PRId64, kafka_partition_of(span_of(stream), &topic));
-    answer = stored_peek(ctl, stream, ctl->arguments[1]);
     if (answer == NULL || kafka_is_share_group(span_or_empty(answer->group->spec->gateway))) {
         return false;
     }
@@ -50,10 +47,14 @@ static bool needs_upgrade(struct ctl *ctl)
     return ASK_QUIETLY(ctl, &request, &answer, NULL) == 0 && answer->level < CLUSTER_LEVEL_SIZES;
 }
 
-static int wait_for(struct ctl *ctl, const char *stream)
+static int wait_for(struct ctl *ctl, const char *stream, uint64_t until_ms)
 {
-    uint64_t until_ms = ctl_now_ms() + max_u64(ctl->timeout_ms, WAIT_MS);
-    for (unsigned looks = 0; is_held(ctl, stream); looks++) {
+    for (unsigned looks = 0;; looks++) {
+        LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+        int result = stored_find(ctl, stream, ctl->arguments[1], &answer);
+        if (result != 0 || !is_held(ctl, stream, answer)) {
+            return result;
+        }
         if (looks == 0 && needs_upgrade(ctl)) {
             return ctl_refuse(ERR_UNSUPPORTED, "the group's Kafka members go on: to stop them, the "
                                                "cluster needs `adminctl cluster upgrade`");
@@ -67,15 +68,30 @@ static int wait_for(struct ctl *ctl, const char *stream)
         }
         (void) poll(NULL, 0, LOOK_MS); /* a shorter pause does no harm */
     }
-    return 0;
+}
+
+static void warn(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    answer = stored_peek(ctl, ctl->arguments[0], ctl->arguments[1]);
+    if (is_held(ctl, ctl->arguments[0], answer)) {
+        ctl_note("warning: the group's Kafka members have not stopped yet. To wait for that, add "
+                 "--all-partitions or --partition N");
+    }
 }
 
 int paused_members_wait(struct ctl *ctl)
 {
     const struct partitions *chosen = ctl->partitions;
-    int result = wait_for(ctl, ctl->arguments[0]);
+    if (!chosen->wants_whole && !options_has(span_of("partition"))) {
+        warn(ctl);
+        return 0;
+    }
+    uint64_t until_ms =
+        ctl_now_ms() + (options_has(span_of("timeout")) ? ctl->timeout_ms : WAIT_MS);
+    int result = wait_for(ctl, ctl->arguments[0], until_ms);
     for (uint32_t i = 1; result == 0 && chosen->is_whole && i < chosen->count; i++) {
-        result = wait_for(ctl, PARTITION_NAME(chosen->topic, i));
+        result = wait_for(ctl, PARTITION_NAME(chosen->topic, i), until_ms);
     }
     return result;
 }

@@ -39,12 +39,14 @@ static bool find_first(const struct topic_streams *all, struct topic_wish wish,
 
 /* Returns the number of partitions. */
 static uint32_t collect(struct topic_members *self, const struct topic_streams *all,
-                        const struct topic_stream *first)
+                        const struct topic_stream *first, bool is_for_good)
 {
     uint32_t count = first != NULL ? first->count : 0;
+    bool spares_living = is_for_good && count == 0; /* only their names say that they belong */
     for (size_t i = 0; i < all->count; i++) {
         const struct topic_stream *stream = &all->items[i];
-        if (topic_streams_owner(all, stream) != first) {
+        if (topic_streams_owner(all, stream) != first ||
+            (spares_living && stream->deleted_us == TOPIC_STREAM_LIVES)) {
             self->strangers += stream->deleted_us == TOPIC_STREAM_LIVES;
         } else if (stream->deleted_us > self->of[stream->partition].deleted_us) {
             self->of[stream->partition] = *stream;
@@ -71,8 +73,9 @@ int topic_members_find(struct topic_members *self, struct ctl *ctl, struct topic
     if (result == 0 && wish.with_deleted) {
         result = partitions_walk(ctl, chosen->topic, PARTITIONS_DELETED, on_stream, &all);
     }
-    chosen->count = result == 0 && find_first(&all, wish, &first) ? collect(self, &all, first)
-                                                                  : all.first_count != 0;
+    chosen->count = result == 0 && find_first(&all, wish, &first)
+                        ? collect(self, &all, first, wish.is_for_good)
+                        : all.first_count != 0;
     mem_free(all.items);
     return result;
 }

@@ -10,6 +10,7 @@
 struct topic_wish {
     const struct uuid *id; /* of partition 0; may be NULL */
     bool with_deleted;
+    bool is_for_good;     /* they are to be deleted so that they cannot come back */
     bool prefers_deleted; /* to a topic that has the name now */
 };
 

@@ -48,25 +48,6 @@ void login_release(struct login *login)
     names_release(&login->hosts);
 }
 
-/* The file may now be for another cluster, whose token must not go to the known addresses. A pin
- * prevents that by itself. Without one, the string must name one of them. */
-static bool fits_addresses(const struct addresses *known, const struct url *url)
-{
-    struct addresses named = {0};
-    char *hosts = text_or_null(url->hosts);
-    bool fits = url->ca.size != 0 && !span_is(url->ca, "system");
-    size_t count = addresses_parse(&named, hosts) == 0 ? named.count : 0;
-    for (size_t i = 0; i < count; i++) {
-        for (size_t j = 0; !fits && j < known->count; j++) {
-            fits = named.items[i].port == known->items[j].port &&
-                   strcmp(named.items[i].host, known->items[j].host) == 0;
-        }
-    }
-    addresses_release(&named);
-    mem_free(hosts);
-    return fits;
-}
-
 /* `path`: the file that has it, or NULL. */
 static int take_string(struct rg_client *client, struct span text, const char *path)
 {
@@ -81,9 +62,6 @@ static int take_string(struct rg_client *client, struct span text, const char *p
         return error_note(ERR_USAGE,
                           "the connection string is not valid: ca= must be 52 letters and digits, "
                           "or system");
-    }
-    if (client->addresses.count != 0 && !fits_addresses(&client->addresses, &url)) {
-        return 0;
     }
     secret_free(&client->login.token);
     client->login.token = text_or_null(url.token);

@@ -253,7 +253,7 @@ static void put_group_part(struct output *out, const Railgun__ListItem *whole,
                            Railgun__ListItem part)
 {
     bool has_position = part.uncommitted == 0;
-    part.has_lag &= has_position || whole->of_kafka;
+    part.has_lag &= has_position || whole->of_kafka || part.created_us != 0;
     part.has_lag_ms &= part.has_lag;
     part.spec = whole->spec;
     part.copied = whole->copied;

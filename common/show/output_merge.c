@@ -156,7 +156,11 @@ static void merge_objects(const struct output_merge *self, uint32_t present, str
     }
     output_number(out, "partitions", present);
     if (self->failed != NULL) {
-        output_text(out, "failed_partitions", span_of(self->failed));
+        LOCAL_BUF(human); /* a bare 0 would read as "none" */
+        buf_printf(&human, "partition%s %s", strpbrk(self->failed, ",-") != NULL ? "s" : "",
+                   self->failed);
+        output_text_as(out, output_is_json(out) ? "failed_partitions" : "failed",
+                       span_of(self->failed), buf_text(&human));
     }
     for (size_t i = 0; i < count; i++) {
         if (is_nested(members[i].first)) {

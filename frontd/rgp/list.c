@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -79,6 +80,12 @@ static void list_deleted(const struct session *self, const Railgun__List *list, 
         }
         size_t item = pb_begin(out, LIST_OK__ITEMS);
         stream_append(out, stream, span_of(""));
+        struct span topic;
+        if (kafka_partition_of(stream->name, &topic) == 0) { /* also 1: absent means unknown */
+            uint32_t count = gateway_state_of(GATEWAY_STREAM, stream->spec).partitions;
+            VIEW_WRITE(out, list_item, .partitions = count > 1 ? count : 1,
+                       .has_partition = count > 1);
+        }
         pb_end(out, item);
     }
 }

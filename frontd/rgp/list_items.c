@@ -113,11 +113,28 @@ static void put_owner(struct buf *out, struct span bytes)
     pb_end(out, owner);
 }
 
-/* Returns the group of the first partition that has one, or NULL. */
+/* Was the group made for the whole topic? Then only partitions that came later lack it. */
+static bool is_outgrown(const struct list_items *self, const struct listed_topic *topic,
+                        struct span name)
+{
+    const struct catalog_group *group =
+        catalog_find_group(self->topics.catalog, topic->first, name);
+    bool is_so = group != NULL && group_spec_view(group->spec).gateway.size == 0;
+    for (uint32_t i = 1; is_so && i < topic->count; i++) {
+        const struct catalog_stream *stream = list_topics_partition(&self->topics, topic, i);
+        is_so = stream == NULL || stream->created_us > group->created_us ||
+                catalog_find_group(self->topics.catalog, stream, name) != NULL;
+    }
+    return is_so;
+}
+
+/* Returns the group of the first partition that has one, or NULL. A part has created_us if it lacks
+ * the group only because it was added later. Its records then count as lag. */
 static const struct catalog_group *
 put_group_parts(const struct list_items *self, const struct listed_topic *topic, struct span name)
 {
     const struct catalog_group *first = NULL;
+    bool counts_all = is_outgrown(self, topic, name);
     struct span *owners = list_topics_owners(
         topic, self->list->parts ? list_topics_roster(&self->topics, name) : NULL);
     for (uint32_t i = 0; i < topic->count; i++) {
@@ -128,7 +145,9 @@ put_group_parts(const struct list_items *self, const struct listed_topic *topic,
         const struct catalog_group *group =
             stream != NULL ? catalog_find_group(self->topics.catalog, stream, name) : NULL;
         size_t part = pb_begin(self->out, LIST_ITEM__PARTS);
-        VIEW_WRITE(self->out, list_item, WITH(partition, i), .uncommitted = group == NULL);
+        VIEW_WRITE(self->out, list_item, WITH(partition, i), .uncommitted = group == NULL,
+                   .created_us =
+                       counts_all && group == NULL && stream != NULL ? stream->created_us : 0);
         if (group != NULL) {
             pushes_append_item(self->topics.session->frontd, self->topics.namespace_, group,
                                self->out);

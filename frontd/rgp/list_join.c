@@ -66,7 +66,8 @@ static void sum_add(struct list_item_view *sum, const struct list_item_view *par
     FOLD(last_ts_us, max_u64(sum->last_ts_us, part->last_ts_us));
     FOLD(lag_ms, max_u64(sum->lag_ms, part->lag_ms));
     FOLD(members, max_u64(sum->members, part->members)); /* one program joins every partition */
-    if (sum->push_state.size == 0 || span_is(sum->push_state, "running")) {
+    if (part->uncommitted == 0 &&
+        (sum->push_state.size == 0 || span_is(sum->push_state, "running"))) {
         sum->push_state = part->push_state;
         sum->push_error = part->push_error;
     }
@@ -75,7 +76,8 @@ static void sum_add(struct list_item_view *sum, const struct list_item_view *par
     }
 }
 
-/* Kafka's groups read the whole topic. Other groups read only the partitions that have them. */
+/* Kafka's groups read the whole topic. Other groups read the partitions that have them, and those
+ * that were added later (list_items.c). */
 static struct list_item_view sum_of(struct view_list parts, bool of_kafka)
 {
     struct list_item_view sum = {0};
@@ -86,7 +88,7 @@ static struct list_item_view sum_of(struct view_list parts, bool of_kafka)
         uncommitted += part.uncommitted;
     }
     VIEW_EACH (list_item, part, parts) {
-        if (part.uncommitted != 0 && !of_kafka) {
+        if (part.uncommitted != 0 && !of_kafka && part.created_us == 0) {
             continue;
         }
         if (sum.has_partition) {

@@ -70,7 +70,10 @@ def test_each_context_has_its_own_cluster_and_token(node: Node) -> None:
         assert [each["name"] for each in data("context ls") if each["is_current"]] == ["prod"]
 
         ctl("es create gone")
-        expect("es rm gone --yes gone", 0, f"{there} (context prod)")
+        shown = in_terminal([node.program, "es", "rm", "gone", "--yes", "gone"]).text
+        assert f"{there} (context prod)" in shown
+        ctl("es create gone")
+        assert there not in ctl("es rm gone --yes gone") and there in ctl("auth whoami")
         expect("--context prd stream ls", 3, "no context 'prd'; did you mean 'prod'?")
         ctl(f"--context prod -s {here} stream ls", 2)
         ctl(f"context set prod -N default -s {here}", 2)
@@ -91,37 +94,42 @@ def test_each_context_has_its_own_cluster_and_token(node: Node) -> None:
         assert who() == ("lou", here)
 
 
-def test_a_running_command_stays_with_its_cluster(node: Node) -> None:
-    def readers() -> Any:
-        return {each["id"] for each in data(f"-d {node.dir} connection ls stays")}
+def test_a_running_command_takes_a_new_token_however_the_host_is_spelled(node: Node) -> None:
+    def connections(user: str) -> Any:
+        return [each["id"] for each in data(f"connection ls {user}")]
 
-    def log_in(where: Node) -> None:
-        with_pin = where.adminctl("user", "add", "stays", "--role", "read")
-        ctl("login", stdin=with_pin.partition("?")[0])
+    def log_in(user: str, host: str) -> None:
+        with_pin = node.adminctl("user", "add", user, "--role", "read")
+        (folder / "file").write_text(with_pin.partition("?")[0].replace("127.0.0.1", host))
 
-    with home(node), Node("--routerd", "1") as other:
+    with home(node) as folder:
         ctl("stream ensure followed")
-        log_in(node)
-        wait_for(lambda: not readers())
-        with subprocess.Popen([node.program, "read", "followed", "--follow"]) as reader:
+        ctl("pub followed x")
+        log_in("former", "127.0.0.1")
+        command = [str(node.program), "-s", f"file:{folder}/file", "read", "followed", "--follow"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as reader:
             try:
-                wait_for(readers)
-                log_in(other)
-                (first,) = readers()
-                node.adminctl("connection", "close", first)
-                wait_for(lambda: reader.poll() is not None or readers() - {first})
-                assert reader.poll() is None, "it has sent the token of the other cluster"
+                assert reader.stdout and reader.stdout.readline() == b"x\n"
+                log_in("latter", "localhost")
+                ctl(f"connection close {connections('former')[0]}")
+                wait_for(lambda: connections("latter"))
             finally:
                 reader.kill()
 
+
+def test_a_command_never_takes_the_socket_of_another_cluster(node: Node) -> None:
+    with home(node), Node("--routerd", "1") as other:
+        ctl("user add stays --role read")
+        there = who(f"-d {other.dir}")[1]
         # as through a tunnel: on this machine, the path of its socket leads to another node
         (other.dir / "run/clients-0.sock").unlink()
         (other.dir / "run/clients-0.sock").symlink_to(node.dir / "run/clients-0.sock")
-        expect(f"-s {who()[1]} user rm stays --yes stays", 6, "belongs to another cluster")
+        expect(f"-s {there} user rm stays --yes stays", 6, "belongs to another cluster")
 
 
 def test_a_context_has_a_namespace(node: Node) -> None:
     with home(node, "games"):
+        expect("login --forget", 0, "context 'here' stays in use")
         ctl("stream ensure scores")
         ctl("user add player --role read")
         ctl("stream repair scores")
@@ -146,16 +154,30 @@ def test_the_verbs_of_other_tools_work(node: Node) -> None:
 
 def test_no_repeated_option_is_lost_in_silence(node: Node) -> None:
     with home(node, "repeats"):
-        ctl("user add both --role read --role write")
-        assert {each["name"]: each["roles"] for each in data("user ls")}["both"] == "read,write"
+        expect("user add both --role admin --role read", 0, "write a,b")
+        assert {each["name"]: each["roles"] for each in data("user ls")}["both"] == "read"
         ctl("stream ensure s --subjects a --subjects b --labels a=1 --labels b=2")
         spec = data("stream info s")["spec"]
-        assert (spec["subjects"], spec["labels"].split()) == ("a,b", ["a=1", "b=2"])
+        assert (spec["subjects"], spec["labels"].split()) == ("b", ["b=2"])
         ctl("pub s -K :", stdin="a:1\nb:2\nc:3\n")
-        assert ctl("read s --filter a --filter c") == "1\n3\n"
+        assert ctl("read s --filter a --filter c").startswith("3\n")
         expect("read s -k a --key c", 0, "--key is given more than once")
         expect("stream remove s --filter a --filter c --yes s", 0, "only the last one counts")
         assert ctl("read s") == "1\n2\n"
+
+
+def test_a_setting_without_a_value_is_no_server(node: Node) -> None:
+    with home(node, "settings"):
+        ctl("stream ensure s -s max_age", 2)
+        ctl(f"stream ensure s -s {who()[1]} -s description=a:b -N settings")
+        assert data("stream info s")["spec"]["description"] == "a:b"
+
+
+def test_a_plan_escapes_controls(node: Node) -> None:
+    with home(node, "controls"):
+        ctl("stream ensure s --description \x9b2J£")
+        plan = ctl("stream plan s")
+        assert r'"\xc2\x9b2J£"' in plan and "unchanged" in ctl("stream ensure -f -", stdin=plan)
 
 
 def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None:
@@ -205,13 +227,14 @@ def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None
 def test_the_port_of_another_protocol_is_named(node: Node) -> None:
     with home(node):
         pin = data("cert ls")[0]["pin"]
-        for name, address in (
-            ("a NATS", node.address("nats")),
-            ("a Kafka", node.address("kafka")),
-            ("an HTTP", (node.dir / "run/frontd-0.http").read_text().strip()),
+        for name, codes, address in (
+            ("a NATS", (1, 1), node.address("nats")),
+            ("a Kafka", (5, 5), node.address("kafka")),
+            ("an HTTP", (5, 1), (node.dir / "run/frontd-0.http").read_text().strip()),
         ):
-            for server in address, f"railgun://{address}/?ca={pin}":
-                expect(f"-s {server} --timeout 1s stream ls", 1, f"this is {name} port")
+            servers = address, f"railgun://{address}/?ca={pin}"
+            for server, code in zip(servers, codes, strict=True):
+                expect(f"-s {server} --timeout 1s stream ls", code, f"this is {name} port")
 
 
 def test_connections_of_all_protocols_are_listed_and_closed(node: Node) -> None:

@@ -87,7 +87,10 @@ def test_an_offset_needs_one_partition(node: Node) -> None:
         "pub places x --expect-offset 3",
     ):
         assert "--partition N" in script(node, f"{line} {ALL}", 2).stderr
-        assert "--partition N" in person(node, line, "y\n", 2)
+        if line.startswith(("stream", "group")):
+            assert "--partition N" in person(node, line, "y\n", 2)
+    shown = person(node, "read places --from 2 -n 1 -f %P/%o\\n")
+    assert "only partition 0" in shown and shown.endswith("\n0/2\n")
     assert values(node, "places") == VALUES
     assert values(node, "places", "--partition 3 --from 2 --to 4 -f %P/%o\\n") == ["3/2", "3/3"]
     assert len(values(node, "places", f"{ALL} --from -3 --to -1")) == 8
@@ -161,6 +164,7 @@ def test_a_missing_partition_is_named_and_the_others_are_served(node: Node) -> N
     assert len(script(node, f"read holed {ALL}", 3).stdout.split()) == 60 - lost
     purged = result(node, f"stream purge holed --yes holed {ALL}", 3)
     assert (purged["purged"], purged["failed_partitions"]) == (60 - lost, "1")
+    assert "partition 1\n" in script(node, f"stream purge holed --yes holed {ALL}", 3).stdout
     assert len(result(node, f"stream verify holed {ALL}", 3)) == 3
     assert "'holed._p1'" in script(node, f"pub holed -K : {ALL}", 3).stderr
     script(node, f"stream delete holed --yes holed {ALL}")
@@ -181,9 +185,71 @@ def test_a_half_deleted_topic_is_deleted_or_comes_back(node: Node) -> None:
         person(node, "stream undelete half")
         assert values(node, "half") == VALUES
     script(node, f"{delete} --now")
+    assert "first without --now" in script(node, f"{delete} --now {ALL}", 3).stderr
+    script(node, f"{delete} {ALL}")
     script(node, f"{delete} --now {ALL}")
     assert not streams(node, "half", "--deleted")
     fill(node, "half")
+
+
+def test_a_stream_that_is_only_named_like_a_partition_survives(node: Node) -> None:
+    for name, count in ("single", 1), ("double", 2):
+        create(node, name, count, {})
+        for other in 7, 8:
+            script(node, f"stream ensure {name}._p{other}")
+        script(node, f"stream delete {name}._p8 --yes {name}._p8")
+        for now in "", "--now":
+            script(node, f"stream delete {name} --yes {name} {ALL} {now}")
+        assert streams(node, name) == [f"{name}._p7"]
+        assert streams(node, name, "--deleted") == [f"{name}._p8"]
+
+
+def test_a_change_that_is_refused_or_not_confirmed_removes_nothing(node: Node) -> None:
+    fill(node, "kept")
+    cut = "--max-records 1 --allow-data-loss"
+    script(node, "stream lock kept max_records --partition 0")
+    assert "left: 0-3" in script(node, f"stream set kept {cut} {ALL}", 4).stderr
+    script(node, "stream unlock kept max_records --partition 0")
+    script(node, f"stream set kept partitions=3 {cut} {ALL}", 4)
+    for line in "set kept --partitions 4", "ensure kept -V 9 -s partitions=5":
+        assert "may remove data" in script(node, f"stream {line} {cut}", 2).stderr
+        assert "[y/N]" in person(node, f"stream {line} {cut}", "n\n", 1)
+    assert values(node, "kept") == VALUES
+    script(node, f"stream set kept partitions=5 {ALL}")
+    assert len(streams(node, "kept")) == 5
+
+
+def test_native_groups_grow_with_their_topic(node: Node) -> None:
+    create(node, "grows", 2, {})
+    ensure = f"group ensure grows g --filter eu.# --ack-wait 5m --from latest {ALL}"
+    script(node, ensure)
+    script(node, f"group pause grows g {ALL}")
+    script(node, "group ensure grows one --partition 0")
+    with closing(kafka.KafkaConsumer(group_id="theirs", **options(node))) as client:
+        position = kafka.OffsetAndMetadata(0, "")
+        client.commit({kafka.TopicPartition("grows", i): position for i in range(2)})
+    script(node, f"push ensure grows hook --url http://127.0.0.1:9/ {ALL}")
+    assert "push 'hook' does not post" in script(node, "stream set grows --partitions 3").stderr
+    script(node, f"push delete grows hook --yes hook {ALL}")
+    assert [each["group"] for each in result(node, "group ls grows._p2")] == ["g"]
+    with administrator(node) as client:
+        client.create_partitions({"grows": kafka.admin.NewPartitions(4)})
+    for partition in 2, 3:
+        script(node, f"pub grows eu -k eu.x --partition {partition}")
+    lags = {each["group"]: each["lag"] for each in result(node, f"group ls grows {ALL}")}
+    assert lags == {"g": 2, "one": 0, "theirs": 2}
+    script(node, "pub grows us -k us.x --partition 3")
+    consume = f"consume grows -g g --from latest {ALL}"
+    assert not script(node, f"{consume} --idle 300ms").stdout
+    for partition in 2, 3:
+        group = result(node, f"group info grows g --partition {partition}")
+        spec = group["spec"]
+        assert (spec["filter"], spec["ack_wait_ms"]) == ("eu.#", 300000)
+        assert group["paused"] == "operator", group
+    script(node, f"group resume grows g {ALL}")
+    assert script(node, f"{consume} -n 2").stdout == "eu\neu\n"
+    assert result(node, ensure)["result"] == "unchanged"
+    assert result(node, f"{ensure} -V 2 --max-in-flight 7")["result"] == "updated"
 
 
 def test_topics_that_had_the_same_name_are_kept_apart(node: Node) -> None:

@@ -7,6 +7,7 @@ from contextlib import closing
 from confluent_kafka import Consumer  # type: ignore[import]
 from gateway_node import Node, main, wait_for
 from kafka.protocol.commit import OffsetFetchRequest  # type: ignore[import]
+from kafka_commands_test import script
 from kafka_consumer_test import Member, create
 from kafka_share_test import publish, start
 from kafka_wire_test import Client
@@ -67,6 +68,8 @@ def test_the_new_protocol_also_after_a_restart(_: Node) -> None:
         node.adminctl("group", "pause", "new", "new", "--partition=1")
         member = Member(Client(node), "new", "a")
         assert member.beat(topics=["new"]) == 0 and list(member.told.values()) == [[0, 2]]
+        assert "have not stopped yet" in script(node, "group pause new new").stderr
+        script(node, "group pause new new --all-partitions --timeout 1s", 5)
         pause(node, "new", "--all-partitions", member.partitions)
         assert member.partitions() == []
         node.adminctl("down")

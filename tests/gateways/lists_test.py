@@ -94,7 +94,8 @@ def test_dead_letters_are_found_without_names(node: Node) -> None:
     payloads = [row[title.index("PAYLOAD")] for row in rows]
     assert payloads == ["one", r"\x1b[2J\xc2\x9b", "é" * 20 + "..."]
     assert "no such dead letter: 99" in fails(node, "dlq replay mail sender 99 -N post", 3)
-    assert "letter: 7-9." in fails(node, "dlq drop mail sender 2-4 7-9 -N post", 3)
+    for unknown in "letter: 7-9.", "letter: 2-4":
+        assert unknown in fails(node, "dlq drop mail sender 2-4 7-9 -N post", 0)
     do(node, "stream purge failed --yes failed -N post")
     assert [(e["payload"], e["time"]) for e in do(node, "dlq ls mail -N post")] == [("one", None)]
 

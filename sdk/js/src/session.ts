@@ -210,11 +210,7 @@ export class Session {
     for (let isRefused = false; !this.#isClosed;) {
       if (this.#failures++ > 0) await this.clock.backOff(this.#failures - 2, 2000);
       try {
-        const login = this.#readLogin();
-        // The file may now be for another cluster. A pin keeps its token from these addresses.
-        const isKnown = login.addresses.some(({ host, port }) =>
-          [...this.#given, ...this.addresses].some((at) => at.host === host && at.port === port));
-        if (isKnown || (login.ca ?? "system") !== "system") this.#login = login;
+        this.#login = this.#readLogin();
       } catch {
         // the last credential is kept
       }

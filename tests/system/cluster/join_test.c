@@ -357,7 +357,7 @@ TEST_WITHIN(what_is_no_node_or_token_is_refused_with_a_remedy_that_fits, 60)
         ck_assert(complained(&cluster, "there is no node 7"));
         ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "node", "remove", "7"), NOT_FOUND);
         ck_assert(complained(&cluster, "there is no node 7"));
-        ck_assert(complained(&cluster, "`node ls`"));
+        ck_assert(complained(&cluster, "`adminctl node ls`"));
         ck_assert_int_ne(CLUSTER_CTL(&cluster, 0, "node", "remove", "1"), OK);
         ck_assert(complained(&cluster, "it is the only node"));
         ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "cluster", "token", "revoke", "7"), NOT_FOUND);
