@@ -42,7 +42,7 @@ static bool check_equal(struct survey *self, struct buf *why)
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
         struct copy_info_view copy = copy_info_view(item.copy);
         bool is_equal = survey_is_fresh(self, &item, copy.state_us) && copy.frozen != 0;
-        struct span problem = survey_problem_of(&copy);
+        struct span problem = show_copy_problem(&copy);
         if (problem.size == 0 && (item.copy_of.size == 0 || copy.orphaned || is_equal)) {
             continue;
         }

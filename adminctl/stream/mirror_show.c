@@ -11,31 +11,16 @@ enum { FEW_COPIES = 10 };
 
 static uint64_t max_lag_ms = SPEC_STREAM_MIRROR_MAX_LAG_DEFAULT; /* of the mirror that is shown */
 
-static const char *state_of(const struct copy_info_view *copy)
-{
-    if (copy->has_fork) {
-        return copy->source_end > copy->fork ? "split" : "promoted";
-    }
-    if (copy->problem.size != 0) {
-        return copy->diverged ? "diverged" : "stopped";
-    }
-    return copy->now_us == 0           ? "unknown"
-           : copy->orphaned            ? "orphaned"
-           : copy->lag_ms > max_lag_ms ? "behind"
-           : copy->frozen != 0         ? "frozen"
-                                       : "copying";
-}
-
 static void put_state(struct output *out, const struct copy_info_view *copy)
 {
     char human[32];
-    output_text(out, "state", span_of(state_of(copy)));
+    output_text(out, "state", span_of(show_copy_state(copy, max_lag_ms)));
     if (copy->now_us == 0 || copy->has_fork) {
         output_unknown(out, "lag_ms");
     } else {
         output_number_as(out, "lag_ms", copy->lag_ms, output_duration(copy->lag_ms, human));
     }
-    output_text(out, "problem", survey_problem_of(copy));
+    output_text(out, "problem", show_copy_problem(copy));
 }
 
 /* Fill the open list. `end` names the first offset that was not copied. Returns how many
@@ -46,8 +31,8 @@ static size_t put_copies(struct output *out, const struct survey *self, const ch
     size_t well = 0;
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
         struct copy_info_view copy = copy_info_view(item.copy);
-        if (is_short && strcmp(state_of(&copy), "copying") == 0 &&
-            survey_problem_of(&copy).size == 0 && ++well > FEW_COPIES) {
+        if (is_short && strcmp(show_copy_state(&copy, max_lag_ms), "copying") == 0 &&
+            show_copy_problem(&copy).size == 0 && ++well > FEW_COPIES) {
             continue;
         }
         output_object(out, NULL);
@@ -96,7 +81,7 @@ static int put_mirror(struct ctl *ctl, struct output *out, struct survey *self, 
         struct copy_info_view copy = copy_info_view(item.copy);
         all.now_us = item.has_copy ? all.now_us : 0;
         all.lag_ms = max_u64(all.lag_ms, copy.lag_ms);
-        all.problem = all.problem.size != 0 ? all.problem : survey_problem_of(&copy);
+        all.problem = all.problem.size != 0 ? all.problem : show_copy_problem(&copy);
     }
     max_lag_ms = is_known ? answer->stream->spec->mirror->max_lag_ms : max_lag_ms;
     output_text(out, "mirror", span_of(self->name));

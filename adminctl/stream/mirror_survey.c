@@ -204,17 +204,6 @@ bool survey_warn_unmatched(const struct survey *self, struct span matchers)
     return unmatched_warn(matchers, buf_span(&names), "copy");
 }
 
-struct span survey_problem_of(const struct copy_info_view *copy)
-{
-    if (!copy->has_fork || copy->source_end <= copy->fork) {
-        return copy->has_fork ? span_of("") : copy->problem;
-    }
-    return copy->warning.size != 0 ? copy->warning
-                                   : span_of("the source has records that were not copied. "
-                                             "If your programs have left the source, "
-                                             "save them, and delete the stream there");
-}
-
 void survey_blame(struct buf *why, struct span stream, struct span reason)
 {
     buf_reset(why);

@@ -3,6 +3,7 @@
 #define ADMINCTL_STREAM_MIRROR_SURVEY_H
 
 #include "adminctl/stream/mirror_remarks.h"
+#include "common/show/copy.h"
 #include "common/wire/mirror.h"
 
 enum { COPIER_RETRY_MS = 6000 };
@@ -53,8 +54,6 @@ int survey_wait(struct ctl *ctl, struct survey *self, survey_check_fn *check, co
 
 /* As unmatched_warn, for the copies and the streams that lack one. */
 bool survey_warn_unmatched(const struct survey *self, struct span matchers);
-/* Of a promoted stream: only a split. */
-struct span survey_problem_of(const struct copy_info_view *copy);
 /* Replace `why`. */
 void survey_blame(struct buf *why, struct span stream, struct span reason);
 /* Returns false if no chosen stream of the source lacks its copy. */

@@ -24,8 +24,8 @@ static void append_failure(const struct survey *self, const struct list_item_vie
 {
     struct copy_info_view copy = copy_info_view(item->copy);
     LOCAL_BUF(line);
-    if (survey_problem_of(&copy).size != 0 && ctl_now_ms() >= self->retried_ms) {
-        survey_blame(&line, item->name, survey_problem_of(&copy));
+    if (show_copy_problem(&copy).size != 0 && ctl_now_ms() >= self->retried_ms) {
+        survey_blame(&line, item->name, show_copy_problem(&copy));
     } else if (!copy.has_fork && copy.verified > MIRROR_VERIFIED) {
         survey_blame(&line, item->name, span_of("it differs from its source at offset "));
         buf_printf(&line, "%" PRIu64 ": delete the copy to copy anew",
@@ -40,7 +40,7 @@ static bool check_verified(struct survey *self, struct buf *why)
     LOCAL_BUF(failures);
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
         struct copy_info_view copy = copy_info_view(item.copy);
-        struct span problem = survey_problem_of(&copy);
+        struct span problem = show_copy_problem(&copy);
         if (problem.size == 0 && (item.copy_of.size == 0 || copy.verified == MIRROR_VERIFIED)) {
             continue;
         }

@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/search.h"
 #include "common/base/uuid.h"
+#include "common/show/copy.h"
 #include "common/show/fields.h"
 #include "common/wire/settings.h"
 
@@ -246,6 +247,7 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
         output_number(out, "copy_lag_ms", info->copy->lag_ms);
         output_text(out, "copy_problem", span_or_empty(info->copy->problem));
     }
+    show_copy(out, info->copy);
     if (info->unmatched_offset != 0) {
         output_number(out, "unmatched_offset", info->unmatched_offset);
     }

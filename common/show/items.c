@@ -5,6 +5,7 @@
 
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/show/copy.h"
 #include "common/show/info.h"
 #include "common/show/words.h"
 #include "common/wire/message.h"
@@ -186,6 +187,7 @@ void show_stream_item(struct output *out, const Railgun__ListItem *item)
         put_optional(out, "topic_records", item->has_topic_records, item->topic_records, "");
     }
     put_json(out, "live_keys", item->has_keys, item->keys);
+    show_copy(out, is_sum(item) ? NULL : item->copy);
     put_place(out, item);
 }
 

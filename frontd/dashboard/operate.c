@@ -3,6 +3,7 @@
 #include "frontd/dashboard/operate.h"
 
 #include "common/base/err.h"
+#include "common/base/json.h"
 #include "common/show/position.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -84,8 +85,12 @@ static void put_number(struct buf *body, uint32_t field, struct web_call *call, 
 static void get_cluster(struct web_call *call)
 {
     LOCAL_BUF(body);
-    pb_append_varint(&body, CLUSTER__OP, RAILGUN__CLUSTER__OP__STATUS);
-    ask(call, BODY(CLUSTER), &body);
+    bool with_daemons = false;
+    if (web_param_flag(call, "daemons", &with_daemons)) {
+        VIEW_WRITE(&body, cluster, WITH(op, RAILGUN__CLUSTER__OP__STATUS),
+                   .with_daemons = with_daemons);
+        ask(call, BODY(CLUSTER), &body);
+    }
 }
 
 static void get_plan(struct web_call *call)
@@ -150,6 +155,29 @@ static void get_whoami(struct web_call *call)
     LOCAL_BUF(body);
     pb_append_varint(&body, ACCESS__OP, RAILGUN__ACCESS__OP__WHOAMI);
     ask(call, BODY(ACCESS), &body);
+}
+
+static void on_verdict(struct web_call *call, const struct gateway_answer *answer)
+{
+    if (answer->type == BODY(ACCESS_OK)) {
+        struct access_ok_view ok = access_ok_view(answer->body);
+        LOCAL_BUF(json);
+        buf_printf(&json, "{\"allowed\": %s, \"reason\": ", ok.allowed ? "true" : "false");
+        json_quoted(&json, ok.reason);
+        buf_append_text(&json, "}\n");
+        web_respond(call, STATUS_OK, WEB_JSON, buf_span(&json));
+    }
+}
+
+static void get_can_i(struct web_call *call)
+{
+    static const struct web_events events = {.on_answer = on_verdict};
+    LOCAL_BUF(body);
+    call->events = &events;
+    pb_append_varint(&body, ACCESS__OP, RAILGUN__ACCESS__OP__CAN);
+    put_text(&body, ACCESS__VERB, call, "verb");
+    put_text(&body, ACCESS__RESOURCE, call, "resource");
+    web_ask(call, 0, BODY(ACCESS), buf_span(&body));
 }
 
 static void get_users(struct web_call *call)
@@ -303,7 +331,7 @@ static void get_events(struct web_call *call)
 #define GROUP "/v1/streams/{stream}/groups/{group}"
 
 static const struct web_route routes[] = {
-    {"GET", "/v1/cluster", get_cluster, NULL, 0},
+    {"GET", "/v1/cluster", get_cluster, "daemons", 0},
     {"GET", "/v1/cluster/plan", get_plan, NULL, 0},
     {"GET", "/v1/daemons", get_daemons, NULL, 0},
     {"GET", "/v1/connections", get_connections, "search", 0},
@@ -312,6 +340,7 @@ static const struct web_route routes[] = {
     {"GET", "/v1/exchanges", get_exchanges, "after limit", 0},
     {"GET", "/v1/namespaces", get_namespaces, "after limit", 0},
     {"GET", "/v1/whoami", get_whoami, NULL, 0},
+    {"GET", "/v1/can-i", get_can_i, "verb resource", 0},
     {"GET", "/v1/users", get_users, "after", 0},
     {"GET", "/v1/events", get_events, "stream group", WEB_VIEWER},
     {"POST", "/v1/streams/{stream}/purge", post_purge, "before stream_id", 0},

@@ -2,6 +2,8 @@
  * limited number of them. */
 #include "frontd/rgp/describe_connections.h"
 
+#include <strings.h>
+
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
@@ -23,6 +25,17 @@ struct search {
     uint64_t count;
     struct buf *out;
 };
+
+/* In any case. */
+static bool contains(struct span text, struct span part)
+{
+    for (size_t i = 0; i + part.size <= text.size; i++) {
+        if (strncasecmp((const char *) text.data + i, (const char *) part.data, part.size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static void search_visit(void *ud, struct conn *conn)
 {
@@ -59,8 +72,7 @@ static void search_visit(void *ud, struct conn *conn)
                                  info.client};
     bool matches = self->ask.text.size == 0;
     for (size_t i = 0; !matches && i < sizeof(texts) / sizeof(texts[0]); i++) {
-        matches =
-            memmem(texts[i].data, texts[i].size, self->ask.text.data, self->ask.text.size) != NULL;
+        matches = contains(texts[i], self->ask.text);
     }
     if (matches && self->count++ < self->ask.limit) {
         VIEW_WRITE(self->out, frontd_connections, .connections_view = &info);

@@ -106,6 +106,7 @@ row("GET /v1/topics/{topic}, with a ticket", topic("sub"), "?ticket={ticket}")
 row("POST /v1/requests/{topic}", topic("pub"), "?timeout=1ms", "x")
 row("POST /v1/replies/{address}", topic("pub"), body="x")
 
+row("GET /v1/can-i", stream("pub"), "?verb=pub&resource=stream:{stream}", shows='"allowed": true')
 row("GET /v1/users", role("root"))
 row("DELETE /v1/connections/{id}", OPERATOR)
 for page in "cluster cluster/plan daemons daemons/history connections".split():

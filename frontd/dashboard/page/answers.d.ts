@@ -20,10 +20,13 @@ interface Reason {
 interface ClusterNode {
   node: number; name?: string; state: string; host?: string; client?: string; version?: string;
   votes?: boolean; leads_catalog?: boolean; drained?: boolean; removing?: boolean; zone?: string;
+  machine?: string; nats?: string; kafka?: string; daemons?: Daemon[];
 }
 interface PlanWait { kind: string; text: string; streams: string[]; stream_count?: number }
-interface Plan { plan: { nodes: { node: number; load?: number }[]; waits: PlanWait[] } }
-interface Cluster { health?: { state: string; reasons: Reason[] }; nodes: ClusterNode[] }
+interface Plan { plan: { waits: PlanWait[] } }
+interface Cluster {
+  health?: { state: string; reasons: Reason[] }; nodes: ClusterNode[]; level?: number;
+}
 interface Histogram { name: string; limits_us: number[]; counts: number[] }
 interface Daemon {
   daemon: string; node?: number; state: string; detail?: string; version?: string; epoch?: number;
@@ -42,9 +45,23 @@ interface Connection {
 }
 interface Frontd { node: number; daemon: string; count?: number; connections: Connection[] }
 
-interface StreamItem {
-  name: string; stream_id: string; description?: string; records: Maybe; bytes: Maybe;
-  next_offset: Maybe;
+interface MirrorSpec { from: string; streams: string; max_lag_ms: number }
+interface Remark { kind: string; stream?: string; text: string }
+interface Copy {
+  mirror: string; state: string; problem: string; lag_ms?: number; source_end?: number;
+  fork?: number; has_remarks: boolean; remarks?: Remark[];
+}
+
+/** Of an item in a Kafka topic. The sum of all partitions has no `partition`. */
+interface Place { topic?: string; partitions?: number; partition?: number; unavailable?: number }
+interface StreamNumbers {
+  state: string | null; records: Maybe; bytes: Maybe; replicas: Maybe; replicas_up: Maybe;
+  last_write: string | null;
+}
+interface StreamItem extends Place, StreamNumbers {
+  name: string; stream_id: string; description?: string; next_offset: Maybe; kind: string;
+  keeps: string; groups: Maybe; live_keys?: number; copy_of?: string; copy?: Copy;
+  by_partition?: (StreamNumbers & { partition: number })[];
 }
 interface Replica { node: number; role: string; state: string | null; entries_behind: Maybe }
 interface Stream {
@@ -55,12 +72,16 @@ interface Stream {
   transactions?: { id: string; age_ms: number; first_offset: number }[];
   outbox?: WaitingOutputs[]; outputs_dropped?: number; unmatched_offset?: number;
   copy_lag_ms?: number; copy_problem?: string;
-  removed?: number; keys?: number;
+  removed?: number; keys?: number; live_keys?: number; copy?: Copy;
 }
 interface WaitingOutputs { target?: string; records: number; bytes: number; reason?: string }
-interface GroupItem {
-  stream: string; group: string; description?: string; lag: Maybe; in_flight: Maybe;
-  lag_ms?: number; members: Maybe; push_url?: string; push_state?: string;
+interface GroupNumbers {
+  state: string | null; lag: Maybe; lag_ms?: number; in_flight: Maybe; dead: Maybe;
+}
+interface GroupPart extends GroupNumbers { partition: number; floor: Maybe; member: string }
+interface GroupItem extends Place, GroupNumbers {
+  stream: string; group: string; description?: string; members: Maybe; push_url?: string;
+  uncommitted?: number; by_partition?: GroupPart[];
 }
 interface Member {
   member: number; consumer: string; address: string; in_flight: number; delivered: number;
@@ -69,7 +90,7 @@ interface Member {
 interface Group {
   floor: number; acked_above_floor: number; lag: number; in_flight: number; redelivery: number;
   delayed: number; dead: number; redelivered_total: number; is_paused: boolean; paused: string;
-  next_due: string; gap_records: number;
+  next_due: string; gap_records: number; ephemeral?: boolean;
   members: Member[]; spec?: Settings; push_state?: string; push_error?: string;
   push_lost?: number; waiting?: number; blocked_keys?: BlockedKey[];
 }
@@ -99,12 +120,26 @@ interface Exchange {
 interface Message {
   offset?: number; ts_us?: number; topic?: string; id?: string; id_base64?: string; key?: string;
   key_base64?: string; payload?: string; payload_base64?: string; is_null?: boolean;
-  ttl_ms?: number;
+  ttl_ms?: number; partition?: number;
   headers?: { name?: string; name_base64?: string; value?: string; value_base64?: string }[];
 }
 
 /** `streams` has the name of each partition's stream. */
-interface KafkaTopic { name: string; streams: string[]; isCompacted: boolean }
+interface KafkaTopic { name: string; streams: string[] }
+
+/** What the view of a stream or group is about. */
+interface Scope {
+  names: string[];
+  signal: AbortSignal;
+  topic?: KafkaTopic; // only one with several partitions
+  isWhole: boolean;
+  partition?: number;
+  streams: string[]; // those that a change is for
+  lock: string; // why they take no changes; empty: they do
+  may: Record<string, boolean>; // by the verbs of rules
+  item: StreamItem;
+  onItem?: (item: StreamItem) => void; // the view sets it, to get each new one
+}
 
 /** What a view gets. `signal` is aborted when the user leaves the view. */
 interface Route { names: string[]; query: URLSearchParams; signal: AbortSignal }

@@ -22,6 +22,17 @@ export class Refusal extends Error {
   }
 }
 
+/**
+ * A handler of errors that turns refusals with these statuses into `undefined`.
+ * @param {number[]} statuses @returns {(error: unknown) => undefined}
+ */
+export const ignore = (...statuses) => (error) => {
+  if (error instanceof Refusal && statuses.includes(error.status)) return undefined;
+  throw error;
+};
+
+const ROLES = { pub: ["write"], sub: ["read", "consume"], ensure: ["admin"] };
+
 export const login = {
   /** @type {User | undefined} */
   user: undefined,
@@ -33,12 +44,16 @@ export const login = {
   },
   isOperator: () => ["operator", "root"].some((role) => login.user?.roles.includes(role)),
   /**
-   * Could the user do this with any stream? It only hides buttons: the node decides.
-   * @param {"pub" | "ensure" | "manage"} verb @returns {boolean}
+   * Could the user do this with some name? It only hides buttons: the node decides.
+   * @param {keyof ROLES} verb @param {RegExp} target of a rule @returns {boolean}
    */
-  may: (verb) => login.isOperator() || Boolean(
-    login.user?.roles.includes(verb === "pub" ? "write" : "admin") ||
-    login.user?.rules.some((rule) => rule.startsWith("allow") && rule.includes(verb))),
+  may: (verb, target) => login.isOperator() ||
+    ROLES[verb].some((role) => login.user?.roles.includes(role)) || login.hasRule(verb, target),
+  /** @param {string} verb @param {RegExp} target @returns {boolean} */
+  hasRule: (verb, target) => (login.user?.rules ?? []).some((rule) => {
+    const [effect, verbs, its] = rule.trim().split(/\s+/);
+    return effect === "allow" && verbs.split(",").includes(verb) && target.test(its);
+  }),
 };
 
 /**

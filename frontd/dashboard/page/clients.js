@@ -1,11 +1,11 @@
 // Who is connected, and which users and namespaces there are.
 import { link, remember } from "./address.js";
-import { get, list, send } from "./api.js";
-import { status } from "./cluster.js";
+import { get, list, login, send } from "./api.js";
+import { daemonName, status } from "./cluster.js";
 import { ask, plan } from "./dialog.js";
-import { badge, button, card, h, heading, patch } from "./dom.js";
+import { badge, button, card, h, heading, note, patch } from "./dom.js";
 import * as format from "./format.js";
-import { searchBox } from "./inputs.js";
+import { finds, searchBox } from "./inputs.js";
 import { live } from "./poll.js";
 import { sum } from "./rates.js";
 import { Table } from "./table.js";
@@ -55,8 +55,8 @@ export function connections({ query, signal }) {
     const silent = (status.value?.nodes ?? []).filter(({ node }) =>
       !frontds.some((one) => one.node === node));
     table.show(rows);
-    patch(warning, ...frontds.map(({ count, daemon, node }) =>
-      count === undefined && `The connections of ${daemon} on node ${node} are unknown. `),
+    patch(warning, ...frontds.map((one) => one.count === undefined &&
+      `The connections of ${daemonName(one, frontds)} on node ${one.node} are unknown. `),
     ...silent.map(({ node }) => `The connections of node ${node} are unknown. `));
     patch(count, `${format.plural(all, "connection")}.`,
       all > rows.length && ` ${format.count(rows.length)} are listed: search to find others.`);
@@ -107,7 +107,7 @@ export function users({ query, signal }) {
   /** @type {User[]} */
   let all = [];
   const show = () => people.show(all.filter((user) =>
-    [user, ...user.bindings ?? []].some(({ name }) => name?.includes(search.value))));
+    [user, ...user.bindings ?? []].some(({ name }) => finds(search, name))));
   const search = searchBox("Search users", query.get("search"), (search) => {
     remember({ search });
     show();
@@ -116,9 +116,11 @@ export function users({ query, signal }) {
     all = await list("users", "users");
     show();
   };
+  const isRoot = login.user?.roles.includes("root");
   return [
-    heading([], "Users", search),
-    h("div", { class: "card" }, live(signal, load, people.element)),
+    heading([], "Users", isRoot && search),
+    h("div", { class: "card" },
+      isRoot ? live(signal, load, people.element) : note("This list needs the role root.")),
     card("Namespaces",
       live(signal, async () => spaces.show(await list("namespaces")), spaces.element)),
   ];

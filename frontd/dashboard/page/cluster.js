@@ -62,6 +62,17 @@ export function total(daemons, kind, name) {
 }
 
 /**
+ * The gateway runs as the last of 16 frontds. Only a node without a gateway can use all for itself.
+ * @param {{node?: number, daemon: string}} one @param {{node?: number, daemon: string}[]} all
+ */
+export function daemonName({ node, daemon }, all) {
+  if (daemon !== "frontd-15") return daemon;
+  const { nats, kafka } = status.value?.nodes.find((one) => one.node === node) ?? {};
+  const isFull = all.some((one) => one.node === node && one.daemon === "frontd-14");
+  return nats || kafka || !isFull ? "gateway" : daemon;
+}
+
+/**
  * The nodes whose logd or frontd has not answered.
  * @param {Daemon[]} daemons
  */

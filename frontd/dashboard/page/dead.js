@@ -1,10 +1,13 @@
 // The dead letters of a group: opens, replays and drops them.
 import { link } from "./address.js";
-import { get, login, post } from "./api.js";
-import { ask, plan } from "./dialog.js";
+import { get } from "./api.js";
+import { postEach } from "./controls.js";
+import { ask, plan, warnings } from "./dialog.js";
 import { button, card, h, note, patch } from "./dom.js";
 import * as format from "./format.js";
+import { reach } from "./partitions.js";
 import { live } from "./poll.js";
+import { sum } from "./rates.js";
 import { Table } from "./table.js";
 
 const ROWS_MAX = 500;
@@ -26,17 +29,19 @@ function opened(offset) {
 
 /**
  * Buttons for these dead letters. Others that come while the user reads the plan are left alone.
- * @param {string[]} names @param {DeadLetter[] | "all"} letters
+ * @param {Scope} scope @param {DeadLetter[] | "all"} letters
  */
-function actions(names, letters, suffix = "") {
+export function deadActions(scope, letters, suffix = "") {
+  const { names } = scope;
   const offsets = letters === "all" ? letters : letters.map(({ offset }) => offset).join(",");
   const what = letters === "all" ? "all dead letters" : letters.length > 1
     ? format.plural(letters.length, "dead letter") : `the dead letter at offset ${offsets}`;
   /** @param {string} verb @param {string} done @param {string} style @param {string[]} effects */
   const action = (verb, done, style, ...effects) => button(`${verb}${suffix}…`, () =>
-    ask(`${verb} ${what}?`, verb, [plan(...effects)], async () => {
-      const { changed = 0, expired = 0 } = await post(
-        [...names, "dead-letters", verb.toLowerCase()], { offsets });
+    ask(`${verb} ${what}?`, verb, [...warnings(reach(scope)), plan(...effects)], async () => {
+      const answers = await postEach(scope, ["dead-letters", verb.toLowerCase()], { offsets });
+      const [changed, expired] =
+        ["changed", "expired"].map((name) => sum(answers.map((one) => one[name])) ?? 0);
       return `${format.plural(changed, "dead letter")} ${done}.`
         + (expired ? ` ${format.plural(expired, "dead letter")} had expired.` : "");
     }, style), "small");
@@ -47,17 +52,21 @@ function actions(names, letters, suffix = "") {
   ];
 }
 
-/** @param {Route} route */
-export function deadLetters({ names, signal }) {
-  if (!login.may("manage")) return card("Dead letters", note("This list needs the role admin."));
-  /** @type {Table<DeadLetter>} */
-  const table = new Table("No dead letters.", [
+/** @param {Scope} scope @param {boolean} isOpen does the group take changes? */
+export function deadLetters(scope, isOpen) {
+  const { names, signal, may } = scope;
+  if (!may.manage) return card("Dead letters", note("This list needs the role admin."));
+  /** @type {import("./table.js").Column<DeadLetter>[]} */
+  const all = [
     { title: "Offset", cell: (row) => letterLink(names[1], row) },
     { title: "Reason", cell: (row) => format.words(row.reason) },
     { title: "Last error", cell: (row) => row.last_error },
     { title: "Attempts", value: (row) => row.attempts, format: format.count },
-    { title: "Action", cell: (row) => h("div", { class: "actions" }, ...actions(names, [row])) },
-  ], { size: 10 });
+    { title: "Action",
+      cell: (row) => h("div", { class: "actions" }, ...deadActions(scope, [row])) },
+  ];
+  /** @type {Table<DeadLetter>} */
+  const table = new Table("No dead letters.", isOpen ? all : all.slice(0, -1), { size: 10 });
   const footer = h("div", { class: "pager" });
   return card("Dead letters", live(signal, async () => {
     /** @type {{items: DeadLetter[], more?: boolean, dlq_stream?: string}} */
@@ -65,6 +74,6 @@ export function deadLetters({ names, signal }) {
       await get([...names, "dead-letters"], { limit: ROWS_MAX }, signal);
     table.show(items.map((letter) => ({ dlq_stream, ...letter })));
     patch(footer, more && h("span", {}, `These are the first ${ROWS_MAX}.`),
-      ...(items.length > 0 ? actions(names, more ? "all" : items, " all") : []));
+      ...(isOpen && items.length > 0 ? deadActions(scope, more ? "all" : items, " all") : []));
   }, table.element, footer));
 }

@@ -106,8 +106,11 @@ export function heading(above, title, ...rest) {
 /** @type {Record<string, string>} */
 const TONES = {
   ok: "good", up: "good", ready: "good", active: "good", live: "good", running: "good",
+  copying: "good", promoted: "good",
   degraded: "warn", drained: "warn", paused: "warn", starting: "warn", draining: "warn",
-  waiting: "warn", reconnecting: "warn",
+  waiting: "warn", reconnecting: "warn", "partly paused": "warn", restoring: "warn",
+  freezing: "warn", frozen: "warn", behind: "warn", orphaned: "warn",
+  unavailable: "bad", "not copying": "bad", diverged: "bad", split: "bad", missing: "bad",
   "no quorum": "bad", down: "bad", removed: "bad", stopped: "bad",
   failing: "bad", unserved: "bad", denied: "bad", no_secret: "bad",
 };

@@ -34,6 +34,15 @@ export const duration = known((ms) => {
   return `${Math.floor(ms / size)} ${name}${rest > 0 ? ` ${rest} ${nextName}` : ""}`;
 });
 
+/** The age of the oldest record that is not acknowledged. */
+export const lagTime = known((ms) => (ms === 0 ? "none" : duration(ms)));
+
+/** From milliseconds since 1970. */
+export const ago = known((ms) => {
+  const seconds = Math.floor((Date.now() - ms) / 1000);
+  return seconds < 5 ? "now" : `${duration(seconds * 1000).split(" ", 2).join(" ")} ago`;
+});
+
 /** @param {number} value @param {number} digits */
 const padded = (value, digits = 2) => String(value).padStart(digits, "0");
 

@@ -1,73 +1,29 @@
-// The list of groups, and the view of one group. A push is a group, too.
+// The views of all groups, and of one group in a stream or a Kafka topic. A push is a group, too.
 import { link, remember } from "./address.js";
-import { get, LISTED_MAX, login, post } from "./api.js";
+import { get, login } from "./api.js";
 import { Chart, recall, record, UNITS } from "./chart.js";
-import { deadLetters } from "./dead.js";
-import { ask, plan } from "./dialog.js";
+import { controls, groupItem, isOpen } from "./controls.js";
+import { deadActions, deadLetters } from "./dead.js";
 import { badge, button, card, facts, h, heading, note, patch, tile } from "./dom.js";
 import * as format from "./format.js";
-import { opener, positionInput, searchBox } from "./inputs.js";
+import { searchBox } from "./inputs.js";
+import { GROUP_NUMBERS, groupList, pushBadge, STATE } from "./lists.js";
 import { live, poll } from "./poll.js";
 import { Rates } from "./rates.js";
-import { deleteGroup } from "./removal.js";
-import { change, create } from "./settings.js";
+import { only, scoped, scopeHeading } from "./scope.js";
+import { create } from "./settings.js";
 import { Table } from "./table.js";
 
 const ROWS_MAX = 500; // pending ranges
+const NO_COMMIT = "This Kafka group has not committed an offset yet";
 
-/** @param {string} state */
-function pushBadge(state) {
-  return badge(state, `push: ${format.words(state)}`);
-}
-
-/** @param {Maybe} ms the age of the oldest record that is not acknowledged */
-function lagTime(ms) {
-  return ms === 0 ? "none" : format.duration(ms);
-}
-
-/** @param {string} [stream] */
-export function newGroupButtons(stream) {
-  return login.may("ensure") && h("div", { class: "actions" },
-    button("New group…", () => create("group", stream)),
-    button("New push…", () => create("push", stream)));
-}
-
-/**
- * The groups of one stream, or of the namespace. Without `search`, it is a short list.
- * @param {AbortSignal} signal @param {string} [stream] @param {HTMLInputElement} [search]
- */
-export function groupList(signal, stream, search) {
-  /** @type {import("./table.js").Column<GroupItem>[]} */
-  const all = [
-    { title: "Group", value: (row) => row.group,
-      cell: ({ stream, group, push_url, push_state = "unknown" }) => h("span", {},
-        link(group, ["streams", stream, "groups", group]), " ",
-        push_url && pushBadge(push_state)) },
-    { title: "Stream", value: (row) => row.stream,
-      cell: (row) => link(row.stream, ["streams", row.stream]) },
-    { title: "Lag", value: (row) => row.lag, format: format.count },
-    { title: "Lag in time", value: (row) => row.lag_ms, format: lagTime },
-    { title: "In flight", value: (row) => row.in_flight, format: format.count },
-    { title: "Members", value: (row) => row.members, format: format.count },
-    { title: "Description", cell: (row) => row.description },
-  ];
-  const wanted = all.filter(({ title }) => (title !== "Stream" || !stream) &&
-    (search || !["In flight", "Description"].includes(title)));
-  const table = new Table("No groups.", wanted, { sort: "Lag", size: search ? 50 : 6 });
-  const cut = h("p", { class: "note" });
-  /** @type {GroupItem[]} */
-  let rows = [];
-  /** @param {GroupItem} row */
-  const nameOf = (row) => `${row.stream}/${row.group}`;
-  const show = () => table.show(rows.filter((row) => nameOf(row).includes(search?.value ?? "")));
-  search?.addEventListener("input", show);
-  return live(signal, async () => {
-    const names = stream ? ["streams", stream, "groups"] : ["groups"];
-    rows = await get(names, { limit: LISTED_MAX }, signal);
-    patch(cut, rows.length === LISTED_MAX &&
-      `These are the first ${format.count(rows.length)} groups by stream.`);
-    show();
-  }, table.element, cut);
+/** @param {Scope} [scope] */
+export function newGroupButtons(scope) {
+  const isPossible = !scope ? login.may("ensure", /^stream:/)
+    : ["", "copy"].includes(scope.lock) && (scope.may.ensure || login.hasRule("ensure", /@/));
+  return isPossible && h("div", { class: "actions" },
+    button("New group…", () => create("group", scope)),
+    button("New push…", () => create("push", scope)));
 }
 
 /** @param {Route} route */
@@ -79,52 +35,12 @@ export function groups({ query, signal }) {
   ];
 }
 
-/** @param {string[]} names @param {Group} info */
-function controls(names, { is_paused, push_state, push_lost }) {
-  const [verb, effect] = is_paused
-    ? ["Resume", "Its members get messages again."]
-    : ["Pause", "Its members get no messages until it is resumed. They can still acknowledge."];
-  const toggle = () => ask(`${verb} ${names[3]}?`, verb, [note(effect)], async () => {
-    await post([...names, verb.toLowerCase()]);
-    return `The group is ${verb.toLowerCase()}d.`;
-  });
-  const seek = () => {
-    const to = positionInput("Go on at", "End of the stream", "offset");
-    const effect = note("Messages before this position count as acknowledged, also those that " +
-      "nobody has processed. All others are delivered again.");
-    ask(`Seek ${names[3]}`, "Seek", [...to.fields, effect], async () => {
-      const { floor = 0 } = await post([...names, "seek"], { to: to.value() });
-      return `The group goes on at offset ${floor + 1}.`;
-    });
-  };
-  const retry = () => ask(`Retry ${names[3]} now?`, "Retry",
-    [plan("The push posts again at once, and does not wait for the end of its back-off.")],
-    async () => {
-      await post([...names, "resume"]);
-      return "The push tries again.";
-    });
-  const accept = () => ask("Accept the loss?", "Accept", [plan(
-    `The receiver never gets ${format.plural(push_lost ?? 0, "record")}.`,
-    "The push goes on, and health no longer reports this loss.")], async () => {
-    await post([...names, "resume"], { accept_loss: "true" });
-    return "The loss is accepted.";
-  }, "danger");
-  const mayManage = login.may("manage");
-  return [
-    mayManage && button(`${verb}…`, toggle), mayManage && button("Seek…", seek),
-    login.may("ensure") && opener("Change…", () => change(names)),
-    mayManage && opener("Delete…", () => deleteGroup(names)),
-    mayManage && push_state === "failing" && button("Retry now…", retry, "primary"),
-    mayManage && Boolean(push_lost) && button("Accept the loss…", accept),
-  ];
-}
-
 /** @param {string[]} names @param {number} offset */
 function recordLink(names, offset, text = String(offset)) {
   return link(text, ["streams", names[1], "records"], { from: offset, open: 1 });
 }
 
-/** @param {Route} route */
+/** @param {Scope} scope */
 function pending({ names, signal }) {
   /** @type {Table<PendingRange>} */
   const table = new Table("No message is pending.", [
@@ -190,38 +106,92 @@ function blockedTable(names) {
   ], { size: 10 });
 }
 
-/** @param {Route} route */
-export function group(route) {
-  const { names, signal } = route;
+/** @param {import("./chart.js").Sample[]} history */
+function lagCharts(history) {
+  return [
+    new Chart("Lag in records", UNITS.count, history, { lag: "lag", inFlight: "in flight" }),
+    new Chart("Lag in time", UNITS.age, history, { lagMs: "oldest unacknowledged record" }),
+  ];
+}
+
+/** @param {Scope} scope @param {HTMLElement} head */
+function inWholeTopic(scope, head) {
+  const { names, signal, streams } = scope;
+  /** @param {number} partition */
+  const namesIn = (partition) => ["streams", streams[partition], ...names.slice(2)];
+  /** @type {import("./chart.js").Sample[]} */
+  const history = [];
+  const charts = lagCharts(history);
+  /** @type {Table<GroupPart>} */
+  const partitions = new Table("", [
+    { title: "Partition", value: (row) => row.partition, cell: ({ partition, state }) =>
+      (state === "no position" ? `Partition ${partition}`
+        : link(`Partition ${partition}`, namesIn(partition), only(partition))) },
+    STATE, { title: "Done up to", value: (row) => row.floor, format: format.count },
+    ...GROUP_NUMBERS, { title: "Kafka member", value: (row) => row.member },
+  ], { sort: "Partition", size: 16 });
+  const [tiles, warning] = [h("div", { class: "tiles" }), h("p", { class: "notice" })];
+  const [dead, settings] = [h("div", { class: "pager" }), h("div")];
+  const load = async () => {
+    const item = await groupItem(scope);
+    if (!item) throw new Error(`The topic has no group ${names[3]}`);
+    const held = (item.by_partition ?? [])
+      .filter(({ state }) => state !== "no position" && state !== "unavailable");
+    const first = held.find(({ state }) => state === item.state) ?? held.at(0);
+    /** @type {Group | undefined} */
+    const info = first && await get(namesIn(first.partition), {}, signal);
+    record(history, { lag: item.lag, lagMs: item.lag_ms, inFlight: item.in_flight });
+    charts.forEach((chart) => chart.draw());
+    patch(head, scopeHeading(scope, (item.push_url ? pushBadge : badge)(item.state ?? "unknown"),
+      info && h("div", { class: "actions" },
+        ...controls(scope, info, held.map((one) => one.state)))));
+    patch(warning, item.unavailable ? "The sums are unknown while a partition is unavailable. "
+      : !info && `${NO_COMMIT}.`, info && pushProblem(info));
+    patch(tiles, tile("Lag", format.count(item.lag)),
+      tile("Lag in time", format.lagTime(item.lag_ms)),
+      tile("In flight", format.count(item.in_flight)),
+      tile("Dead letters", format.count(item.dead)), tile("Members", format.count(item.members)));
+    partitions.show(item.by_partition ?? []);
+    const mayHandle = item.dead && scope.may.manage && info && isOpen(scope, info);
+    patch(dead, ...(mayHandle ? deadActions(scope, "all", " all dead letters") : []));
+    patch(settings, facts(format.settings(info?.spec ?? {})));
+  };
+  return live(signal, load, warning, tiles,
+    h("div", { class: "charts" }, ...charts.map((chart) => chart.element)),
+    card("Partitions", partitions.element,
+      note("Open a partition for its members, pending messages and dead letters."), dead),
+    card("Settings", settings));
+}
+
+/** @param {Scope} scope @param {HTMLElement} head */
+function inOneStream(scope, head) {
+  const { names, signal } = scope;
   /** @type {import("./chart.js").Sample[]} */
   const history = [];
   const rates = new Rates();
   const charts = [
-    new Chart("Lag in records", UNITS.count, history, { lag: "lag", inFlight: "in flight" }),
-    new Chart("Lag in time", UNITS.age, history, { lagMs: "oldest unacknowledged record" }),
+    ...lagCharts(history),
     new Chart("Records per second", UNITS.rate, history, { done: "done", again: "redelivered" }),
   ];
   const members = memberTable();
   const blocked = blockedTable(names);
   const blockedCard = card("Blocked keys", blocked.element);
   blockedCard.hidden = true;
-  const [tiles, actions] = [h("div", { class: "tiles" }), h("div", { class: "actions" })];
+  const [tiles, dead] = [h("div", { class: "tiles" }), h("div")];
   const [warning, settings] = [h("p", { class: "notice" }), h("div")];
   const loss = h("p", { class: "notice bad" });
-  const badges = h("div", { class: "actions" });
-  /** @type {Maybe} */
-  let lagMs;
-  poll(signal, async () => { // only the list has it
-    /** @type {GroupItem[]} */
-    const [item] = await get(names.slice(0, 3), { prefix: names[3], limit: 1 }, signal);
-    lagMs = item?.group === names[3] ? item.lag_ms : undefined;
-  }, (problem) => problem && (lagMs = undefined));
+  /** @type {GroupItem | undefined} */
+  let item;
+  poll(signal, async () => {
+    item = await groupItem(scope);
+  }, (problem) => problem && (item = undefined));
   const load = async () => {
     /** @type {Group} */
     const info = await get(names, {}, signal).catch((error) => {
       record(history, {});
-      throw error;
+      throw item?.uncommitted ? new Error(NO_COMMIT) : error;
     });
+    const lagMs = item?.lag_ms;
     const done = rates.of("done", info.floor + info.acked_above_floor - info.gap_records);
     const again = rates.of("again", info.redelivered_total);
     const past = new Rates();
@@ -232,15 +202,18 @@ export function group(route) {
     if (!isFilled) record(history, { lag: info.lag, lagMs, inFlight: info.in_flight, done, again });
     charts.forEach((chart) => chart.draw());
     const { mode, filter } = info.spec ?? {};
-    patch(badges, typeof mode === "string" && badge("mode", format.words(mode)),
+    const badges = h("div", { class: "actions" },
+      typeof mode === "string" && badge("mode", format.words(mode)),
       typeof filter === "string" && filter !== "" && badge("filter", `filter: ${filter}`),
       info.is_paused ? badge("paused") : info.push_state && pushBadge(info.push_state));
-    patch(actions, ...controls(names, info));
+    patch(head, scopeHeading(scope, badges, h("div", { class: "actions" },
+      ...controls(scope, info, [info.is_paused ? "paused" : info.push_state]))));
+    if (!dead.firstChild) dead.append(deadLetters(scope, isOpen(scope, info)));
     patch(loss, Boolean(info.push_lost) && "The stream has removed " +
       `${format.plural(info.push_lost ?? 0, "record")} that the receiver never got.`);
     patch(warning, info.is_paused && `The group is paused: ${info.paused}. `, pushProblem(info));
     patch(tiles, tile("Lag", format.count(info.lag)),
-      tile("Lag in time", lagTime(info.lag === 0 ? 0 : lagMs || undefined)),
+      tile("Lag in time", format.lagTime(info.lag === 0 ? 0 : lagMs || undefined)),
       tile("Done", format.rate(done), "/s"),
       tile("In flight", format.count(info.in_flight)),
       tile("To be retried", format.count(info.redelivery + info.delayed)),
@@ -252,13 +225,16 @@ export function group(route) {
     blocked.show(info.blocked_keys ?? []);
     patch(settings, facts(format.settings(info.spec ?? {})));
   };
-  return [
-    heading([link("Streams", ["streams"]), link(names[1], names.slice(0, 2))], names[3],
-      badges, actions),
-    live(signal, load, warning, loss, tiles,
-      h("div", { class: "charts" }, ...charts.map((chart) => chart.element)),
-      blockedCard, card("Members", members.element),
-      pending(route), deadLetters(route),
-      card("Settings", settings)),
-  ];
+  return live(signal, load, warning, loss, tiles,
+    h("div", { class: "charts" }, ...charts.map((chart) => chart.element)),
+    blockedCard, card("Members", members.element), scope.may.consume && pending(scope), dead,
+    card("Settings", settings));
+}
+
+/** @param {Route} route */
+export function group(route) {
+  return scoped(route, (scope, head) => {
+    patch(head, scopeHeading(scope));
+    return [scope.isWhole ? inWholeTopic(scope, head) : inOneStream(scope, head)];
+  });
 }

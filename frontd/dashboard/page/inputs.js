@@ -12,15 +12,26 @@ export function searchBox(label, value, changed) {
 }
 
 /**
+ * Does one of the texts contain what the user searches for, in any case?
+ * @param {HTMLInputElement | undefined} search @param {(string | undefined)[]} texts
+ */
+export function finds(search, ...texts) {
+  const wanted = search?.value.trim().toLowerCase() ?? "";
+  return texts.some((text) => text?.toLowerCase().includes(wanted));
+}
+
+/**
  * Inputs for a position in a stream. `value` gives it as the argument `from` takes it.
  * @param {string} label @param {string} newest what "latest" is called @param {string} from
  */
-export function positionInput(label, newest, from) {
+export function positionInput(label, newest, from, hasOffsets = true) {
   const at = from.startsWith("@") ? new Date(Number(from.slice(1)) * 1000) : undefined;
   const isOffset = /^[0-9]+$/.test(from);
   const kind = select(
     [["latest", newest], ["first", "Oldest record"], ["offset", "Offset"], ["time", "Time"]],
     at ? "time" : isOffset ? "offset" : from);
+  if (from === "") Object.assign(kind, { value: "", required: true }); // the user must choose
+  if (!hasOffsets) kind.querySelector("[value=offset]")?.remove();
   const offset = h("input", { type: "number", min: 1, required: true, value: isOffset && from });
   const time = h("input", { type: "datetime-local", step: 1, required: true });
   const date = at?.getTime() ? at : new Date();
@@ -62,7 +73,7 @@ export function asLine(message) {
 
 /**
  * Ask for a record or a message.
- * @param {string} title @param {HTMLElement[]} fields more inputs
+ * @param {string} title @param {import("./dom.js").Child[]} fields more inputs
  * @param {(message: Message) => Promise<string>} send
  */
 export function compose(title, fields, send) {

@@ -1,9 +1,12 @@
 // Looks up, sets and deletes one key of a table. A change succeeds only if the key still has the
 // value that the user sees.
-import { login, Refusal, request } from "./api.js";
+import { link } from "./address.js";
+import { get, ignore, Refusal, request } from "./api.js";
 import { ask, plan, textInput } from "./dialog.js";
 import { button, card, field, form, h, note, textOf } from "./dom.js";
 import { messageRow, messageTable } from "./message.js";
+import { askEach, partitionOfKey } from "./partitions.js";
+import { only } from "./scope.js";
 
 /**
  * @param {string[]} names of the key @param {Message | undefined} record
@@ -36,27 +39,35 @@ function actions(names, record, condition, changed) {
     button("Set the key…", put), record && button("Delete the key…", remove));
 }
 
-/** @param {string} stream @param {AbortSignal} signal */
-export function keyCard(stream, signal) {
+/**
+ * Producers choose partitions in different ways. So a key belongs where its newest value is.
+ * @param {string} key @param {string[]} streams @param {AbortSignal} signal
+ */
+async function streamOf(key, streams, signal) {
+  const times = await askEach(streams.length > 1 ? streams : [], async (stream) =>
+    (await get(["streams", stream, "keys", key], {}, signal).catch(ignore(404)))?.ts_us ?? 0);
+  const newest = Math.max(0, ...times);
+  return streams[newest > 0 ? times.indexOf(newest) : partitionOfKey(key, streams.length)];
+}
+
+/** @param {Scope} scope */
+export function keyCard({ streams, partition, signal, may, lock }) {
   const input = textInput({ name: "table-key", required: true });
   const result = h("div");
   /** @param {string} key */
   const lookUp = async (key) => {
-    const names = ["streams", stream, "keys", key];
     const shown = h("div"); // a late answer for another key goes nowhere
     result.replaceChildren(shown);
     try {
-      const response = await request(names, {}, { signal }).catch((error) => {
-        if (!(error instanceof Refusal && error.status === 404)) throw error;
-        return undefined;
-      });
+      const names = ["streams", await streamOf(key, streams, signal), "keys", key];
+      const response = await request(names, {}, { signal }).catch(ignore(404));
       /** @type {Message | undefined} */
       const record = await response?.json();
       const row = record && Object.assign(messageRow(record), { open: true });
       shown.append(row ? messageTable("Offset", h("div", {}, row)) : note(`${key} has no value.`));
       const condition =
         { [response ? "If-Match" : "If-None-Match"]: response?.headers.get("ETag") ?? "*" };
-      if (login.may("pub")) shown.append(actions(names, record, condition, () => lookUp(key)));
+      if (may.pub && !lock) shown.append(actions(names, record, condition, () => lookUp(key)));
     } catch (error) {
       shown.append(h("p", { class: "notice", role: "alert" }, textOf(error)));
     }
@@ -64,5 +75,6 @@ export function keyCard(stream, signal) {
   const controls = form(() => lookUp(input.value), field("Key", input),
     h("button", { class: "primary" }, "Look up"));
   controls.className = "controls";
-  return card("Keys", controls, result);
+  return card("Keys", controls, result, h("p", {}, link("Browse all keys",
+    ["streams", streams[0], "records"], { last_per_key: "true", ...only(partition) })));
 }

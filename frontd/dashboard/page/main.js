@@ -5,6 +5,7 @@ import { connections, users } from "./clients.js";
 import { status, watchCluster } from "./cluster.js";
 import { badge, button, field, form, h, heading, note, patch, select, textOf } from "./dom.js";
 import { group, groups } from "./groups.js";
+import { mirror, mirrors } from "./mirrors.js";
 import { nodes } from "./nodes.js";
 import { overview } from "./overview.js";
 import { records } from "./records.js";
@@ -18,11 +19,12 @@ import { topics } from "./topics.js";
  * @type {Map<string, View>}
  */
 const VIEWS = new Map(Object.entries({
-  "": overview, nodes, streams, groups, topics, connections, users,
+  "": overview, nodes, streams, groups, topics, mirrors, connections, users, "mirrors/*": mirror,
   "streams/*": stream, "streams/*/records": records, "streams/*/groups/*": group,
 }));
-const MENU = ["Overview", "Nodes", "Streams", "Groups", "Topics", "Connections", "Users"];
-const FOR_OPERATORS = ["nodes", "connections", "users"];
+const MENU =
+  ["Overview", "Nodes", "Streams", "Groups", "Topics", "Mirrors", "Connections", "Users"];
+const FOR_OPERATORS = ["nodes", "mirrors", "connections", "users"];
 
 /** Aborted when the user changes. */
 let visit = new AbortController();

@@ -72,7 +72,7 @@ function payloadBlock({ payload = "", payload_base64 }) {
 
 /** @param {Message} message */
 export function messageRow(message) {
-  const { offset, ts_us, topic, payload, payload_base64 = "" } = message;
+  const { offset, partition, ts_us, topic, payload, payload_base64 = "" } = message;
   const key = textOr(message.key, message.key_base64);
   const size = payload === undefined
     ? atob(payload_base64).length : new TextEncoder().encode(payload).length;
@@ -92,7 +92,7 @@ export function messageRow(message) {
   const row = h("details", { class: "message", "data-offset": offset, ontoggle: open },
     h("summary", {},
       h("span", { class: "first", "data-title": topic === undefined ? "Offset" : "Topic" },
-        topic ?? String(offset)),
+        topic ?? (partition === undefined ? String(offset) : `p${partition}: ${offset}`)),
       h("span", { class: "time", "data-title": "Time" }, format.exactTime(ts_us)),
       h("span", { class: "key", "data-title": "Key" }, key),
       h("span", { class: "size", "data-title": "Size" }, format.bytes(size)),

@@ -1,11 +1,12 @@
 // The nodes of the cluster, their daemons, cut links, moves of streams, and why others wait.
 import { link } from "./address.js";
 import { get } from "./api.js";
-import { numbers, status, total } from "./cluster.js";
+import { daemonName, numbers, status, total } from "./cluster.js";
 import { badge, card, columns, h, heading } from "./dom.js";
 import * as format from "./format.js";
 import { health } from "./overview.js";
 import { live } from "./poll.js";
+import { counter, Rates } from "./rates.js";
 import { Table } from "./table.js";
 
 /** @param {ClusterNode} node @param {string} kind @param {string} name */
@@ -26,8 +27,35 @@ function disk(node) {
     `${format.bytes(free)} free of ${format.bytes(size)}`);
 }
 
-/** @param {Map<number, Maybe>} loads by node @returns {Table<ClusterNode>} */
-function nodeTable(loads) {
+/**
+ * The title under which a node is listed. There is none if no node names its machine.
+ * @param {{node?: number}} row
+ */
+function machineOf({ node }) {
+  const all = status.value?.nodes ?? [];
+  const machine = all.find((one) => one.node === node)?.machine;
+  if (!machine) return all.some((one) => one.machine) ? "Nodes on machines of their own" : "";
+  const its = all.filter((one) => one.machine === machine);
+  const up = its.filter((one) => one.state === "up").length;
+  return its.some((one) => one.state === "unknown") ? `Machine ${machine}`
+    : `Machine ${machine}: ${up} of ${format.plural(its.length, "node")} up`;
+}
+
+/**
+ * Each node reports its daemons to the cluster. What a daemon has answered itself is newer.
+ * @param {Daemon[]} asked @param {ClusterNode[]} nodes
+ */
+function allDaemons(asked, nodes) {
+  const reported = nodes.flatMap(({ node, daemons = [] }) =>
+    daemons.map((one) => ({ ...one, node })));
+  const all = [...new Map([...reported, ...asked].map((one) =>
+    [`${one.node} ${one.daemon}`, one])).values()];
+  return all.map((one) => ({ ...one, daemon: daemonName(one, all) }))
+    .sort((a, b) => a.daemon.localeCompare(b.daemon, "en", { numeric: true }));
+}
+
+/** @param {Map<Maybe, Maybe>} published rates by node @returns {Table<ClusterNode>} */
+function nodeTable(published) {
   /** @param {string} title @param {string} kind @param {string} name */
   const number = (title, kind, name) => ({
     title, format: format.count, value: (/** @type {ClusterNode} */ row) =>
@@ -42,22 +70,23 @@ function nodeTable(loads) {
     { title: "Zone", value: (row) => row.zone ?? "" },
     { title: "Address", cell: (row) => row.client ?? row.host ?? format.UNKNOWN },
     { title: "Version", cell: (row) => row.version ?? format.UNKNOWN },
-    { title: "Catalogue", cell: ({ votes, leads_catalog }) =>
-      leads_catalog ? "leader" : votes === undefined ? format.UNKNOWN : votes ? "voter" : "copy" },
+    { title: "Catalogue", cell: ({ votes, leads_catalog, state }) =>
+      leads_catalog ? "leader" : votes ? "voter" : state === "unknown" ? format.UNKNOWN : "copy" },
     number("Replicas", "logd", "replicas"),
     number("Leads", "logd", "leaders"),
     number("Connections", "frontd", "connections"),
-    { title: "Load",
-      cell: ({ node }) => loads.get(node) === undefined ? "" : `${loads.get(node)} %` },
+    { title: "Records/s", format: format.rate,
+      value: ({ node }) => (numbers.problem ? undefined : published.get(node)) },
     { title: "Disk", cell: disk },
-  ]);
+  ], { section: machineOf });
 }
 
 /** @param {Route} route */
 export function nodes({ signal }) {
-  /** @type {Map<number, Maybe>} */
-  const loads = new Map();
-  const all = nodeTable(loads);
+  /** @type {Map<Maybe, Maybe>} */
+  const published = new Map();
+  const rates = new Rates();
+  const all = nodeTable(published);
   /** @type {Table<PlanWait>} */
   const waits = new Table("Nothing waits.", [
     { title: "Streams", cell: ({ streams, stream_count = 0 }) =>
@@ -67,9 +96,7 @@ export function nodes({ signal }) {
   const loadPlan = async () => {
     /** @type {Plan} */
     const { plan } = await get(["cluster", "plan"]);
-    for (const { node, load } of plan.nodes) loads.set(node, load);
     waits.show(plan.waits);
-    all.show();
   };
   /** @type {Table<Reason>} */
   const links = new Table("No link is known to be cut.", [
@@ -92,26 +119,37 @@ export function nodes({ signal }) {
     { title: "Uptime", value: (row) => row.uptime_ms, format: format.duration },
     { title: "Memory", value: (row) => row.rss_bytes, format: format.bytes },
     { title: "Detail", cell: (row) => row.detail },
-  ], { sort: "Node" });
+  ], { sort: "Node", section: machineOf });
+  /** @type {ClusterNode[]} */
+  let reports = [];
+  const showDaemons = () => daemons.show(allDaemons(numbers.value?.daemons ?? [], reports));
+  const loadDaemons = async () => {
+    reports = (await get(["cluster"], { daemons: "true" }, signal)).nodes;
+    showDaemons();
+  };
   status.watch(signal, () => {
     all.show(status.value?.nodes);
     links.show(status.value?.health?.reasons.filter((reason) => reason.kind === "link_cut"));
   });
   /** @param {Daemons} now */
   const showNumbers = (now) => {
+    published.clear();
+    for (const logd of now.daemons.filter((one) => one.daemon.startsWith("logd"))) {
+      const records = counter(logd, "publish_records_total");
+      published.set(logd.node, rates.of(`${logd.node} ${logd.epoch}`, records, logd.uptime_ms));
+    }
     all.show();
     moves.show(now.moves);
     const others = now.move_count - now.moves.length;
     unlisted.textContent = others > 0 ? `And ${format.count(others)} more.` : "";
-    daemons.show([...now.daemons].sort((a, b) => a.daemon.localeCompare(b.daemon)));
+    showDaemons();
   };
   return [
     heading([], "Nodes"),
     health(signal, card("All nodes", all.element),
       columns(card("Cut links", links.element),
-        card("Moves under way", numbers.frame(signal, () => {}, moves.element, unlisted)))),
+        card("Moves under way", numbers.frame(signal, showNumbers, moves.element, unlisted)))),
     card("Moves that wait", live(signal, loadPlan, waits.element)),
-    card("Daemons", numbers.frame(signal, showNumbers, daemons.element, h("p", { class: "note" },
-      "Of other nodes, only logd and frontd are listed."))),
+    card("Daemons", live(signal, loadDaemons, daemons.element)),
   ];
 }

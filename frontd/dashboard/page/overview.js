@@ -2,24 +2,28 @@
 import { link } from "./address.js";
 import { follow, login } from "./api.js";
 import { Chart, UNITS } from "./chart.js";
-import { numbers, samples, silentNodes, status, total } from "./cluster.js";
+import { daemonName, numbers, samples, silentNodes, status, total } from "./cluster.js";
 import { badge, card, columns, h, heading, note, patch, tile } from "./dom.js";
 import * as format from "./format.js";
-import { groupList } from "./groups.js";
-import { streamList } from "./streams.js";
+import { groupList, streamList } from "./lists.js";
+import { MIRROR_PREFIX } from "./mirrors.js";
 import { Table } from "./table.js";
 
 const EVENTS_MAX = 100;
 
 /** @param {Reason} reason */
-function reasonItem({ state, kind, text, remedy, streams, stream_count = 0 }) {
+function reasonItem({ state, kind, node, text, remedy, streams, stream_count = 0 }) {
   const links = streams.flatMap((path, i) => {
     const [name, namespace = "default"] = path.split("/").reverse();
-    return [i > 0 && ", ", link(path, ["streams", name], { namespace })];
+    const names = name.startsWith(MIRROR_PREFIX)
+      ? ["mirrors", name.slice(MIRROR_PREFIX.length)] : ["streams", name];
+    return [i > 0 && ", ", link(path, names, { namespace })];
   });
+  const named = text.replace(/^frontd-[0-9]+/, (daemon) =>
+    daemonName({ node, daemon }, numbers.value?.daemons ?? []));
   const others = stream_count - streams.length;
   return h("li", {}, badge(state, format.words(kind)),
-    h("div", {}, h("strong", {}, text), h("p", {}, `What to do: ${remedy}`),
+    h("div", {}, h("strong", {}, named), h("p", {}, `What to do: ${remedy}`),
       links.length > 0 && h("p", {}, ...links, others > 0 && ` and ${format.count(others)} more`)));
 }
 
@@ -130,7 +134,7 @@ export function overview({ signal }) {
     heading([], "Overview"),
     isOperator ? health(signal) : note("Health and numbers of the cluster need the role operator."),
     isOperator && graphs(signal),
-    columns(card("Busiest streams", streamList(signal)),
+    columns(card("Busiest streams", streamList(signal, "busiest")),
       card("Groups with the most lag", groupList(signal))),
     isOperator && events(signal),
   ];

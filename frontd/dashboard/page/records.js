@@ -6,10 +6,13 @@ import { button, field, form, h, note, patch, save, select, textOf } from "./dom
 import * as format from "./format.js";
 import { positionInput } from "./inputs.js";
 import { followed, messageRow, messageTable } from "./message.js";
-import { allLines, asLines, backwards, contains, forwards } from "./search.js";
+import { only, scoped } from "./scope.js";
+import { across, allLines, asLines, backwards, contains, forwards } from "./search.js";
 import { streamHeading } from "./streams.js";
 
 /** @typedef {import("./search.js").Search} Search */
+
+const MERGED_MAX = 100; // partitions that are read without a search
 
 /** @param {Search} search @param {Message[]} shown the oldest first */
 function download(search, shown) {
@@ -61,37 +64,78 @@ function following({ name, by: { text, ...by }, signal }, info) {
     (type === "message" && contains(data, text) ? data : undefined));
 }
 
-/** @param {Route} route */
-export function records(route) {
-  const { names, query, signal } = route;
+/** @param {Search} search @param {string[]} streams @param {string} from */
+async function merged(search, streams, from) {
+  if (streams.length > MERGED_MAX && !Object.values(search.by).some(Boolean)) {
+    return [note("Choose a partition, or search all of them for a key or a text.")];
+  }
+  const { found, unread } = await across(search, streams, from);
+  return [
+    unread.length > 0 && h("p", { class: "notice" },
+      `Only a part of these partitions was searched: ${unread.join(", ")}.`),
+    found.length > 0 && messageTable("Offset", h("div", {}, ...found.map(messageRow))),
+    note(`${format.plural(found.length, "record")} of all ${streams.length} partitions, by time. ` +
+      "Choose a partition to see more, to follow it, or to download it."),
+  ];
+}
+
+/** @param {Scope} scope @param {() => import("./address.js").Query} chosen */
+function partitionChoice({ topic, partition }, chosen) {
+  if (!topic) return undefined;
+  const choice = h("select", { name: "partition" }, h("option", { value: "" }, "All"),
+    ...topic.streams.map((_, i) => h("option", { selected: i === partition }, String(i))));
+  choice.onchange = () => go(["streams", topic.streams[Number(choice.value)], "records"],
+    { ...chosen(), ...only(choice.value === "" ? undefined : Number(choice.value)) });
+  return field("Partition", choice);
+}
+
+/** @param {Route} route @param {Scope} scope */
+function browser(route, scope) {
+  const { names, query } = route;
+  const { signal, isWhole, streams } = scope;
   const by = Object.fromEntries(["key", "filter", "last_per_key", "text"]
     .map((name) => [name, query.get(name) ?? ""]));
   const search = { name: names[1], by, signal };
   const isFollowing = query.has("follow");
-  const start = positionInput("Start at", "Newest record", query.get("from") ?? "latest");
+  const from = query.get("from") ?? "latest";
+  const start = positionInput("Start at", "Newest record", from, !isWhole);
   const key = h("input", { value: by.key, placeholder: "any", spellcheck: "false" });
   const filter = h("input", { value: by.filter, placeholder: "eu.*.paid", spellcheck: "false" });
   const which = h("select", {}, h("option", { value: "" }, "All"),
     h("option", { value: "true" }, "Last of each key"));
   which.value = by.last_per_key;
   const text = textInput({ type: "search", name: "text", value: by.text });
-  const chosen = () =>
-    ({ key: key.value, filter: filter.value, last_per_key: which.value, text: text.value });
+  const chosen = () => ({ key: key.value, filter: filter.value, last_per_key: which.value,
+    text: text.value, ...only(scope.partition) });
   const controls = form(() => go(names, { from: start.value(), ...chosen() }),
-    ...start.fields, field("Key", key), field("Filter", filter),
+    partitionChoice(scope, chosen), ...start.fields, field("Key", key), field("Filter", filter),
     field("Payload contains", text), field("Records", which),
     h("button", { class: "primary" }, "Show"),
-    button(isFollowing ? "Stop following" : "Follow live",
+    !isWhole && button(isFollowing ? "Stop following" : "Follow live",
       () => go(names, { ...chosen(), follow: isFollowing ? "" : 1 })));
   controls.className = "controls";
   const result = h("div", {}, h("p", { class: "empty", role: "status" }, "Reading…"));
   /** @param {import("./dom.js").Child[]} children */
   const show = (children) => result.replaceChildren(h("div", {}, ...children));
-  get(["streams", search.name], {}, signal)
-    .then(async (info) => show(isFollowing ? [following(search, info)]
-      : await page(search, route, info)))
+  const read = async () => {
+    if (isWhole) return merged(search, streams, from);
+    const info = await get(["streams", search.name], {}, signal);
+    return isFollowing ? [following(search, info)] : page(search, route, info);
+  };
+  read().then(show)
     .catch((error) => patch(result, h("p", { class: "notice", role: "alert" }, textOf(error))));
   const reload = () => isFollowing || dispatchEvent(new Event("hashchange"));
   addEventListener("refresh", reload, { signal }); // after a test record
-  return [...streamHeading(search.name, "Records"), h("div", { class: "card" }, controls, result)];
+  return h("div", { class: "card" }, controls, result);
+}
+
+/** @param {Route} route */
+export function records(route) {
+  const { query } = route;
+  const isOne = ["partition", "before", "follow"].some((name) => query.has(name)) ||
+    Number(query.get("from")) > 0; // an offset belongs to one partition
+  return scoped(route, (scope, head) => {
+    patch(head, ...streamHeading(scope, "Records"));
+    return [browser(route, scope)];
+  }, isOne);
 }

@@ -1,10 +1,11 @@
 // Purges streams, and deletes streams, groups and pushes. The user first sees what would be lost.
 import { go } from "./address.js";
-import { get, LISTED_MAX, post, request, send } from "./api.js";
+import { get, ignore, LISTED_MAX, post, request, send } from "./api.js";
 import { ask, askByName, plan, warnings } from "./dialog.js";
 import { field, h, select } from "./dom.js";
 import * as format from "./format.js";
-import { ifCompacted, topicOf } from "./partitions.js";
+import { askEach, changeEach, describeEach, ifCompacted, reach } from "./partitions.js";
+import { only, streamsOf } from "./scope.js";
 
 const NAMED_MAX = 10; // groups in a plan
 
@@ -14,18 +15,19 @@ function firstOf(sentences) {
   return [...sentences.slice(0, NAMED_MAX), others > 0 && `And ${format.count(others)} more.`];
 }
 
-/** @param {string[]} names @returns {Promise<[Stream, GroupItem[]]>} */
-function streamWithGroups(names) {
-  return Promise.all([get(names), get([...names, "groups"], { limit: LISTED_MAX })]);
+/** @template T @param {T[]} parts @param {(part: T) => number} value */
+function total(parts, value) {
+  return parts.reduce((sum, part) => sum + value(part), 0);
 }
 
-/** @param {Stream} info @param {string} effect on a Kafka topic with several partitions */
-async function kafkaWarnings(info, effect) {
-  const topic = await topicOf(info);
-  const { name, streams } = topic;
-  return warnings(streams.length > 1 &&
-    `This stream is only partition ${streams.indexOf(info.name)} of the Kafka topic ${name}, ` +
-      `which has ${format.plural(streams.length, "partition")}. ${effect}`, ifCompacted(topic));
+/** @param {Scope} scope @returns {Promise<GroupItem[]>} */
+function groupsOf({ names, isWhole }) {
+  return get(["streams", names[1], "groups"], { sums: String(isWhole), limit: LISTED_MAX });
+}
+
+/** @param {Scope} scope @returns {string} what the user must type */
+function nameOf({ names, topic, isWhole }) {
+  return topic && isWhole ? topic.name : names[1];
 }
 
 /**
@@ -38,34 +40,42 @@ async function startOfLast({ name, next_offset, removed }, count) {
   return Number(headers.get("Railgun-Next-Offset"));
 }
 
-/** @param {string[]} names @param {(info: Stream) => Promise<number>} firstKept */
-async function planPurge(names, firstKept) {
-  const [info, groups] = await streamWithGroups(names);
-  const before = Math.min(await firstKept(info), info.next_offset);
-  const upTo = info.removed ? "up to " : ""; // some of the offsets have no record
-  const count = Math.min(before - info.first_offset, info.removed ? info.records : Infinity);
-  const kept = Math.min(info.next_offset - before, info.removed ? info.records : Infinity);
-  if (count <= 0) throw new Error("No record would be removed");
+/** @param {Scope} scope @param {(info: Stream) => Promise<number>} firstKept */
+async function planPurge(scope, firstKept) {
+  const [infos, groups] = await Promise.all([describeEach(scope), groupsOf(scope)]);
+  const all = await askEach(infos, async (info) => {
+    const before = Math.max(info.first_offset, Math.min(await firstKept(info), info.next_offset));
+    const most = info.removed ? info.records : Infinity; // some of the offsets have no record
+    return { ...info, before, count: Math.min(before - info.first_offset, most),
+      kept: Math.min(info.next_offset - before, most) };
+  });
+  const parts = all.filter((part) => part.count > 0);
+  if (parts.length === 0) throw new Error("No record would be removed");
+  const upTo = all.some((part) => part.removed) ? "up to " : "";
+  const [count, kept] = [total(all, (part) => part.count), total(all, (part) => part.kept)];
   const losses = groups.flatMap(({ group, lag }) => {
-    const lost = Math.min(count, (lag ?? Infinity) - (info.removed ? 0 : kept));
+    const lost = Math.min(count, (lag ?? Infinity) - (upTo || scope.isWhole ? 0 : kept));
     return lost > 0 ? [`The group ${group} misses up to ${format.plural(lost, "record")}.`] : [];
   });
-  const effects = plan(
-    `This removes ${upTo}${format.plural(count, "record")} for good: offset ` +
-      `${format.offsets({ first: info.first_offset, last: before - 1 })}.`,
+  const where = scope.isWhole ? `, from ${format.plural(parts.length, "partition")}`
+    : `: offset ${format.offsets({ first: parts[0].first_offset, last: parts[0].before - 1 })}`;
+  const content = [...warnings(reach(scope), await ifCompacted(scope)), plan(
+    `This removes ${upTo}${format.plural(count, "record")} for good${where}.`,
     `It keeps ${upTo}${format.plural(kept, "record")}, and all that arrive from now on.`,
-    ...firstOf(losses));
-  const content = [...await kafkaWarnings(info, "The others keep their records."), effects];
-  return askByName(`Purge ${info.name}?`, "Purge", info.name, content, async () => {
-    const { purged = 0 } = await post([...names, "purge"], { before, stream_id: info.stream_id });
-    return `${format.plural(purged, "record")} removed.`;
+    ...firstOf(losses))];
+  return askByName(`Purge ${nameOf(scope)}?`, "Purge", nameOf(scope), content, async () => {
+    const answers = await changeEach(parts, ({ names, before, stream_id }) =>
+      post([...names, "purge"], { before, stream_id }));
+    return `${format.plural(total(answers, ({ purged = 0 }) => purged), "record")} removed.`;
   });
 }
 
-/** @param {string[]} names of a stream */
-export function purge(names) {
-  const which = select([["all", "All records"], ["keep", "All but the newest"],
-    ["before", "Those before an offset"]], "all");
+/** @param {Scope} scope */
+export function purge(scope) {
+  /** @type {[string, string][]} */
+  const some = scope.isWhole ? [["keep", "All but the newest of each partition"]]
+    : [["keep", "All but the newest"], ["before", "Those before an offset"]];
+  const which = select([["all", "All records"], ...some], "all");
   const number = h("input", { type: "number", min: 1, required: true });
   const numberField = field("", number);
   const choose = () => {
@@ -74,51 +84,70 @@ export function purge(names) {
   };
   which.onchange = choose;
   choose();
-  ask(`Purge ${names[1]}`, "Show the plan", [field("Remove", which), numberField], () =>
-    planPurge(names, async (info) => which.value === "before" ? number.valueAsNumber
+  const content = [...warnings(reach(scope)), field("Remove", which), numberField];
+  ask(`Purge ${nameOf(scope)}`, "Show the plan", content, () =>
+    planPurge(scope, async (info) => which.value === "before" ? number.valueAsNumber
       : startOfLast(info, which.value === "keep" ? number.valueAsNumber : 0)));
 }
 
-/** @param {string[]} names */
-export async function deleteStream(names) {
-  const [info, groups] = await streamWithGroups(names);
-  const grace = Number(info.spec.delete_grace_ms);
+/** @param {Scope} scope */
+export async function deleteStream(scope) {
+  const [parts, groups] = await Promise.all([describeEach(scope), groupsOf(scope)]);
+  const [kind, name] = [scope.isWhole ? "topic" : "stream", nameOf(scope)];
+  const grace = Math.min(...parts.map(({ spec }) => Number(spec.delete_grace_ms)));
   const effects = plan(
-    `This deletes ${format.plural(info.records, "record")} (${format.bytes(info.bytes)}).`,
-    "Publishers and consumers of the stream get errors.",
+    `This deletes ${format.plural(total(parts, (part) => part.records), "record")} ` +
+      `(${format.bytes(total(parts, (part) => part.bytes))}).`,
+    scope.lock === "copy" && "If the mirror still finds it at its source, it is copied anew.",
+    `Publishers and consumers of the ${kind} get errors.`,
     ...firstOf(groups.map(({ group, lag, members, push_url }) =>
       `The ${push_url ? "push" : "group"} ${group} is deleted. Its lag: ${format.count(lag)}; ` +
       `members: ${format.count(members)}.`)),
     grace > 0 ? `For ${format.duration(grace)}, adminctl stream undelete brings it back.`
       : "This cannot be undone.");
-  const content = [...await kafkaWarnings(info, "The other streams stay, but the topic will be " +
-    "broken. To delete the whole topic, use a Kafka client."), effects];
-  askByName(`Delete the stream ${info.name}?`, "Delete", info.name, content, async () => {
-    if ((await get(names)).stream_id !== info.stream_id) {
-      throw new Error("Another stream has this name now. Begin again");
+  const content = [...warnings(reach(scope), scope.topic && !scope.isWhole &&
+    "The topic will be broken. To delete all of it, open the topic.", await ifCompacted(scope)),
+  effects];
+  askByName(`Delete the ${kind} ${name}?`, "Delete", name, content, async () => {
+    if (scope.partition === undefined &&
+        (await streamsOf(scope.names[1])).length !== scope.streams.length) {
+      throw new Error("The topic has more partitions now. Begin again");
     }
-    await send("DELETE", names);
+    await changeEach(parts, async ({ names, stream_id, spec }) => {
+      /** @type {Stream | undefined} */
+      const now = await get(names).catch(ignore(404, 410));
+      if (now === undefined) return;
+      if (now.stream_id !== stream_id) {
+        throw new Error("Another stream has this name now. Begin again");
+      }
+      if (now.spec.copy_of !== spec.copy_of) throw new Error("It was promoted since. Begin again");
+      await send("DELETE", names);
+    });
     go(["streams"]);
-    return "The stream is deleted.";
+    return `The ${kind} is deleted.`;
   });
 }
 
-/** @param {string[]} names of a group or push */
-export async function deleteGroup(names) {
-  /** @type {Group} */
-  const info = await get(names);
-  const kind = info.push_state ? "push" : "group";
+/** @param {Scope} scope of a group or push */
+export async function deleteGroup(scope) {
+  const { names, isWhole, partition } = scope;
+  const parts = await describeEach(scope);
+  const kind = parts[0].push_state ? "push" : "group";
+  const dead = total(parts, (part) => part.dead);
+  const members = Math.max(...parts.map((part) => part.members.length));
   const effects = plan(
-    `Its position is lost: it is done up to offset ${info.floor}, and has not acknowledged ` +
-      `${format.plural(info.lag, "record")}.`,
-    info.push_state ? "Nothing more is posted, and its secret is lost."
-      : `It has ${format.plural(info.members.length, "member")}.`,
-    info.dead > 0 && `${format.plural(info.dead, "dead letter")} can no longer be replayed.`,
+    (isWhole ? `Its positions in ${format.plural(parts.length, "partition")} are lost: there it`
+      : `Its position is lost: it is done up to offset ${parts[0].floor}, and`) +
+      ` has not acknowledged ${format.plural(total(parts, (part) => part.lag), "record")}.`,
+    kind === "push" ? "Nothing more is posted, and its secret is lost."
+      : `It has ${format.plural(members, "member")}.`,
+    dead > 0 && `${format.plural(dead, "dead letter")} can no longer be replayed.`,
     "If the stream keeps records until they are acknowledged, it no longer waits for this one.",
     "This cannot be undone.");
-  askByName(`Delete the ${kind} ${names[3]}?`, "Delete", names[3], [effects], async () => {
-    await send("DELETE", names);
-    go(names.slice(0, 2));
+  const content = [...warnings(reach(scope)), effects];
+  askByName(`Delete the ${kind} ${names[3]}?`, "Delete", names[3], content, async () => {
+    await changeEach(parts, (part) => send("DELETE", part.names).catch(ignore(404)));
+    go(names.slice(0, 2), only(partition));
     return `The ${kind} is deleted.`;
   });
 }

@@ -1,7 +1,8 @@
 // Finds records of a stream. The node selects them by key. The page looks into their payloads, so
 // it reads only a limited part of the stream at a time.
-import { lines, Refusal, request } from "./api.js";
+import { get, lines, Refusal, request } from "./api.js";
 import * as format from "./format.js";
+import { askEach } from "./partitions.js";
 
 const PAGE = 50;
 // A search goes on in growing steps, but only so many offsets at a time.
@@ -107,6 +108,29 @@ export async function backwards(search, info, high) {
   }
   const page = found.slice(-PAGE);
   return { found: page, low: found.length > PAGE ? page[0].offset ?? low : low, high };
+}
+
+/**
+ * One page of several partitions, by time. `unread` has those in which the search gave up early.
+ * @param {Search} search @param {string[]} streams @param {string} from no offset
+ */
+export async function across(search, streams, from) {
+  const sign = from === "latest" ? -1 : 1;
+  /** @type {Message[]} */
+  let found = [];
+  const unread = await askEach([...streams.entries()], async ([partition, name]) => {
+    /** @type {Stream} */
+    const info = await get(["streams", name], {}, search.signal);
+    const part = sign < 0 ? await backwards({ ...search, name }, info, info.next_offset)
+      : await forwards({ ...search, name }, info, from);
+    found = [...found, ...part.found.map((record) => ({ ...record, partition }))]
+      .sort((a, b) =>
+        sign * (Number(a.ts_us) - Number(b.ts_us) || Number(a.offset) - Number(b.offset)))
+      .slice(0, PAGE);
+    const isAtEnd = sign < 0 ? part.low <= info.first_offset : part.high >= info.next_offset;
+    return isAtEnd || part.found.length === PAGE ? [] : [partition];
+  });
+  return { found, unread: unread.flat() };
 }
 
 /** @param {Message[]} records @returns {Blob} JSON Lines, as of adminctl stream export */

@@ -3,10 +3,11 @@
 import { go } from "./address.js";
 import { get, Refusal, send } from "./api.js";
 import { ask, askByName, plan, tell, textInput, warnings } from "./dialog.js";
-import { badge, field, h, note, select, textOf } from "./dom.js";
+import { badge, field, h, note, select } from "./dom.js";
 import * as format from "./format.js";
 import { pairsOf } from "./inputs.js";
-import { askEach, ifCompacted, partitionsOf, topicOf } from "./partitions.js";
+import { askEach, changeEach, describeEach, ifCompacted, reach } from "./partitions.js";
+import { only, streamsOf } from "./scope.js";
 
 /**
  * The path of a setting, its label, and its choices or an example.
@@ -115,45 +116,61 @@ function ensure(names, query, body) {
   return send("PUT", names, query, { body: JSON.stringify(body) });
 }
 
-/** @param {string} kind @param {string[]} names @param {Settings} body */
-async function planCreation(kind, names, body) {
+/**
+ * A group or push on a Kafka topic is created in each partition that lacks it.
+ * @param {string} kind @param {string[]} names @param {Settings} body
+ * @param {Scope} [one] the partition to which it is limited
+ */
+async function planCreation(kind, names, body, one) {
   const name = names.at(-1);
   const taken = new Error(`${name} exists already. Choose another name, or open it to change it`);
-  if (kind !== "stream") await get(names.slice(0, 2));
-  // NOT_FOUND says that the name is free, and that the settings are valid.
-  await ensure(names, { mode: "check" }, body).then(() => Promise.reject(taken), (error) => {
-    const status = error instanceof Refusal ? error.status : 0;
-    if (status !== 404 && status !== 410) throw status === 409 ? taken : error;
-  });
+  const streams = kind === "stream" || one ? [names[1]] : await streamsOf(names[1]);
+  const parts = (await askEach(streams, async (stream) => {
+    const part = { names: ["streams", stream, ...names.slice(2)] };
+    // NOT_FOUND says that the name is free, and that the settings are valid.
+    return ensure(part.names, { mode: "check" }, body).then(() => [], (error) => {
+      if (!(error instanceof Refusal && [404, 409, 410].includes(error.status))) throw error;
+      return error.status === 409 ? [] : [part];
+    });
+  })).flat();
+  if (parts.length === 0) throw taken;
   const effects = plan(
     `The ${kind} ${name} is created${kind === "stream" ? "" : ` on the stream ${names[1]}`}.`,
+    streams.length > 1 &&
+      `That is a Kafka topic: this is for ${parts.length} of its ${streams.length} partitions.`,
+    one && reach(one),
     ...format.paths(body).map(([path, value]) =>
       `${path}: ${/^push\.(headers|secret)/.test(path) ? "(secret)" : value}`),
     "All other settings have their defaults.",
     Boolean(body["dlq.stream"]) && `The stream ${body["dlq.stream"]} is created if it is missing.`,
     kind === "push" && "Records are posted to the URL at once.");
   return ask(`Create the ${kind} ${name}?`, "Create", [effects], async () => {
-    const { result, secret } = await ensure(names, { mode: "create-only" }, body);
-    if (result !== "created") throw taken;
-    if (secret) {
-      await tell("The secret of the push", h("pre", { class: "secret", tabindex: 0 }, secret),
-        note("The receiver verifies requests with it. Copy it now: it is not shown again."));
-    }
-    go(names);
+    /** @type {string | undefined} */
+    let secret; // the node makes the first, and all partitions share it
+    await changeEach(parts, async (part) => {
+      const answer = await ensure(part.names, { mode: "create-only" },
+        secret ? { ...body, "push.secret": secret } : body);
+      if (answer.result !== "created") throw taken;
+      secret ??= answer.secret;
+    }).finally(() => secret &&
+      tell("The secret of the push", h("pre", { class: "secret", tabindex: 0 }, secret),
+        note("The receiver verifies requests with it. Copy it now: it is not shown again.")));
+    go(names, only(one?.partition));
     return `The ${kind} is created.`;
   });
 }
 
-/** @param {"stream" | "group" | "push"} kind @param {string} [stream] of a group or push */
-export function create(kind, stream) {
+/** @param {"stream" | "group" | "push"} kind @param {Scope} [scope] of a group or push */
+export function create(kind, scope) {
   const name = textInput({ name: "name", required: true });
-  const on = textInput({ name: "stream", required: true, value: stream });
+  const on =
+    textInput({ name: "stream", required: true, value: scope?.names[1], readonly: Boolean(scope) });
   const isStream = kind === "stream";
   const { elements, wanted } = inputsFor([...SETTINGS[kind], ...(isStream ? [] : [START])], {});
   const head = h("div", { class: "fields" }, field("Name", name), !isStream && field("Stream", on));
   ask(`New ${kind}`, "Show the plan", [head, ...elements], async () => {
     const path = isStream ? [name.value.trim()] : [on.value.trim(), "groups", name.value.trim()];
-    return planCreation(kind, ["streams", ...path], wanted());
+    return planCreation(kind, ["streams", ...path], wanted(), scope?.isWhole ? undefined : scope);
   });
 }
 
@@ -182,35 +199,36 @@ async function apply({ names, version, body }, query) {
 }
 
 /**
- * The same change for each partition. Kafka shows the settings of partition 0, so it comes last.
- * @param {Change} own @param {KafkaTopic} topic @returns {Promise<Change[]>}
+ * The same change for each partition.
+ * @param {Change} own @param {Scope} scope @returns {Promise<Change[]>}
  */
-async function forPartitions(own, topic) {
+async function forPartitions(own, scope) {
   // These belong to one stream.
-  const body = { ...own.body, labels: undefined, subjects: undefined, partitions: undefined };
-  return (await partitionsOf(topic)).reverse().map(({ name, version }) =>
-    (name === own.names[1] ? own : { names: ["streams", name], version: version + 1, body }));
+  const body = own.names.length > 2 ? own.body
+    : { ...own.body, labels: undefined, subjects: undefined, partitions: undefined };
+  return (await describeEach(scope)).map(({ names, version }) =>
+    (names[1] === own.names[1] ? own : { names, version: version + 1, body }));
 }
 
 /** @param {Change[]} changes @param {boolean} loses may they remove data? */
 async function applyAll(changes, loses) {
-  for (const [done, one] of changes.entries()) {
-    try {
-      await get(one.names); // if it was deleted since, the change would create it
-      await apply(one, { allow_data_loss: String(loses) });
-    } catch (error) {
-      throw changes.length === 1 ? error : new Error(
-        `${done} of ${changes.length} partitions changed. ${one.names[1]}: ${textOf(error)}`);
-    }
-  }
+  await changeEach(changes, async (one) => {
+    await get(one.names); // if it was deleted since, the change would create it
+    await apply(one, { allow_data_loss: String(loses) });
+  });
   return "The settings are changed.";
 }
 
-/** @param {Change} own @param {KafkaTopic} [topic] of a stream */
-async function planChange(own, topic) {
+/**
+ * The partitions of a topic have the same settings. Those of a group may differ.
+ * @param {Change} own @param {Scope} scope
+ */
+async function planChange(own, scope) {
+  const { topic } = scope;
   const name = own.names[own.names.length - 1];
-  const isSplit = topic !== undefined && topic.streams.length > 1;
-  const all = isSplit ? await forPartitions(own, topic) : [own];
+  const isStream = own.names.length === 2;
+  const isSplit = topic !== undefined && (isStream || scope.isWhole);
+  const all = isSplit ? await forPartitions(own, { ...scope, streams: topic.streams }) : [own];
   const checks = await askEach(all,
     (one) => apply(one, { mode: "check", allow_data_loss: "true" }));
   const changes = all.filter((_, i) => checks[i].some((one) => one.class !== "locked"));
@@ -219,7 +237,8 @@ async function planChange(own, topic) {
     throw new Error(differences.length > 0 ? "These settings are locked" : "Nothing would change");
   }
   const loses = differences.some((one) => one.class === "shrinks_data");
-  const effects = [...warnings(loses && topic && ifCompacted(topic)), plan(
+  const compacted = loses && isStream && await ifCompacted(scope);
+  const effects = [...warnings(!isSplit && reach(scope), compacted), plan(
     isSplit && `This changes ${changes.length} of the ${topic.streams.length} partitions of the ` +
       `Kafka topic ${topic.name}.`,
     ...differences.map(differenceItem),
@@ -230,14 +249,13 @@ async function planChange(own, topic) {
     : ask(`Change ${name}?`, "Change", effects, act);
 }
 
-/** @param {string[]} names of a stream, group or push */
-export async function change(names) {
-  /** @type {Stream & Group} */
-  const info = await get(names);
-  const { version, spec = {}, push_state } = info;
-  const kind = names.length === 2 ? "stream" : push_state ? "push" : "group";
+/** @param {Scope} scope of a stream, group or push */
+export async function change(scope) {
+  const isStream = scope.names[3] === undefined;
+  const [{ names, version, spec = {}, push_state }] =
+    await describeEach(isStream ? { ...scope, streams: [scope.names[1]] } : scope);
+  const kind = isStream ? "stream" : push_state ? "push" : "group";
   const { elements, wanted } = inputsFor(SETTINGS[kind], spec);
   ask(`Settings of ${names.at(-1)}`, "Show the plan", elements,
-    async () => planChange({ names, version: version + 1, body: wanted() },
-      kind === "stream" ? await topicOf(info) : undefined));
+    async () => planChange({ names, version: version + 1, body: wanted() }, scope));
 }

@@ -1,91 +1,71 @@
-// The list of streams, and the view of one stream.
+// The views of all streams, of one stream, and of a whole Kafka topic.
 import { link, remember } from "./address.js";
-import { get, LISTED_MAX, login, post } from "./api.js";
+import { get, login, post } from "./api.js";
 import { Chart, recall, record, UNITS } from "./chart.js";
-import { badge, button, card, columns, facts, field, h, heading, patch, tile } from "./dom.js";
+import {
+  badge, button, card, columns, facts, field, h, heading, note, patch, tile,
+} from "./dom.js";
 import * as format from "./format.js";
-import { groupList, newGroupButtons } from "./groups.js";
+import { newGroupButtons } from "./groups.js";
 import { asLine, compose, opener, searchBox } from "./inputs.js";
 import { keyCard } from "./keys.js";
+import { groupList, STATE, STREAM_NUMBERS, streamList } from "./lists.js";
+import { partitionOfKey } from "./partitions.js";
 import { live } from "./poll.js";
 import { Rates } from "./rates.js";
 import { deleteStream, purge } from "./removal.js";
+import { only, scoped, scopeHeading } from "./scope.js";
 import { change, create } from "./settings.js";
 import { Table } from "./table.js";
-
-/**
- * The streams of the namespace. Without `search`, it is a short list with the busiest first.
- * @param {AbortSignal} signal @param {HTMLInputElement} [search]
- */
-export function streamList(signal, search) {
-  /** @typedef {StreamItem & {rate: Maybe}} Row */
-  /** @type {import("./table.js").Column<Row>[]} */
-  const all = [
-    { title: "Stream", value: (row) => row.name,
-      cell: ({ name }) => link(name, ["streams", name]) },
-    { title: "Records/s", value: (row) => row.rate, format: format.rate },
-    { title: "Records", value: (row) => row.records, format: format.count },
-    { title: "Size", value: (row) => row.bytes, format: format.bytes },
-    { title: "Description", cell: (row) => row.description },
-  ];
-  const table = search
-    ? new Table("No streams.", all, { sort: "Stream" })
-    : new Table("No streams.", all.slice(0, -1), { sort: "Records/s", size: 6 });
-  const rates = new Rates();
-  const cut = h("p", { class: "note" });
-  /** @type {Row[]} */
-  let rows = [];
-  let isTooLong = false; // then the node searches, by the beginning of names
-  const show = () => table.show(rows.filter((row) => row.name.includes(search?.value ?? "")));
-  search?.addEventListener("input", show);
-  return live(signal, async () => {
-    const prefix = isTooLong ? search?.value : "";
-    /** @type {StreamItem[]} */
-    const items = await get(["streams"], { prefix, limit: LISTED_MAX }, signal);
-    const more = items.length === LISTED_MAX;
-    const at = performance.now();
-    isTooLong ||= more;
-    rows = items.map((item) => ({ ...item, rate: rates.of(item.stream_id, item.next_offset, at) }));
-    patch(cut, more && `These are the first ${format.count(items.length)} streams by name.`);
-    show();
-  }, table.element, cut);
-}
 
 /** @param {Route} route */
 export function streams({ query, signal }) {
   const search = searchBox("Search streams", query.get("search"), (search) => remember({ search }));
-  const add = login.may("ensure") && button("New stream…", () => create("stream"), "primary");
+  const add = login.may("ensure", /^stream:[^@]*$/) &&
+    button("New stream…", () => create("stream"), "primary");
   return [
     heading([], "Streams", search, add),
-    h("div", { class: "card" }, streamList(signal, search)),
+    h("div", { class: "card" }, streamList(signal, "all", search)),
   ];
 }
 
-/** @param {string} name */
-function publish(name) {
+/** @param {Scope} scope */
+function publish({ streams, topic, isWhole, partition }) {
   const id = h("input", { spellcheck: "false" });
-  const fields = [field("Message ID (optional)", id)];
-  compose(`Publish a test record to ${name}`, fields, async (message) => {
-    const record = asLine({ ...message, id: id.value || undefined });
-    const { first_offset } = await post(["streams", name, "records"], {}, record);
-    return first_offset ? `Stored at offset ${first_offset}.` : "Not stored: it is a duplicate.";
+  const fields = [
+    topic && note(isWhole ? "The key chooses the partition, as in Kafka's Java client."
+      : `It goes to partition ${partition}, whatever its key is.`),
+    field("Message ID (optional)", id),
+  ];
+  compose(`Publish a test record to ${topic?.name ?? streams[0]}`, fields, async (message) => {
+    const record = { ...message, id: id.value || undefined };
+    const chosen = partitionOfKey(record.key ?? record.id, streams.length);
+    const { first_offset } =
+      await post(["streams", streams[chosen], "records"], {}, asLine(record));
+    return !first_offset ? "Not stored: it is a duplicate."
+      : `Stored at offset ${first_offset}${isWhole ? ` of partition ${chosen}` : ""}.`;
   });
 }
 
 /**
  * The title and the tabs of a stream's views.
- * @param {string} name @param {string} tab
+ * @param {Scope} scope @param {string} tab
  */
-export function streamHeading(name, tab) {
-  const tabs = [link("Summary", ["streams", name]), link("Records", ["streams", name, "records"])];
+export function streamHeading(scope, tab) {
+  const { may, lock, partition, item: { name, kind, copy_of } } = scope;
+  const tabs = [link("Summary", ["streams", name], only(partition))];
+  if (may.sub && lock !== "restoring") {
+    tabs.push(link("Records", ["streams", name, "records"], only(partition)));
+  }
+  if (copy_of && login.isOperator()) tabs.push(link(`Mirror ${copy_of}`, ["mirrors", copy_of]));
   tabs.find((one) => one.textContent === tab)?.setAttribute("aria-current", "page");
-  const names = ["streams", name];
   return [
-    heading([link("Streams", ["streams"])], name, h("div", { class: "actions" },
-      login.may("pub") && button("Publish…", () => publish(name)),
-      login.may("ensure") && opener("Change…", () => change(names)),
-      login.may("manage") && button("Purge…", () => purge(names)),
-      login.may("manage") && opener("Delete…", () => deleteStream(names)))),
+    scopeHeading(scope, (kind === "table" || kind === "queue") && badge(kind),
+      h("div", { class: "actions" },
+        may.pub && !lock && button("Publish…", () => publish(scope)),
+        may.ensure && !lock && opener("Change…", () => change(scope)),
+        may.manage && !lock && button("Purge…", () => purge(scope)),
+        may.manage && opener("Delete…", () => deleteStream(scope)))),
     h("nav", { class: "tabs", "aria-label": "Views of the stream" }, ...tabs),
   ];
 }
@@ -101,19 +81,69 @@ function details(info) {
   ];
 }
 
-/** @param {Route} route */
-export function stream({ names, signal }) {
-  const name = names[1];
-  /** @type {import("./chart.js").Sample[]} */
-  const history = [];
-  const rates = new Rates();
-  const charts = [
+/** @param {import("./chart.js").Sample[]} history */
+function chartsOf(history) {
+  return [
     new Chart("Records per second", UNITS.rate, history, { rate: "published" }),
     new Chart("Size", UNITS.bytes, history, { bytes: "stored" }),
   ];
+}
+
+/** @param {Scope} scope */
+function groupCard(scope) {
+  return card("Groups", groupList(scope.signal, scope), newGroupButtons(scope));
+}
+
+/** @param {Scope} scope */
+function wholeTopic(scope) {
+  const { names, signal, streams } = scope;
+  /** @type {import("./chart.js").Sample[]} */
+  const history = [];
+  const rates = new Rates();
+  const charts = chartsOf(history);
+  /** @type {Table<StreamNumbers & {partition: number}>} */
+  const partitions = new Table("", [
+    { title: "Partition", value: (row) => row.partition, cell: ({ partition }) =>
+      link(`Partition ${partition}`, ["streams", streams[partition]], only(partition)) },
+    { title: "Stream", cell: (row) => streams[row.partition] }, STATE, ...STREAM_NUMBERS,
+  ], { sort: "Partition", size: 16 });
+  const [tiles, warning] = [h("div", { class: "tiles" }), h("p", { class: "notice" })];
+  const [keys, settings] = [h("div", { hidden: true }, keyCard(scope)), h("div")];
+  scope.onItem = (item) => {
+    const rate = rates.of(item.stream_id, item.next_offset);
+    record(history, { rate, bytes: item.bytes });
+    charts.forEach((chart) => chart.draw());
+    patch(warning, Boolean(item.unavailable) && "The sums are unknown. Partitions that are " +
+      `missing or have no leader: ${item.unavailable} of ${item.partitions}. `,
+    item.state === "not copying" && "The mirror has stopped: open a partition to see why.");
+    patch(tiles, tile("Published", format.rate(rate), "/s"),
+      item.live_keys !== undefined && tile("Keys", format.count(item.live_keys)),
+      tile("Records", format.count(item.records)), tile("Size", format.bytes(item.bytes)),
+      tile("Partitions", format.count(item.partitions)));
+    partitions.show(item.by_partition ?? []);
+  };
+  const loadSettings = async () => {
+    const { spec } = await get(names, {}, signal);
+    keys.hidden = !spec.table || !scope.may.sub;
+    patch(settings, facts(format.settings(spec)));
+  };
+  return [warning, tiles, keys, columns(...charts.map((chart) => chart.element)), groupCard(scope),
+    card("Partitions", partitions.element),
+    card("Settings", live(signal, loadSettings, settings),
+      note("Limits count in each partition."))];
+}
+
+/** @param {Scope} scope */
+function oneStream(scope) {
+  const { names, signal } = scope;
+  /** @type {import("./chart.js").Sample[]} */
+  const history = [];
+  const rates = new Rates();
+  const charts = chartsOf(history);
   /** @type {Table<Replica>} */
   const replicas = new Table("", [
-    { title: "Node", cell: (row) => link(String(row.node), ["nodes"]) },
+    { title: "Node", cell: (row) =>
+      (login.isOperator() ? link(String(row.node), ["nodes"]) : String(row.node)) },
     { title: "Role", cell: (row) => row.role },
     { title: "State", // the leader has given this answer
       cell: (row) => badge(row.state ?? (row.role === "leader" ? "up" : "unknown")) },
@@ -128,7 +158,7 @@ export function stream({ names, signal }) {
   ]);
   const outboxCard = card("Outputs that wait", outbox.element);
   outboxCard.hidden = true;
-  const keys = h("div", { hidden: true });
+  const keys = h("div", { hidden: true }, keyCard(scope));
   const [tiles, about, settings] = [h("div", { class: "tiles" }), h("div"), h("div")];
   const warning = h("p", { class: "notice" });
   const load = async () => {
@@ -146,7 +176,7 @@ export function stream({ names, signal }) {
     patch(tiles, tile("Published", format.rate(rate), "/s"),
       Boolean(info.copy_lag_ms) && tile("Mirror lag", format.duration(info.copy_lag_ms), "",
         "a read-only copy"),
-      Boolean(info.spec.table) && tile("Keys", format.count(info.keys), "", "with tombstones"),
+      Boolean(info.spec.table) && tile("Keys", format.count(info.live_keys ?? info.keys)),
       tile("Records", format.count(info.records)), tile("Size", format.bytes(info.bytes)),
       tile("First offset", format.count(info.first_offset)),
       tile("Next offset", format.count(info.next_offset)));
@@ -160,8 +190,7 @@ export function stream({ names, signal }) {
         `Nothing is removed, because no group's filter matches offset ${info.unmatched_offset}. `,
       Boolean(info.outputs_dropped) && `${format.plural(info.outputs_dropped ?? 0, "output")} ` +
         "could not be stored, because the target was removed. ");
-    keys.hidden = !info.spec.table;
-    if (!keys.hidden && !keys.firstChild) keys.append(keyCard(name, signal));
+    keys.hidden = !info.spec.table || !scope.may.sub;
     outboxCard.hidden = !info.outbox?.length;
     outbox.show(info.outbox ?? []);
     const leaving = (info.leaving ?? []).map((one) => ({ ...one, role: `${one.role}, leaving` }));
@@ -170,11 +199,17 @@ export function stream({ names, signal }) {
     patch(settings, facts(format.settings(info.spec)));
   };
   return [
-    ...streamHeading(name, "Summary"),
     live(signal, load, warning, tiles, keys, columns(...charts.map((chart) => chart.element)),
-      outboxCard,
-      columns(card("Replicas", replicas.element),
-        card("Groups", groupList(signal, name), newGroupButtons(name))),
-      card("Details", about), card("Settings", settings)),
+      outboxCard, groupCard(scope),
+      columns(card("Replicas", replicas.element), card("Details", about)),
+      card("Settings", settings)),
   ];
+}
+
+/** @param {Route} route */
+export function stream(route) {
+  return scoped(route, (scope, head) => {
+    patch(head, ...streamHeading(scope, "Summary"));
+    return scope.isWhole ? wholeTopic(scope) : oneStream(scope);
+  });
 }

@@ -4,6 +4,7 @@ import { button, h, patch, shown } from "./dom.js";
 import { count } from "./format.js";
 
 const SHORT_MAX = 11; // characters of a value that shares its line in a block
+const NATURAL = new Intl.Collator("en", { numeric: true }); // _p2 comes before _p10
 
 /**
  * `value` is what the column is sorted by. With `format`, it is a number.
@@ -15,6 +16,8 @@ const SHORT_MAX = 11; // characters of a value that shares its line in a block
  * @property {(row: T) => import("./dom.js").Child} [cell] shown instead of the value
  */
 
+/** @template T @typedef {[T][T extends any ? 0 : never]} Given tsc does not infer T from this */
+
 /** @template T */
 export class Table {
   element = h("div", { class: "table" });
@@ -25,14 +28,16 @@ export class Table {
 
   /**
    * @param {string} empty the text for a table without rows
-   * @param {Column<T>[]} columns
-   * @param {{sort?: string, size?: number}} options the title of a column; rows of a page
+   * @param {Column<Given<T>>[]} columns
+   * @param {{sort?: string, size?: number, section?: (row: Given<T>) => string}} options the title
+   *   of a column; rows of a page; the title under which a row is grouped with others
    */
-  constructor(empty, columns, { sort = "", size = 50 } = {}) {
+  constructor(empty, columns, { sort = "", size = 50, section } = {}) {
     this.empty = empty;
-    this.columns = columns;
+    this.columns = /** @type {Column<T>[]} */ (columns);
     this.size = size;
-    this.sorted = columns.find((column) => column.title === sort);
+    this.section = /** @type {((row: T) => string) | undefined} */ (section);
+    this.sorted = this.columns.find((column) => column.title === sort);
     this.descending = this.sorted?.format !== undefined;
     new ResizeObserver(() => requestAnimationFrame(() => this.#fit())).observe(this.element);
   }
@@ -50,19 +55,34 @@ export class Table {
     this.#rows = rows;
     this.#page = Math.max(0, Math.min(this.#page, Math.ceil(rows.length / this.size) - 1));
     const first = this.#page * this.size;
-    const page = this.#inOrder().slice(first, first + this.size);
+    const page = this.#inSections().slice(first, first + this.size);
     if (rows.length === 0) return patch(this.element, h("p", { class: "empty" }, this.empty));
     patch(this.element,
       h("table", {},
         h("thead", {}, h("tr", {}, ...this.columns.map((column) => this.#head(column)))),
-        h("tbody", {}, ...page.map((row) =>
-          h("tr", {}, ...this.columns.map((column) => this.#cell(column, row)))))),
+        h("tbody", {}, ...page.flatMap((row, i) => [this.#title(row, page[i - 1]),
+          h("tr", {}, ...this.columns.map((column) => this.#cell(column, row)))]))),
       rows.length > this.size && h("div", { class: "pager" },
         h("span", {},
           `${count(first + 1)}–${count(first + page.length)} of ${count(rows.length)}`),
         this.#turn("Previous", -1, first === 0),
         this.#turn("Next", 1, first + page.length === rows.length)));
     this.#fit();
+  }
+
+  #inSections() {
+    const { section } = this;
+    if (section === undefined) return this.#inOrder();
+    return this.#inOrder().map((row) => ({ row, title: section(row) }))
+      .sort((a, b) => NATURAL.compare(a.title, b.title)).map(({ row }) => row);
+  }
+
+  /** @param {T} row @param {T | undefined} above */
+  #title(row, above) {
+    const title = this.section?.(row);
+    return title && (above === undefined || title !== this.section?.(above)) &&
+      h("tr", { class: "section" },
+        h("td", { colspan: this.columns.length, class: "long" }, title));
   }
 
   /** Unknown values come last. */
@@ -73,6 +93,7 @@ export class Table {
     return [...this.#rows].sort((one, other) => {
       const [a, b] = [value(one) ?? null, value(other) ?? null];
       if (a === null || b === null) return Number(a === null) - Number(b === null);
+      if (typeof a === "string" && typeof b === "string") return sign * NATURAL.compare(a, b);
       return a === b ? 0 : a < b ? -sign : sign;
     });
   }

@@ -1,16 +1,20 @@
-// Topics: the numbers of an exchange, and its messages as they arrive.
-import { go } from "./address.js";
+// Topics: those of Kafka, the numbers of an exchange, and its messages as they arrive.
+import { go, remember } from "./address.js";
 import { get, list, login, post } from "./api.js";
 import { Chart, recall, record, UNITS } from "./chart.js";
+import { status } from "./cluster.js";
 import {
   button, card, columns, field, form, h, heading, note, patch, select, tile,
 } from "./dom.js";
 import * as format from "./format.js";
-import { asLine, compose } from "./inputs.js";
+import { asLine, compose, searchBox } from "./inputs.js";
+import { streamList } from "./lists.js";
 import { followed } from "./message.js";
 import { live } from "./poll.js";
 import { Rates } from "./rates.js";
 import { Table } from "./table.js";
+
+const OF_TOPICS = /^(topic|subject):/; // the targets of rules
 
 /** @param {string} exchange */
 function publish(exchange) {
@@ -78,6 +82,25 @@ function numbers(exchange, signal) {
   }, tiles, columns(chart.element, card("Groups of subscribers", groups.element)));
 }
 
+/**
+ * It is hidden if the cluster is known not to use Kafka.
+ * @param {URLSearchParams} query @param {AbortSignal} signal
+ */
+function kafkaTopics(query, signal) {
+  const search =
+    searchBox("Search Kafka topics", query.get("search"), (search) => remember({ search }));
+  const about = h("p", { class: "note title" }, "Kafka clients see every stream as a topic.");
+  const element = card("Kafka topics", h("div", { class: "heading" }, about, search),
+    streamList(signal, "kafka", search, (items) => {
+      if (items.some((item) => item.topic)) element.hidden = false;
+    }));
+  element.hidden = login.isOperator();
+  status.watch(signal, () => {
+    if (status.value?.nodes.some((node) => node.kafka)) element.hidden = false;
+  });
+  return element;
+}
+
 /** @param {Route} route */
 export function topics({ names, query, signal }) {
   const exchange = query.get("exchange") ?? "";
@@ -96,9 +119,13 @@ export function topics({ names, query, signal }) {
     watched !== null && button("Stop", () => go(names, { exchange })));
   controls.className = "controls";
   return [
-    heading([], "Topics", choice, login.may("pub") && button("Publish…", () => publish(exchange))),
+    heading([], "Topics"),
+    watched === null && kafkaTopics(query, signal),
+    h("div", { class: "heading" },
+      h("h2", { class: "title" }, "Topics that are not stored"), choice,
+      login.may("pub", OF_TOPICS) && button("Publish…", () => publish(exchange))),
     numbers(exchange, signal),
-    card("Watch", controls, watched === null
+    login.may("sub", OF_TOPICS) && card("Watch", controls, watched === null
       ? note("* stands for one word, and # for any number of words: orders.*.paid, sensors.#")
       : followed("Topic", ["topics", watched], { exchange }, signal, take)),
   ];

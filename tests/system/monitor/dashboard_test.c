@@ -134,10 +134,13 @@ TEST_WITHIN(the_routes_for_operators_need_the_rights_of_their_commands, 120)
     expect(&c, "boss", "GET", "users?after=boss", OK, "{\"name\": \"guest\"");
     ck_assert(!cluster_said(&c, "\"hash\"") && !cluster_said(&c, "\"boss\""));
     expect(&c, "guest", "GET", "whoami", OK, "\"name\": \"guest\"");
+    expect(&c, "till", "GET", "can-i?verb=pub&resource=stream:pay", OK, "\"allowed\": true");
+    expect(&c, "till", "GET", "can-i?verb=sub&resource=stream:pay", OK, "\"allowed\": false");
+    expect(&c, "till", "GET", "can-i", BAD_REQUEST, "verb");
     expect(&c, "guest", "GET", "namespaces", OK, "\"items\": [{\"name\": \"default\"");
     expect(&c, "", "GET", "namespaces?limit=1", OK, "\"name\": \"blue\"");
     expect(&c, "", "GET", "daemons", OK, "railgun_publish_latency_seconds");
-    expect(&c, "boss", "GET", "connections?search=boss", OK, "\"protocol\": \"http\"");
+    expect(&c, "boss", "GET", "connections?search=BOss", OK, "\"protocol\": \"http\"");
     expect(&c, "boss", "GET", "connections?search=nobody", OK, "\"count\": 0");
     expect(&c, "", "POST", SHOP "seek?to=-2", OK, "\"floor\": 3");
     expect(&c, "", "POST", SHOP "seek", BAD_REQUEST, "to: must be");

@@ -45,6 +45,12 @@ def done(page: Browser, text: str) -> None:
     page.run("$('#toasts').replaceChildren()")
 
 
+def offers(page: Browser, *labels: str) -> None:
+    """Wait until exactly these buttons open a dialog."""
+    page.wait(f"""String(all("main button").map((one) => one.innerText)
+      .filter((label) => label.endsWith("…"))) == String({json.dumps(labels)})""")
+
+
 def until(condition: Callable[[], bool]) -> bool:
     """Wait for a condition, and return whether it has come."""
     deadline = time.monotonic() + WAIT_SECONDS
@@ -64,7 +70,7 @@ def keys_are_set_and_deleted_and_gaps_are_passed(page: Browser, cluster: Cluster
     cluster.ctl("stream", "ensure", "values", "--table")
     cluster.ctl("pub", "values", "-K", ":", lines="quiet:1\n" + "busy:2\n" * 9999)
     page.open(f"{cluster.url}/#/streams/values")
-    page.shows("with tombstones")
+    page.shows("2", within="[data-label=Keys]")
     page.type("[name=table-key]", MARKUP)
     page.press("Enter")
     page.shows(f"{MARKUP} has no value")
@@ -83,6 +89,8 @@ def keys_are_set_and_deleted_and_gaps_are_passed(page: Browser, cluster: Cluster
     page.click("Delete the key…")
     page.click("Delete")
     done(page, "The key is deleted")
+    page.open(f"{cluster.url}/#/streams?search=VALues")
+    page.shows("table, 2 keys")
     page.open(f"{cluster.url}/#/streams/values/records")
     offsets_shown(page, [10003, 10000, 1])
     page.shows("tombstone")
@@ -163,11 +171,24 @@ def a_change_reaches_all_partitions_of_a_kafka_topic(page: Browser, cluster: Clu
     assert stored("max_age_ms") == [None] * 4
 
 
+def a_missing_partition_stops_a_seek_but_no_pause(page: Browser, cluster: Cluster) -> None:
+    cluster.ctl("group", "ensure", "state._p3", "g")
+    page.open(f"{cluster.url}/#/streams/state/groups/g")
+    for verb, outcome in ("Seek", "Nothing is changed"), ("Pause", "Only the others"):
+        page.click(f"{verb}…")
+        page.run("all('dialog select').forEach((one) => one.value = 'latest')")
+        page.click(verb)
+        page.shows(f"Unavailable partitions: 2. {outcome}", within=TOP)
+        page.click("Cancel")
+        page.wait("!$('dialog')")
+    assert info(cluster, "group", "state._p3", "g")["is_paused"]
+
+
 def a_plan_warns_before_it_harms_a_kafka_topic(page: Browser, cluster: Cluster) -> None:
     for name, partition in zip(PARTITIONS[::-1], (None, 3, 1, 0)):
         cluster.ctl("pub", name, "x")
-        page.open(f"{cluster.url}/#/streams/{name}")
-        page.wait(f"text('h1').endsWith('{name}')")
+        page.open(f"{cluster.url}/#/streams/{name}?partition=0")
+        page.shows(name if partition is None else f"partition {partition}", within="h1")
         for clicks in ("Purge…", "Show the plan"), ("Delete…",):
             for label in clicks:
                 page.click(label)
@@ -327,17 +348,30 @@ def graphs_begin_with_the_history_of_the_node(page: Browser, cluster: Cluster) -
 
 
 def a_user_gets_only_what_its_rights_allow(page: Browser, cluster: Cluster) -> None:
-    rules = ["--rule", "allow sub stream:jobs", "--rule", "allow manage stream:other"]
+    rules = ["--rule", "allow sub stream:jobs", "--rule", "allow manage stream:jobs@workers"]
+
+    def may_manage() -> bool:
+        words = ["auth", "can-i", "manage", "stream:jobs@workers", "--user", "clerk"]
+        return subprocess.call(cluster.command(0, *words), stdout=subprocess.DEVNULL) == 0
+
     page.open(f"{cluster.url}/#/streams/jobs")
     page.click("Log in")
     log_in(page, cluster.token("clerk", *rules))
     page.shows("clerk", within=".bar")
-    page.click("Delete…")
-    assert not page.run("!!(labelled('Change…') || labelled('Publish…'))")
-    fill(page, confirm="jobs")
+    page.shows("Next offset", "workers")
+    offers(page)
+    page.click("workers")
+    page.shows("Done up to offset")
+    offers(page, "Pause…", "Seek…", "Delete…")
+    assert "Pending messages" not in page.run("text()")
+    page.click("Pause…")
+    cluster.ctl("user", "set", "clerk", *rules[:2])
+    assert until(lambda: not may_manage())
+    page.click("Pause")
     page.shows("rule", within=".problem")
     assert logged(cluster, "request denied", "user=clerk", "verb=manage")
     page.click("Cancel")
+    page.click("jobs")
     page.click("Log out")
     page.shows("Local user", within=".bar")
     page.click("Delete…")
@@ -385,6 +419,7 @@ CHECKS = [
     payloads_are_searched_and_downloaded,
     keys_are_set_and_deleted_and_gaps_are_passed,
     a_change_reaches_all_partitions_of_a_kafka_topic,
+    a_missing_partition_stops_a_seek_but_no_pause,
     a_plan_warns_before_it_harms_a_kafka_topic,
     a_connection_to_another_node_is_closed,
     graphs_begin_with_the_history_of_the_node,

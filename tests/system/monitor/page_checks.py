@@ -14,11 +14,12 @@ import sys
 from urllib.request import urlopen
 
 import page_actions
+import page_kinds
 from browser import Browser
 from page_tools import MARKUP, Cluster, fits, log_in, offsets_shown, other_site
 
 VIEWS = ["nodes", "", "streams", "streams/orders", "streams/orders/records", "groups"]
-VIEWS += ["streams/orders/groups/shop", "topics?watch=%23", "connections", "users"]
+VIEWS += ["streams/orders/groups/shop", "topics?watch=%23", "mirrors", "connections", "users"]
 
 
 def the_old_address_leads_to_the_page(page: Browser, cluster: Cluster) -> None:
@@ -38,6 +39,8 @@ def the_views_show_the_whole_cluster(page: Browser, cluster: Cluster) -> None:
     page.shows("The cluster is healthy", "3 of 3 nodes up", "orders")
     page.click("Nodes")
     page.wait("text('[aria-label=\"All nodes\"]').match(/free of/g).length == 3")
+    page.wait("text('[aria-label=Daemons]').match(/raftd|routerd/g).length == 6")
+    assert "%" not in page.run("text()")
     page.open(f"{cluster.url}/#/streams/orders")
     page.wait("text('[aria-label=Replicas]').match(/leader|follower/g).length == 3")
     page.shows(MARKUP, "121")
@@ -108,6 +111,9 @@ def a_group_is_controlled_from_the_page(page: Browser, cluster: Cluster) -> None
     with cluster.consumer("shop", "--nack-every", "1", "--reject", "--reason", MARKUP):
         page.shows("121", "rejected", MARKUP, within="[aria-label='Dead letters']")
     page.shows("No consumer is attached")
+    page.click("Groups")
+    page.wait(r"/shop\s+orders\s+idle\s+0\s+none\s+0\s+1\s/.test(text('tbody'))")
+    page.click("shop")
     page.click("Replay…")
     page.click("Replay")
     page.shows("No dead letters")
@@ -133,7 +139,7 @@ def a_failing_push_says_why(page: Browser, cluster: Cluster) -> None:
         page.shows("push: failing")
         page.click("hook")
         page.shows("The push fails, and tries again at 2", url)
-        page.shows("501", within=".content > .notice")
+        page.shows("501", within=".content > .notice:not(:empty)")
         cluster.ctl("push", "delete", "orders", "hook", "--yes", "hook")
 
 
@@ -300,7 +306,7 @@ def faults_are_shown_as_unknown_or_stale(page: Browser, cluster: Cluster) -> Non
         page.shows("–", within="[data-label=Published]")  # node 3 may be storing records
         page.shows("≥", within="[data-label=Connections]")
         page.click("Nodes")
-        page.wait("all('[aria-label=\"All nodes\"] tr:last-child .unknown').length == 3")
+        page.wait("all('[aria-label=\"All nodes\"] tr:last-child .unknown').length == 4")
         cluster.ctl("stream", "move", "growing", "--to", "1,2,3")
         page.shows("default/growing", "1, 2, 3", within="[aria-label='Moves under way']")
         page.shows("default/growing", "repair_after", within="[aria-label='Moves that wait']")
@@ -322,6 +328,7 @@ CHECKS = [
     rates_survive_restarts_and_tables_many_rows,
     every_view_fits_a_phone_and_keeps_the_focus,
     *page_actions.CHECKS,
+    *page_kinds.CHECKS,
     a_page_of_another_origin_gets_nothing,
     a_token_logs_in_until_it_is_revoked,
     a_page_follows_a_stream_through_the_death_of_frontd,

@@ -1,0 +1,148 @@
+// The buttons of a group or push: pause, seek and others, in one stream or a whole Kafka topic.
+import { get, post, send } from "./api.js";
+import { status } from "./cluster.js";
+import { ask, plan, warnings } from "./dialog.js";
+import { button, note } from "./dom.js";
+import * as format from "./format.js";
+import { opener, positionInput } from "./inputs.js";
+import { changeEach, reach } from "./partitions.js";
+import { deleteGroup } from "./removal.js";
+import { change } from "./settings.js";
+
+const KAFKA_PAUSE_LEVEL = 5;
+
+/**
+ * The group's row in the list, which has more than its description.
+ * @param {Scope} scope @returns {Promise<GroupItem | undefined>}
+ */
+export async function groupItem({ names, partition, signal }) {
+  const query = { prefix: names[3], limit: 1, parts: String(partition === undefined) };
+  const [item] = await get(names.slice(0, 3), query, signal);
+  return item?.group === names[3] ? item : undefined;
+}
+
+/**
+ * Does the group take changes? On a copy, only the groups of this site do.
+ * @param {Scope} scope @param {Group} info
+ */
+export function isOpen({ lock }, { spec, ephemeral }) {
+  return Boolean(ephemeral) || lock === "" || (lock === "copy" && !spec?.copied);
+}
+
+/** @param {Scope} scope of a whole topic */
+async function partsOf(scope) {
+  const item = await groupItem(scope);
+  if (!item?.by_partition) throw new Error("The group no longer exists");
+  return item.by_partition.map((part) =>
+    ({ ...part, names: ["streams", scope.streams[part.partition], ...scope.names.slice(2)] }));
+}
+
+/** @param {GroupPart[]} parts @param {string} outcome */
+function failIfUnavailable(parts, outcome) {
+  const left = parts.filter(({ state }) => state === "unavailable").map((part) => part.partition);
+  if (left.length > 0) throw new Error(`Unavailable partitions: ${left.join(", ")}. ${outcome}`);
+}
+
+/**
+ * Post to the group in each partition that has it.
+ * @param {Scope} scope @param {string[]} path @param {import("./address.js").Query} query
+ * @param {string} [except] the state of partitions that are left alone
+ */
+export async function postEach(scope, path, query = {}, except = undefined) {
+  if (!scope.isWhole) return [await post([...scope.names, ...path], query)];
+  const parts = await partsOf(scope);
+  const answers = await changeEach(
+    parts.filter(({ state }) => !["no position", "unavailable", except].includes(state ?? "")),
+    ({ names }) => post([...names, ...path], query));
+  failIfUnavailable(parts, "Only the others are changed. Try again later");
+  return answers;
+}
+
+/**
+ * Kafka's members stop by giving up their partitions, and later go on at their commits.
+ * @param {Scope} scope @param {Group} info
+ */
+async function pause(scope, info) {
+  const { names, topic } = scope;
+  const isKafka = info.members.some((member) => member.kafka_partitions !== undefined);
+  if (isKafka && (status.value?.level ?? Infinity) < KAFKA_PAUSE_LEVEL) {
+    throw new Error("To stop Kafka's members, first run adminctl cluster upgrade");
+  }
+  const whole = isKafka && topic && await groupItem(
+    { ...scope, names: ["streams", topic.streams[0], ...names.slice(2)], partition: undefined });
+  if (whole && whole.uncommitted) {
+    throw new Error(`The group has no commit in ${format.plural(whole.uncommitted, "partition")}` +
+      ", where its members could skip records. Use adminctl group pause, which prevents that");
+  }
+  await postEach(scope, ["pause"]);
+  return `The group is paused.${isKafka ? " Its Kafka members are asked to stop." : ""}`;
+}
+
+/**
+ * A Kafka group exists only where it has committed, but has a lag in the other partitions, too. It
+ * is added there, or its members would start as their own settings say.
+ * @param {Scope} scope @param {Group} model @param {string} to
+ */
+async function seekAll(scope, model, to) {
+  const body = JSON.stringify({ gateway: model.spec?.gateway });
+  const parts =
+    (await partsOf(scope)).filter(({ state, lag }) => state !== "no position" || lag !== null);
+  failIfUnavailable(parts, "Nothing is changed");
+  await changeEach(parts, async ({ state, names }) => {
+    if (state === "no position") await send("PUT", names, { mode: "create-only" }, { body });
+    await post([...names, "seek"], { to });
+  });
+  return `The group has a new position in ${format.plural(parts.length, "partition")}.`;
+}
+
+/** @param {Scope} scope @param {Group} info */
+function seek(scope, info) {
+  const { names, isWhole } = scope;
+  const to = isWhole ? positionInput("Go on at", "End of each partition", "", false)
+    : positionInput("Go on at", "End of the stream", "offset");
+  const effect = note("Messages before this position count as acknowledged, also those that " +
+    "nobody has processed. All others are delivered again.");
+  ask(`Seek ${names[3]}`, "Seek", [...warnings(reach(scope)), ...to.fields, effect,
+    isWhole && note("To go to an offset, open its partition.")], async () => {
+    if (isWhole) return seekAll(scope, info, to.value());
+    const { floor = 0 } = await post([...names, "seek"], { to: to.value() });
+    return `The group goes on at offset ${floor + 1}.`;
+  });
+}
+
+/**
+ * @param {Scope} scope @param {Group} info of one partition
+ * @param {(string | null | undefined)[]} states in each partition that has the group
+ */
+export function controls(scope, info, states) {
+  const { names, may, isWhole } = scope;
+  /** @param {string} verb @param {string} effect */
+  const toggle = (verb, effect) => button(`${verb}…`, () =>
+    ask(`${verb} ${names[3]}?`, verb, [...warnings(reach(scope)), note(effect)], async () => {
+      if (verb === "Pause") return pause(scope, info);
+      await postEach(scope, ["resume"]);
+      return "The group is resumed.";
+    }));
+  const retry = () => ask(`Retry ${names[3]} now?`, "Retry", [...warnings(reach(scope)),
+    plan("The push posts again at once, and does not wait for the end of its back-off.")],
+  async () => {
+    await postEach(scope, ["resume"], {}, "paused");
+    return "The push tries again.";
+  });
+  const accept = () => ask("Accept the loss?", "Accept", [...warnings(reach(scope)), plan(
+    `The receiver never gets ${format.plural(info.push_lost ?? 0, "record")}.`,
+    "The push goes on, and health no longer reports this loss.")], async () => {
+    await post([...names, "resume"], { accept_loss: "true" });
+    return "The loss is accepted.";
+  }, "danger");
+  return !isOpen(scope, info) ? [] : [
+    may.manage && states.some((state) => state !== "paused") && toggle("Pause",
+      "Its members get no messages until it is resumed. They can still acknowledge."),
+    may.manage && states.includes("paused") && toggle("Resume", "Its members get messages again."),
+    may.manage && button("Seek…", () => seek(scope, info)),
+    may.ensure && !info.ephemeral && opener("Change…", () => change(scope)),
+    may.manage && !info.ephemeral && opener("Delete…", () => deleteGroup(scope)),
+    may.manage && states.includes("failing") && button("Retry now…", retry, "primary"),
+    may.manage && !isWhole && Boolean(info.push_lost) && button("Accept the loss…", accept),
+  ];
+}
