@@ -98,7 +98,7 @@ ip netns add "$name" && ip -n "$name" link add far type veth peer name near netn
     ip -n "$name" address add 198.51.100.2/24 dev far && ip -n "$name" link set far up &&
     nsenter -t "$booted" -n sh -c 'ip address add 198.51.100.1/24 dev near && ip link set near up'
 login=$(inside "adminctl user add shop --role write,consume,admin" 2> /dev/null)
-if inside "adminctl cert ca" | ip netns exec "$name" bash tests/pods/clients.sh "$login" 198.51.100.1 198.51.100.1; then
+if inside "adminctl cert ca" | ip netns exec "$name" bash tests/pods/clients.sh "$login" 198.51.100.1 198.51.100.1:9092; then
     passed=$((passed + 1)); else failed=$((failed + 1)) && echo "FAILED NATS and Kafka clients on another machine"
 fi
 try "the node needs no library for Kafka or NATS, and a mirror names the package that it lacks" \
