@@ -45,8 +45,12 @@ static const char zsh_script[] =
     "    done\n"
     "    if (( $#found )); then _describe adminctl found; else _files; fi\n"
     "}\n"
-    "if [[ ${funcstack[1]} == _adminctl ]]; then _adminctl \"$@\"; else compdef _adminctl "
-    "adminctl; fi\n";
+    "if [[ ${funcstack[1]} == _adminctl ]]; then\n"
+    "    _adminctl \"$@\"\n"
+    "else\n"
+    "    (( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i -D }\n"
+    "    compdef _adminctl adminctl\n"
+    "fi\n";
 
 struct completing {
     struct ctl *ctl;
@@ -111,9 +115,13 @@ static void offer_values(struct completing *self, enum thing thing, struct span 
         if (comma != NULL) {
             skip_past(self, comma);
         }
-        const struct things_search search = {
-            thing,          self->typed, self->first, .until_ms = ctl_now_ms() + NAMES_TIMEOUT_MS,
-            .visit = offer, .ud = self};
+        const struct things_search search = {thing,
+                                             self->typed,
+                                             self->first,
+                                             .until_ms = ctl_now_ms() + NAMES_TIMEOUT_MS,
+                                             .is_for_typing = true,
+                                             .visit = offer,
+                                             .ud = self};
         self->ctl->timeout_ms = NAMES_TIMEOUT_MS;
         self->ctl->is_quiet = true;
         (void) things_list(self->ctl, &search); /* some names are better than none */

@@ -13,6 +13,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
 #include "adminctl/base/partitions.h"
+#include "adminctl/base/position.h"
 #include "adminctl/base/request.h"
 #include "adminctl/messages/pub.h"
 #include "adminctl/records/message.h"
@@ -156,7 +157,7 @@ static const char *given_from = "first";
 static const char *given_to;
 static const struct option_spec stream_export_specs[] = {
     {"format", 0, OPTION_CHOICE, &given_format, FORMAT_WORDS, FORMAT_HELP},
-    {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " CTL_START_FORMS},
+    {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " POSITION_HELP},
     {"to", 0, OPTION_TEXT, &given_to, "WHERE",
      "stop before this place, given as for --from; default: the end of the stream when the "
      "export begins"},

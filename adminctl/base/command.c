@@ -8,6 +8,7 @@
 #include "common/show/fields.h"
 
 #include "adminctl/base/context.h"
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/listing.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
@@ -195,6 +196,7 @@ int command_run(const struct command *self, struct ctl *ctl, int argc, char **ar
         return ctl_usage("%s %s: repeat the name to confirm: --yes %s", ctl->noun,
                          or_empty(ctl->verb), name);
     }
+    foreign_translate(self, ctl, &args);
     partitions_expand(&what, self->what, args.arguments);
     ctl->arguments = args.arguments;
     ctl->argument_count = args.count;

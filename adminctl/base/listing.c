@@ -6,6 +6,7 @@
 #include "common/base/str.h"
 #include "common/show/arrange.h"
 
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/namespaces.h"
 
 static bool given_all;
@@ -61,6 +62,7 @@ void listing_set_form(const struct ctl *ctl, const char *form)
 int listing_arrange(struct output *out)
 {
     LOCAL_BUF(names);
+    foreign_show_groups(out);
     if (given_sort != NULL && !output_sort(out, given_sort, short_form, &names)) {
         return ctl_usage("--sort: there is no column '%s'. The list has %s", given_sort,
                          buf_text(&names));

@@ -5,6 +5,7 @@
 #include "common/base/mem.h"
 #include "common/show/output_merge.h"
 
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/held_errors.h"
 #include "adminctl/base/partitions.h"
 
@@ -28,7 +29,7 @@ void partitions_expand(struct buf *out, const char *text, const char *const *arg
 {
     for (const char *at = or_empty(text); *at != '\0'; at++) {
         if (*at == '$') {
-            buf_printf(out, "%.255s", or_empty(arguments[*++at - '1']));
+            buf_printf(out, "%.255s", or_empty(foreign_typed(arguments[*++at - '1'])));
         } else {
             buf_append_byte(out, (uint8_t) *at);
         }

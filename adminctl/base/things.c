@@ -6,12 +6,15 @@
 #include "common/access/roles.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/show/original.h"
 #include "common/wire/mirror.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/context.h"
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/health.h"
 #include "adminctl/base/namespaces.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
 enum { KEY_WAIT_MS = 20 };
@@ -103,8 +106,32 @@ static int visit_item(void *ud, const Railgun__ListItem *item)
     if (self->thing == THING_MIRROR && span_begins_with(span_of(name), span_of(MIRROR_PREFIX))) {
         name += strlen(MIRROR_PREFIX);
     }
+    LOCAL_BUF(original);
+    if (self->is_for_typing && self->thing == THING_STREAM &&
+        span_begins_with(span_of(foreign_stream_name(item)), span_of(self->prefix))) {
+        name = foreign_stream_name(item);
+    } else if (self->is_for_typing && self->thing == THING_GROUP &&
+               original_of_group(span_or_empty(name), &original) &&
+               span_begins_with(buf_span(&original), span_of(self->prefix))) {
+        name = buf_text(&original);
+    }
     self->visit(self->ud, or_empty(name), item->description);
     return ctl_now_ms() < self->until_ms ? 0 : CTL_UNAVAILABLE;
+}
+
+/* A stored name may begin otherwise than Kafka's. Partitions are listed after "TOPIC.". */
+static bool list_for_typing(struct ctl *ctl, struct things_search *self, Railgun__List request)
+{
+    const char *first = PARTITION_NAME(or_empty(request.stream), 0);
+    char *dots = strstr(request.prefix, "..");
+    request.has_details = request.details = request.has_sums = request.sums = true;
+    if (self->thing == THING_GROUP) {
+        request.stream = request.stream != NULL ? borrowed(first) : NULL;
+        request.prefix = NULL;
+    } else if (dots != NULL) {
+        *dots = '\0';
+    }
+    return namespaces_walk(ctl, &request, NULL, visit_item, self) == 0;
 }
 
 static bool list_catalog(struct ctl *ctl, struct things_search *self, Railgun__Kind kind)
@@ -120,6 +147,9 @@ static bool list_catalog(struct ctl *ctl, struct things_search *self, Railgun__K
         .prefix =
             STR_FORMAT(300, "%s%s", self->thing == THING_MIRROR ? MIRROR_PREFIX : "", self->prefix),
     };
+    if (self->is_for_typing && (self->thing == THING_STREAM || self->thing == THING_GROUP)) {
+        return list_for_typing(ctl, self, request);
+    }
     if (!request.deleted) {
         return namespaces_walk(ctl, &request, NULL, visit_item, self) == 0;
     }

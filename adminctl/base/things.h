@@ -37,6 +37,7 @@ struct things_search {
     const char *stream;     /* of groups, pushes and keys */
     const char *namespace_; /* NULL: that of the connection */
     uint64_t until_ms;      /* by ctl_now_ms; a long list ends then */
+    bool is_for_typing;     /* Kafka's own names, and a topic without its partitions */
     /* `about` may be NULL. */
     void (*visit)(void *ud, const char *name, const char *about);
     void *ud;

@@ -7,6 +7,7 @@
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/partitions.h"
+#include "adminctl/base/position.h"
 #include "adminctl/base/request.h"
 #include "adminctl/messages/reading.h"
 #include "adminctl/records/format.h"
@@ -27,7 +28,7 @@ static struct rg_read_options given_options;
 static const char *given_key;
 static const char *given_format = "%p\\n";
 static const struct option_spec read_specs[] = {
-    {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " CTL_START_FORMS},
+    {"from", 0, OPTION_TEXT, &given_from, "WHERE", "where to begin: " POSITION_HELP},
     {"to", 0, OPTION_TEXT, &given_to, "WHERE", "stop before this place, in the same forms"},
     {"count", 'n', OPTION_NUMBER, &given_count, "N", "at most N records"},
     {"follow", 'F', OPTION_FLAG, &given_follow, NULL, "at the end, wait for new records"},

@@ -10,6 +10,7 @@
 
 #include "adminctl/base/ctl.h"
 #include "adminctl/base/options.h"
+#include "adminctl/base/position.h"
 
 struct member {
     struct ctl *ctl;
@@ -60,7 +61,7 @@ struct member {
     {"name", 0, OPTION_TEXT, &(self)->options.consumer, "TEXT",                                    \
      "name of this consumer, shown by `group info`"},                                              \
     {"from", 0, OPTION_TEXT, &(self)->from, "WHERE",                                               \
-     "where a new group starts (default: first): " CTL_START_FORMS},                               \
+     "where a new group starts (default: first): " POSITION_HELP},                               \
     {"on-gap", 0, OPTION_CHOICE, &(self)->on_gap, "error|first|latest",                            \
      "what to do if that offset was removed (default: error)"},                                    \
     {"count", 'n', OPTION_NUMBER, &(self)->count, "N", "end after N processed messages"},          \

@@ -8,6 +8,7 @@
 
 #include "adminctl/base/doubts.h"
 #include "adminctl/base/partitions.h"
+#include "adminctl/base/position.h"
 #include "adminctl/spec/ensure.h"
 #include "adminctl/spec/plan.h"
 #include "adminctl/spec/warnings.h"
@@ -139,7 +140,7 @@ static const struct option_spec group_specs[] = {
     {"set", 's', OPTION_TEXTS, &given_sets, "PATH=VALUE",
      "set a field by its path: ack_wait_ms=30s; may be given several times"},
     {"from", 0, OPTION_TEXT, &given_from, "WHERE",
-     "where a new group starts (default: first): " CTL_START_FORMS},
+     "where a new group starts (default: first): " POSITION_HELP},
 };
 
 /* As in `consume`, --mode may be the mode of the group. Returns 0 or an exit code. */

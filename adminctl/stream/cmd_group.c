@@ -1,13 +1,14 @@
 /* group: ls, info, pending and delete. ensure is in configure.c; pause, resume, seek and release
  * are in group_control.c. */
-#include "common/show/items.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/listing.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
+#include "adminctl/stream/paused_members.h"
 #include "adminctl/stream/summary.h"
 
 static int list_groups(struct ctl *ctl)
@@ -15,7 +16,7 @@ static int list_groups(struct ctl *ctl)
     Railgun__List request = {MESSAGE(list),       .kind = RAILGUN__KIND__KIND_GROUP,
                              .counts = true,      .stream = borrowed(ctl->arguments[0]),
                              WITH(details, true), WITH(sums, ctl->partitions->wants_whole)};
-    return ask_list(ctl, &request, ctl->what, show_group_item);
+    return ask_list(ctl, &request, ctl->what, foreign_show_item);
 }
 
 static int group_ls(struct ctl *ctl)
@@ -33,7 +34,7 @@ static const struct option_spec group_pending_specs[] = {
      "at most N ranges of offsets (default 1000)"},
 };
 
-static int group_delete(struct ctl *ctl)
+static int delete_one(struct ctl *ctl)
 {
     int result = ask_delete(ctl, ctl->arguments[0], ctl->arguments[1]);
     if (result != 0) {
@@ -45,6 +46,12 @@ static int group_delete(struct ctl *ctl)
     output_text(out, "result", span_of("deleted"));
     context_report(out, ctl);
     return report_end(&out);
+}
+
+static int group_delete(struct ctl *ctl)
+{
+    int result = paused_members_check_delete(ctl);
+    return result == 0 ? partitions_each(ctl, delete_one) : result;
 }
 
 const struct command group_commands[] = {
@@ -82,9 +89,10 @@ const struct command group_commands[] = {
                 "deadline_in=deadline_ms:duration_if_set"},
     {.usage = "adminctl group delete STREAM GROUP --yes GROUP",
      .summary = "delete a group and its position",
-     .help = "Delete a group and its position; the records stay.",
+     .help = "Delete a group and its position; the records stay. Stop its Kafka members first.",
      .confirm = "repeat the group's name to confirm: its position will be lost",
-     PARTITIONS(.question = "Delete group '$2' in", .may_lack = true),
+     PARTITIONS(.runs_once = true, .question = "Delete group '$2' in", .may_lack = true),
+     .connect = ctl_connect,
      .run = group_delete},
     {0},
 };

@@ -13,6 +13,7 @@
 #include "adminctl/base/listing.h"
 #include "adminctl/base/node_conf.h"
 #include "adminctl/base/partitions.h"
+#include "adminctl/base/position.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
@@ -181,7 +182,7 @@ static const struct option_spec push_ensure_specs[] = {
     {"format", 0, OPTION_CHOICE, &given_format, "batch|single",
      "batch (default): records as JSON, with their offsets; single: one payload at a time"},
     {"from", 0, OPTION_TEXT, &given_from, "WHERE",
-     "where a new push starts (default: first): " CTL_START_FORMS},
+     "where a new push starts (default: first): " POSITION_HELP},
     SECRET_FILE_OPTION(&given_secret_file),
     HEADERS_FILE_OPTION(&given_headers_file),
     ENSURE_VERSION_OPTION(&given_version),

@@ -2,10 +2,10 @@
  * verify.c, export and import in backup/export.c, backup in backup/backup.c, restore in
  * backup/restore.c, delete in delete.c. */
 #include "common/show/info.h"
-#include "common/show/items.h"
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/listing.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
@@ -42,7 +42,7 @@ static int stream_ls(struct ctl *ctl)
     request.sums = given_sums || listing_is_short(ctl);
     listing_set_form(ctl,
                      "name kind records:n size=bytes keeps replicas groups last_write:t state:?");
-    return ask_list(ctl, &request, "list streams", show_stream_item);
+    return ask_list(ctl, &request, "list streams", foreign_show_item);
 }
 
 const struct command stream_commands[] = {

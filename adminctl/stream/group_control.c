@@ -4,7 +4,9 @@
 #include "common/base/str.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/partitions.h"
+#include "adminctl/base/position.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/spread.h"
 #include "adminctl/stream/paused_members.h"
@@ -38,7 +40,7 @@ static const char *given_to;
 static unsigned given_on_gap = RG_GAP_ERROR;
 static const char *given_confirm;
 static const struct option_spec group_seek_specs[] = {
-    {"to", 't', OPTION_TEXT, &given_to, "WHERE", "the first message to deliver: " CTL_START_FORMS},
+    {"to", 't', OPTION_TEXT, &given_to, "WHERE", "the first message to deliver: " POSITION_HELP},
     {"on-gap", 0, OPTION_CHOICE, &given_on_gap, "error|first|latest",
      "what to do if that offset was removed (default: error)"},
     {"yes", 'y', OPTION_TEXT, &given_confirm, "GROUP",
@@ -49,11 +51,12 @@ static struct rg_start given_start;
 
 static int check_seek(struct ctl *ctl)
 {
+    const char *group = foreign_typed(ctl->arguments[1]);
     if (given_to == NULL || ctl_start_parse_group(given_to, &given_start) < 0) {
         return ctl_usage("group seek: --to is " CTL_START_FORMS);
     }
-    if (given_confirm == NULL || strcmp(given_confirm, ctl->arguments[1]) != 0) {
-        return ctl_usage("group seek: repeat the name to confirm: --yes %s", ctl->arguments[1]);
+    if (given_confirm == NULL || strcmp(given_confirm, group) != 0) {
+        return ctl_usage("group seek: repeat the name to confirm: --yes %s", group);
     }
     return 0;
 }
@@ -78,6 +81,10 @@ static int seek_one(struct ctl *ctl)
  * others, its members would start there as their own settings say. */
 static int group_seek(struct ctl *ctl)
 {
+    int refusal = paused_members_check_seek(ctl);
+    if (refusal != 0) {
+        return refusal;
+    }
     int added = ctl->partitions->is_whole ? spread_group(ctl, ctl->arguments[1], NULL) : 0;
     int result = partitions_each(ctl, seek_one);
     return added != 0 ? added : result;
@@ -166,7 +173,8 @@ const struct command group_control_commands[] = {
     {.usage = "adminctl group seek STREAM GROUP --to WHERE --yes GROUP",
      .summary = "set the position",
      .help = "Set the position of the group: records before it count as acknowledged, all others "
-             "are delivered (again). Consumers lose the messages that they have in flight.",
+             "are delivered (again). Consumers lose the messages that they have in flight.\n"
+             "If Kafka members are running, use `group pause` before, and `group resume` after.",
      OPTIONS(group_seek_specs),
      PARTITIONS(.runs_once = true, .positions = "to",
                 .question = "Set the position of group '$2' in", .may_lack = true,

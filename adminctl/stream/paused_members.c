@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <poll.h>
+#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/gateways/kafka_definitions.h"
@@ -174,4 +175,51 @@ void paused_members_prepare(struct ctl *ctl)
                  " records. To skip these, use `group seek --partition N` before you resume",
                  records);
     }
+}
+
+/* --- changes that members would not notice --- */
+
+/* The first chosen partition that has the group. It knows all members that read the topic. */
+static Railgun__DescribeOk *peek_chosen(struct ctl *ctl)
+{
+    const struct partitions *chosen = ctl->partitions;
+    Railgun__DescribeOk *found = stored_peek(ctl, ctl->arguments[0], ctl->arguments[1]);
+    for (uint32_t i = 1; found == NULL && chosen->is_whole && i < chosen->count; i++) {
+        found = stored_peek(ctl, PARTITION_NAME(chosen->topic, i), ctl->arguments[1]);
+    }
+    return found;
+}
+
+static int object(struct ctl *ctl, const char *problem, const char *remedy)
+{
+    if (ctl_is_for_person(ctl) && isatty(STDIN_FILENO) != 0) {
+        return ctl_fail_with(ERR_DIFFERS, problem, remedy, "nothing was changed");
+    }
+    ctl_note("warning: %s. To avoid this, %s", problem, remedy);
+    return 0;
+}
+
+int paused_members_check_seek(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, found);
+    found = peek_chosen(ctl);
+    if (found == NULL || !has_kafka_members(found->group) ||
+        !is_held(ctl, or_empty(found->group->stream))) {
+        return 0;
+    }
+    return object(ctl, "the group has running Kafka members, which ignore a seek until they commit",
+                  "run `group pause`, then `group seek`, then `group resume`");
+}
+
+int paused_members_check_delete(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, found);
+    size_t count = 0;
+    found = peek_chosen(ctl);
+    for (size_t i = 0; found != NULL && i < found->group->n_members; i++) {
+        count += found->group->members[i]->partitions != NULL;
+    }
+    const char *problem = STR_FORMAT(
+        128, "a deleted group comes back while it has Kafka members, and this one has %zu", count);
+    return count != 0 ? object(ctl, problem, "stop the members first; `group info` names them") : 0;
 }

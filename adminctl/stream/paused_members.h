@@ -12,4 +12,9 @@ void paused_members_prepare(struct ctl *ctl);
  * an exit code after printing the error. A script that chooses no partitions only gets a warning. */
 int paused_members_wait(struct ctl *ctl);
 
+/* Before `group seek` and `group delete`, which running members would not notice. A person is
+ * refused, and a script gets a warning. Return 0, or an exit code after printing the error. */
+int paused_members_check_seek(struct ctl *ctl);
+int paused_members_check_delete(struct ctl *ctl);
+
 #endif

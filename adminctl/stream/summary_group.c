@@ -9,6 +9,7 @@
 #include "common/show/words.h"
 #include "common/wire/client.view.h"
 
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/listing.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
@@ -72,7 +73,7 @@ static int put_one(struct ctl *ctl, struct output *out, const Railgun__ListItem 
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     if (listed != NULL && listed->uncommitted != 0) { /* only Kafka knows it so far */
-        show_group_item(out, listed);
+        foreign_show_item(out, listed);
         output_text(out, "floor", span_of("nothing is committed"));
         return 0;
     }
@@ -91,7 +92,7 @@ static int put_one(struct ctl *ctl, struct output *out, const Railgun__ListItem 
     item.paused = info->paused != 0;
     item.unavailable = 0;
     item.has_lag = item.has_dead = item.has_paused = true;
-    show_group_item(out, &item);
+    foreign_show_item(out, &item);
     output_number(out, "floor", info->floor);
     output_text(out, "owner", span_or_empty(info->n_members > 1 ? info->owner : NULL));
     put_consumers(out, info);
@@ -129,7 +130,7 @@ static int put_topic(struct ctl *ctl, struct output *out, const Railgun__ListIte
             add_up(first->group, other->group);
         }
     }
-    show_group_item(out, item);
+    foreign_show_item(out, item);
     if (first != NULL) {
         put_remarks(ctl, out, first->group);
     }

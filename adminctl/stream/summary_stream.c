@@ -11,6 +11,7 @@
 #include "common/show/words.h"
 #include "common/wire/client.view.h"
 
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/listing.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
@@ -134,7 +135,7 @@ static int summarise_one(struct ctl *ctl)
     }
     item.has_records = item.has_groups = item.has_replicas_up = true;
     struct output *out = report_object(ctl);
-    show_stream_item(out, &item);
+    foreign_show_item(out, &item);
     put_remarks(out, info);
     put_nodes(out, info, item.replicas_up);
     put_settings(ctl, out, info);
@@ -189,7 +190,7 @@ static int summarise_topic(struct ctl *ctl)
         return result != 0 ? result : partitions_each(ctl, summary_in_full); /* an older server */
     }
     struct output *out = report_object(ctl);
-    show_stream_item(out, item);
+    foreign_show_item(out, item);
     if (item->has_keys && listing_is_short(ctl)) {
         output_text(out, "keys", span_of(COUNT_TEXT(item->keys)));
     }

@@ -6,6 +6,7 @@
 #include "common/base/uuid.h"
 #include "common/show/copy.h"
 #include "common/show/fields.h"
+#include "common/show/original.h"
 #include "common/wire/settings.h"
 
 /* An absent text is shown as empty. */
@@ -335,6 +336,7 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
     output_object(out, NULL);
     put_text(out, "stream", info->stream);
     put_text(out, "group", info->name);
+    original_put_group(out, info->name);
     output_number(out, "version", info->version);
     if (info->push_state != NULL) {
         output_text(out, "push_state", span_of(info->push_state));

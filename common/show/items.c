@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 #include "common/show/copy.h"
 #include "common/show/info.h"
+#include "common/show/original.h"
 #include "common/show/words.h"
 #include "common/wire/message.h"
 #include "common/wire/scan.h"
@@ -227,6 +228,7 @@ void show_group_item(struct output *out, const Railgun__ListItem *item)
 {
     output_text(out, "stream", span_or_empty(item->name));
     output_text(out, "group", span_or_empty(item->group));
+    original_put_group(out, item->group);
     output_number(out, "version", item->version);
     output_text(out, "created", span_of(TIME_TEXT(item->created_us)));
     output_text(out, "description", span_or_empty(item->description));

@@ -1,6 +1,10 @@
 # Give --reuse-values to each `helm upgrade` that has --set or --values. Without it, Helm takes the
 # values of this file for all others.
 
+# The objects are named like the release, or RELEASE-nameOverride if the release's name lacks that
+# word, or fullnameOverride. Never change the name later: the pods would get new, empty volumes.
+nameOverride: ""
+fullnameOverride: ""
 # Number of nodes. With three or more, any one may fail.
 replicas: 3
 # Containers of these daemons in each pod, up to 16.

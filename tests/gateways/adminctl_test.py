@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import socket
 import subprocess
 import tempfile
@@ -290,6 +291,12 @@ def test_bash_completes_real_names(node: Node) -> None:
         in_terminal(["bash", "--rcfile", folder / "bashrc"], typed, {"HOME": str(folder)})
         completed = (folder / "typed").read_text().splitlines()
         assert completed == list(lines.values()), completed
+
+
+def test_zsh_needs_no_setup(node: Node) -> None:
+    if shutil.which("zsh"):
+        line = f"source <({node.program} completion zsh) && echo $_comps[adminctl]"
+        assert in_terminal(["zsh", "-fc", line]) == (0, "_adminctl\n")
 
 
 def test_the_manual_lists_all_commands(node: Node) -> None:

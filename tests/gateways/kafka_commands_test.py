@@ -142,6 +142,29 @@ def test_follow_sees_new_records_in_all_partitions(node: Node) -> None:
     assert sorted(file.read_text().split()) == sorted(VALUES * 2)
 
 
+def test_names_that_only_kafka_allows(node: Node) -> None:
+    def completed(line: str) -> list[str]:
+        command = [node.program, "completion", "words", "--", *node.command(*line.split())[1:]]
+        return subprocess.check_output(command, text=True, timeout=PATIENCE).split()
+
+    topic, group, stored = "own..name", "app:one", "_b64-YXBwOm9uZQ"
+    fill(node, topic)
+    script(node, f"group floor {topic} {stored} 1 --partition 2")
+    (listed,) = result(node, f"group ls {topic} {ALL}")
+    assert (listed["group"], listed["original_name"]) == (stored, group)
+    assert stored in script(node, "group ls").stdout
+    assert completed("read own") == completed("read own..n") == [topic]
+    assert completed(f"group info {topic} app:") == [group]
+    for line in "stream ls", f"stream info {topic}", "group ls":
+        assert topic in person(node, line)
+    script(node, f"consume {topic} -g {group} -n 1 --partition 2")
+    script(node, f"group ensure {topic} app:typo {ALL}", 1)
+    for verb in "info", "pause", "resume", f"seek --to first -y {group}", f"delete -y {group}":
+        text = person(node, f"group {verb} {topic} {group}", "y\n")
+        assert group in text and stored not in text, text
+    script(node, f"group info {topic} {group} {ALL}", 3)
+
+
 def test_a_seek_also_moves_partitions_without_a_commit(node: Node) -> None:
     fill(node, "sought")
     commit(node, "billing", "sought", 1)

@@ -7,7 +7,7 @@ from contextlib import closing
 from confluent_kafka import Consumer  # type: ignore[import]
 from gateway_node import Node, main, wait_for
 from kafka.protocol.commit import OffsetFetchRequest  # type: ignore[import]
-from kafka_commands_test import script
+from kafka_commands_test import ALL, person, script
 from kafka_consumer_test import Member, create
 from kafka_share_test import publish, start
 from kafka_wire_test import Client
@@ -56,6 +56,13 @@ def check_classic(node: Node, name: str) -> None:
         node.adminctl("group", "resume", name, name, "--all-partitions")
         wait_for(lambda: held() and sorted(got) == [0, 1, 2])
 
+        seek = f"group seek {name} {name} --to first --yes {name} {ALL}"
+        assert "`group pause`" in person(node, seek, code=4)
+        pause(node, name, ALL, held)
+        assert "Kafka members" not in person(node, seek)
+        node.adminctl("group", "resume", name, name, ALL)
+        wait_for(lambda: held() and sorted(got) == [0, 0, 1, 1, 2, 2])
+
 
 def test_classic_members(node: Node) -> None:
     with ThreadPoolExecutor() as pool:
@@ -90,6 +97,21 @@ def test_a_first_commit_during_the_pause_counts_and_does_not_end_it(node: Node) 
     pause(node, "late", "--all-partitions", member.beat)
     assert member.commit("late", 2) == 0 and member.partitions() == []
     assert '"is_paused": true' in node.adminctl("group", "info", "late._p2", "late", "-o", "json")
+
+
+def test_members_are_in_the_way_of_seek_and_delete(node: Node) -> None:
+    prepare(node, "busy")
+    member = Member(Client(node), "busy", "a")
+    assert member.beat(topics=["busy"]) == 0 and member.partitions() == [0, 1, 2]
+    seek = "group seek busy busy --to first --yes busy"
+    delete = f"group delete busy busy --yes busy {ALL}"
+    assert script(node, f"{seek} {ALL}").stderr.count("Kafka members") == 1
+    pause(node, "busy", "--partition=1", member.partitions)
+    person(node, f"{seek} --partition 1")
+    person(node, f"{seek} --partition 2", code=4)
+    pause(node, "busy", ALL, member.partitions)
+    assert "this one has 1" in person(node, delete, code=4)
+    assert script(node, delete).stderr.count("Kafka members") == 1
 
 
 def test_a_share_group(node: Node) -> None:

@@ -58,6 +58,11 @@ for tag in 1.10 1.0; do
 done
 helm template railgun docker/chart --set tag=1.10 | grep -q 'frontd:1.10$'
 report $? "a tag keeps its zeros"
+for value in nameOverride=bus fullnameOverride=shop-bus; do
+    helm template shop docker/chart --set $value | cmp - <(helm template shop-bus docker/chart)
+    report $? "$value names all objects"
+done
+refused '52 characters' --set "nameOverride=$(printf 'n%.0s' {1..45})"
 
 openssl genrsa -out "$TEST_DIR/key" 2048 2> /dev/null
 echo 'token,admin,admin,system:masters' > "$TEST_DIR/tokens"

@@ -1,3 +1,14 @@
+{{- /* The name of the objects. Without these values it must stay, because volumes are named by it. */}}
+{{- define "railgun.name" -}}
+{{- $part := .Values.nameOverride | default "" }}
+{{- $name := contains $part .Release.Name | ternary .Release.Name (print .Release.Name "-" $part) }}
+{{- $name = .Values.fullnameOverride | default $name }}
+{{- if and (ne $name .Release.Name) (gt (len $name) 52) }}
+  {{- fail (print "the name " $name " has more than 52 characters: set a shorter fullnameOverride") }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
 {{- /* A daemon that waits for others lives, but is not ready. Reading the journal may take long. */}}
 {{- define "railgun.probes" -}}
 livenessProbe:
@@ -94,7 +105,7 @@ lacked are missing. */}}
 {{- $access := "none" }}
 {{- $plaintext := false }}
 {{- $image := "" }}
-{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "railgun.name" .) }}
 {{- range dig "spec" "template" "spec" "containers" list $installed }}
   {{- if eq .name "frontd" }}
     {{- $image = .image }}

@@ -1,4 +1,4 @@
-{{- $name := .Release.Name }}
+{{- $name := include "railgun.name" . }}
 {{- $v := .Values }}
 {{- $chosen := include "railgun.chosen" . | fromYaml }}
 {{- $config := include "railgun.config" . | fromJson }}
