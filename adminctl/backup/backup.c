@@ -60,7 +60,8 @@ struct writing {
 static int describe_group(struct writing *self, const char *name)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    const char *what = STR_FORMAT(320, "back up group '%.255s'", name);
+    const char *what =
+        STR_FORMAT(600, "back up group '%.255s' of stream '%.255s'", name, self->backup.name);
     int result = ask_describe(self->ctl, self->backup.name, name, what, &answer);
     if (result != 0) {
         return result;

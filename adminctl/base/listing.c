@@ -1,6 +1,9 @@
 /* listing: see the header. Must never shorten what a script reads. */
 #include "adminctl/base/listing.h"
 
+#include <sys/ioctl.h>
+#include <unistd.h>
+
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
@@ -8,6 +11,9 @@
 
 #include "adminctl/base/foreign.h"
 #include "adminctl/base/namespaces.h"
+
+/* A short form loses these columns, one by one, until it fits the terminal. */
+static const char SPARE[] = "groups replicas keeps in_flight deleted unsent age node";
 
 static bool given_all;
 static bool given_namespaces;
@@ -69,6 +75,10 @@ int listing_arrange(struct output *out)
     }
     if (is_shortened) {
         output_choose(out, STR_FORMAT(1024, "namespace %s", short_form), clock_real_us());
+        struct winsize size = {0};
+        if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col != 0) {
+            output_fit(out, size.ws_col, SPARE);
+        }
     }
     return 0;
 }

@@ -126,10 +126,11 @@ static int report(struct round *self)
         return CTL_NOT_FOUND;
     }
     if (left.size != 0 && (self->exit_code != CTL_USAGE || done.size != 0)) {
-        ctl_note("not complete. These partitions of '%s' are left: %s", chosen->topic,
-                 buf_text(&left));
+        ctl_note("not complete for '%s'. Still to do: partition%s %s", chosen->topic,
+                 strpbrk(buf_text(&left), ",-") != NULL ? "s" : "", buf_text(&left));
     } else if (self->counts[OUTCOME_LACKS] != 0) {
-        ctl_note("found only in these partitions of '%s': %s", chosen->topic, buf_text(&done));
+        ctl_note("found only in partition%s %s of '%s'", self->counts[OUTCOME_DONE] != 1 ? "s" : "",
+                 buf_text(&done), chosen->topic);
     }
     return self->exit_code != 0 ? self->exit_code : printed;
 }

@@ -15,7 +15,7 @@ _Static_assert((int) RG_START_FIRST == (int) RAILGUN__START__AT__AT_FIRST &&
 int ctl_start_parse(const char *text, struct rg_start *ret_start)
 {
     struct position position;
-    int result = position_parse(text, &position);
+    int result = position_parse(strcmp(text, "earliest") == 0 ? "first" : text, &position);
     if (result == 0) {
         *ret_start = (struct rg_start){(enum rg_start_at) position.at, position.value};
     }

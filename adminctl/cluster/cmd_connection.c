@@ -2,8 +2,10 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/show/arrange.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/listing.h"
 #include "adminctl/base/request.h"
 
 static bool given_all;
@@ -56,6 +58,11 @@ static int connection_ls(struct ctl *ctl)
             result = ctl_refuse(ERR_TIMEOUT, "%s of node %" PRIu32 " has not listed its clients",
                                 or_empty(frontd->daemon), frontd->node);
         }
+    }
+    LOCAL_BUF(columns);
+    (void) output_sort(out, "node", "", &columns); /* each row has it */
+    if (is_short) {
+        listing_set_form(ctl, "id node protocol user address age unsent client");
     }
     int printed = report_end(&out);
     if (shown < count) {

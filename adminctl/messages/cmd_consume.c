@@ -2,6 +2,7 @@
  * those that succeeded. */
 #include <poll.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/buf.h"
 #include "common/base/str.h"
@@ -124,6 +125,8 @@ static int consume_all(struct consuming *self, uint64_t count, uint64_t idle_ms,
     uint64_t flushed_ms = 0;
     int result = 0;
     progress_start(&progress, "consumed", 0, rate);
+    /* the line would get between the messages, or into what the command prints */
+    progress.on_terminal &= self->member.command == NULL && isatty(STDOUT_FILENO) == 0;
     while (result == 0 && !message_is_stopped() &&
            self->acked + (self->rejects_all ? self->nacked : 0) < count) {
         struct rg_record record;

@@ -192,6 +192,7 @@ static int process_all(struct stage *self)
     uint64_t busy_ms = now_ms;
     int result = 0;
     progress_start(&progress, "processed", 0, member->rate);
+    progress.on_terminal &= member->command == NULL; /* its errors go to the same terminal */
     while (result == 0 && self->error == 0 && !message_is_stopped() &&
            self->committed < member->count) {
         struct rg_record record;

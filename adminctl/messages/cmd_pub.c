@@ -286,7 +286,7 @@ static void skip_lines(struct pub *self, struct lines *lines)
 static int show_briefly(const struct pub *self)
 {
     LOCAL_BUF(text);
-    buf_append_text(&text, "stored");
+    buf_append_text(&text, self->duplicates != 0 ? "already stored" : "stored");
     if (self->published != 1) {
         buf_printf(&text, " %" PRIu64 " records", self->published);
     }
@@ -485,8 +485,14 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     bool has_rest = !is_stopped && (self->error == 0 || lines_count_rest(lines, &rest));
     self->untried += rest;
     self->stream = self->topic != NULL ? self->topic : self->stream;
-    result = self->is_brief && self->error == 0 && self->duplicates == 0 ? show_briefly(self)
-                                                                         : show(self, has_rest, us);
+    bool is_single =
+        has_rest && self->published + self->failed + self->unknown + self->untried == 1;
+    if (self->is_brief && self->error == 0 &&
+        (self->duplicates == 0 || (is_single && !self->once))) {
+        result = show_briefly(self);
+    } else if (!self->is_brief || !is_single || self->error == 0) { /* else the error says all */
+        result = show(self, has_rest, us);
+    }
     lines_note_encoding(lines, self->source != NULL ? self->source : "standard input");
     if (lines->has_returns && !self->is_json) {
         ctl_note("the lines end as on Windows, and each record now ends with \\r. Without it: "
@@ -607,7 +613,9 @@ static const struct option_spec pub_specs[] = {
     {"id", 'i', OPTION_TEXT, &given_options.id, "PATTERN",
      "message ID of each record: {n} is the line's number, {hash} a hash of the line, {line} "
      "the line itself"},
-    {"key", 'k', OPTION_TEXT, &given_options.key, "KEY", "key of every record"},
+    {"key", 'k', OPTION_TEXT, &given_options.key, "KEY",
+     "key of every record; in a Kafka topic, it chooses the partition as Java does (kcat needs "
+     "-X partitioner=murmur2_random to agree)"},
     {"header", 'H', OPTION_TEXTS, &given_options.headers, "NAME=VALUE",
      "header of every record; may be given several times"},
     {"expect-offset", 0, OPTION_NUMBER, &given_options.next_offset, "N",

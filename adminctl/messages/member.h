@@ -64,7 +64,7 @@ struct member {
      "where a new group starts (default: first): " POSITION_HELP},                               \
     {"on-gap", 0, OPTION_CHOICE, &(self)->on_gap, "error|first|latest",                            \
      "what to do if that offset was removed (default: error)"},                                    \
-    {"count", 'n', OPTION_NUMBER, &(self)->count, "N", "end after N processed messages"},          \
+    {"count", 'n', OPTION_NUMBER, &(self)->count, "N", "end after N acknowledged messages"},       \
     {"idle", 0, OPTION_DURATION, &(self)->idle_ms, "TIME", "end after TIME without a message"},    \
     {"max-work", 0, OPTION_DURATION, &(self)->max_work_ms, "TIME",                                 \
      "give a message back as failed if it takes longer (default: no limit)"},                      \

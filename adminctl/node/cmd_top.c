@@ -8,10 +8,12 @@
 #include <unistd.h>
 
 #include "common/base/name.h"
+#include "common/show/original.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/health.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
@@ -29,9 +31,12 @@ enum {
 
 /* --- asking --- */
 
+static bool given_sums;
+
 struct adding {
     struct top_sample *sample;
     const char *namespace_; /* is put before the names; NULL: nothing is */
+    bool is_for_person;
 };
 
 static int add_item(void *ud, const Railgun__ListItem *item)
@@ -39,8 +44,15 @@ static int add_item(void *ud, const Railgun__ListItem *item)
     const struct adding *self = ud;
     char path[NAME_PATH_SIZE_MAX + 1];
     Railgun__ListItem named = *item;
+    LOCAL_BUF(group);
+    if (self->is_for_person) {
+        named.name = borrowed(foreign_stream_name(item));
+        if (original_of_group(span_or_empty(item->group), &group)) {
+            named.group = borrowed(buf_text(&group));
+        }
+    }
     if (self->namespace_ != NULL && strcmp(self->namespace_, NAME_NAMESPACE) != 0) {
-        (void) snprintf(path, sizeof(path), "%s/%s", self->namespace_, item->name);
+        (void) snprintf(path, sizeof(path), "%s/%s", self->namespace_, named.name);
         named.name = path;
     }
     top_add_item(self->sample, &named);
@@ -51,9 +63,11 @@ static int add_item(void *ud, const Railgun__ListItem *item)
  * For `what`, see ask. */
 static int add_items(struct ctl *ctl, char *namespace_, const char *what, struct top_sample *sample)
 {
-    struct adding adding = {sample, namespace_};
-    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM, WITH(counts, true),
-                             .namespace_ = namespace_};
+    struct adding adding = {sample, namespace_, ctl_is_for_person(ctl)};
+    bool sums = given_sums || adding.is_for_person;
+    Railgun__List request = {MESSAGE(list),      .kind = RAILGUN__KIND__KIND_STREAM,
+                             WITH(counts, true), WITH(details, sums),
+                             WITH(sums, sums),   .namespace_ = namespace_};
     int result = namespaces_walk(ctl, &request, what, add_item, &adding);
     request.kind = RAILGUN__KIND__KIND_GROUP;
     return result == 0 ? namespaces_walk(ctl, &request, what, add_item, &adding) : result;
@@ -249,6 +263,8 @@ static const struct option_spec top_specs[] = {
     {"once", 0, OPTION_FLAG, &given_once, NULL, "print the tables once and end"},
     {"all", 0, OPTION_FLAG, &given_all, NULL,
      "also show logd and the frontds of other nodes, as on a terminal"},
+    {"all-partitions", 0, OPTION_FLAG, &given_sums, NULL,
+     "one row with sums for each Kafka topic; the default at a terminal"},
     {"interval", 'i', OPTION_DURATION, &given_interval_ms, "TIME",
      "how often to look, and for how long rates are measured (default 1s)"},
 };

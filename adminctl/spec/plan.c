@@ -527,9 +527,6 @@ static int plan_file(struct ctl *ctl, const struct planfile *file, struct step *
                      bool allow_data_loss)
 {
     int result = run_with_topics(ctl, file, steps, dry_run, allow_data_loss);
-    if (result == CTL_CONFLICT && !dry_run) {
-        ctl_note("nothing was applied, because a part of the file is refused");
-    }
     bool has_all = true; /* other errors have the exit code of a conflict, too */
     for (size_t i = 0; i < file->count; i++) {
         has_all = has_all && steps[i].action != NULL;
@@ -537,6 +534,9 @@ static int plan_file(struct ctl *ctl, const struct planfile *file, struct step *
     if (has_all && (result == 0 || result == CTL_CONFLICT)) {
         int shown = steps_show(ctl, file, steps);
         result = result == 0 ? shown : result;
+    }
+    if (result == CTL_CONFLICT && !dry_run) {
+        ctl_note("nothing was applied, because a part of the file is refused");
     }
     return result;
 }

@@ -54,6 +54,22 @@ static bool is_copy(struct ctl *ctl, const struct rg_record *record, const char 
            has_header(record, "rg-dlq-offset", number);
 }
 
+/* For a person: the offset that was asked for, and a line for each header. */
+static void format_letter(struct buf *text, const struct rg_dead_letter *letter,
+                          const struct rg_record *copy)
+{
+    struct rg_header header;
+    buf_printf(text, "offset  %" PRIu64 " (its copy is offset %" PRIu64 " of %s)\n", letter->offset,
+               letter->dlq_offset, letter->dlq_stream);
+    format_record(text, "stored  %t\\nid      %i\\nkey     %k\\n", copy);
+    for (size_t cursor = 0; rg_record_header(copy, &cursor, &header);) {
+        buf_printf(text, "header  %s=%s\n",
+                   STR_ESCAPE(1024, span_make(header.name.data, header.name.size)),
+                   STR_ESCAPE(4096, span_make(header.value.data, header.value.size)));
+    }
+    format_record(text, "\\n%p\\n", copy);
+}
+
 static int show_record(struct ctl *ctl, const char *stream, const char *group,
                        const struct rg_dead_letter *letter)
 {
@@ -81,11 +97,16 @@ static int show_record(struct ctl *ctl, const char *stream, const char *group,
                           letter->offset, dlq_stream,
                           is_removed ? "has removed it" : "was repaired since");
     }
-    format_record(&text,
-                  ctl->format == OUTPUT_JSON
-                      ? NULL
-                      : "offset  %o\\nstored  %t\\nid      %i\\nkey     %k\\nheaders %h\\n\\n%p\\n",
-                  &record);
+    if (ctl_is_for_person(ctl)) {
+        format_letter(&text, letter, &record);
+    } else {
+        format_record(
+            &text,
+            ctl->format == OUTPUT_JSON
+                ? NULL
+                : "offset  %o\\nstored  %t\\nid      %i\\nkey     %k\\nheaders %h\\n\\n%p\\n",
+            &record);
+    }
     bool is_printed = output_write(buf_span(&text)) != ERR_IO;
     rg_reader_close(&reader);
     return is_printed ? CTL_OK : CTL_FAILED;

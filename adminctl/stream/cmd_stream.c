@@ -9,6 +9,7 @@
 #include "adminctl/base/listing.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
+#include "adminctl/stream/deleted_list.h"
 #include "adminctl/stream/summary.h"
 
 static void put_deleted(struct output *out, const Railgun__ListItem *item)
@@ -34,9 +35,11 @@ static int stream_ls(struct ctl *ctl)
     Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
                              .counts = !given_deleted, .prefix = borrowed(given_prefix)};
     if (given_deleted) {
-        request.has_deleted = request.deleted = request.has_limit = true;
+        request.has_kind = request.has_deleted = request.deleted = request.has_limit = true;
         request.limit = UINT32_MAX;
-        return ask_list(ctl, &request, "list deleted streams", put_deleted);
+        return given_sums || listing_is_short(ctl)
+                   ? deleted_list_show(ctl, &request)
+                   : ask_list(ctl, &request, "list deleted streams", put_deleted);
     }
     request.has_details = request.details = request.has_sums = true;
     request.sums = given_sums || listing_is_short(ctl);

@@ -52,9 +52,8 @@ static void add_problems(struct buf *out, const Railgun__StreamInfo *info)
     }
 }
 
-static void put_nodes(struct output *out, const Railgun__StreamInfo *info, uint32_t up)
+static void add_nodes(struct buf *out, const Railgun__StreamInfo *info)
 {
-    LOCAL_BUF(line);
     LOCAL_BUF(text);
     for (size_t i = 0; i < info->n_nodes; i++) {
         const char *remark = info->nodes[i] == info->leader ? " (leader)" : "";
@@ -66,7 +65,14 @@ static void put_nodes(struct output *out, const Railgun__StreamInfo *info, uint3
         }
         words_add(&text, STR_FORMAT(32, "%" PRIu32 "%s", info->nodes[i], remark));
     }
-    buf_append_text(&text, info->copying ? "; it is being moved there" : "");
+    buf_printf(out, "%s%s", buf_text(&text), info->copying ? "; it is being moved there" : "");
+}
+
+static void put_nodes(struct output *out, const Railgun__StreamInfo *info, uint32_t up)
+{
+    LOCAL_BUF(line);
+    LOCAL_BUF(text);
+    add_nodes(&text, info);
     buf_printf(&line, "%" PRIu64 "/%zu on %s %s", min_u64(up, info->n_nodes), info->n_nodes,
                info->n_nodes == 1 ? "node" : "nodes", buf_text(&text));
     output_text(out, "nodes", buf_span(&line));
@@ -148,6 +154,7 @@ static int put_partitions(struct ctl *ctl, struct output *out, const Railgun__Li
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, first);
     LOCAL_BUF(problems);
+    LOCAL_BUF(nodes);
     size_t most = listing_is_short(ctl) ? DESCRIBED_MAX : SIZE_MAX;
     if (item->n_parts > most) {
         ctl_note("only %zu partitions are asked for their problems: --all asks all", most);
@@ -166,7 +173,9 @@ static int put_partitions(struct ctl *ctl, struct output *out, const Railgun__Li
                 return result;
             }
             add_problems(&own, (*answer)->stream);
+            add_nodes(&nodes, (*answer)->stream);
         }
+        buf_append_byte(&nodes, '\n');
         if (own.size != 0) {
             buf_printf(&problems, "%spartition %" PRIu32 ": %s", problems.size != 0 ? "; " : "",
                        part.partition, buf_text(&own));
@@ -178,6 +187,7 @@ static int put_partitions(struct ctl *ctl, struct output *out, const Railgun__Li
     if (first != NULL) {
         put_settings(ctl, out, first->stream);
     }
+    show_item_parts_on(out, item, output_is_json(out) ? span_of("") : buf_span(&nodes));
     return 0;
 }
 
@@ -199,7 +209,9 @@ static int summarise_topic(struct ctl *ctl)
         output_discard(&out);
         return result;
     }
-    show_item_parts(out, item);
+    if (listing_is_short(ctl) && item->spec != NULL && item->replicas_up < item->spec->replicas) {
+        ctl_note("some replicas are down or behind: --all shows the nodes of each partition");
+    }
     listing_set_form(ctl, FORM("replicas"));
     return summary_end(&out, item);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/show/output_tree.h"
 #include "common/show/words.h"
@@ -116,6 +117,40 @@ void output_choose(struct output *self, const char *form, uint64_t now_us)
         output_end(self);
     }
     output_discard(&old);
+}
+
+static size_t table_width(const struct node *rows)
+{
+    enum { GAP = 2 };
+    size_t sum = 0;
+    for (const struct node *column = rows->first; column != NULL; column = column->next) {
+        size_t width = strlen(column->name);
+        for (const struct node *row = rows; row != NULL; row = row->next) {
+            const struct node *field = field_of(row, span_of(column->name));
+            if (!is_unknown(field)) {
+                width =
+                    max_u64(width, field->human.size != 0 ? field->human.size : field->text.size);
+            }
+        }
+        sum += width + (column->next != NULL ? GAP : 0);
+    }
+    return sum;
+}
+
+void output_fit(struct output *self, size_t width, const char *spare)
+{
+    struct span rest = span_of(spare);
+    while (rest.size != 0 && self->root->type == NODE_LIST && self->root->first != NULL &&
+           table_width(self->root->first) > width) {
+        LOCAL_BUF(form);
+        struct span name = str_take(&rest, ' ');
+        for (const struct node *kept = self->root->first->first; kept != NULL; kept = kept->next) {
+            if (!span_is(name, kept->name)) {
+                buf_printf(&form, "%s ", kept->name);
+            }
+        }
+        output_choose(self, buf_text(&form), 0);
+    }
 }
 
 /* --- sorting --- */

@@ -14,6 +14,9 @@
 /* Keep only these fields of the outermost object, or these columns of the outermost list. */
 void output_choose(struct output *self, const char *form, uint64_t now_us);
 
+/* While the outermost list is wider than `width`, leave out the next of the columns in `spare`. */
+void output_fit(struct output *self, size_t width, const char *spare);
+
 /* Sort the outermost list by a field, or by a title of `form`. "-lag" is the reverse order. Unknown
  * values come last, and equal rows keep their order. If no row has the column, returns false and
  * appends the names of those that there are. */

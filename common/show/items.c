@@ -274,6 +274,11 @@ static void put_group_part(struct output *out, const Railgun__ListItem *whole,
 
 void show_item_parts(struct output *out, const Railgun__ListItem *item)
 {
+    show_item_parts_on(out, item, span_of(""));
+}
+
+void show_item_parts_on(struct output *out, const Railgun__ListItem *item, struct span nodes)
+{
     if (item->n_parts == 0) {
         return;
     }
@@ -292,6 +297,9 @@ void show_item_parts(struct output *out, const Railgun__ListItem *item)
             put_size(out, part);
             put_replicas(out, part);
             words_put_time(out, "last_write", part->last_ts_us);
+        }
+        if (nodes.size != 0) {
+            output_text(out, "nodes", str_take(&nodes, '\n'));
         }
         output_end(out);
     }

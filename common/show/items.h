@@ -13,6 +13,8 @@ void show_group_item(struct output *out, const Railgun__ListItem *item);
 void show_group_backlog(struct output *out, const Railgun__ListItem *item);
 /* Add the list "by_partition", if the item has parts. */
 void show_item_parts(struct output *out, const Railgun__ListItem *item);
+/* The same with a further column, unless `nodes` is empty. It has a line for each partition. */
+void show_item_parts_on(struct output *out, const Railgun__ListItem *item, struct span nodes);
 
 /* Has any logd answered about it? If none has for a whole page, the next one need not wait. */
 bool show_item_is_answered(const Railgun__ListItem *item);

@@ -165,6 +165,40 @@ def test_names_that_only_kafka_allows(node: Node) -> None:
     script(node, f"group info {topic} {group} {ALL}", 3)
 
 
+def test_views_of_a_topic(node: Node) -> None:
+    fill(node, "viewed")
+    rows = [line.split() for line in person(node, "top --once -i 100ms").splitlines()]
+    assert [row[1] for row in rows if row and "viewed" in row[-1]] == ["60"], rows
+    assert "viewed._p3" in script(node, "top --once -i 100ms").stdout
+    assert person(node, "stream info viewed --all").count("1 (leader)") == 4
+    assert values(node, "viewed", f"--from earliest {ALL}") == VALUES
+    listing = node.command("stream", "ls", "--prefix", "viewed")
+    narrow = in_terminal(["sh", "-c", 'stty cols 64; "$@"', "sh", *listing]).text
+    assert "RECORDS" in narrow and max(map(len, narrow.splitlines())) <= 64, narrow
+
+    script(node, f"stream delete viewed -y viewed {ALL}")
+    fill(node, "viewed", 2)
+    script(node, f"stream delete viewed -y viewed {ALL}")
+    _, new, old = map(str.split, person(node, "stream ls --deleted --prefix viewed").splitlines())
+    assert (new[2], old[2]) == ("2", "4"), (new, old)
+    script(node, f"stream undelete viewed --id {old[1]} {ALL}")
+    assert values(node, "viewed") == VALUES
+
+
+def test_a_person_gets_few_lines_about_one_record(node: Node) -> None:
+    script(node, "stream ensure single --dedup optional")
+    script(node, "pub single x")
+    for prefix in "", "already ":
+        assert person(node, "pub single y --id 7") == f"{prefix}stored in single at offset 2\n"
+    assert person(node, "pub singel y", code=3).startswith("adminctl: ")
+    script(node, "group ensure single g --dlq single.dead --from 2")
+    script(node, "consume single -g g --reject -n 1")
+    show = node.command("dlq", "show", "single", "g", "2")
+    wait_for(lambda: in_terminal(show).code == 0)
+    text = in_terminal(show).text
+    assert text.startswith("offset  2 ") and "\nheader  rg-dlq-group=g\n" in text, text
+
+
 def test_a_seek_also_moves_partitions_without_a_commit(node: Node) -> None:
     fill(node, "sought")
     commit(node, "billing", "sought", 1)
