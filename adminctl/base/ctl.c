@@ -245,6 +245,8 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
     }
     if (remedy == NULL && error == ERR_NOT_FOUND && list.size != 0) {
         remedy = buf_text(&list);
+    } else if (remedy == NULL && error == ERR_STREAM_DELETED) {
+        remedy = "`adminctl stream ls --deleted` shows until when `stream undelete` brings it back";
     }
     buf_printf(&message, ": %s (%d): %s", err_name(error), error < 0 ? -error : error,
                buf_text(&cause));

@@ -204,7 +204,7 @@ int paused_members_check_seek(struct ctl *ctl)
     LOCAL_MESSAGE(Railgun__DescribeOk, found);
     found = peek_chosen(ctl);
     if (found == NULL || !has_kafka_members(found->group) ||
-        !is_held(ctl, or_empty(found->group->stream))) {
+        !is_held(ctl, or_empty(found->group->stream), found)) {
         return 0;
     }
     return object(ctl, "the group has running Kafka members, which ignore a seek until they commit",
