@@ -158,7 +158,7 @@ def test_names_that_only_kafka_allows(node: Node) -> None:
     for line in "stream ls", f"stream info {topic}", "group ls":
         assert topic in person(node, line)
     script(node, f"consume {topic} -g {group} -n 1 --partition 2")
-    script(node, f"group ensure {topic} app:typo {ALL}", 1)
+    script(node, f"group ensure {topic} app:typo {ALL}", 2)
     for verb in "info", "pause", "resume", f"seek --to first -y {group}", f"delete -y {group}":
         text = person(node, f"group {verb} {topic} {group}", "y\n")
         assert group in text and stored not in text, text
@@ -186,14 +186,14 @@ def test_views_of_a_topic(node: Node) -> None:
 
 
 def test_a_person_gets_few_lines_about_one_record(node: Node) -> None:
-    script(node, "stream ensure single --dedup optional")
-    script(node, "pub single x")
+    script(node, "stream ensure lone --dedup optional")
+    script(node, "pub lone x")
     for prefix in "", "already ":
-        assert person(node, "pub single y --id 7") == f"{prefix}stored in single at offset 2\n"
-    assert person(node, "pub singel y", code=3).startswith("adminctl: ")
-    script(node, "group ensure single g --dlq single.dead --from 2")
-    script(node, "consume single -g g --reject -n 1")
-    show = node.command("dlq", "show", "single", "g", "2")
+        assert person(node, "pub lone y --id 7") == f"{prefix}stored in lone at offset 2\n"
+    assert person(node, "pub loen y", code=3).startswith("adminctl: ")
+    script(node, "group ensure lone g --dlq lone.dead --from 2")
+    script(node, "consume lone -g g --reject -n 1")
+    show = node.command("dlq", "show", "lone", "g", "2")
     wait_for(lambda: in_terminal(show).code == 0)
     text = in_terminal(show).text
     assert text.startswith("offset  2 ") and "\nheader  rg-dlq-group=g\n" in text, text
@@ -265,7 +265,7 @@ def test_a_change_that_is_refused_or_not_confirmed_removes_nothing(node: Node) -
     fill(node, "kept")
     cut = "--max-records 1 --allow-data-loss"
     script(node, "stream lock kept max_records --partition 0")
-    assert "left: 0-3" in script(node, f"stream set kept {cut} {ALL}", 4).stderr
+    assert "do: partitions 0-3" in script(node, f"stream set kept {cut} {ALL}", 4).stderr
     script(node, "stream unlock kept max_records --partition 0")
     script(node, f"stream set kept partitions=3 {cut} {ALL}", 4)
     for line in "set kept --partitions 4", "ensure kept -V 9 -s partitions=5":
