@@ -302,13 +302,11 @@ static struct output *machine_report(const struct ctl *ctl, const struct machine
     struct output *out = report_object(ctl);
     report_text(out, "machine", self->name);
     output_text(out, "result", span_of(result));
-    output_list(out, "nodes");
+    LOCAL_BUF(numbers);
     for (size_t i = 0; i < self->count; i++) {
-        output_object(out, NULL);
-        output_number(out, "node", self->nodes[i]->node);
-        output_end(out);
+        buf_printf(&numbers, "%s%" PRIu32, i == 0 ? "" : ",", self->nodes[i]->node);
     }
-    output_end(out);
+    output_text(out, "nodes", buf_span(&numbers));
     return out;
 }
 
@@ -336,6 +334,9 @@ static int machine_ask_to_drain(struct ctl *ctl, const struct machine *self, uin
         if (!self->nodes[i]->drained) {
             (void) ask_to_undrain(ctl, self->nodes[i]->node); /* it prints its error */
         }
+    }
+    if (result != 0) {
+        ctl_note("the machine is not drained: keep all its nodes running");
     }
     return result;
 }

@@ -150,13 +150,15 @@ static void check_catalog(struct decision *self)
                     (struct reason){REASON_NO_CATALOG_LEADER, HEALTH_NO_QUORUM, 0, BLOCKED_REMEDY},
                     "the catalogue cannot be changed: too few voters store what its leader sends");
     }
+    unsigned members = 0; /* a removed node votes until it is replaced */
     for (unsigned i = 0; i < voters->count; i++) {
+        members += reports_find(reports, voters->nodes[i]) != NULL;
         if ((voters->caught_up >> i & 1) == 0 && is_up(reports, voters->nodes[i])) {
             reasons_add(self->reasons, about(REASON_CATALOG_BEHIND, voters->nodes[i]),
                         "node %" PRIu32 " is catching up on the catalogue", voters->nodes[i]);
         }
     }
-    if (reports->count >= VOTERS && voters->count < VOTERS) {
+    if (reports->count >= VOTERS && members < VOTERS) {
         reasons_add(self->reasons, about(REASON_CATALOG_BEHIND, 0),
                     "the catalogue does not have three voters yet");
     }
