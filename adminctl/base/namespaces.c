@@ -243,7 +243,8 @@ const struct command namespaces_commands[] = {
     {.usage = "adminctl namespace ls",
      .summary = "list the namespaces",
      .help = "List the namespaces that have streams, exchanges, users or a quota. Without the role "
-             "operator, you see only your own.",
+             "operator, you see only your own. As in quotas, each partition of a Kafka topic "
+             "counts as a stream, with groups of its own.",
      .run = namespace_ls},
     {0},
 };

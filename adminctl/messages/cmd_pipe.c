@@ -23,6 +23,7 @@ struct stage {
     const char *source;
     const char *target;
     uint32_t target_count;               /* of the partitions that get outputs */
+    const char *first_target;            /* the stream of partition 0 */
     char target_name[NAME_SIZE_MAX + 1]; /* of one of them */
     bool by_lines;
     struct buf printed;  /* what the command has printed */
@@ -107,7 +108,7 @@ static const char *target_of(struct stage *self, const struct rg_record *record)
 {
     uint32_t count = self->target_count;
     if (count <= 1) {
-        return self->target;
+        return self->first_target;
     }
     return partitions_name(self->target,
                            record->key.size != 0 ? partition_of_key(record->key, count)
@@ -228,12 +229,13 @@ static int check_target(struct stage *self)
     struct rg_stream_info info;
     LOCAL_BUF(resource);
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
-    buf_printf(&resource, "stream:%s", self->target);
+    buf_printf(&resource, "stream:%s", self->first_target);
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__CAN),
                                .verb = borrowed("pub"), .resource = borrowed(buf_text(&resource))};
     (void) ASK(ctl, &request, NULL, &answer);
     bool is_denied = answer != NULL && !answer->allowed;
-    int error = is_denied ? RG_ERR_DENIED : rg_stream_describe(ctl->client, self->target, &info);
+    int error =
+        is_denied ? RG_ERR_DENIED : rg_stream_describe(ctl->client, self->first_target, &info);
     int code = 0;
     if (is_denied || error == RG_ERR_NOT_FOUND || error == RG_ERR_STREAM_DELETED ||
         error == RG_ERR_BAD_REQUEST) {
@@ -307,7 +309,11 @@ static int cmd_pipe(struct ctl *ctl)
     if (stage.member.group == NULL || stage.target == NULL) {
         return ctl_usage("pipe: %s is missing", stage.target == NULL ? "--to TARGET" : "-g GROUP");
     }
-    if (strcmp(stage.source, stage.target) == 0) {
+    static char first[NAME_SIZE_MAX + 1];
+    stage.first_target = strlen(stage.target) <= NAME_SIZE_MAX
+                             ? partitions_name(stage.target, 0, first)
+                             : stage.target;
+    if (strcmp(stage.source, stage.first_target) == 0) {
         return ctl_usage("pipe: the target must not be the source");
     }
     if (stage.by_lines && stage.member.command == NULL) {

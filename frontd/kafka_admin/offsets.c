@@ -1,6 +1,7 @@
 /* offsets: OffsetCommit, TxnOffsetCommit and OffsetFetch. A committed offset is the floor of the
  * native group, and its metadata is the group's note. Must never answer "no position" because of a
  * failure: the consumer would skip or repeat everything. */
+#include "frontd/kafka_admin/pauses.h"
 #include "frontd/kafka_admin/private.h"
 
 #include "common/gateways/kafka_group.h"
@@ -68,6 +69,18 @@ static bool position_use(struct kafka_call *call, struct span group,
     int32_t before = position->generation;
     position->generation = coordinator_find(admin_coordinator(call), group)->generation;
     return position->generation != before;
+}
+
+/* Is this the first use after a pause? During one, the old owner may still commit. */
+static bool position_resume(struct kafka_call *call, struct span group,
+                            const struct partition *partition, struct group_position *position)
+{
+    if (!position->was_paused ||
+        pauses_has(admin_pauses(call), group, partition->topic, partition->index)) {
+        return false;
+    }
+    position->was_paused = false;
+    return true;
 }
 
 /* The stream is REPLACED. Was the offset of this commit read in the new one? An offset of the old
@@ -355,6 +368,7 @@ static void commit_begin(struct kafka_call *call, struct partition *partition)
     struct group_position *known = position_of(call, group_of(call), partition);
     if (known != NULL) {
         (void) position_use(call, group_of(call), known);
+        (void) position_resume(call, group_of(call), partition, known); /* nobody has asked anew */
     }
     if (((const struct commit *) call->state)->who.member.size == 0) {
         commit_try(call, partition, UNKNOWN);
@@ -628,7 +642,9 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
     /* Only the first answer counts: a later one may go to a console, not to a member. */
     if (known != NULL && (answer->error == 0 || answer->error == ERR_NOT_FOUND)) {
         bool has_rebalanced = !asked->is_listed && position_use(call, asked->group, known);
-        if (known->floor == UNREAD || (known->floor == REPLACED && has_rebalanced)) {
+        bool is_resumed =
+            !asked->is_listed && position_resume(call, asked->group, partition, known);
+        if (known->floor == UNREAD || (known->floor == REPLACED ? has_rebalanced : is_resumed)) {
             position_read(&info, known);
         }
     }

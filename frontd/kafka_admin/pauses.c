@@ -188,6 +188,17 @@ static void place_ask_done(struct request *request, enum bus_outcome outcome,
     }
 }
 
+static void mark_position(const struct watch *watch, struct span stream)
+{
+    const struct kafka_group *group =
+        coordinator_find(watch->owner->coordinator, buf_span(&watch->name));
+    struct group_position *position =
+        group != NULL ? hash64_get(group->positions, hash_bytes(stream, 0)) : NULL;
+    if (position != NULL) {
+        position->was_paused = true;
+    }
+}
+
 static void place_ask(struct watch *watch, const struct catalog_group *group)
 {
     struct frontd *frontd = watch->owner->frontd;
@@ -206,6 +217,9 @@ static void place_ask(struct watch *watch, const struct catalog_group *group)
         watch->owner->places++;
     }
     self->round = watch->round;
+    if (self->answer == PAUSED) {
+        mark_position(watch, stream->name);
+    }
     if (self->request == NULL && to_logd_has_room(frontd->logd)) {
         LOCAL_BUF(meta);
         self->request = frontd_request_new(frontd, place_ask_done);

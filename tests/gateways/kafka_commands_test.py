@@ -163,6 +163,9 @@ def test_names_that_only_kafka_allows(node: Node) -> None:
         text = person(node, f"group {verb} {topic} {group}", "y\n")
         assert group in text and stored not in text, text
     script(node, f"group info {topic} {group} {ALL}", 3)
+    create(node, "piped..name", 1, {})
+    script(node, f"pipe {topic} -g p --to piped..name -n 60 {ALL}")
+    assert values(node, "piped..name") == VALUES
 
 
 def test_views_of_a_topic(node: Node) -> None:

@@ -41,6 +41,7 @@ def check_classic(node: Node, name: str) -> None:
         "partition.assignment.strategy": name,
         "heartbeat.interval.ms": 100,
         "fetch.wait.max.ms": 20,
+        "auto.commit.interval.ms": 600000,
         "auto.offset.reset": "latest",  # a partition without an offset would lose its record
     }
     with closing(Consumer(settings)) as member:
@@ -56,12 +57,15 @@ def check_classic(node: Node, name: str) -> None:
         node.adminctl("group", "resume", name, name, "--all-partitions")
         wait_for(lambda: held() and sorted(got) == [0, 1, 2])
 
+        member.commit(asynchronous=False)
         seek = f"group seek {name} {name} --to first --yes {name} {ALL}"
         assert "`group pause`" in person(node, seek, code=4)
         pause(node, name, ALL, held)
         assert "Kafka members" not in person(node, seek)
         node.adminctl("group", "resume", name, name, ALL)
         wait_for(lambda: held() and sorted(got) == [0, 0, 1, 1, 2, 2])
+        # after a refusal, it would read them a third time
+        assert not any(each.error for each in member.commit(asynchronous=False))
 
 
 def test_classic_members(node: Node) -> None:
@@ -112,6 +116,23 @@ def test_members_are_in_the_way_of_seek_and_delete(node: Node) -> None:
     pause(node, "busy", ALL, member.partitions)
     assert "this one has 1" in person(node, delete, code=4)
     assert script(node, delete).stderr.count("Kafka members") == 1
+
+
+def test_after_a_seek_in_a_pause_only_a_member_that_has_asked_again_commits(node: Node) -> None:
+    for name in "asked", "stale":
+        prepare(node, name)
+        publish(node, name, 9)
+        member = Member(Client(node), name, "a")
+        assert member.beat(topics=[name]) == 0 and member.partitions() == [0, 1, 2]
+        assert member.client.position(name, name)[0] == 0
+        pause(node, name, ALL, member.partitions if name == "asked" else member.beat)
+        script(node, f"group seek {name} {name} --to latest --yes {name} {ALL}")
+        assert Client(node).position(name, name)[0] == 9  # as a console does
+        if name == "asked":
+            node.adminctl("group", "resume", name, name, ALL)
+            wait_for(member.partitions)
+            assert member.client.position(name, name)[0] == 9
+        assert member.commit(name, 0) == (0 if name == "asked" else 25)
 
 
 def test_a_share_group(node: Node) -> None:
