@@ -1,10 +1,10 @@
-{{- /* The name of the objects. Without these values it must stay, because volumes are named by it. */}}
+{{- /* The name of the objects. Its default must stay, because volumes are named by it. */}}
 {{- define "railgun.name" -}}
 {{- $part := .Values.nameOverride | default "" }}
 {{- $name := contains $part .Release.Name | ternary .Release.Name (print .Release.Name "-" $part) }}
 {{- $name = .Values.fullnameOverride | default $name }}
 {{- if and (ne $name .Release.Name) (gt (len $name) 52) }}
-  {{- fail (print "the name " $name " has more than 52 characters: set a shorter fullnameOverride") }}
+  {{- fail (print "the name " $name " has more than 52 characters: set fullnameOverride") }}
 {{- end }}
 {{- $name }}
 {{- end }}
