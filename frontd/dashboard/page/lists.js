@@ -120,18 +120,17 @@ export function groupList(signal, scope, search) {
   /** @type {Column<GroupItem>[]} */
   const all = [
     { title: "Group", value: (row) => row.group,
-      cell: ({ stream, group, partition, description }) => described(
-        link(group, ["streams", stream, "groups", group], only(partition)),
-        search && description) },
+      cell: (row) => described(
+        link(row.group, ["streams", row.stream, "groups", row.group], only(row.partition)),
+        search || scope ? row.description : nameOf(row, row.stream)) },
     { title: "Stream", value: (row) => nameOf(row, row.stream),
       cell: (row) => described(link(nameOf(row, row.stream), ["streams", row.stream]),
-        search && row.partitions && row.partition === undefined
-          ? `${row.partitions} partitions` : "") },
+        row.partitions && row.partition === undefined ? `${row.partitions} partitions` : "") },
     { ...STATE, cell: (row) => (row.push_url ? pushBadge : badge)(row.state ?? "unknown") },
     ...GROUP_NUMBERS,
     { title: "Members", value: (row) => row.members, format: format.count },
   ];
-  const omitted = search ? [] : scope ? ["Stream"] : ["In flight", "Members"];
+  const omitted = search ? [] : scope ? ["Stream"] : ["Stream", "In flight", "Members"];
   /** @type {Table<GroupItem>} */
   const table = new Table("No groups.", all.filter(({ title }) => !omitted.includes(title)),
     { sort: "Lag", size: search ? 50 : 6 });

@@ -136,7 +136,9 @@ def a_topic_is_purged_and_deleted_as_a_whole(page: Browser, cluster: Cluster) ->
         fill(page, confirm=name)
         done(page, "is deleted")
         assert get(cluster, f"{listing}?namespace=west") == []
-    cluster.ctl("stream", "delete", "pay", "--all-partitions", "--now", "--yes", "pay")
+    for site in "default", "west":
+        cluster.ctl("-N", site, "stream", "delete", "pay",
+                    "--all-partitions", "--now", "--yes", "pay")
     page.screen(1280, 800)
 
 
