@@ -102,8 +102,8 @@ void message_json(struct buf *out, const ProtobufCMessage *message)
             continue;
         }
         if (message->descriptor == &railgun__list_item__descriptor &&
-            field->id == LIST_ITEM__OWES) {
-            continue; /* only `stream freeze` needs it */
+            (field->id == LIST_ITEM__OWES || field->id == LIST_ITEM__PARTS)) {
+            continue; /* only freezes and the lists of topics need these */
         }
         buf_printf(out, "%s\"%s\": ", separator, field->name);
         separator = ", ";
