@@ -26,9 +26,11 @@ static const char bash_script[] =
     "    [[ ${2-} == @* ]] && kept=${typed%@*}\n"
     "    COMPREPLY=()\n"
     "    while IFS=$'\\t' read -r word _; do\n"
+    "        [[ $word ]] || { compopt +o bashdefault +o default 2> /dev/null; continue; }\n"
     "        printf -v word %q \"${word#\"$kept\"}\"\n"
     "        COMPREPLY+=(\"${word//\\\\,/,}\")\n"
-    "    done < <(\"${1/#\\~/$HOME}\" completion words -- \"${words[@]:1}\" 2> /dev/null)\n"
+    "    done < <(\"${1/#\\~/$HOME}\" completion words -- \"${words[@]:1}\" 2> /dev/null ||\n"
+    "        echo) # it fails if the word is no file name\n"
     "}\n"
     "complete -o bashdefault -o default -F _adminctl adminctl\n";
 
@@ -57,6 +59,7 @@ struct completing {
     const char *typed;  /* the part of the last word that is completed */
     struct span before; /* the rest of that word: "--role=read," */
     const char *first;  /* the command's first argument, or NULL */
+    bool is_no_file;
     struct buf out;
 };
 
@@ -203,6 +206,8 @@ static void complete(struct completing *self, int argc, char **argv)
         skip_past(self, equals);
     }
     if (line.open != NULL) {
+        self->is_no_file = line.open->type == OPTION_NUMBER || line.open->type == OPTION_DURATION ||
+                           strcmp(or_empty(line.open->value_name), "COLUMN") == 0;
         offer_values(self, things_of_option(line.row, line.open),
                      span_or_empty(line.open->value_name));
     } else if (self->typed[0] == '-') {
@@ -225,8 +230,9 @@ static int cmd_completion(struct ctl *ctl)
         struct completing self = {.ctl = ctl};
         complete(&self, ctl->argument_count, (char **) (uintptr_t) ctl->arguments); /* only read */
         (void) output_write(buf_span(&self.out)); /* main reports a failed write */
+        bool has_nothing = self.is_no_file && self.out.size == 0;
         buf_release(&self.out);
-        return CTL_OK;
+        return has_nothing ? CTL_NOT_FOUND : CTL_OK;
     }
     if (ctl->argument_count > 1 || (strcmp(what, "bash") != 0 && strcmp(what, "zsh") != 0)) {
         return ctl_usage("completion is for bash or zsh, not '%s'", what);

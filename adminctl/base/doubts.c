@@ -21,14 +21,23 @@ void doubts_of_times(const char *name, const char *value)
     }
 }
 
-void doubts_of_filter(const char *value)
+void doubts_explain_filter(const char *value, struct buf *out)
 {
     for (struct span rest = span_of(value); rest.size != 0;) {
         const char *matcher = STR_ESCAPE(300, str_trim(str_take(&rest, ',')));
         if (strcmp(matcher, ">") == 0 || str_ends_with(matcher, ".>")) {
-            ctl_note("warning: '>' is no wildcard in a filter: write '%.*s*.#' for '%s'",
-                     (int) strlen(matcher) - 1, matcher, matcher);
+            buf_printf(out, "'>' is no wildcard in a filter: write '%.*s*.#' for '%s'",
+                       (int) strlen(matcher) - 1, matcher, matcher);
             return;
         }
+    }
+}
+
+void doubts_of_filter(const char *value)
+{
+    LOCAL_BUF(text);
+    doubts_explain_filter(value, &text);
+    if (text.size != 0) {
+        ctl_note("warning: %s", buf_text(&text));
     }
 }

@@ -242,6 +242,9 @@ static int refuse_unknown(const struct option_spec *specs, size_t spec_count, co
     if (specs == common_specs) {
         suggest_try(&suggest, "version");
     }
+    if (strcmp(word, "-n") == 0) { /* as in kubectl */
+        return ctl_usage("unknown option -n: did you mean -N, the namespace?");
+    }
     if (suggest.best != NULL) {
         return ctl_usage("unknown option %.*s: did you mean --%s?", length, word, suggest.best);
     }

@@ -12,10 +12,12 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_topic.h"
+#include "common/show/words.h"
 
 #include "adminctl/base/held_errors.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
+#include "adminctl/base/topic_glance.h"
 
 #define NOT_GIVEN UINT64_MAX
 
@@ -220,10 +222,15 @@ int partitions_refuse_loss(const struct partitions *self)
                      self->count, self->topic);
 }
 
-static int ask_person(const struct partitions *self, const struct ctl *ctl, const char *question)
+static int ask_person(const struct partitions *self, struct ctl *ctl, const char *question)
 {
     LOCAL_BUF(text);
     char line[NAME_SIZE_MAX + 2] = "";
+    struct topic_glance glance = topic_glance(ctl, self->topic);
+    if (glance.has_records) {
+        buf_printf(&text, "The topic has %s record%s.\n", COUNT_TEXT(glance.records),
+                   glance.records == 1 ? "" : "s");
+    }
     partitions_expand(&text, question, ctl->arguments);
     buf_printf(&text, " all %" PRIu32 " partitions of '%s'", self->count, self->topic);
     if (context_namespace(ctl) != NULL) {

@@ -4,10 +4,12 @@
 
 #include "common/base/mem.h"
 #include "common/show/output_merge.h"
+#include "common/base/str.h"
 
 #include "adminctl/base/foreign.h"
 #include "adminctl/base/held_errors.h"
 #include "adminctl/base/partitions.h"
+#include "adminctl/base/topic_glance.h"
 
 enum {
     ERRORS_SHOWN = 3,
@@ -135,11 +137,24 @@ static int report(struct round *self)
     return self->exit_code != 0 ? self->exit_code : printed;
 }
 
+static void tell_of_wait(struct ctl *ctl, const char *topic)
+{
+    struct topic_glance glance = topic_glance(ctl, topic);
+    const char *more = STR_FORMAT(32, " and %" PRIu32 " more", glance.leaderless - 1);
+    if (glance.leaderless != 0) {
+        ctl_note("this may have to wait: '%s' has no leader in partition %" PRIu32 "%s", topic,
+                 glance.first_leaderless, glance.leaderless > 1 ? more : "");
+    }
+}
+
 int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl))
 {
     const struct partitions *chosen = ctl->partitions;
     if (!chosen->is_whole) {
         return run(ctl);
+    }
+    if (ctl_is_for_person(ctl)) {
+        tell_of_wait(ctl, chosen->topic);
     }
     struct round self = {.chosen = chosen,
                          .outcomes = MEM_NEW_ARRAY(chosen->count, enum outcome),

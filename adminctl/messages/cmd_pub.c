@@ -672,6 +672,11 @@ static int cmd_pub(struct ctl *ctl)
     }
     result = pub_run(&self, &expect, &lines);
     pub_close(&lines);
+    if (result == 0 && self.is_brief && self.topic != NULL &&
+        (given_options.key != NULL || given_options.key_delimiter != NULL)) {
+        ctl_note(
+            "kcat and librdkafka agree on a key's partition only with partitioner=murmur2_random");
+    }
     return result;
 }
 

@@ -58,6 +58,15 @@ static int write_key(struct ctl *ctl)
                              must_look ? "get the key, then decide again" : NULL, "cannot %s",
                              ctl->what);
     }
+    if (ctl_is_for_person(ctl)) {
+        LOCAL_BUF(text);
+        buf_printf(&text, "%s in %s", is_put ? "stored" : "deleted", ctl->partitions->topic);
+        if (ctl->partitions->count > 1) {
+            buf_printf(&text, ", partition %u,", (unsigned) ctl->partitions->current);
+        }
+        buf_printf(&text, " at offset %llu\n", (unsigned long long) offset);
+        return output_write(buf_span(&text)) == ERR_IO ? CTL_FAILED : CTL_OK;
+    }
     struct output *out = report_object(ctl);
     output_number(out, "offset", offset);
     if (ctl->partitions->is_whole && is_put) {

@@ -8,6 +8,7 @@
 struct asking {
     const char *format;
     bool json;
+    bool is_tidy; /* a reply that ends its line gets no second newline */
     /* protects all fields below, because replies come on the library's thread */
     pthread_mutex_t lock;
     pthread_cond_t over;
@@ -38,6 +39,11 @@ static void on_reply(void *ud, int result, bool more, const struct rg_es_deliver
         self->replies++;
         tell_error(reply);
         format_delivery(&self->out, self->json ? NULL : self->format, reply);
+        if (self->is_tidy && self->out.size >= 2 &&
+            memcmp(self->out.data + self->out.size - 2, "\n\n", 2) == 0 &&
+            reply->payload.size != 0) {
+            self->out.size--;
+        }
     }
     if (!more) {
         self->is_over = true;
@@ -79,7 +85,9 @@ static void wait_over(struct ctl *ctl, struct asking *self, uint64_t id)
 static int ask_and_print(struct ctl *ctl, const struct rg_es_message *message,
                          const struct rg_request_options *options, const char *format)
 {
-    struct asking self = {.format = format, .json = ctl->format == OUTPUT_JSON};
+    struct asking self = {.format = format,
+                          .json = ctl->format == OUTPUT_JSON,
+                          .is_tidy = ctl_is_for_person(ctl) && !options_has(span_of("format"))};
     uint64_t id = 0;
     int result = CTL_OK;
     (void) pthread_mutex_init(&self.lock, NULL);

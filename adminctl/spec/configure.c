@@ -199,6 +199,7 @@ static int ensure_alone(struct ctl *ctl, const struct planfile_object *object)
                                         is_group ? object->group : object->name, 0};
     const Railgun__Ensure request = plan_request(object, given_allow_data_loss);
     int result = ctl_connect(ctl);
+    result = result == 0 ? warnings_refuse(ctl, &request) : result;
     result = result == 0 ? ensure_ask(ctl, &shown, &request) : result;
     if (result == 0) {
         warnings_of_spec(ctl, object->name, object->group, object->spec);

@@ -12,6 +12,8 @@
 #include "common/base/str.h"
 #include "common/show/fields.h"
 #include "common/show/info.h"
+#include "common/show/changed.h"
+#include "common/gateways/jet_config.h"
 
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/partitions.h"
@@ -138,17 +140,24 @@ static const char *step_detail(const struct step *step)
 }
 
 /* Print the fields that the file gives for a new object. */
-static void step_print_wanted(const struct planfile_object *object)
+static void step_print_wanted(const struct ctl *ctl, const struct planfile_object *object)
 {
     (void) fflush(stdout); /* after an error, the next write fails, too, and reports it */
     struct output *out = output_new(OUTPUT_TABLE);
     output_object(out, NULL);
-    setting_show(out, object->spec);
+    LOCAL_BUF(changed);
+    setting_list_changed(object->spec, "", &changed);
+    if (!ctl_is_for_person(ctl)) {
+        setting_show(out, object->spec);
+    } else if (changed.size != 0) {
+        output_text(out, "           ", buf_span(&changed)); /* indented like differences */
+    }
     output_end(out);
     (void) output_finish(&out); /* after an error, the next write fails, too, and reports it */
 }
 
-static void step_print(const struct planfile_object *object, const struct step *step)
+static void step_print(const struct ctl *ctl, const struct planfile_object *object,
+                       const struct step *step)
 {
     size_t count;
     Railgun__Diff **diffs = step_diffs(step, &count);
@@ -163,7 +172,7 @@ static void step_print(const struct planfile_object *object, const struct step *
     }
     (void) printf("\n");
     if (strncmp(step->action, "create", 6) == 0) {
-        step_print_wanted(object);
+        step_print_wanted(ctl, object);
     }
     for (size_t i = 0; i < count; i++) {
         (void) printf("             %s: %s -> %s (%s)\n", diffs[i]->path, diffs[i]->current,
@@ -200,7 +209,7 @@ static int steps_show(struct ctl *ctl, const struct planfile *file, const struct
 {
     if (ctl->format == OUTPUT_TABLE) {
         for (size_t i = 0; i < file->count; i++) {
-            step_print(&file->objects[i], &steps[i]);
+            step_print(ctl, &file->objects[i], &steps[i]);
         }
         return output_write((struct span){0}) == ERR_IO ? CTL_FAILED : 0;
     }
@@ -455,6 +464,10 @@ static int run_with_topics(struct ctl *ctl, const struct planfile *file, struct 
 {
     struct planfile parts = {0};
     int result = ctl_connect(ctl);
+    for (size_t i = 0; result == 0 && !dry_run && i < file->count; i++) {
+        const Railgun__Ensure request = plan_request(&file->objects[i], allow_data_loss);
+        result = warnings_refuse(ctl, &request);
+    }
     uint32_t *old_counts = MEM_NEW_ARRAY(file->count + 1, uint32_t);
     result = result == 0 ? topics_expand(ctl, file, &parts, old_counts) : result;
     const struct run run = {ctl, &parts, MEM_NEW_ARRAY(parts.count + 1, struct step),
@@ -523,6 +536,41 @@ static int find_topics(struct ctl *ctl, struct planfile *file)
 
 /* --- the commands --- */
 
+static struct span subjects_of(const struct planfile_object *object)
+{
+    const Railgun__StreamSpec *spec = plan_request(object, false).stream;
+    return span_or_empty(spec != NULL ? spec->subjects : NULL);
+}
+
+static bool subjects_overlap(struct span ones, struct span others)
+{
+    while (ones.size != 0) {
+        struct span one = str_take(&ones, ' ');
+        for (struct span rest = others; rest.size != 0;) {
+            if (jet_matchers_overlap(one, str_take(&rest, ' '))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* The server does not name the other stream. */
+static void tell_overlaps(const struct planfile *file, const struct step *steps)
+{
+    for (size_t i = 0; i < file->count; i++) {
+        bool is_open = strstr(step_detail(&steps[i]), "overlap") != NULL;
+        for (size_t k = 0; is_open && k < file->count; k++) {
+            if (k != i &&
+                subjects_overlap(subjects_of(&file->objects[i]), subjects_of(&file->objects[k]))) {
+                ctl_note("the subjects of '%s' overlap with those of '%s'", file->objects[i].name,
+                         file->objects[k].name);
+                is_open = false;
+            }
+        }
+    }
+}
+
 static int plan_file(struct ctl *ctl, const struct planfile *file, struct step *steps, bool dry_run,
                      bool allow_data_loss)
 {
@@ -534,6 +582,7 @@ static int plan_file(struct ctl *ctl, const struct planfile *file, struct step *
     if (has_all && (result == 0 || result == CTL_CONFLICT)) {
         int shown = steps_show(ctl, file, steps);
         result = result == 0 ? shown : result;
+        tell_overlaps(file, steps);
     }
     if (result == CTL_CONFLICT && !dry_run) {
         ctl_note("nothing was applied, because a part of the file is refused");

@@ -150,7 +150,9 @@ static int set_one(struct ctl *ctl)
         .spec = shared != NULL ? &shared->base : given_spec,
     };
     Railgun__Ensure request = plan_request(&object, given_allow_data_loss);
-    return set_ask(ctl, &request, object.group, ctl->what);
+    bool is_first = !ctl->partitions->is_whole || ctl->partitions->current == 0;
+    int result = is_first ? warnings_refuse(ctl, &request) : 0;
+    return result != 0 ? result : set_ask(ctl, &request, object.group, ctl->what);
 }
 
 /* New partitions come in one step with the other changes. */

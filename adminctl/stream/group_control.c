@@ -24,7 +24,8 @@ static int pause_or_resume(struct ctl *ctl)
     }
     struct output *out = report_object(ctl);
     output_text(out, "group", span_of(ctl->arguments[1]));
-    output_text(out, "state", span_of(is_pause ? "paused" : "running"));
+    output_text_as(out, "state", span_of(is_pause ? "paused" : "running"),
+                   !is_pause && ctl_is_for_person(ctl) ? "resumed" : "");
     output_flag(out, "changed", changed);
     return report_end(&out);
 }

@@ -95,6 +95,10 @@ static void put_kind(struct output *out, const Railgun__ListItem *item)
         buf_printf(&words, "partition %" PRIu32 " of %" PRIu32, item->partition, item->partitions);
     } else if (spec != NULL) {
         kind = is_queue(spec) ? "queue" : spec->table ? "table" : "stream";
+        if (spec->table && item->has_keys && item->keys != item->records) {
+            buf_printf(&words, "%s, %s key%s", kind, COUNT_TEXT(item->keys),
+                       item->keys == 1 ? "" : "s");
+        }
     }
     if (span_or_empty(item->copy_of).size != 0) {
         kind = "copy";

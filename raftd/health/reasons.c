@@ -10,6 +10,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/gateways/kafka_topic.h"
 
 enum { OF_A_KIND_MAX = 32, SPARE_ITEMS = 2, NAMED_MAX = 10, TEXT_SIZE = 400 };
 
@@ -17,6 +18,7 @@ struct item {
     struct reason reason;
     char text[TEXT_SIZE];
     const char *streams[NAMED_MAX];
+    bool is_varied; /* `streams` is full, and names no topic twice */
     uint32_t stream_count;
 };
 
@@ -84,12 +86,41 @@ void reasons_add(struct reasons *self, struct reason reason, const char *format,
     (void) item_get(self, reason, text); /* the state counts even if the list is full */
 }
 
+/* Does one of the first `count` names belong to the Kafka topic of this stream? */
+static bool names_topic(const struct item *self, unsigned count, const char *stream)
+{
+    struct span topic;
+    struct span other;
+    (void) kafka_partition_of(span_of(stream), &topic); /* the number does not matter */
+    for (unsigned i = 0; i < count; i++) {
+        (void) kafka_partition_of(span_of(self->streams[i]), &other); /* likewise */
+        if (span_equal(topic, other)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The partitions of one topic must not crowd out all other names. */
+static void replace_partition(struct item *self, const char *stream)
+{
+    for (unsigned i = NAMED_MAX - 1; i > 0; i--) {
+        if (names_topic(self, i, self->streams[i])) {
+            self->streams[i] = stream;
+            return;
+        }
+    }
+    self->is_varied = true;
+}
+
 void reasons_add_stream(struct reasons *self, struct reason reason, const char *text,
                         const char *stream)
 {
     struct item *item = item_get(self, reason, text);
     if (item != NULL && item->stream_count++ < NAMED_MAX) {
         item->streams[item->stream_count - 1] = stream;
+    } else if (item != NULL && !item->is_varied && !names_topic(item, NAMED_MAX, stream)) {
+        replace_partition(item, stream);
     }
 }
 

@@ -268,6 +268,8 @@ def test_bash_completes_real_names(node: Node) -> None:
             run(node.program, "put", "conf", key, "1")
         lines = {
             "node drain ": "1",
+            "stream ls --sort /et": "/et",
+            "pub conf --file /et": "/etc/",
             "stream undelete ": "old",
             "streams describe ": "conf",
             "stream ls -N ta": "tabs",

@@ -59,7 +59,7 @@ def test_streams_show_their_kind_and_can_be_sorted(node: Node) -> None:
     assert title == "NAME,KIND,RECORDS,SIZE,KEEPS,REPLICAS,GROUPS,LAST WRITE".split(",")
     assert [row[:3] + row[4:6] for row in rows] == [
         ["k.log", "stream", "1,200", "7 d", "1/1"],
-        ["k.table", "table", "3", "for ever", "1/1"],
+        ["k.table", "table, 1 key", "3", "for ever", "1/1"],
         ["k.queue", "queue", "0", "until acked", "1/1"],
     ]
     assert re.fullmatch("now|.* ago", rows[0][7]) and rows[2][7] == "-"
@@ -160,9 +160,72 @@ def test_rules_hide_partitions_and_payloads(node: Node) -> None:
     assert [(each["offset"], each["payload"]) for each in ask("dlq ls")] == [(1, None)]
 
 
+def said(node: Node, line: str, code: int = 0) -> str:
+    return "\n".join(" ".join(row) for row in seen(node, line, code))
+
+
+def test_hints_about_a_topic(node: Node) -> None:
+    do(node, "stream ensure d --partitions 3")
+    do(node, "pub d --partition 1", "x\n" * 76)
+    assert "murmur2_random" in said(node, "pub d --key k x")
+    assert "has 77 records" in said(node, "stream purge d --yes d", 1)
+
+
+def test_only_a_person_is_refused_settings_without_effect(node: Node) -> None:
+    queue = "--retention acked --max-records 100"
+    plan = node.dir / "idle.conf"
+    plan.write_text('streams=({name="w3";retention="acked";max_records=100;});')
+    for line, remedy in (
+        (f"stream ensure w1 {queue}", "--refuse-when-full"),
+        (f"stream ensure w2 {queue} --partitions 2", "--refuse-when-full"),
+        (f"stream ensure -f {plan}", "--refuse-when-full"),
+        ("stream set w1 --max-records 200", "--refuse-when-full"),
+        ("stream set w1 --max-records 300", "--refuse-when-full"),
+        ("stream set w2 --max-records 200 --all-partitions", "--refuse-when-full"),
+        ("stream ensure w1 --max-records 400 --version 9", "--refuse-when-full"),
+        ("group ensure w1 f --filter eu.>", "'eu.*.#'"),
+        ("consume w1 -g c --filter eu.> --idle 100ms", "'eu.*.#'"),
+        ("push ensure w1 p --filter eu.> --url https://127.0.0.1:1/", "'eu.*.#'"),
+    ):
+        for _ in range(2):  # the first has changed nothing
+            assert remedy in said(node, line, 2), line
+        assert remedy in fails(node, line, 0), line
+        seen(node, line)  # it is so already
+    seen(node, f"stream ensure w4 {queue} --refuse-when-full")
+
+
+def test_a_refused_plan_ends_with_its_verdict(node: Node) -> None:
+    plan = node.dir / "overlap.conf"
+    plan.write_text(
+        'streams=({name="o1";subjects="b a.*";max_age="7d";},{name="o2";subjects=["a.b"];});'
+    )
+    lines = said(node, f"stream ensure -f {plan}", 4).splitlines()
+    assert "max_age 7 d," in lines[1] and "those of 'o1'" in lines[-2], lines
+    assert "nothing was applied" in lines[-1]
+
+
+def test_small_commands_say_what_they_did(node: Node) -> None:
+    do(node, "stream ensure once --table true")
+    assert said(node, "put once k y") == "stored in once at offset 1"
+    assert said(node, "del once k") == "deleted in once at offset 2"
+    assert node.adminctl("put", "once", "k", "z").split() == ["offset", "3"]
+    assert "did you mean -N" in fails(node, "stream ls -n shop", 2)
+    do(node, "group ensure once g")
+    assert facts(node, "group resume once g")["state"] == "resumed"
+    assert do(node, "group resume once g")["state"] == "running"
+    with subprocess.Popen(node.command("reply", "words", "--exec", "wc -w")) as responder:
+        try:
+            wait_for(lambda: in_terminal(node.command("req", "words", "a b")) == (0, "2\n"))
+        finally:
+            responder.kill()
+
+
 def test_replicas_are_those_that_answer(_: Node) -> None:
     def states() -> list[tuple[str, int]]:
         return [(each["state"], each["replicas_up"]) for each in do(first, "stream ls")]
+
+    def status() -> str:
+        return in_terminal(first.command("cluster", "status", "-o", "json")).text
 
     with ExitStack() as stack:
         first = stack.enter_context(Node("--cluster-port", "23100"))
@@ -173,15 +236,22 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         do(first, "stream move alone --to 1")
         do(first, "stream ensure orders --replicas 3")
         do(first, "group ensure orders g")
+        do(first, "stream ensure wide --partitions 30 --replicas 3 -N t")
+        do(first, "stream ensure zoo --partitions 2 --replicas 3 -N t")
         wait_for(lambda: states() == [("ok", 1), ("ok", 3)])
         others[0].signal_all(signal.SIGKILL)
         wait_for(lambda: states() == [("ok", 1), ("degraded", 2)])
         assert "2/3" in seen(first, "stream ls")[2]
         assert facts(first, "stream info orders")["replicas"].startswith("2/3 on nodes")
+        names = "default/orders", "t/wide", "t/zoo"  # the partitions leave room for the others
+        wait_for(lambda: all(name in status() for name in names))
         others[1].signal_all(signal.SIGKILL)
         wait_for(lambda: states() == [("ok", 1), ("unavailable", 1)])
         assert do(first, "group ls")[0]["state"] == "unavailable"
         assert "left out" in fails(first, "dlq ls", 5)
+        wait_for(lambda: do(first, "stream ls --all-partitions -N t")[1]["unavailable"] == 2)
+        text = said(first, "get zoo k -N t --timeout 2s", 5)
+        assert "no leader in partition 0 and 1 more" in text and "partitions 0-1" in text, text
 
 
 if __name__ == "__main__":

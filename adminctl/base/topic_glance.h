@@ -1,0 +1,17 @@
+/* topic_glance: what a list says about a whole Kafka topic, for a hint to a person. */
+#ifndef ADMINCTL_BASE_TOPIC_GLANCE_H
+#define ADMINCTL_BASE_TOPIC_GLANCE_H
+
+#include "adminctl/base/ctl.h"
+
+struct topic_glance {
+    bool has_records;
+    uint64_t records;
+    uint32_t leaderless; /* so many partitions */
+    uint32_t first_leaderless;
+};
+
+/* Prints nothing. After an error, and with an older server, all is zero. */
+struct topic_glance topic_glance(struct ctl *ctl, const char *topic);
+
+#endif
