@@ -237,7 +237,8 @@ int disks_save(struct disks *self)
         struct saving job = {self, disk, ERR_IO};
         if (disk->state.fault[0] == '\0') {
             (void) bounded_call(disk->path, &job, sizeof(job), save_in_folder); /* job says it */
-            if (job.error != 0 && disk->port == 0) { /* the next start mends the other copies */
+            /* The next start mends old copies. A full disk must not keep a new one out. */
+            if (job.error != 0 && job.error != ERR_STORAGE_FULL && disk->port == 0) {
                 return ctl_refuse(job.error, "cannot write %s/etc/disks: %s", disk->path,
                                   err_text(job.error));
             }
@@ -250,8 +251,7 @@ int disks_save(struct disks *self)
 
 struct reading {
     const char *folder;
-    int error; /* of reading the mark */
-    bool is_missing;
+    int error;       /* of reading the mark */
     bool is_damaged; /* the list */
     struct disk_mark mark;
     struct disks list;
@@ -266,7 +266,6 @@ static void read_now(void *job)
 {
     struct reading *self = job;
     self->error = disk_mark_read(self->folder, &self->mark);
-    self->is_missing = access(self->folder, F_OK) != 0 && errno == ENOENT;
     self->is_damaged = self->error == 0 && !disks_read_now(self->folder, &self->list) &&
                        access(STR_FORMAT(PATH_MAX, "%s/etc/disks", self->folder), F_OK) == 0;
 }
@@ -292,25 +291,19 @@ static bool may_be_there(const struct disk *disk)
     return found.error == 0 ? uuid_equal(&found.mark.id, &disk->id) : found.error != ERR_NOT_FOUND;
 }
 
-/* Has somebody deleted all these nodes? An empty folder may have a wrong disk, or none behind a
- * container's mount. So it counts only in a trial, where all folders share one file system. */
+/* Has somebody deleted all these nodes? An empty or missing folder may have a wrong disk, or none
+ * behind a container's mount. So it counts only in a trial, where all share one file system. */
 static bool is_deleted(const struct disks *self)
 {
-    bool is_trial = true;
-    bool has_empty = false;
     for (const struct disk *disk = self->items; disk < self->items + self->count; disk++) {
         char mount[DISK_PATH_SIZE];
-        struct reading found;
         disks_mount_point(NULL, disk->path, mount);
-        if (strcmp(mount, disk->mount) != 0 || may_be_there(disk)) {
+        bool is_trial = strcmp(mount, self->items[0].mount) == 0 && strcmp(mount, disk->path) != 0;
+        if (!is_trial || strcmp(mount, disk->mount) != 0 || may_be_there(disk)) {
             return false;
         }
-        read_folder(disk->path, &found);
-        has_empty = has_empty || (found.error != 0 && !found.is_missing);
-        is_trial =
-            is_trial && strcmp(mount, self->items[0].mount) == 0 && strcmp(mount, disk->path) != 0;
     }
-    return is_trial || !has_empty;
+    return true;
 }
 
 bool disks_have_ports(unsigned first)

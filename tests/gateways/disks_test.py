@@ -304,6 +304,28 @@ def test_full_disks_start_and_empty_ones_begin_anew_only_if_told(_: Node) -> Non
         m.ask("down")
 
 
+def test_a_full_first_disk_gets_a_sibling_and_missing_subfolders_are_refused(_: Node) -> None:
+    if "OWN_MOUNTS" not in os.environ:
+        raise Skipped("it cannot mount a file system")
+    with machine() as m, ExitStack() as mounts:
+        for folder in m.a, m.b, m.c:
+            folder.mkdir(exist_ok=True)
+            run("mount", "-t", "tmpfs", "-o", "size=400M", "none", folder)
+            mounts.callback(run, "umount", "--lazy", folder)
+        m.a, m.b, m.c = m.a / "node", m.b / "node", m.c / "node"
+        m.up("--disk", m.b)
+        m.ask("down")
+        with suppress(OSError), (m.a / "fill").open("wb", buffering=0) as fill:
+            while fill.write(bytes(1 << 20)):
+                pass
+        for options in ("--disk", str(m.c)), ():
+            assert m.up(*options) == ["running"] * 3
+            m.ask("down")
+        for folder in m.a, m.b, m.c:
+            folder.rename(folder.with_name("away"))
+        assert m.up(code=1, says="is missing") == ["failed"] * 3
+
+
 def test_down_names_a_frontd_that_hangs_and_a_fresh_status_has_no_complaint(_: Node) -> None:
     with machine() as m:
         m.ask("up", "--detach")
