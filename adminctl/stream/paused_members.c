@@ -108,6 +108,17 @@ static bool has_kafka_members(const Railgun__GroupInfo *group)
     return has && !kafka_is_share_group(span_or_empty(group->spec->gateway));
 }
 
+/* Members may also start during the pause. Each commit of Kafka leaves a note. */
+static bool is_of_kafka(struct ctl *ctl, const Railgun__GroupInfo *stored)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    /* if the leader does not answer, the pause fails, too */
+    return has_kafka_members(stored) ||
+           (!kafka_is_share_group(span_or_empty(stored->spec->gateway)) &&
+            ask_describe(ctl, stored->stream, ctl->arguments[1], NULL, &answer) == 0 &&
+            answer->group->has_note);
+}
+
 /* Commit the partition's start, unless a member commits first. Counts its records. */
 static int pin_start(struct ctl *ctl, const char *stream, uint64_t *records)
 {
@@ -157,7 +168,7 @@ void paused_members_prepare(struct ctl *ctl)
     for (uint32_t i = 0; model == NULL && chosen->count > 1 && i < chosen->count; i++) {
         model = stored_peek(ctl, PARTITION_NAME(chosen->topic, i), ctl->arguments[1]);
     }
-    if (model == NULL || !has_kafka_members(model->group) || needs_upgrade(ctl)) {
+    if (model == NULL || !is_of_kafka(ctl, model->group) || needs_upgrade(ctl)) {
         return;
     }
     for (uint32_t i = 0; result == 0 && i < chosen->count; i++) {

@@ -252,6 +252,7 @@ void show_group_item(struct output *out, const Railgun__ListItem *item)
         put_optional(out, "topic_lag", item->has_topic_lag, item->topic_lag, "");
     }
     put_json(out, "uncommitted", item->has_uncommitted, item->uncommitted);
+    output_boolean(out, "is_of_kafka", item->of_kafka);
     put_place(out, item);
 }
 

@@ -103,6 +103,14 @@ def test_a_first_commit_during_the_pause_counts_and_does_not_end_it(node: Node) 
     assert '"is_paused": true' in node.adminctl("group", "info", "late._p2", "late", "-o", "json")
 
 
+def test_a_member_that_starts_during_the_pause_finds_all_offsets(node: Node) -> None:
+    create(node, stopped=3)
+    assert Client(node).commit("stopped", "stopped", 0).error() == 0
+    node.adminctl("group", "pause", "stopped", "stopped", ALL)
+    asked = Client(node).send(OffsetFetchRequest[1]("stopped", [("stopped", [2])]))
+    assert asked.receive().topics[0][1][0][1] == 0
+
+
 def test_members_are_in_the_way_of_seek_and_delete(node: Node) -> None:
     prepare(node, "busy")
     member = Member(Client(node), "busy", "a")

@@ -81,7 +81,7 @@ interface GroupNumbers {
 interface GroupPart extends GroupNumbers { partition: number; floor: Maybe; member: string }
 interface GroupItem extends Place, GroupNumbers {
   stream: string; group: string; description?: string; members: Maybe; push_url?: string;
-  uncommitted?: number; by_partition?: GroupPart[];
+  uncommitted?: number; is_of_kafka?: boolean; by_partition?: GroupPart[];
 }
 interface Member {
   member: number; consumer: string; address: string; in_flight: number; delivered: number;

@@ -68,9 +68,9 @@ async function pause(scope, info) {
   if (isKafka && (status.value?.level ?? Infinity) < KAFKA_PAUSE_LEVEL) {
     throw new Error("To stop Kafka's members, first run adminctl cluster upgrade");
   }
-  const whole = isKafka && topic && await groupItem(
+  const whole = topic && await groupItem(
     { ...scope, names: ["streams", topic.streams[0], ...names.slice(2)], partition: undefined });
-  if (whole && whole.uncommitted) {
+  if (whole && whole.is_of_kafka && whole.uncommitted) {
     throw new Error(`The group has no commit in ${format.plural(whole.uncommitted, "partition")}` +
       ", where its members could skip records. Use adminctl group pause, which prevents that");
   }
