@@ -220,7 +220,9 @@ static void warn_if_repeated(const struct option_spec *spec, const char *value)
         bool is_set =
             strcmp(spec->value_name, "MATCHERS") == 0 || strstr(spec->value_name, "[,") != NULL;
         ctl_note("warning: --%s is given more than once; only the last one counts%s", spec->name,
-                 is_set ? ". For several values, write a,b" : "");
+                 strcmp(spec->name, "subjects") == 0 ? ". For several values, write 'a b'"
+                 : is_set                            ? ". For several values, write a,b"
+                                                     : "");
     }
 }
 

@@ -57,8 +57,8 @@ static int refuse(struct buf *problem, const config_setting_t *setting, const ch
 
 /* --- values --- */
 
-/* Append one value, or the elements of a list separated by commas, as setting_put reads them. */
-static int value_append(const config_setting_t *setting, struct buf *out)
+/* Append one value, or the elements of a list with this separator. */
+static int value_append(const config_setting_t *setting, const char *separator, struct buf *out)
 {
     if (config_setting_type(setting) == CONFIG_TYPE_STRING) {
         buf_append_text(out, config_setting_get_string(setting));
@@ -67,7 +67,7 @@ static int value_append(const config_setting_t *setting, struct buf *out)
     int error = config_setting_is_list(setting) ? 0 : ERR_BAD_FORMAT;
     for (int i = 0; error == 0 && i < config_setting_length(setting); i++) {
         const char *element = config_setting_get_string_elem(setting, i);
-        buf_printf(out, "%s%s", i == 0 ? "" : ",", element != NULL ? element : "");
+        buf_printf(out, "%s%s", i == 0 ? "" : separator, element != NULL ? element : "");
         error = element != NULL ? 0 : ERR_BAD_FORMAT;
     }
     return error;
@@ -78,7 +78,8 @@ static int field_put(ProtobufCMessage *spec, const char *path, const config_sett
 {
     LOCAL_BUF(value);
     LOCAL_BUF(reason);
-    int error = value_append(setting, &value);
+    /* a subject may contain commas */
+    int error = value_append(setting, strcmp(path, "subjects") == 0 ? " " : ",", &value);
     if (error != 0) {
         buf_printf(&reason, "%s: must be a text, a number or a list of them", path);
     } else {
@@ -208,7 +209,7 @@ static int partitions_take(struct planfile_object *object, const config_setting_
     if (reason != NULL || only == NULL) {
         return reason != NULL ? refuse(problem, from, reason) : 0;
     }
-    bool is_good = object->group != NULL && value_append(only, &text) == 0 && text.size != 0;
+    bool is_good = object->group != NULL && value_append(only, ",", &text) == 0 && text.size != 0;
     object->only = MEM_NEW_ARRAY(object->partitions + 1, bool);
     for (struct span rest = buf_span(&text); is_good && rest.size != 0;) {
         uint64_t number = 0;

@@ -11,6 +11,7 @@ TEST(a_plan_file_gives_streams_before_their_groups_and_exchanges)
     ck_assert_int_eq(
         planfile_parse(
             span_of("streams = ( { name = \"a\"; version = 7; max_age = 1h;\n"
+                    "  subjects = [ \"b\", \"a.*\" ];\n"
                     "  dedup = { mode = \"required\"; }; dedup.forever = true;\n"
                     "  groups = ( { name = \"g\"; backoff = [ \"1s\", \"2s\" ]; } ); },\n"
                     "  { name = \"b\"; max_records = 5000000000; max_bytes = 4299161600; } );\n"
@@ -25,6 +26,7 @@ TEST(a_plan_file_gives_streams_before_their_groups_and_exchanges)
     ck_assert(file.objects[0].has_version && !file.objects[1].has_version);
     ck_assert_uint_eq(a->max_age_ms, 3600000);
     ck_assert(a->dedup->forever);
+    ck_assert_str_eq(a->subjects, "b a.*");
     ck_assert_str_eq(file.objects[1].name, "a");
     ck_assert_str_eq(file.objects[1].group, "g");
     ck_assert_uint_eq(file.objects[1].version, 1);
