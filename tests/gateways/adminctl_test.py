@@ -50,7 +50,7 @@ def home(node: Node, namespace: str = "default") -> Iterator[Path]:
         yield Path(folder, "railgun")
 
 
-def who(options: str = "", **env: str) -> tuple[str, ...]:
+def who(options: str = "", **env: str) -> tuple[str | None, str]:
     answer = data(f"{options} auth whoami", **env)
     return answer["user"], answer["server"]
 

@@ -28,7 +28,7 @@ class Machine:
 
     def says(self, code: int, pattern: str, *words: str | Path) -> str:
         """Run adminctl for the first node, check how it ends, and return its standard output."""
-        command = self.program, "--dir", self.a, *words
+        command = [str(word) for word in (self.program, "--dir", self.a, *words)]
         done = subprocess.run(
             command, capture_output=True, text=True, timeout=PATIENCE, check=False
         )

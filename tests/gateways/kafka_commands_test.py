@@ -21,7 +21,7 @@ LINES = "".join(f"{'é' * (i % 5)}k{i}:{i}\n" for i in range(60))
 
 
 def script(node: Node, line: str, code: int = 0, login: str = "") -> Any:
-    command = [node.program, *line.split()] if login else node.command(*line.split())
+    command = [str(node.program), *line.split()] if login else node.command(*line.split())
     env = {**os.environ, "RAILGUN_SERVER": login}
     done = subprocess.run(
         command, input=LINES, env=env, capture_output=True, text=True, timeout=PATIENCE, check=False
@@ -144,7 +144,8 @@ def test_follow_sees_new_records_in_all_partitions(node: Node) -> None:
 
 def test_names_that_only_kafka_allows(node: Node) -> None:
     def completed(line: str) -> list[str]:
-        command = [node.program, "completion", "words", "--", *node.command(*line.split())[1:]]
+        program, *words = node.command(*line.split())
+        command = [program, "completion", "words", "--", *words]
         return subprocess.check_output(command, text=True, timeout=PATIENCE).split()
 
     topic, group, stored = "own..name", "app:one", "_b64-YXBwOm9uZQ"

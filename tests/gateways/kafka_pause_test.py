@@ -133,7 +133,7 @@ def test_after_a_seek_in_a_pause_only_a_member_that_has_asked_again_commits(node
         member = Member(Client(node), name, "a")
         assert member.beat(topics=[name]) == 0 and member.partitions() == [0, 1, 2]
         assert member.client.position(name, name)[0] == 0
-        pause(node, name, ALL, member.partitions if name == "asked" else member.beat)
+        pause(node, name, ALL, lambda: member.partitions() if name == "asked" else member.beat())
         script(node, f"group seek {name} {name} --to latest --yes {name} {ALL}")
         assert Client(node).position(name, name)[0] == 9  # as a console does
         if name == "asked":
