@@ -615,7 +615,7 @@ static const struct option_spec pub_specs[] = {
      "the line itself"},
     {"key", 'k', OPTION_TEXT, &given_options.key, "KEY",
      "key of every record; in a Kafka topic, it chooses the partition as Java does (kcat needs "
-     "-X partitioner=murmur2_random to agree)"},
+     "the partitioner murmur2_random to agree)"},
     {"header", 'H', OPTION_TEXTS, &given_options.headers, "NAME=VALUE",
      "header of every record; may be given several times"},
     {"expect-offset", 0, OPTION_NUMBER, &given_options.next_offset, "N",

@@ -46,7 +46,7 @@ CANNOT_RUN = re.compile(
     r"^(?:\w+=\S+ )*(make|sudo|git|systemctl|journalctl|apt|docker|podman|kubectl|helm|aws|mc)\b"
     r"|\b(s3|rediss?|memcached)://"
 )
-FOREIGN_VARIABLE = re.compile(r"RAILGUN_.*|AWS_.*|XDG_CONFIG_HOME|.*_proxy", re.I)
+FOREIGN_VARIABLE = re.compile(r"RAILGUN_.*|AWS_.*|XDG_(CONFIG|STATE)_HOME|.*_proxy", re.I)
 FOLLOW_SECONDS = 2.0
 LIMIT_SECONDS = 180.0
 

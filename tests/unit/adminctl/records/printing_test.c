@@ -19,6 +19,12 @@ uint64_t rg_reader_end(const struct rg_reader *reader)
     return reader->end;
 }
 
+bool rg_reader_caught_up(const struct rg_reader *reader)
+{
+    (void) reader;
+    return false;
+}
+
 int rg_reader_next(struct rg_reader *reader, uint32_t timeout_ms, struct rg_record *ret_record)
 {
     (void) timeout_ms;
