@@ -1,5 +1,7 @@
 # shellcheck shell=bash
-# replace: /mnt/ -> disk-
+# replace: /mnt/a -> a
+# replace: /mnt/b -> b
+# replace: /mnt/c -> c
 # replace: --machine NAME -> --machine 1
 
 # finally
