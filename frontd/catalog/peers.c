@@ -29,7 +29,7 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node, bool is
     self->closed_count = 0;
     self->are_others_open = false;
     self->node_count = table->node_count;
-    self->machine_count = cluster_machines(table, NULL);
+    self->machine_count = cluster_machines(table, self->machines);
     for (size_t i = 0; i < table->node_count; i++) {
         const struct cluster_node *other = &table->nodes[i];
         self->nodes[i] = other->node;

@@ -17,9 +17,10 @@ struct peers {
     uint32_t closed[PEERS_MAX];                /* the first nodes that listen only on loopback */
     size_t closed_count;
     char nats_websocket[PEERS_MAX][CLUSTER_CLIENT_SIZE]; /* like `nats` */
-    uint32_t nodes[CLUSTER_NODES_MAX]; /* all nodes of the cluster, also this one */
-    size_t node_count;                 /* 0: this node is alone */
-    size_t machine_count;              /* of these nodes */
+    uint32_t nodes[CLUSTER_NODES_MAX];    /* all nodes of the cluster, also this one */
+    size_t node_count;                    /* 0: this node is alone */
+    size_t machine_count;                 /* of these nodes */
+    uint16_t machines[CLUSTER_NODES_MAX]; /* as from cluster_machines */
     bool has_warned;
     bool are_others_open; /* other machines can connect to another node */
 };

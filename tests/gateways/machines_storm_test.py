@@ -2,9 +2,9 @@
 librdkafka and nats.js must go on, and every acknowledged record must stay. SEED chooses the victims.
 """
 
+import itertools
 import json
 import os
-import random
 import shutil
 import signal
 import subprocess
@@ -109,7 +109,8 @@ def check_drains(cluster: Machines, one: int, other: int) -> None:
 
 
 def storm(stack: ExitStack) -> None:
-    damaged, lost, sound = random.Random(SEED).sample(range(3), 3)
+    # Seed 1 loses the first node, which would decide a tie between three nodes and three.
+    lost, damaged, sound = list(itertools.permutations(range(3)))[(SEED - 1) % 6]
     cluster = Machines(stack)
     cluster.ask(sound, "stream", "ensure", "n")
     loads = Loads(stack, lost)
