@@ -137,7 +137,7 @@ int context_refuse(const char *name, int error)
 
 /* --- the running command --- */
 
-/* Read only once: all connections of a command go to one cluster, also if somebody changes the
+/* Read only once: all connections of a command go to one cluster, even if somebody changes the
  * files meanwhile. */
 static struct chosen {
     char *name;

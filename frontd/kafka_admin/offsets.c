@@ -368,7 +368,7 @@ static void commit_begin(struct kafka_call *call, struct partition *partition)
     struct group_position *known = position_of(call, group_of(call), partition);
     if (known != NULL) {
         (void) position_use(call, group_of(call), known);
-        (void) position_resume(call, group_of(call), partition, known); /* nobody has asked anew */
+        (void) position_resume(call, group_of(call), partition, known); /* no fetch came first */
     }
     if (((const struct commit *) call->state)->who.member.size == 0) {
         commit_try(call, partition, UNKNOWN);

@@ -193,7 +193,7 @@ def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None
             "push ensure orders hook --url http://127.0.0.1:9/",
         ):
             ctl(line)
-        ctl("mirror ensure east --from railgun://127.0.0.1:9", 1)  # it exists all the same
+        ctl("mirror ensure east --from railgun://127.0.0.1:9", 1)  # it is created anyway
         meant = "in namespace shop (context here); did you mean"
         for line in (
             "stream info order",
