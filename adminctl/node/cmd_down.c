@@ -21,14 +21,24 @@ static int refuse_hidden(const struct ctl *ctl, const char *dir)
     return ctl_fail(ctl, ERR_DENIED, strerror(EACCES), "cannot read the folder '%s'", dir);
 }
 
+static int wait_for_orphans(const char *dir)
+{
+    return stop_wait_for_orphans(dir)
+               ? 0
+               : ctl_refuse(ERR_TIMEOUT, "daemons run in %s without a supervisor: kill them", dir);
+}
+
 static int down_one(const struct ctl *ctl, const char *dir)
 {
     pid_t owner = node_owner(dir);
     if (node_is_hidden(dir)) {
         return refuse_hidden(ctl, dir);
     }
-    return owner != 0 ? stop_node(dir, owner)
-                      : ctl_refuse(ERR_NOT_FOUND, "no node runs in %s", dir);
+    if (owner != 0) {
+        return stop_node(dir, owner);
+    }
+    int result = wait_for_orphans(dir);
+    return result != 0 ? result : ctl_refuse(ERR_NOT_FOUND, "no node runs in %s", dir);
 }
 
 static int down_machine(const struct ctl *ctl, struct disks *disks)
@@ -48,6 +58,8 @@ static int down_machine(const struct ctl *ctl, struct disks *disks)
         } else if (strcmp(disk->state.fault, BOUNDED_HANGS) == 0) {
             result = ctl_refuse(ERR_TIMEOUT, "the folder %s %s. Its node may still run", disk->path,
                                 disk->state.fault);
+        } else if (result == 0 && disk->state.pid == 0 && disk->state.fault[0] == '\0') {
+            result = wait_for_orphans(disk->path);
         }
     }
     if (!runs_any && result == 0) {

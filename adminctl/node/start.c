@@ -620,6 +620,7 @@ int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, 
 {
     struct scale wish = {.frontd = 1, .routerd = 1};
     const char *port = NULL;
+    (void) stop_wait_for_orphans(dir); /* a new daemon reports one that is still in its way */
     int result = lay_out(ctl, dir, up->is_further);
     result = result == 0 ? check_data(ctl, dir) : result;
     result = result == 0 ? read_wish(ctl, dir, up, &wish) : result;

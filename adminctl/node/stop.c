@@ -6,9 +6,10 @@
 
 #include "common/base/err.h"
 
+#include "adminctl/base/scale.h"
 #include "adminctl/node/locate.h"
 
-enum { STOP_TIMEOUT_MS = 150000, TELL_MS = 3000, LOOK_MS = 20 };
+enum { STOP_TIMEOUT_MS = 150000, ORPHANS_TIMEOUT_MS = 35000, TELL_MS = 3000, LOOK_MS = 20 };
 
 int stop_fail_signal(const char *dir, pid_t owner, int error)
 {
@@ -36,8 +37,8 @@ struct awaited {
     uint64_t tell_at_ms;
 };
 
-/* Name a daemon for which the supervisor waits long. It stops the last daemon first. */
-static void tell_wait(const char *dir, struct awaited *awaited)
+/* Name a daemon that takes long to stop. The supervisor stops the last daemon first. */
+static void tell_wait(const char *dir, const char *remark, struct awaited *awaited)
 {
     struct place place;
     LOCAL_BUF(pids);
@@ -50,8 +51,7 @@ static void tell_wait(const char *dir, struct awaited *awaited)
         *awaited = (struct awaited){daemon, ctl_now_ms() + TELL_MS};
     } else if (ctl_now_ms() >= awaited->tell_at_ms) {
         place_put_pids(&place, daemon, &pids);
-        ctl_note("waiting for %s%s in %s to stop; a daemon that hangs is killed", daemon,
-                 buf_text(&pids), dir);
+        ctl_note("waiting for %s%s in %s to stop; %s", daemon, buf_text(&pids), dir, remark);
         awaited->tell_at_ms = UINT64_MAX;
     }
 }
@@ -64,10 +64,33 @@ static int wait_stopped(const char *dir, pid_t owner, uint64_t begun_ms)
             return ctl_fail_with(ERR_TIMEOUT, "see its logs, or kill it", NULL,
                                  "pid %d has not stopped", (int) owner);
         }
-        tell_wait(dir, &awaited);
+        tell_wait(dir, "a daemon that hangs is killed", &awaited);
         (void) poll(NULL, 0, LOOK_MS);
     }
     return 0;
+}
+
+/* A supervisor that ends in order removes its state. */
+static bool has_orphans(const char *dir)
+{
+    struct scale_state state;
+    struct place place;
+    return scale_state_read(dir, &state) == 0 &&
+           place_find(&(struct ctl){.dir = dir}, &place) == 0 && place.running != 0;
+}
+
+bool stop_wait_for_orphans(const char *dir)
+{
+    struct awaited awaited = {0};
+    uint64_t until_ms = ctl_now_ms() + ORPHANS_TIMEOUT_MS;
+    while (has_orphans(dir)) {
+        if (ctl_now_ms() > until_ms) {
+            return false;
+        }
+        tell_wait(dir, "its supervisor was killed", &awaited);
+        (void) poll(NULL, 0, LOOK_MS);
+    }
+    return true;
 }
 
 int stop_node(const char *dir, pid_t owner)

@@ -3,11 +3,18 @@
 #include "tests/system/lib/home.h"
 
 #include <arpa/inet.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
+
+#include "common/base/str.h"
+#include "common/bus/dir.h"
+#include "common/store/fs.h"
 
 enum { LONG = 60 };
 
@@ -64,6 +71,54 @@ TEST_WITHIN(a_supervised_daemon_is_started_again_and_data_survive_down_and_up, 1
     ck_assert_int_eq(ctl_run(&said, NULL, WORDS("--dir", home.dir, "read", "kept")), OK);
     ck_assert_str_eq(buf_text(&said.out), "one\ntwo\nthree\n");
     ck_assert_int_eq(ctl_run(&said, NULL, WORDS("--dir", home.dir, "down")), OK);
+}
+
+/* Returns the lock of frontd's name, or an error if a process has it. */
+static int take_name(const struct home *home)
+{
+    struct bus_dir dir;
+    ck_assert_int_eq(bus_dir_open(&dir, STR_FORMAT(512, "%s/run", home->dir)), 0);
+    int fd = bus_dir_lock(&dir, "frontd-0");
+    bus_dir_close(&dir);
+    return fd;
+}
+
+/* Kill the supervisor. Returns a process that plays a frontd with much work to finish. */
+static pid_t leave_orphan(const struct home *home)
+{
+    LOCAL_BUF(owner);
+    int lock = -1;
+    ck_assert_int_eq(fs_load(home->dir, "lock", 32, &owner), 0);
+    pid_t pid = (pid_t) strtol(buf_text(&owner), NULL, 10);
+    ck_assert_int_gt(pid, 1);
+    ck_assert_int_eq(kill(pid, SIGKILL), 0);
+    ck_assert(WAIT_FOR(lock >= 0 || (lock = take_name(home)) >= 0, LONG));
+    pid = fork();
+    if (pid == 0) {
+        (void) poll(NULL, 0, 2000);
+        _exit(0);
+    }
+    ck_assert_int_gt(pid, 0);
+    fs_close(lock);
+    return pid;
+}
+
+TEST_WITHIN(up_and_down_wait_for_the_daemons_of_a_killed_supervisor, 120)
+{
+    struct home home CLOSED_BY(home_close);
+    struct process said CLOSED_BY(process_release) = {0};
+    home_open(&home);
+    ck_assert_int_eq(ctl_run(&said, NULL, WORDS("--dir", home.dir, "up", "-p", "0", "-D")), OK);
+    pid_t orphan = leave_orphan(&home);
+    ck_assert_msg(ctl_run(&said, NULL, WORDS("--dir", home.dir, "up", "-p", "0", "-D")) == OK, "%s",
+                  buf_text(&said.err));
+    ck_assert_int_eq(waitpid(orphan, NULL, 0), orphan);
+
+    orphan = leave_orphan(&home);
+    ck_assert_int_eq(ctl_run(&said, NULL, WORDS("--dir", home.dir, "down")), NOT_FOUND);
+    LOCAL_FD(lock, take_name(&home));
+    ck_assert_int_ge(lock, 0);
+    ck_assert_int_eq(waitpid(orphan, NULL, 0), orphan);
 }
 
 /* As on machines whose programs were copied by hand before there was a tierd. */

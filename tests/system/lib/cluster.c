@@ -9,6 +9,10 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "common/base/str.h"
+#include "common/bus/dir.h"
+#include "common/bus/presence.h"
+
 #include "tests/lib/ports.h"
 #include "tests/lib/test.h"
 #include "tests/system/lib/links.h"
@@ -190,7 +194,17 @@ static bool is_unlocked(const struct cluster *self, int index, const char *daemo
 
 void cluster_crash(struct cluster *self, int index)
 {
+    static const char *const others[] = {"tierd-0", "pushd-0", PRESENCE_GATEWAY_NAME};
+    struct bus_dir dir;
     cluster_signal(self, index, SIGKILL);
+    ck_assert_int_eq(bus_dir_open(&dir, STR_FORMAT(512, "%s/run", self->homes[index].dir)), 0);
+    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+        pid_t pid = (pid_t) bus_dir_pid(&dir, others[i]);
+        if (pid != 0) {
+            (void) kill(pid, SIGKILL); /* fails if the daemon has just ended */
+        }
+    }
+    bus_dir_close(&dir);
     /* A killed process keeps its files for a moment. */
     (void) WAIT_FOR(is_unlocked(self, index, "raftd") && is_unlocked(self, index, "logd"), 10);
 }

@@ -51,7 +51,7 @@ struct node *cluster_node(const struct cluster *self, int index);
 pid_t cluster_pid(const struct cluster *self, int index, const char *daemon);
 /* Kill a daemon with kill -9. It starts again by itself. Returns when it is ready. */
 void cluster_kill(struct cluster *self, int index, const char *daemon);
-/* Send a signal to all processes of a node. */
+/* Send a signal to a node's supervisor, logd, raftd, routerd and first frontd. */
 void cluster_signal(struct cluster *self, int index, int signal_number);
 /* kill -9 all processes of a node, as if its machine had stopped. */
 void cluster_crash(struct cluster *self, int index);
