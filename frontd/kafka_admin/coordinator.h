@@ -101,7 +101,7 @@ struct group_position {
     uint64_t key;
     int32_t generation; /* of the group when this was last used; not stored */
     int32_t epoch;      /* of the stream in which they have read */
-    bool was_paused;    /* so its next owner will ask for it anew; not stored */
+    int32_t paused_in;  /* the last generation in which it was paused; 0: none. Not stored */
 };
 #define POSITION_UNKNOWN ((uint64_t) 1 << 63) /* this floor and higher ones are no offsets */
 

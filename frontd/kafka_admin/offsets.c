@@ -71,15 +71,32 @@ static bool position_use(struct kafka_call *call, struct span group,
     return position->generation != before;
 }
 
-/* Is this the first use after a pause? During one, the old owner may still commit. */
+/* The generation in which the partition was last assigned; 0: it has no owner. */
+static int32_t assigned_in(struct kafka_call *call, struct span name,
+                           const struct partition *partition)
+{
+    const struct kafka_group *group = coordinator_find(admin_coordinator(call), name);
+    if (!group->is_incremental) {
+        return group->generation;
+    }
+    incremental_plan(admin_coordinator(call), name);
+    const struct catalog_stream *first = kafka_first_stream(call, partition->topic);
+    const struct share *share =
+        first != NULL ? incremental_share(group, uuid_span(&first->id), partition->index) : NULL;
+    return share != NULL && share->owner != NULL ? share->since : 0;
+}
+
+/* Is this the first use by a new owner after a pause? Until there is one, the old owner may still
+ * commit what it has read before a seek. */
 static bool position_resume(struct kafka_call *call, struct span group,
                             const struct partition *partition, struct group_position *position)
 {
-    if (!position->was_paused ||
-        pauses_has(admin_pauses(call), group, partition->topic, partition->index)) {
+    if (position->paused_in == 0 ||
+        pauses_has(admin_pauses(call), group, partition->topic, partition->index) ||
+        assigned_in(call, group, partition) <= position->paused_in) {
         return false;
     }
-    position->was_paused = false;
+    position->paused_in = 0;
     return true;
 }
 

@@ -195,7 +195,8 @@ static void mark_position(const struct watch *watch, struct span stream)
     struct group_position *position =
         group != NULL ? hash64_get(group->positions, hash_bytes(stream, 0)) : NULL;
     if (position != NULL) {
-        position->was_paused = true;
+        bool is_unassigned = !group->is_incremental && group->state == GROUP_COMPLETING;
+        position->paused_in = group->generation - is_unassigned;
     }
 }
 

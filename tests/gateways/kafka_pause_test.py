@@ -9,6 +9,7 @@ from gateway_node import Node, main, wait_for
 from kafka.protocol.commit import OffsetFetchRequest  # type: ignore[import]
 from kafka_commands_test import ALL, person, script
 from kafka_consumer_test import Member, create
+from kafka_group_life_test import Classic
 from kafka_share_test import publish, start
 from kafka_wire_test import Client
 
@@ -141,6 +142,29 @@ def test_after_a_seek_in_a_pause_only_a_member_that_has_asked_again_commits(node
             wait_for(member.partitions)
             assert member.client.position(name, name)[0] == 9
         assert member.commit(name, 0) == (0 if name == "asked" else 25)
+
+
+def test_a_member_that_has_not_let_go_cannot_undo_a_seek_after_the_resume(node: Node) -> None:
+    def check(name: str, work: Callable[[], object], is_told: Callable[[], object]) -> None:
+        publish(node, name, 9)
+        assert Client(node).position(name, name)[0] == 0
+        pause(node, name, ALL, work)
+        script(node, f"group seek {name} {name} --to latest --yes {name} {ALL}")
+        node.adminctl("group", "resume", name, name, ALL)
+        wait_for(is_told)
+        assert Client(node).position(name, name)[0] == 9  # as a console does
+
+    prepare(node, "slow")
+    prepare(node, "old")
+    slow, old = Member(Client(node), "slow", "a"), Classic(node, "old")
+    assert slow.beat(topics=["slow"]) == 0 and slow.partitions() and old.join()
+    with ThreadPoolExecutor() as pool:
+        classic = pool.submit(check, "old", lambda: old.beat() and old.join(), old.beat)
+        check("slow", slow.beat, lambda: slow.beat() or slow.told)
+        classic.result()
+    errors = slow.commit("slow", 0), old.commit()
+    assert errors == (25, 25), errors
+    assert [Client(node).position(name, name)[0] for name in ("slow", "old")] == [9, 9]
 
 
 def test_a_share_group(node: Node) -> None:
