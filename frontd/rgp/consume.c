@@ -3,6 +3,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/gateways/gateway_state.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -10,12 +11,14 @@
 
 #include "frontd/catalog/peers.h"
 #include "frontd/rgp/frames.h"
+#include "frontd/rgp/list_topics.h"
 #include "frontd/base/answer.h"
 #include "frontd/stream/attach.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/memory_group.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
 #include "frontd/session/spec_rights.h"
 
@@ -79,6 +82,44 @@ static bool consume_differs(struct session *self, const struct frame_view *view,
         session_send_error_body(self, view->channel, view->corr, buf_span(&body));
     }
     return count != 0;
+}
+
+/* If the stream was added to a Kafka topic whose partitions all had this group, return the group of
+ * partition 0. Otherwise NULL. */
+static const struct catalog_group *find_model(const struct session *self,
+                                              const struct catalog_stream *stream, struct span name)
+{
+    struct catalog *catalog = self->frontd->catalog;
+    const struct list_topics topics = {self, catalog, .namespace_ = self->namespace_};
+    const struct listed_topic topic = list_topics_find(&topics, stream);
+    const struct catalog_group *model = catalog_find_group(catalog, topic.first, name);
+    if (model == NULL || model->created_us >= stream->created_us ||
+        !auth_may(self, &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM, model->stream, name})) {
+        return NULL;
+    }
+    for (uint32_t i = 1; i < topic.partition; i++) {
+        const struct catalog_stream *other = list_topics_partition(&topics, &topic, i);
+        if (other != NULL && other->created_us <= model->created_us &&
+            catalog_find_group(catalog, other, name) == NULL) {
+            return NULL;
+        }
+    }
+    return model;
+}
+
+/* `spec` is what the consumer asks for. If a native `model` agrees, take all of its settings. */
+static void take_settings(struct buf *spec, const struct catalog_group *model)
+{
+    LOCAL_BUF(differences);
+    LOCAL_BUF(without_start);
+    if (model == NULL || group_spec_view(model->spec).push.size != 0 ||
+        gateway_state_of(GATEWAY_GROUP, model->spec).settings.size != 0 ||
+        attach_differs(&differences, ERROR__DIFF, buf_span(spec), model->spec) != 0) {
+        return;
+    }
+    pb_append_without(&without_start, model->spec, GROUP_SPEC__START);
+    buf_reset(spec);
+    pb_append_without(spec, buf_span(&without_start), GROUP_SPEC__COPIED);
 }
 
 static void consume_resume(struct request *request)
@@ -188,6 +229,7 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
         if (consume->spec != NULL) {
             scan_pack(&spec, &consume->spec->base);
         }
+        take_settings(&spec, find_model(self, stream, span_of_field(consume->group)));
         struct request *request = frontd_request_new(frontd, consume_ensured);
         request->consumer = channel->consumer;
         ensure_group(self, request, stream->name, span_of_field(consume->group), buf_span(&spec),
