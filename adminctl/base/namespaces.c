@@ -7,6 +7,8 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/base/str.h"
+#include "common/show/words.h"
 #include "common/wire/mirror.h"
 
 #include "adminctl/base/command.h"
@@ -91,6 +93,35 @@ void namespaces_release(struct namespaces *self)
     }
     mem_free(self->items);
     *self = (struct namespaces){0};
+}
+
+static void put_total(struct output *out, const char *name, uint64_t parts, uint64_t summed)
+{
+    const char *both =
+        STR_FORMAT(96, "%s (%s if each partition counts)", COUNT_TEXT(summed), COUNT_TEXT(parts));
+    output_number_as(out, name, parts, summed < parts ? both : COUNT_TEXT(summed));
+}
+
+void namespaces_put_totals(struct ctl *ctl, struct output *out, const Railgun__NodeInfo *node)
+{
+    LOCAL_MESSAGE(Railgun__ListOk, page);
+    Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_NAMESPACE),
+                             WITH(details, true), WITH(sums, true)};
+    uint64_t streams = 0;
+    uint64_t groups = 0;
+    bool sees_all = ctl_is_for_person(ctl) && node->streams > 1 &&
+                    ASK_QUIETLY(ctl, &request, &page, NULL) == 0 && !page->more;
+    for (size_t i = 0; sees_all && i < page->n_items; i++) {
+        sees_all = page->items[i]->has_users && !page->items[i]->hides_streams;
+        streams += page->items[i]->streams;
+        groups += page->items[i]->groups;
+    }
+    if (sees_all) {
+        put_total(out, "streams", node->streams, streams);
+        put_total(out, "groups", node->groups, groups);
+    } else {
+        report_columns(out, &node->base, "streams groups");
+    }
 }
 
 /* --- all streams --- */
@@ -234,7 +265,9 @@ static int namespace_ls(struct ctl *ctl)
     if (result == 0 && is_too_old(ctl)) {
         result = ctl_refuse(ERR_UNKNOWN_FRAME, "this node cannot list namespaces: upgrade it");
     }
-    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_NAMESPACE};
+    Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_NAMESPACE,
+                             UNLESS_0(details, ctl_is_for_person(ctl)),
+                             UNLESS_0(sums, ctl_is_for_person(ctl))};
     return result != 0 ? result : ask_list(ctl, &request, "list the namespaces", put_namespace);
 }
 
@@ -243,8 +276,8 @@ const struct command namespaces_commands[] = {
     {.usage = "adminctl namespace ls",
      .summary = "list the namespaces",
      .help = "List the namespaces that have streams, exchanges, users or a quota. Without the role "
-             "operator, you see only your own. As in quotas, each partition of a Kafka topic "
-             "counts as a stream, with groups of its own.",
+             "operator, you see only your own. At a terminal, a Kafka topic counts once. For "
+             "scripts and quotas, each partition is a stream, with groups of its own.",
      .run = namespace_ls},
     {0},
 };

@@ -23,6 +23,9 @@ struct namespaces {
 int namespaces_list(struct ctl *ctl, const char *what, struct namespaces *ret_all);
 void namespaces_release(struct namespaces *self);
 
+/* Add the cluster's numbers of streams and groups. For a person, a Kafka topic counts once. */
+void namespaces_put_totals(struct ctl *ctl, struct output *out, const Railgun__NodeInfo *node);
+
 /* Make a context like `ctl` that is connected in this namespace. NULL: use the connection of `ctl`.
  * The name is borrowed. Call namespaces_leave in any case. */
 int namespaces_enter(struct ctl *ctl, const char *namespace_, struct ctl *ret_inside);

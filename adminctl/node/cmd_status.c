@@ -9,6 +9,7 @@
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
+#include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 #include "adminctl/node/locate.h"
 #include "adminctl/node/removed.h"
@@ -231,7 +232,8 @@ static int cmd_status(struct ctl *ctl)
     output_text(out, "cluster", span_of(text));
     output_number(out, "node", node->node);
     output_text(out, "address", span_of(rg_server_address(ctl->client)));
-    report_columns(out, &node->base, "streams groups connections revision");
+    namespaces_put_totals(ctl, out, node);
+    report_columns(out, &node->base, "connections revision");
     put_damage(out, node);
     report_text(out, "health", cluster_state != NULL ? health_word(cluster_state) : NULL);
     if (disks.count != 0) {

@@ -228,6 +228,28 @@ static void list_exchanges(struct catalog *catalog, struct span namespace_,
     }
 }
 
+/* Count streams and groups as the rows of lists with sums. */
+static struct list_item_view count_summed(const struct session *self, struct span namespace_)
+{
+    struct catalog *catalog = self->frontd->catalog;
+    struct list_topics topics = {self, catalog, .namespace_ = namespace_};
+    struct list_item_view counts = {0};
+    const struct span all = span_of("");
+    for (const struct catalog_stream *stream = catalog_next_stream(catalog, namespace_, all, all);
+         stream != NULL; stream = catalog_next_stream(catalog, namespace_, stream->name, all)) {
+        struct listed_topic topic = list_topics_find(&topics, stream);
+        if (!auth_sees(self, stream->name) ||
+            (topic.partition != 0 && auth_sees(self, topic.first->name))) {
+            continue;
+        }
+        counts.streams++;
+        counts.groups +=
+            topic.partition == 0 ? list_topics_count_groups(&topics, &topic) : stream->group_count;
+    }
+    list_topics_release(&topics);
+    return counts;
+}
+
 static void list_namespaces(const struct session *self, const Railgun__List *list, uint32_t limit,
                             struct buf *out)
 {
@@ -242,9 +264,10 @@ static void list_namespaces(const struct session *self, const Railgun__List *lis
         if (page_is_full(out, &limit)) {
             break;
         }
+        const struct list_item_view counts = list->sums ? count_summed(self, use->name) : *use;
         size_t item = pb_begin(out, LIST_OK__ITEMS);
-        VIEW_WRITE(out, list_item, WITH(name, use->name), WITH(streams, use->streams),
-                   WITH(groups, use->groups), WITH(exchanges, use->exchanges));
+        VIEW_WRITE(out, list_item, WITH(name, use->name), WITH(streams, counts.streams),
+                   WITH(groups, counts.groups), WITH(exchanges, use->exchanges));
         if (is_operator) {
             VIEW_WRITE(out, list_item, WITH(users, use->users),
                        WITH(hides_streams, use->hides_streams));
