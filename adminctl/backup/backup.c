@@ -426,7 +426,7 @@ static void count_records(void *ud, uint32_t partition, const Railgun__ListItem 
     *(uint64_t *) ud += partition != 0 ? item->records : 0;
 }
 
-/* The description of partition 0 says how many the archive has, also if the topic has just grown. */
+/* The description of partition 0 says how many the archive has, also if the topic grows. */
 static int write_topic(struct writing *self)
 {
     (void) str_format(self->prefix, sizeof(self->prefix), "%s", BACKUP_PREFIX(0));

@@ -74,6 +74,7 @@ struct export_job {
     bool json;
     struct new_file file;
     bool has_begun;
+    bool lacks_file; /* it could not be created */
     struct buf remedy;
 };
 
@@ -98,6 +99,7 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
     }
     if (self->path != NULL && !self->has_begun) {
         result = write_to(&self->file, self->path);
+        self->lacks_file = result != 0;
     }
     if (result == 0) {
         self->has_begun = true;
@@ -118,30 +120,23 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
     return result;
 }
 
-/* A partition that cannot be read does not keep the others out. */
-static int export_topic(struct export_job *self, struct ctl *ctl)
+static struct export_job *running; /* partitions_each passes nothing to its function */
+
+static int export_partition(struct ctl *ctl)
 {
-    const struct partitions *chosen = ctl->partitions;
-    int result = 0;
-    for (uint32_t i = 0; i < chosen->count && !message_output_is_closed(); i++) {
-        if (message_is_stopped() || output_is_lost()) {
-            buf_printf(&self->remedy, ". The partitions from %" PRIu32 " on are missing", i);
-            return CTL_FAILED;
-        }
-        int outcome = export_stream(self, ctl, PARTITION_NAME(chosen->topic, i), i);
-        result = result != 0 ? result : outcome;
-        if (!self->has_begun) {
-            break;
-        }
+    if (running->lacks_file || message_is_stopped() || output_is_lost()) {
+        return CTL_FAILED;
     }
-    return result;
+    return running->has_begun && message_output_is_closed()
+               ? 0
+               : export_stream(running, ctl, ctl->arguments[0], ctl->partitions->current);
 }
 
 static int export_run(struct export_job *self, struct ctl *ctl)
 {
-    int result = ctl->partitions->is_whole
-                     ? export_topic(self, ctl)
-                     : export_stream(self, ctl, ctl->arguments[0], ctl->partitions->current);
+    running = self;
+    int result = partitions_each(ctl, export_partition);
+    running = NULL;
     /* the file gets its name also if records are missing: they can be added */
     int named = self->path != NULL && self->has_begun ? new_file_end(&self->file) : 0;
     if (named == 0 && self->remedy.size != 0) {

@@ -154,8 +154,8 @@ static int check_names(struct restore *self)
         part->is_open = !spec->restoring;
         if (!is_begun) {
             return ctl_refuse(ERR_DIFFERS,
-                              "stream '%s' exists. To restore under another name: --as NAME",
-                              part->stream);
+                              "stream '%s' exists. To restore under another name: --as NAME%s",
+                              part->stream, i != 0 ? ". " PARTITIONS_LEFT_OVER : "");
         }
         if (((spec->restored_end != 0 || part->is_open) &&
              spec->restored_end != part->backup.next_offset) ||
@@ -254,6 +254,23 @@ static int open_part(struct restoring *part)
     return rebuild_open(part->from->ctl, part->stream, &part->backup);
 }
 
+static int build(struct restore *self)
+{
+    const char *topic = self->parts[0].stream;
+    int result = each_closed(self, "created stream", false, restoring_create);
+    result = result == 0 ? fill(self) : result;
+    result =
+        result == 0 ? each_closed(self, "groups of stream", false, restoring_add_groups) : result;
+    result = result == 0 ? each_closed(self, "opened stream", true, open_part) : result;
+    if (result != 0 && self->count > 1 && !uuid_is_nil(&self->parts[0].stream_id)) {
+        ctl_note("'%s' is not complete, and stays closed until you repeat the command. To give up: "
+                 "adminctl stream delete %s --all-partitions --yes %s%s%s",
+                 topic, topic, topic, self->from.ctl->namespace_ != NULL ? " -N " : "",
+                 or_empty(self->from.ctl->namespace_));
+    }
+    return result;
+}
+
 static int show(const struct restore *self)
 {
     struct output *out = report_object(self->from.ctl);
@@ -282,11 +299,7 @@ static int restore_run(struct restore *self)
     int result = rebuild_check(ctl, first->stream);
     result = result == 0 && self->count > 1 ? check_names(self) : result;
     result = result == 0 ? choose_max_age(self) : result;
-    result = result == 0 ? each_closed(self, "created stream", false, restoring_create) : result;
-    result = result == 0 ? fill(self) : result;
-    result =
-        result == 0 ? each_closed(self, "groups of stream", false, restoring_add_groups) : result;
-    result = result == 0 ? each_closed(self, "opened stream", true, open_part) : result;
+    result = result == 0 ? build(self) : result;
     result = result == 0 ? show(self) : result;
     /* A missing partition is no error: scripts restore one after the other. */
     return result == 0 ? rebuild_check_topic(ctl, first->stream, &first->backup, &is_whole)

@@ -288,8 +288,9 @@ int partitions_choose(const struct command *row, struct ctl *ctl, const char *na
     }
     if (self->count > 1 && !self->is_whole && !is_one && !rule->is_silent) {
         ctl_note("warning: '%s' is a Kafka topic with %" PRIu32 " partitions, and this is only "
-                 "partition 0. Add --all-partitions, or --partition N",
-                 name, self->count);
+                 "partition 0. Add %s--partition N",
+                 name, self->count,
+                 offset.size != 0 && ctl_is_for_person(ctl) ? "" : "--all-partitions, or ");
     }
     if (self->is_whole && offset.size != 0) {
         return refuse_offset(self, offset);

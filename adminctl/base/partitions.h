@@ -60,6 +60,11 @@ struct partitions_rule {
 };
 #define PARTITIONS(...) .partitions = (&(const struct partitions_rule){__VA_ARGS__})
 
+/* For an error about a partition whose topic has no partition 0. */
+#define PARTITIONS_LEFT_OVER                                                                       \
+    "To delete all that is left of a topic, use `adminctl stream delete` with the topic's name "   \
+    "and --all-partitions"
+
 /* Write the name of a partition's stream into `room`, and return `room`. */
 const char *partitions_name(const char *topic, uint32_t partition, char room[NAME_SIZE_MAX + 1]);
 /* The same, in memory that lives until the block ends. */
@@ -81,9 +86,12 @@ int partitions_count(struct ctl *ctl, const char *name, uint32_t *ret_count);
 
 /* Call `run` for each chosen partition, with its stream in ctl->arguments[0] and ctl->what. For a
  * whole topic, what the calls give to report_end becomes one result (common/show/output_merge.h).
- * After a failure the others are still tried, unless the cluster is unavailable; the partitions
- * that are left are named. Returns the exit code of the first failure. */
+ * Partitions without a leader come last. After a failure the others are still tried, unless the
+ * cluster is unavailable; those that are left are named. Returns the first failure's exit code. */
 int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl));
+/* The same to show records, until `has_enough`, which may be NULL. A person without --timeout waits
+ * only a few seconds for a leader. */
+int partitions_read_each(struct ctl *ctl, int (*run)(struct ctl *ctl), bool (*has_enough)(void));
 /* Call `run` in the same way for one partition. */
 int partitions_call(struct ctl *ctl, uint32_t partition, int (*run)(struct ctl *ctl));
 
@@ -91,7 +99,7 @@ int partitions_call(struct ctl *ctl, uint32_t partition, int (*run)(struct ctl *
  * an exit code after printing the error. */
 int partitions_choose(const struct command *row, struct ctl *ctl, const char *name,
                       struct partitions *ret_chosen);
-/* A script would change the whole topic without --all-partitions. Prints that; returns CTL_USAGE. */
+/* A script would change the whole topic without --all-partitions. Says so; returns CTL_USAGE. */
 int partitions_refuse_loss(const struct partitions *self);
 
 /* --- for command.c --- */

@@ -1,7 +1,9 @@
 /* partitions_each: runs a command for one partition after the other, and reports once. Must never
  * return 0 if a partition has failed or was not tried. */
 #include <inttypes.h>
+#include <poll.h>
 
+#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/show/output_merge.h"
 #include "common/base/str.h"
@@ -14,9 +16,13 @@
 enum {
     ERRORS_SHOWN = 3,
     UNAVAILABLE_MAX = 3, /* in a row; each may take as long as the timeout */
+    ELECTION_MS = 3000,
+    LOOK_MS = 200,
 };
 
 enum outcome { OUTCOME_LEFT, OUTCOME_DONE, OUTCOME_LACKS, OUTCOME_COUNT };
+/* Partitions are tried in this order. */
+enum turn { TURN_DECIDES, TURN_USUAL, TURN_LEADERLESS, TURN_ENDS };
 
 struct round {
     const struct partitions *chosen;
@@ -25,6 +31,8 @@ struct round {
     uint32_t counts[OUTCOME_COUNT]; /* of those that were tried */
     struct buf lack;                /* the first error that says "not found" */
     int exit_code;
+    bool is_impatient; /* it waits for a leader only as long as an election takes */
+    bool (*has_enough)(void);
 };
 
 void partitions_expand(struct buf *out, const char *text, const char *const *arguments)
@@ -137,39 +145,84 @@ static int report(struct round *self)
     return self->exit_code != 0 ? self->exit_code : printed;
 }
 
-static void tell_of_wait(struct ctl *ctl, const char *topic)
+static void tell_of_wait(const struct topic_glance *glance, const char *topic)
 {
-    struct topic_glance glance = topic_glance(ctl, topic);
-    const char *more = STR_FORMAT(32, " and %" PRIu32 " more", glance.leaderless - 1);
-    if (glance.leaderless != 0) {
-        ctl_note("this may have to wait: '%s' has no leader in partition %" PRIu32 "%s", topic,
-                 glance.first_leaderless, glance.leaderless > 1 ? more : "");
+    const char *more = STR_FORMAT(32, " and %" PRIu32 " more", glance->leaderless - 1);
+    ctl_note("this may have to wait: '%s' has no leader in partition %" PRIu32 "%s", topic,
+             glance->first_leaderless, glance->leaderless > 1 ? more : "");
+}
+
+static bool gets_leader(struct ctl *ctl, uint32_t partition)
+{
+    for (uint64_t until_ms = ctl_now_ms() + ELECTION_MS; ctl_now_ms() < until_ms;) {
+        const struct topic_glance glance = topic_glance(ctl, ctl->partitions->topic);
+        if (!glance.is_leaderless[partition]) {
+            return true;
+        }
+        (void) poll(NULL, 0, LOOK_MS); /* a shorter pause does no harm */
+    }
+    return false;
+}
+
+static int give_up(struct ctl *ctl)
+{
+    return ctl_fail_with(ERR_NO_QUORUM, "it has no leader",
+                         "see `adminctl cluster status`. To wait longer, add --timeout",
+                         "cannot read partition %" PRIu32 " of '%s'", ctl->partitions->current,
+                         ctl->partitions->topic);
+}
+
+static enum turn turn_of(const struct partitions_rule *rule, const struct topic_glance *glance,
+                         uint32_t partition)
+{
+    if (partition == 0 && (rule->first_decides || rule->ends_with_first)) {
+        return rule->first_decides ? TURN_DECIDES : TURN_ENDS;
+    }
+    return glance->is_leaderless[partition] ? TURN_LEADERLESS : TURN_USUAL;
+}
+
+static void try_all(struct round *self, struct ctl *ctl, int (*run)(struct ctl *ctl))
+{
+    const struct partitions *chosen = self->chosen;
+    const struct topic_glance glance = topic_glance(ctl, chosen->topic);
+    bool must_tell = ctl_is_for_person(ctl);
+    unsigned unavailable = 0;
+    for (enum turn turn = TURN_DECIDES; turn <= TURN_ENDS; turn++) {
+        for (uint32_t i = 0; i < chosen->count; i++) {
+            if (turn_of(chosen->row->partitions, &glance, i) != turn ||
+                (turn == TURN_ENDS && self->exit_code != 0)) {
+                continue;
+            }
+            if (self->has_enough != NULL && self->has_enough()) {
+                self->outcomes[i] = OUTCOME_DONE;
+                continue;
+            }
+            if (must_tell && glance.is_leaderless[i]) {
+                tell_of_wait(&glance, chosen->topic);
+                must_tell = false;
+            }
+            bool is_in_vain = self->is_impatient && glance.is_leaderless[i] && !gets_leader(ctl, i);
+            int result = try_one(self, ctl, i, is_in_vain ? give_up : run);
+            unavailable = result == CTL_UNAVAILABLE ? unavailable + 1 : 0;
+            /* while one has waited for its leader, the others had that time, too */
+            if (unavailable >= (turn == TURN_LEADERLESS ? 1 : UNAVAILABLE_MAX) ||
+                self->exit_code == CTL_USAGE || (turn == TURN_DECIDES && self->exit_code != 0)) {
+                return;
+            }
+        }
     }
 }
 
-int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl))
+static int run_round(struct round self, struct ctl *ctl, int (*run)(struct ctl *ctl))
 {
     const struct partitions *chosen = ctl->partitions;
     if (!chosen->is_whole) {
         return run(ctl);
     }
-    if (ctl_is_for_person(ctl)) {
-        tell_of_wait(ctl, chosen->topic);
-    }
-    struct round self = {.chosen = chosen,
-                         .outcomes = MEM_NEW_ARRAY(chosen->count, enum outcome),
-                         .parts = MEM_NEW_ARRAY(chosen->count, struct output *)};
-    unsigned unavailable = 0;
-    for (uint32_t i = 0; i < chosen->count && unavailable < UNAVAILABLE_MAX; i++) {
-        uint32_t partition = (i + chosen->row->partitions->ends_with_first) % chosen->count;
-        if (self.exit_code == CTL_USAGE || (partition == 0 && self.exit_code != 0)) {
-            break;
-        }
-        unavailable = try_one(&self, ctl, partition, run) == CTL_UNAVAILABLE ? unavailable + 1 : 0;
-        if (partition == 0 && self.exit_code != 0 && chosen->row->partitions->first_decides) {
-            break;
-        }
-    }
+    self.chosen = chosen;
+    self.outcomes = MEM_NEW_ARRAY(chosen->count, enum outcome);
+    self.parts = MEM_NEW_ARRAY(chosen->count, struct output *);
+    try_all(&self, ctl, run);
     int result = report(&self);
     for (uint32_t i = 0; i < chosen->count; i++) {
         if (self.parts[i] != NULL) {
@@ -180,4 +233,16 @@ int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl))
     mem_free(self.parts);
     mem_free(self.outcomes);
     return result;
+}
+
+int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl))
+{
+    return run_round((struct round){0}, ctl, run);
+}
+
+int partitions_read_each(struct ctl *ctl, int (*run)(struct ctl *ctl), bool (*has_enough)(void))
+{
+    bool is_impatient = ctl_is_for_person(ctl) && !options_has(span_of("timeout"));
+    return run_round((struct round){.is_impatient = is_impatient, .has_enough = has_enough}, ctl,
+                     run);
 }

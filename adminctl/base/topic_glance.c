@@ -28,8 +28,9 @@ struct topic_glance topic_glance(struct ctl *ctl, const char *topic)
     self.records = self.has_records ? item->records : 0;
     for (size_t i = 0; i < item->n_parts; i++) {
         struct list_item_view part = list_item_view(bytes_of(item->parts[i]));
-        if (part.unavailable != 0 && part.has_spec && self.leaderless++ == 0) {
-            self.first_leaderless = part.partition;
+        if (part.unavailable != 0 && part.has_spec && part.partition < KAFKA_PARTITIONS_MAX) {
+            self.first_leaderless = self.leaderless++ == 0 ? part.partition : self.first_leaderless;
+            self.is_leaderless[part.partition] = true;
         }
     }
     return self;

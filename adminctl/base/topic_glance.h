@@ -1,6 +1,8 @@
-/* topic_glance: what a list says about a whole Kafka topic, for a hint to a person. */
+/* topic_glance: what a list says about a whole Kafka topic. It needs no leader. */
 #ifndef ADMINCTL_BASE_TOPIC_GLANCE_H
 #define ADMINCTL_BASE_TOPIC_GLANCE_H
+
+#include "common/gateways/kafka_topic.h"
 
 #include "adminctl/base/ctl.h"
 
@@ -9,6 +11,7 @@ struct topic_glance {
     uint64_t records;
     uint32_t leaderless; /* so many partitions */
     uint32_t first_leaderless;
+    bool is_leaderless[KAFKA_PARTITIONS_MAX];
 };
 
 /* Prints nothing. After an error, and with an older server, all is zero. */

@@ -11,6 +11,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/messages/reading.h"
 #include "adminctl/records/format.h"
+#include "adminctl/spec/stored.h"
 
 #define FORMAT_OPTION(target)                                                                      \
     {                                                                                              \
@@ -57,9 +58,10 @@ static bool is_new_key(const struct rg_record *record)
 static bool shows_keys(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, ok);
-    return ctl_is_for_person(ctl) && listed == NULL && !options_has(span_of("format")) &&
-           ask_describe(ctl, ctl->arguments[0], NULL, NULL, &ok) == 0 && ok->stream->spec != NULL &&
-           ok->stream->spec->table;
+    if (ctl_is_for_person(ctl) && listed == NULL && !options_has(span_of("format"))) {
+        ok = stored_peek(ctl, ctl->arguments[0], NULL);
+    }
+    return ok != NULL && ok->stream->spec->table;
 }
 
 static int cmd_read(struct ctl *ctl)
@@ -160,7 +162,7 @@ static int cmd_get(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    result = partitions_each(ctl, get_newer);
+    result = partitions_read_each(ctl, get_newer, NULL);
     if (newest == NULL) {
         return result != 0
                    ? result

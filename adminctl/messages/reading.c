@@ -22,7 +22,7 @@ struct place {
     bool is_listed;
 };
 
-/* partitions_each passes nothing to its function. */
+/* partitions_read_each passes nothing to its function. */
 static struct {
     struct reading *wish;
     struct place places[KAFKA_PARTITIONS_MAX];
@@ -51,9 +51,6 @@ static int read_partition(struct ctl *ctl)
     struct printing *printing = &self->printing;
     struct place *place = &topic.places[ctl->partitions->current];
     struct rg_reader *reader = NULL;
-    if (is_done() && ctl->partitions->is_whole) {
-        return 0;
-    }
     struct rg_start from =
         place->next != 0 ? (struct rg_start){RG_START_OFFSET, place->next}
         : ctl->partitions->is_whole && ctl->partitions->current >= ctl->partitions->count
@@ -152,7 +149,7 @@ int reading_run(struct reading *self, struct ctl *ctl)
     topic.wish = self;
     topic.count = ctl->partitions->count;
     self->printing.follow &= !follows_all;
-    int result = follows_all ? follow(ctl) : partitions_each(ctl, read_partition);
+    int result = follows_all ? follow(ctl) : partitions_read_each(ctl, read_partition, is_done);
     topic.wish = NULL;
     return result;
 }

@@ -215,8 +215,11 @@ static uint32_t usual_replicas(struct ctl *ctl)
 }
 
 static const char *given_prefix;
+static bool given_all;
 static const struct option_spec stream_plan_specs[] = {
-    {"prefix", 0, OPTION_TEXT, &given_prefix, "TEXT", "only names that begin with TEXT"}};
+    {"prefix", 0, OPTION_TEXT, &given_prefix, "TEXT", "only names that begin with TEXT"},
+    {"all-partitions", 0, OPTION_FLAG, &given_all, NULL,
+     "whole Kafka topics, as always in a plan"}};
 
 static int take_all(struct exporting *self)
 {

@@ -184,7 +184,7 @@ static int set_run(struct ctl *ctl)
     given_spec = setting_new(is_group ? &railgun__group_spec__descriptor
                                       : &railgun__stream_spec__descriptor);
     int result = set_fill(given_spec, ctl, first, is_group);
-    /* On one stream, partitions=N sets only that field: it mends a topic that has lost its count. */
+    /* On one stream, partitions=N sets only that field: it mends a topic without its count. */
     bool counts_topic = !is_group && ctl->partitions->is_whole &&
                         ((Railgun__StreamSpec *) given_spec)->has_partitions;
     if (result == 0 && (counts_topic || options_has(span_of("partitions")))) {

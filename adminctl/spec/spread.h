@@ -1,6 +1,6 @@
 /* spread: gives a group to partitions of its topic that lack it. It gets the settings of the first
- * partition that has it, and is paused if it is in all of those. Functions return 0, or an exit code
- * after printing the error. */
+ * partition that has it, and is paused if it is in all of those. Functions return 0, or an exit
+ * code after printing the error. */
 #ifndef ADMINCTL_SPEC_SPREAD_H
 #define ADMINCTL_SPEC_SPREAD_H
 

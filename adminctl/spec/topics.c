@@ -99,15 +99,15 @@ static int expand_group(struct expansion *self)
 
 /* --- streams --- */
 
-static int check_unused(struct ctl *ctl, const char *stream)
+static int check_unused(struct ctl *ctl, const char *stream, bool has_first)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     int result = ask_describe(ctl, stream, NULL, "add a partition", &answer);
     if (result == 0 && (answer->stream->next_offset > 1 || answer->stream->spec->restoring)) {
         return ctl_refuse(ERR_DIFFERS,
                           "stream '%s' has had records, so it cannot become a new partition: "
-                          "delete it first",
-                          stream);
+                          "delete it first%s",
+                          stream, has_first ? "" : ". " PARTITIONS_LEFT_OVER);
     }
     return result;
 }
@@ -121,7 +121,7 @@ static int expand_partition(struct expansion *self, uint32_t partition,
     LOCAL_MESSAGE(Railgun__StreamSpec, spec);
     int result = stored_find(self->ctl, stream, NULL, &answer);
     if (result == 0 && answer != NULL && partition >= old_count) {
-        result = check_unused(self->ctl, stream);
+        result = check_unused(self->ctl, stream, old_count != 0);
     }
     if (result != 0 || hash_get(self->named, span_of(stream)) != NULL) {
         return result;

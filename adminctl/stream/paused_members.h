@@ -9,7 +9,7 @@
  * paused. Errors are printed, but must not prevent the pause. */
 void paused_members_prepare(struct ctl *ctl);
 /* After `group pause`: wait until no such member has one of the chosen partitions. Returns 0, or
- * an exit code after printing the error. A script that chooses no partitions only gets a warning. */
+ * an exit code after printing the error. A script that chooses no partitions is only warned. */
 int paused_members_wait(struct ctl *ctl);
 
 /* Before `group seek` and `group delete`, which running members would not notice. A person is

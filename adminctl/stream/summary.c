@@ -5,6 +5,7 @@
 #include "common/show/changed.h"
 #include "common/show/fields.h"
 #include "common/show/info.h"
+#include "common/wire/client.view.h"
 
 #include "adminctl/base/listing.h"
 #include "adminctl/base/partitions.h"
@@ -55,13 +56,28 @@ void summary_put_settings(const struct ctl *ctl, struct output *out, const Proto
     }
 }
 
+uint32_t summary_count_missing(const Railgun__ListItem *topic)
+{
+    uint32_t count = 0;
+    for (size_t i = 0; topic->spec != NULL && i < topic->n_parts; i++) {
+        struct list_item_view part = list_item_view(bytes_of(topic->parts[i]));
+        count += part.unavailable != 0 && !part.has_spec;
+    }
+    return count;
+}
+
 int summary_end(struct output **out, const Railgun__ListItem *topic)
 {
     int result = report_end(out);
+    const char *remedy = summary_count_missing(topic) == 0 ? "see `adminctl cluster status`"
+                         : topic->spec->restoring
+                             ? "if its restore was interrupted, repeat that"
+                             : "bring them back with `adminctl stream undelete`, or add empty ones "
+                               "with `adminctl stream ensure --partitions`";
     return result != 0 || topic->unavailable == 0
                ? result
-               : ctl_refuse(ERR_NO_QUORUM, "some partitions are unavailable, so the sums are "
-                                           "unknown: see `adminctl cluster status`");
+               : ctl_refuse(ERR_NO_QUORUM,
+                            "some partitions are unavailable, so the sums are unknown: %s", remedy);
 }
 
 int summary_in_full(struct ctl *ctl)

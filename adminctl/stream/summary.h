@@ -23,5 +23,7 @@ void summary_put_settings(const struct ctl *ctl, struct output *out, const Proto
 int summary_end(struct output **out, const Railgun__ListItem *topic);
 /* Print all that Describe says about the stream, or its group. */
 int summary_in_full(struct ctl *ctl);
+/* How many partitions of the topic have no stream? 0 for the item of a group. */
+uint32_t summary_count_missing(const Railgun__ListItem *topic);
 
 #endif

@@ -209,7 +209,8 @@ static int summarise_topic(struct ctl *ctl)
         output_discard(&out);
         return result;
     }
-    if (listing_is_short(ctl) && item->spec != NULL && item->replicas_up < item->spec->replicas) {
+    if (listing_is_short(ctl) && item->spec != NULL && item->replicas_up < item->spec->replicas &&
+        summary_count_missing(item) == 0) {
         ctl_note("some replicas are down or behind: --all shows the nodes of each partition");
     }
     listing_set_form(ctl, FORM("replicas"));

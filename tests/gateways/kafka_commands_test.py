@@ -90,7 +90,7 @@ def test_an_offset_needs_one_partition(node: Node) -> None:
         if line.startswith(("stream", "group")):
             assert "--partition N" in person(node, line, "y\n", 2)
     shown = person(node, "read places --from 2 -n 1 -f %P/%o\\n")
-    assert "only partition 0" in shown and shown.endswith("\n0/2\n")
+    assert "only partition 0" in shown and shown.endswith("\n0/2\n") and ALL not in shown
     assert values(node, "places") == VALUES
     assert values(node, "places", "--partition 3 --from 2 --to 4 -f %P/%o\\n") == ["3/2", "3/3"]
     assert len(values(node, "places", f"{ALL} --from -3 --to -1")) == 8
@@ -223,6 +223,13 @@ def test_a_missing_partition_is_named_and_the_others_are_served(node: Node) -> N
     lost = len(values(node, "holed._p1"))
     script(node, "stream delete holed --yes holed --partition 1 --now")
     assert len(script(node, f"read holed {ALL}", 3).stdout.split()) == 60 - lost
+    shown = person(node, "stream info holed", code=5)
+    assert "stream undelete" in shown and "replicas are down" not in shown, shown
+    assert "partitions = 4" in script(node, f"stream plan holed {ALL}").stdout
+    file = node.dir / "holed.jsonl"
+    assert "do: partition 1\n" in script(node, f"stream export holed {file} {ALL}", 3).stderr
+    assert script(node, f"stream export holed {file} {ALL}", 1).stderr.count("exists") == 1
+    assert len(file.read_text().splitlines()) == 60 - lost
     purged = result(node, f"stream purge holed --yes holed {ALL}", 3)
     assert (purged["purged"], purged["failed_partitions"]) == (60 - lost, "1")
     assert "partition 1\n" in script(node, f"stream purge holed --yes holed {ALL}", 3).stdout
@@ -246,6 +253,7 @@ def test_a_half_deleted_topic_is_deleted_or_comes_back(node: Node) -> None:
         person(node, "stream undelete half")
         assert values(node, "half") == VALUES
     script(node, f"{delete} --now")
+    assert ALL in script(node, "stream ensure half --partitions 4", 4).stderr
     assert "first without --now" in script(node, f"{delete} --now {ALL}", 3).stderr
     script(node, f"{delete} {ALL}")
     script(node, f"{delete} --now {ALL}")
@@ -311,6 +319,25 @@ def test_native_groups_grow_with_their_topic(node: Node) -> None:
     assert script(node, f"{consume} -n 2").stdout == "eu\neu\n"
     assert result(node, ensure)["result"] == "unchanged"
     assert result(node, f"{ensure} -V 2 --max-in-flight 7")["result"] == "updated"
+
+
+def test_a_consumer_of_one_added_partition_gets_the_settings_of_its_group(node: Node) -> None:
+    def spec(partition: int, group: str, option: str = "") -> tuple[int, str]:
+        script(node, f"pub added._p{partition} x -k eu.x")
+        script(node, f"consume added._p{partition} -g {group} -n 1 {option}")
+        found = result(node, f"group info added._p{partition} {group}")["spec"]
+        return found["ack_wait_ms"], found.get("filter") or ""
+
+    create(node, "added", 2, {})
+    for group in f"g {ALL}", "one --partition 0":
+        script(node, f"group ensure added {group} --filter eu.# --ack-wait 5m --from latest")
+    script(node, f"group set added g --dlq added.dead --allow-data-loss {ALL}")
+    with administrator(node) as client:
+        client.create_partitions({"added": kafka.admin.NewPartitions(5)})
+    assert spec(3, "g") == spec(2, "g", "--filter eu.#") == (300000, "eu.#")
+    assert result(node, "group info added._p3 g")["spec"]["dlq.stream"] == "added.dead"
+    assert spec(4, "g", "--filter eu.x") == (0, "eu.x")
+    assert spec(2, "one") == spec(1, "one") == (0, "")
 
 
 def test_topics_that_had_the_same_name_are_kept_apart(node: Node) -> None:

@@ -149,7 +149,8 @@ def test_an_interrupted_restore_continues_only_with_its_own_file(node: Node) -> 
     do(node, "stream backup cut later.tar --all-partitions")
     for quota in "--streams 2", "--streams 4 --groups 1":
         do(node, f"quota set small {quota}")
-        assert "QUOTA" in do(node, "-N small stream restore cut.tar", 1)
+        said = do(node, "-N small stream restore cut.tar", 1)
+        assert "QUOTA" in said and "stays closed" in said and "--yes cut -N small" in said, said
         assert ask(node, "-N small stream info cut")["spec"]["restoring"] == "true"
     do(node, "quota set small --groups 2")
     do(node, "-N small stream set cut._p3 restoring=false")  # as the last steps do

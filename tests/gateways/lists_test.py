@@ -171,6 +171,19 @@ def test_hints_about_a_topic(node: Node) -> None:
     assert "has 77 records" in said(node, "stream purge d --yes d", 1)
 
 
+def test_a_person_counts_a_topic_once(node: Node) -> None:
+    before = facts(node, "status")
+    do(node, "stream ensure topic --partitions 3 -N counted")
+    do(node, "group ensure topic g --all-partitions -N counted")
+    do(node, "stream ensure topic._p7 -N counted")
+    assert ["counted", "2", "1", "0", "0"] in seen(node, "ns ls")
+    assert re.search(r"counted +4 +3 ", node.adminctl("ns", "ls"))
+    after, parts = facts(node, "status"), do(node, "status")
+    for name, added in ("streams", 2), ("groups", 1):
+        count = int(before[name].split()[0]) + added
+        assert after[name] == f"{count} ({parts[name]} if each partition counts)", after
+
+
 def test_only_a_person_is_refused_settings_without_effect(node: Node) -> None:
     queue = "--retention acked --max-records 100"
     plan = node.dir / "idle.conf"
@@ -238,6 +251,11 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         do(first, "group ensure orders g")
         do(first, "stream ensure wide --partitions 30 --replicas 3 -N t")
         do(first, "stream ensure zoo --partitions 2 --replicas 3 -N t")
+        do(first, "stream ensure split --partitions 4 --replicas 3 -N u")
+        do(first, "stream delete split._p3 --now --yes split._p3 -N u")
+        do(first, "stream ensure split._p3 --replicas 1 -N u")
+        do(first, "stream move split._p3 --to 1 -N u")
+        do(first, "pub split._p3 readable -N u")
         wait_for(lambda: states() == [("ok", 1), ("ok", 3)])
         others[0].signal_all(signal.SIGKILL)
         wait_for(lambda: states() == [("ok", 1), ("degraded", 2)])
@@ -252,6 +270,11 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         wait_for(lambda: do(first, "stream ls --all-partitions -N t")[1]["unavailable"] == 2)
         text = said(first, "get zoo k -N t --timeout 2s", 5)
         assert "no leader in partition 0 and 1 more" in text and "partitions 0-1" in text, text
+        wait_for(lambda: do(first, "stream ls --all-partitions -N u")[0]["unavailable"] == 3)
+        text = said(first, "read split -N u", 5)
+        assert text.startswith("readable\n") and text.count("cannot read") == 1, text
+        assert "partitions 0-2" in text and "add --timeout" in text, text
+        assert said(first, "read split -n 1 -N u") == "readable"
 
 
 if __name__ == "__main__":
