@@ -2,6 +2,9 @@
  * clock. So what is known stays true when this node's wall clock is set. */
 #include "logd/base/clocks.h"
 
+#include "common/base/hash.h"
+#include "common/wire/catalog.view.h"
+#include "common/wire/cluster.h"
 #include "logd/base/core.h"
 
 enum {
@@ -11,6 +14,7 @@ enum {
 };
 
 struct other {
+    uint32_t node;
     int64_t ahead_us; /* its wall clock minus this node's steady clock */
     /* It answers. The clock of a node that is down still counts for the median: otherwise one wrong
      * clock would win while a node restarts. */
@@ -21,13 +25,43 @@ struct clocks {
     struct hash64 *others; /* struct other by node */
     int64_t lowest_us;     /* of their ahead_us */
     int64_t highest_us;
+    struct hash64 *machines; /* by node, if it names a machine: that one's place in `counted` */
+    uint32_t own;            /* this node */
+    uint64_t round;          /* of counting clocks */
+    uint64_t counted[CLUSTER_NODES_MAX]; /* the last round that has counted a machine's clock */
 };
+
+static void forget_machines(void *ud)
+{
+    hash64_destroy(&((struct clocks *) ud)->machines);
+}
 
 struct clocks *clocks_new(struct logd *logd)
 {
     struct clocks *self = OWNER_NEW(logd->owner, struct clocks);
     self->others = owner_hash64(logd->owner, mem_free);
+    self->machines = hash64_new();
+    owner_on_end(logd->owner, forget_machines, self);
     return self;
+}
+
+void clocks_take_nodes(struct clocks *self, struct span nodes, uint32_t own)
+{
+    struct hash *by_name = hash_new();
+    forget_machines(self);
+    self->machines = hash64_new();
+    self->own = own;
+    VIEW_EACH (cluster_node, node, cluster_table_view(nodes).nodes) {
+        uint64_t *place = hash_get(by_name, node.machine);
+        if (place == NULL && node.machine.size != 0 && hash_count(by_name) < CLUSTER_NODES_MAX) {
+            place = &self->counted[hash_count(by_name)];
+            (void) hash_put(by_name, node.machine, place); /* it was not in the table */
+        }
+        if (place != NULL) {
+            (void) hash64_put(self->machines, node.node, place); /* the table owns no values */
+        }
+    }
+    hash_destroy(&by_name);
 }
 
 bool clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t from_us,
@@ -41,6 +75,7 @@ bool clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t 
     struct other *other = hash64_get(self->others, node);
     if (other == NULL) {
         other = MEM_NEW(struct other);
+        other->node = node;
         other->ahead_us = ahead_us;
         (void) hash64_put(self->others, node, other); /* the node was not in the table */
     }
@@ -87,15 +122,28 @@ static int64_t median(int64_t *values, size_t count, int64_t near)
     return llabs(upper - near) < llabs(lower - near) ? upper : lower;
 }
 
-/* See clocks_error_s. *ret_others: how many other nodes answer. */
+/* Returns false if this round has counted the node's machine before. */
+static bool count_machine(struct clocks *self, uint32_t node)
+{
+    uint64_t *counted = hash64_get(self->machines, node);
+    bool is_first = counted == NULL || *counted != self->round;
+    if (counted != NULL) {
+        *counted = self->round;
+    }
+    return is_first;
+}
+
+/* See clocks_error_s. *ret_others: how many other machines answer. */
 static int64_t own_error_us(struct logd *logd, size_t *ret_others)
 {
-    const struct clocks *self = logd->clocks;
+    struct clocks *self = logd->clocks;
     int64_t own_us = own_ahead_us(logd);
     int64_t *values = MEM_NEW_ARRAY(hash64_count(self->others) + 1, int64_t);
     size_t count = 0;
+    self->round++;
+    (void) count_machine(self, self->own); /* it is the first */
     HASH64_EACH (const struct other, other, self->others) {
-        if (other->is_up) {
+        if (other->is_up && count_machine(self, other->node)) {
             values[count++] = other->ahead_us;
         }
     }

@@ -1,8 +1,10 @@
 /* clocks: the wall clocks of the nodes with which this logd shares streams. One of them may be
- * wrong, this node's too, so times come from the median. @thread loop */
+ * wrong, this node's too, so times come from the median. The nodes of a machine have one clock, and
+ * count as one node. @thread loop */
 #ifndef LOGD_BASE_CLOCKS_H
 #define LOGD_BASE_CLOCKS_H
 
+#include "common/base/span.h"
 #include "common/raft/members.h"
 
 struct clocks;
@@ -11,6 +13,8 @@ struct logd;
 enum { CLOCKS_TOLERATED_S = 60 };
 
 struct clocks *clocks_new(struct logd *logd);
+/* Take the machines of the nodes from a ClusterTable. `own` is this node. */
+void clocks_take_nodes(struct clocks *self, struct span nodes, uint32_t own);
 
 /* The node's wall clock showed `real_us` at some moment between these two times of this node's
  * steady clock. Returns true if the node did not answer before. */
@@ -25,7 +29,7 @@ int64_t clocks_error_s(struct logd *logd);
 /* The wall clock for what belongs to no group of replicas: the median of all nodes that answer, if
  * there are at least three, or else this node's. */
 uint64_t clocks_real_us(struct logd *logd);
-/* A date that most nodes that answer have reached. 0: no other node answers. */
+/* A date that most machines that answer have reached. 0: no other machine answers. */
 uint64_t clocks_agreed_us(struct logd *logd);
 /* Does any known clock differ noticeably from this node's? If not, this node's is the median. */
 bool clocks_any_differs(struct logd *logd);

@@ -11,6 +11,7 @@
 #include "common/daemon/nodes.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
+#include "logd/base/clocks.h"
 #include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
 #include "logd/txn/outputs.h"
@@ -727,6 +728,7 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
             catalog_take_own_node(self, item.bytes);
             handover_take_nodes(logd->handover, item.bytes);
             regroup_take_nodes(logd->regroup, item.bytes);
+            clocks_take_nodes(logd->clocks, item.bytes, self->node);
         }
     }
     place_end(logd);

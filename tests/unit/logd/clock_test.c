@@ -3,6 +3,8 @@
 
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 #include "logd/base/clocks.h"
 #include "logd/stream/stream.h"
 #include "tests/lib/test.h"
@@ -122,4 +124,50 @@ TEST(another_node_must_confirm_how_long_a_machine_was_off)
 TEST(a_late_confirmation_shortens_no_new_lease)
 {
     check_other_node(true);
+}
+
+/* --- the nodes of a machine have one clock --- */
+
+/* A letter for each node: its machine. This is node 1. The clock of `wrong` is an hour ahead. */
+static void hear_machines(struct node *node, const char *machines, char wrong)
+{
+    struct logd_now now = logd_now(node->logd);
+    uint64_t right_us = now.real_us - (machines[0] == wrong) * HOUR_US;
+    LOCAL_BUF(table);
+    for (uint32_t i = 0; machines[i] != '\0'; i++) {
+        size_t start = pb_begin(&table, CLUSTER_TABLE__NODES);
+        pb_append_varint(&table, CLUSTER_NODE__NODE, i + 1);
+        pb_append_bytes(&table, CLUSTER_NODE__MACHINE, span_make(&machines[i], 1));
+        pb_end(&table, start);
+    }
+    clocks_take_nodes(node->logd->clocks, buf_span(&table), 1);
+    for (uint32_t i = 1; machines[i] != '\0'; i++) {
+        (void) clocks_note(node->logd->clocks, i + 1, right_us + (machines[i] == wrong) * HOUR_US,
+                           now.steady_us, now.steady_us);
+    }
+    STREAM_EACH (node->logd, stream) {
+        stream_confirm_clock(stream);
+    }
+}
+
+TEST(siblings_cannot_confirm_how_long_their_machine_was_off)
+{
+    struct node node CLOSED_BY(node_end);
+    begin_table(&node);
+    switch_off(&node, 5);
+    node_start(&node);
+    hear_machines(&node, "aaa", 'a');
+    ck_assert_uint_eq(age_hours(&node, TABLE), 0);
+    hear_machines(&node, "aaab", 'a');
+    ck_assert_uint_eq(age_hours(&node, TABLE), 4);
+}
+
+TEST(the_wrong_clock_of_a_machine_with_most_nodes_is_outvoted)
+{
+    struct node node CLOSED_BY(node_end);
+    wished_start(&node, &(struct wish){.mode = OPTIONAL});
+    hear_machines(&node, "aaaabc", 'a');
+    ck_assert_int_eq(clocks_error_s(node.logd), 3600);
+    hear_machines(&node, "baaaac", 'a');
+    ck_assert_uint_eq(clocks_real_us(node.logd), logd_now(node.logd).real_us);
 }
