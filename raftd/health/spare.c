@@ -86,6 +86,16 @@ static bool will_have_majority(const struct reports *reports, const struct catal
     return 2 * tally_of(reports, &wanted, node, false).staying > wanted.count;
 }
 
+/* A move has a moment without a leader, when its source hands over. */
+static bool can_elect(const struct reports *reports, const struct replica_voters *voters)
+{
+    unsigned up = 0;
+    for (unsigned i = 0; i < voters->count; i++) {
+        up += reports_logd_is_up(reports, voters->nodes[i]);
+    }
+    return 2 * up > voters->count;
+}
+
 static enum spare spare_for_stream(const struct reports *reports,
                                    const struct catalog_stream *stream, uint32_t node,
                                    struct obstacle *ret_obstacle)
@@ -99,8 +109,9 @@ static enum spare spare_for_stream(const struct reports *reports,
         return SPARE_YES;
     }
     *ret_obstacle = tally.obstacle;
+    bool can_move = state.leader != 0 || can_elect(reports, &state.voters);
     return 2 * tally.staying > state.voters.count ||
-                   (state.leader != 0 && will_have_majority(reports, stream, node))
+                   (can_move && will_have_majority(reports, stream, node))
                ? SPARE_SOON
                : SPARE_NO;
 }

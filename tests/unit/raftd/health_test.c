@@ -467,6 +467,17 @@ TEST_WITH(world, a_node_may_stop_only_if_the_other_voters_reach_each_other)
     ck_assert_int_eq(spare(world, 1), SPARE_YES);
 }
 
+TEST_WITH(world, an_election_during_a_move_only_delays_the_stop_of_its_source)
+{
+    add_members(world->catalog);
+    place(world->catalog, 4);
+    world->reporter = 0;
+    world->nodes[2].states[LOGD] = "hung";
+    ck_assert_int_eq(spare(world, 3), SPARE_SOON);
+    world->nodes[3].states[LOGD] = "hung";
+    ck_assert_int_eq(spare(world, 3), SPARE_NO);
+}
+
 TEST_WITH(world, a_drained_node_counts_as_stopped)
 {
     world->nodes[3].is_drained = true;
