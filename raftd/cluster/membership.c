@@ -12,6 +12,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/machines.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "raftd/join/enter.h"
@@ -32,7 +33,7 @@ struct membership {
     char nats[CLUSTER_CLIENT_SIZE];   /* as the gateways have told them */
     char kafka[CLUSTER_CLIENT_SIZE];
     char websocket[CLUSTER_CLIENT_SIZE];
-    bool has_warned; /* that the level is too low for its machine */
+    bool has_warned; /* that cluster.machine has no effect */
     struct wheel_timer forget;
     struct finder *finder;
     struct wheel_timer look; /* for addresses that have changed */
@@ -125,12 +126,37 @@ void membership_set_gateways(struct membership *self, const char *nats, const ch
     membership_announce(self);
 }
 
+/* Would this name make a third machine out of a node that has the same address as a sibling?
+ * Streams would then grow to three replicas, for good. */
+static bool feigns_third_machine(const struct cluster_table *table, const struct cluster_node *own,
+                                 const char *name)
+{
+    bool has_sibling = false;
+    for (size_t i = 0; own != NULL && i < table->node_count; i++) {
+        const struct cluster_node *other = &table->nodes[i];
+        if (strcmp(other->machine, name) == 0) {
+            return false;
+        }
+        has_sibling |= other != own && cluster_share_machine(own, other) &&
+                       strcmp(own->host, other->host) == 0;
+    }
+    return has_sibling && cluster_machines(table, NULL) == CATALOG_REPLICAS_USUAL - 1;
+}
+
 /* `known` is this node in the catalogue, or NULL. */
 static void identity_name_machine(struct membership *self, const struct cluster_node *known)
 {
     const char *name = known != NULL ? known->machine : "";
     bool is_given = self->options.machine[0] != '\0';
-    if (is_given && catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_SIZES) {
+    if (is_given &&
+        feigns_third_machine(catalog_nodes(catalog_of(self)), known, self->options.machine)) {
+        if (!self->has_warned) {
+            log_warn("this node keeps its machine's name, or two machines would count as three",
+                     "machine=%s given=%s remedy=\"set cluster.machine back\"", name,
+                     self->options.machine);
+        }
+        self->has_warned = true;
+    } else if (is_given && catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_SIZES) {
         name = self->options.machine;
     } else if (is_given && known != NULL && self->known_count > 1 && !self->has_warned) {
         self->has_warned = true;
