@@ -120,10 +120,11 @@ static void tell_peers(void *ud, struct conn *conn)
 
 static void frontd_nodes_changed(struct frontd *self, struct span changes)
 {
-    to_logd_learn(self->logd, changes);
     bool is_forwarded =
         advertise_is_forwarded(self->settings->listen_advertise, self->settings->listen_address);
-    if (peers_learn(self->peers, changes, self->node, is_forwarded)) {
+    bool has_other_addresses = peers_learn(self->peers, changes, self->node, is_forwarded);
+    to_logd_learn(self->logd, changes); /* it uses the machines of the peers */
+    if (has_other_addresses) {
         conn_set_each(self->conns, tell_peers, self);
         if (self->settings->nats.is_enabled) {
             certificates_renew(self->certificates); /* it names the other nodes */

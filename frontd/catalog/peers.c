@@ -2,6 +2,7 @@
 #include "frontd/catalog/peers.h"
 
 #include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/run/log.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
@@ -14,6 +15,40 @@ struct cluster_table *peers_load_nodes(struct span changes)
 {
     struct span last = view_last_bytes(catalog_changes_view(changes).cluster);
     return last.size != 0 ? cluster_table_load(last) : NULL;
+}
+
+static void learn_machines(struct peers *self, const struct cluster_table *table)
+{
+    uint16_t count = 0;
+    unsigned staying[2] = {0};
+    self->machine_count = cluster_machines(table, self->machines);
+    for (size_t i = 0; i < table->node_count; i++) {
+        size_t first = cluster_machine_index(i, self->machines[i]);
+        self->machines[i] = first == i ? count++ : self->machines[first];
+        staying[self->machines[i] != 0] += table->nodes[i].drained == 0;
+        self->sorted[i] = (struct peer_place){table->nodes[i].node, self->machines[i]};
+    }
+    SORT_BY(self->sorted, table->node_count, node);
+    /* Of two machines, one needs two nodes that are not drained to keep the catalogue by itself. */
+    self->tie_breaker = count == 2 && staying[0] < 2 && staying[1] >= 2;
+}
+
+/* Write the indexes of the nodes: the first of each machine, then the second, and so on. Otherwise
+ * all addresses that a client gets could be those of one machine. */
+static void take_turns(const struct peers *self, uint16_t *ret_order)
+{
+    uint16_t sizes[CLUSTER_NODES_MAX] = {0};
+    uint16_t turns[CLUSTER_NODES_MAX] = {0};
+    for (size_t i = 0; i < self->node_count; i++) {
+        turns[i] = sizes[self->machines[i]]++;
+    }
+    for (size_t turn = 0, count = 0; count < self->node_count; turn++) {
+        for (size_t i = 0; i < self->node_count; i++) {
+            if (turns[i] == turn) {
+                ret_order[count++] = (uint16_t) i;
+            }
+        }
+    }
 }
 
 bool peers_learn(struct peers *self, struct span changes, uint64_t node, bool is_forwarded)
@@ -29,7 +64,7 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node, bool is
     self->closed_count = 0;
     self->are_others_open = false;
     self->node_count = table->node_count;
-    self->machine_count = cluster_machines(table, self->machines);
+    learn_machines(self, table);
     for (size_t i = 0; i < table->node_count; i++) {
         const struct cluster_node *other = &table->nodes[i];
         self->nodes[i] = other->node;
@@ -39,8 +74,10 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node, bool is
         self->are_others_open |=
             other != own && other->client[0] != '\0' && !client_address_is_loopback(other->client);
     }
+    uint16_t order[CLUSTER_NODES_MAX] = {0};
+    take_turns(self, order);
     for (size_t i = 0; i < table->node_count && self->count < PEERS_MAX; i++) {
-        const struct cluster_node *other = &table->nodes[i];
+        const struct cluster_node *other = &table->nodes[order[i]];
         bool is_near = own != NULL && strcmp(own->host, other->host) == 0;
         if (other != own && other->client[0] != '\0' &&
             (is_near || is_forwarded || !client_address_is_loopback(other->client))) {
@@ -66,13 +103,16 @@ bool peers_learn(struct peers *self, struct span changes, uint64_t node, bool is
     return is_changed || self->count != old_count;
 }
 
+int peers_machine_of(const struct peers *self, uint64_t node)
+{
+    size_t at;
+    SEARCH_SORTED(at, self->node_count, self->sorted[at].node < node);
+    return at < self->node_count && self->sorted[at].node == node ? self->sorted[at].machine : -1;
+}
+
 bool peers_is_removed(const struct peers *self, uint64_t node)
 {
-    size_t i = 0;
-    while (i < self->node_count && self->nodes[i] != node) {
-        i++;
-    }
-    return self->node_count != 0 && i == self->node_count;
+    return self->node_count != 0 && peers_machine_of(self, node) < 0;
 }
 
 void peers_describe(const struct peers *self, struct buf *out)

@@ -20,7 +20,12 @@ struct peers {
     uint32_t nodes[CLUSTER_NODES_MAX];    /* all nodes of the cluster, also this one */
     size_t node_count;                    /* 0: this node is alone */
     size_t machine_count;                 /* of these nodes */
-    uint16_t machines[CLUSTER_NODES_MAX]; /* as from cluster_machines */
+    uint16_t machines[CLUSTER_NODES_MAX]; /* of each node, counted from 0 */
+    uint16_t tie_breaker;                 /* the machine whose half of a split cluster goes on */
+    struct peer_place {
+        uint32_t node;
+        uint16_t machine;
+    } sorted[CLUSTER_NODES_MAX]; /* by node; `nodes` is not, after a removal */
     bool has_warned;
     bool are_others_open; /* other machines can connect to another node */
 };
@@ -29,6 +34,8 @@ struct peers {
  * own. The loopback address of a node on another machine is left out, unless `is_forwarded` (see
  * advertise.h). Returns true if the addresses have changed. */
 bool peers_learn(struct peers *self, struct span changes, uint64_t node, bool is_forwarded);
+/* As in `machines`; -1: there is no such node. */
+int peers_machine_of(const struct peers *self, uint64_t node);
 bool peers_is_removed(const struct peers *self, uint64_t node);
 /* Append to an AccessOk where the nodes listen. */
 void peers_describe(const struct peers *self, struct buf *out);

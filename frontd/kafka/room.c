@@ -155,7 +155,7 @@ static void step(struct wheel_timer *timer, void *ud)
     struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
     uint64_t asks_max = self->asks + STEP_ASKS;
-    /* Below level 4, and without most nodes, the catalogue may not show all members. */
+    /* Below level 4, and without most voters, the catalogue may not show all members. */
     bool goes_on = frontd->logd != NULL && !to_logd_is_cut_off(frontd->logd) &&
                    catalog_is_known(frontd->catalog) &&
                    catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_JOBS &&

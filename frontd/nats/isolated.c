@@ -1,5 +1,5 @@
 /* isolated: sends clients to other nodes while this one would lose their messages. That is so when
- * its catalogue is outdated, or when it does not reach most nodes.
+ * its catalogue is outdated, or when it does not reach most machines.
  *
  * An outdated node knows that others are better, so it closes all connections and lets nobody in.
  * A node that reaches no others cannot tell whether it is cut off or they are down. It closes each

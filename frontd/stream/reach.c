@@ -6,6 +6,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/near.h"
 
+#include "frontd/catalog/peers.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/cut_off.h"
 #include "frontd/stream/to_logd.h"
@@ -190,6 +191,14 @@ static void on_retry(struct wheel_timer *timer, void *ud)
     frontd_retry(((struct reach *) ud)->frontd);
 }
 
+/* The machines form a ring, too. The near nodes may be on one or two of them, which cannot tell
+ * whether this node is cut off. `a` and `b` are indexes of nodes. */
+static bool is_near(const struct peers *peers, size_t a, size_t b)
+{
+    return cluster_is_near(peers->node_count, a, b) ||
+           cluster_is_near(peers->machine_count, peers->machines[a], peers->machines[b]);
+}
+
 static void learn_nodes(struct reach *self, const struct cluster_table *table)
 {
     struct hash64 *before = self->nodes;
@@ -207,7 +216,7 @@ static void learn_nodes(struct reach *self, const struct cluster_table *table)
             use->until_ms = known->until_ms != UINT64_MAX ? known->until_ms : 0;
         }
         (void) to_logd_at(self->frontd->logd, node->node); /* so that to_logd_next has all */
-        if (own != NULL && cluster_is_near(table->node_count, (size_t) (own - table->nodes), i)) {
+        if (own != NULL && is_near(self->frontd->peers, (size_t) (own - table->nodes), i)) {
             (void) keep(self, node->node, UINT64_MAX); /* nobody waits */
         }
     }

@@ -1,8 +1,6 @@
 /* to_logd: builds messages to logd and follows the links to all logds. Must never copy a batch. */
 #include "frontd/stream/to_logd.h"
 
-#include "common/base/search.h"
-#include "common/wire/machines.h"
 #include "common/base/err.h"
 #include "common/bus/nodes.h"
 #include "common/gateways/kafka_txn.h"
@@ -197,51 +195,24 @@ bool to_logd_reaches_all(const struct to_logd *self)
     return true;
 }
 
-/* A machine is reached if one of its nodes is: a failed disk must not count like a machine. */
-static bool misses_most_machines(const struct to_logd *self)
-{
-    const struct peers *peers = self->frontd->peers;
-    int16_t sides[CLUSTER_NODES_MAX] = {0}; /* 1: reached; -1: missed */
-    for (size_t i = 0; i < self->count; i++) {
-        const struct upstream *logd = self->all[i];
-        uint64_t node = to_logd_node(self->frontd, logd);
-        size_t at;
-        SEARCH_SORTED(at, peers->node_count, peers->nodes[at] < node);
-        if (at == peers->node_count || peers->nodes[at] != node) {
-            continue;
-        }
-        int16_t *side = &sides[cluster_machine_index(at, peers->machines[at])];
-        if (upstream_link(logd) != NULL) {
-            *side = 1;
-        } else if (*side == 0 && !upstream_rests(logd)) {
-            *side = -1;
-        }
-    }
-    int balance = sides[0];
-    for (size_t i = 0; i < peers->node_count; i++) {
-        balance += 2 * sides[i];
-    }
-    return balance < 0;
-}
-
 bool to_logd_is_cut_off(const struct to_logd *self)
 {
-    const struct frontd *frontd = self->frontd;
-    size_t machines = frontd->peers->machine_count;
-    if (machines >= 3 && machines < frontd->peers->node_count) { /* as for the catalogue's voters */
-        return misses_most_machines(self);
-    }
-    int balance = 0;
+    const struct peers *peers = self->frontd->peers;
+    int16_t sides[CLUSTER_NODES_MAX] = {0}; /* of each machine. 1: reached; -1: missed */
     for (size_t i = 0; i < self->count; i++) {
         const struct upstream *logd = self->all[i];
-        int weight = to_logd_node(frontd, logd) == frontd->peers->nodes[0] ? 3 : 2;
-        if (upstream_link(logd) != NULL) {
-            balance += weight;
-        } else if (!upstream_rests(logd) && is_member(self, logd)) {
-            balance -= weight;
+        int machine = peers_machine_of(peers, to_logd_node(self->frontd, logd));
+        if (machine >= 0 && upstream_link(logd) != NULL) {
+            sides[machine] = 1;
+        } else if (machine >= 0 && sides[machine] == 0 && !upstream_rests(logd)) {
+            sides[machine] = -1;
         }
     }
-    return balance < 0 && frontd->peers->node_count > 1;
+    int balance = sides[peers->tie_breaker];
+    for (size_t i = 0; i < peers->machine_count; i++) {
+        balance += 2 * sides[i];
+    }
+    return balance < 0 && peers->node_count > 1;
 }
 
 /* On a node that is alone, all streams wait for the same logd: they need no shares. */

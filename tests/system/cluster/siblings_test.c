@@ -27,6 +27,16 @@ static void expect_replicas(struct cluster *self, const char *counts)
                         LONG));
 }
 
+/* Wait until the node's frontd answers a proxy's check with this text. */
+static void expect_health(struct cluster *self, int index, const char *text)
+{
+    char address[32];
+    cluster_plain_address(self, index, address);
+    MUST(self, WAIT_FOR(cluster_shell(self, index, "curl -s http://%s/v1/health", address) == 0 &&
+                            cluster_said(self, text),
+                        LONG));
+}
+
 TEST_WITHIN(streams_move_between_the_disks_of_a_lone_machine_and_grow_with_the_third_machine, 240)
 {
     struct cluster cluster CLOSED_BY(cluster_close);
@@ -52,9 +62,13 @@ TEST_WITHIN(streams_move_between_the_disks_of_a_lone_machine_and_grow_with_the_t
     MUST(c, CLUSTER_CTL(c, 0, "node", "remove", "3") == 0);
     expect_replicas(c, "1 2");
 
+    up_on(c, 3, "b", token);
+    cluster_wait_ok(c, 0);
+    cluster_down(c, 1);
+    up_on(c, 1, "renamed", NULL);
+    MUST(c, WAIT_FOR(cluster_count_logged(c, 1, "raftd", "keeps its machine") != 0, LONG));
     cluster_down(c, 1);
     MUST(c, cluster_up(c, 1, NULL) == 0); /* it keeps its machine */
-    up_on(c, 3, "b", token);
     cluster_wait_ok(c, 0);
     expect_replicas(c, "1 2 0");
     up_on(c, 4, "c", token);
@@ -118,9 +132,36 @@ TEST_WITHIN(one_machine_or_either_of_two_can_be_drained, 240)
     up_on(c, 3, "b", token);
     cluster_wait_ok(c, 0);
     MUST(c, CLUSTER_CTL(c, 0, "node", "drain", "--machine", "a") == 0);
-    MUST(c, CLUSTER_CTL(c, 0, "node", "undrain", "--machine", "a") == 0);
+    cluster_down(c, 0);
+    cluster_down(c, 1);
+    expect_health(c, 2, "ready");
+    up_on(c, 0, "a", NULL);
+    up_on(c, 1, "a", NULL);
+    MUST(c, WAIT_FOR(CLUSTER_CTL(c, 0, "node", "undrain", "--machine", "a") == 0, LONG));
+    cluster_wait_ok(c, 0);
     MUST(c, CLUSTER_CTL(c, 0, "node", "drain", "--machine", "b") == 0);
     cluster_down(c, 2);
     cluster_down(c, 3);
     MUST(c, WAIT_FOR(CLUSTER_CTL(c, 0, "stream", "ensure", "s3") == 0, LONG));
+}
+
+TEST_WITHIN(a_node_of_a_large_cluster_is_cut_off_only_without_most_machines, 240)
+{
+    static const char *const machines[] = {"a", "a", "a", "b", "b", "c"};
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *c = &cluster;
+    char token[CLUSTER_TOKEN_SIZE];
+    cluster_open(c, 6);
+    up_on(c, 0, "a", NULL);
+    cluster_token(c, 0, token);
+    MUST(c, CLUSTER_CTL(c, 0, "cluster", "set", "leaves=2") == 0);
+    for (int i = 1; i < 6; i++) {
+        up_on(c, i, machines[i], token);
+    }
+    cluster_wait_ok(c, 0);
+    cluster_crash(c, 3);
+    cluster_crash(c, 4);
+    expect_health(c, 2, "ready");
+    cluster_crash(c, 5); /* in the ring of nodes, it is not near the third one */
+    expect_health(c, 2, "does not reach most");
 }
