@@ -11,6 +11,7 @@
 #include "common/show/words.h"
 #include "common/wire/message.h"
 #include "common/wire/scan.h"
+#include "common/wire/settings.h"
 
 static bool is_sum(const Railgun__ListItem *item)
 {
@@ -148,9 +149,12 @@ static const char *stream_state(const Railgun__ListItem *item)
     if (spec->frozen != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_NO) {
         return spec->frozen == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES ? "frozen" : "freezing";
     }
-    if (item->copy != NULL && !item->copy->has_fork &&
-        span_or_empty(item->copy->problem).size != 0) {
+    const Railgun__CopyInfo *copy = item->copy != NULL && !item->copy->has_fork ? item->copy : NULL;
+    if (copy != NULL && span_or_empty(copy->problem).size != 0) {
         return "not copying";
+    }
+    if (copy != NULL && !copy->orphaned && copy->lag_ms > SPEC_STREAM_MIRROR_MAX_LAG_DEFAULT) {
+        return "behind";
     }
     return spec->restoring ? "restoring" : item->replicas_up < spec->replicas ? "degraded" : "ok";
 }

@@ -9,6 +9,8 @@
 
 #include "common/base/err.h"
 
+#include "common/show/items.h"
+#include "common/wire/message.h"
 #include "tests/lib/test.h"
 
 /* Replace standard output. Each test has its own process. */
@@ -87,4 +89,22 @@ TEST(a_column_title_without_its_unit_keeps_its_place)
     ck_assert_int_gt(read(ends[0], text, sizeof(text) - 1), 0);
     ck_assert_str_eq(text, "UPTIME     RSS BYTES  DELAY MS\n"
                            "   12.3 s    2.0 KiB         5\n");
+}
+
+/* If the source is gone, only the mirror has a problem. */
+TEST(a_copy_that_is_far_behind_is_not_ok)
+{
+    for (uint64_t is_late = 0; is_late < 2; is_late++) {
+        LOCAL_BUF(text);
+        Railgun__StreamSpec spec = {MESSAGE(stream_spec)};
+        Railgun__CopyInfo copy = {MESSAGE(copy_info), WITH(lag_ms, 60000 + is_late)};
+        const Railgun__ListItem item = {MESSAGE(list_item), WITH(replicas_up, 1), .spec = &spec,
+                                        .copy = &copy};
+        struct output *out = output_new(OUTPUT_JSON);
+        output_object(out, NULL);
+        show_stream_item(out, &item);
+        output_end(out);
+        output_render(&out, &text);
+        ck_assert_ptr_nonnull(strstr(buf_text(&text), is_late ? "\"behind\"" : "\"ok\""));
+    }
 }
