@@ -11,6 +11,7 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/things.h"
 #include "adminctl/base/verbs.h"
+#include "adminctl/spec/configure.h"
 
 enum { NAMES_TIMEOUT_MS = 1000 };
 
@@ -109,6 +110,29 @@ static void offer_options(struct completing *self, const struct option_spec *spe
     }
 }
 
+static const struct configure_field stream_fields[] = {SPEC_STREAM_OPTIONS{0}};
+static const struct configure_field group_fields[] = {SPEC_GROUP_OPTIONS{0}};
+
+/* If the option is a setting whose values have names, offer these. */
+static void offer_choices(struct completing *self, const struct configure_field *row,
+                          const ProtobufCMessageDescriptor *type, const struct option_spec *spec)
+{
+    while (row->path != NULL &&
+           (strcmp(row->value_name, or_empty(spec->value_name)) != 0 ||
+            (strcmp(row->option, spec->name) != 0 && strcmp(row->path, spec->name) != 0))) {
+        row++;
+    }
+    for (struct span rest = span_or_empty(row->path); rest.size != 0;) {
+        const ProtobufCFieldDescriptor *field = field_named(type, str_take(&rest, '.'));
+        const ProtobufCEnumDescriptor *names = field->descriptor;
+        for (unsigned i = 0; field->type == PROTOBUF_C_TYPE_ENUM && i < names->n_values; i++) {
+            char word[SETTING_WORD_MAX];
+            offer(self, setting_enum_name(names, i, word), NULL);
+        }
+        type = field->descriptor;
+    }
+}
+
 /* Offer the names of such things, or else the fixed words of the placeholder: "table|json". */
 static void offer_values(struct completing *self, enum thing thing, struct span placeholder)
 {
@@ -132,6 +156,9 @@ static void offer_values(struct completing *self, enum thing thing, struct span 
         offer_verbs(self, NULL);
     } else if (span_is(placeholder, "VERB") && noun != NULL && noun->help == NULL) {
         offer_verbs(self, noun);
+    } else if (span_is(placeholder, "WHERE")) {
+        offer(self, "first", NULL);
+        offer(self, "latest", NULL);
     } else {
         while (placeholder.size != 0) {
             char word[32];
@@ -208,6 +235,8 @@ static void complete(struct completing *self, int argc, char **argv)
     if (line.open != NULL) {
         self->is_no_file = line.open->type == OPTION_NUMBER || line.open->type == OPTION_DURATION ||
                            strcmp(or_empty(line.open->value_name), "COLUMN") == 0;
+        offer_choices(self, stream_fields, &railgun__stream_spec__descriptor, line.open);
+        offer_choices(self, group_fields, &railgun__group_spec__descriptor, line.open);
         offer_values(self, things_of_option(line.row, line.open),
                      span_or_empty(line.open->value_name));
     } else if (self->typed[0] == '-') {

@@ -54,6 +54,8 @@ int manual_refuse(const char *typed)
         suggest.best = synonym;
     } else if (verb != NULL) {
         suggest.best = verb;
+    } else if (strcmp(typed, "apply") == 0) {
+        suggest.best = "stream ensure -f";
     } else if (strcmp(typed, "version") == 0 || strcasecmp(typed, "-v") == 0) {
         suggest.best = "--version";
     } else if (typed[0] == '-') {

@@ -17,6 +17,7 @@
 #include "common/base/hash.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
+#include "common/show/words.h"
 
 #include "adminctl/base/context.h"
 #include "adminctl/base/node_folder.h"
@@ -113,7 +114,7 @@ static void say(int error, const struct buf *message, const char *remedy)
         buf_append_text(&line, "}\n");
     } else {
         buf_append_text(&line, "adminctl: ");
-        buf_append(&line, buf_span(message));
+        words_escape(&line, buf_span(message), "\n\t");
         if (remedy != NULL) {
             buf_printf(&line, error == ERR_USAGE ? " (%s)" : "\n  what to do: %s", remedy);
         }
@@ -161,7 +162,9 @@ static void note_write(struct buf *line, const char *message)
         json_quoted(line, span_of(message));
         buf_append_text(line, "}\n");
     } else {
-        buf_printf(line, "adminctl: %s\n", message);
+        buf_append_text(line, "adminctl: ");
+        words_escape(line, span_of(message), "\n\t");
+        buf_append_byte(line, '\n');
     }
 }
 
@@ -247,6 +250,8 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
         remedy = buf_text(&list);
     } else if (remedy == NULL && error == ERR_STREAM_DELETED) {
         remedy = "`adminctl stream ls --deleted` shows until when `stream undelete` brings it back";
+    } else if (strstr(buf_text(&cause), "'>' alone is no word") != NULL) {
+        remedy = "in a matcher, write '*.#' for the '>' of NATS";
     }
     buf_printf(&message, ": %s (%d): %s", err_name(error), error < 0 ? -error : error,
                buf_text(&cause));

@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 #include "common/base/span.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/show/suggest.h"
 
 #include "adminctl/base/ctl.h"
@@ -228,6 +229,34 @@ static void warn_if_repeated(const struct option_spec *spec, const char *value)
 
 /* --- parsing all words --- */
 
+/* An option, and what nats, rpk and kubectl call it. By its spelling, another may be nearer. */
+static const char *const foreign_options[][2] = {
+    {"max-records", "--max-msgs"},
+    {"per-key", "--max-msgs-per-subject --history"},
+    {"record-max", "--max-msg-size"},
+    {"dedup-window", "--dupe-window"},
+    {"dlq-max-failed", "--max-deliver"},
+    {"max-in-flight", "--max-pending --max-ack-pending"},
+    {"ack-wait", "--wait"},
+    {"from", "--deliver --since --offset --from-beginning"},
+    {"partitions", "-p"},
+    {"replicas", "-r --replication-factor"},
+    {"yes", "-f --force"},
+};
+
+/* Returns our name for the option, if the command has it; else NULL. */
+static const char *translate(const struct option_spec *specs, size_t spec_count, struct span word)
+{
+    for (size_t i = 0; i < OPTIONS_COUNT(foreign_options); i++) {
+        for (size_t k = 0; k < spec_count && text_is_among(word, foreign_options[i][1]); k++) {
+            if (strcmp(specs[k].name, foreign_options[i][0]) == 0) {
+                return specs[k].name;
+            }
+        }
+    }
+    return text_is_among(word, "--json -j") ? "output json" : NULL;
+}
+
 static int refuse_unknown(const struct option_spec *specs, size_t spec_count, const char *word)
 {
     int length = (int) strcspn(word, "=");
@@ -247,6 +276,8 @@ static int refuse_unknown(const struct option_spec *specs, size_t spec_count, co
     if (strcmp(word, "-n") == 0) { /* as in kubectl */
         return ctl_usage("unknown option -n: did you mean -N, the namespace?");
     }
+    const char *ours = translate(specs, spec_count, span_make(word, (size_t) length));
+    suggest.best = ours != NULL ? ours : suggest.best;
     if (suggest.best != NULL) {
         return ctl_usage("unknown option %.*s: did you mean --%s?", length, word, suggest.best);
     }

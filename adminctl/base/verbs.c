@@ -162,10 +162,23 @@ const struct command *verbs_find(const struct command *noun, const char *name)
 static const char *find_elsewhere(const char *name, const char *typed)
 {
     static const char *const places[][3] = {
-        {"cluster", "join", "up --join TOKEN"},    {"node", "join", "up --join TOKEN"},
-        {"cluster", "add", "up --join TOKEN"},     {"node", "add", "up --join TOKEN"},
-        {"cluster", "leave", "node remove NODE"},  {"node", "leave", "node remove NODE"},
-        {"cluster", "remove", "node remove NODE"}, {"stream", "view", "read STREAM"},
+        {"cluster", "join", "up --join TOKEN"},
+        {"node", "join", "up --join TOKEN"},
+        {"cluster", "add", "up --join TOKEN"},
+        {"node", "add", "up --join TOKEN"},
+        {"cluster", "leave", "node remove NODE"},
+        {"node", "leave", "node remove NODE"},
+        {"cluster", "remove", "node remove NODE"},
+        {"stream", "view", "read STREAM"},
+        {"stream", "report", "stream ls"},
+        {"stream", "apply", "stream ensure -f FILE"},
+        {"group", "report", "group ls"},
+        {"group", "lag", "group ls"},
+        {"group", "reset", "group seek"},
+        {"group", "next", "consume STREAM -g GROUP"},
+        {"node", "info", "node ls"},
+        {"user", "info", "user ls"},
+        {"namespace", "create", "-N NAME stream ensure STREAM"},
     };
     for (size_t i = 0; typed != NULL && i < sizeof(places) / sizeof(places[0]); i++) {
         if (strcmp(places[i][0], name) == 0 && strcmp(places[i][1], typed) == 0) {
@@ -229,8 +242,8 @@ int verbs_run(const struct command *command, struct ctl *ctl, int argc, char **a
         (void) printf("\nHelp of a verb: adminctl %s %s --help\n", name, verbs[0].name);
         return CTL_OK;
     }
-    if (typed == NULL && span_begins_with(span_of(argv[0]), span_of(name)) &&
-        strcmp(argv[0], name) != 0) { /* a plural alone: "adminctl streams" */
+    bool is_plural = str_ends_with(argv[0], "s") && strcmp(argv[0], name) != 0;
+    if (is_plural && (typed == NULL || typed[0] == '-')) { /* "adminctl streams -A" */
         typed = "ls";
         at--;
     }

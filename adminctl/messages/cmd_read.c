@@ -6,6 +6,7 @@
 #include "common/base/str.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/doubts.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/position.h"
 #include "adminctl/base/request.h"
@@ -115,6 +116,7 @@ static int cmd_keys(struct ctl *ctl)
 {
     listed = hash_new(); /* it ends with the process */
     given_options = (struct rg_read_options){.filter = ctl->arguments[1], .last_per_key = true};
+    doubts_of_filter(or_empty(given_options.filter));
     given_format = "%K\\n";
     return cmd_read(ctl);
 }

@@ -13,6 +13,7 @@
 #include "common/show/fields.h"
 #include "common/show/info.h"
 #include "common/show/changed.h"
+#include "common/show/words.h"
 #include "common/gateways/jet_config.h"
 
 #include "adminctl/base/namespaces.h"
@@ -175,8 +176,12 @@ static void step_print(const struct ctl *ctl, const struct planfile_object *obje
         step_print_wanted(ctl, object);
     }
     for (size_t i = 0; i < count; i++) {
-        (void) printf("             %s: %s -> %s (%s)\n", diffs[i]->path, diffs[i]->current,
-                      diffs[i]->wanted, diffs[i]->effect);
+        LOCAL_BUF(change);
+        words_escape(&change, span_or_empty(diffs[i]->current), "");
+        buf_append_text(&change, " -> ");
+        words_escape(&change, span_or_empty(diffs[i]->wanted), "");
+        (void) printf("             %s: %s (%s)\n", diffs[i]->path, buf_text(&change),
+                      diffs[i]->effect);
     }
 }
 

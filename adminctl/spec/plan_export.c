@@ -8,14 +8,18 @@
 #include "common/base/str.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
+#include "common/wire/mirror.h"
 
 #include "adminctl/base/namespaces.h"
+#include "adminctl/base/not_found.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/plan_text.h"
 #include "adminctl/spec/planfile.h"
 #include "adminctl/spec/stored.h"
 #include "adminctl/spec/topic_spec.h"
+
+enum { REMARKS_TOLD = 10 };
 
 static const char reading[] = "read the settings";
 
@@ -31,12 +35,10 @@ struct exporting {
     struct ctl *ctl;
     struct buf out;
     const char *separator;
-    uint32_t replicas; /* that a new stream gets here; 0: unknown */
+    uint32_t replicas; /* that a new stream gets here */
     struct hash *done; /* names of streams */
     size_t objects;
-    size_t copies;
-    size_t pushes;
-    size_t locks;
+    struct buf remarks; /* lines that say what would differ in another cluster */
     /* of the present topic: */
     uint32_t partition;
     struct hash *by_text;
@@ -52,7 +54,35 @@ static void begin_entry(struct exporting *self, struct buf *out, const char *nam
     self->separator = ",";
 }
 
+static void remark_locks(struct exporting *self, const char *command, char **paths, size_t count)
+{
+    if (count != 0) {
+        buf_printf(&self->remarks, "locks are left out: adminctl %s", command);
+    }
+    for (size_t i = 0; i < count; i++) {
+        buf_printf(&self->remarks, " %s%s", paths[i], i + 1 == count ? "\n" : "");
+    }
+}
+
 /* --- groups --- */
+
+static void remark_group(struct exporting *self, const char *names, const Railgun__GroupInfo *info)
+{
+    const Railgun__Start *start = info->spec->start;
+    remark_locks(self, STR_FORMAT(600, "group lock %s", names), info->locked, info->n_locked);
+    if (info->spec->push != NULL) {
+        buf_printf(&self->remarks,
+                   "a push's secret and headers are left out. A new one waits for: "
+                   "adminctl push rotate %s\n",
+                   names);
+    }
+    if (start != NULL && start->at == RAILGUN__START__AT__AT_OFFSET && start->offset > 1) {
+        buf_printf(&self->remarks,
+                   "group '%s' of stream '%s' starts at offset %" PRIu64
+                   ": for a new stream, remove its start\n",
+                   info->name, info->stream, start->offset);
+    }
+}
 
 static int take_group(void *ud, const Railgun__ListItem *item)
 {
@@ -77,8 +107,7 @@ static int take_group(void *ud, const Railgun__ListItem *item)
                self->partition);
     variant->count++;
     self->objects++;
-    self->pushes += answer->group->spec->push != NULL;
-    self->locks += answer->group->n_locked;
+    remark_group(self, STR_FORMAT(520, "%s %s", item->name, item->group), answer->group);
     return 0;
 }
 
@@ -131,7 +160,7 @@ static int take_partition(struct exporting *self, const char *stream, struct spa
     char *name = mem_strdup(stream);
     mem_free(hash_put(self->done, span_of(name), name));
     self->objects++;
-    self->locks += info->n_locked;
+    remark_locks(self, STR_FORMAT(300, "stream lock %s", stream), info->locked, info->n_locked);
     put_shared(self, info->spec, &own);
     if (self->partition != 0 &&
         (!span_equal(buf_span(&own), usual) || or_empty(info->spec->subjects)[0] != '\0')) {
@@ -150,9 +179,8 @@ static int put_stream(struct exporting *self, const Railgun__StreamInfo *info)
     LOCAL_BUF(usual);
     LOCAL_BUF(odd);
     int result = 0;
-    if (or_empty(info->spec->copy_of)[0] != '\0' || info->spec->mirror != NULL) {
-        self->copies++;
-        return 0;
+    if (info->spec->frozen != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_NO) {
+        buf_printf(&self->remarks, "stream '%s' is frozen, but a new one is not\n", info->name);
     }
     begin_entry(self, &self->out, info->name, info->version);
     plan_text_of_stream(&self->out, info->spec, self->replicas);
@@ -177,7 +205,35 @@ static int take_stream(struct exporting *self, const char *name, bool must_exist
     if (result == 0 && answer == NULL && must_exist) {
         return ctl_fail(self->ctl, ERR_NOT_FOUND, NULL, "cannot %s of stream '%s'", reading, name);
     }
-    return answer != NULL ? put_stream(self, answer->stream) : result;
+    if (answer == NULL) {
+        return result;
+    }
+    const Railgun__StreamSpec *spec = answer->stream->spec;
+    if (or_empty(spec->copy_of)[0] == '\0' && spec->mirror == NULL) {
+        return put_stream(self, answer->stream);
+    }
+    if (must_exist) {
+        return ctl_refuse(ERR_USAGE, "a mirror makes stream '%s': export it at the source", name);
+    }
+    if (spec->mirror == NULL) {
+        buf_printf(&self->remarks,
+                   "stream '%s' and its groups are left out: mirror '%s' makes it\n", name,
+                   spec->copy_of);
+    }
+    return 0;
+}
+
+static int remark_mirror(void *ud, const Railgun__ListItem *item)
+{
+    struct exporting *self = ud;
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    answer = stored_peek(self->ctl, item->name, NULL);
+    if (answer != NULL && answer->stream->spec->mirror != NULL) {
+        buf_printf(&self->remarks,
+                   "a mirror is left out. For its settings: adminctl mirror info %s\n",
+                   item->name + strlen(MIRROR_PREFIX));
+    }
+    return 0;
 }
 
 /* The Kafka gateway makes its table of transactions itself. */
@@ -206,12 +262,40 @@ static int take_exchange(void *ud, const Railgun__ListItem *item)
     return result;
 }
 
-/* Only operators learn how many nodes there are. */
+static int find_replicated(void *ud, const Railgun__ListItem *item)
+{
+    bool *is_found = ud;
+    *is_found = *is_found || (item->spec != NULL && item->spec->replicas >= 3);
+    return 0;
+}
+
+static size_t count_machines(const Railgun__ClusterOk *cluster)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < cluster->n_nodes; i++) {
+        const char *machine = or_empty(cluster->nodes[i]->machine);
+        size_t first = 0;
+        while (strcmp(or_empty(cluster->nodes[first]->machine), machine) != 0) {
+            first++;
+        }
+        count += machine[0] == '\0' || first == i;
+    }
+    return count;
+}
+
+/* Only operators learn how many machines there are. Others can tell from their streams. */
 static uint32_t usual_replicas(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
-    return ASK_QUIETLY(ctl, &request, &answer, NULL) != 0 ? 0 : answer->n_nodes >= 3 ? 3 : 1;
+    if (ASK_QUIETLY(ctl, &request, &answer, NULL) == 0 && answer->n_nodes != 0) {
+        return count_machines(answer) >= 3 ? 3 : 1;
+    }
+    const Railgun__List streams = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                   WITH(details, true)};
+    bool is_found = false;
+    (void) namespaces_walk(ctl, &streams, NULL, find_replicated, &is_found); /* only a guess */
+    return is_found ? 3 : 1;
 }
 
 static const char *given_prefix;
@@ -227,6 +311,11 @@ static int take_all(struct exporting *self)
     Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
                              .prefix = borrowed(given_prefix)};
     int result = 0;
+    if (ctl->argument_count == 0 && given_prefix == NULL) {
+        Railgun__List mirrors = request;
+        mirrors.prefix = borrowed(MIRROR_PREFIX);
+        result = namespaces_walk(ctl, &mirrors, reading, remark_mirror, self);
+    }
     buf_append_text(&self->out, "streams = (");
     for (int i = 0; result == 0 && i < ctl->argument_count; i++) {
         result = take_stream(self, PARTITION_NAME(ctl->arguments[i], 0), true);
@@ -243,17 +332,28 @@ static int take_all(struct exporting *self)
     return result;
 }
 
-static int show(const struct exporting *self)
+/* The remarks end the file as comments, for whoever applies it. */
+static void put_remarks(struct exporting *self)
 {
-    if (self->copies != 0) {
-        ctl_note("%zu streams are left out, because mirrors make them", self->copies);
+    size_t told = 0;
+    for (struct span rest = buf_span(&self->remarks); rest.size != 0;) {
+        struct span line = str_take(&rest, '\n');
+        buf_printf(&self->out, "# %.*s\n", (int) line.size, (const char *) line.data);
+        if (!ctl_is_for_person(self->ctl) && told++ < REMARKS_TOLD) {
+            ctl_note("%.*s", (int) line.size, (const char *) line.data);
+        }
     }
-    if (self->pushes != 0) {
-        ctl_note("the plan lacks the secrets and headers of pushes. Where it creates a push, start "
-                 "that with: adminctl push rotate");
+    if (told > REMARKS_TOLD) {
+        ctl_note("all %zu remarks are at the end of the plan", told);
     }
-    if (self->locks != 0) {
-        ctl_note("the plan does not say which fields are locked");
+}
+
+static int show(struct exporting *self)
+{
+    put_remarks(self);
+    if (self->objects == 0) {
+        ctl_note("warning: the plan is empty");
+        not_found_note_namespace();
     }
     if (self->objects > PLANFILE_OBJECTS_MAX || self->out.size > PLANFILE_BYTES_MAX) {
         ctl_note("warning: this plan is too large to be applied at once: split it with --prefix");
@@ -275,6 +375,7 @@ static int stream_plan(struct ctl *ctl)
     hash_destroy_all(&self.done);
     mem_free((void *) self.variants);
     buf_release(&self.out);
+    buf_release(&self.remarks);
     return result;
 }
 
@@ -283,7 +384,7 @@ const struct command plan_export_commands[] = {
      .summary = "export the settings as a file for `stream ensure -f`",
      .help = "Print the settings of these streams and their groups; without a NAME, of all streams "
              "and exchanges of the namespace. A Kafka topic is one entry. Defaults, secrets, locks "
-             "and mirrors are left out.",
+             "and mirrors are left out; comments at the end name what another cluster would lack.",
      OPTIONS(stream_plan_specs),
      .connect = ctl_connect,
      .run = stream_plan},

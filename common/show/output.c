@@ -10,6 +10,7 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/show/output_tree.h"
+#include "common/show/words.h"
 
 enum { COLUMNS_MAX = 24, CELL_MAX = 512 };
 
@@ -159,9 +160,8 @@ static const char *cell(const struct node *node, char out[CELL_MAX])
         return out;
     }
     while (text.size > 0 && used < CELL_MAX - 8) {
-        size_t size = utf8_size(text);
-        if (size == 0 || (size == 1 && (text.data[0] < 0x20 || text.data[0] == 0x7f)) ||
-            (text.data[0] == 0xc2 && text.data[1] < 0xa0)) { /* terminals obey these, too */
+        size_t size = words_plain_size(text);
+        if (size == 0) {
             used += (size_t) snprintf(out + used, CELL_MAX - used, "\\x%02x", text.data[0]);
             size = 1;
         } else {

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/json.h"
 #include "common/base/str.h"
 
 static const struct unit {
@@ -55,6 +56,26 @@ void words_begin(struct buf *out, struct span text, size_t most)
     }
     buf_append(out, span_make(text.data, size));
     buf_append_text(out, size < text.size ? "..." : "");
+}
+
+size_t words_plain_size(struct span text)
+{
+    size_t size = utf8_size(text);
+    bool is_control = text.data[0] < 0x20 || text.data[0] == 0x7f ||
+                      (size == 2 && text.data[0] == 0xc2 && text.data[1] < 0xa0);
+    return is_control ? 0 : size;
+}
+
+void words_escape(struct buf *out, struct span text, const char *kept)
+{
+    while (text.size != 0) {
+        size_t size = memchr(kept, text.data[0], strlen(kept)) != NULL ? 1 : words_plain_size(text);
+        if (size == 0) {
+            buf_printf(out, "\\x%02x", text.data[0]);
+        }
+        buf_append(out, span_make(text.data, size));
+        text = span_after(text, size != 0 ? size : 1);
+    }
 }
 
 void words_put_time(struct output *out, const char *name, uint64_t time_us)

@@ -18,6 +18,10 @@ const char *words_period(uint64_t ms, char out[WORDS_SIZE]);   /* "7 d" or "36 h
 void words_add(struct buf *list, const char *text);
 /* Append at most `most` bytes of a text, in whole characters, and "..." if it goes on. */
 void words_begin(struct buf *out, struct span text, size_t most);
+/* The size of the first character, or 0 if it is no UTF-8 or a terminal would obey it. */
+size_t words_plain_size(struct span text);
+/* Append a text with such bytes as \xNN, except those in `kept`. */
+void words_escape(struct buf *out, struct span text, const char *kept);
 /* Add a field with a time; 0 is unknown. */
 void words_put_time(struct output *out, const char *name, uint64_t time_us);
 

@@ -151,6 +151,20 @@ def test_the_verbs_of_other_tools_work(node: Node) -> None:
         ctl("stream rm jobs --yes jobs")
         assert data("stream ls") == []
         expect("topic ls", 2, "Kafka topics are streams, in `adminctl stream ls`")
+        for plural, noun in ("streams", "stream"), ("consumers", "group"), ("exchanges", "es"):
+            assert len(data(f"{plural} -A")) == len(data(f"{noun} ls -A"))
+        for line, hint in {
+            "stream add s --max-msgs=5": "--max-records?",
+            "consumer add s g --max-deliver 3": "--dlq-max-failed?",
+            "consumer reset s g": "group seek",
+            "streams --json": "--output json?",
+            "apply -f plan": "stream ensure -f",
+            "stream add s --subjects eu.>": "write '*.#'",
+            "es sub eu.>": "write '*.#'",
+        }.items():
+            expect(line, 2, hint)
+        ctl("stream add conf --table")
+        expect("keys conf eu.>", 0, "write 'eu.*.#'")
 
 
 def test_no_repeated_option_is_lost_in_silence(node: Node) -> None:
@@ -179,6 +193,31 @@ def test_a_plan_escapes_controls(node: Node) -> None:
         ctl("stream ensure s --description \x9b2J£")
         plan = ctl("stream plan s")
         assert r'"\xc2\x9b2J£"' in plan and "unchanged" in ctl("stream ensure -f -", stdin=plan)
+        expect("stream ensure s --version 2 --description x --dry-run", 0, r"\xc2\x9b2J£ -> x")
+        expect("stream info \x1b[2J£", 2, r"'\x1b[2J£'")
+
+
+def test_a_plan_names_what_it_lacks(node: Node) -> None:
+    with home(node, "lacks"):
+        expect("stream plan", 0, "the plan is empty")
+        for line in (
+            "stream ensure s",
+            "stream lock s max_bytes",
+            "group ensure s late --from 40",
+            "group lock s late ack_wait",
+            "stream ensure cold",
+            "stream freeze cold",
+        ):
+            ctl(line)
+        plan = node.adminctl("stream", "plan", "-N", "lacks")
+        for remark in (
+            "adminctl stream lock s max_bytes\n",
+            "adminctl group lock s late ack_wait_ms\n",
+            "# group 'late' of stream 's' starts at offset 40",
+            "# stream 'cold' is frozen",
+        ):
+            assert remark in plan, plan
+        assert ctl("stream ensure -f -", stdin=plan).count("unchanged") == 3
 
 
 def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None:
@@ -194,6 +233,7 @@ def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None
         ):
             ctl(line)
         ctl("mirror ensure east --from railgun://127.0.0.1:9", 1)  # it is created anyway
+        expect("stream plan", 0, "adminctl mirror info east")
         meant = "in namespace shop (context here); did you mean"
         for line in (
             "stream info order",
@@ -271,6 +311,9 @@ def test_bash_completes_real_names(node: Node) -> None:
             "stream ls --sort /et": "/et",
             "pub conf --file /et": "/etc/",
             "stream undelete ": "old",
+            "stream ensure s --dedup req": "required",
+            "consume conf --mode k": "keyed",
+            "read conf --from la": "latest",
             "streams describe ": "conf",
             "stream ls -N ta": "tabs",
             "stream ls --namespace=ta": "--namespace=tabs",

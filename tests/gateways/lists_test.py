@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from typing import Any
 from urllib.request import urlopen
 
-from gateway_node import PATIENCE, Node, main, wait_for
+from gateway_node import PATIENCE, Node, main, run, wait_for
 from kafka import KafkaConsumer, OffsetAndMetadata, TopicPartition  # type: ignore[import]
 from kafka_settings_test import create
 from rights_limits_test import rules, run_as
@@ -257,9 +257,14 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         do(first, "stream move split._p3 --to 1 -N u")
         do(first, "pub split._p3 readable -N u")
         wait_for(lambda: states() == [("ok", 1), ("ok", 3)])
+        team = first.adminctl("user", "add", "team", "--role", "admin").strip()
+        plan = run(first.program, "stream", "plan", env={"RAILGUN_SERVER": team})
+        assert re.findall("replicas = .", plan) == ["replicas = 1"], plan
         others[0].signal_all(signal.SIGKILL)
         wait_for(lambda: states() == [("ok", 1), ("degraded", 2)])
         assert "2/3" in seen(first, "stream ls")[2]
+        narrow = ["sh", "-c", 'stty cols 64; "$@"', "sh", *first.command("streams")]
+        assert "2/3" in in_terminal(narrow).text
         assert facts(first, "stream info orders")["replicas"].startswith("2/3 on nodes")
         names = "default/orders", "t/wide", "t/zoo"  # the partitions leave room for the others
         wait_for(lambda: all(name in status() for name in names))
