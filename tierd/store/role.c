@@ -21,6 +21,7 @@ enum {
     PAUSE_MS_MAX = 30000,
     PAUSES_PER_LIFE = 10, /* a pause takes this part of the time that the keys have left */
     LIFE_S_MIN = 2,       /* new keys may only seem to have expired: the store decides */
+    TRIES = 3,            /* STS sometimes refuses a valid token */
     ANSWER_SIZE_MAX = 64 << 10,
     REASON_SIZE_MAX = 240,
     PROBLEM_SIZE = 512,
@@ -37,7 +38,8 @@ static struct {
     uint64_t expiry_ms;
     uint64_t asked_ms; /* when the last request ended; 0: there was none */
     bool is_asking;
-    int error; /* of the last request */
+    uint64_t refusals; /* in a row */
+    int error;         /* of the last request */
     char problem[PROBLEM_SIZE];
 } role;
 
@@ -86,16 +88,14 @@ static int ask(const struct role_call *call, struct role_request *request, struc
                struct buf *problem, uint64_t *ret_life_ms)
 {
     LOCAL_SECRET(document);
-    LOCAL_BUF(ca_file);
     struct s3_answer answer = {0};
-    buf_append(&ca_file, aws_variable("AWS_CA_BUNDLE"));
     const struct s3_call http = {
         .method = request->kind == ROLE_STS ? "POST" : "GET",
         .url = buf_text(&request->url),
         .is_local = request->is_local,
         .headers = buf_span(&request->headers),
         .content = buf_span(&request->content),
-        .ca_file = buf_text(&ca_file),
+        .ca_file = "",
         .time_ms = min_u64(call->time_ms / 2, ASK_MS_MAX), /* the store needs the rest */
         .is_stopping = call->is_stopping,
         .out = &document,
@@ -149,9 +149,14 @@ static void renew(const struct role_call *call)
     role.is_asking = true;
     unlock();
     int error = role_request_init(&request, aws_variable, &problem);
-    error = error == 0 ? ask(call, &request, &keys, &problem, &life_ms) : error;
+    bool can_ask = error == 0;
+    error = can_ask ? ask(call, &request, &keys, &problem, &life_ms) : error;
     role_request_release(&request);
     lock();
+    role.refusals = error == ERR_BAD_CONFIG ? role.refusals + 1 : 0;
+    if (can_ask && error != 0 && role.refusals < TRIES) {
+        error = ERR_TIER_UNAVAILABLE;
+    }
     role.is_asking = false;
     role.asked_ms = call->now_ms + (clock_now_us() - began_us) / 1000;
     if (error == 0) {

@@ -12,6 +12,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/run/aws_file.h"
 
 enum {
     CONNECT_MS_MAX = 10000,
@@ -231,8 +232,11 @@ static void prepare(struct s3_exchange *self, struct curl_slist *headers)
     SET(CURLOPT_DEBUGFUNCTION, on_trace);
     SET(CURLOPT_DEBUGDATA, self);
     SET(CURLOPT_VERBOSE, 1L);
-    if (call->ca_file[0] != '\0') {
-        SET(CURLOPT_CAINFO, call->ca_file);
+    LOCAL_BUF(ca_file);
+    buf_append(&ca_file,
+               call->ca_file[0] != '\0' ? span_of(call->ca_file) : aws_variable("AWS_CA_BUNDLE"));
+    if (ca_file.size != 0) {
+        SET(CURLOPT_CAINFO, buf_text(&ca_file));
     }
     if (call->is_local) {
         SET(CURLOPT_PROXY, "");
@@ -307,7 +311,8 @@ static const char *reason_of(const struct s3_exchange *self, CURLcode code)
     case CURLE_COULDNT_RESOLVE_PROXY:
         return "the host name of the proxy has no address";
     case CURLE_SSL_CACERT_BADFILE:
-        return "ca_file cannot be read, or is no PEM file in ASCII or UTF-8 (UTF-16 does not work)";
+        return "ca_file or AWS_CA_BUNDLE cannot be read, or is no PEM file in ASCII or UTF-8 "
+               "(UTF-16 does not work)";
     case CURLE_OPERATION_TIMEDOUT:
         return "no answer in time";
     case CURLE_GOT_NOTHING:

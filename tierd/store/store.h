@@ -44,8 +44,8 @@ const char *store_problem(struct store *self);
  * later: use another name for the next try. */
 int store_put(struct store *self, const char *name, struct span content);
 /* Append `size` bytes from `position` on to `out`, or fewer at the end of the object. Size 0: all
- * that follow. After an error `out` is unchanged. The size of the object may be 0 if nothing is left
- * at this position. */
+ * that follow. After an error `out` is unchanged. The size of the object may be 0 if nothing is
+ * left at this position. */
 int store_get(struct store *self, const char *name, uint64_t position, uint64_t size,
               struct buf *out, uint64_t *ret_object_size);
 /* Deleting a missing object succeeds. */

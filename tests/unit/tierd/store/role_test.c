@@ -128,6 +128,35 @@ TEST_WITH(service, a_refused_token_is_explained_but_not_shown)
     ck_assert_ptr_null(strstr(store_problem(store), "private"));
 }
 
+TEST_WITH(service, only_the_third_refusal_in_a_row_is_final)
+{
+    name_role(service, true);
+    for (uint64_t minute = 0; minute <= 100; minute += 100) {
+        write_token("wrong");
+        expect_at(minute, ERR_TIER_UNAVAILABLE, "InvalidIdentityToken");
+        expect_at(minute + 1, ERR_TIER_UNAVAILABLE, "InvalidIdentityToken");
+        expect_at(minute + 2, ERR_BAD_CONFIG, "InvalidIdentityToken");
+        write_token("good");
+        expect_at(minute + 3, 0, "good");
+    }
+}
+
+TEST(the_authority_in_the_environment_holds_for_sts_and_for_the_store)
+{
+    struct service service;
+    const char *file = STR_FORMAT(400, "%s/ca.pem", test_folder());
+    set("AWS_CA_BUNDLE", file);
+    service_begin(&service);
+    service_fail(&service, "tls", 0);
+    const char *secure = STR_FORMAT(100, "https%s", service.endpoint + strlen("http"));
+    ck_assert_int_eq(str_copy(service.endpoint, sizeof(service.endpoint), span_of(secure)), 0);
+    name_role(&service, true);
+    set("AWS_CA_BUNDLE", file);
+    struct store *store CLOSED_BY(store_close) = service_open(&service, "bucket");
+    ck_assert_msg(put(store) != NULL, "%s", store_problem(store));
+    service_end(&service);
+}
+
 TEST_WITH(service, permanent_keys_come_before_a_role)
 {
     name_role(service, true);

@@ -32,12 +32,17 @@ Some kinds last until the next `PUT /fail/`:
 
 /sts and /agent give the keys of a role for an hour, for a token that begins with "good". Their
 session token is NUMBER/TOKEN.
+
+After `PUT /fail/tls/0`, new connections need TLS. The certificate is written to $AWS_CA_BUNDLE.
 """
 
 import base64
 import hashlib
 import hmac
 import json
+import os
+import ssl
+import subprocess
 import time
 from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -65,11 +70,21 @@ class State:
     archived = ""
     kind = ""
     left = 0
+    tls: ssl.SSLContext | None = None
 
     @classmethod
     def fails(cls, kinds: str) -> bool:
         """Return whether this request is the one to fail, in one of these ways."""
         return cls.left == 0 and cls.kind in kinds.split()
+
+
+def make_certificate(file: str) -> ssl.SSLContext:
+    """Write a certificate for the loopback address, and return a context that uses it."""
+    command = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=127.0.0.1 -keyout".split()
+    subprocess.run([*command, f"{file}.key", "-out", file], capture_output=True, check=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(file, f"{file}.key")
+    return context
 
 
 def digest(key: bytes, text: str) -> bytes:
@@ -148,6 +163,12 @@ class Handler(BaseHTTPRequestHandler):
             return 403, "SignatureDoesNotMatch", ""
         return None
 
+    def setup(self) -> None:
+        """Begin a connection."""
+        if State.tls:
+            self.request = State.tls.wrap_socket(self.request, server_side=True)
+        super().setup()
+
     def serve(self) -> None:
         """Answer any request."""
         body = self.rfile.read(int(self.headers.get("Content-Length", "0")))
@@ -155,6 +176,8 @@ class Handler(BaseHTTPRequestHandler):
             # The state changes first: the next request may come as soon as the answer is sent.
             _, _, State.kind, left = self.path.split("/")
             State.left = int(left)
+            if State.kind == "tls":
+                State.tls = make_certificate(os.environ["AWS_CA_BUNDLE"])
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
             return
         if self.path == "/names":

@@ -25,7 +25,8 @@ void service_begin(struct service *self)
     if (self->pid == 0) {
         (void) prctl(PR_SET_PDEATHSIG, SIGKILL);
         (void) dup2(output[1], STDOUT_FILENO);
-        (void) execl("/usr/bin/python3", "python3", "tests/unit/tierd/store/s3_server.py", NULL);
+        (void) execl("/usr/bin/python3", "/usr/bin/python3", "tests/unit/tierd/store/s3_server.py",
+                     NULL);
         _exit(1);
     }
     (void) close(output[1]);
