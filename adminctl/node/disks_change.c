@@ -31,6 +31,19 @@ enum {
 
 /* --- the options --- */
 
+/* The units have ProtectHome and PrivateTmp. */
+static bool is_hidden_from_services(const char *path)
+{
+    static const char *const folders[] = {"/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"};
+    const char *whole = STR_FORMAT(DISK_PATH_SIZE + 1, "%s/", path);
+    for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++) {
+        if (strncmp(whole, folders[i], strlen(folders[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int check_path(const struct disks_wish *wish, const char *given, struct buf *seen)
 {
     char path[DISK_PATH_SIZE];
@@ -43,6 +56,9 @@ static int check_path(const struct disks_wish *wish, const char *given, struct b
     if (wish->has_services && path[strspn(path, NAME_CHARACTERS "/")] != '\0') {
         return ctl_usage("up: with --systemd, a path has only letters, digits and /._-, not '%s'",
                          path);
+    }
+    if (wish->has_services && is_hidden_from_services(path)) {
+        return ctl_usage("up: the services cannot see %s: mount the disk in /mnt or /srv", path);
     }
     const char *line = STR_FORMAT(DISK_PATH_SIZE + 2, "\n%s\n", path);
     if (strstr(buf_text(seen), line) != NULL) {

@@ -127,13 +127,21 @@ try "a node that others can join tells them the address of its network interface
     "adminctl cluster token > /dev/null; adminctl cluster status | grep -qF 192.0.2.7"
 try "further disks get nodes, with the units and edits of the first" \
     "mkdir /srv/b /srv/c /mnt/b /mnt/c /etc/systemd/system/railgun-logd@.service.d
-     printf '[Service]\\nTasksMax=99\\n' > /etc/systemd/system/railgun-logd@.service.d/test.conf
+     cd /etc/systemd/system; mkdir railgun-17500-logd@0.service.d
+     printf '[Service]\\nTasksMax=99\\nNice=1\\nEnvironment=\\n' > railgun-logd@.service.d/test.conf
+     printf '[Service]\\nNice=2\\n' > railgun-17500-logd@0.service.d/test.conf
+     systemctl cat railgun-tierd@0 > /tmp/unit; mv /tmp/unit railgun-tierd@0.service
+     printf '[Unit]\\nRequiresMountsFor=/var/lib/railgun/x /srv/store\\n' >> railgun-tierd@0.service
+     adminctl up --systemd --disk /home/b 2>&1 | grep 'cannot see'; test ! -e /home/b
      echo '/srv/b /mnt/b none bind,nofail' >> /etc/fstab; systemctl enable --now railgun-gateway
      adminctl up --systemd --disk /mnt/b 2>&1 | grep 'no disk is mounted'
      systemctl start mnt-b.mount; mount --bind /srv/c /mnt/c
      adminctl up --systemd --disk /mnt/b --disk /mnt/c; adminctl cluster status --wait
      adminctl status | grep '/mnt/b .*running .*:17000 .*:17001'
      test \$(systemctl show -P TasksMax railgun-17500-logd@0) = 99
+     test \$(systemctl show -P Nice railgun-17500-logd@0) = 2
+     systemctl show -P Environment railgun-logd@0 | grep RAILGUN_DISK
+     systemctl show -P RequiresMountsFor railgun-17500-tierd@0 | grep /srv/store | grep -v /var/lib
      test -z \"\$(find /mnt/b ! -user railgun)\""
 try "a daemon of a further node restarts alone" \
     "old=\$(cat /mnt/b/run/raftd-0.lock /run/railgun/logd-0.lock); systemctl kill -s KILL railgun-17000-logd@0
