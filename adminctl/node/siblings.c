@@ -23,6 +23,7 @@ enum {
     NAMED_MS = 30000,
     TOKEN_MS = 300000,
     UPGRADE_TRIES = 10,
+    JOIN_TRIES = 3,
     WAITING = -1,
 };
 
@@ -221,15 +222,29 @@ static int join_with(const struct ctl *ctl, const struct disks *disks, const str
     return join_cluster(ctl, &options);
 }
 
+/* If the cluster's answer is lost, the token is used up. The next one gives the same node. */
+static int join_with_new_tokens(const struct ctl *ctl, struct disks *disks, const struct disk *disk)
+{
+    for (int tries = 1;; tries++) {
+        struct invitation_wait wait = {.tell_at_ms = ctl_now_ms() + ALONE_MS};
+        bool may_pass = false;
+        int result = wait_for_token(disks, disk, &wait);
+        if (result == 0) {
+            wait_for_turn(disks, disk);
+            result = join_with(ctl, disks, disk, &wait);
+            may_pass = result == CTL_UNAVAILABLE || result == CTL_DENIED;
+        }
+        buf_erase(&wait.token);
+        if (!may_pass || tries == JOIN_TRIES) {
+            return result;
+        }
+        ctl_note("the node in %s tries again, with a new token", disk->path);
+    }
+}
+
 int siblings_join(const struct ctl *ctl, struct disks *disks, const struct disk *disk)
 {
-    struct invitation_wait wait = {.tell_at_ms = ctl_now_ms() + ALONE_MS};
-    int result = wait_for_token(disks, disk, &wait);
-    if (result == 0) {
-        wait_for_turn(disks, disk);
-        result = join_with(ctl, disks, disk, &wait);
-    }
-    buf_erase(&wait.token);
+    int result = join_with_new_tokens(ctl, disks, disk);
     if (result != 0) {
         return result;
     }
