@@ -204,7 +204,7 @@ static void save_in_folder(void *job)
     }
 }
 
-static int remember(const struct disks *self)
+int disks_remember(const struct disks *self)
 {
     char file[NODE_PATH_MAX];
     int error = 0;
@@ -219,8 +219,8 @@ static int remember(const struct disks *self)
         error = save(self, disks_memory(self->items[i].path, file));
     }
     if (error != 0) {
-        ctl_note("warning: cannot note the disks in '%s', so an unmounted %s is noticed only with "
-                 "--disk. Set XDG_STATE_HOME to a folder on the system's disk",
+        ctl_note("warning: cannot note the disks in '%s', so an unmounted %s may be noticed only "
+                 "with --disk. Set XDG_STATE_HOME to a folder on the system's disk",
                  disks_memory(NULL, file), self->items[0].path);
     }
     return 0;
@@ -244,7 +244,7 @@ int disks_save(struct disks *self)
             }
         }
     }
-    return remember(self);
+    return disks_remember(self);
 }
 
 /* --- finding the list --- */
@@ -253,6 +253,7 @@ struct reading {
     const char *folder;
     int error;       /* of reading the mark */
     bool is_damaged; /* the list */
+    uid_t owner;     /* of the list */
     struct disk_mark mark;
     struct disks list;
 };
@@ -266,8 +267,11 @@ static void read_now(void *job)
 {
     struct reading *self = job;
     self->error = disk_mark_read(self->folder, &self->mark);
-    self->is_damaged = self->error == 0 && !disks_read_now(self->folder, &self->list) &&
-                       access(STR_FORMAT(PATH_MAX, "%s/etc/disks", self->folder), F_OK) == 0;
+    struct stat info;
+    if (self->error == 0 && stat(STR_FORMAT(PATH_MAX, "%s/etc/disks", self->folder), &info) == 0) {
+        self->is_damaged = !disks_read_now(self->folder, &self->list);
+        self->owner = info.st_uid;
+    }
 }
 
 static void read_folder(const char *folder, struct reading *ret_reading)
@@ -390,6 +394,36 @@ bool disks_find(const char *dir, struct disks *ret_disks)
     memcpy(ret_disks->items[0].path, path, sizeof(path));
     memcpy(ret_disks->machine, found.mark.machine, sizeof(found.mark.machine));
     return true;
+}
+
+bool disks_find_beside(const char *path, struct disks *ret_disks, uid_t *ret_owner)
+{
+    char now[DISK_PATH_SIZE];
+    struct reading found;
+    bool is_found = false;
+    disks_mount_point(NULL, path, now);
+    FILE *file = setmntent("/proc/self/mounts", "re");
+    if (file == NULL) {
+        return false;
+    }
+    for (const struct mntent *entry; !is_found && (entry = getmntent(file)) != NULL;) {
+        const char *slash = strrchr(entry->mnt_dir, '/');
+        size_t size = slash != NULL ? (size_t) (slash - entry->mnt_dir) + 1 : 0;
+        if (size < strlen(now) || strncmp(entry->mnt_dir, path, size) != 0 ||
+            strcmp(entry->mnt_type, "autofs") == 0) {
+            continue;
+        }
+        read_folder(STR_FORMAT(PATH_MAX, "%s%s", entry->mnt_dir, strchrnul(path + size, '/')),
+                    &found);
+        is_found = choose(&found.list, path) &&
+                   strlen(found.list.items[found.list.own].mount) > strlen(now);
+    }
+    (void) endmntent(file);
+    if (is_found) {
+        *ret_disks = found.list;
+        *ret_owner = found.owner;
+    }
+    return is_found;
 }
 
 /* --- the state of the folders --- */
@@ -529,9 +563,17 @@ void disks_put_fault(const struct disks *self, const struct disk *disk, struct b
     const char *up = self->has_services
                          ? "adminctl up --systemd"
                          : STR_FORMAT(PATH_MAX, "adminctl up -D --dir '%s'", self->items[0].path);
+    char mount[DISK_PATH_SIZE];
+    disks_mount_point(NULL, disk->path, mount);
     buf_printf(out, "the folder %s %s. ", disk->path, disk->state.fault);
     if (disk->state.is_hidden) {
         buf_append_text(out, "Run this command as the user of the node");
+    } else if (disk->mount[0] != '\0' && strlen(mount) > strlen(disk->mount)) {
+        buf_printf(out,
+                   "Its node was on the file system of %s, so the disk at %s may hide its files. "
+                   "Mount that disk elsewhere, move the files onto it, mount it here again, then "
+                   "run: %s. If they are lost, add --replace-disk '%s'",
+                   disk->mount, mount, up, disk->path);
     } else {
         buf_printf(out,
                    "Mount or repair the disk, then run: %s. If its data are lost, mount an empty "

@@ -54,6 +54,9 @@ struct disks {
  * list, if the folder is only a copy of a listed one, is a further disk in another place, or has a
  * damaged list. */
 bool disks_find(const char *dir, struct disks *ret_disks);
+/* Is `path` on a disk that is not mounted, by the list of a disk that is mounted beside it? For
+ * /mnt/a/node, it asks /mnt/b/node and so on. `ret_owner` is the user who wrote that list. */
+bool disks_find_beside(const char *path, struct disks *ret_disks, uid_t *ret_owner);
 /* If another folder has a newer list, take that: this one may have come from a snapshot. */
 void disks_take_newest(struct disks *self);
 /* Read the list in a folder, whatever it is about. disks_read_now may hang. */
@@ -61,6 +64,8 @@ bool disks_read(const char *folder, struct disks *ret_disks);
 bool disks_read_now(const char *folder, struct disks *ret_disks);
 /* Write the list into the memory, and into all folders without a fault. Returns an exit code. */
 int disks_save(struct disks *self);
+/* Write it only into the memory. */
+int disks_remember(const struct disks *self);
 
 /* Returns NULL if the folder is not in the list. */
 struct disk *disks_at(struct disks *self, const char *path);

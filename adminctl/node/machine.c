@@ -58,6 +58,45 @@ static void find_by_disks(struct disks *disks, const char *dir, const struct opt
     }
 }
 
+static bool is_unused(const char *dir)
+{
+    return access(dir, F_OK) != 0 || disk_is_empty(dir);
+}
+
+/* A folder that is not remembered may still lack its disk: a new node would then take the place of
+ * the real one. Returns an exit code. */
+static int find_unmounted(struct disks *disks, const char *given)
+{
+    char dir[DISK_PATH_SIZE];
+    uid_t owner = 0;
+    if (disks->count != 0 || !is_unused(given) || !disks_resolve(given, dir) ||
+        !disks_find_beside(dir, disks, &owner) || owner == geteuid()) {
+        return 0;
+    }
+    return ctl_refuse(ERR_IO,
+                      "the folder %s has a node of the machine %s, but no disk is "
+                      "mounted at %s. Mount it, and run `up` as the owner of the nodes "
+                      "(user ID %u)",
+                      dir, disks->machine, disks->items[disks->own].mount, owner);
+}
+
+static void warn_if_unmounted(const char *given)
+{
+    char dir[DISK_PATH_SIZE];
+    char now[DISK_PATH_SIZE];
+    char planned[DISK_PATH_SIZE];
+    if (!is_unused(given) || !disks_resolve(given, dir)) {
+        return;
+    }
+    disks_mount_point(NULL, dir, now);
+    disks_mount_point("/etc/fstab", dir, planned);
+    if (strlen(planned) > strlen(now)) {
+        ctl_note("warning: the disk that /etc/fstab names for %s is not mounted: this node is on "
+                 "the file system of %s",
+                 planned, now);
+    }
+}
+
 /* Refuse what cannot be done, before anything is written. */
 static int check(struct machine *self, const char *dir, const struct disks_wish *wish)
 {
@@ -117,6 +156,10 @@ static int prepare(struct machine *self, const char *given, const struct disks_w
     (void) disks_resolve(given, dir); /* it was checked */
     (void) disks_find(dir, disks);    /* again, with the lock */
     find_by_disks(disks, dir, &wish->add);
+    result = find_unmounted(disks, dir);
+    if (result != 0) {
+        return result;
+    }
     disks_take_newest(disks);
     disks_look(disks, true);
     result = check(self, dir, wish);
@@ -132,7 +175,7 @@ static int prepare(struct machine *self, const char *given, const struct disks_w
     if (disks->has_services) {
         services_stop_forgotten(&before, disks);
     }
-    return disks->items[0].state.fault[0] == '\0' ? disks_save(disks) : 0;
+    return disks->items[0].state.fault[0] == '\0' ? disks_save(disks) : disks_remember(disks);
 }
 
 static void refuse_failed(struct machine *self)
@@ -389,10 +432,12 @@ int machine_up(struct ctl *ctl, const char *dir, const struct up_options *up,
                           "with --disk, and the first node with --dir",
                           dir, dir);
     }
+    int result = find_unmounted(&self.disks, dir);
     if (self.disks.count == 0 && !disks_wish_changes(wish) && !wish->has_services) {
+        warn_if_unmounted(dir);
         return start_single(ctl, dir, up);
     }
-    int result = prepare(&self, dir, wish);
+    result = result == 0 ? prepare(&self, dir, wish) : result;
     if (result != 0) {
         return result;
     }

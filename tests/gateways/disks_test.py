@@ -321,6 +321,26 @@ def test_a_full_first_disk_gets_a_sibling_and_missing_subfolders_are_refused(_: 
         for options in ("--disk", str(m.c)), ():
             assert m.up(*options) == ["running"] * 3
             m.ask("down")
+
+        # Nothing remembers the first disk, but the disks beside it know it.
+        shutil.rmtree(Path(os.environ["XDG_STATE_HOME"], "railgun"))
+        away = m.root / "far/away"
+        away.mkdir(parents=True)
+        run("mount", "--move", m.a.parent, away)
+        try:
+            with suppress(OSError):  # a user namespace may have only one user
+                os.chown(m.b / "etc/disks", 1, -1)
+                m.says(1, "no disk is mounted.*as the owner", "up", "--detach")
+                os.chown(m.b / "etc/disks", os.geteuid(), -1)
+            assert m.up(code=1, says=f"{m.a} is missing") == ["failed", "running", "running"]
+            m.ask("down")
+            assert not m.a.exists()
+        finally:
+            run("mount", "--move", away, m.a.parent)
+
+        run("mount", "-t", "tmpfs", "none", m.c)
+        m.says(1, f"the disk at {m.c} may hide", "up", "--detach", "--dir", m.c)
+        run("umount", "--lazy", m.c)
         for folder in m.a, m.b, m.c:
             folder.rename(folder.with_name("away"))
         assert m.up(code=1, says="is missing") == ["failed"] * 3
