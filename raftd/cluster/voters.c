@@ -85,6 +85,8 @@ struct choice {
     const struct raft_members *now;
     bool is_open; /* see voters_leave_others_out */
     bool counts_machines;
+    /* Of two machines, this node's gets the majority, as frontd expects in a tie. Else NULL. */
+    const struct cluster_node *first;
     unsigned wanted;
     struct raft_members chosen;
     const struct cluster_node *nodes[VOTERS_MANY]; /* the chosen ones */
@@ -117,8 +119,10 @@ static uint64_t rank(const struct choice *self, const struct cluster_node *node,
     if (is_paired && !votes_now) {
         return UINT64_MAX;
     }
+    bool is_second =
+        self->first != NULL && self->first != node && !cluster_share_machine(self->first, node);
     return (uint64_t) stops << 53 | (uint64_t) is_paired << 52 | unfit << 48 | siblings << 44 |
-           neighbours << 40 | change << 32 | node->node;
+           (uint64_t) is_second << 43 | neighbours << 40 | change << 32 | node->node;
 }
 
 static void choose(struct choice *self, const struct cluster_table *nodes,
@@ -155,6 +159,7 @@ void voters_choose(const struct cluster_table *nodes, uint32_t level,
     struct choice choice = {.now = now, .is_open = voters_leave_others_out(nodes, level)};
     size_t machines = cluster_machines(nodes, NULL);
     choice.counts_machines = machines >= VOTERS;
+    choice.first = machines == 2 && nodes->node_count >= VOTERS ? &nodes->nodes[0] : NULL;
     size_t count = choice.counts_machines ? machines : nodes->node_count;
     choice.wanted = choice.is_open && count >= NODES_MANY ? VOTERS_MANY
                     : count >= VOTERS                     ? VOTERS

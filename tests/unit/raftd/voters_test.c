@@ -188,6 +188,15 @@ TEST(voters_count_machines_from_three_machines_on)
     ck_assert_str_eq(voters(on_machines(group_of(10, 5), "aabcdefghi")), "1 3 4 5 6");
 }
 
+TEST(the_first_of_two_machines_gets_the_majority_back)
+{
+    struct group *group = on_machines(group_of(5, 5), "abbba");
+    group->states[4] = VOTERS_LOST;
+    ck_assert_str_eq(voters(group), "1 2 3");
+    group->states[4] = VOTERS_UP;
+    ck_assert_str_eq(voters(group), "1 2 5");
+}
+
 TEST(the_vote_of_a_lost_node_goes_to_no_machine_that_has_one)
 {
     struct group *group = on_machines(group_of(6, 5), "aabbcc");
