@@ -190,9 +190,10 @@ static void reconcile(struct kafka_member *member, bool has_reported, uint64_t n
     SHARES_FOREACH(group, share)
     {
         if (share->owner == member) {
-            is_changed |= share->is_revoked != (share->target != member);
+            bool was_revoked = share->is_revoked;
             share->is_revoked = share->target != member;
-            bool is_given_up = share->is_revoked || member->epoch == EPOCH_JOINS;
+            is_changed |= share->is_revoked != was_revoked;
+            bool is_given_up = was_revoked || share->is_revoked || member->epoch == EPOCH_JOINS;
             share->owner = is_given_up && has_reported && !share->is_reported ? NULL : member;
             must_revoke |= share->is_revoked && share->owner == member;
         }

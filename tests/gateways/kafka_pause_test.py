@@ -1,5 +1,6 @@
 """`group pause` stops the members of each kind of Kafka group, and `group resume` ends that."""
 
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -165,6 +166,21 @@ def test_a_member_that_has_not_let_go_cannot_undo_a_seek_after_the_resume(node: 
     errors = slow.commit("slow", 0), old.commit()
     assert errors == (25, 25), errors
     assert [Client(node).position(name, name)[0] for name in ("slow", "old")] == [9, 9]
+
+
+def test_a_member_that_lets_go_only_after_the_resume_may_commit(node: Node) -> None:
+    prepare(node, "busy")
+    member = Member(Client(node), "busy", "a")
+    assert member.beat(topics=["busy"]) == 0 and member.partitions()
+    publish(node, "busy", 9)
+    assert Client(node).position("busy", "busy")[0] == 0
+    pause(node, "busy", ALL, member.beat)
+    script(node, f"group seek busy busy --to latest --yes busy {ALL}")
+    node.adminctl("group", "resume", "busy", "busy", ALL)
+    time.sleep(2)  # If the gateway has not noticed the resume by then, this tests less.
+    wait_for(member.partitions)
+    assert Client(node).position("busy", "busy")[0] == 9
+    assert member.commit("busy", 0) == 0
 
 
 def test_a_share_group(node: Node) -> None:
