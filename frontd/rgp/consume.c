@@ -107,19 +107,24 @@ static const struct catalog_group *find_model(const struct session *self,
     return model;
 }
 
-/* `spec` is what the consumer asks for. If a native `model` agrees, take all of its settings. */
+/* `spec` is what the consumer asks for. If a native `model` agrees, take its settings, except the
+ * start. */
 static void take_settings(struct buf *spec, const struct catalog_group *model)
 {
     LOCAL_BUF(differences);
-    LOCAL_BUF(without_start);
+    LOCAL_BUF(settings);
     if (model == NULL || group_spec_view(model->spec).push.size != 0 ||
         gateway_state_of(GATEWAY_GROUP, model->spec).settings.size != 0 ||
         attach_differs(&differences, ERROR__DIFF, buf_span(spec), model->spec) != 0) {
         return;
     }
-    pb_append_without(&without_start, model->spec, GROUP_SPEC__START);
+    pb_append_without(&settings, model->spec, GROUP_SPEC__START);
+    struct span start = group_spec_view(buf_span(spec)).start;
+    if (start.size != 0) {
+        pb_append_bytes(&settings, GROUP_SPEC__START, start);
+    }
     buf_reset(spec);
-    pb_append_without(spec, buf_span(&without_start), GROUP_SPEC__COPIED);
+    pb_append_without(spec, buf_span(&settings), GROUP_SPEC__COPIED);
 }
 
 static void consume_resume(struct request *request)

@@ -333,10 +333,13 @@ def test_a_consumer_of_one_added_partition_gets_the_settings_of_its_group(node: 
         script(node, f"group ensure added {group} --filter eu.# --ack-wait 5m --from latest")
     script(node, f"group set added g --dlq added.dead --allow-data-loss {ALL}")
     with administrator(node) as client:
-        client.create_partitions({"added": kafka.admin.NewPartitions(5)})
+        client.create_partitions({"added": kafka.admin.NewPartitions(6)})
     assert spec(3, "g") == spec(2, "g", "--filter eu.#") == (300000, "eu.#")
     assert result(node, "group info added._p3 g")["spec"]["dlq.stream"] == "added.dead"
     assert spec(4, "g", "--filter eu.x") == (0, "eu.x")
+    script(node, "pub added._p5 old -k eu.x")
+    assert spec(5, "g", "--from 2") == (300000, "eu.#")
+    assert result(node, "group info added._p5 g")["lag"] == 0
     assert spec(2, "one") == spec(1, "one") == (0, "")
 
 
