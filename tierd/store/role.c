@@ -96,6 +96,7 @@ static int ask(const struct role_call *call, struct role_request *request, struc
         .headers = buf_span(&request->headers),
         .content = buf_span(&request->content),
         .ca_file = "",
+        .has_role = true,
         .time_ms = min_u64(call->time_ms / 2, ASK_MS_MAX), /* the store needs the rest */
         .is_stopping = call->is_stopping,
         .out = &document,

@@ -199,6 +199,7 @@ static void send_request(struct s3 *self, const struct request *request)
         .headers = buf_span(&headers),
         .content = request->content,
         .ca_file = self->address.ca_file,
+        .has_role = self->has_role,
         .time_ms = store_time_left_ms(&self->base),
         .is_stopping = self->base.is_stopping,
         .out = request->out,

@@ -233,8 +233,8 @@ static void prepare(struct s3_exchange *self, struct curl_slist *headers)
     SET(CURLOPT_DEBUGDATA, self);
     SET(CURLOPT_VERBOSE, 1L);
     LOCAL_BUF(ca_file);
-    buf_append(&ca_file,
-               call->ca_file[0] != '\0' ? span_of(call->ca_file) : aws_variable("AWS_CA_BUNDLE"));
+    bool takes_bundle = call->has_role && call->ca_file[0] == '\0';
+    buf_append(&ca_file, takes_bundle ? aws_variable("AWS_CA_BUNDLE") : span_of(call->ca_file));
     if (ca_file.size != 0) {
         SET(CURLOPT_CAINFO, buf_text(&ca_file));
     }

@@ -15,7 +15,8 @@ struct s3_call {
     bool is_local;       /* the agent with the keys of a role: no proxy, and it may be link-local */
     struct span headers; /* lines that end with \n */
     struct span content; /* sent if the method is PUT or POST; must live until the call returns */
-    const char *ca_file; /* "": AWS_CA_BUNDLE, or else those of the system */
+    const char *ca_file; /* "": those of the system */
+    bool has_role;       /* then AWS_CA_BUNDLE is the default of ca_file */
     uint64_t time_ms;    /* give up after this time */
     const atomic_bool *is_stopping; /* give up when it becomes true; may be NULL */
     struct buf *out;                /* gets the content of a successful answer */
