@@ -185,12 +185,13 @@ static void try_all(struct round *self, struct ctl *ctl, int (*run)(struct ctl *
 {
     const struct partitions *chosen = self->chosen;
     const struct topic_glance glance = topic_glance(ctl, chosen->topic);
+    struct topic_glance after_wait = {0}; /* once one has waited in vain, the others need not */
     bool must_tell = ctl_is_for_person(ctl);
     unsigned unavailable = 0;
     for (enum turn turn = TURN_DECIDES; turn <= TURN_ENDS; turn++) {
         for (uint32_t i = 0; i < chosen->count; i++) {
             if (turn_of(chosen->row->partitions, &glance, i) != turn ||
-                (turn == TURN_ENDS && self->exit_code != 0)) {
+                (turn == TURN_ENDS && self->exit_code != 0) || after_wait.is_leaderless[i]) {
                 continue;
             }
             if (self->has_enough != NULL && self->has_enough()) {
@@ -204,10 +205,12 @@ static void try_all(struct round *self, struct ctl *ctl, int (*run)(struct ctl *
             bool is_in_vain = self->is_impatient && glance.is_leaderless[i] && !gets_leader(ctl, i);
             int result = try_one(self, ctl, i, is_in_vain ? give_up : run);
             unavailable = result == CTL_UNAVAILABLE ? unavailable + 1 : 0;
-            /* while one has waited for its leader, the others had that time, too */
-            if (unavailable >= (turn == TURN_LEADERLESS ? 1 : UNAVAILABLE_MAX) ||
-                self->exit_code == CTL_USAGE || (turn == TURN_DECIDES && self->exit_code != 0)) {
+            if (unavailable >= UNAVAILABLE_MAX || self->exit_code == CTL_USAGE ||
+                (turn == TURN_DECIDES && self->exit_code != 0)) {
                 return;
+            }
+            if (unavailable != 0 && turn == TURN_LEADERLESS && glance.leaderless > 1) {
+                after_wait = topic_glance(ctl, chosen->topic);
             }
         }
     }

@@ -396,6 +396,18 @@ bool disks_find(const char *dir, struct disks *ret_disks)
     return true;
 }
 
+/* Looking into such a file system waits for a server or a program. */
+static bool may_hang(const char *type)
+{
+    static const char *const prefixes[] = {"autofs", "nfs", "cifs", "smb", "ceph", "9p", "fuse"};
+    for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++) {
+        if (strncmp(type, prefixes[i], strlen(prefixes[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool disks_find_beside(const char *path, struct disks *ret_disks, uid_t *ret_owner)
 {
     char now[DISK_PATH_SIZE];
@@ -410,7 +422,7 @@ bool disks_find_beside(const char *path, struct disks *ret_disks, uid_t *ret_own
         const char *slash = strrchr(entry->mnt_dir, '/');
         size_t size = slash != NULL ? (size_t) (slash - entry->mnt_dir) + 1 : 0;
         if (size < strlen(now) || strncmp(entry->mnt_dir, path, size) != 0 ||
-            strcmp(entry->mnt_type, "autofs") == 0) {
+            may_hang(entry->mnt_type)) {
             continue;
         }
         read_folder(STR_FORMAT(PATH_MAX, "%s%s", entry->mnt_dir, strchrnul(path + size, '/')),
