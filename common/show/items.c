@@ -153,10 +153,12 @@ static const char *stream_state(const Railgun__ListItem *item)
     if (copy != NULL && span_or_empty(copy->problem).size != 0) {
         return "not copying";
     }
-    if (copy != NULL && !copy->orphaned && copy->lag_ms > SPEC_STREAM_MIRROR_MAX_LAG_DEFAULT) {
-        return "behind";
+    if (spec->restoring || item->replicas_up < spec->replicas) {
+        return spec->restoring ? "restoring" : "degraded";
     }
-    return spec->restoring ? "restoring" : item->replicas_up < spec->replicas ? "degraded" : "ok";
+    bool is_behind =
+        copy != NULL && !copy->orphaned && copy->lag_ms > SPEC_STREAM_MIRROR_MAX_LAG_DEFAULT;
+    return is_behind ? "behind" : "ok";
 }
 
 static void put_size(struct output *out, const Railgun__ListItem *item)
