@@ -169,18 +169,18 @@ def test_a_member_that_has_not_let_go_cannot_undo_a_seek_after_the_resume(node: 
 
 
 def test_a_member_that_lets_go_only_after_the_resume_may_commit(node: Node) -> None:
-    prepare(node, "busy")
-    member = Member(Client(node), "busy", "a")
-    assert member.beat(topics=["busy"]) == 0 and member.partitions()
-    publish(node, "busy", 9)
-    assert Client(node).position("busy", "busy")[0] == 0
-    pause(node, "busy", ALL, member.beat)
-    script(node, f"group seek busy busy --to latest --yes busy {ALL}")
-    node.adminctl("group", "resume", "busy", "busy", ALL)
+    prepare(node, "tardy")
+    member = Member(Client(node), "tardy", "a")
+    assert member.beat(topics=["tardy"]) == 0 and member.partitions()
+    publish(node, "tardy", 9)
+    assert Client(node).position("tardy", "tardy")[0] == 0
+    pause(node, "tardy", ALL, member.beat)
+    script(node, f"group seek tardy tardy --to latest --yes tardy {ALL}")
+    node.adminctl("group", "resume", "tardy", "tardy", ALL)
     time.sleep(2)  # If the gateway has not noticed the resume by then, this tests less.
     wait_for(member.partitions)
-    assert Client(node).position("busy", "busy")[0] == 9
-    assert member.commit("busy", 0) == 0
+    assert Client(node).position("tardy", "tardy")[0] == 9
+    assert member.commit("tardy", 0) == 0
 
 
 def test_a_share_group(node: Node) -> None:
