@@ -64,22 +64,10 @@ static uint64_t group_lag(const struct groups *self, const struct hosted *hosted
     return last > done ? last - done : 0;
 }
 
-/* The floor that a group without a position would get. A time in the object store is estimated. */
-static uint64_t unused_floor(const struct groups *self, uint64_t group_id)
+/* The lag of a group that has never consumed: all records. */
+static uint64_t unused_lag(const struct groups *self)
 {
-    struct start start;
-    if (start_of_spec(groups_known_one(self, group_id).spec, &start) != 0) {
-        return 0;
-    }
-    bool is_known = start.at == START_OFFSET ||
-                    (start.at == START_TIMESTAMP &&
-                     stream_find_expired(self->stream, start.ts_us, &start.offset) == 0);
-    return is_known && start.offset != 0 ? start.offset - 1 : 0;
-}
-
-static uint64_t unused_lag(const struct groups *self, uint64_t floor)
-{
-    return removal_kept(self->stream, floor + 1, stream_stable_offset(self->stream));
+    return removal_kept(self->stream, 0, stream_stable_offset(self->stream));
 }
 
 /* The time of the oldest record that a group with a lag has not acknowledged; 0: unknown. */
@@ -108,9 +96,8 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, bool wit
     if (hosted != NULL) {
         numbers = group_numbers(hosted->group);
     }
-    uint64_t floor = hosted != NULL ? numbers.floor : unused_floor(self, group_id);
-    uint64_t lag = hosted != NULL ? group_lag(self, hosted, &numbers) : unused_lag(self, floor);
-    uint64_t ts_us = lag != 0 ? oldest_ts_us(self->stream, hosted, floor) : 0;
+    uint64_t lag = hosted != NULL ? group_lag(self, hosted, &numbers) : unused_lag(self);
+    uint64_t ts_us = lag != 0 ? oldest_ts_us(self->stream, hosted, numbers.floor) : 0;
     uint64_t gaps = hosted != NULL ? group_replicated(hosted->group)->gap_records : 0;
     uint64_t done = numbers.floor + numbers.acked_above;
     pb_append_varint(item, LIST_ITEM__LAG, lag);
@@ -203,7 +190,6 @@ static void info_append(struct groups *self, struct hosted *hosted)
 void groups_handle_info(const struct request *request)
 {
     struct groups *self = request->groups;
-    const struct log_group_ref_view *ref = request->fields;
     struct hosted *hosted;
     if (!group_ref_find(self, request, &hosted)) {
         return;
@@ -212,9 +198,9 @@ void groups_handle_info(const struct request *request)
         groups_catch_up(self, hosted);
         info_append(self, hosted);
     } else {
-        pb_append_varint(&self->meta, GROUP_INFO__LAG,
-                         unused_lag(self, unused_floor(self, ref->group_id)));
+        pb_append_varint(&self->meta, GROUP_INFO__LAG, unused_lag(self));
     }
+    const struct log_group_ref_view *ref = request->fields;
     VIEW_WRITE(&self->meta, group_info,
                .position_pending = producer_txns_has_position(self->stream, ref->group_id));
     info_put_behind(&self->meta, GROUP_INFO__BEHIND, self->stream);

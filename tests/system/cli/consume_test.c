@@ -127,15 +127,3 @@ TEST_WITHIN(who_follows_a_stream_learns_that_the_connection_is_lost, 60)
     process_release(&said);
     node_kill_all(node);
 }
-
-TEST_WITHIN(the_lag_of_a_new_group_counts_from_its_start, 120)
-{
-    struct node *node CLOSED_BY(node_down) = NODE_UP();
-    node_expect(node,
-                "set -ex; $A stream ensure s; seq 50 | $A pub s; "
-                "lag() { $A group ensure s g$2 --from $1; "
-                "$A -o json group info s g$2 | grep -E \"\\\"lag\\\": $2\\b\"; "
-                "$A -o json group ls s | grep -E \"\\\"lag\\\": $2\\b\"; }; "
-                "lag 40 11; lag @2200-01-01T00:00:00Z 0; lag @2020-01-01T00:00:00Z 50",
-                OK);
-}

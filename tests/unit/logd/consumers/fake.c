@@ -332,11 +332,6 @@ int stream_find_time(struct stream *self, uint64_t ts_us, uint64_t *ret_offset)
     return 0;
 }
 
-int stream_find_expired(struct stream *self, uint64_t ts_us, uint64_t *ret_offset)
-{
-    return stream_find_time(self, ts_us, ret_offset);
-}
-
 static uint64_t record_size(const struct stream *self, uint64_t offset)
 {
     return offset == self->large ? 10000 : FAKE_RECORD;
