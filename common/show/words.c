@@ -69,7 +69,8 @@ size_t words_plain_size(struct span text)
 void words_escape(struct buf *out, struct span text, const char *kept)
 {
     while (text.size != 0) {
-        size_t size = memchr(kept, text.data[0], strlen(kept)) != NULL ? 1 : words_plain_size(text);
+        bool is_kept = text.data[0] != '\0' && strchr(kept, text.data[0]) != NULL;
+        size_t size = is_kept ? 1 : words_plain_size(text);
         if (size == 0) {
             buf_printf(out, "\\x%02x", text.data[0]);
         }
