@@ -100,13 +100,17 @@ def test_a_rollup_hides_no_message_of_another_subject(new: Node) -> None:
         old, copy = Peer(address), Peer(new.address("nats"))
         config = {"name": "roll", "subjects": ["roll.*"], "allow_rollup_hdrs": True}
         old.api("STREAM.CREATE.roll", config)
-        for i in range(70):
-            old.request(f"roll.{i}", "old")
         mirror(new, "roll", address)
-        for i in range(1, 4):
+        for i in range(1, 5):
+            for number in range(70):  # for so many, the copier takes a consumer
+                old.send(f"PUB roll.{number} 3\r\nold")
+            old.request("roll.last", "old")
             wait_for(lambda: state(copy, "roll")[1] == state(old, "roll")[1])
             old.request(f"roll.new{i}", "kept")
             old.request(f"roll.{i}", "new", "Nats-Rollup: sub\r\n")
+            wait_for(lambda: state(copy, "roll")[1] == state(old, "roll")[1])
+            found = copy.api("STREAM.MSG.GET.roll", {"seq": state(old, "roll")[1] - 1})
+            assert "message" in found, found
         catch_up(old, copy, "roll")
     new.adminctl("mirror", "delete", "roll", "--yes", "roll")
 
