@@ -10,12 +10,12 @@ enum { REPORT_SIZE_MAX = 2048 };
 
 struct span push_report_of(struct group *group)
 {
-    return group_note_view(buf_span(&group_replicated(group)->note)).push;
+    return group_note_view(group_note(group)).push;
 }
 
 static uint64_t accepted_gap(struct group *group)
 {
-    return group_note_view(buf_span(&group_replicated(group)->note)).accepted_gap;
+    return group_note_view(group_note(group)).accepted_gap;
 }
 
 static void store(struct group *group, struct span report, uint64_t gap)

@@ -9,7 +9,8 @@ struct group;
 
 /* Store a PushReport. */
 void push_report_take(struct group *group, struct span message);
-/* The stored PushReport; valid until the next entry is applied. */
+/* The newest PushReport. Like a pause, it may not be replicated yet. Valid until the group
+ * changes. */
 struct span push_report_of(struct group *group);
 
 /* The records that were removed before the push had posted them, since their loss was last
