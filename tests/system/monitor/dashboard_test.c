@@ -167,5 +167,6 @@ TEST_WITHIN(the_dashboard_works_in_a_browser, 750)
                                  NULL};
     int code = process_run(&c.said, 700, words, NULL);
     (void) fprintf(stderr, "%s%s", buf_text(&c.said.out), buf_text(&c.said.err));
+    ck_assert(test_in_time(!process_complained(&c.said, "\nTimeoutError: ")));
     ck_assert_int_eq(code, 0);
 }
