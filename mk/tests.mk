@@ -9,7 +9,7 @@ FUZZ_SRC  := $(wildcard tests/fuzz/*_fuzz.c)
 FUZZ_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/fuzz/%)
 REPLAY_BINS := $(FUZZ_SRC:tests/fuzz/%.c=$(B)/tests/fuzz/%)
 SIM_BINS := $(B)/tests/sim/sim $(B)/tests/sim/search $(B)/tests/sim/life/life $(B)/tests/sim/mesh/mesh $(B)/tests/sim/plan/plan
-test-bins: $(UNIT_BINS) $(SYSTEM_BIN) replay-bins sim-bins runner-bins
+test-bins: $(UNIT_BINS) $(SYSTEM_BIN) replay-bins sim-bins runner-bins $(B)/tests/stalls.so
 runner-bins: $(B)/tests/lib/samples/samples
 replay-bins: $(REPLAY_BINS)
 sim-bins: $(SIM_BINS)
@@ -45,6 +45,8 @@ $(B)/tests/system/system: $(call objects,tests/system/*) $(TEST_LIB) $(COMMON_LI
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)
 # Daemons of system tests load it, so that the test can set their clocks and slow down their disks.
 $(B)/tests/machine.so: tests/machine/daemon.c tests/machine/daemon.h
+$(B)/tests/stalls.so: tests/machine/stalls.c
+$(B)/tests/machine.so $(B)/tests/stalls.so:
 	@mkdir -p $(@D)
 	$(call say,link,$@)
 	$(Q)$(CC) -std=c17 -D_GNU_SOURCE -I. $(WARN) -O1 -g -shared -fPIC -o $@ $<
@@ -125,11 +127,11 @@ check-all: ## the same with every test, also with browsers, proxies and all clie
 check-long: ## for many hours, with new seeds: every test, both sanitizers, all storms, all planted bugs and the fuzzers
 	@sh tests/lib/deps.sh lint
 	@FIRST=$(FIRST) bash tests/lib/long.sh
-test: ## run the tests of a room, file or page, or by a part of their names: T=logd/group; SEED=n or new; TLS=1: with encrypted clients
+test: ## run the tests of a room, file or page, or by a part of their names: T=logd/group; SEED=n or new; TLS=1: with encrypted clients; STALLS=1: daemons stall at random
 	@sh tests/lib/deps.sh check
 	@needs=$$($(CHOOSE) needs $(T)) && { [ $$needs = check ] || sh tests/lib/deps.sh $$needs; }
-	@targets=$$($(CHOOSE) targets $(B) $(or $(T),$(error say which tests, such as T=logd/group))) && $(BUILD_NOW) $$targets
-	@$(RUN) $(T)
+	@targets=$$($(CHOOSE) targets $(B) $(or $(T),$(error say which tests, such as T=logd/group))) && $(BUILD_NOW) $$targets $(if $(STALLS),$(B)/tests/stalls.so)
+	@$(if $(STALLS),LD_PRELOAD=$(abspath $(B))/tests/stalls.so) $(RUN) $(T)
 quick: ## lint the files that `git diff HEAD` shows, and run the short tests nearest to them
 	@sh tests/lib/deps.sh lint
 	@$(BUILD_NOW) -s $(PB_HDR) && LINT_ONLY=changed sh tests/lint/lint.sh $(B) $(GEN)
