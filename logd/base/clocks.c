@@ -133,6 +133,12 @@ static bool count_machine(struct clocks *self, uint32_t node)
     return is_first;
 }
 
+static void begin_round(struct clocks *self)
+{
+    self->round++;
+    (void) count_machine(self, self->own); /* it is the first */
+}
+
 /* See clocks_error_s. *ret_others: how many other machines answer. */
 static int64_t own_error_us(struct logd *logd, size_t *ret_others)
 {
@@ -140,8 +146,7 @@ static int64_t own_error_us(struct logd *logd, size_t *ret_others)
     int64_t own_us = own_ahead_us(logd);
     int64_t *values = MEM_NEW_ARRAY(hash64_count(self->others) + 1, int64_t);
     size_t count = 0;
-    self->round++;
-    (void) count_machine(self, self->own); /* it is the first */
+    begin_round(self);
     HASH64_EACH (const struct other, other, self->others) {
         if (other->is_up && count_machine(self, other->node)) {
             values[count++] = other->ahead_us;
@@ -197,11 +202,15 @@ uint64_t clocks_median_us(struct logd *logd, const struct raft_members *members,
     int64_t own_us = own_ahead_us(logd);
     int64_t values[RAFT_MEMBERS_MAX + 1] = {own_us};
     size_t count = 1;
+    begin_round(logd->clocks);
     for (unsigned i = 0; i < members->count; i++) {
         const struct other *other = hash64_get(logd->clocks->others, members->member[i].id.node);
-        if (other != NULL) {
+        if (other != NULL && count_machine(logd->clocks, other->node)) {
             values[count++] = other->ahead_us;
         }
+    }
+    if (count == 1) { /* as for an only replica */
+        return clocks_real_us(logd);
     }
     int64_t median_us = median(values, count, (int64_t) (expected_us - steady_us));
     return steady_us + (uint64_t) (llabs(median_us - own_us) <= SAME_US ? own_us : median_us);

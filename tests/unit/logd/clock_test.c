@@ -171,3 +171,19 @@ TEST(the_wrong_clock_of_a_machine_with_most_nodes_is_outvoted)
     hear_machines(&node, "baaaac", 'a');
     ck_assert_uint_eq(clocks_real_us(node.logd), logd_now(node.logd).real_us);
 }
+
+/* As while an only replica moves to a sibling, or before a pair is moved apart. */
+TEST(two_replicas_on_a_machine_do_not_confirm_its_wrong_clock)
+{
+    struct node node CLOSED_BY(node_end);
+    struct raft_members members = {0};
+    wished_start(&node, &(struct wish){.mode = OPTIONAL});
+    hear_machines(&node, "aabc", 'a');
+    uint64_t right_us = logd_now(node.logd).real_us - HOUR_US;
+    for (uint32_t i = 1; i <= 4; i++) {
+        (void) raft_members_put(&members, (struct raft_id){i, 1}, RAFT_VOTER, 1);
+        if (i > 1) {
+            ck_assert_uint_eq(clocks_median_us(node.logd, &members, right_us), right_us);
+        }
+    }
+}
