@@ -86,8 +86,7 @@ static double settle(struct world *self, const char *title)
     world_expect(self, it.highest - it.lowest <= 0.15, "loads differ");
     world_expect(self, it.crowded == 0, "%zu streams lack a zone", it.crowded);
     world_expect(self, it.lacking == 0, "%zu streams lack a replica", it.lacking);
-    world_expect(self, it.stopped == self->doomed, "%zu streams have no majority, not %zu",
-                 it.stopped, self->doomed);
+    world_expect(self, it.stopped == 0, "%zu streams have no majority", it.stopped);
     return minutes;
 }
 
@@ -162,7 +161,8 @@ static void single_events(struct world *self, bool *is_dead)
 }
 
 /* Count the streams that lose their majority for good if this node dies now: it is their second
- * dead replica. Only `stream repair` helps them, which is not simulated. */
+ * dead replica. Only an operator can help them. Until then their sizes are unknown, so their nodes
+ * take no part in balancing, and the dead ones count towards the pause of healing. */
 static void count_doomed(struct world *self, uint16_t node, const bool *is_dead)
 {
     for (size_t i = 0; i < self->stream_count; i++) {
@@ -180,6 +180,7 @@ static void count_doomed(struct world *self, uint16_t node, const bool *is_dead)
 /* About every half hour, something happens to some node. */
 static void churn(struct world *self, uint64_t hours, bool *is_dead)
 {
+    size_t restored = 0;
     for (uint64_t end_s = self->now_s + hours * HOUR; self->now_s < end_s;) {
         uint16_t node = (uint16_t) prng_below(&self->prng, self->node_count);
         struct world_node *real = &self->real[node];
@@ -216,6 +217,9 @@ static void churn(struct world *self, uint64_t hours, bool *is_dead)
         }
         world_pass(self,
                    prng_below(&self->prng, prng_below(&self->prng, 2) ? 2 * HOUR : 5 * MINUTE));
+        restored += world_restore(self);
+        world_expect(self, restored == self->doomed, "%zu streams lost their majority, not %zu",
+                     restored, self->doomed);
     }
     for (size_t i = 0; i < self->node_count; i++) {
         self->real[i].foreign = 0;

@@ -126,6 +126,15 @@ static void check_placement(struct world *self, const struct plan_stream *stream
     }
 }
 
+static void drop_copy(struct world *self, uint32_t at)
+{
+    for (size_t i = 0; i < self->copy_count; i++) {
+        if (self->copies[i].stream == at) {
+            self->copies[i] = self->copies[--self->copy_count];
+        }
+    }
+}
+
 static void take_change(struct world *self, uint32_t at)
 {
     const struct plan_stream *stream = &self->streams[at];
@@ -140,11 +149,7 @@ static void take_change(struct world *self, uint32_t at)
     world_expect(self, count_up(self, self->voters[at]) >= 2, "a stream without a leader changes");
     world_expect(self, stream->count == REPLICAS && added <= 1, "two replicas change at once");
     check_placement(self, stream);
-    for (size_t i = 0; i < self->copy_count; i++) {
-        if (self->copies[i].stream == at) {
-            self->copies[i] = self->copies[--self->copy_count];
-        }
-    }
+    drop_copy(self, at);
     if (added == 0) {
         self->reorders++;
         settle(self, at);
@@ -248,6 +253,13 @@ struct world *world_new(size_t nodes, size_t streams, uint64_t seed)
     return self;
 }
 
+static void place(struct world *self, uint32_t at)
+{
+    world_expect(self, plan_found(&self->plan, REPLICAS, self->streams[at].nodes), "no nodes");
+    check_placement(self, &self->streams[at]);
+    settle(self, at);
+}
+
 void world_found(struct world *self, size_t count)
 {
     world_step(self, 0);
@@ -255,10 +267,27 @@ void world_found(struct world *self, size_t count)
         uint32_t i = (uint32_t) self->stream_count;
         struct plan_stream *stream = &self->streams[self->stream_count++];
         *stream = (struct plan_stream){.log_group = i + 1024, .count = REPLICAS, .due = REPLICAS};
-        world_expect(self, plan_found(&self->plan, REPLICAS, stream->nodes), "no nodes");
-        check_placement(self, stream);
-        settle(self, i);
+        place(self, i);
     }
+}
+
+size_t world_restore(struct world *self)
+{
+    size_t count = 0;
+    for (uint32_t i = 0; i < self->stream_count; i++) {
+        if (count_up(self, self->voters[i]) >= 2) {
+            continue;
+        }
+        if (count++ == 0) {
+            world_step(self, 0);
+        }
+        uint64_t bytes = self->streams[i].bytes;
+        drop_copy(self, i);
+        world_resize(self, i, 0);
+        place(self, i);
+        world_resize(self, i, bytes);
+    }
+    return count;
 }
 
 void world_destroy(struct world **self)

@@ -54,6 +54,9 @@ struct world *world_new(size_t nodes, size_t streams, uint64_t seed);
 void world_destroy(struct world **self);
 /* Add empty streams with three replicas that the plan chooses. */
 void world_found(struct world *self, size_t count);
+/* Give each stream without a majority new replicas, at once, as if an operator had restored it.
+ * Returns their number. */
+size_t world_restore(struct world *self);
 
 uint16_t world_join(struct world *self, unsigned zone);
 void world_set_up(struct world *self, uint16_t node, bool is_up);
