@@ -1,5 +1,5 @@
-/* room: see the header. Walks over all groups, a few in each step. Must never offer a group that has
- * members, or that somebody has configured. */
+/* room: see the header. Walks over all groups, a few in each step. Must never offer a group that
+ * has members, or that somebody has configured. */
 #include "frontd/kafka/room.h"
 
 #include "common/access/users.h"
