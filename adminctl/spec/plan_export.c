@@ -75,6 +75,12 @@ static void remark_group(struct exporting *self, const char *names, const Railgu
                    "a push's secret and headers are left out. A new one waits for: "
                    "adminctl push rotate %s\n",
                    names);
+        /* The catalogue refuses a URL with a user or a password. */
+        if (strchr(or_empty(info->spec->push->url), '?') != NULL) {
+            ctl_note("warning: the URL of push '%s' of stream '%s' has a query: if that holds a "
+                     "token, keep the plan secret",
+                     info->name, info->stream);
+        }
     }
     if (start != NULL && start->at == RAILGUN__START__AT__AT_OFFSET && start->offset > 1) {
         buf_printf(&self->remarks,
