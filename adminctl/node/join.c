@@ -169,9 +169,9 @@ bool join_is_member(const char *dir, const char *token)
     struct cluster_identity identity;
     LOCAL_BUF(data_dir);
     node_conf_data_dir(dir, "raftd", &data_dir);
-    return invitation_read(span_of(token), &invitation) == 0 &&
-           nodes_read_identity(buf_text(&data_dir), &identity) == 0 &&
-           uuid_equal(&identity.cluster, &invitation.cluster);
+    return nodes_read_identity(buf_text(&data_dir), &identity) == 0 &&
+           (token == NULL || (invitation_read(span_of(token), &invitation) == 0 &&
+                              uuid_equal(&identity.cluster, &invitation.cluster)));
 }
 
 int join_check_machine(const char *known, const char *given)

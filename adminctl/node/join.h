@@ -19,7 +19,7 @@ struct join_options {
  * Changes nothing if the node is already a member. Returns 0, or an exit code after printing the
  * error. */
 int join_cluster(const struct ctl *ctl, const struct join_options *options);
-/* Is the node in `dir` in the cluster of this token? */
+/* Is the node in `dir` in the cluster of this token? NULL: in any cluster. */
 bool join_is_member(const char *dir, const char *token);
 
 /* A machine keeps its name. `known` may be "", and `given` NULL. Returns 0 or an exit code. */

@@ -69,8 +69,8 @@ static int find_unmounted(struct disks *disks, const char *given)
 {
     char dir[DISK_PATH_SIZE];
     uid_t owner = 0;
-    if (disks->count != 0 || !is_unused(given) || !disks_resolve(given, dir) ||
-        !disks_find_beside(dir, disks, &owner) || owner == geteuid()) {
+    if (!is_unused(given) || !disks_resolve(given, dir) || !disks_find_beside(dir, disks, &owner) ||
+        owner == geteuid()) {
         return 0;
     }
     return ctl_refuse(ERR_IO,
@@ -143,7 +143,8 @@ static int lock_lists(void)
 }
 
 /* Returns 0 if nodes may be started, even if some folders were refused; or an exit code. */
-static int prepare(struct machine *self, const char *given, const struct disks_wish *wish)
+static int prepare(struct machine *self, const char *given, const struct disks_wish *wish,
+                   const struct disks *beside)
 {
     struct disks *disks = &self->disks;
     char dir[DISK_PATH_SIZE] = "";
@@ -155,11 +156,10 @@ static int prepare(struct machine *self, const char *given, const struct disks_w
     (void) lock_fd;
     (void) disks_resolve(given, dir); /* it was checked */
     (void) disks_find(dir, disks);    /* again, with the lock */
-    find_by_disks(disks, dir, &wish->add);
-    result = find_unmounted(disks, dir);
-    if (result != 0) {
-        return result;
+    if (disks->count == 0) {
+        *disks = *beside;
     }
+    find_by_disks(disks, dir, &wish->add);
     disks_take_newest(disks);
     disks_look(disks, true);
     result = check(self, dir, wish);
@@ -225,8 +225,8 @@ static int start_one(struct machine *self, const struct disk *disk)
     }
     int result = start_lock(self->ctl, disk->path, &lock_fd);
     if (result == 0 && disk->state.is_joining) {
+        self->up.has_joined = !join_is_member(disk->path, NULL); /* else: before a crash */
         result = siblings_join(self->ctl, &self->disks, disk);
-        self->up.has_joined = true;
     } else if (result == 0 && disk != first && first->state.fault[0] == '\0' &&
                !shared_conf_copy(first, disk, &problem)) {
         ctl_note("warning: the node in %s keeps its old configuration: %s", disk->path,
@@ -432,12 +432,13 @@ int machine_up(struct ctl *ctl, const char *dir, const struct up_options *up,
                           "with --disk, and the first node with --dir",
                           dir, dir);
     }
-    int result = find_unmounted(&self.disks, dir);
-    if (self.disks.count == 0 && !disks_wish_changes(wish) && !wish->has_services) {
+    struct disks beside = {0};
+    int result = self.disks.count == 0 ? find_unmounted(&beside, dir) : 0;
+    if (self.disks.count + beside.count == 0 && !disks_wish_changes(wish) && !wish->has_services) {
         warn_if_unmounted(dir);
         return start_single(ctl, dir, up);
     }
-    result = result == 0 ? prepare(&self, dir, wish) : result;
+    result = result == 0 ? prepare(&self, dir, wish, &beside) : result;
     if (result != 0) {
         return result;
     }

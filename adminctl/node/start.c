@@ -262,7 +262,7 @@ static void tell_level(struct ctl *ctl, const char *dir, bool has_kafka)
 
 /* In the parent of a detached supervisor: wait for the line that it writes. */
 static int wait_ready(struct ctl *ctl, const struct supervisor_options *options, int fd,
-                      uint64_t timeout_ms, bool joins)
+                      uint64_t timeout_ms, bool joins, bool is_new)
 {
     const char *dir = options->dir;
     char line[2048] = "";
@@ -295,7 +295,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
                         dir, MEET_TIMEOUT_MS / 1000, dir);
     }
     uint32_t refusing = removed_wait(ctl, joins);
-    if (refusing != 0) {
+    if (refusing != 0 && !is_new) { /* a slow node may not have heard of a new one yet */
         return refuse_removed(
             dir, STR_FORMAT(80, "node %u refuses this node, which was removed from the cluster",
                             (unsigned) refusing));
@@ -314,7 +314,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
 }
 
 static int run_detached(struct ctl *ctl, struct supervisor_options *options, int lock_fd,
-                        uint64_t timeout_ms, bool joins)
+                        uint64_t timeout_ms, bool joins, bool is_new)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) < 0) {
@@ -328,7 +328,7 @@ static int run_detached(struct ctl *ctl, struct supervisor_options *options, int
     if (pid > 0) {
         (void) close(ends[1]);
         (void) close(lock_fd);
-        return wait_ready(ctl, options, ends[0], timeout_ms, joins);
+        return wait_ready(ctl, options, ends[0], timeout_ms, joins, is_new);
     }
     char path[NODE_PATH_MAX];
     char text[32];
@@ -650,6 +650,7 @@ int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, 
                                       .token = up->join,
                                       .port = wish.cluster_port,
                                       .machine = wish.machine};
+    bool is_new = up->has_joined || (up->join != NULL && !join_is_member(dir, up->join));
     result = up->join != NULL ? join_cluster(ctl, &join) : 0;
     if (result != 0) {
         return result;
@@ -667,7 +668,7 @@ int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, 
         drop_ports(&options);
     }
     bool joins = up->join != NULL || up->has_joined;
-    return up->detach ? run_detached(ctl, &options, lock_fd, up->timeout_ms, joins)
+    return up->detach ? run_detached(ctl, &options, lock_fd, up->timeout_ms, joins, is_new)
                       : supervisor_run(&options);
 }
 
