@@ -16,6 +16,7 @@ enum { FILE_SIZE_MAX = 16 << 20, DEPTH_MAX = 4 };
 struct copying {
     const char *from;
     const char *to;
+    const struct disk *target;
     struct buf *problem;
 };
 
@@ -28,6 +29,15 @@ static bool load(const struct copying *self, const char *name, struct buf *out)
            node_conf_load(path, FILE_SIZE_MAX, out) == 0;
 }
 
+static bool is_there(const struct disk *disk, struct buf *problem)
+{
+    LOCAL_BUF(why);
+    if (!disk_is_there(disk->path, &disk->id, &why)) {
+        buf_printf(problem, "the folder %s %s", disk->path, buf_text(&why));
+    }
+    return why.size == 0;
+}
+
 static void store(const struct copying *self, const char *name, struct span content)
 {
     const char *path = STR_FORMAT(PATH_MAX, "%s/%s", self->to, name);
@@ -36,6 +46,12 @@ static void store(const struct copying *self, const char *name, struct span cont
     }
     if (strstr(STR_FORMAT(PATH_MAX, "/%s", name), "/../") != NULL) {
         buf_printf(self->problem, "$NODE_DIR/%s leaves the folder: give its absolute path", name);
+        return;
+    }
+    /* A file may be missing because its disk has just gone: then the folder must stay empty. */
+    LOCAL_SECRET(old);
+    if ((node_conf_load(path, content.size, &old) == 0 && span_equal(buf_span(&old), content)) ||
+        !is_there(self->target, self->problem)) {
         return;
     }
     int error = node_conf_update(path, content);
@@ -73,15 +89,6 @@ static void copy_conf(const struct copying *self, const char *name)
     store(self, name, buf_span(&text));
 }
 
-static bool is_there(const struct disk *disk, struct buf *problem)
-{
-    LOCAL_BUF(why);
-    if (!disk_is_there(disk->path, &disk->id, &why)) {
-        buf_printf(problem, "the folder %s %s", disk->path, buf_text(&why));
-    }
-    return why.size == 0;
-}
-
 bool shared_conf_copy(const struct disk *from, const struct disk *to, struct buf *problem)
 {
     char folders[2][NODE_PATH_MAX];
@@ -89,7 +96,7 @@ bool shared_conf_copy(const struct disk *from, const struct disk *to, struct buf
         return false;
     }
     const struct copying self = {node_settings_dir(from->path, folders[0]),
-                                 node_settings_dir(to->path, folders[1]), problem};
+                                 node_settings_dir(to->path, folders[1]), to, problem};
     for (size_t i = 0; i < NODE_DAEMONS; i++) {
         copy_conf(&self, STR_FORMAT(32, "etc/%s.conf", node_daemons[i]));
     }
