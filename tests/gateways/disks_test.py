@@ -189,6 +189,7 @@ def test_disks_are_added_replaced_and_forgotten_while_the_machine_runs(_: Node) 
         for number, folder in ("2", m.b), ("1", m.a):
             wait_for(lambda: all(node["voter"] == "yes" for node in m.ask("node", "ls")))
             m.ask("down", "--disk", folder)
+            (folder / "railgun-disk").unlink()  # else the first node restores the configuration
             shutil.rmtree(folder)
             assert m.up("--replace-disk", folder, says=f"node remove {number}") == ["running"] * 3
             m.ask("node", "remove", number)
@@ -232,10 +233,11 @@ def test_machines_with_seeds_and_a_token_share_their_settings_with_their_disks(_
             )
         assert m.up("--disk", m.b, "--timeout", "100ms", code=5)[1] == "not joined"
         n.up("--disk", n.b, "--port", "0", "--cluster-port", "7580")
+        m.ask("cluster", "status", "--wait")  # m may still be starting
         token = m.ask("cluster", "token")["token"]
         words = "--port", "0", "--cluster-port", "7680", "--machine", "third", "--join", token
         up = o.program, "up", "--dir", o.a, "--disk", o.b, *words
-        with subprocess.Popen(up, stderr=subprocess.DEVNULL) as foreground:
+        with (o.root / "log").open("w") as log, subprocess.Popen(up, stderr=log) as foreground:
             try:
                 wait_for(lambda: [node["state"] for node in m.ask("node", "ls")] == ["up"] * 6)
                 names = [node["machine"] for node in m.ask("node", "ls")]
@@ -244,6 +246,9 @@ def test_machines_with_seeds_and_a_token_share_their_settings_with_their_disks(_
                 assert token not in Path(f"/proc/{pid_of(o.b)}/cmdline").read_text()
                 address = (n.b / "run/frontd-0.address").read_text().strip()
                 n.says(6, "token", "--server", address, "stream", "ls")
+            except TimeoutError:
+                print(m.ask("node", "ls"), re.findall("adminctl: .*", Path(log.name).read_text()))
+                raise
             finally:
                 foreground.terminate()
             assert foreground.wait(PATIENCE) == 0 and has_ended(pid_of(o.b))
@@ -289,14 +294,15 @@ def test_full_disks_start_and_empty_ones_begin_anew_only_if_told(_: Node) -> Non
 
         mount_empty_disks()
         m.up("--kafka", "--disk", m.b, "--disk", m.c, code=1, says=f"{m.c} is missing")
-        m.ask("down")
+        m.ask("down", "--disk", m.b)  # its logd would free some space
         with suppress(OSError), (m.b / "fill").open("wb", buffering=0) as fill:
             while fill.write(bytes(1 << 20)):
                 pass
         with (m.a / "etc/logd.conf").open("a") as conf:
             conf.write("# changed\n" * 20000)
-        assert m.up(says="keeps its old configuration") == ["running"] * 2
         wait_for(lambda: "cannot copy the conf" in (m.a / "log/up.log").read_text())
+        m.ask("down")
+        assert m.up(says="keeps its old configuration") == ["running"] * 2
         m.ask("down")
         mount_empty_disks()
         assert m.up("--disk", m.b, code=1, says="is empty") == ["failed"] * 2
