@@ -14,6 +14,18 @@ export function here() {
 }
 
 /**
+ * Requests go to the namespace in the address, so work of several steps must end when that changes.
+ * Returns a function that throws then.
+ */
+export function namespaceGuard() {
+  const namespace = here().query.get("namespace");
+  return () => {
+    if (here().query.get("namespace") === namespace) return;
+    throw new Error("Stopped, because you have gone to another namespace");
+  };
+}
+
+/**
  * A path with a query, in the namespace of this view.
  * @param {string[]} names @param {Query} query
  */

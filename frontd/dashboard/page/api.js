@@ -1,5 +1,5 @@
 // Requests to the public HTTP interface. The token stays in this tab, and is sent only in a header.
-import { pathOf } from "./address.js";
+import { namespaceGuard, pathOf } from "./address.js";
 
 /** @typedef {import("./address.js").Query} Query */
 
@@ -82,12 +82,15 @@ export async function request(names, query = {}, options = {}) {
  * @returns {Promise<any>}
  */
 export async function get(names, query = {}, signal = undefined) {
+  const guard = namespaceGuard();
   const late = new AbortController();
   const abort = () => late.abort();
   const timer = setTimeout(abort, ANSWER_MS);
   signal?.addEventListener("abort", abort);
   try {
-    return await (await request(names, query, { signal: late.signal })).json();
+    const answer = await (await request(names, query, { signal: late.signal })).json();
+    if (names[0] === "streams") guard();
+    return answer;
   } finally {
     clearTimeout(timer);
     signal?.removeEventListener("abort", abort);

@@ -1,4 +1,5 @@
 // The buttons of a group or push: pause, seek and others, in one stream or a whole Kafka topic.
+import { namespaceGuard } from "./address.js";
 import { get, post, send } from "./api.js";
 import { status } from "./cluster.js";
 import { ask, plan, warnings } from "./dialog.js";
@@ -84,12 +85,14 @@ async function pause(scope, info) {
  * @param {Scope} scope @param {Group} model @param {string} to
  */
 async function seekAll(scope, model, to) {
+  const guard = namespaceGuard();
   const body = JSON.stringify({ gateway: model.spec?.gateway });
   const parts =
     (await partsOf(scope)).filter(({ state, lag }) => state !== "no position" || lag !== null);
   failIfUnavailable(parts, "Nothing is changed");
   await changeEach(parts, async ({ state, names }) => {
     if (state === "no position") await send("PUT", names, { mode: "create-only" }, { body });
+    guard();
     await post([...names, "seek"], { to });
   });
   return `The group has a new position in ${format.plural(parts.length, "partition")}.`;

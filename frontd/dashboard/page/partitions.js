@@ -1,4 +1,5 @@
 // Asks and changes the streams of a scope: one, or all partitions of a Kafka topic.
+import { namespaceGuard } from "./address.js";
 import { get, ignore } from "./api.js";
 import { textOf } from "./dom.js";
 
@@ -9,9 +10,11 @@ const AT_ONCE = 4; // a browser has six connections to a node, and the view need
  * @template T, A @param {T[]} items @param {(item: T) => Promise<A>} ask
  */
 export async function askEach(items, ask) {
+  const guard = namespaceGuard();
   const answers = [];
   for (let i = 0; i < items.length; i += AT_ONCE) {
     answers.push(...await Promise.all(items.slice(i, i + AT_ONCE).map(ask)));
+    guard();
   }
   return answers;
 }
@@ -37,9 +40,11 @@ export async function describeEach({ names: [, , , group], streams }) {
  * @param {T[]} parts @param {(part: T) => Promise<A>} change
  */
 export async function changeEach(parts, change) {
+  const guard = namespaceGuard();
   const answers = [];
   for (const part of [...parts].reverse()) {
     try {
+      guard();
       answers.push(await change(part));
     } catch (error) {
       throw parts.length === 1 ? error : new Error(`${answers.length} of ${parts.length} ` +

@@ -16,11 +16,14 @@ const LATE_MS = 4000;
 export async function poll(signal, load, report) {
   let wake = () => {};
   let hasFailed = false;
-  for (const [target, type] of /** @type {const} */ (
-    [[window, "refresh"], [document, "visibilitychange"]])) {
-    target.addEventListener(type, () => wake(), { signal });
-  }
+  let isOutdated = false; // something was changed after the last load began
+  addEventListener("refresh", () => {
+    isOutdated = true;
+    wake();
+  }, { signal });
+  document.addEventListener("visibilitychange", () => wake(), { signal });
   while (!signal.aborted) {
+    isOutdated = false;
     const began = performance.now();
     const late = setTimeout(() => hasFailed || report("The answer is late"), LATE_MS);
     let pause = PERIOD_MS;
@@ -36,6 +39,7 @@ export async function poll(signal, load, report) {
     } finally {
       clearTimeout(late);
     }
+    if (isOutdated) continue;
     do {
       await new Promise((done) => {
         wake = () => done(undefined);
