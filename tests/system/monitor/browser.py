@@ -1,4 +1,9 @@
-"""browser: controls a headless Chromium through its DevTools protocol, over two pipes."""
+"""browser: controls a headless Chromium through its DevTools protocol, over two pipes.
+
+Two rules keep a test from being faster than the page. No wait looks at a view whose address has
+been left. And a test clicks and types only where a person could, after all parts have loaded.
+The parts of a view are refreshed separately: after a change, wait for the part that you use next.
+"""
 
 import base64
 import json
@@ -19,6 +24,11 @@ FLAGS = [
     "--disable-component-update",
     "--disable-extensions",
     "--disable-sync",
+    "--disable-smooth-scrolling",
+    "--hide-scrollbars",  # on a phone, they fade in many frames
+    "--kiosk",  # or tabs and toolbar are drawn too
+    # Each of these would load a page that nobody sees.
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
     "--no-first-run",
     "--no-proxy-server",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
@@ -29,7 +39,19 @@ PRELUDE = """
 const $ = (selector) => document.querySelector(selector);
 const all = (selector) => [...document.querySelectorAll(selector)];
 const text = (selector = "main") => $(selector).innerText;
-const labelled = (label) => all("button, a").findLast((one) => one.innerText === label);
+const isSettled = () => !$(".loading, dialog:not([open])");
+const usable = (selector) => !isSettled() ? [] : all(selector).filter((one) =>
+  (all("dialog").at(-1) ?? document).contains(one) && one.checkVisibility() &&
+  !one.disabled && !one.ariaDisabled);
+"""
+# The address changes at once, but the event that replaces the view comes later.
+ARRIVED = """
+if (window.isLeaving === undefined) {
+  window.isLeaving = false;
+  navigation.addEventListener("navigate", (event) => window.isLeaving ||= event.hashChange);
+  addEventListener("hashchange", () => window.isLeaving = false);
+}
+if (window.isLeaving) throw Error("the old view is still there");
 """
 
 
@@ -60,6 +82,7 @@ class Browser:
         self.last_id = 0
         self.session: dict[str, str] = {}
         self.errors: list[str] = []  # uncaught exceptions, and breaches of the security policy
+        self.failed_loads: list[str] = []
         target = self.send("Target.createTarget", url="about:blank")["targetId"]
         attached = self.send("Target.attachToTarget", targetId=target, flatten=True)
         self.session = {"sessionId": attached["sessionId"]}
@@ -91,6 +114,8 @@ class Browser:
             event = message.get("params", {})
             if "exceptionDetails" in event or event.get("entry", {}).get("source") == "security":
                 self.errors.append(json.dumps(event))
+            elif (entry := event.get("entry", {})).get("source") == "network":
+                self.failed_loads.append(f"{entry.get('url')}: {entry['text']}")
         if "error" in message:
             raise BrowserError(message["error"])
         return message["result"]
@@ -113,12 +138,13 @@ class Browser:
         last: object = None
         while time.monotonic() < deadline:
             try:
-                if last := self.run(script):
+                if last := self.run(ARRIVED + script):
                     return last
             except BrowserError as error:  # the page or the element is not there yet
                 last = error
             time.sleep(0.1)
-        raise TimeoutError(f"{script}: {last}\nThe page says: {self.run('text(`body`)')}")
+        says = self.run("`${location} says: ${text('body')}`")
+        raise TimeoutError(f"{script}: {last}\n{says}\nFailed loads: {self.failed_loads[-5:]}")
 
     def shows(self, *texts: str, within: str = "main") -> None:
         """Wait until the page shows all these texts."""
@@ -126,15 +152,18 @@ class Browser:
 
     def open(self, url: str) -> None:
         """Go to a URL. If only its fragment is new, the page stays loaded."""
+        self.wait(f"window.isLeaving = location.href != new URL({json.dumps(url)}).href; true")
         self.send("Page.navigate", url=url)
 
-    def click(self, label: str) -> None:
+    def click(self, label: str, within: str = "body") -> None:
         """Click on the last button or link with this label, once it is there."""
-        self.wait(f"labelled({json.dumps(label)}).click() ?? true")
+        self.wait(f"""usable({json.dumps(f"{within} :is(button, a)")})
+          .findLast((one) => one.innerText === {json.dumps(label)}).click() ?? true""")
 
     def type(self, selector: str, text: str) -> None:
         """Replace the text of an input."""
-        self.wait(f"const input = $({json.dumps(selector)}); input.focus(); input.select() ?? true")
+        self.wait(f"""const [input] = usable({json.dumps(selector)});
+          input.focus(); input.select() ?? true""")
         self.send("Input.insertText", text=text)
 
     def press(self, key: str) -> None:

@@ -13,9 +13,12 @@ from urllib.parse import urlsplit
 from urllib.request import urlopen
 
 from browser import WAIT_SECONDS, Browser
-from page_tools import MARKUP, Cluster, OtherSite, fits, log_in, offsets_shown, other_site
+from page_tools import (
+    MARKUP, Cluster, OtherSite, fits, log_in, offsets_shown, other_site, tile_shows,
+)
 
 TOP = "dialog:last-of-type"
+DEAD = "[aria-label='Dead letters']"
 PARTITIONS = ["state", "state._p1", "state._p3", "state._p4"]
 
 
@@ -47,7 +50,7 @@ def done(page: Browser, text: str) -> None:
 
 def offers(page: Browser, *labels: str) -> None:
     """Wait until exactly these buttons open a dialog."""
-    page.wait(f"""String(all("main button").map((one) => one.innerText)
+    page.wait(f"""isSettled() && String(all("main button").map((one) => one.innerText)
       .filter((label) => label.endsWith("…"))) == String({json.dumps(labels)})""")
 
 
@@ -70,7 +73,7 @@ def keys_are_set_and_deleted_and_gaps_are_passed(page: Browser, cluster: Cluster
     cluster.ctl("stream", "ensure", "values", "--table")
     cluster.ctl("pub", "values", "-K", ":", lines="quiet:1\n" + "busy:2\n" * 9999)
     page.open(f"{cluster.url}/#/streams/values")
-    page.shows("2", within="[data-label=Keys]")
+    tile_shows(page, "Keys", "2")
     page.type("[name=table-key]", MARKUP)
     page.press("Enter")
     page.shows(f"{MARKUP} has no value")
@@ -213,8 +216,9 @@ def a_group_is_created_and_its_dead_letters_are_handled(page: Browser, cluster: 
         with urlopen(f"{group}/fetch?wait=100s&limit=1", b"") as response:
             receipt = json.load(response)["messages"][0]["receipt"]
         urlopen(f"{group}/nack?reject=true", receipt.encode()).close()
-    page.shows("3", within="[data-label='Dead letters']")
+    tile_shows(page, "Dead letters", "3")
     page.wait("/[0-9] m?s/.test(text('[data-label=\"Lag in time\"]'))")
+    page.wait(f'all("{DEAD} tbody tr").length == 3')
     fits(page)
     page.click("Replay…")
     plan_has(page, "offset 3")
@@ -234,7 +238,7 @@ def a_group_is_created_and_its_dead_letters_are_handled(page: Browser, cluster: 
     done(page, "4 records removed")
     assert info(cluster, "stream", "jobs")["records"] == 1
     page.click("workers")
-    page.click("1")
+    page.click("1", within=DEAD)
     page.shows("broken 1", within=".opened")
     page.open(f"{cluster.url}/#/streams/jobs/records?from=2&open=1")
     page.shows("no record at offset 2")
@@ -274,7 +278,7 @@ def a_push_is_created_retried_and_deleted(page: Browser, cluster: Cluster) -> No
         Receiver.status = 200
         page.click("Retry")
         done(page, "The push tries again")
-        page.shows("none", within="[data-label='Lag in time']")
+        tile_shows(page, "Lag in time", "none")
         assert set(Receiver.seen) == {secret}, Receiver.seen
         page.click("Delete…")
         plan_has(page, "done up to offset 5", "its secret is lost")
@@ -304,7 +308,8 @@ def payloads_are_searched_and_downloaded(page: Browser, cluster: Cluster) -> Non
     done(page, "60 records downloaded")
     page.run("$('.message').open = true")
     page.click("Download the payload")
-    assert until(lambda: (folder / "jobs.jsonl").exists() and (folder / "payload-5100").exists())
+    for file in folder / "jobs.jsonl", folder / "payload-5100":
+        assert until(lambda: file.exists() and file.stat().st_size > 0), file
     exported = cluster.ctl("stream", "export", "jobs").splitlines()
     saved = (folder / "jobs.jsonl").read_text().splitlines()
     assert [*map(json.loads, saved)] == [json.loads(one) for one in exported if "Needle" in one]
@@ -336,14 +341,17 @@ def graphs_begin_with_the_history_of_the_node(page: Browser, cluster: Cluster) -
     page.open("about:blank")
     assert until(lambda: samples() > 2)
     hidden = "Object.defineProperty(document, 'hidden', {value: true})"
+    page.send("Page.enable")  # or the script is not run
     script = page.send("Page.addScriptToEvaluateOnNewDocument", source=hidden)
     for view in ("", "topics", "streams/jobs", "streams/jobs/groups/workers"):
-        page.run("$('.view')?.remove()")
         page.open(f"{cluster.url}/#/{view}")
-        page.wait("""$(".chart") && all(".chart").filter((chart) => !/latency|Age|sync/
-          .test(chart.ariaLabel)).every((chart) => [...chart.querySelectorAll(".line")]
+        page.wait("""isSettled() && $(".chart") && all(".chart")
+          .filter((chart) => !/latency|Age|sync/.test(chart.ariaLabel))
+          .every((chart) => [...chart.querySelectorAll(".line")]
           .some((line) => line.getAttribute("d").includes("L")))""")
+    assert page.run("document.hidden")
     page.send("Page.removeScriptToEvaluateOnNewDocument", **script)
+    page.send("Page.disable")
     page.open("about:blank")
 
 

@@ -16,7 +16,7 @@ from urllib.request import urlopen
 import page_actions
 import page_kinds
 from browser import Browser
-from page_tools import MARKUP, Cluster, fits, log_in, offsets_shown, other_site
+from page_tools import MARKUP, Cluster, fits, log_in, offsets_shown, other_site, tile_shows
 
 VIEWS = ["nodes", "", "streams", "streams/orders", "streams/orders/records", "groups"]
 VIEWS += ["streams/orders/groups/shop", "topics?watch=%23", "mirrors", "connections", "users"]
@@ -43,7 +43,8 @@ def the_views_show_the_whole_cluster(page: Browser, cluster: Cluster) -> None:
     assert "%" not in page.run("text()")
     page.open(f"{cluster.url}/#/streams/orders")
     page.wait("text('[aria-label=Replicas]').match(/leader|follower/g).length == 3")
-    page.shows(MARKUP, "121")
+    page.shows(MARKUP)
+    tile_shows(page, "Next offset", "121")
     cluster.ctl("group", "ensure", "orders", "watchers")
     with cluster.consumer("watchers", "--name", MARKUP):
         page.open(f"{cluster.url}/#/streams/orders/groups/watchers")
@@ -124,7 +125,7 @@ def a_group_is_controlled_from_the_page(page: Browser, cluster: Cluster) -> None
     page.click("Seek…")
     page.type("dialog [type=number]", "100")
     page.press("Enter")
-    page.shows("22", within="[data-label=Lag]")
+    tile_shows(page, "Lag", "22")
     info = json.loads(cluster.ctl("-o", "json", "group", "info", "orders", "shop"))
     assert (info["is_paused"], info["floor"]) == (True, 99), info
     page.click("Resume…")
@@ -180,14 +181,14 @@ def the_rate_matches_the_load_of_all_nodes(page: Browser, cluster: Cluster) -> N
     )
     page.wait("seen.length > 0")
     cluster.ctl("pub", "orders", "--rate", "2000", index=2, lines="load\n" * 6000)
-    seen = page.wait(f"seen.length > {page.run('seen.length') + 1} && seen.at(-1)[1] == 0 && seen")
+    is_idle = "seen.at(-1)[1] == 0 && seen.at(-1)[2] == '–'"  # no latency was measured
+    seen = page.wait(f"seen.length > {page.run('seen.length') + 1} && {is_idle} && seen")
     total = sum(
         float(re.sub("[^0-9.]", "", rate) or 0) * (ms - before[0]) / 1000
         for before, (ms, rate, _) in zip(seen, seen[1:])
     )
     assert abs(total - 6000) < 100, seen
     assert any(latency.endswith("s") for _, _, latency in seen), seen
-    assert seen[-1][2] == "–", seen  # nothing was measured
 
 
 def rates_survive_restarts_and_tables_many_rows(page: Browser, cluster: Cluster) -> None:
@@ -213,14 +214,44 @@ def rates_survive_restarts_and_tables_many_rows(page: Browser, cluster: Cluster)
     assert table == [*map(str, range(9998, 9948, -1)), "1–50 of 10,000"], table
 
 
+def a_refresh_during_a_load_is_not_lost(page: Browser, cluster: Cluster) -> None:
+    """The answer that is under way may be older than the user's change."""
+    loads = page.run(
+        """import("/dashboard/poll.js").then(async ({ poll }) => {
+          const end = new AbortController();
+          let loads = 0;
+          poll(end.signal, async () => loads++, () => {});
+          dispatchEvent(new Event("refresh"));
+          await new Promise((done) => setTimeout(done));
+          end.abort();
+          return loads;
+        })"""
+    )
+    assert loads == 2, loads
+
+
+def work_does_not_follow_the_user_to_another_namespace(page: Browser, cluster: Cluster) -> None:
+    outcomes = page.run(
+        """Promise.all(["address", "api", "partitions"].map((name) =>
+          import(`/dashboard/${name}.js`))).then(async ([{ remember }, { get }, each]) => {
+          const parts = Array(2).fill({ names: ["streams", "orders"] }), step = async () => {};
+          const work =
+            [get(parts[0].names), each.askEach(parts, step), each.changeEach(parts, step)];
+          remember({ namespace: "blue" });
+          return Promise.all(work.map((one) => one.then(() => "done", String)));
+        })"""
+    )
+    assert all("another namespace" in one for one in outcomes), outcomes
+    assert "1 of 2 partitions changed" in outcomes[2], outcomes
+
+
 def every_view_fits_a_phone_and_keeps_the_focus(page: Browser, cluster: Cluster) -> None:
     page.screen(360, 740, "dark")
     for view in VIEWS:
-        page.run("$('.view').className = 'left'")
         page.open(f"{cluster.url}/#/{view}")
-        page.wait("$('.view') && !$('.loading') && !text().includes('Reading…')")
-        assert page.run("document.documentElement.scrollWidth") == 360, view
+        page.wait("$('.view') && isSettled() && !text().includes('Reading…')")
         fits(page)
+        assert page.run("document.documentElement.scrollWidth") == 360, view
         assert page.run("!window.hit && !$('main img, main i, main b')"), view
     page.open(f"{cluster.url}/#/streams/{MARKUP.replace('/', '%2F')}%")
     page.wait("$('.failed') && !$('main img')")
@@ -303,7 +334,7 @@ def faults_are_shown_as_unknown_or_stale(page: Browser, cluster: Cluster) -> Non
     cluster.ctl("stream", "ensure", "growing", "--replicas", "1")
     with cluster.hung(2, "logd-0"):
         page.shows("The cluster is degraded", "What to do:", "numbers of node 3 are missing")
-        page.shows("–", within="[data-label=Published]")  # node 3 may be storing records
+        tile_shows(page, "Published", "–")  # node 3 may be storing records
         page.shows("≥", within="[data-label=Connections]")
         page.click("Nodes")
         page.wait("all('[aria-label=\"All nodes\"] tr:last-child .unknown').length == 4")
@@ -326,6 +357,8 @@ CHECKS = [
     topics_are_watched,
     the_rate_matches_the_load_of_all_nodes,
     rates_survive_restarts_and_tables_many_rows,
+    a_refresh_during_a_load_is_not_lost,
+    work_does_not_follow_the_user_to_another_namespace,
     every_view_fits_a_phone_and_keeps_the_focus,
     *page_actions.CHECKS,
     *page_kinds.CHECKS,

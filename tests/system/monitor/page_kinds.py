@@ -6,7 +6,7 @@ from urllib.request import urlopen
 
 from browser import Browser
 from page_actions import TOP, done, fill, offers, plan_has
-from page_tools import Cluster, fits
+from page_tools import Cluster, fits, tile_shows
 
 STREAMS = ["pay", *(f"pay._p{i}" for i in range(1, 11))]
 WHOLE = "all 11 partitions of the Kafka topic pay"
@@ -32,11 +32,11 @@ def a_kafka_topic_is_one_thing(page: Browser, cluster: Cluster) -> None:
     cluster.ctl("pub", "pay", "--all-partitions", "-K", ":", lines=":v\n".join([*KEYS, ""]))
     page.open(f"{cluster.url}/#/streams?search=PAY")
     page.shows("11 partitions")
-    assert page.run("all('[data-title=Records]').map((one) => one.innerText)") == ["17"]
+    page.wait("String(all('[data-title=Records]').map((one) => one.innerText)) == '17'")
     page.click("Topics")
     page.shows("Kafka topics", "pay")
     page.click("pay")
-    page.shows("17", within="[data-label=Records]")
+    tile_shows(page, "Records", "17")
     page.click("Partition")
     assert page.run("all('[data-title=Stream]').map((one) => one.innerText)") == STREAMS[::-1]
     fits(page)
@@ -57,7 +57,7 @@ def a_group_is_controlled_in_all_partitions_or_in_one(page: Browser, cluster: Cl
     plan_has(page, "11 of its 11 partitions")
     page.click("Create")
     done(page, "The group is created")
-    page.shows("23", within="[data-label=Lag]")
+    tile_shows(page, "Lag", "23")
     page.click("Pause…")
     page.shows(WHOLE, within=TOP)
     page.click("Pause")

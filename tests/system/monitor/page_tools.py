@@ -94,9 +94,14 @@ def fits(page: Browser) -> None:
         return !width || left < within.left || right > within.right ||
           (!one.ownerSVGElement && one.scrollWidth > one.clientWidth + 1);
       }).map((one) => one.textContent)"""
-    page.wait(f"const names = {clipped}; if (names.length) throw Error(names.join('|')); true")
+    page.wait(f"const cut = {clipped}; if (cut.length) throw Error(cut.join('|')); isSettled()")
     page.wait("""all(".message summary > :not(:empty)").every((cell) => /[A-Z]/.test(
       getComputedStyle(cell, "::before").content) != $(".titles").checkVisibility())""")
+
+
+def tile_shows(page: Browser, label: str, value: str) -> None:
+    """Wait until a tile has exactly this value."""
+    page.wait(f"""text("[data-label='{label}'] strong") === "{value}" """)
 
 
 def log_in(page: Browser, token: str) -> None:
