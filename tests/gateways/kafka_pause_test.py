@@ -8,7 +8,7 @@ from contextlib import closing
 from confluent_kafka import Consumer  # type: ignore[import]
 from gateway_node import Node, main, wait_for
 from kafka.protocol.commit import OffsetFetchRequest  # type: ignore[import]
-from kafka_commands_test import ALL, person, script
+from kafka_commands_test import ALL, person, result, script
 from kafka_consumer_test import Member, create
 from kafka_group_life_test import Classic
 from kafka_share_test import publish, start
@@ -20,6 +20,22 @@ def prepare(node: Node, name: str) -> None:
     create(node, **{name: 3})
     for stream in name, f"{name}._p1":
         node.adminctl("group", "floor", stream, name, "0")
+
+
+def wait_until_listed(node: Node, name: str, partitions: str = "0,1,2") -> None:
+    """A member may learn its partitions before the frontd that adminctl asks."""
+    def listed() -> list[str]:
+        members = result(node, f"group info {name} {name} --partition 0")["members"]
+        return sorted(one for each in members for one in each["kafka_partitions"].split(","))
+
+    wait_for(lambda: listed() == partitions.split(","))
+
+
+def join(node: Node, name: str) -> Member:
+    member = Member(Client(node), name, "a")
+    assert member.beat(topics=[name]) == 0 and member.partitions() == [0, 1, 2]
+    wait_until_listed(node, name)
+    return member
 
 
 def pause(node: Node, name: str, which: str, work: Callable[[], object]) -> None:
@@ -60,6 +76,7 @@ def check_classic(node: Node, name: str) -> None:
         wait_for(lambda: held() and sorted(got) == [0, 1, 2])
 
         member.commit(asynchronous=False)
+        wait_until_listed(node, name)
         seek = f"group seek {name} {name} --to first --yes {name} {ALL}"
         assert "`group pause`" in person(node, seek, code=4)
         pause(node, name, ALL, held)
@@ -81,6 +98,7 @@ def test_the_new_protocol_also_after_a_restart(_: Node) -> None:
         node.adminctl("group", "pause", "new", "new", "--partition=1")
         member = Member(Client(node), "new", "a")
         assert member.beat(topics=["new"]) == 0 and list(member.told.values()) == [[0, 2]]
+        wait_until_listed(node, "new", "0,2")
         assert "have not stopped yet" in script(node, "group pause new new").stderr
         script(node, "group pause new new --all-partitions --timeout 1s", 5)
         pause(node, "new", "--all-partitions", member.partitions)
@@ -96,8 +114,7 @@ def test_the_new_protocol_also_after_a_restart(_: Node) -> None:
 
 def test_a_first_commit_during_the_pause_counts_and_does_not_end_it(node: Node) -> None:
     prepare(node, "late")
-    member = Member(Client(node), "late", "a")
-    assert member.beat(topics=["late"]) == 0 and member.partitions() == [0, 1, 2]
+    member = join(node, "late")
     asked = Client(node).send(OffsetFetchRequest[1]("late", [("late", [2])]))
     assert asked.receive().topics[0][1][0][1] == -1
     pause(node, "late", "--all-partitions", member.beat)
@@ -115,8 +132,7 @@ def test_a_member_that_starts_during_the_pause_finds_all_offsets(node: Node) -> 
 
 def test_members_are_in_the_way_of_seek_and_delete(node: Node) -> None:
     prepare(node, "busy")
-    member = Member(Client(node), "busy", "a")
-    assert member.beat(topics=["busy"]) == 0 and member.partitions() == [0, 1, 2]
+    member = join(node, "busy")
     seek = "group seek busy busy --to first --yes busy"
     delete = f"group delete busy busy --yes busy {ALL}"
     assert script(node, f"{seek} {ALL}").stderr.count("Kafka members") == 1
@@ -132,15 +148,14 @@ def test_after_a_seek_in_a_pause_only_a_member_that_has_asked_again_commits(node
     for name in "asked", "stale":
         prepare(node, name)
         publish(node, name, 9)
-        member = Member(Client(node), name, "a")
-        assert member.beat(topics=[name]) == 0 and member.partitions() == [0, 1, 2]
+        member = join(node, name)
         assert member.client.position(name, name)[0] == 0
         pause(node, name, ALL, lambda: member.partitions() if name == "asked" else member.beat())
         script(node, f"group seek {name} {name} --to latest --yes {name} {ALL}")
         assert Client(node).position(name, name)[0] == 9  # as a console does
         if name == "asked":
             node.adminctl("group", "resume", name, name, ALL)
-            wait_for(member.partitions)
+            wait_for(lambda: member.partitions() == [0, 1, 2])
             assert member.client.position(name, name)[0] == 9
         assert member.commit(name, 0) == (0 if name == "asked" else 25)
 
@@ -157,8 +172,9 @@ def test_a_member_that_has_not_let_go_cannot_undo_a_seek_after_the_resume(node: 
 
     prepare(node, "slow")
     prepare(node, "old")
-    slow, old = Member(Client(node), "slow", "a"), Classic(node, "old")
-    assert slow.beat(topics=["slow"]) == 0 and slow.partitions() and old.join()
+    slow, old = join(node, "slow"), Classic(node, "old")
+    assert old.join()
+    wait_until_listed(node, "old", "0,1")
     with ThreadPoolExecutor() as pool:
         classic = pool.submit(check, "old", lambda: old.beat() and old.join(), old.beat)
         check("slow", slow.beat, lambda: slow.beat() or slow.told)
@@ -170,15 +186,14 @@ def test_a_member_that_has_not_let_go_cannot_undo_a_seek_after_the_resume(node: 
 
 def test_a_member_that_lets_go_only_after_the_resume_may_commit(node: Node) -> None:
     prepare(node, "tardy")
-    member = Member(Client(node), "tardy", "a")
-    assert member.beat(topics=["tardy"]) == 0 and member.partitions()
+    member = join(node, "tardy")
     publish(node, "tardy", 9)
     assert Client(node).position("tardy", "tardy")[0] == 0
     pause(node, "tardy", ALL, member.beat)
     script(node, f"group seek tardy tardy --to latest --yes tardy {ALL}")
     node.adminctl("group", "resume", "tardy", "tardy", ALL)
     time.sleep(2)  # If the gateway has not noticed the resume by then, this tests less.
-    wait_for(member.partitions)
+    wait_for(lambda: member.partitions() == [0, 1, 2])
     assert Client(node).position("tardy", "tardy")[0] == 9
     assert member.commit("tardy", 0) == 0
 

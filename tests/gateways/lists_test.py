@@ -118,7 +118,7 @@ def test_a_topic_is_one_row_whatever_the_page(node: Node) -> None:
     address = node.address("kafka")
     member = KafkaConsumer("pay", bootstrap_servers=address, group_id="b", enable_auto_commit=False)
     wait_for(lambda: member.poll(20) or member.assignment())
-    wait_for(lambda: do(node, "group ls pay --all-partitions"))
+    wait_for(lambda: any(each["members"] for each in do(node, "group ls pay --all-partitions")))
     (group,) = do(node, "group ls pay --all-partitions")
     assert (group["lag"], group["members"], group["uncommitted"]) == (111, 1, 12)
     member.commit({TopicPartition("pay", 3): OffsetAndMetadata(4, "")})
@@ -237,6 +237,10 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
     def states() -> list[tuple[str, int]]:
         return [(each["state"], each["replicas_up"]) for each in do(first, "stream ls")]
 
+    def has_moved(stream: str) -> bool:
+        info = do(first, f"stream info {stream}")
+        return not info["copying"] and [each["node"] for each in info["replicas"]] == [1]
+
     def status() -> str:
         return in_terminal(first.command("cluster", "status", "-o", "json")).text
 
@@ -256,6 +260,7 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         do(first, "stream ensure split._p3 --replicas 1 -N u")
         do(first, "stream move split._p3 --to 1 -N u")
         do(first, "pub split._p3 readable -N u")
+        wait_for(lambda: has_moved("alone") and has_moved("split._p3 -N u"))
         wait_for(lambda: states() == [("ok", 1), ("ok", 3)])
         team = first.adminctl("user", "add", "team", "--role", "admin").strip()
         plan = run(first.program, "stream", "plan", env={"RAILGUN_SERVER": team})

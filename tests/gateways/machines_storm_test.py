@@ -39,6 +39,16 @@ class Machines(Cluster):
         info = self.ask(machine, "stream", "info", stream)
         return [] if info["copying"] else sorted(each["node"] for each in info["replicas"])
 
+    def wait_for_replica(self, machine: int, stream: str, node: int) -> list[int]:
+        """Return the first settled nodes of the stream that include this one."""
+        def has_it() -> bool:
+            nodes[:] = self.nodes_of(machine, stream)
+            return node in nodes
+
+        nodes: list[int] = []
+        wait_for(has_it)
+        return nodes
+
     def kill_second_node(self, machine: int) -> None:
         first = (self.disks / f"{machine}/lock").read_text().strip()
         for pid in first, *Path(f"/proc/{first}/task/{first}/children").read_text().split():
@@ -103,9 +113,9 @@ def check_drains(cluster: Machines, one: int, other: int) -> None:
     second = cluster.nodes[other].command("node", "drain", "--machine")
     refused = subprocess.run(second, capture_output=True, text=True, check=False)
     assert refused.returncode != 0 and "no majority" in refused.stderr, refused
-    assert drained() == [2 * one + 1, 2 * one + 2]
+    wait_for(lambda: drained() == [2 * one + 1, 2 * one + 2])  # each node answers from its copy
     cluster.ask(0, "node", "undrain", "--machine", f"m{one}")
-    assert drained() == []
+    wait_for(lambda: drained() == [])
 
 
 def storm(stack: ExitStack) -> None:
@@ -126,9 +136,10 @@ def storm(stack: ExitStack) -> None:
     shutil.rmtree(cluster.disks / f"{damaged}/data", ignore_errors=True)
     loads.go_on("the loss of a disk")
     for name in (each["name"] for each in cluster.ask(sound, "stream", "ls")):
-        wait_for(lambda: 2 * damaged + 1 in cluster.nodes_of(sound, name))
-        assert [(node - 1) // 2 for node in cluster.nodes_of(sound, name)] == [0, 1, 2]
+        nodes = cluster.wait_for_replica(sound, name, 2 * damaged + 1)
+        assert [(node - 1) // 2 for node in nodes] == [0, 1, 2], nodes
     wait_for(lambda: cluster.ask(sound, "node", "ls")[2 * damaged]["is_voter"])
+    wait_for(lambda: not cluster.ask(sound, "node", "ls")[2 * damaged + 1]["is_voter"])
 
     cluster.nodes[lost].signal_all(signal.SIGKILL)
     cluster.kill_second_node(lost)
