@@ -1,12 +1,15 @@
 /* core: see the header. By default, core files of this process have no private memory. When the
- * daemon crashes, a signal handler excludes the heap and then allows the rest. It may use only what
- * is allowed in signal handlers. */
+ * daemon crashes, a signal handler excludes the heap and then allows the rest. It must never
+ * allocate memory. */
 #include "common/daemon/core.h"
 
+#include <dlfcn.h>
+#include <execinfo.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -63,11 +66,28 @@ static void leave_out(const char *line)
 }
 
 /* The log's own functions must not run in a signal handler. */
+static void tell(const char *text)
+{
+    ssize_t written = write(STDERR_FILENO, text, strlen(text));
+    (void) written; /* there is nobody else to tell */
+}
+
+/* Many machines keep no core files. The event comes first, because the stack may be damaged. */
 static void tell_crash(void)
 {
-    static const char line[] = "level=fatal event=\"crashed\"\n";
-    ssize_t written = write(STDERR_FILENO, line, sizeof(line) - 1);
-    (void) written; /* there is nobody else to tell */
+    void *frames[24];
+    tell("level=fatal event=\"crashed\" stack=\"");
+    int count = backtrace(frames, sizeof(frames) / sizeof(frames[0]));
+    for (int i = 0; i < count; i++) {
+        char place[64];
+        Dl_info file;
+        if (dladdr(frames[i], &file) != 0) {
+            (void) snprintf(place, sizeof(place), "%s%.32s+%#tx", i != 0 ? " " : "",
+                            basename(file.dli_fname), (char *) frames[i] - (char *) file.dli_fbase);
+            tell(place);
+        }
+    }
+    tell("\"\n");
 }
 
 static void on_crash(int number, siginfo_t *info, void *context)
@@ -112,6 +132,8 @@ void core_without_secrets(void)
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
     return; /* sanitizers have their own handlers, and write no core files */
 #endif
+    void *frame = NULL;
+    (void) backtrace(&frame, 1); /* the first call loads a library */
     filter_read();
     filter_write(FILTER_HEADERS);
     /* these cannot fail: all arguments are valid */

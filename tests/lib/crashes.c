@@ -3,6 +3,7 @@
 
 #include <regex.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/invariant.h"
 
@@ -14,6 +15,7 @@ static const char pattern[] = "level=fatal |(ERROR|WARNING): [A-Za-z]+Sanitizer:
 bool crashes_print(const char *log_path)
 {
     char line[1024];
+    char before[sizeof(line)] = ""; /* a library says there why it aborts */
     int shown = 0;
     regex_t crash;
     FILE *file = fopen(log_path, "re");
@@ -24,6 +26,7 @@ bool crashes_print(const char *log_path)
     INVARIANT(error == 0);
     while (shown < LINES_SHOWN && fgets(line, sizeof(line), file) != NULL) {
         if (shown == 0 && regexec(&crash, line, 0, NULL, 0) != 0) {
+            memcpy(before, line, sizeof(line));
             continue;
         }
         if (shown++ == 0) {
@@ -32,7 +35,7 @@ bool crashes_print(const char *log_path)
         (void) fputs(line, stdout);
     }
     if (shown > 0) {
-        (void) putchar('\n');
+        (void) printf("\nthe line before: %s\n", before);
     }
     regfree(&crash);
     (void) fclose(file);

@@ -41,7 +41,8 @@ static void check_core(struct node *node, enum node_daemon daemon)
     ck_assert(WIFSIGNALED(status) && WTERMSIG(status) == SIGSEGV && WCOREDUMP(status));
     node_expect(node, "cd $D/cores; grep -qaF -e --instance core*", OK);
     node_expect(node, "cd $D/cores; [ \"$(grep -caF -f ../secrets core*)\" = 0 ]", OK);
-    ck_assert(node_logged(node, daemon, "level=fatal event=\"crashed\""));
+    ck_assert(node_logged(node, daemon, "level=fatal event=\"crashed\" stack="));
+    ck_assert(node_logged(node, daemon, " libc.so.6+0x"));
     node_expect(node, "rm $D/cores/core*; sed -i /crashed/d $D/log/*.log", OK);
 }
 
