@@ -229,9 +229,10 @@ def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None
             "group ensure orders billing",
             "es ensure prices",
             "user add alice --role read",
-            "push ensure orders hook --url http://127.0.0.1:9/",
+            "push ensure orders hook --url http://127.0.0.1:9/?token=x",
         ):
             ctl(line)
+        expect("stream plan", 0, "has a query")
         ctl("mirror ensure east --from railgun://127.0.0.1:9", 1)  # it is created anyway
         expect("stream plan", 0, "adminctl mirror info east")
         meant = "in namespace shop (context here); did you mean"
