@@ -21,8 +21,8 @@ static bool page_has(struct cluster *cluster, int index, const char *daemon, con
                      const char *text)
 {
     return cluster_shell(cluster, index,
-                         "exec 3<>/dev/tcp/$(tr : / <$D/run/%s.http); "
-                         "printf 'GET %s HTTP/1.0\\r\\nHost: localhost\\r\\n\\r\\n' >&3; cat <&3",
+                         "exec 3<>/dev/tcp/$(tr : / <$D/run/%s.http) && "
+                         "printf 'GET %s HTTP/1.0\\r\\nHost: localhost\\r\\n\\r\\n' >&3 && cat <&3",
                          daemon, path) == 0 &&
            cluster_said(cluster, text);
 }

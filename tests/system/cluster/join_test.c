@@ -196,8 +196,9 @@ TEST_WITHIN(a_node_starts_without_the_founder_and_says_that_there_is_no_quorum, 
     cluster_down(&cluster, 1);
     cluster_down(&cluster, 0);
     cluster_begin(&cluster, 1, NULL); /* not ready: the streams are missing */
-    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 1, "cluster", "status") == UNAVAILABLE, LONG));
-    ck_assert(said(&cluster, "\"no quorum\""));
+    ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 1, "cluster", "status") == UNAVAILABLE &&
+                           said(&cluster, "\"no quorum\""),
+                       LONG));
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 1, "stream", "ensure", "orders"), UNAVAILABLE);
     ck_assert_int_eq(cluster_up(&cluster, 0, NULL), OK);
     ck_assert(WAIT_FOR(CLUSTER_CTL(&cluster, 1, "cluster", "status") == OK, LONG));

@@ -28,7 +28,7 @@ enum {
     ENVIRONMENT_MAX = 256,
     START_SECONDS = 30, /* logd may have to rebuild its database */
     STOP_SECONDS = 30,
-    NODE_SHELL_S = 30,
+    NODE_SHELL_S = 90,
     LOG_TAIL_BYTES = 6000,
 };
 
