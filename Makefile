@@ -12,10 +12,12 @@ JOBS  ?= $(shell nproc)
 # For targets that people type: builds in parallel, without -j, and shows its progress.
 BUILD_NOW = $(if $(V),,bash mk/progress.sh) $(MAKE) --no-print-directory -j$(JOBS)
 
-VERSION := 0.4.0
-PKGS    := libczmq libzmq libprotobuf-c libconfig
-# Warnings depend on the compiler and on optimisation. They are errors except in the default build.
-WARN := -Wall -Wextra $(if $(filter debug,$(BUILD)),,-Werror) -Wconversion -Wsign-conversion -Wshadow -Wcast-qual -Wswitch-enum -Wvla -Wformat=2 \
+VERSION := 0.5.0
+# With ccache, all clones share their objects. CCACHE= turns it off.
+CCACHE  := $(shell command -v ccache)
+COMPILE := $(CCACHE) $(CC) "-fdebug-prefix-map=$$PWD=."
+# Warnings depend on the compiler and on optimisation. They stop no build, but they fail CI.
+WARN := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wcast-qual -Wswitch-enum -Wvla -Wformat=2 \
         -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wundef -Wpointer-arith -Wwrite-strings
 # clang 14 has no -ftrivial-auto-var-init=zero without a second, longer flag.
 MACHINE := $(shell $(CC) -dumpmachine 2> /dev/null || uname -m)
@@ -25,15 +27,17 @@ HARDEN := -fstack-protector-strong -fstack-clash-protection -fPIC $(if $(findstr
 CLEARING := $(if $(findstring clang,$(CC)),,$(if $(findstring x86_64,$(MACHINE)),-mmemset-strategy=libcall:-1:noalign))
 FLAGS_debug   := -O1 -g -DRAILGUN_SLOW_CHECKS
 FLAGS_release := -O2 -g -D_FORTIFY_SOURCE=2 $(CLEARING)
-FLAGS_asan    := -O0 -g1 -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -DRAILGUN_SLOW_CHECKS
+# Undefined behaviour stops a program with "ILL" and a stack. The tables and the library that would
+# describe it make each start and each search for leaks much slower.
+FLAGS_asan    := -O0 -g1 -fsanitize=address,undefined -fno-sanitize-recover=undefined -fsanitize-undefined-trap-on-error -fno-omit-frame-pointer -DRAILGUN_SLOW_CHECKS
 FLAGS_tsan    := -O1 -g -fsanitize=thread
 FLAGS_fuzz    := -O1 -g -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=undefined -DRAILGUN_SLOW_CHECKS
 CFLAGS_ALL := -std=c17 -D_GNU_SOURCE -DRAILGUN_VERSION='"$(VERSION)"' -I. -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS)
 # The tests are many programs, which mold links much faster. At a fixed address, a program need not
 # relocate the sanitizers' large tables at each start.
-FAST_LINKER = $(shell $(CC) -fuse-ld=mold -Wl,--version > /dev/null 2>&1 && echo -fuse-ld=mold)
+FAST_LINKER := $(shell $(CC) -fuse-ld=mold -Wl,--version > /dev/null 2>&1 && echo -fuse-ld=mold)
 LINK_debug  = $(FAST_LINKER)
-LINK_asan   = $(FAST_LINKER) -no-pie
+LINK_asan   = $(FAST_LINKER) -no-pie $(if $(findstring clang,$(CC)),,-static-libubsan)
 LDFLAGS_ALL := $(filter -fsanitize=%,$(FLAGS_$(BUILD):fuzzer-no-link%=address%)) $(LINK_$(BUILD)) -Wl,-z,relro,-z,now,-z,noexecstack $(LDFLAGS)
 LDFLAGS_fuzz := -fsanitize=fuzzer,address,undefined
 LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -lmicrohttpd -lhttp_parser -lwslay -lcares -lhiredis -lcurl -lcjose -ljansson -lcrypt -lssl -lcrypto -lzstd -llz4 -lsnappy -lpcre2-8 -lz
@@ -113,13 +117,13 @@ $(GEN)/%.view.c $(GEN)/%.view.h &: common/wire/view.awk $(GEN)/%.pb-c.c
 $(PB_OBJ): $(B)/%.o: $(GEN)/%.c | $(PB_HDR)
 	@mkdir -p $(@D)
 	$(call say,cc,$<)
-	$(Q)$(CC) -std=c17 -I. -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS) -w -MMD -MP -c $< -o $@
+	$(Q)$(COMPILE) -std=c17 -I. -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS) -w -MMD -MP -c $< -o $@
 
 # --- objects, archives, programs ---
 $(B)/%.o: %.c | $(PB_HDR)
 	@mkdir -p $(@D)
 	$(call say,cc,$<)
-	$(Q)$(CC) $(CFLAGS_ALL) $(WARN) $(WARN_$(subst /,_,$(*D))) -MMD -MP -c $< -o $@
+	$(Q)$(COMPILE) $(CFLAGS_ALL) $(WARN) $(WARN_$(subst /,_,$(*D))) -MMD -MP -c $< -o $@
 
 # With sanitizers, optimising takes longer than it saves in the tests, except in these folders.
 BUSY := common/base common/wire common/packed common/store common/chunk common/raft common/mesh routerd/matcher frontd/switch logd/group tests/sim
@@ -139,7 +143,7 @@ $(GEN)/adminctl/commands.c: adminctl/commands.awk $(sort $(wildcard adminctl/*.c
 	$(Q)awk -f $< $(filter %.c,$^) > $@
 $(B)/adminctl/commands.o: $(GEN)/adminctl/commands.c | $(PB_HDR)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(CFLAGS_ALL) $(WARN) -c $< -o $@
+	$(Q)$(COMPILE) $(CFLAGS_ALL) $(WARN) -c $< -o $@
 $(call archive,adminctl): $(B)/adminctl/commands.o
 
 define archive_rule
@@ -166,14 +170,15 @@ $(B)/bin/$(call copier,$(1)): $(call objects,copier/$(1)) $(call archive,copier)
 endef
 $(foreach s,$(SOURCES),$(eval $(call copier_rule,$(s))))
 
-# The copier for Kafka prefers a newer librdkafka in lib/railgun. LIBRDKAFKA=system fetches none.
+# The copier for Kafka prefers a newer librdkafka in lib/railgun. LIBRDKAFKA=bundled fetches one.
 $(B)/bin/railgun-copier-kafka: private RUNPATH := -Wl,-rpath,'$$ORIGIN/../lib/railgun'
-programs: $(if $(LIBRDKAFKA),,$(if $(filter kafka,$(SOURCES)),$(B)/lib/railgun/librdkafka.so.1))
+BUNDLED := $(if $(filter bundled,$(LIBRDKAFKA)),lib/railgun/librdkafka.so.1)
+programs: $(BUNDLED:%=$(B)/%)
 build/librdkafka/librdkafka.so.1: mk/librdkafka.sh
 	@MACHINE=$(MACHINE) sh $< $(@D)
 $(B)/lib/railgun/librdkafka.so.1: build/librdkafka/librdkafka.so.1
 	@mkdir -p $(@D)
-	@[ ! -e $< ] || install -m 644 $(<D)/librdkafka.* $(@D)
+	@install -m 644 $(<D)/librdkafka.* $(@D)
 
 # The public library: only rg_* is visible. It is linked only with common/base, wire and tls.
 # nodelete: a thread that waits for a name server still runs after rg_close, so dlclose must not remove its code.
@@ -193,7 +198,7 @@ $(B)/lib/librailgun.a: $(LIB_PARTS)
 $(B)/examples/%: examples/%.c $(B)/lib/librailgun.so
 	@mkdir -p $(@D)
 	$(call say,cc,$<)
-	$(Q)$(CC) -std=c17 -D_GNU_SOURCE -Wall -Wextra -Werror $(filter -fsanitize=% -g,$(FLAGS_$(BUILD))) -Iclient $< -o $@ -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lrailgun
+	$(Q)$(CC) -std=c17 -D_GNU_SOURCE -Wall -Wextra $(filter -fsanitize=% -g,$(FLAGS_$(BUILD))) -Iclient $< -o $@ -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lrailgun
 
 # --- targets for people ---
 deps:

@@ -14,6 +14,8 @@ runner-bins: $(B)/tests/lib/samples/samples
 replay-bins: $(REPLAY_BINS)
 sim-bins: $(SIM_BINS)
 
+LINK_TEST := $(CC) $(FAST_LINKER) $(LDFLAGS_ALL)
+
 # One program for each folder of tests/unit, so that no folder can depend on another.
 TEST_LIB := $(call objects,tests/lib)
 # Tests of a daemon's module (tests/unit/logd/consumers) are linked with the daemon. Fakes may
@@ -30,19 +32,19 @@ define unit_rule
 $(B)/tests/unit/$(1)/test: $(call objects,tests/unit/$(1)) $(TEST_LIB) $(call unit_own,$(1)) $(call stand_on,$(1))
 	@mkdir -p $$(@D)
 	$$(call say,link,$$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -Wl,--allow-multiple-definition -o $$@ $$(filter %.o,$$^) $(call unit_own,$(1)) $(call stand_on,$(1)) -lcheck -lsubunit -lrt $(LIBS)
+	$(Q)$(LINK_TEST) -Wl,--allow-multiple-definition -o $$@ $$(filter %.o,$$^) $(call unit_own,$(1)) $(call stand_on,$(1)) -lcheck -lsubunit -lrt $(LIBS)
 endef
 $(foreach d,$(UNIT_DIRS:tests/unit/%=%),$(eval $(call unit_rule,$(d))))
 $(foreach d,responses routers switch,$(B)/tests/unit/frontd/$(d)/test): $(call objects,tests/unit/frontd/fakes)
 
 $(B)/tests/lib/samples/samples: %: %.o $(TEST_LIB) $(call archive,common/base)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lcheck -lsubunit -lrt -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $^ -lcheck -lsubunit -lrt -lpthread -lm
 
 $(B)/tests/system/system: $(call objects,tests/system/*) $(TEST_LIB) $(COMMON_LIBS) | $(B)/tests/machine.so
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)
+	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)
 # Daemons of system tests load it, so that the test can set their clocks and slow down their disks.
 $(B)/tests/machine.so: tests/machine/daemon.c tests/machine/daemon.h
 $(B)/tests/stalls.so: tests/machine/stalls.c
@@ -55,7 +57,7 @@ $(B)/tests/machine.so $(B)/tests/stalls.so:
 $(B)/tests/sim/sim: $(call objects,tests/sim) $(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
 
 # The simulator without its main function, for tests/unit/sim, which tests its checker.
 $(B)/lib/tests_sim.a: $(filter-out %/main.o,$(call objects,tests/sim)) $(B)/examples/raft/check.o
@@ -67,23 +69,23 @@ $(B)/lib/tests_sim.a: $(filter-out %/main.o,$(call objects,tests/sim)) $(B)/exam
 $(B)/tests/sim/search: $(call objects,tests/sim/bfs) $(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
 
 # The life of a stream: its replicas run common/raft (tests/sim/life/life.h).
 $(B)/tests/sim/life/life: $(call objects,tests/sim/life) $(call archive,common/raft) $(call archive,common/base)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(call archive,common/raft) $(call archive,common/base) -lpthread -lm
 
 # Many nodes that run common/mesh while some hang (tests/sim/mesh/main.c).
 $(B)/tests/sim/mesh/mesh: $(call objects,tests/sim/mesh) $(B)/tests/unit/common/mesh/world.o $(call archive,common/mesh) $(call archive,common/base)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $^ -lpthread -lm
 
 # A large cluster that raftd/leader heals and balances (tests/sim/plan/main.c).
 $(B)/tests/sim/plan/plan: $(call objects,tests/sim/plan) $(call archive,raftd) $(call archive,common/wire) $(call archive,common/base)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lprotobuf-c -lpthread -lm
+	$(Q)$(LINK_TEST) -o $@ $^ -lprotobuf-c -lpthread -lm
 
 # Fuzz targets are linked with all of common, but with no daemon, except for those that test a module
 # of one. Each is built twice: with libFuzzer (BUILD=fuzz), and in every build to replay its corpus.
@@ -100,7 +102,7 @@ $(foreach t,body creds http kafka_admin kafka nats oidc receipts websocket,$(B)/
 $(B)/tests/fuzz/%: $(B)/tests/fuzz/%.o $(B)/tests/fuzz/lib/replay.o $(COMMON_LIBS)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter %.o,$^) $(filter %/frontd.a %/logd.a %/routerd.a %/tierd.a %/pushd.a,$^) $(COMMON_LIBS) $(LIBS)
+	$(Q)$(LINK_TEST) -o $@ $(filter %.o,$^) $(filter %/frontd.a %/logd.a %/routerd.a %/tierd.a %/pushd.a,$^) $(COMMON_LIBS) $(LIBS)
 $(B)/fuzz/%: $(B)/tests/fuzz/%.o $(COMMON_LIBS)
 	@mkdir -p $(@D)
 	$(call say,link,$@)
@@ -154,7 +156,7 @@ sim: ## simulate SEEDS (1000) clusters of the consensus core, and play its scrip
 search: ## search all small states of the consensus core (STATES, 1000000)
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/search
 	@build/release/tests/sim/search --states $(or $(STATES),1000000)
-PLANT = CC="$(CC)" CFLAGS="$(CFLAGS_ALL)" LINK="$(LDFLAGS_ALL)"
+PLANT = CC="$(CC)" CFLAGS="$(CFLAGS_ALL)" LINK="$(FAST_LINKER) $(LDFLAGS_ALL)"
 life: ## simulate the life of a stream: SEEDS (200) runs; SEED=n tells one; BROKEN=all breaks each rule, which a seed must find
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/life/life
 	@build/release/tests/sim/life/life $(if $(BROKEN),--plant $(BROKEN)) $(if $(SEED),--seed $(SEED) --trace,--first $(if $(BROKEN),1,$(FIRST)) --seeds $(or $(SEEDS),$(if $(BROKEN),5000,200)))

@@ -16,7 +16,7 @@ static int send_command(struct link *link, const struct span *arguments, int cou
         texts[i] = (const char *) arguments[i].data;
         sizes[i] = arguments[i].size;
     }
-    int size = redisFormatCommandArgv(&command, count, texts, sizes);
+    long long size = redisFormatCommandArgv(&command, count, texts, sizes);
     INVARIANT(size > 0); /* fails only without memory */
     int error = link_send(link, span_make(command, (size_t) size));
     explicit_bzero(command, (size_t) size); /* it may have the password */
