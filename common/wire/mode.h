@@ -19,7 +19,7 @@ enum {
     CLUSTER_LEVEL_GROUPS = 3, /* transactions, keyed groups, pushes, and what the gateways need */
     CLUSTER_LEVEL_JOBS = 4,   /* all that version 0.2.0 would misread */
     CLUSTER_LEVEL_SIZES = 5,  /* all that version 0.3.0 would misread */
-    CLUSTER_LEVEL_NEWEST = 5, /* the highest one of this version; no feature asks for it */
+    CLUSTER_LEVEL_NEWEST = 6, /* the highest one of this version; no feature asks for it */
     CLUSTER_SKIPPED_MAX = 64,
 };
 
