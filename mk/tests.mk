@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
-.PHONY: test-bins replay-bins sim-bins runner-bins check check-all check-long test quick unit system replay unsanitized storms sim search life mesh plan mutants \
-        laws beside-kafka beside-nats kills damage partitions kafka-storms kafka-txn-storms jetstream-storms jetstream-compare planted store caches fuzz fuzz-bins docs compat lint
+.PHONY: test-bins replay-bins sim-bins runner-bins check check-all check-long test quick unit system replay unsanitized storms sim search life mesh plan \
+        laws beside-kafka beside-nats kills damage partitions kafka-storms kafka-txn-storms jetstream-storms planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -156,7 +156,6 @@ sim: ## simulate SEEDS (1000) clusters of the consensus core, and play its scrip
 search: ## search all small states of the consensus core (STATES, 1000000)
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/search
 	@build/release/tests/sim/search --states $(or $(STATES),1000000)
-PLANT = CC="$(CC)" CFLAGS="$(CFLAGS_ALL)" LINK="$(FAST_LINKER) $(LDFLAGS_ALL)"
 life: ## simulate the life of a stream: SEEDS (200) runs; SEED=n tells one; BROKEN=all breaks each rule, which a seed must find
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/life/life
 	@build/release/tests/sim/life/life $(if $(BROKEN),--plant $(BROKEN)) $(if $(SEED),--seed $(SEED) --trace,--first $(if $(BROKEN),1,$(FIRST)) --seeds $(or $(SEEDS),$(if $(BROKEN),5000,200)))
@@ -166,9 +165,6 @@ mesh: ## simulate the mesh: NODES (1000) nodes for SECONDS (10), of which two be
 plan: ## simulate healing and balancing: NODES (200) with STREAMS (100000) fail, flap, fill and join for HOURS (168); SEED=n
 	@$(BUILD_NOW) BUILD=release build/release/tests/sim/plan/plan
 	@echo SEED=$(FIRST); build/release/tests/sim/plan/plan $(or $(NODES),200) $(or $(STREAMS),100000) $(or $(HOURS),168) $(FIRST)
-mutants: ## plant each known bug into the consensus core and let the simulator find it (MUTANTS=n: so many, by the commit; MUTANT=n: that one)
-	@$(BUILD_NOW) $(B)/tests/sim/sim
-	@BUG=$(MUTANT) $(PLANT) LIBRARIES="$(B)/examples/raft/check.o $(call archive,common/raft) $(call archive,common/base) -lpthread -lm" python3 tests/planted/planted.py raft $(B) $(or $(MUTANTS),0)
 laws: ## check five laws with drawn settings on real daemons; MINUTES=n: with new seeds; also ROUND, STREAM, TRACE=1, KEEP_GOING=1, BIN=folder
 	@sh tests/lib/deps.sh check
 	@$(BUILD_NOW) $(if $(BIN),,all) $(B)/tests/machine.so
@@ -215,15 +211,13 @@ kafka-frameworks: ## kill nodes, Kafka Streams, Connect and Flink, and check the
 kafka-move: ## follow the manual's move from a real Kafka, and try each kind of login (needs Java); T=word: some tests
 	@sh tests/lib/deps.sh check && $(BUILD_NOW) programs
 	@jars=$$(sh tests/lib/jars.sh kafka) && KAFKA_JARS=$$jars /usr/bin/python3 -B tests/gateways/kafka_move.py $(B) $(T)
-jetstream-compare: ## do the same random operations on nats-server and on a node: SEEDS (300)
-	@$(BUILD_NOW) all
-	@echo SEED=$(FIRST); SEED=$(FIRST) JETSTREAM_RUNS=$(or $(SEEDS),300) \
-	    /usr/bin/python3 -B tests/gateways/jetstream_compare_test.py $(B)
-LISTS ?= $(filter-out raft $(NOT_LISTS),$(basename $(notdir $(sort $(wildcard tests/planted/*.txt)))))
-planted: ## plant each known bug and let the tests find it (LISTS=history: only of that list; PLANTED=n: that one; COUNT=n: so many, by the commit)
-	@$(BUILD_NOW) all $(SYSTEM_BIN) $(if $(filter-out logd table_storm,$(LISTS)),$(UNIT_BINS)) $(if $(filter table_storm,$(LISTS)),$(B)/sdk/python)
-	@BUG=$(PLANTED) $(PLANT) LIBRARIES="-Wl,--allow-multiple-definition $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" \
-	    python3 tests/planted/planted.py '$(LISTS)' $(B) $(or $(COUNT),0)
+JUDGED := laws beside_kafka beside_nats
+LISTS  ?= $(filter-out $(NOT_LISTS),$(basename $(notdir $(sort $(wildcard tests/planted/*.txt)))))
+planted: ## plant each known bug and let the tests find it (LISTS=history: only of that list; PLANTED=n,m: only those)
+	@$(BUILD_NOW) all $(B)/tests/machine.so $(if $(filter-out $(JUDGED),$(LISTS)),$(SYSTEM_BIN) $(UNIT_BINS) $(B)/tests/sim/sim $(B)/sdk/python)
+	@BUG=$(PLANTED) PLANT_CC="$(CC) $(subst ",\",$(CFLAGS_ALL))" PLANT_LINK="$(LINK_TEST)" \
+	    PLANT_LIBRARIES="-Wl,--allow-multiple-definition $(COMMON_LIBS) -lcheck -lsubunit -lrt $(LIBS)" \
+	    python3 tests/planted/planted.py '$(LISTS)' $(B)
 store: ## test tierd, drills and restores with a real object store: SeaweedFS (weed), or S3=s3://BUCKET/PREFIX?endpoint=URL
 	@$(BUILD_NOW) all $(SYSTEM_BIN) $(B)/tests/unit/tierd/store/test
 	@sh tests/store/run.sh $(B)
