@@ -48,13 +48,14 @@ def main(check_all_at_once, check_node_by_node):
     parser = argparse.ArgumentParser()
     parser.add_argument('old', type=os.path.abspath)
     parser.add_argument('--write', action='store_true')
+    parser.add_argument('--without-upgrade', action='store_true')
     parser.add_argument('--only', choices=['at-once', 'node-by-node'])
     parser.add_argument('bin', type=os.path.abspath)
     parser.add_argument('prefix', type=os.path.abspath, nargs='?')
     arguments = parser.parse_intermixed_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # stops the nodes
     for name, check in ('at-once', check_all_at_once), ('node-by-node', check_node_by_node):
-        if arguments.only in (None, name) and not (arguments.write and check is check_node_by_node):
+        if arguments.only in (None, name) and not ((arguments.write or arguments.without_upgrade) and check is check_node_by_node):
             print(f'--- a cluster of three is upgraded {name.replace("-", " ")}', flush=True)
             with tempfile.TemporaryDirectory() as folder:
                 try:

@@ -13,7 +13,7 @@ import time
 
 KIT = os.path.dirname(os.path.abspath(sys.argv[0]))  # the folder of the release
 LIB = os.path.dirname(os.path.abspath(__file__))
-NEWEST_LEVEL = 5
+NEWEST_LEVEL = 6
 NUMBERS = (1, 2, 3)
 STORE = 'dir:/proc/self/cwd/store'
 PATIENCE = 120  # seconds, for whatever must happen
