@@ -322,6 +322,21 @@ TEST(removed_records_are_no_gap_when_they_are_trimmed)
     ck_assert_uint_eq(group_info().gap_records, 3);
 }
 
+/* Without a member, the group has not passed over them. */
+TEST(removed_records_are_no_gap_for_a_group_that_has_not_reached_them)
+{
+    publish(3);
+    attach(SHARED);
+    (void) await(talk_ack(0, CONSUMER, 2, 3), 0);
+    (void) rig_ask(0, RAILGUN__BUS_TYPE__BUS_LOG_DETACH, CONSUMER, (struct span){0}, NULL);
+    publish(17);
+    (void) remove_range(3, 17);
+    (void) await(talk_purge(0, 20), 0);
+    ck_assert_uint_eq(group_info().gap_records, 3);
+    hand_over();
+    ck_assert_uint_eq(group_info().gap_records, 3);
+}
+
 TEST(a_replay_reads_the_copy_of_a_removed_record)
 {
     publish(4);
