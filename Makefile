@@ -93,8 +93,9 @@ lib: $(B)/lib/librailgun.so $(B)/lib/librailgun.a
 examples: $(EXAMPLES)
 
 # Everything needs the generated headers, so missing packages are installed before anything is compiled.
-build/deps: tests/lib/deps.sh
+build/deps: tests/lib/deps.sh mk/libraries.sh
 	@sh tests/lib/deps.sh build
+	@sh mk/libraries.sh $(CC) $(CFLAGS)
 	@mkdir -p $(@D) && touch $@
 
 # --- code generated from the protocol ---

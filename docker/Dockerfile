@@ -7,7 +7,7 @@ WORKDIR /src
 COPY tests/lib/deps.sh tests/lib/
 RUN apt-get update && apt-get install -y --no-install-recommends make python3-pip librdkafka-dev libnats-dev && sh tests/lib/deps.sh build
 COPY . .
-RUN make -j2 BUILD=release programs
+RUN make -j2 BUILD=release LIBRDKAFKA=bundled programs
 
 # All images share this layer. With curl, the pods of the chart ask Kubernetes about themselves.
 FROM $DEBIAN AS base

@@ -1,6 +1,6 @@
 # Installing, packages and images. PREFIX (or prefix) and DESTDIR work as usual; below a PREFIX in a
 # home directory no root is needed.
-.PHONY: install uninstall deb check-deb pods chart
+.PHONY: install uninstall deb check-deb check-debian pods chart
 
 PREFIX ?= /usr/local
 prefix ?= $(PREFIX)
@@ -26,7 +26,7 @@ install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, con
 	    $(TO)/share/railgun/monitoring $(DESTDIR)$(sysconfdir)/railgun
 	install -m 755 $(addprefix build/release/bin/,$(PROGRAMS) $(call copier,$(SOURCES))) $(TO)/bin
 	install -d $(TO)/lib/railgun
-	for f in build/release/lib/railgun/*; do [ ! -e "$$f" ] || install -m 644 $$f $(TO)/lib/railgun || exit 1; done
+	$(if $(BUNDLED),install -m 644 build/release/lib/railgun/* $(TO)/lib/railgun)
 	install -m 644 client/railgun.h $(TO)/include
 	install -m 644 build/release/lib/librailgun.a $(LIB_TO)
 	install -m 755 build/release/lib/librailgun.so $(LIB_TO)/librailgun.so.0
@@ -59,11 +59,15 @@ deb: ## build Debian packages of the node, its copiers, the library and its deve
 	@$(BUILD_NOW) BUILD=release programs lib
 	@rm -rf build/deb && mkdir -p build/deb/source/build
 	@tar -c --format=posix --exclude-vcs --exclude=./build --exclude=./run --exclude=node_modules . | tar -x -C build/deb/source
-	@tar -c --format=posix --exclude=build/release/tests build/deps build/gen build/release | tar -x -C build/deb/source
+	@tar -c --format=posix --exclude=build/release/tests build/deps build/gen build/release $(if $(BUNDLED),build/librdkafka) | tar -x -C build/deb/source
 	@cd build/deb/source && DEB_BUILD_OPTIONS=noautodbgsym dpkg-buildpackage -us -uc -b -nc > ../build.log 2>&1 || { tail -n 40 ../build.log; exit 1; }
 	@rm -r build/deb/source && ls build/deb/*.deb
-check-deb: deb ## install, upgrade, remove and purge the packages in a small Debian booted for it (needs root)
+check-deb: ## install, upgrade, remove and purge the packages in a small Debian booted for it (needs root)
+	@$(MAKE) --no-print-directory deb LIBRDKAFKA=bundled && mv build/deb/railgun-copier-kafka_*.deb build/bundled.deb
+	@$(MAKE) --no-print-directory deb LIBRDKAFKA=system && install -D -m 644 build/bundled.deb build/deb/bundled/copier.deb
 	@bash tests/packages/run.sh
+check-debian: ## run demo, check, deb and install on a new DEBIAN (trixie), as a user with sudo (needs root)
+	@bash tests/packages/debian.sh $(or $(DEBIAN),trixie) 'make demo; make check; make deb; make install PREFIX=~/.local'
 pods: ## build the container images, run a node as a pod, and three that form a cluster; kill some while they are used (needs root)
 	@bash tests/pods/run.sh
 chart: ## give the Helm chart to an API server of Kubernetes, which checks it (needs root)

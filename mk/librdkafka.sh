@@ -14,9 +14,10 @@ echo "confluent-kafka==$version --hash=sha256:$x86_64 --hash=sha256:$aarch64" > 
 if ! python3 -m pip download --quiet --disable-pip-version-check --retries 2 --timeout 20 --no-deps \
     --only-binary :all: --python-version 3.11 --platform "manylinux_2_28_${MACHINE%%-*}" \
     --require-hashes -r "$work/wanted" -d "$work" > "$1/log" 2>&1; then
-    echo "cannot fetch librdkafka $version ($1/log): mirrors from Kafka will use the system's," \
-        "which needs version 2.6.1 for SCRAM at Kafka 4" >&2
-    exit 0
+    tail -n 5 "$1/log" >&2
+    echo "cannot fetch librdkafka $version: that needs python3-pip and a network." \
+        "Without LIBRDKAFKA=bundled, the build uses the system's library" >&2
+    exit 1
 fi
 python3 -m zipfile -e "$work"/*.whl "$work"
 mv "$work"/*.dist-info/licenses/LICENSE "$1/librdkafka.license"

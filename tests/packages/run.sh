@@ -107,10 +107,16 @@ try "the node needs no library for Kafka or NATS, and a mirror names the package
      adminctl mirror delete old --yes old"
 try "all three copiers run under systemd, and reach their source" \
     "dpkg -i /deb/railgun-copier-*.deb
+     test ! -e /usr/lib/railgun/librdkafka.so.1; dpkg -i /deb/bundled/copier.deb
      ldd /usr/bin/railgun-copier-kafka | grep lib/railgun/librdkafka
      for from in railgun://127.0.0.1:7470 kafka://127.0.0.1:9092 nats://127.0.0.1:4222; do
          adminctl mirror ensure old --from \$from --streams none; adminctl mirror delete old --yes old
-     done; dpkg -r railgun-copier-kafka railgun-copier-nats"
+     done"
+try "an upgrade keeps a bundled librdkafka while the system's is too old" \
+    "dpkg -i /deb/railgun-copier-kafka_*.deb
+     dpkg --compare-versions \$(dpkg-query -W -f '\${Version}' librdkafka1) ge 2.8 ||
+         ldd /usr/bin/railgun-copier-kafka | grep lib/railgun/librdkafka
+     dpkg -P railgun-copier-kafka railgun-copier-nats; test ! -e /usr/lib/railgun/librdkafka.so.1"
 try "a killed gateway starts again" \
     "systemctl kill -s KILL railgun-gateway; sleep 1; $wait_for adminctl status | grep 'frontd-15 *ready'"
 try "an upgrade keeps data and changed configuration, and runs the node again" \

@@ -29,8 +29,8 @@ if [ "${1:-}" != inside ]; then
     printf 'FROM %s\nRUN apt-get update\n' $base | podman build $options - > "$work/build.log" 2>&1 ||
         skip "no image can be built here: $(tail -n 1 "$work/build.log")"
     if [ -n "${BUILT:-}" ]; then # this folder replaces the stage "build" of the Dockerfile
-        mkdir -p "$work/build/src/build/release/lib"
-        cp -r "$BUILT/../lib/railgun" "$work/build/src/build/release/lib/"
+        mkdir -p "$work/build/src/build/release/lib/railgun"
+        [ ! -d "$BUILT/../lib/railgun" ] || cp -r "$BUILT/../lib/railgun" "$work/build/src/build/release/lib/"
         cp -r "$BUILT" "$work/build/src/build/release/bin"
         options="$options --build-context build=$work/build"
     fi
