@@ -126,9 +126,9 @@ check-all: ## the same with every test, also with browsers, proxies and all clie
 	@sh tests/lib/deps.sh check-all
 	@$(BUILD_NOW) all test-bins sdk-bins
 	@$(RUN) all
-check-long: ## for many hours, with new seeds: every test, both sanitizers, all storms, all planted bugs and the fuzzers
+check-long: ## for many hours, with new seeds: all that CI leaves out; PART=name: one part of tests/lib/long.sh
 	@sh tests/lib/deps.sh lint
-	@FIRST=$(FIRST) bash tests/lib/long.sh
+	@FIRST=$(FIRST) bash tests/lib/long.sh $(PART)
 test: ## run the tests of a room, file or page, or by a part of their names: T=logd/group; SEED=n or new; TLS=1: with encrypted clients; STALLS=1: daemons stall at random
 	@sh tests/lib/deps.sh check
 	@needs=$$($(CHOOSE) needs $(T)) && { [ $$needs = check ] || sh tests/lib/deps.sh $$needs; }
@@ -138,7 +138,7 @@ quick: ## lint the files that `git diff HEAD` shows, and run the short tests nea
 	@sh tests/lib/deps.sh lint
 	@$(BUILD_NOW) -s $(PB_HDR) && LINT_ONLY=changed sh tests/lint/lint.sh $(B) $(GEN)
 	@words=$$($(CHOOSE) changed) && if [ -z "$$words" ]; then echo 'no test was run'; else \
-	    $(MAKE) --no-print-directory test QUICK=1 T="$$words"; fi
+	    $(MAKE) --no-print-directory test QUICK=1 STALLS=$(if $(filter %san,$(BUILD)),,1) T="$$words"; fi
 unit: ## the unit tests alone
 	@$(BUILD_NOW) $(UNIT_BINS) && $(RUN) unit
 system: ## the system tests alone (real daemons, killed and restarted); TLS=1: with encrypted clients that have a token
@@ -209,7 +209,7 @@ kafka-frameworks: ## kill nodes, Kafka Streams, Connect and Flink, and check the
 	        $(or $(FAULTS),12) $(done)
 .PHONY: kafka-move
 kafka-move: ## follow the manual's move from a real Kafka, and try each kind of login (needs Java); T=word: some tests
-	@sh tests/lib/deps.sh check && $(BUILD_NOW) programs
+	@sh tests/lib/deps.sh check && $(BUILD_NOW) LIBRDKAFKA=bundled programs
 	@jars=$$(sh tests/lib/jars.sh kafka) && KAFKA_JARS=$$jars /usr/bin/python3 -B tests/gateways/kafka_move.py $(B) $(T)
 JUDGED := laws beside_kafka beside_nats
 LISTS  ?= $(filter-out $(NOT_LISTS),$(basename $(notdir $(sort $(wildcard tests/planted/*.txt)))))
@@ -227,9 +227,11 @@ caches: ## test tierd with real caches: redis-server, with and without TLS, and 
 fuzz: ## run each fuzz target for FUZZ_SECONDS (60) with libFuzzer
 	@sh tests/lib/deps.sh lint
 	@$(BUILD_NOW) BUILD=fuzz fuzz-bins
-	@for t in $(FUZZ_SRC:tests/fuzz/%.c=%); do mkdir -p build/fuzz/found/$$t && echo "== $$t" && \
-	    build/fuzz/fuzz/$$t -seed=$(FIRST) -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=512 -timeout=5 -print_final_stats=1 \
-	        build/fuzz/found/$$t tests/fuzz/corpus/$${t%_fuzz} || exit 1; done
+	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync FIRST=$(FIRST) $(FUZZ_SRC:tests/fuzz/%_fuzz.c=fuzz-run-%)
+fuzz-run-%:
+	@mkdir -p build/fuzz/found/$*_fuzz && echo "== $*_fuzz"
+	@build/fuzz/fuzz/$*_fuzz -seed=$(FIRST) -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=512 -timeout=5 -print_final_stats=1 \
+	    build/fuzz/found/$*_fuzz tests/fuzz/corpus/$*
 fuzz-bins: $(FUZZ_BINS)
 FUZZ_SECONDS ?= 60
 docs: ## run the commands of the README, docs/use and docs/operate

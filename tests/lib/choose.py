@@ -190,6 +190,8 @@ def changed() -> list[str]:
             words.append("runner")
         elif file.startswith("sdk/"):
             words.append("/".join(Path(file).parts[:2]))
+        elif file.startswith("tests/gateways/") and file.endswith("_test.py"):
+            words.append(file.removeprefix("tests/").removesuffix("_test.py"))
         elif file.startswith(("tests/sdk/", "tests/gateways/")):
             words.append(Path(file).parts[1])
         elif pages(file) or below(file) or nearest(Path(file)):

@@ -5,13 +5,13 @@ line ends with "(timeout)". A script may also end with Python's traceback of a t
 """
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from crashes import CRASH, SANITIZER
 
 RESULT = re.compile(r"^(ok|FAILED) (\w+) ([0-9.]+) s(?: \(timeout\))?$", re.M)
 SKIPPED = re.compile(r"^skipped (\w+): .*", re.M)
-CHECKS = re.compile(r"^[0-9]+%: Checks: ([0-9]+)|^([0-9]+) passed, [0-9]+ failed$", re.M)
+CHECKS = re.compile(r"^[0-9]+%: Checks: ([0-9]+)|^(?:lint: )?([0-9]+) passed, [0-9]+ failed$", re.M)
 CAUSE = re.compile(r".*(?::[0-9]+:[FE]:|ERROR: |runtime error:|SUMMARY: |FAILED |CRASH in ).*")
 CHATTER = re.compile(r"time=.* level=(debug|info) |ok \w+ [0-9.]+ s$|railgun: .* Event\(")
 # Of a traceback of Python: the innermost place, and the exception.
@@ -37,6 +37,7 @@ class Job:
     tests: list[str] = field(default_factory=list)
     environment: dict[str, str] = field(default_factory=dict)
     is_long: bool = False
+    is_online: bool = False  # it fetches packages, so it gets no network of its own
     seconds: float = 0
     processor_seconds: float = 0
     status: int = 0
@@ -77,7 +78,7 @@ class Job:
         if name in self.tests and is_only_timeout(self.output_of(name)):
             return Job(f"{self.name}/{name}.again", self.command, 0, [name], self.environment)
         if not self.tests and is_only_timeout(self.output):
-            return Job(f"{name}.again", self.command, 0, [], self.environment)
+            return replace(self, name=f"{name}.again")
         return None
 
     def count_passed(self) -> int:
@@ -89,4 +90,5 @@ class Job:
 
     def has_fixed_ports(self) -> bool:
         """Would it collide with another such job in the same network?"""
-        return self.name.startswith(("sdk/", "gateways/")) or self.name.endswith(".md")
+        kinds = "sdk/", "gateways/", "compat/", "beside-", "demo"
+        return self.name.startswith(kinds) or self.name.endswith(".md")

@@ -1,35 +1,67 @@
 #!/bin/bash
-# long: all long checks, one after the other, with the seed in FIRST (`make check-long`). A failure
-# does not stop the others. The logs stay in build/long. Ends with "N passed, N failed".
+# long: the long checks, with the seed in FIRST (`make check-long`). Usage: long.sh [PART...]
+# A failure does not stop the others. The logs stay in build/long. Ends with "N passed, N failed".
 set -u
+# A line has a part, and the arguments of one make. Each part must end within 45 minutes on two
+# cores. With SEED, a simulator would make only one run, and a short test might miss a planted bug.
+steps="
+analysis        lint
+tests           check-all BUILD=debug SEED=$FIRST
+stalls          test T='system docs gateways sdk' STALLS=1 SEED=$FIRST
+asan            test T='unit runner sim replay system tls' BUILD=asan SEED=$FIRST
+asan-clients    test T='docs gateways sdk' BUILD=asan SEED=$FIRST
+threads         unit BUILD=tsan SEED=$FIRST
+planted         planted NOT_LISTS='laws beside_kafka beside_nats' BUILD=debug SEED=1
+planted-judges  planted LISTS='laws beside_kafka beside_nats' SEED=1
+packages        check-deb
+packages        compat
+packages        kafka-move
+debian-12       check-debian DEBIAN=bookworm
+debian-13       check-debian DEBIAN=trixie
+debian-sid      check-debian DEBIAN=sid
+simulators      sim SEEDS=6000
+simulators      search
+simulators      life
+simulators      mesh
+simulators      plan
+kills           kills
+damage          damage
+partitions      partitions SEEDS=5
+kafka-storms    kafka-storms
+kafka-storms    kafka-txn-storms
+frameworks      kafka-frameworks
+worker-storms   jetstream-storms
+worker-storms   worker-storms
+table-storms    table-storms
+mirror-storms   mirror-storms
+laws            laws SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
+beside-kafka    beside-kafka SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
+beside-nats     beside-nats SEED=$FIRST MINUTES=${MINUTES:-30}
+fuzz            fuzz BUILD=fuzz
+"
+parts=$(echo "$steps" | cut -d' ' -f1 | uniq | xargs)
+for part; do
+    [[ " $parts " == *" $part "* ]] || { echo "there is no part '$part', only: $parts" >&2; exit 2; }
+done
+
 logs=build/long passed=0 failed=0
-rm -rf $logs && mkdir -p $logs
-echo "SEED=$FIRST"
-step() { # step TARGET BUILD [VARIABLE=VALUE...]
-    local log=$logs/$1-$2.log words=("$1" "BUILD=$2" "${@:3}")
-    echo "make ${words[*]}"
-    if make --no-print-directory "${words[@]}" > "$log" 2>&1 < /dev/null; then
+mkdir -p $logs
+unset MINUTES MAKEFLAGS SEED
+echo "SEED=$FIRST, commit $(git describe --always --dirty)"
+while read -r part words; do
+    [[ " ${*:-$parts} " == *" $part "* ]] || continue
+    log=$logs/$part.${words%% *}.log start=$SECONDS
+    [[ $words == *BUILD=* ]] || words+=" BUILD=release"
+    echo "$part: make $words FIRST=$FIRST"
+    if sh -c "make --no-print-directory $words FIRST=$FIRST" > "$log" 2>&1 < /dev/null; then
         passed=$((passed + 1))
+        grep -a '^skipped\|^late' "$log"
+        echo "ok $part, $((SECONDS - start)) s"
     else
         failed=$((failed + 1))
         tail -n 20 "$log"
-        echo "FAILED make ${words[*]} ($log)"
+        echo "FAILED $part, $((SECONDS - start)) s ($log)"
     fi
-}
-
-step check-all debug SEED="$FIRST"
-step check-all asan SEED="$FIRST"
-step unit tsan SEED="$FIRST"
-for target in sim search life mesh plan kills damage partitions jetstream-compare kafka-frameworks \
-    {kafka,kafka-txn,jetstream,worker,table,mirror}-storms; do
-    step "$target" release SEED= FIRST="$FIRST" # with SEED, a simulator would make only one run
-done
-step laws release SEED="$FIRST" MINUTES=60 KEEP_GOING=1
-step beside-kafka release SEED="$FIRST" MINUTES=60 KEEP_GOING=1
-step beside-nats release SEED="$FIRST" MINUTES=60
-# With other seeds, a short test may miss its bug.
-step planted debug SEED=1
-step mutants debug SEED=1
-step fuzz fuzz FIRST="$FIRST"
+done <<< "$steps"
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

@@ -9,7 +9,6 @@ part of a test's name (choose.py). The environment may have:
     SEED=n      the seed of all tests; 1 by default. SEED=new draws one
     TLS=1       all system tests have encrypted clients with a token
     QUICK=1     leave out long tests, and those that have not begun after half a minute
-    ONCE=FILE   leave out the tests that the file names, and add the others to it
 
 Most tests wait most of the time. So three jobs run for each processor, and more while one has time
 to spare, up to TEST_JOBS. Each job has a network namespace of its own, so that ports never collide.
@@ -21,7 +20,6 @@ is listed as late. Any other failure is final. The summary ends with the causes 
 """
 
 import ctypes
-import fcntl
 import json
 import math
 import os
@@ -31,6 +29,7 @@ import subprocess
 import sys
 import time
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from crashes import reports_in
@@ -72,6 +71,7 @@ class Queue:
 
     def __init__(self, logs: Path) -> None:
         self.logs = logs
+        logs.mkdir(parents=True, exist_ok=True)
         self.prefix = own_network()
         self.most = int(os.environ.get("TEST_JOBS", 6 * PROCESSORS))
         self.running: dict[int, tuple[Job, float, subprocess.Popen[bytes]]] = {}
@@ -102,7 +102,8 @@ class Queue:
 
     def start(self, job: Job) -> None:
         """Start a job."""
-        command = [*self.prefix, *REAPER, *job.command, *(f"={test}" for test in job.tests)]
+        prefix = [] if job.is_online else self.prefix
+        command = [*prefix, *REAPER, *job.command, *(f"={test}" for test in job.tests)]
         shutil.rmtree(self.reports_of(job), ignore_errors=True)
         self.reports_of(job).mkdir()
         with self.log_of(job).open("w") as log:
@@ -212,49 +213,46 @@ def set_seed() -> None:
     print(f"SEED={seed}", flush=True)
 
 
-def take_once(jobs: list[Job], file: Path) -> list[Job]:
-    """Return the jobs without the tests that the file names. Add the other tests to the file."""
-    left = []
-    with file.open("a+") as names:
-        fcntl.flock(names, fcntl.LOCK_EX)
-        names.seek(0)
-        taken = set(names.read().split())
-        for job in jobs:
-            if tests := [test for test in job.tests or [""] if f"{job.name}:{test}" not in taken]:
-                names.writelines(f"{job.name}:{test}\n" for test in tests)
-                job.tests = job.tests and tests
-                left.append(job)
-    return left
+def without_repeats(jobs: list[Job], taken: set[str]) -> list[Job]:
+    """Return the jobs without the tests that are taken, and take the others."""
+    left: dict[str, Job] = {}
+    for job in jobs:
+        if tests := [test for test in job.tests or [""] if f"{job.name}:{test}" not in taken]:
+            taken.update(f"{job.name}:{test}" for test in tests)
+            first = left.setdefault(job.name, replace(job, tests=[]))
+            first.tests += filter(None, tests)
+    return list(left.values())
 
 
-def main(build: Path, words: list[str]) -> int:
-    """Run the tests. Return 1 if one failed, or none ran."""
-    set_seed()
-    logs = build / "tests/log"
-    logs.mkdir(parents=True, exist_ok=True)
-    times_file = logs / "seconds.json"
-    times: dict[str, float] = json.loads(times_file.read_text()) if times_file.exists() else {}
-    jobs = list({job.name: job for word in words for job in jobs_of(build, word)}.values())
-    if once := os.environ.pop("ONCE", ""):
-        jobs = take_once(jobs, Path(once))
-    jobs.sort(key=lambda job: -times.get(job.name, job.guess))
-    queue = Queue(logs)
-    if os.environ.get("QUICK"):
-        jobs = run_quickly(queue, jobs, words)
-    else:
-        queue.run(jobs, queue.most)
-    times |= {job.name: round(job.seconds, 2) for job in jobs}
-    times_file.write_text(json.dumps(times))
+def conclude(queue: Queue, jobs: list[Job]) -> int:
+    """Repeat the timeouts, and print the summary. Return 1 if a test failed, or none ran."""
     costs = sorted(((job.processor_seconds, job.name) for job in jobs), reverse=True)
-    (logs / "processor.txt").write_text("".join(f"{s:.2f} {name}\n" for s, name in costs))
+    (queue.logs / "processor.txt").write_text("".join(f"{s:.2f} {name}\n" for s, name in costs))
     report, failed, late = try_again(queue, jobs)
-    print_slowest(jobs)
     skipped = {match[1]: match[0] for job in jobs for match in SKIPPED.finditer(job.output)}
     passed = sum(map(Job.count_passed, jobs)) + late
     print(*skipped.values(), *report, sep="\n")
     print(f"{len(skipped)} skipped, {late} late, SEED={os.environ['SEED']}")
     print(f"{passed} passed, {failed} failed")
     return int(failed > 0 or passed + len(skipped) == 0)
+
+
+def main(build: Path, words: list[str]) -> int:
+    """Run the tests. Return 1 if one failed, or none ran."""
+    set_seed()
+    queue = Queue(build / "tests/log")
+    times_file = queue.logs / "seconds.json"
+    times: dict[str, float] = json.loads(times_file.read_text()) if times_file.exists() else {}
+    jobs = without_repeats([job for word in words for job in jobs_of(build, word)], set())
+    jobs.sort(key=lambda job: -times.get(job.name, job.guess))
+    if os.environ.get("QUICK"):
+        jobs = run_quickly(queue, jobs, words)
+    else:
+        queue.run(jobs, queue.most)
+    times |= {job.name: round(job.seconds, 2) for job in jobs}
+    times_file.write_text(json.dumps(times))
+    print_slowest(jobs)
+    return conclude(queue, jobs)
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import io
 import os
+import subprocess
 import sys
 import tempfile
 from contextlib import redirect_stdout
@@ -9,6 +10,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 import choose
+import ci
 import crashes
 import runner
 from job import Job
@@ -110,10 +112,32 @@ def test_without_namespaces_only_jobs_with_fixed_ports_take_turns() -> None:
         assert run(first, *others)[:2] == (0, ["system/c", "a", "sdk/b"])
 
 
-def test_runs_that_share_a_file_run_no_test_twice() -> None:
-    with tempfile.NamedTemporaryFile() as file:
-        assert run(in_c("asserts"), ONCE=file.name)[:2] == (1, ["1"])
-        assert run(in_c("asserts", "has_a_killed_daemon"), ONCE=file.name)[:2] == (0, ["1"])
+def test_no_test_runs_twice() -> None:
+    taken: set[str] = set()
+    assert run(*runner.without_repeats([in_c("asserts")], taken))[:2] == (1, ["1"])
+    both = in_c("asserts", "has_a_killed_daemon")
+    assert run(*runner.without_repeats([both], taken))[:2] == (0, ["1"])
+
+
+def test_two_words_can_choose_tests_of_one_file() -> None:
+    assert run(in_c("asserts"), in_c("has_a_killed_daemon"))[:2] == (1, ["1", "1"])
+
+
+def test_a_warning_fails_a_build_in_ci() -> None:
+    with tempfile.TemporaryDirectory() as folder, redirect_stdout(io.StringIO()):
+        for code, passes in ("int a;", True), ("static int a;", False), ("int", False):
+            job = ci.shell("build", f"cd {folder} && echo '{code}' > a.c && gcc -Wall -c a.c")
+            assert ci.build(runner.Queue(Path(folder)), [job]) == passes, job.output
+
+
+def test_the_build_names_each_library_that_is_too_old() -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "curl").mkdir()
+        Path(folder, "curl/curlver.h").write_text("#define LIBCURL_VERSION_NUM 0x075100")
+        Path(folder, "xxhash.h").write_text("#define XXH_VERSION_NUMBER 703")
+        code, said = subprocess.getstatusoutput(f"sh mk/libraries.sh gcc -I{folder}")
+    assert code == 1 and said.count("too old") == 2, said
+    assert "libcurl 7.87 or later" in said and "libxxhash 0.8 or later" in said, said
 
 
 def test_a_room_has_the_tests_that_lie_in_other_folders() -> None:

@@ -1,11 +1,14 @@
 #!/bin/sh
 # lint: run all static checks. Usage: lint.sh BUILD_DIR GENERATED_DIR
-# LINT_ONLY=fast, slow or changed runs a part. Prints one line for each check, and exits with 1
-# if any failed. With SHARE=n, the slow part takes only some files (analysed.py),
-# and writes the record only with RECORD=1.
+# Prints one line for each check, and exits with 1 if any failed. LINT_ONLY chooses a part:
+#   fast        all but clang-tidy and cppcheck
+#   slow        these two
+#   unreleased  these two, for the files that have changed since the last release
+#   changed     the quick checks, for the files that `git diff HEAD` shows
 set -u
 build=$1 gen=$2
 here=tests/lint
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/railgun/tidy
 passed=0 failed=0
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
@@ -35,7 +38,16 @@ ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*
 python=$(git ls-files '*.py' '*.pyi' | grep -Ev "^(tests/compat|$here/bad)/")
 scripts=$(git ls-files '*.sh' systemd/railgun-generator | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
 # Large files first, so that all processors end together.
-tidy_all() { echo "$ours" | xargs ls -S | xargs -P "$(nproc)" -n 1 sh $here/clang-tidy.sh build/tidy "$gen"; }
+tidy_all() { echo "$ours" | xargs -r ls -S | xargs -r -P "$(nproc)" -n 1 sh $here/clang-tidy.sh "$cache" "$gen"; }
+# The sources that differ from the newest release in tests/compat; all, if git does not know one.
+# A header is analysed with its own source, or else with one that includes it.
+unreleased() {
+    release=$(ls tests/compat | git rev-list --ignore-missing --max-count=1 --stdin)
+    [ -n "$release" ] || { echo "$ours"; return; }
+    for file in $(git diff --name-only --diff-filter=d "$release" -- '*.[ch]'); do
+        ls "${file%.?}.c" 2> /dev/null || git grep -lF "#include \"$file\"" -- '*.c' ':!tests' | head -n 1
+    done
+}
 has() { command -v "$1" > /dev/null || { echo "skipped $1: it is not installed"; false; }; }
 is_formatted_go() { ! gofmt -e -l "$@" 2>&1 | grep .; }
 vet_go() {
@@ -147,20 +159,15 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses tsc "implicitly has" tsc --allowJs --checkJs --noEmit --strict --lib es5 $here/bad/untyped.js
     ;;
 esac
-case ${LINT_ONLY:-all} in all | slow)
-    failed_before=$failed every=$ours
-    # shellcheck disable=SC2086 # a list of files
-    [ -z "${SHARE:-}" ] || ours=$(python3 $here/analysed.py choose "$SHARE" $ours) || exit 1
+case ${LINT_ONLY:-all} in all | slow | unreleased)
+    [ "${LINT_ONLY:-}" != unreleased ] || ours=$(echo "$ours" | grep -Fx "$(unreleased)")
+    echo "analysing $(echo "$ours" | wc -w) files"
     run clang-tidy tidy_all
     refuses clang-tidy braces-around-statements clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
     refuses clang-tidy NullDereference clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
     # shellcheck disable=SC2086 # a list of files
-    run cppcheck sh $here/cppcheck.sh $ours
+    [ -z "$ours" ] || run cppcheck sh $here/cppcheck.sh $ours
     refuses cppcheck nullPointer sh $here/cppcheck.sh $here/bad/common/base/bad.c
-    # shellcheck disable=SC2086 # a list of files
-    if [ "$failed" -eq "$failed_before" ] && { [ -z "${SHARE:-}" ] || [ -n "${RECORD:-}" ]; }; then
-        python3 $here/analysed.py record $every
-    fi
     ;;
 esac
 echo "lint: $passed passed, $failed failed"

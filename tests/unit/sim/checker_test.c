@@ -1,7 +1,7 @@
 /* checker: each invariant must fail when the test changes the data it checks. Invariants that
  * cannot be tested like this (two leases, a change of members during another one, entries of an old
  * term committed by counting, too many uncommitted entries, no progress) are tested with deliberate
- * bugs: make mutants. */
+ * bugs: make planted LISTS=raft. */
 #include <string.h>
 
 #include "tests/lib/test.h"

@@ -1,0 +1,137 @@
+"""ci: what `.ci/run` builds and tests, and what each part may cost.
+
+The builds come first. Then all tests run from one queue. The logs stay in build/ci, and the cost of
+each job in processor.txt there. A part that is over its budget fails nothing, because machines
+differ. Shrink its costliest job then, and keep the full size in long.sh.
+"""
+
+import os
+import re
+import shutil
+import sys
+import time
+from pathlib import Path
+
+from job import Job
+from runner import PROCESSORS, Queue, conclude, set_seed, without_repeats
+from suites import jobs_of
+
+LOGS, RELEASE, ASAN = Path("build/ci"), Path("build/release"), Path("build/asan")
+WARNING = re.compile(r"^\S+\.[ch]:[0-9:]+ warning: .*|^.* \[-W\S+\]$", re.M)
+# In processor seconds, when the compiler's cache is warm.
+BUDGETS = {
+    "builds, lint, demo": 400,
+    "sanitizers": 500,
+    "system": 700,
+    "clients, manual": 750,
+    "releases": 150,
+    "judges, simulators": 200,
+}
+# Only the long run has these.
+LONG = re.compile(r"streams_survive_failing_(?!links)")
+
+
+def shell(name: str, line: str, guess: float = 60, *, is_online: bool = False) -> Job:
+    """Return a job for a command line."""
+    return Job(name, ["sh", "-c", line], guess, is_online=is_online)
+
+
+def builds() -> list[Job]:
+    """Return what must be built and fetched before the tests."""
+    make = f"make -s -j{PROCESSORS} all test-bins"
+    lines = {
+        "release": f"{make} sdk-bins BUILD=release",
+        "asan": f"{make} sdk-bins BUILD=asan",
+        "old": "bash tests/compat/run.sh build",
+        "debian-13": "bash tests/packages/debian.sh --keep trixie "
+        f"'sh tests/lib/deps.sh check; {make} CFLAGS=\"-O0 -g0\"'",
+        "kafka": "sh tests/lib/jars.sh kafka",
+    }
+    return [shell(f"build/{name}", line, is_online=True) for name, line in lines.items()]
+
+
+def tests() -> dict[str, list[Job]]:
+    """Return the jobs of each part. A test runs only in the first list that has it."""
+    taken: set[str] = set()
+
+    def of(build: Path, words: str) -> list[Job]:
+        jobs = [job for word in words.split() for job in jobs_of(build, word)]
+        return without_repeats([job for job in jobs if not LONG.search(job.name)], taken)
+
+    def make(name: str, words: str) -> Job:
+        return shell(name, f"make -s BUILD=release {words}", 200, is_online=True)
+
+    in_full = of(RELEASE, "unsanitized")
+    for job in in_full:
+        job.name += "+unsanitized"  # the other tests of its file are a job, too
+    releases = [path.parent.name for path in Path("tests/compat").glob("*/check.sh")]
+    return {
+        "builds, lint, demo": [
+            make("lint", "lint LINT_ONLY=fast"),
+            make("analysis", "lint LINT_ONLY=unreleased"),
+            shell("demo", "make -s demo"),
+        ],
+        "sanitizers": of(ASAN, "check replay"),
+        "system": in_full + of(RELEASE, "system tls"),
+        "clients, manual": of(RELEASE, "docs gateways sdk"),
+        "releases": [
+            shell(f"compat/{name}", f"UPGRADES=last bash tests/compat/run.sh {name}")
+            for name in ["install", *releases]
+        ],
+        "judges, simulators": [
+            make("laws", "laws ROUND=life0"),
+            make("beside-kafka", "beside-kafka NODES=3"),
+            make("beside-nats", "beside-nats NODES=3"),
+            *of(RELEASE, "all"),
+        ],
+    }
+
+
+def build(queue: Queue, jobs: list[Job]) -> bool:
+    """Run the builds in turn, until one fails or warns. Have all passed?"""
+    for job in jobs:
+        queue.run([job], 1)
+        print(f"{job.name} took {job.seconds:.0f} s")
+        warnings = WARNING.findall(job.output)
+        if warnings or job.status:
+            print(job.output[-4000:], *warnings[:20], f"FAILED {job.name}", sep="\n")
+            return False
+    return True
+
+
+def print_costs(parts: dict[str, list[Job]]) -> None:
+    """Print the processor seconds of each job, and of each part beside its budget."""
+    for name, jobs in parts.items():
+        print(f"=== {name}: processor seconds, seconds, job")
+        for job in sorted(jobs, key=lambda job: -job.processor_seconds):
+            print(f"{job.processor_seconds:7.1f} {job.seconds:6.1f}  {job.name}")
+    for name, jobs in parts.items():
+        cost = sum(job.processor_seconds for job in jobs)
+        verdict = ", over its budget" * (cost > BUDGETS[name])
+        print(f"=== {name:20} {cost:5.0f} of {BUDGETS[name]} processor seconds{verdict}")
+
+
+def main() -> int:
+    """Build and test. Return 1 if anything has failed."""
+    start = time.monotonic()
+    # A version manager's wrapper script would slow down each start of Python.
+    os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    os.environ["SIM_RUNS"] = "500"
+    set_seed()
+    for folder in LOGS, RELEASE, ASAN:  # ccache then repeats the warnings of each file
+        shutil.rmtree(folder, ignore_errors=True)
+    queue, built = Queue(LOGS), builds()
+    if not build(queue, built):
+        print("0 passed, 1 failed")
+        return 1
+    parts = tests()
+    jobs = sorted((job for part in parts.values() for job in part), key=lambda job: -job.guess)
+    queue.run(jobs, queue.most)
+    parts["builds, lint, demo"] += built
+    print_costs(parts)
+    print(f"=== {time.monotonic() - start:.0f} s in all")
+    return conclude(queue, built + jobs)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
