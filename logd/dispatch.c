@@ -46,20 +46,6 @@ static void links_note(struct logd *self, const struct bus_link *link, struct st
 
 /* --- requests for a stream --- */
 
-/* Returns the revision of the catalogue in which the sender found the stream, or 0 if it is not
- * given. */
-static uint64_t request_revision(const struct bus_message *message)
-{
-    switch (message->type) {
-    case RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH:
-        return log_publish_view(message->meta).revision;
-    case RAILGUN__BUS_TYPE__BUS_LOG_ATTACH:
-        return log_attach_view(message->meta).revision;
-    default:
-        return 0;
-    }
-}
-
 /* Handle requests that name a stream by its log group. */
 static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus_message *message)
 {
@@ -85,7 +71,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     if (stream == NULL) {
         error = removed_upto(self, message->subject) != 0
                     ? ERR_NOT_LEADER /* it has moved away */
-                    : parking_take(self->parking, link, message, request_revision(message));
+                    : parking_take(self->parking, link, message);
         if (error == 0) {
             return;
         }
@@ -117,7 +103,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
         table_hide_displaced(stream);
     }
     if (message->type == RAILGUN__BUS_TYPE__BUS_LOG_ATTACH) {
-        catalog_client_note_revision(self->catalog, request_revision(message));
+        catalog_client_note_revision(self->catalog, parking_revision_of(message));
         if (self->draining) {
             answer_status(self, message->ticket, stream_leave_error(stream));
             return;

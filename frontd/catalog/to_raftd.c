@@ -15,6 +15,7 @@
 #include "common/wire/pb.h"
 
 #include "frontd/catalog/catalog.h"
+#include "frontd/catalog/catch_up.h"
 #include "frontd/catalog/certificates.h"
 #include "frontd/catalog/standby.h"
 #include "frontd/conn/listener.h"
@@ -33,6 +34,7 @@ struct to_raftd {
     struct upstream *own;      /* the raftd of this node */
     struct upstream *upstream; /* the raftd in use */
     struct standby *standby;   /* NULL: this frontd does not serve Kafka */
+    struct catch_up *catch_up;
     bool has_switched; /* changes belong to an earlier watch until the new one is answered */
     struct wheel_timer watch_timer;
     bool is_watch_open; /* the watch was sent, but not answered yet */
@@ -112,6 +114,7 @@ struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events even
         .ud = frontd,
     };
     self->upstream = self->own = upstream_new(&options);
+    self->catch_up = catch_up_new(frontd, &self->upstream);
     if (frontd->settings->kafka.is_enabled) {
         self->standby = standby_new(frontd, self->own, &options, use_raftd, self);
     }
@@ -346,6 +349,7 @@ static void watch_done(struct request *request, enum bus_outcome outcome,
         bus_set_cluster(frontd->bus, &cluster);
     }
     catalog_watched(frontd->catalog, ok.revision);
+    catch_up_look(self->catch_up);
     self->events.on_change(frontd);
 }
 
@@ -437,6 +441,7 @@ void to_raftd_on_changes(struct to_raftd *self, struct span changes)
     self->has_others |= view_last_bytes(view.cluster).size != 0;
     self->events.on_nodes(self->frontd, changes);
     nodes_keep(self->frontd, &view);
+    catch_up_look(self->catch_up);
     self->events.on_change(self->frontd);
     freshness_apply(self->frontd->freshness, changes);
     waiting_resume(self, false);

@@ -485,6 +485,10 @@ static void conn_timer_fire(struct wheel_timer *timer, void *ud)
     if (self->protocol != NULL && !self->protocol->has_heartbeats) {
         return;
     }
+    if (self->sm.state == CONN_CONNECTED && self->is_blocked && conn_gate_is_shut(self)) {
+        loop_timer_start(self->set->loop, &self->timer, SILENT_SURPLUS_MS); /* Hello may be here */
+        return;
+    }
     if (self->sm.state == CONN_CONNECTED && self->refusal != 0 && self->protocol == NULL &&
         self->tls == NULL) {
         conn_fail(self, self->refusal, "too many connections");

@@ -8,6 +8,7 @@
 
 #include "frontd/conn/chunks.h"
 #include "frontd/conn/conn.h"
+#include "frontd/conn/gate.h"
 
 struct conn_set {
     struct loop *loop;
@@ -35,6 +36,8 @@ struct conn_set {
 
     conn_visit_fn *begin_http; /* NULL: there is no HTTP */
     void *http_ud;
+    conn_gate_fn *gate; /* NULL: it is always open */
+    void *gate_ud;
 };
 
 struct conn {
@@ -101,6 +104,11 @@ static inline bool conn_is_open(const struct conn *self)
 static inline bool conn_takes_frames(const struct conn *self)
 {
     return self->sm.state != CONN_CLOSED && self->sm.state != CONN_CLOSING;
+}
+
+static inline bool conn_gate_is_shut(const struct conn *self)
+{
+    return self->set->gate != NULL && self->set->gate(self->set->gate_ud);
 }
 
 /* --- conn.c --- */

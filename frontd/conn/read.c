@@ -98,6 +98,11 @@ static int conn_show_bytes(struct conn *self, struct payload *owner, struct span
  * connection takes no more. */
 static int conn_show(struct conn *self, struct payload *owner, struct span *run, unsigned *budget)
 {
+    if ((run->size != 0 || self->protocol != NULL) && conn_takes_frames(self) &&
+        conn_gate_is_shut(self)) {
+        conn_block(self);
+        return ERR_AGAIN;
+    }
     if (self->protocol != NULL) {
         return conn_show_bytes(self, owner, run);
     }

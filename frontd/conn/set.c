@@ -102,6 +102,12 @@ void conn_set_use_http(struct conn_set *self, conn_visit_fn *begin, void *ud)
     self->http_ud = ud;
 }
 
+void conn_set_use_gate(struct conn_set *self, conn_gate_fn *is_shut, void *ud)
+{
+    self->gate = is_shut;
+    self->gate_ud = ud;
+}
+
 const struct conn_counts *conn_set_counts(const struct conn_set *self)
 {
     return &self->counts;

@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/name.h"
+#include "common/daemon/freshness.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
@@ -196,11 +197,16 @@ uint64_t describe_kafka_members(const struct frontd *frontd, struct span namespa
 /* Append a LogGroupRef. `group` is NULL for a group that may be in memory only. Returns 0, or 1 if
  * the request was refused and answered. */
 static int group_ref(struct session *self, const struct frame_view *view,
-                     const struct catalog_group *group, struct span name, struct buf *out)
+                     const struct catalog_stream *stream, const struct catalog_group *group,
+                     struct span name, struct buf *out)
 {
+    const struct freshness *freshness = self->frontd->freshness;
     if (group != NULL) {
         pb_append_varint(out, LOG_GROUP_REF__GROUP_ID, group->group_id);
         return 0;
+    }
+    if (freshness_is_stuck(freshness) && freshness_lacks_stream(freshness, stream->log_group)) {
+        return session_find_group(self, view, stream, name, &group); /* logd would deny a new one */
     }
     pb_append_bytes(out, LOG_GROUP_REF__GROUP, name);
     return name.size != 0 ? 0 : session_refuse_step(self, view, ERR_NOT_FOUND, "no such group");
@@ -256,7 +262,7 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     LOCAL_BUF(ref);
     if (result == 0 && is_group) {
         group = catalog_find_group(frontd->catalog, stream, name);
-        result = group_ref(self, view, group, name, &ref);
+        result = group_ref(self, view, stream, group, name, &ref);
     }
     if (result == 0 && describe->only_settings && (!is_group || group != NULL)) {
         describe_settings(self, view, stream, group);
@@ -330,7 +336,7 @@ int wrap_pending(struct session *self, const struct frame_view *view, const Rail
     const Railgun__Pending *pending = frame->pending;
     struct span name = span_of_field(pending->group);
     const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);
-    int result = group_ref(self, view, group, name, meta);
+    int result = group_ref(self, view, stream, group, name, meta);
     VIEW_WRITE(meta, log_group_ref, WITH(after, pending->after), .has_limit = pending->has_limit,
                .limit = pending->limit);
     return result;

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/name.h"
+#include "common/daemon/freshness.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -168,6 +169,9 @@ static int request_go(struct asked *asked, const struct request_view *request,
     }
     int result =
         exchanges_ref(frontd->exchanges, session->namespace_, request->exchange, &exchange);
+    if (result == ERR_NOT_FOUND && freshness_is_stuck(frontd->freshness)) {
+        result = ERR_NO_QUORUM; /* as in session_refuse */
+    }
     if (result != 0) {
         *ret_problem = exchanges_problem(result);
         return result;

@@ -125,6 +125,12 @@ void session_send_error(struct session *self, uint32_t channel, uint64_t corr, i
 int session_refuse(struct session *self, const struct frame_view *view, int error,
                    const char *detail)
 {
+    /* What an outdated catalogue lacks may exist. */
+    if ((error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED) &&
+        freshness_is_stuck(self->frontd->freshness)) {
+        error = ERR_NO_QUORUM;
+        detail = OUTDATED;
+    }
     session_send_error(self, view->channel, view->corr, error, detail);
     return 0;
 }
@@ -335,7 +341,10 @@ int session_find_group(struct session *self, const struct frame_view *view,
                        const struct catalog_group **ret_group)
 {
     *ret_group = catalog_find_group(self->frontd->catalog, stream, name);
-    return *ret_group != NULL ? 0 : session_refuse_step(self, view, ERR_NOT_FOUND, "no such group");
+    if (*ret_group == NULL) {
+        (void) session_refuse(self, view, ERR_NOT_FOUND, "no such group");
+    }
+    return *ret_group == NULL;
 }
 
 int session_need_level(struct session *self, const struct frame_view *view, const char *feature)

@@ -2,10 +2,17 @@
  * the order of requests for the same stream. */
 #include "logd/catalog/parking.h"
 
+#include "common/base/clock.h"
+#include "common/wire/log.view.h"
 #include "logd/catalog/client.h"
 #include "logd/stream/body.h"
 
-enum { PARKING_LOOK_MS = 50 }; /* how soon a held request notices that another replica leads */
+enum {
+    PARKING_LOOK_MS = 50, /* how soon a held request notices that another replica leads */
+    ROUND_MS = 500,
+    STALL_MS = 1000, /* a change waits twice as long for logd (frontd/rgp/effect.c) */
+    WARY_ROUNDS = 5, /* by then, logd has the change or is outdated */
+};
 
 struct parked {
     struct list link;
@@ -20,6 +27,9 @@ struct parking {
     struct list parked; /* requests in order of arrival, and so of deadline */
     uint32_t count;
     struct wheel_timer timer;
+    uint64_t round_ms;    /* when the last round began */
+    unsigned wary_rounds; /* left after a stall */
+    struct wheel_timer round_timer;
 };
 
 static void parking_free(struct parking *self, struct parked *parked)
@@ -45,10 +55,50 @@ static void parking_start_timer(struct parking *self)
               first->deadline_ms < due_ms ? first->deadline_ms : due_ms);
 }
 
+uint64_t parking_revision_of(const struct bus_message *message)
+{
+    switch (message->type) {
+    case RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH:
+        return log_publish_view(message->meta).revision;
+    case RAILGUN__BUS_TYPE__BUS_LOG_ATTACH:
+        return log_attach_view(message->meta).revision;
+    default:
+        return 0;
+    }
+}
+
+/* The loop's time would hide a stall in this turn, and a machine that has slept. */
+static uint64_t boot_ms(void)
+{
+    return timesource_boot_us(timesource_system()) / 1000;
+}
+
+static void parking_on_round(struct wheel_timer *timer, void *ud)
+{
+    struct parking *self = ud;
+    uint64_t last_ms = self->round_ms;
+    self->round_ms = boot_ms();
+    loop_timer_start(self->logd->loop, timer, ROUND_MS);
+    if (self->round_ms >= last_ms + STALL_MS) {
+        self->wary_rounds = WARY_ROUNDS;
+    } else if (self->wary_rounds != 0 && --self->wary_rounds == 0) {
+        parking_wake(self);
+    }
+}
+
+/* A logd that is stuck knows which streams it must not serve. */
+static bool is_behind_after_stall(const struct parking *self, const struct bus_message *message)
+{
+    return (self->wary_rounds != 0 || boot_ms() >= self->round_ms + STALL_MS) &&
+           self->logd->catalog != NULL && !logd_catalog_is_stuck(self->logd) &&
+           parking_revision_of(message) > catalog_client_revision(self->logd->catalog);
+}
+
 /* Must the request wait, although its stream is known? Those that only ask for numbers need not. */
 static bool must_hold(const struct stream *stream, const struct bus_message *message)
 {
-    return logd_lacks_change(stream) && stream_leads(stream) && !stream->logd->draining &&
+    return (logd_lacks_change(stream) || is_behind_after_stall(stream->logd->parking, message)) &&
+           stream_leads(stream) && !stream->logd->draining &&
            message->type != RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO &&
            message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO &&
            message->type != RAILGUN__BUS_TYPE__BUS_LOG_PENDING;
@@ -109,6 +159,9 @@ struct parking *parking_new(struct logd *logd)
     self->logd = logd;
     list_init(&self->parked);
     owner_timer(logd->owner, &self->timer, parking_on_timer, self);
+    owner_timer(logd->owner, &self->round_timer, parking_on_round, self);
+    self->round_ms = boot_ms();
+    loop_timer_start(logd->loop, &self->round_timer, ROUND_MS);
     owner_on_end(logd->workers, parking_on_end, self);
     return self;
 }
@@ -144,10 +197,10 @@ bool parking_hold(struct parking *self, struct bus_link *link, struct bus_messag
     return true;
 }
 
-int parking_take(struct parking *self, struct bus_link *link, struct bus_message *message,
-                 uint64_t revision)
+int parking_take(struct parking *self, struct bus_link *link, struct bus_message *message)
 {
     struct logd *logd = self->logd;
+    uint64_t revision = parking_revision_of(message);
     bool may_come = revision != 0 ? revision > catalog_client_revision(logd->catalog)
                                   : message->subject > logd->log_group_max;
     if (logd->catalog == NULL || !may_come) {

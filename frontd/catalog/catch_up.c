@@ -1,0 +1,132 @@
+/* catch_up: see the header. Owns at most one question for the leader's revision, whatever clients
+ * send. Counts rounds, not time, so that another stall does not use up the wait. Must never trust
+ * the answer to a question from before a stall. */
+#include "frontd/catalog/catch_up.h"
+
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
+#include "common/run/log.h"
+#include "common/wire/bus.pb-c.h"
+#include "common/wire/catalog.view.h"
+
+#include "frontd/base/frontd.h"
+#include "frontd/base/upstream.h"
+#include "frontd/catalog/catalog.h"
+#include "frontd/catalog/peers.h"
+#include "frontd/conn/gate.h"
+
+enum {
+    ROUND_MS = 250,
+    STALL_MS = 750, /* a change waits twice as long for a frontd (logd/catalog/confirm.c) */
+    WAIT_ROUNDS = 12,
+    QUESTION_MS = 2000,
+};
+
+struct catch_up {
+    struct frontd *frontd;
+    struct upstream *const *raftd;
+    bool has_catalog;
+    bool is_behind;       /* it may have missed a change */
+    unsigned rounds_left; /* input waits while it is not 0 */
+    uint64_t revision;    /* the leader's; UINT64_MAX: not known yet */
+    uint64_t question;    /* 0: none is open */
+    uint64_t awake_ms;    /* of the last round, or the end of the last stall */
+    struct wheel_timer timer;
+};
+
+static void end_if_reached(struct catch_up *self)
+{
+    if (self->is_behind && catalog_revision(self->frontd->catalog) >= self->revision) {
+        self->is_behind = false;
+        self->rounds_left = 0;
+        frontd_retry(self->frontd);
+    }
+}
+
+static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct catch_up *self = ud;
+    self->question = 0;
+    if (outcome == BUS_OK && reply->status == 0) {
+        self->revision = min_u64(self->revision, catalog_watch_ok_view(reply->meta).revision);
+        end_if_reached(self);
+    }
+}
+
+static void ask(struct catch_up *self)
+{
+    const struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION};
+    struct bus_link *link = upstream_link(*self->raftd);
+    if (bus_request(link, &out, QUESTION_MS, on_answer, self, &self->question) != 0) {
+        self->question = 0; /* the next round asks again */
+    }
+}
+
+static void begin(struct catch_up *self)
+{
+    if (!self->is_behind) {
+        self->is_behind = true;
+        self->rounds_left = WAIT_ROUNDS;
+    }
+    if (self->question != 0) {
+        bus_request_cancel(self->frontd->bus, self->question);
+    }
+    self->revision = UINT64_MAX;
+    ask(self);
+}
+
+/* Returns the time. That of the loop would hide a stall in this turn, and a machine that has slept.
+ * A long turn is a stall, too: nothing is read from raftd meanwhile. */
+static uint64_t notice_stall(struct catch_up *self)
+{
+    uint64_t now_ms = timesource_boot_us(timesource_system()) / 1000;
+    if (self->has_catalog && now_ms >= self->awake_ms + STALL_MS) {
+        self->awake_ms = now_ms;
+        begin(self);
+    }
+    return now_ms;
+}
+
+static bool input_waits(void *ud)
+{
+    struct catch_up *self = ud;
+    (void) notice_stall(self);
+    return self->rounds_left != 0;
+}
+
+static void on_round(struct wheel_timer *timer, void *ud)
+{
+    struct catch_up *self = ud;
+    loop_timer_start(self->frontd->loop, timer, ROUND_MS);
+    self->awake_ms = notice_stall(self);
+    if (self->is_behind && self->question == 0) {
+        ask(self);
+    }
+    if (self->rounds_left != 0 && --self->rounds_left == 0) {
+        log_info("the catalogue's leader has not confirmed the catalogue here",
+                 "revision=%" PRIu64 " action=\"the last known catalogue is used\"",
+                 catalog_revision(self->frontd->catalog));
+        frontd_retry(self->frontd);
+    }
+}
+
+void catch_up_look(struct catch_up *self)
+{
+    if (!self->has_catalog && catalog_is_known(self->frontd->catalog)) {
+        self->has_catalog = true;
+        if (self->frontd->peers->node_count > 1) { /* this node's raftd may have been away, too */
+            begin(self);
+        }
+    }
+    end_if_reached(self);
+}
+
+struct catch_up *catch_up_new(struct frontd *frontd, struct upstream *const *raftd)
+{
+    struct catch_up *self = OWNER_NEW(frontd->owner, struct catch_up);
+    *self = (struct catch_up){.frontd = frontd, .raftd = raftd};
+    owner_timer(frontd->owner, &self->timer, on_round, self);
+    on_round(&self->timer, self);
+    conn_set_use_gate(frontd->conns, input_waits, self);
+    return self;
+}
