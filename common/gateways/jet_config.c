@@ -96,30 +96,43 @@ bool nats_has_room_for_word(size_t words, size_t size)
     return words < TOPIC_WORDS_MAX && size + 2 <= TOPIC_SIZE_MAX;
 }
 
-/* A stream's subjects are matchers of topics. Those of keys may be longer. */
-static bool matcher_append(struct buf *out, struct span subject, bool is_topic)
+/* Remove the matchers of a list up to this one. Returns false if it is not there. */
+static bool matcher_take(struct span *list, struct span matcher, char separator)
+{
+    while (list->size != 0) {
+        if (span_equal(str_trim(str_take(list, separator)), matcher)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A stream's subjects are matchers of topics. Those of keys may be longer. NATS has no wildcard #,
+ * but an update may repeat the matchers of `old` that have one, in their order. */
+static bool matcher_append(struct buf *out, struct span subject, bool is_topic, struct span *old)
 {
     size_t start = out->size;
+    bool is_native = false;
     bool is_valid = subject.size != 0 && subject.data[subject.size - 1] != '.';
     for (size_t count = 1, size = subject.size; subject.size != 0; count++) {
         struct span word = str_take(&subject, '.');
         struct span rest = span_of(!is_topic || nats_has_room_for_word(count, size) ? "*.#" : "*");
-        is_valid = is_valid && !span_is(word, "#");
+        is_native = is_native || span_is(word, "#");
         buf_append(out, span_is(word, ">") && subject.size == 0 ? rest : word);
         buf_append_text(out, subject.size != 0 ? "." : "");
     }
     struct span matcher = span_after(buf_span(out), start);
-    return is_valid &&
+    return is_valid && (!is_native || matcher_take(old, matcher, is_topic ? ' ' : ',')) &&
            (is_topic ? topic_check_matcher : topic_check_subject_matcher)(matcher) == NULL;
 }
 
 bool jet_matcher_append(struct buf *out, struct span subject)
 {
-    return matcher_append(out, subject, false);
+    return matcher_append(out, subject, false, &(struct span){0});
 }
 
 /* Append the matchers for a JSON array: a stream's with spaces, a filter's with commas. */
-static bool matchers_append(struct buf *out, struct span array, char separator)
+static bool matchers_append(struct buf *out, struct span array, char separator, struct span old)
 {
     LOCAL_TEXTS(subjects);
     bool is_valid = jet_texts_read(&subjects, array, false);
@@ -127,7 +140,7 @@ static bool matchers_append(struct buf *out, struct span array, char separator)
         struct span text = subjects.items[i];
         buf_append(out, span_make(&separator, out->size != 0));
         is_valid = text.size != 0 && memchr(text.data, separator, text.size) == NULL &&
-                   matcher_append(out, text, separator == ' ');
+                   matcher_append(out, text, separator == ' ', &old);
     }
     return is_valid;
 }
@@ -481,7 +494,7 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     LOCAL_BUF(subjects);
     (void) jet_object_read(&config, json);
     struct span list = jet_json(&config, "subjects");
-    bool has_subjects = matchers_append(&subjects, list, ' ');
+    bool has_subjects = matchers_append(&subjects, list, ' ', stream_spec_view(old).subjects);
     object_begin(&given, json, name);
     buf_append_text(&given, list.size > KEPT_SUBJECTS_SIZE_MAX ? ",\"subjects\":null" : "");
     implied_append(&given, &config);
@@ -519,7 +532,7 @@ void jet_stream_config(struct buf *out, struct span name, struct span spec)
     LOCAL_BUF(stored_subjects);
     object_begin(&all, jet_object_read(&stored, kept) ? kept : span_of(""), name);
     description_append(&all, &stored, native.description);
-    if (!matchers_append(&stored_subjects, jet_json(&stored, "subjects"), ' ') ||
+    if (!matchers_append(&stored_subjects, jet_json(&stored, "subjects"), ' ', subjects) ||
         !span_equal(buf_span(&stored_subjects), subjects)) {
         subjects_append(&all, "subjects", subjects, ' ');
     }
@@ -550,12 +563,12 @@ void jet_stream_config(struct buf *out, struct span name, struct span spec)
 
 /* --- consumers --- */
 
-static bool filter_append(struct buf *filter, const struct jet_object *config)
+static bool filter_append(struct buf *filter, const struct jet_object *config, struct span old)
 {
     struct span one = jet_text(config, "filter_subject");
     struct span several = jet_json(config, "filter_subjects");
     if (one.size == 0) {
-        return matchers_append(filter, several, ',');
+        return matchers_append(filter, several, ',', old);
     }
     return several.size == 0 && memchr(one.data, ',', one.size) == NULL &&
            (span_is(one, ">") || jet_matcher_append(filter, one));
@@ -665,7 +678,7 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
     (void) jet_object_read(&config, buf_span(&kept));
     struct span to = jet_text(&config, "deliver_subject");
     const char *fixed = old.size != 0 ? jet_fixed_setting(&config, name, old) : NULL;
-    if (is_valid && !filter_append(&filter, &config)) {
+    if (is_valid && !filter_append(&filter, &config, group_spec_view(old).filter)) {
         is_valid = refuse(problem, span_of("the filter"), " has an invalid subject");
     } else if (is_valid && topic_check(to) != NULL) {
         is_valid = refuse(problem, span_of("deliver_subject"), " is invalid");
@@ -708,7 +721,8 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
         number_append(&all, "max_ack_pending", in_flight);
     }
     duration_append(&all, &stored, "inactive_threshold", native.inactive_ttl_ms);
-    if (!filter_append(&stored_filter, &stored) || !span_equal(buf_span(&stored_filter), filter)) {
+    if (!filter_append(&stored_filter, &stored, filter) ||
+        !span_equal(buf_span(&stored_filter), filter)) {
         buf_append_text(&all, ",\"filter_subject\":null");
         subjects_append(&all, "filter_subjects", filter, ',');
     }

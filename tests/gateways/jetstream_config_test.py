@@ -64,6 +64,20 @@ def test_settings_read_back_although_native_fields_are_coarser(node: Node) -> No
     assert not {"ack_wait", "max_ack_pending", "max_waiting"} & set(pushed)
 
 
+def test_an_update_keeps_matchers_that_nats_cannot_express(node: Node) -> None:
+    peer = Peer(node.address("nats"))
+    node.adminctl("stream", "ensure", "wide", "--subjects", "wide.# far.#.end")
+    node.adminctl("group", "ensure", "wide", "c", "--filter", "wide.a.#")
+    stream = peer.api("STREAM.INFO.wide")["config"]
+    stream["subjects"].append("further.>")
+    subjects = peer.api("STREAM.UPDATE.wide", stream)["config"]["subjects"]
+    assert subjects == ["wide.#", "far.#.end", "further.>"]
+    assert code(peer.api("STREAM.UPDATE.wide", stream | {"subjects": ["new.#"]})) == 10052
+    config = peer.api("CONSUMER.INFO.wide.c")["config"] | {"description": "new"}
+    assert config.items() <= consumer(peer, "wide.c", config, action="update")["config"].items()
+    assert code(consumer(peer, "wide.c", config | {"filter_subjects": ["wide.#"]})) == 10052
+
+
 def test_configurations_are_compared_by_meaning(node: Node) -> None:
     peer = Peer(node.address("nats"))
     one: Config = {"subjects": ["m.a", "m.b"], "metadata": {"a": "1", "b": "2"}}
