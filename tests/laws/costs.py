@@ -203,6 +203,8 @@ def takes_records(world: World, wanted: bool, name: str = "other") -> None:
     try:
         world.node.request("POST", f"streams/{name}/records?key=new", "x" * 1000)
     except Refused as refusal:
+        if refusal.error not in ("QUOTA", "STORAGE_FULL"):
+            raise
         expect(not wanted, f"a publish to {name} is still {refusal}")
     else:
         expect(wanted, "the limit has no effect")

@@ -120,9 +120,8 @@ def nats_request(node: Node, subject: str, payload: str, headers: str = "") -> A
         raise Refused(f"status {message.status}")
     answer = json.loads(message.payload)
     if error := answer.get("error"):
-        raise (
-            Unsure(error) if error["err_code"] == 10008 else Refused(str(error["err_code"]), error)
-        )
+        code = error["err_code"]
+        raise Unsure(error) if code == 10008 else Refused(f"JetStream's error {code}", error)
     return answer
 
 

@@ -1,5 +1,7 @@
 """life: a round in which drawn streams are used, go through all maintenance, and grow old."""
 
+import os
+
 from . import costs, maintenance, users, uses
 from .compare import EXCEPTIONS
 from .rows import LIFETIMES_MS, Settings
@@ -7,7 +9,13 @@ from .uses import use_all
 from .verdict import Law, eventually, expect, require
 from .world import DAY_S, World
 
+# The settings of one stream that meets every use, whatever the seed.
+FIXED = {"stream subjects": "NAME.#", "stream max_bytes": 900_000, "group max_in_flight_member": 5}
+RETURN_S = 20  # a jump of the clocks causes elections, and new leaders wait 15 s for consumers
 DAYS = 4  # that pass between the kinds of maintenance
+TURNS = int(os.environ.get("TURNS") or 4)  # of each stream, before each of these events
+ONLY = os.environ.get("MAINTENANCE", "").replace("-", " ")  # kinds, with commas between them
+assert {*ONLY.split(",")} <= {*maintenance.KINDS, "", "none"}, f"no such maintenance: {ONLY}"
 
 
 def pass_days(world: World, days: int) -> None:
@@ -48,17 +56,19 @@ def live(world: World, draws: dict[str, Settings]) -> None:
         users.enrol(world)
     before = costs.measure(world)
     with world.checking(Law.SUCCESS, "create", "packed"):  # most draws rule packed batches out
-        uses.create(world, "packed", {})
+        uses.create(world, "packed", FIXED)
     use_all(world, 1, uses.produce_with_each_codec)
+    for _, use in dict.fromkeys(uses.USES):
+        use_all(world, 1, use)
     for name, settings in draws.items():
         with world.checking(Law.SUCCESS, "create", name):
             uses.create(world, name, settings)
     use_all(world, 5, uses.publish)
     use_all(world, 1, uses.wait_for_the_push)
-    events = kinds_of(world) + ["day"] * DAYS
+    events = [k for k in kinds_of(world) if not ONLY or k in ONLY.split(",")] + ["day"] * DAYS
     world.dice.shuffle(events)
     for event in events:
-        use_all(world, 4)
+        use_all(world, TURNS)
         if event == "day":
             pass_days(world, 1)
         else:
@@ -73,7 +83,11 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             is_queue = subject.view.spec["retention"] != "limits"
             if is_queue or "expiry of Kafka's offsets" in subject.excuses:
                 idle.discard(f"kafka-{name}")
-            eventually(lambda: have_expired(world, name, idle), lambda: world.skip(4 * DAY_S))
+            eventually(
+                lambda: have_expired(world, name, idle),
+                lambda: world.skip(4 * DAY_S),
+                calm_s=RETURN_S * (world.setup.nodes > 1),
+            )
     with world.checking(Law.GONE, "all streams are deleted", "all"):
         require(world.unsure < max(len(draws), 2), "all streams had requests without an answer")
         for name in maintenance.names(world):

@@ -2,16 +2,19 @@
 
 import base64
 import shutil
+import time
 from collections.abc import Callable, Set
-from contextlib import suppress
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from random import Random
 
-from . import uses
+from . import traffic, uses
 from .compare import EXCEPTIONS, is_older
-from .nodes import Node
-from .verdict import Law, NotYet, Refused, eventually, expect, require
+from .nodes import DAEMONS, Node
+from .verdict import Law, NotYet, Refused, eventually, expect, require, tolerating
 from .world import Setup, Subject, World
+
+LATE_S = 3.0  # longer than a new logd or frontd waits for the catalogue
 
 
 def names(world: World) -> list[str]:
@@ -31,7 +34,7 @@ def succeed(node: Node, *words: object) -> None:
 
 
 def delete(world: World, name: str) -> None:
-    with suppress(Refused):  # an attempt without an answer may have deleted it
+    with tolerating("NOT_FOUND"):  # an attempt without an answer may have deleted it
         eventually(partial(world.node.http, "DELETE", f"streams/{name}?now=true"))
 
 
@@ -43,6 +46,28 @@ def noise(size: int) -> str:
 def start(world: World, nodes: list[Node]) -> None:
     for node in nodes:
         node.up()
+    world.wait_until_healthy()
+
+
+def revive(world: World, nodes: list[Node]) -> None:
+    """The daemons of these nodes return one by one, in a drawn order. One raftd is late."""
+    late = world.dice.choice(nodes), "raftd"
+    order = [(node, daemon) for node in nodes for daemon in DAEMONS]
+    world.dice.shuffle(order)
+    world.machine.remark(", ".join(f"{daemon} of {node.dir.name}" for node, daemon in order))
+    for node, daemon in order:
+        node.hold(daemon)
+    with ThreadPoolExecutor(len(nodes)) as pool:
+        starts = pool.map(Node.up, nodes)
+        try:
+            for node, daemon in order:
+                time.sleep(LATE_S if (node, daemon) == late else traffic.PAUSE_S)  # for the clients
+                node.release(daemon)
+                eventually(lambda: expect(node.has_begun(daemon), f"{daemon} does not begin"))
+        finally:
+            for node, daemon in order:
+                node.release(daemon)
+        list(starts)
     world.wait_until_healthy()
 
 
@@ -59,7 +84,7 @@ def restart(world: World) -> None:
 def crash(world: World) -> None:
     for node in world.nodes:
         node.kill()
-    start(world, world.nodes)
+    revive(world, world.nodes)
 
 
 def lose_database(world: World) -> None:
@@ -67,7 +92,7 @@ def lose_database(world: World) -> None:
     for node in world.nodes:
         shutil.rmtree(node.disk / "logd/db")
         shutil.rmtree(node.disk / "raftd/db")
-    start(world, world.nodes)
+    revive(world, world.nodes)
 
 
 def change_leaders(world: World) -> None:
@@ -129,7 +154,7 @@ def reboot_machines(world: World) -> None:
     world.wait_until_healthy()
     for node in world.nodes[failed - 1 :: 3]:
         node.kill()
-    start(world, world.nodes[failed - 1 :: 3])
+    revive(world, world.nodes[failed - 1 :: 3])
 
 
 def check_replicas_are_apart(world: World) -> None:
@@ -179,14 +204,16 @@ def evict(world: World) -> None:
 
 def repair(world: World) -> None:
     move_to(world, 1)
-    succeed(world.node, "stream", "verify", "--all")
-    lose_disks(world, world.nodes[1:])
+    with world.clients_rest():
+        succeed(world.node, "stream", "verify", "--all")
+        lose_disks(world, world.nodes[1:])
     repair_all(world)
 
 
 def repair_from_store(world: World) -> None:
-    ship(world)
-    lose_disks(world, world.nodes)
+    with world.clients_rest():
+        ship(world)
+        lose_disks(world, world.nodes)
     repair_all(world)
 
 
@@ -196,20 +223,22 @@ def repair_all(world: World) -> None:
 
 def restore_from_file(world: World) -> None:
     every = sorted(names(world), reverse=True)  # dead letters and partitions come first
-    for name in every:
-        (world.machine.folder / f"{name}.tar").unlink(missing_ok=True)
-        world.node.insist("stream", "backup", name, f"{name}.tar")
-    for name in reversed(every):
-        delete(world, name)
+    with world.clients_rest():
+        for name in every:
+            (world.machine.folder / f"{name}.tar").unlink(missing_ok=True)
+            world.node.insist("stream", "backup", name, f"{name}.tar")
+        for name in reversed(every):
+            delete(world, name)
     for name in every:
         world.node.insist("stream", "restore", f"{name}.tar")
 
 
 def restore_from_store(world: World) -> None:
     (world.machine.folder / "key").write_text(eventually(lambda: world.node.run("store", "key")))
-    ship(world)
-    for node in world.nodes:
-        node.kill()
+    with world.clients_rest():
+        ship(world)
+        for node in world.nodes:
+            node.kill()
     world.found_cluster()
     world.node.insist("restore", "--from", f"dir:{world.store}", "--key", "key")
     world.node.insist("store", "take-over", "--yes")
@@ -232,6 +261,7 @@ def switch_to_new_site(world: World) -> None:
     for push in old.insist("push", "ls"):
         succeed(world.node, "push", "rotate", push["stream"], push["push"])
     world.node.insist("mirror", "promote", "other")
+    world.wait_for_clients(12)  # they try both sites
 
 
 def give_up(world: World, site: list[Node]) -> None:
@@ -287,7 +317,7 @@ assert EXCEPTIONS.keys() <= KINDS.keys(), "the manual names a kind of maintenanc
 
 
 def perform(world: World, kind: str) -> None:
-    world.machine.note(f"# {kind}")
+    world.machine.remark(kind)
     with world.quietly():
         KINDS[kind][0](world)
         world.wait_until_healthy()
@@ -315,11 +345,17 @@ def check_ids(world: World, subject: Subject, free: Set[str]) -> None:
 
 
 def maintain(world: World, kind: str) -> None:
-    with world.checking(Law.MAINTENANCE, kind):
-        perform(world, kind)
-        with world.quietly():
-            for name, options in [*world.exchanges.items()][:2]:
-                world.node.insist("es", "ensure", name, "--mode", "check", *options)
+    """On three nodes, only a single replica can go to a node that had none."""
+    counts = [1, 3] if world.setup.nodes > 1 else [1]
+    replicas = {f"{kind.replace(' ', '_')}_{count}": count for count in counts}
+    allowed = traffic.ABSENT if "stream ID" in EXCEPTIONS.get(kind, ()) else set()
+    with world.checking(Law.MAINTENANCE, kind), world.quietly():
+        with traffic.flowing(world, replicas, allowed):
+            perform(world, kind)
+        for name in replicas:
+            delete(world, name)
+        for name, options in [*world.exchanges.items()][:2]:
+            world.node.insist("es", "ensure", name, "--mode", "check", *options)
     judge_after(world, kind)
 
 

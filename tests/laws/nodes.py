@@ -20,6 +20,7 @@ from .verdict import PATIENCE, Broken, Late, NotYet, Refused, Unsure, eventually
 DAEMONS = "frontd", "routerd", "logd", "raftd", "tierd", "pushd"
 # Small files and short intervals, so that a few megabytes and seconds go a long way.
 CONFIGURATION = {
+    "FRONTD_TIMEOUTS_CATALOG": "2s",
     "FRONTD_TIMEOUTS_DRAIN_GRACE": "100ms",
     "LOGD_JOURNAL_FILE_SIZE": "1M",
     "LOGD_JOURNAL_RESERVE": "4M",
@@ -76,6 +77,12 @@ class Machine:
             if self.traces:
                 print(time.strftime("%T"), command, flush=True)
 
+    def remark(self, text: str) -> None:
+        """Note what concerns all streams, even while commands are not noted."""
+        subject, self.subject = self.subject, ""
+        self.note(f"# {text}")
+        self.subject = subject
+
 
 class Node:
     def __init__(self, machine: Machine) -> None:
@@ -95,6 +102,18 @@ class Node:
     def up(self, *more: str) -> None:
         ports = f"--port {self.port} --nats-port {self.nats_port} --kafka-port {self.kafka_port}"
         self.run("up", "--detach", *ports.split(), "--cluster-port", self.port + 100, *more)
+
+    def hold(self, daemon: str) -> None:
+        """Keep it from starting: see tests/machine/daemon.c. The node must be down."""
+        (self.dir / f"run/{daemon}-0.http").unlink(missing_ok=True)
+        (self.dir / f"etc/{daemon}.conf.held").touch()
+
+    def release(self, daemon: str) -> None:
+        (self.dir / f"etc/{daemon}.conf.held").unlink(missing_ok=True)
+
+    def has_begun(self, daemon: str) -> bool:
+        """To be ready, it may need the others."""
+        return (self.dir / f"run/{daemon}-0.http").exists()
 
     def pids(self, name: str = "") -> list[int]:
         """Return the daemons that have this name, or all."""
@@ -136,7 +155,7 @@ class Node:
         if done.returncode == 0:
             return done.stdout
         said = f"adminctl {shlex.join(given)[:200]}: {done.stderr.strip()} {done.stdout[-1200:]}"
-        found = re.search(r"([A-Z_]+) \(\d+\)", done.stderr)
+        found = re.search(r'([A-Z_]+)(?: \(\d+\)|", ?"code")', done.stderr)
         error = found[1] if found else f"exit code {done.returncode}"
         if done.returncode < 0:
             raise Broken(f"{error}: {said}")

@@ -35,8 +35,8 @@ def rounds_of(seed: int, only: str = "") -> list[Round]:
     draws = [(f"s{at}", draw) for at, draw in enumerate(rows.draw_all_pairs(dice, STREAMS))]
     odd = seed % 2 == 1
     setups = [
-        Setup(6 if seed % 3 == 0 else 3, True, odd),
-        Setup(6 if seed % 3 != 0 else 3, False, not odd),
+        Setup(3, seed % 3 != 0, odd),
+        Setup(6, seed % 3 == 0, not odd),
         Setup(1, True, not odd),
         Setup(1, False, odd),
     ]

@@ -12,6 +12,8 @@ from typing import Any
 from . import ROOT
 
 Settings = dict[str, Any]  # by "KIND PATH", or by the path alone if the kind is clear
+TABLE = (ROOT / "common/wire/settings.txt").read_text()
+CLASSES = dict(re.findall(r"^(\w+ \S+) = .*(?:\n .*)*?\n  class (\w+)", TABLE, re.M))
 HOUR_MS = 3_600_000
 # Time passes in whole days, so nothing is about to end when the test looks at it.
 LIFETIMES_MS = [36 * HOUR_MS, 84 * HOUR_MS]
@@ -31,7 +33,7 @@ VALUES: dict[str, list[Any]] = {
     "stream partitions": [2],
     "stream gateway": ["kafka.config.segment.bytes=2000000"],
     "group gateway": ['nats.config={"durable_name":"drawn","ack_policy":"explicit"}'],
-    "group filter": ["*.eu.*", "*.us.*,*.*.a"],
+    "group filter": ["*.eu.*", "*.us.#,*.*.a"],
     "group start.offset": [1],
     "group dlq.stream": ["NAME-letters"],
     "group dlq.max_failed": [1, 2],
@@ -91,10 +93,9 @@ def values_of(row: str, kind: str, *words: str) -> list[Any]:
 
 
 def read_rows() -> dict[str, list[Any]]:
-    text = (ROOT / "common/wire/settings.txt").read_text()
     return {
         row: values_of(row, *words.split())
-        for row, words in re.findall(r"^(\w+ \S+) = \d+ (.*)", text, re.M)
+        for row, words in re.findall(r"^(\w+ \S+) = \d+ (.*)", TABLE, re.M)
         if not any(re.fullmatch(rows, row) for rows in SET_BY.values())
     }
 

@@ -2,26 +2,29 @@
 
 A use sends a request, and then writes into the subject's view what the answer has promised. So
 after a refusal, the view must be as before. Each use has its own dice, so timing changes no later
-choice.
+choice. A refusal breaks a law, unless the use has named it in `Turn.allowed`.
 """
 
 import base64
 import json
 from collections.abc import Callable
-from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from random import Random
 from typing import Any
 
 from kafka_batches import CODECS, ENOUGH_NOISE, PACKING, noise
 
-from . import gateways, rows
-from .compare import changed_settings, counted, size_of
+from . import gateways, refusals, rows
+from .compare import changed_settings
 from .nodes import Node
 from .rows import LIFETIMES_MS, Settings
-from .verdict import Broken, Law, Refused, Unsure, eventually, expect, require
+from .verdict import Broken, Law, Refused, Unsure, eventually, expect, require, tolerating
 from .views import Group, Job, Record, Spec, View
 from .world import Receiver, Subject, World
+
+
+class NoGroup(Exception):
+    """The stream has no group left that a use could work with."""
 
 
 @dataclass
@@ -31,6 +34,10 @@ class Turn:
     view: View
     node: Node
     dice: Random
+    allowed: set[str] = field(default_factory=set)  # the errors that the next request may get
+
+    def allow_if(self, is_so: object, *errors: str) -> None:
+        self.allowed = {*errors} if is_so else set()
 
     def key(self) -> str:
         return f"{self.view.name}.{self.dice.choice(['eu', 'us'])}.{self.dice.choice('abc')}"
@@ -44,7 +51,7 @@ class Turn:
         """Choose a group. Return its name and its URL, too."""
         name = self.dice.choice(self.groups() or [""])
         if not name:
-            raise Refused("NOT_FOUND")
+            raise NoGroup
         return name, self.view.groups[name], f"{self.subject.path}/groups/{name}"
 
     def lasting(self) -> dict[int, Record]:
@@ -71,7 +78,11 @@ def take_turn(world: World, subject: Subject, law: Law, function: Use) -> None:
     with world.checking(law, step, subject.name):
         try:
             function(turn)
+        except NoGroup:
+            pass
         except Refused as refusal:
+            allowed = ", ".join(sorted(turn.allowed)) or "no refusal"
+            require(refusals.is_among(refusal, turn.allowed), f"{refusal} (allowed: {allowed})")
             world.machine.note(f"# refused: {refusal.error}")
             law, step = Law.LOOKING, f"{step}, {refusal}"
         except Unsure as reason:  # it could take effect at any later time
@@ -133,10 +144,12 @@ def set_one(turn: Turn, kind: str, spec: Spec, url: str, *names: str) -> str:
         change = {"start.at": spec.get("start.at", "first")} | change
     if path == "max_in_flight" and spec[path] == spec["max_in_flight_member"]:
         turn.subject.free.add("max_in_flight_member")  # that is its default
+    turn.allowed = {*refusals.of_change(kind, spec, change)}
     # To an ensure, one replica means any number, and a table includes its defaults.
     if (turn.dice.random() < 0.5 and len(change) == 1) or path in ("replicas", "table"):
         text = rows.as_text(change[path])
         text = text.replace(",", "ms,") + "ms" if path.endswith("_ms") else text
+        text += "B" * path.endswith("_bytes")
         turn.node.adminctl(kind, "set", *names, f"{path}={text}", "--allow-data-loss")
     else:
         version = turn.world.node.get(url)["version"] + 1
@@ -179,6 +192,8 @@ def set_a_field_of_a_group_through_nats(turn: Turn) -> None:
         info = gateways.jetstream_ask(turn.node, f"CONSUMER.INFO.{both}")
     change = {"description": "from NATS"}
     body = {"stream_name": turn.view.name, "action": "update", "config": info["config"] | change}
+    is_queue = '"workqueue"' in turn.view.spec.get("gateway", "")
+    turn.allow_if(is_queue and len(turn.view.groups) > 1, *refusals.RIVALS_IN_A_QUEUE)
     gateways.jetstream(turn.node, f"CONSUMER.CREATE.{both}", body)
     group.spec.put(change)
     turn.subject.free |= {"gateway", "kept_while_delayed"}
@@ -201,10 +216,14 @@ def send(turn: Turn, record: Record) -> int:
     way = turn.dice.choice(["native", "http", "kafka", "nats"])
     if way == "kafka" and "ttl_ms" not in record:
         record.pop("id", None)
+        turn.allowed = {*refusals.of_publish(turn.view, [record], has_fence=False)}
         return gateways.kafka_produce(node, name, [(key, payload)], turn.dice.choice([*CODECS]))
     if way == "nats" and "ttl_ms" not in record and "subjects" in spec:
         header = f"Nats-Msg-Id: {record['id']}\r\n" if "id" in record else ""
+        whole = record | {"payload": header + payload}
+        turn.allowed = {*refusals.of_publish(turn.view, [whole], has_fence=False)}
         return int(gateways.nats_request(node, key, payload, header)["seq"])
+    turn.allowed = {*refusals.of_publish(turn.view, [record], has_fence=True)}
     if way == "native" and "ttl_ms" not in record:
         options = ["--fence", fence] * bool(fence) + ["--id", record.get("id", "")] * (
             "id" in record
@@ -212,6 +231,20 @@ def send(turn: Turn, record: Record) -> int:
         return int(node.adminctl("pub", name, payload, "--key", key, *options)["first_offset"])
     headers = {"Content_Type": "application/jsonl", "Railgun_Fence": fence}
     return int(node.http("POST", f"streams/{name}/records", record, **headers)["first_offset"])
+
+
+def with_room(turn: Turn, request: Callable[[], int]) -> int:
+    """A stream may learn late that it has room again."""
+
+    def attempt() -> int:
+        try:
+            return request()
+        except Refused as refusal:
+            is_late = refusals.is_among(refusal, {"QUOTA"} - turn.allowed)
+            expect(not is_late, f"the stream has room, but {refusal}")
+            raise
+
+    return eventually(attempt, repeatable=False)
 
 
 def stored(turn: Turn, record: Record, offset: int) -> None:
@@ -229,18 +262,7 @@ def publish(turn: Turn) -> None:
     if turn.dice.random() < 0.3 and "table" in spec:
         record |= {"ttl_ms": turn.dice.choice(LIFETIMES_MS), "replaces": True}
     began_ms = turn.world.machine.now_ms()
-
-    def attempt() -> int:
-        try:
-            return send(turn, record)
-        except Refused as refusal:
-            kept = [*counted(turn.view, at_most=True), record]
-            is_full = 0 < spec.number("max_records") < len(kept)
-            is_full |= 0 < spec.number("max_bytes") < sum(map(size_of, kept))
-            expect(is_full or refusal.error != "QUOTA", f"the stream has room, but {refusal}")
-            raise
-
-    offset = eventually(attempt, repeatable=False)
+    offset = with_room(turn, lambda: send(turn, record))
     stored(turn, record, offset)
     if "id" in record:
         turn.subject.ids[tag] = {"offset": offset, "ts_us": began_ms * 1000}
@@ -249,9 +271,11 @@ def publish(turn: Turn) -> None:
 def produce_large(turn: Turn, codec: str) -> None:
     """The batch stays packed, if the stream's settings allow that."""
     pairs = [(turn.key(), noise(turn.dice, ENOUGH_NOISE // 3) + "x" * 300) for _ in range(3)]
-    first = gateways.kafka_produce(turn.node, turn.view.name, pairs, codec)
-    for offset, (key, payload) in enumerate(pairs, first):
-        stored(turn, {"key": key, "payload": payload}, offset)
+    records = [{"key": key, "payload": payload} for key, payload in pairs]
+    turn.allowed = {*refusals.of_publish(turn.view, records, has_fence=False)}
+    first = with_room(turn, lambda: gateways.kafka_produce(turn.node, turn.view.name, pairs, codec))
+    for offset, record in enumerate(records, first):
+        stored(turn, record, offset)
 
 
 @use(Law.SUCCESS, 4)
@@ -272,15 +296,12 @@ def produce_with_each_codec(turn: Turn) -> None:
 @use(Law.GONE, 3)
 def delete_a_key(turn: Turn) -> None:
     name, key, fence = turn.view.name, turn.key(), turn.view.spec.get("fence", "")
-    try:
-        if turn.dice.random() < 0.5 or fence:
-            answer = turn.node.http("DELETE", f"streams/{name}/keys/{key}", Railgun_Fence=fence)
-        else:
-            answer = turn.node.adminctl("del", name, key)
-    except Refused as refusal:
-        frees = "table" in turn.view.spec and turn.view.values().get(key) in turn.lasting()
-        require(refusal.error == "QUOTA" and not frees, f"a key cannot be deleted: {refusal}")
-        raise
+    frees = "table" in turn.view.spec and turn.view.values().get(key) in turn.lasting()
+    turn.allow_if("refuse_when_full" in turn.view.spec and not frees, "QUOTA")
+    if turn.dice.random() < 0.5 or fence:
+        answer = turn.node.http("DELETE", f"streams/{name}/keys/{key}", Railgun_Fence=fence)
+    else:
+        answer = turn.node.adminctl("del", name, key)
     stored(turn, {"key": key, "payload": "", "is_null": True}, answer["offset"])
 
 
@@ -292,6 +313,7 @@ def remove_records(turn: Turn) -> None:
         turn.node.adminctl("stream", "purge", name, "--before", offset, "--yes", name)
         gone = [at for at in records if at < offset]
     elif way == 1:
+        turn.allow_if(offset not in turn.lasting(), refusals.NOT_DELETED)
         gateways.jetstream(
             turn.node, f"STREAM.MSG.DELETE.{name}", {"seq": offset, "no_erase": True}
         )
@@ -346,6 +368,7 @@ def work_over_http(turn: Turn) -> None:
     offset, body = message["offset"], {"receipts": [message["receipt"]]}
     failed = (group.jobs.get(offset, Job()).failed or 0) + 1
     has_letters = "dlq.stream" in group.spec
+    turn.allow_if(group.buries or offset not in turn.lasting(), "STALE_DELIVERY")
     if how == "delay":
         turn.node.http("POST", f"{url}/nack?delay={delay_ms}ms", body)
         if group.is_strict:  # the later ones wait, too
@@ -388,6 +411,8 @@ def work_through_nats(turn: Turn) -> None:
     turn.world.machine.note(f"NATS: {subject}, +ACK")
     with gateways.nats(turn.node) as peer:
         message = peer.request(subject, json.dumps({"batch": 1, "expires": 200_000_000}))
+        if message.status not in ("", "404", "408"):  # the last two: there is no message
+            raise Refused(f"status {message.status}", message)
         if not message.status:
             delivered(turn, group, message.seq, message.payload)
             if status := peer.answer(message, "+ACK"):
@@ -430,6 +455,8 @@ def seek(turn: Turn) -> None:
 @use(Law.SUCCESS)
 def replay_dead_letters(turn: Turn) -> None:
     name, group, _ = turn.group()
+    is_narrow = group.spec.number("max_waiting") < turn.view.next_offset  # earlier replays count
+    turn.allow_if(group.spec["mode"] == "keyed" and is_narrow, "TOO_LARGE")
     count = turn.node.adminctl("dlq", "replay", turn.view.name, name, "--all")["messages"]
     require(count == len(group.dead) or group.buries, f"{count} of {group.dead} are replayed")
     group.jobs |= {
@@ -448,14 +475,14 @@ def finish_all_jobs(turn: Turn) -> None:
             turn.node.http("POST", f"{url}/resume")
             group.is_paused = False
             while message := fetch(turn, name, url):
-                turn.node.http("POST", f"{url}/ack", {"receipts": [message["receipt"]]})
-                group.jobs.pop(message["offset"], None)
+                with tolerating(*["STALE_DELIVERY"] * group.buries):
+                    turn.node.http("POST", f"{url}/ack", {"receipts": [message["receipt"]]})
+                    group.jobs.pop(message["offset"], None)
             left = group.jobs.keys() & lasting.keys()
             expect(not left or group.buries, f"group {name} does not deliver {sorted(left)}")
 
         if name in turn.groups():
-            with suppress(Refused):
-                eventually(work, repeatable=False)
+            eventually(work, repeatable=False)
 
 
 def wait_for_the_push(turn: Turn) -> None:
@@ -503,7 +530,7 @@ def read_through_nats(turn: Turn) -> None:
     name, payloads = turn.view.name, {}
     gateways.jetstream_ask(turn.node, f"CONSUMER.LIST.{name}")
     for at in range(1, turn.view.next_offset):
-        with suppress(Refused), turn.world.quietly():
+        with tolerating(refusals.NO_MESSAGE), turn.world.quietly():
             found = gateways.jetstream_ask(turn.node, f"STREAM.MSG.GET.{name}", {"seq": at})
             payloads[at] = base64.b64decode(found["message"].get("data", "")).decode()
     agree(turn, "NATS", payloads)
@@ -517,28 +544,36 @@ def look_up_keys(turn: Turn) -> None:
     passing = {record["key"] for at, record in turn.view.records.items() if at not in lasting}
     for key in sorted({turn.key(), *values, *listed} - passing):
         found = None
-        with suppress(Refused):
+        with tolerating("NOT_FOUND"):
             record = turn.node.get(f"{turn.subject.path}/keys/{key}")
             found = None if record.get("is_null") else record["offset"]
         seen = found, listed.get(key), values.get(key)
         require(len({*seen}) == 1, f"get, the list of keys and a read find {key} at {seen}")
 
 
-@use(Law.LOOKING, 2)
+@use(Law.LOOKING)
 def ask_for_the_impossible(turn: Turn) -> None:
     name = turn.view.name
-    commands = [
-        f"pub {name} x --key {turn.key()} --expect-offset 999",
-        f"pub {name} x --fence wrong",
-        f"put {name} {turn.key()} x --if-offset 999",
-        f"stream ensure {name} --description other --max-records 1",
-        f"stream set {name} description=other max_records=1",
-        f"group set {name} plain description=other mode=keyed",
-        f"group set {name} plain start.offset=2",
-        f"group seek {name} plain --to 999 --yes plain",
-    ]
-    turn.node.insist(*turn.dice.choice(commands).split())
-    raise Broken("the request was accepted")
+    conflict = "VERSION_CONFLICT" if turn.node.get(turn.subject.path)["version"] == 1 else "DIFFERS"
+    commands = {
+        f"pub {name} x --key {turn.key()} --expect-offset 99999": "WRONG_OFFSET",
+        f"pub {name} x --fence wrong": "FENCED",
+        f"put {name} {turn.key()} x --if-offset 99999": "WRONG_OFFSET",
+        f"stream ensure {name} --description other --max-records 1": conflict,
+        f"stream set {name} description=other max_records=1": "DIFFERS",
+        f"group set {name} plain description=other mode=keyed": "IMMUTABLE",
+        f"group set {name} plain start.offset=2": "BAD_CONFIG",
+        f"group seek {name} plain --to 99999 --yes plain": "OUT_OF_RANGE",
+    }
+    for command, error in commands.items():
+        turn.allow_if(command.startswith("group") and "plain" not in turn.groups(), "NOT_FOUND")
+        if error == "WRONG_OFFSET":  # conditions are checked before the limits
+            record = {"key": "", "payload": "x"}
+            turn.allowed = {*refusals.of_publish(turn.view, [record], has_fence=False)} - {"QUOTA"}
+        turn.allowed.add(error)
+        with tolerating(*turn.allowed):
+            turn.node.insist(*command.split())
+            raise Broken(f"{command} was accepted")
 
 
 def use_all(world: World, turns: int, only: Use | None = None) -> None:

@@ -2,7 +2,8 @@
 
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from enum import Enum
 from typing import TypeVar
 
@@ -42,6 +43,15 @@ class Refused(Broken):
         self.error = error
 
 
+@contextmanager
+def tolerating(*errors: str) -> Iterator[None]:
+    try:
+        yield
+    except Refused as refusal:
+        if refusal.error not in errors:
+            raise
+
+
 def require(holds: object, otherwise: str) -> None:
     if not holds:
         raise Broken(otherwise)
@@ -54,10 +64,15 @@ def expect(holds: object, otherwise: str) -> None:
 
 
 def eventually(
-    attempt: Callable[[], T], hurry: Callable[[], None] | None = None, repeatable: bool = True
+    attempt: Callable[[], T],
+    hurry: Callable[[], None] | None = None,
+    repeatable: bool = True,
+    calm_s: float = 0,
 ) -> T:
-    """Repeat while it raises NotYet. Call `hurry` ever more rarely, for slow machines."""
-    began, hurry_at, hurries_left = time.monotonic(), 1.0, 8 if hurry else 0
+    """Repeat while it raises NotYet. Call `hurry` ever more rarely, for slow machines.
+
+    At least `calm_s` seconds pass before each such call."""
+    began, hurry_at, hurries_left = time.monotonic(), 1.0 + calm_s, 8 if hurry else 0
     while True:
         try:
             return attempt()
@@ -70,5 +85,5 @@ def eventually(
         if hurry and waited > hurry_at:
             hurry()
             hurries_left -= 1
-            hurry_at = 1.2 * (time.monotonic() - began) + 1.5
+            hurry_at = 1.2 * (time.monotonic() - began) + 1.5 + calm_s
         time.sleep(min(0.02 + waited / 4, 0.5))

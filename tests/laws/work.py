@@ -2,12 +2,11 @@
 
 import time
 from collections.abc import Callable
-from contextlib import suppress
 
 from . import costs, gateways, maintenance
 from .nodes import Node
 from .rows import Settings
-from .verdict import Law, Refused, eventually, expect, require
+from .verdict import Law, eventually, expect, require, tolerating
 from .world import World
 
 RECORDS, RECORD_BYTES, CROWD = 6000, 8000, 200
@@ -22,7 +21,7 @@ def get(path: str) -> Callable[[Node], object]:
 
 
 def get_missing_key(node: Node) -> None:
-    with suppress(Refused):
+    with tolerating("NOT_FOUND"):
         node.get("streams/large/keys/large.none")
 
 

@@ -2,8 +2,8 @@
 
 import json
 import threading
-from collections.abc import Iterator, Set
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Set
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from random import Random
@@ -86,6 +86,9 @@ class World:
         self.store = machine.folder
         self.failures: list[Broken] = []
         self.unsure = 0
+        # From the last copy of the data until its loss. See `traffic`.
+        self.clients_rest: Callable[[], AbstractContextManager[None]] = nullcontext
+        self.wait_for_clients: Callable[[int], None] = lambda _: None  # to handle so many records
         server = ThreadingHTTPServer(("127.0.0.1", 0), Receiver)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.receiver = f"127.0.0.1:{server.server_port}"

@@ -38,6 +38,20 @@ __attribute__((constructor)) static void find_faults(int count, char **arguments
     (void) close(fd);
 }
 
+/* A daemon does not begin while a file like NODE/etc/logd.conf.held exists. */
+__attribute__((constructor)) static void wait_while_held(int count, char **arguments)
+{
+    char path[PATH_MAX];
+    const struct timespec interval = {0, 20000000};
+    if (count < 4 || strcmp(arguments[3], "--instance") != 0) {
+        return;
+    }
+    (void) snprintf(path, sizeof(path), "%s.held", arguments[2]);
+    while (access(path, F_OK) == 0) {
+        (void) nanosleep(&interval, NULL);
+    }
+}
+
 int clock_gettime(clockid_t id, struct timespec *ret)
 {
     int result = (int) syscall(SYS_clock_gettime, id, ret);
