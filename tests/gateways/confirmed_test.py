@@ -54,6 +54,10 @@ def outcome(link: Link) -> str:
     return ERRORS[decode("Error", answer["error"])["code"]] if "error" in answer else "OK"
 
 
+def has_input(link: Link) -> bool:
+    return bool(select.select([link.socket], [], [], 0)[0])
+
+
 def native(link: Link, command: str, frame: str, fields: Fields, expected: str = "OK") -> Steps:
     yield command
     link.send(frame, fields, 0, CORR)
@@ -189,21 +193,16 @@ def test_a_lone_logd_knows_what_changed_during_its_stall(node: Node) -> None:
 
 def test_a_logd_that_wakes_before_its_raftd_uses_no_old_limit(_: Node) -> None:
     with cluster() as (first, _second, last):
-        ensure = "stream", "ensure", "--replicas", "1", "--refuse-when-full", "--max-records"
-        for number in range(50):
-            first.adminctl(*ensure, "1", name := f"full{number}")
-            if re.search(r"^ *3 +leader", first.adminctl("stream", "info", name), re.M):
-                break
-        first.adminctl("pub", name, "x")
-        link, parked = Link(first, ""), last.metric("parked_total")
-        with stall(last, "raftd"):
-            with stall(last, "logd"):
-                first.adminctl(*ensure, "9", name, "--version", "2")
-                link.send("publish", {"stream": name, "batch": BATCH}, 0, CORR)
-            wait_for(
-                lambda: last.metric("parked_total") > parked
-                or select.select([link.socket], [], [], 0)[0]
-            )
+        ensure = "stream", "ensure", "full", "--replicas", "1", "--refuse-when-full"
+        first.adminctl(*ensure, "--max-records", "1")
+        assert re.search(r"^ *1 +leader", first.adminctl("stream", "info", "full"), re.M)
+        last.adminctl("pub", "full", "x")
+        link, parked = Link(last, ""), first.metric("parked_total")
+        with stall(first, "raftd"):
+            with stall(first, "logd"):
+                last.adminctl(*ensure, "--max-records", "9", "--version", "2")
+                link.send("publish", {"stream": "full", "batch": BATCH}, 0, CORR)
+            wait_for(lambda: first.metric("parked_total") > parked or has_input(link))
         assert (got := outcome(link)) == "OK", got
 
 
