@@ -261,7 +261,11 @@ static void group_handle(struct group *self, struct group_member *member,
         if (from > at) {
             group_explain(self, at, from - 1, results);
         }
-        group_do(self, member, saying, from, until, results);
+        /* a message that is being given up (group_hold_spent) can only be settled */
+        if (held.value <= self->now_ms || saying->verb == GROUP_ACK ||
+            saying->verb == GROUP_REJECT) {
+            group_do(self, member, saying, from, until, results);
+        }
         at = until + 1; /* no overflow: held offsets are far below UINT64_MAX */
     }
     if (at <= last) {

@@ -6,6 +6,7 @@
 static void claim_from(struct group *self, struct group_member *member, const struct ranges *map,
                        uint64_t first, uint64_t last)
 {
+    bool is_held = map != self->delayed && map != self->ready;
     struct range range;
     while (ranges_find_from(map, first, &range) && range.first <= last) {
         uint64_t from = max_u64(first, range.first);
@@ -13,12 +14,16 @@ static void claim_from(struct group *self, struct group_member *member, const st
         if (map == self->delayed) {
             ranges_set(self->delayed_new, from, until, 0);
         }
-        if (map == self->delayed || map == self->ready) {
+        if (!is_held) {
             /* The last attempt goes on, so it has not failed after all. */
             group_count_try(self, from, until, 0, -1);
         }
         group_take_out(self, from, until);
-        group_hold(self, member, from, until);
+        if (is_held && range.value > self->now_ms) {
+            group_hold_spent(self, member, from, until);
+        } else {
+            group_hold(self, member, from, until);
+        }
         self->held += range_length(from, until);
         group_head_moved(self);
     }

@@ -279,7 +279,7 @@ bool group_hand_spent(struct group *self, struct group_member *member, uint64_t 
         if (is_spent(self, tries)) {
             self->held +=
                 group_dues_clear_range(&self->ready_dues, self->ready, run.first, run.last);
-            group_hold(self, member, run.first, run.last);
+            group_hold_spent(self, member, run.first, run.last);
             group_member_changed(self, member);
             group_head_moved(self);
             *ret_spent = (struct group_again){run.first, run.last, tries};

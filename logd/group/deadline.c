@@ -4,20 +4,33 @@
 
 #include "logd/group/private.h"
 
-enum { SECOND_MS = 1000 };
+enum { SECOND_MS = 1000, GIVING_UP_MS = 10000 };
 
-void group_hold(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
+static void hold_since(struct group *self, struct group_member *member, uint64_t first,
+                       uint64_t last, uint64_t since_ms)
 {
     uint64_t wait_ms = self->state.limits.ack_wait_ms;
     if (wait_ms == 0) { /* no deadline: round to seconds, so that more ranges can be joined */
         ranges_set(member->held, first, last, self->now_ms - self->now_ms % SECOND_MS);
         return;
     }
-    ranges_set(member->held, first, last, self->now_ms);
+    ranges_set(member->held, first, last, since_ms);
     group_dues_note(&member->deadlines, member->held, first);
     /* if this has cut a longer range, the rest after `last` is a range of its own */
     group_dues_note(&member->deadlines, member->held, last + 1);
-    self->deadline_ms = min_u64(self->deadline_ms, self->now_ms + wait_ms);
+    self->deadline_ms = min_u64(self->deadline_ms, since_ms + wait_ms);
+}
+
+void group_hold(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
+{
+    hold_since(self, member, first, last, self->now_ms);
+}
+
+void group_hold_spent(struct group *self, struct group_member *member, uint64_t first,
+                      uint64_t last)
+{
+    uint64_t more_ms = GIVING_UP_MS - min_u64(self->state.limits.ack_wait_ms, GIVING_UP_MS);
+    hold_since(self, member, first, last, self->now_ms + more_ms);
 }
 
 /* Restart the deadlines of everything held. */

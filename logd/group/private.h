@@ -137,6 +137,10 @@ void group_delay(struct group *self, struct group_member *member, bool count_fai
  * ack_wait was set, changed or removed. */
 void group_hold(struct group *self, struct group_member *member, uint64_t first, uint64_t last);
 void group_deadlines_changed(struct group *self, uint64_t wait_ms_before);
+/* Like group_hold, but a short ack_wait is prolonged: a gateway announces a spent message each time
+ * that it gets it. The time in member->held may then lie in the future. */
+void group_hold_spent(struct group *self, struct group_member *member, uint64_t first,
+                      uint64_t last);
 
 /* In counts.c. They do nothing unless the group counts. */
 void counts_start(struct group *self);

@@ -176,6 +176,20 @@ def test_the_last_attempt_ends_without_a_pull(node: Node) -> None:
     wait_for(lambda: worker.counts() == "4/2 4/2 0 0 0")
 
 
+def test_a_message_is_given_up_once_although_that_takes_longer_than_ack_wait(node: Node) -> None:
+    for attempts in 1, 2, 3:  # from the second on, backoff also causes late nacks
+        name = f"once{attempts}"
+        monitor = Worker(node, name)
+        monitor.send(f"SUB $JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.{name}.c told")
+        monitor.api("INFO")
+        worker = Worker(node, name).create("a" * 1000, max_deliver=attempts, backoff=[10**6])
+        for sequences in range(1, 1001), range(1001, 1002):
+            worker.take(attempts * len(sequences))
+            told = [json.loads(monitor.receive("told").payload)["stream_seq"] for _ in sequences]
+            assert sorted(told) == list(sequences)
+            worker.request(f"{name}.a", "x")
+
+
 def test_the_last_attempt_ends_without_a_worker(node: Node) -> None:
     for name in "limits", "workqueue":
         monitor, worker = Worker(node, name), Worker(node, name)

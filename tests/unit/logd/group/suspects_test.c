@@ -10,6 +10,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "logd/group/counts.h"
 #include "logd/group/keys.h"
 #include "tests/lib/test.h"
 
@@ -659,4 +660,30 @@ TEST(the_last_attempt_of_a_jetstream_member_lasts_until_its_deadline_also_with_a
     group_tick(group, 6000, 6000);
     commit(group);
     ck_assert(!is_dead(group, 1) && is_dead(group, 2));
+}
+
+TEST(a_spent_message_is_handed_over_again_only_if_its_gateway_stays_silent)
+{
+    struct group *group CLOSED_BY(group_end) = group_make((struct spec){.ack_wait_ms = 10});
+    static struct group_member members[2];
+    struct group_again spent;
+    struct group_expired expired;
+    group_replicated(group)->limits.deliveries_max = 1;
+    join(group, &members[0], false);
+    group_begin_counting(group);
+    ck_assert_uint_eq(deliver(group, 2), 1);
+    report(group, &members[0], GROUP_NACK, 1, 1);
+    ck_assert(group_hand_spent(group, &members[0], 1, &spent));
+
+    join(group, &members[1], false);
+    for (size_t i = 0; i < 2; i++) { /* late reports about the last attempt */
+        members[i].is_jetstream = true;
+        group_claim(group, &members[i], 1, 1);
+        report(group, &members[i], GROUP_EXTEND, 1, 1);
+        report(group, &members[i], GROUP_NACK, 1, 1);
+    }
+    group_tick(group, 10999, 10999);
+    ck_assert(!group_expire(group, &expired) && !group_hand_spent(group, &members[0], 1, &spent));
+    group_tick(group, 11000, 11000);
+    ck_assert(group_expire(group, &expired) && group_hand_spent(group, &members[0], 1, &spent));
 }
