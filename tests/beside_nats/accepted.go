@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,7 +11,6 @@ import (
 )
 
 const (
-	manual      = "docs/reference/nats-differences.md"
 	whileAbsent = ", while it is absent"
 	noTime      = "0001-01-01T00:00:00Z"
 )
@@ -63,10 +61,30 @@ func isLess(ours, theirs string) bool {
 	return bothHave(ours, theirs) && must(strconv.Atoi(ours)) < must(strconv.Atoi(theirs))
 }
 
-// theyRefuse accepts any answer of Railgun if nats-server's error has one of these texts.
+// theyRefuse accepts that Railgun takes a setting if nats-server's error has one of these texts.
+// The request must then succeed, unless it conflicts with what exists.
 func theyRefuse(patterns ...string) rule {
 	texts := regexp.MustCompile(strings.Join(patterns, "|"))
-	return func(e event, _ string) bool { return texts.MatchString(e.theirs["error.description"]) }
+	return func(e event, _ string) bool {
+		return texts.MatchString(e.theirs["error.description"]) &&
+			(e.ours.ok() && e.ours.has("config") || e.ours["error.err_code"] == conflictOf(e.what))
+	}
+}
+
+var fixedSetting = regexp.MustCompile(`^(deliver_policy|ack_policy|deliver_subject)=`)
+
+// conflictOf returns the code that a request would also get if its changed setting were valid.
+func conflictOf(what string) string {
+	switch {
+	case strings.HasSuffix(what, whileAbsent):
+	case strings.Contains(what, "STREAM.CREATE"):
+		return "10058"
+	case strings.Contains(what, `"action":"create"`):
+		return "10148"
+	case fixedSetting.MatchString(what):
+		return "10012"
+	}
+	return "none"
 }
 
 // during limits a rule to the operations whose description has this text.
@@ -105,7 +123,7 @@ func weRefuse(pattern string) rule {
 	}
 }
 
-// The rows of the manual's table. A row without rules is a difference that the stories avoid.
+// The rows of the manual's table that the stories meet. manual.go has those that they avoid.
 var accepted = map[string][]rule{
 	"names and texts": {
 		fields(`error\.description|id|nuid|pause_remaining`, bothHave),
@@ -137,22 +155,10 @@ var accepted = map[string][]rule{
 		during("Nats-TTL:[soon]", codes(10166, 10165)),
 		during("Nats-TTL:[1ms]", codes(10166, 10165)),
 		during(whileAbsent, isInvalidUpdate)},
-	"positions":         {isSamePlace},
-	"last activity":     {isVagueTime},
-	"pending counts":    nil,
-	"acknowledging all": nil,
-	"new leaders":       nil,
-	"stalls":            nil,
-	"last message":      nil,
-	"connections":       nil,
-	"filtered purges":   nil,
-	"emptied streams":   nil,
-	"full streams":      nil,
-	"skipped jobs":      nil,
+	"positions":     {isSamePlace},
+	"last activity": {isVagueTime},
 	"missing features": {fields(`api\.level`, pair("4", "5")),
 		weRefuse("this change of retention|of a sealed")},
-	"updates":  nil,
-	"replicas": nil,
 }
 
 func isAccepted(e event, path string) bool {
@@ -178,16 +184,4 @@ func differences(e event) (lines []string) {
 	}
 	slices.Sort(lines)
 	return lines
-}
-
-func checkManual() {
-	var rows []string
-	page := string(must(os.ReadFile(manual)))
-	for _, row := range regexp.MustCompile(`(?m)^\| (\w.*?) \|`).FindAllStringSubmatch(page, -1) {
-		rows = append(rows, row[1])
-	}
-	slices.Sort(rows)
-	if wanted := slices.Sorted(maps.Keys(accepted)); !slices.Equal(rows, wanted) {
-		panic(fmt.Sprintf("%s has the rows %q instead of %q", manual, rows, wanted))
-	}
 }

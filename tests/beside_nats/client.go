@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +17,10 @@ const requestLimit = 20 * time.Second
 
 // A client is a story's connection to one side.
 type client struct {
-	nc         *nats.Conn
+	nc         *nats.Conn // the newest connection
+	first      *nats.Conn // it gets the advisories
+	later      []*link
+	url        string
 	js         jetstream.JetStream
 	timeout    time.Duration
 	ctx        context.Context // of the current operation
@@ -26,11 +31,51 @@ type client struct {
 func (c *client) connect(url, stream string) {
 	c.timeout = requestLimit
 	c.nc = must(nats.Connect(url, nats.Timeout(startLimit)))
+	c.first, c.url = c.nc, url
 	c.js = must(jetstream.New(c.nc, jetstream.WithDefaultTimeout(requestLimit)))
 	c.advisories = make(chan *nats.Msg, 10000)
 	must(c.nc.ChanSubscribe("$JS.EVENT.ADVISORY.STREAM.*."+stream, c.advisories))
 	must(c.nc.ChanSubscribe("$JS.EVENT.ADVISORY.CONSUMER.*."+stream+".*", c.advisories))
 	until(startLimit, func() bool { return c.api("INFO", nil).ok() })
+}
+
+// A link is a connection whose socket is known.
+type link struct {
+	nc     *nats.Conn
+	socket net.Conn
+}
+
+func (l *link) Dial(network, address string) (_ net.Conn, err error) {
+	l.socket, err = net.Dial(network, address)
+	return l.socket, err
+}
+
+func (c *client) connectToo(url string) {
+	l := &link{}
+	l.nc = must(nats.Connect(url, nats.Timeout(startLimit), nats.SetCustomDialer(l),
+		nats.NoReconnect()))
+	c.nc, c.url, c.later = l.nc, url, append(c.later, l)
+}
+
+// hangUp returns when the server has noticed the end of all connections but the first.
+func (c *client) hangUp() {
+	for _, l := range c.later {
+		if l.nc.FlushTimeout(c.timeout) == nil {
+			_ = l.socket.(*net.TCPConn).CloseWrite() // the server may have closed it
+		}
+		until(patience, l.nc.IsClosed)
+	}
+	c.later = nil
+}
+
+func (c *client) reconnect() {
+	c.hangUp()
+	c.connectToo(c.url)
+}
+
+func (c *client) close() {
+	c.hangUp()
+	c.first.Close()
 }
 
 func (c *client) run(work operation) facts {
@@ -78,6 +123,28 @@ func (c *client) take(inbox *nats.Subscription, most int) (got []*nats.Msg, err 
 		got = append(got, m)
 	}
 	return got, nil
+}
+
+func (c *client) collect(subject string, body any, most int) ([]*nats.Msg, error) {
+	inbox := c.ask(subject, body)
+	defer inbox.Unsubscribe()
+	return c.take(inbox, most)
+}
+
+// listen subscribes to a push consumer for so many messages. It also returns one too many.
+func (c *client) listen(path string, config jetstream.ConsumerConfig,
+	count int) ([]*nats.Msg, error) {
+	inbox := must(c.nc.QueueSubscribeSync(config.DeliverSubject, config.DeliverGroup))
+	got, err := c.take(inbox, count)
+	err = cmp.Or(err, c.nc.FlushTimeout(c.timeout))
+	if extra, _ := inbox.NextMsg(0); extra != nil {
+		got = append(got, extra)
+	}
+	check(inbox.Unsubscribe())
+	until(patience, func() bool {
+		return c.api("CONSUMER.INFO."+path, nil)["push_bound"] != "true"
+	})
+	return got, err
 }
 
 // takeOvertaken completes the answers to a pull. nats-server sends the status at once, and the

@@ -69,7 +69,7 @@ func (c *client) seesLeaders() bool {
 	return all("STREAM.NAMES", "streams", func(stream string) bool {
 		return isLed("STREAM.INFO."+stream) &&
 			all("CONSUMER.NAMES."+stream, "consumers", func(name string) bool {
-				return !strings.HasPrefix(name, "durable") ||
+				return !strings.HasPrefix(name, "durable") && !strings.HasPrefix(name, "member") ||
 					isLed("CONSUMER.INFO."+stream+"."+name)
 			})
 	})

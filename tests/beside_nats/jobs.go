@@ -196,12 +196,7 @@ func (w *worker) listen(count int) {
 		return
 	}
 	w.do("listen to "+w.path, func(c *client) facts {
-		inbox := must(c.nc.QueueSubscribeSync(w.config.DeliverSubject, w.config.DeliverGroup))
-		got, err := c.take(inbox, count)
-		check(inbox.Unsubscribe())
-		until(patience, func() bool {
-			return c.api("CONSUMER.INFO."+w.path, nil)["push_bound"] != "true"
-		})
+		got, err := c.listen(w.path, w.config, count)
 		w.hold(c, got)
 		return received(got, err)
 	})

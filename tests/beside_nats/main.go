@@ -1,6 +1,7 @@
 // Gives the same drawn operations to nats-server and to Railgun, and compares the answers.
 // Usage: beside-nats NATS_SERVER PROGRAMS SEED FOLDER LOGS. Without them, it checks the manual.
-// The environment may have NODES, STORY, TRACE, ATTEMPTS, and PATIENCE in seconds.
+// The environment may have NODES, STORY, TRACE, ATTEMPTS, and PATIENCE in seconds. NODES and
+// STORY may be lists with commas.
 package main
 
 import (
@@ -31,6 +32,7 @@ var (
 var plots = map[string]func(*story){
 	"streams": streamSettings, "consumers": consumerSettings, "messages": messageStory,
 	"jobs": jobStory, "buckets": bucketStory, "objects": objectStory,
+	"crew": crewStory, "deadlines": deadlineStory, "keys": keyStory,
 }
 
 func option(name, usual string) int { return must(strconv.Atoi(cmp.Or(os.Getenv(name), usual))) }
@@ -67,7 +69,9 @@ func until(limit time.Duration, attempt func() bool) bool {
 func chosenStories() (names []string) {
 	for _, plot := range slices.Sorted(maps.Keys(plots)) {
 		for i := range storiesOfAKind {
-			if name := fmt.Sprint(plot, i+1); strings.HasPrefix(name, os.Getenv("STORY")) {
+			name := fmt.Sprint(plot, i+1)
+			isChosen := func(start string) bool { return strings.HasPrefix(name, start) }
+			if slices.ContainsFunc(strings.Split(os.Getenv("STORY"), ","), isChosen) {
 				names = append(names, name)
 			}
 		}

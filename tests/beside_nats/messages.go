@@ -81,9 +81,10 @@ func (m *messages) headers() nats.Header {
 	return h
 }
 
-func (s *story) store(subject string, headers nats.Header, size int) {
+func (s *story) store(subject string, headers nats.Header, size int) facts {
 	data := []byte(strings.Repeat(fmt.Sprint("m", len(s.history)), size)[:size])
-	s.do(fmt.Sprint("publish ", size, " bytes to ", subject, " ", headers), func(c *client) facts {
+	what := fmt.Sprint("publish ", size, " bytes to ", subject, " ", headers)
+	return s.do(what, func(c *client) facts {
 		return c.request(&nats.Msg{Subject: subject, Header: headers, Data: data})
 	})
 }
@@ -122,9 +123,7 @@ func (m *messages) get() { m.read(api("STREAM.MSG.GET."+m.name, m.query())) }
 func (m *messages) direct(suffix string, body any, most int) {
 	subject := "DIRECT.GET." + m.name + suffix
 	m.read(subject+" "+text(body), func(c *client) facts {
-		inbox := c.ask(subject, body)
-		defer inbox.Unsubscribe()
-		return received(c.take(inbox, most))
+		return received(c.collect(subject, body, most))
 	})
 }
 
@@ -147,6 +146,11 @@ func (m *messages) getBatch() {
 }
 
 func (m *messages) remove() {
+	m.drop()
+	m.info()
+}
+
+func (m *messages) drop() {
 	if m.oneIn(2) {
 		m.do(api("STREAM.MSG.DELETE."+m.name, object{"seq": m.sequence(), "no_erase": m.oneIn(2)}))
 	} else {
@@ -161,7 +165,6 @@ func (m *messages) remove() {
 		}
 		m.do(api("STREAM.PURGE."+m.name, body))
 	}
-	m.info()
 }
 
 func (m *messages) details() {

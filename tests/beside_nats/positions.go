@@ -3,7 +3,6 @@
 package main
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -46,11 +45,7 @@ func isVagueTime(e event, path string) bool {
 		path == "ack_floor.last_active" && e.course.isAckVague
 }
 
-func (w *worker) wants(subject string) bool {
-	pattern := strings.NewReplacer(".", `\.`, "*", `\w+`, ">", ".+").
-		Replace(strings.Join(w.config.FilterSubjects, "|"))
-	return pattern == "" || regexp.MustCompile("^("+pattern+")$").MatchString(subject)
-}
+func (w *worker) wants(subject string) bool { return matches(subject, w.config.FilterSubjects...) }
 
 // begin notes the messages that a new or reset consumer finds in its stream.
 func (w *worker) begin() {

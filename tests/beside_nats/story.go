@@ -3,8 +3,10 @@ package main
 import (
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -25,6 +27,7 @@ type story struct {
 	round        *round
 	name         string
 	ours, theirs *client
+	steps        int // of a half
 	hasRestarted bool
 	afterRestart func()
 	asked        course // of the consumer that the current operation describes
@@ -41,7 +44,7 @@ type event struct {
 func newStory(r *round, name string) *story {
 	salt := crc32.ChecksumIEEE(fmt.Append(nil, name, r.nodes))
 	return &story{Rand: rand.New(rand.NewPCG(uint64(seed), uint64(salt))), round: r, name: name,
-		ours: &client{}, theirs: &client{}, afterRestart: func() {}}
+		ours: &client{}, theirs: &client{}, steps: stepsOfAHalf, afterRestart: func() {}}
 }
 
 func (s *story) String() string {
@@ -52,7 +55,22 @@ func pick[T any](s *story, choices ...T) T { return choices[s.IntN(len(choices))
 
 func (s *story) oneIn(n int) bool { return s.IntN(n) == 0 }
 func (s *story) replicas() int    { return pick(s, 1, s.round.nodes, s.round.nodes) }
-func (s *story) subject() string  { return s.name + pick(s, ".a.x", ".a.y", ".b.x", ".c") }
+func (s *story) subject() string  { return pick(s, s.subjectsOf("")...) }
+
+func (s *story) subjectsOf(filter string) (subjects []string) {
+	for _, end := range []string{".a.x", ".a.y", ".b.x", ".c"} {
+		if matches(s.name+end, filter) {
+			subjects = append(subjects, s.name+end)
+		}
+	}
+	return subjects
+}
+
+func matches(subject string, filters ...string) bool {
+	pattern := strings.NewReplacer(".", `\.`, "*", `\w+`, ">", ".+").
+		Replace(strings.Join(filters, "|"))
+	return pattern == "" || regexp.MustCompile("^("+pattern+")$").MatchString(subject)
+}
 
 func (s *story) filter() string {
 	return pick(s, s.subject(), s.name+pick(s, ".a.*", ".*.x", ".b.>", ".>", ".none"))
@@ -76,15 +94,15 @@ func (s *story) connect() {
 }
 
 func (s *story) disconnect() {
-	s.ours.nc.Close()
-	s.theirs.nc.Close()
+	s.ours.close()
+	s.theirs.close()
 }
 
 // wander draws steps before and after the restart. The survey runs around each half.
 func (s *story) wander(survey func(), steps ...func()) {
 	half := func() {
 		survey()
-		for range stepsOfAHalf {
+		for range s.steps {
 			pick(s, steps...)()
 		}
 		survey()
@@ -114,6 +132,23 @@ func (s *story) settle(what string, work operation) facts {
 // api gives the arguments for do, read and settle.
 func api(subject string, body any) (string, operation) {
 	return subject + " " + text(body), func(c *client) facts { return c.api(subject, body) }
+}
+
+// only and without choose among the fields of a successful answer.
+func only(paths string, work operation) operation    { return sift(paths, true, work) }
+func without(paths string, work operation) operation { return sift(paths, false, work) }
+
+func sift(paths string, keeps bool, work operation) operation {
+	pattern := regexp.MustCompile("^(" + paths + ")$")
+	return func(c *client) facts {
+		f := work(c)
+		if f.ok() {
+			maps.DeleteFunc(f, func(path, _ string) bool {
+				return pattern.MatchString(path) != keeps
+			})
+		}
+		return f
+	}
 }
 
 func (s *story) compare(what string, work operation, again ...*client) facts {
