@@ -99,10 +99,12 @@ build/deps: tests/lib/deps.sh mk/libraries.sh
 	@mkdir -p $(@D) && touch $@
 
 # --- code generated from the protocol ---
+# Since protobuf-c 1.5.1, protoc-c warns that it is deprecated.
+PROTOC = $$(command -v protoc || echo protoc-c)
 $(GEN)/%.pb-c.c $(GEN)/%.pb-c.h &: %.proto | build/deps
 	@mkdir -p $(GEN)
 	$(call say,proto,$<)
-	$(Q)protoc-c --c_out=$(GEN) -I. $<
+	$(Q)$(PROTOC) --c_out=$(GEN) -I. $<
 
 $(GEN)/common/wire/fields.h: common/wire/fields.awk $(PB_SRC)
 	$(Q)awk -f $^ > $@

@@ -5,7 +5,7 @@ set -u
 is_bad=0
 complain() { echo "Railgun needs $1" >&2; is_bad=1; }
 command -v "$1" > /dev/null || { complain "a C compiler, but $1 is not installed"; exit 1; }
-command -v protoc-c > /dev/null || complain "protoc-c, the compiler of protobuf-c, which is not installed"
+command -v protoc-gen-c > /dev/null || complain "the compiler of protobuf-c, which is not installed"
 
 while read -r name header oldest condition; do
     wanted=$name${oldest:+ $oldest or later}

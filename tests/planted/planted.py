@@ -8,7 +8,7 @@ A bug is found if a test fails with it, and passes without it. Its rule names th
 
     FOLDER WORD            the tests of tests/unit/FOLDER whose names contain the word
     system WORD            the same for tests/system
-    gateways/NAME WORD     the same for tests/gateways/NAME_test.py
+    gateways/NAME WORD     the same for NAME_test.py in tests/gateways
     JUDGE VARIABLE=VALUE   make laws, beside-kafka or beside-nats with these variables
 
 The lists raft, logd and table_storm each have one test for all their bugs. The logs stay in
