@@ -36,6 +36,7 @@ struct index {
 
 struct acls {
     struct index types[ACL_USER + 1];
+    bool writes; /* to some topic */
 };
 
 /* --- one ACL --- */
@@ -186,6 +187,8 @@ static void index_add(struct index *self, const Railgun__UserAcl *acl)
     }
 }
 
+static bool allows_some(const struct index *self, enum acl_operation operation);
+
 struct acls *acls_new(const Railgun__User *user)
 {
     if (user->n_acls == 0) {
@@ -201,6 +204,7 @@ struct acls *acls_new(const Railgun__User *user)
             self->types[type].all.denied = self->types[type].some.denied = UINT32_MAX;
         }
     }
+    self->writes = allows_some(&self->types[ACL_TOPIC], ACL_WRITE);
     return self;
 }
 
@@ -280,6 +284,21 @@ static enum acl_verdict grant_judge(struct grant self, enum acl_operation operat
     return (self.allowed & BIT(operation)) != 0 ? ACL_ALLOWS : ACL_SILENT;
 }
 
+/* Is there a name for which no deny outweighs the allow? */
+static bool allows_some(const struct index *self, enum acl_operation operation)
+{
+    bool allows = grant_judge(self->all, operation) == ACL_ALLOWS;
+    const struct entry *each = NULL;
+    for (size_t at = 0;
+         !allows && self->entries != NULL && (each = hash_next(self->entries, &at)) != NULL;) {
+        struct span name = span_of(each->name);
+        allows = ((each->literal.allowed | each->prefixed.allowed) & BIT(operation)) != 0 &&
+                 (grant_judge(find_prefixes(self, name), operation) == ACL_ALLOWS ||
+                  grant_judge(find_name(self, name), operation) == ACL_ALLOWS);
+    }
+    return allows;
+}
+
 static enum acl_verdict both(enum acl_verdict a, enum acl_verdict b)
 {
     return a == ACL_ALLOWS || b == ACL_DENIES ? b : a;
@@ -317,9 +336,7 @@ static enum acl_verdict judge_operation(const struct acls *self, enum acl_operat
         return span_is(topic, "#") ? verdict : both(verdict, grant_judge(of_topic, needed));
     }
     if (operation == ACL_IDEMPOTENT_WRITE && ask_cluster(self, operation) != ACL_ALLOWS) {
-        const struct index *topics = &self->types[ACL_TOPIC];
-        bool writes = (topics->some.allowed & ~topics->all.denied & BIT(ACL_WRITE)) != 0;
-        return writes ? ACL_ALLOWS : ACL_SILENT;
+        return self->writes ? ACL_ALLOWS : ACL_SILENT;
     }
     if (span_is(topic, "#")) {
         return ask_cluster(self, operation);

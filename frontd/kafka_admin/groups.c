@@ -4,6 +4,7 @@
 
 #include <strings.h>
 
+#include "common/access/acls.h"
 #include "common/access/rules_upgrade.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_group.h"
@@ -402,9 +403,18 @@ static void classic_write(struct kafka_call *call, struct span name,
     members_write(&call->out, shown != NULL ? shown->members : NULL);
 }
 
+int64_t groups_operations(struct kafka_call *call, struct span native)
+{
+    return 1 << ACL_DESCRIBE | (kafka_may_group(call, NEED_CONSUME, native) ? 1 << ACL_READ : 0) |
+           (kafka_may_group(call, NEED_SEE_GROUP_SETTINGS, native) ? 1 << ACL_DESCRIBE_CONFIGS
+                                                                   : 0) |
+           (kafka_may_in(call, NEED_DELETE, span_of("#"), native) ? 1 << ACL_DELETE : 0) |
+           (kafka_may_in(call, NEED_CONFIGURE_GROUP, span_of("#"), native) ? 1 << ACL_ALTER_CONFIGS
+                                                                           : 0);
+}
+
 static void describe(struct kafka_call *call, bool is_classic)
 {
-    enum { READ_AND_DESCRIBE = 1 << 3 | 1 << 8 | 1 << 10, DELETE_AND_ALTER = 1 << 6 | 1 << 11 };
     int64_t count = 0;
     int64_t wants_operations = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &count));
@@ -425,7 +435,6 @@ static void describe(struct kafka_call *call, bool is_classic)
                                           : is_classic ? known_find(call, &known, name, native)
                                                        : groups_take(call, &known, name, native);
         group = group != NULL && group->is_share ? NULL : group;
-        bool manages = error == 0 && kafka_may_in(call, NEED_DELETE, span_of("#"), native);
         if (is_classic) {
             classic_write(call, name, group, error);
         } else {
@@ -433,7 +442,7 @@ static void describe(struct kafka_call *call, bool is_classic)
         }
         /* version 3 always has them: kafka-python fails on OPERATIONS_NOT_ASKED */
         int64_t operations = wants_operations || call->in.version == 3
-                                 ? READ_AND_DESCRIBE | (manages ? DELETE_AND_ALTER : 0)
+                                 ? (error == 0 ? groups_operations(call, native) : 0)
                                  : OPERATIONS_NOT_ASKED;
         KAFKA_WRITE(&call->out, PUT(I32, operations, .since = is_classic ? 3 : 0), PUT_TAGS());
     }
@@ -672,6 +681,7 @@ void admin_offset_delete(struct kafka_call *call)
     (void) partitions_read(call, list, NULL);
     int error = groups_check_for(call, NEED_DELETE, name, &native);
     struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
+    known.sees_all = error == 0 && kafka_may_in(call, NEED_DELETE, span_of("#"), native);
     const struct known_group *group = error == 0 ? groups_take(call, &known, name, native) : NULL;
     hash_destroy(&known.by_native);
     error = error == 0 && (group == NULL || group->is_share) ? KAFKA_GROUP_ID_NOT_FOUND : error;

@@ -104,6 +104,8 @@ const struct known_group *groups_take(struct kafka_call *call, struct known_grou
 bool groups_is_incremental(const struct known_group *group);
 struct span groups_problem(struct kafka_call *call, struct span name,
                            const struct known_group *group, int error);
+/* A bit for each of Kafka's operations that the client may do with a group that it sees. */
+int64_t groups_operations(struct kafka_call *call, struct span native);
 /* The host in a group_join, as Java prints an address. Valid until the end of the block. */
 #define GROUPS_HOST(join)                                                                          \
     span_of(STR_FORMAT(80, "/%.*s", (int) (join)->host.size, (const char *) (join)->host.data))

@@ -358,7 +358,6 @@ static int group_write(struct kafka_call *call, struct span name, int error)
 
 static void describe(struct kafka_call *call)
 {
-    enum { READ_AND_DESCRIBE = 1 << 3 | 1 << 8 | 1 << 10, DELETE_AND_CONFIGURE = 1 << 6 | 1 << 11 };
     int64_t count = 0;
     int64_t wants_operations = 0;
     KAFKA_READ(&call->in, GET(ARRAY, &count));
@@ -382,10 +381,9 @@ static void describe(struct kafka_call *call)
         for (int late = 0; (late = group_write(call, name, error)) != 0; error = late) {
             call->out.bytes.size = begin;
         }
-        bool manages = error == 0 && kafka_may_in(call, NEED_DELETE, span_of("#"), native);
-        int64_t operations = READ_AND_DESCRIBE | (manages ? DELETE_AND_CONFIGURE : 0);
         KAFKA_WRITE(&call->out,
-                    PUT(I32, wants_operations && error == 0 ? operations : OPERATIONS_NOT_ASKED),
+                    PUT(I32, wants_operations && error == 0 ? groups_operations(call, native)
+                                                            : OPERATIONS_NOT_ASKED),
                     PUT_TAGS());
     }
     hash_destroy(&known.by_native);

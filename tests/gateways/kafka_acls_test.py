@@ -16,7 +16,7 @@ from passwords_test import bind, plain
 ANY, TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID = range(1, 6)
 MATCH, LITERAL, PREFIXED = range(2, 5)
 ALL, READ, WRITE, CREATE, DELETE, ALTER = range(2, 8)
-ALTER_CONFIGS = 11
+DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS = 8, 10, 11
 DENY, ALLOW = 2, 3
 NOT_TOPIC, NOT_GROUP, NOT_CLUSTER, NOT_ID, INVALID, POLICY = 29, 30, 31, 53, 42, 44
 BAD_MECHANISM, NOT_FOUND, TWICE, UNACCEPTABLE = 33, 91, 92, 93
@@ -170,6 +170,35 @@ def test_no_operation_stands_in_for_another(node: Node) -> None:
         errors[DELETE] = client.send(gone).receive().topic_error_codes[0][1]
         assert errors == {each: 0 if operation in (each, ALL) else NOT_TOPIC for each in errors}
     assert ask(client, 45, 0, bytes(4) + b"\1")[5] == NOT_CLUSTER  # AlterPartitionReassignments
+
+
+def user_with(node: Node, name: str, *acls: tuple[Any, ...]) -> Client:
+    """The user has its own namespace, with the topic "t" and the group "g"."""
+    root = root_of(node, name)
+    node.adminctl("-N", name, "stream", "ensure", "t")
+    assert root.commit("g", "t", 0).error() == password(root, name) == 0
+    assert set(create(root, *(acl(name, *each) for each in acls))) == {0}
+    return log_in(node, name)
+
+
+def test_a_group_shows_the_operations_that_are_allowed(node: Node) -> None:
+    for each in READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS:
+        client = user_with(node, f"gus{each}", (DESCRIBE, "g", GROUP), (each, "g", GROUP))
+        assert ask(client, 15, 5, b"\2\2g\1")[-6:-2] == struct.pack(">i", 1 << DESCRIBE | 1 << each)
+
+
+def test_deleting_offsets_needs_no_right_to_describe_the_group(node: Node) -> None:
+    client = user_with(node, "dora", (READ, "t"), (ALL, "g", GROUP), (DESCRIBE, "g", GROUP, DENY))
+    client.send_bytes(47, 0, struct.pack(">hcihcii", 1, b"g", 1, 1, b"t", 1, 0))
+    reply = client.receive_bytes()
+    assert reply[1] == reply[-1] == 0
+
+
+def test_a_producer_id_needs_a_write_that_is_not_denied(node: Node) -> None:
+    cases = ("a-b", "a-b"), ("a-b", "a-"), ("a-b-", "a-"), ("a-", "a-b-"), ("*", "a-"), ("a", "b")
+    for i, (allowed, denied) in enumerate(cases):
+        client = user_with(node, f"pia{i}", (WRITE, allowed), (WRITE, denied, TOPIC, DENY))
+        assert ask(client, 22, 2, bytes(5))[5] == (NOT_CLUSTER if i < 3 else 0)
 
 
 def test_a_new_topic_is_judged_by_its_whole_name(node: Node) -> None:
