@@ -12,6 +12,7 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.TimeoutException;
+import org.apache.kafka.common.security.plain.PlainLoginModule;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -21,7 +22,7 @@ abstract class Cluster {
     static final Duration MOMENT = Duration.ofMillis(30);
 
     final List<Integer> nodes;
-    final Wire wire = new Wire(this);
+    final Wire wire = new Wire(this, null);
     Admin admin;
     private final int firstPort;
 
@@ -34,8 +35,15 @@ abstract class Cluster {
 
     abstract void restartNodes(List<Integer> chosen, boolean kills) throws Exception;
 
-    /** Have all nodes applied the last change of this topic? */
-    abstract boolean hasSpread(String topic) throws Exception;
+    /** Waits until all nodes know the last change. Railgun gets no time for that. */
+    void spread() throws Exception {}
+
+    /** A new client that may manage ACLs and passwords. */
+    abstract Admin root();
+
+    int loginPort(int node) {
+        return port(node);
+    }
 
     void delete(String topic) throws Exception {
         admin.deleteTopics(List.of(topic)).all().get();
@@ -62,7 +70,8 @@ abstract class Cluster {
     }
 
     final void settle(String topic) throws Exception {
-        until("the topic " + topic, () -> hasSpread(topic) && isWhole(topic));
+        spread();
+        until("the topic " + topic, () -> isWhole(topic));
     }
 
     /** null: all topics. Throws what is missing, so that `until` can tell it. */
@@ -99,6 +108,11 @@ abstract class Cluster {
             Thread.sleep(pauseMs);
         }
         throw new TimeoutException(getClass().getName() + " waits for " + what + last);
+    }
+
+    static String plainLogin(String options) {
+        return "sasl.jaas.config=" + PlainLoginModule.class.getName() + " required " + options +
+            ";";
     }
 
     /** Each setting is name=value. */

@@ -1,6 +1,5 @@
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.DescribeClusterOptions;
@@ -53,6 +52,16 @@ final class ClusterStory extends Story {
         String value = dice.among("2000000", "86400000", "999999999", "many", null);
         topics.deleteAll();
         judge.change("default " + name + "=" + value, (side, facts) -> set(side, name, value));
+        judge.look("brokers " + name, (side, facts) -> {
+            for (int node : side.nodes) {
+                var broker = new ConfigResource(ConfigResource.Type.BROKER, Integer.toString(node));
+                var shown =
+                    side.admin.describeConfigs(List.of(broker)).all().get().get(broker).get(name);
+                boolean isSet = shown != null &&
+                    shown.source() == ConfigEntry.ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG;
+                facts.put(node, isSet ? shown.value() : null);
+            }
+        });
         SettingStory.describe(judge, BROKERS);
         SettingStory.describe(judge, SettingStory.resource(topics.any()));
     }
@@ -64,15 +73,6 @@ final class ClusterStory extends Story {
                 Map.of(BROKERS, List.of(new AlterConfigOp(new ConfigEntry(name, value), how))))
             .all()
             .get();
-        for (int node : side.nodes) {
-            var broker = new ConfigResource(ConfigResource.Type.BROKER, Integer.toString(node));
-            side.until("the default " + name, () -> {
-                var shown =
-                    side.admin.describeConfigs(List.of(broker)).all().get().get(broker).get(name);
-                boolean isSet = shown != null &&
-                    shown.source() == ConfigEntry.ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG;
-                return Objects.equals(value, isSet ? shown.value() : null);
-            });
-        }
+        side.spread();
     }
 }

@@ -10,6 +10,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.regex.Pattern;
 import org.apache.kafka.common.KafkaException;
 import org.slf4j.LoggerFactory;
 
@@ -17,7 +18,18 @@ import org.slf4j.LoggerFactory;
 final class Judge {
     static final AtomicInteger COUNT = new AtomicInteger();
     static final Set<String> FOUND = ConcurrentHashMap.newKeySet();
-    private static final Duration SETTLING = Duration.ofSeconds(40);
+    private static final Duration SETTLING =
+        Duration.ofSeconds(Long.parseLong(System.getenv().getOrDefault("PATIENCE", "40")));
+    /**
+     * Railgun shows work that goes on in the background: a node returns, a replica catches up, a
+     * leader is elected, or a group rebalances.
+     */
+    private static final Pattern AT_WORK = Pattern.compile(
+        String.join("|", "cluster nodes: .*", "Metadata .*(brokers|isrNodes).* Railgun nothing",
+            "Metadata .*offlineReplicas.* Railgun \\d+",
+            "describe \\d+ (in sync|led by a replica): .* Railgun false",
+            ".* Railgun (LEADER_NOT_AVAILABLE|REQUEST_TIMED_OUT)",
+            "groups? .* Railgun (\\w+Rebalance|Assigning|Reconciling) .*"));
     private static final int SLOW_SECONDS = 3;
 
     interface Operation {
@@ -54,20 +66,24 @@ final class Judge {
     }
 
     /**
-     * For operations that change nothing. Brokers learn of changes a little later, so this repeats
-     * until the sides agree. Returns whether they agree even without the accepted differences.
+     * For what changes nothing. Railgun's first answer counts, unless it is AT_WORK. Kafka
+     * is asked until it agrees, because its brokers learn of changes late. Returns whether the
+     * sides agree even without the accepted differences.
      */
     boolean look(String what, Operation operation) throws Exception {
         Outcome outcome = compare(what, operation);
         Instant end = Instant.now().plus(SETTLING);
-        for (long pauseMs = 20; outcome.hasNews() && Instant.now().isBefore(end); pauseMs *= 2) {
+        for (long pauseMs = 20; outcome.hasNews() && Instant.now().isBefore(end);
+             pauseMs = Math.min(2 * pauseMs, 2000)) {
             trace("again: " + outcome.faults);
-            Thread.sleep(Math.min(pauseMs, 2000));
+            Thread.sleep(pauseMs);
             Main.together(List.of(round.kafka(), round.railgun()), beforeRetry);
-            outcome = compare(what, operation);
+            outcome = outcome.faults.stream().anyMatch(AT_WORK.asMatchPredicate())
+                ? compare(what, operation)
+                : compare(what, observe(round.kafka(), operation), outcome.railgun);
         }
         conclude(outcome);
-        return outcome.isSame;
+        return outcome.kafka.all.equals(outcome.railgun.all);
     }
 
     void note(String what) {
@@ -89,7 +105,7 @@ final class Judge {
         }
     }
 
-    private record Outcome(String what, Facts kafka, boolean isSame, List<String> faults) {
+    private record Outcome(String what, Facts kafka, Facts railgun, List<String> faults) {
         boolean hasNews() {
             return faults.stream().anyMatch(fault -> !FOUND.contains(kindOf(fault)));
         }
@@ -110,8 +126,10 @@ final class Judge {
 
     private Outcome compare(String what, Operation operation) throws Exception {
         Future<Facts> other = Main.THREADS.submit(() -> observe(round.railgun(), operation));
-        Facts kafka = observe(round.kafka(), operation);
-        Facts railgun = other.get();
+        return compare(what, observe(round.kafka(), operation), other.get());
+    }
+
+    private static Outcome compare(String what, Facts kafka, Facts railgun) {
         Set<String> names = new TreeSet<>(kafka.all.keySet());
         names.addAll(railgun.all.keySet());
         if (!Objects.equals(kafka.all.get("error"), railgun.all.get("error"))) {
@@ -134,7 +152,7 @@ final class Judge {
                 faults.add(what.split(" ")[0] + " " + line);
             }
         }
-        return new Outcome(what, kafka, kafka.all.equals(railgun.all), faults);
+        return new Outcome(what, kafka, railgun, faults);
     }
 
     private Facts observe(Cluster side, Operation operation) throws Exception {

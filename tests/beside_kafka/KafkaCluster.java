@@ -11,6 +11,7 @@ import kafka.server.KafkaConfig;
 import kafka.server.KafkaRaftServer;
 import kafka.server.SharedServer;
 import kafka.tools.StorageTool;
+import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.common.requests.AlterConfigsRequest;
 import org.apache.kafka.common.utils.Time;
 import org.apache.kafka.common.utils.Utils;
@@ -28,7 +29,13 @@ final class KafkaCluster extends Cluster {
             "broker.session.timeout.ms=30000", "replica.fetch.backoff.ms=50",
             "replica.fetch.wait.max.ms=200", "num.network.threads=1", "num.io.threads=3",
             "background.threads=2", "metric.reporters=", "transaction.state.log.min.isr=1",
-            "share.coordinator.state.topic.min.isr=1", "controller.listener.names=CONTROLLER");
+            "share.coordinator.state.topic.min.isr=1", "controller.listener.names=CONTROLLER",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "listener.security.protocol.map="
+                + "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT",
+            "super.users=User:ANONYMOUS", "sasl.enabled.mechanisms=PLAIN",
+            "listener.name.sasl_plaintext.plain." +
+                plainLogin("user_" + AclStory.USER + "=" + AclStory.PASSWORD));
 
     private final Path folder;
     private final Map<Integer, KafkaRaftServer> servers = new ConcurrentHashMap<>();
@@ -62,12 +69,21 @@ final class KafkaCluster extends Cluster {
     }
 
     @Override
-    boolean hasSpread(String topic) throws Exception {
+    void spread() throws Exception {
         long last = inside(CONTROLLER).raftManager().client().logEndOffset() - 1;
         for (int node : nodes) {
             until("its metadata", () -> inside(node).loader().lastAppliedOffset() >= last);
         }
-        return true;
+    }
+
+    @Override
+    Admin root() {
+        return Admin.create(config());
+    }
+
+    @Override
+    int loginPort(int node) {
+        return port(node) + 1;
     }
 
     /** A restarted broker would give the old settings to a new topic of this name. */
@@ -100,7 +116,8 @@ final class KafkaCluster extends Cluster {
         all.add("node.id=" + node);
         all.add("process.roles=" + (node == CONTROLLER ? "controller" : "broker"));
         all.add("listeners=" + (node == CONTROLLER ? "CONTROLLER" : "PLAINTEXT") +
-            "://127.0.0.1:" + port(node));
+            "://127.0.0.1:" + port(node) +
+            (node == CONTROLLER ? "" : ",SASL_PLAINTEXT://127.0.0.1:" + loginPort(node)));
         all.add("controller.quorum.voters=" + CONTROLLER + "@127.0.0.1:" + port(CONTROLLER));
         all.add("log.dirs=" + folder.resolve("kafka" + node));
         all.add("default.replication.factor=" + nodes.size());

@@ -16,6 +16,8 @@ import org.slf4j.LoggerFactory;
 final class Main {
     static final boolean KEEPS_GOING = !option("KEEP_GOING").isEmpty();
     static final boolean TRACES = !option("TRACE").isEmpty();
+    /** Each story takes this share of its steps. */
+    static final int PERCENT = Integer.parseInt(System.getenv().getOrDefault("PERCENT", "100"));
     static final ExecutorService THREADS = Executors.newCachedThreadPool();
     private static final int ROUNDS = 2;
     private static final int MINUTES_MAX = 15;
@@ -23,6 +25,7 @@ final class Main {
     public static void main(String[] arguments) {
         try {
             Accepted.checkManual();
+            Accepted.checkTests();
             CompletableFuture.delayedExecutor(MINUTES_MAX, TimeUnit.MINUTES).execute(Main::giveUp);
             together(Stream.of(1, 3).filter(nodes -> isWanted("NODES", nodes)).toList(), nodes -> {
                 Path folder = Path.of(arguments[2], nodes.toString());
@@ -58,9 +61,10 @@ final class Main {
             }
             long began = System.nanoTime();
             var round = new Round(kafka, railgun, seed, number);
-            var stories = wanted(new TopicStory(round), new SettingStory(round),
-                new RecordStory(round), new RequestStory(round), new OffsetStory(round),
-                new GroupStory(round), new TransactionStory(round), new ShareStory(round));
+            var stories =
+                wanted(new TopicStory(round), new SettingStory(round), new RecordStory(round),
+                    new RequestStory(round), new OffsetStory(round), new GroupStory(round),
+                    new TransactionStory(round), new ShareStory(round), new AclStory(round));
             together(stories, Story::playHalf);
             Dice dice = round.dice("restart");
             List<Integer> nodes = dice.oneIn(2) ? kafka.nodes : List.of(dice.of(kafka.nodes));

@@ -1,15 +1,11 @@
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
-import org.apache.kafka.common.config.ConfigResource;
-import org.apache.kafka.common.message.DescribeConfigsRequestData;
-import org.apache.kafka.common.message.DescribeConfigsRequestData.DescribeConfigsResource;
+import org.apache.kafka.clients.admin.Admin;
 
 /** Railgun's nodes, started with `adminctl up`. */
 final class RailgunCluster extends Cluster implements AutoCloseable {
@@ -17,6 +13,7 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
     private final Path programs;
     private final Path logs;
     private final Map<Integer, List<ProcessHandle>> processes = new ConcurrentHashMap<>();
+    private String rootToken;
 
     RailgunCluster(int size, Path folder, Path programs, Path logs) {
         super(size, 20000);
@@ -30,6 +27,8 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
     @Override
     void startNodes() throws Exception {
         up(1, "");
+        rootToken =
+            adminctl(1, "user add owner --role root").replaceAll("(?s).*?(rgt1[^@]*).*", "$1");
         for (int node : nodes.subList(1, nodes.size())) {
             up(node, " --join " + adminctl(1, "cluster token"));
         }
@@ -53,19 +52,9 @@ final class RailgunCluster extends Cluster implements AutoCloseable {
     }
 
     @Override
-    boolean hasSpread(String topic) throws IOException {
-        var resource =
-            new DescribeConfigsResource().setResourceName(topic).setConfigurationKeys(null);
-        var request = new DescribeConfigsRequestData().setResources(
-            List.of(resource.setResourceType(ConfigResource.Type.TOPIC.id())));
-        Set<Object> views = new HashSet<>();
-        for (int node : nodes) {
-            var shown = wire.metadata(node, topic).topics().iterator().next();
-            var factors =
-                shown.partitions().stream().map(each -> each.replicaNodes().size()).toList();
-            views.add(List.of(shown.topicId(), factors, wire.ask(node, request, 4).data()));
-        }
-        return views.size() == 1;
+    Admin root() {
+        return Admin.create(config("security.protocol=SASL_PLAINTEXT", "sasl.mechanism=PLAIN",
+            plainLogin("username=owner password=\"" + rootToken + "\"")));
     }
 
     @Override

@@ -6,6 +6,7 @@ record Round(Cluster kafka, Cluster railgun, long seed, int number) {
 
     @Override
     public String toString() {
-        return "SEED=" + seed + " NODES=" + kafka.nodes.size() + " ROUND=" + number;
+        return "SEED=" + seed + " NODES=" + kafka.nodes.size() + " ROUND=" + number +
+            (Main.PERCENT != 100 ? " PERCENT=" + Main.PERCENT : "");
     }
 }

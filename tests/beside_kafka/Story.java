@@ -23,7 +23,7 @@ abstract class Story {
     Story(Round round, String name, int length) {
         this.round = round;
         this.name = name;
-        this.length = length;
+        this.length = (length * Main.PERCENT + 99) / 100;
         prefix = name + round.number() + "-";
         dice = round.dice(name);
         judge = new Judge(round, name);

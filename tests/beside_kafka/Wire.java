@@ -14,6 +14,8 @@ import org.apache.kafka.common.message.FindCoordinatorResponseData;
 import org.apache.kafka.common.message.MetadataRequestData;
 import org.apache.kafka.common.message.MetadataRequestData.MetadataRequestTopic;
 import org.apache.kafka.common.message.MetadataResponseData;
+import org.apache.kafka.common.message.SaslAuthenticateRequestData;
+import org.apache.kafka.common.message.SaslHandshakeRequestData;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.Errors;
@@ -36,25 +38,38 @@ final class Wire {
         Set.of("errorMessage", "batchIndexErrorMessage", "clusterId", "topicId", "memberId");
 
     private final Cluster side;
+    private final String login;
 
-    Wire(Cluster side) {
+    /** `login`: the message of SASL's PLAIN, or null. */
+    Wire(Cluster side, String login) {
         this.side = side;
+        this.login = login;
     }
 
     AbstractResponse ask(int node, ApiMessage request, int version) throws IOException {
+        try (var socket =
+                 new Socket("127.0.0.1", login != null ? side.loginPort(node) : side.port(node))) {
+            socket.setSoTimeout((int) Cluster.PATIENCE.toMillis());
+            if (login != null) {
+                ask(socket, new SaslHandshakeRequestData().setMechanism("PLAIN"), 1);
+                ask(socket, new SaslAuthenticateRequestData().setAuthBytes(login.getBytes()), 1)
+                    .errorCounts()
+                    .keySet()
+                    .forEach(Errors::maybeThrow);
+            }
+            return ask(socket, request, version);
+        }
+    }
+
+    private static AbstractResponse ask(Socket socket, ApiMessage request, int version)
+        throws IOException {
         var header = new RequestHeader(ApiKeys.forId(request.apiKey()), (short) version, "wire", 1);
         var body =
             RequestUtils.serialize(header.data(), header.headerVersion(), request, (short) version);
-        try (var socket = new Socket("127.0.0.1", side.port(node))) {
-            socket.setSoTimeout((int) Cluster.PATIENCE.toMillis());
-            socket.getOutputStream().write(ByteBuffer.allocate(4 + body.remaining())
-                                               .putInt(body.remaining())
-                                               .put(body)
-                                               .array());
-            var in = new DataInputStream(socket.getInputStream());
-            return AbstractResponse.parseResponse(
-                ByteBuffer.wrap(in.readNBytes(in.readInt())), header);
-        }
+        socket.getOutputStream().write(
+            ByteBuffer.allocate(4 + body.remaining()).putInt(body.remaining()).put(body).array());
+        var in = new DataInputStream(socket.getInputStream());
+        return AbstractResponse.parseResponse(ByteBuffer.wrap(in.readNBytes(in.readInt())), header);
     }
 
     /** Repeats the request while leaders or coordinators change. */

@@ -30,6 +30,10 @@ def check_factors(node: Node) -> None:
     for factor in 1, 2, 3, 4:
         assert create(node, f"f{factor}", "min.insync.replicas=3", factor=factor) == 0
         assert [len(each) for each in replicas(node, f"f{factor}")] == [factor] * 2
+    assert reassign(node, "f4", 1, 2) == 0
+    more = admin.CreatePartitionsRequest[0]([("f4", (3, None))], 60000, False)
+    assert Client(node).send(more).receive().topic_errors[0][1] == 0
+    assert [len(each) for each in replicas(node, "f4")] == [2, 4, 2]
     assert reassign(node, "f1", 3, 1, 2) == 0
     wait_for(lambda: replicas(node, "f1")[0] == [3, 1, 2])
     assert reassign(node, "f1", 3) == 0
