@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
-#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
@@ -18,6 +17,7 @@
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 #include "adminctl/base/topic_glance.h"
+#include "adminctl/base/typed.h"
 
 #define NOT_GIVEN UINT64_MAX
 
@@ -172,19 +172,12 @@ size_t partitions_options(struct option_spec *specs)
 {
     static const struct option_spec own[] = {
         {"all-partitions", 0, OPTION_FLAG, &given_all, NULL,
-         "the whole Kafka topic; the default at a terminal"},
+         "the whole Kafka topic; the default if you type the command"},
         {"partition", 0, OPTION_NUMBER, &given_partition, "N",
          "only this partition of a Kafka topic; the first is 0"},
     };
     memcpy(specs, own, sizeof(own));
     return OPTIONS_COUNT(own);
-}
-
-/* A job in the background would be stopped when it reads the answer. */
-static bool can_ask(void)
-{
-    pid_t foreground = tcgetpgrp(STDIN_FILENO);
-    return isatty(STDIN_FILENO) != 0 && (foreground <= 0 || foreground == getpgrp());
 }
 
 /* Returns the option or argument that gives an offset; it is empty if there is none. */
@@ -237,7 +230,8 @@ static int ask_person(const struct partitions *self, struct ctl *ctl, const char
         buf_printf(&text, " in namespace %s", context_namespace(ctl));
     }
     buf_printf(&text, " at %s? [y/N] ", context_cluster(ctl));
-    if (output_write(buf_span(&text)) == 0 && fgets(line, sizeof(line), stdin) != NULL) {
+    if (dprintf(typed_screen(), "%s", buf_text(&text)) > 0 &&
+        fgets(line, sizeof(line), stdin) != NULL) {
         line[strcspn(line, "\r\n")] = '\0';
         if (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0) {
             return 0;
@@ -269,7 +263,7 @@ int partitions_choose(const struct command *row, struct ctl *ctl, const char *na
     const char *question = rule->question_of != NULL ? rule->question_of(ctl) : rule->question;
     struct span offset = find_offset(rule, ctl);
     bool is_one = given_partition != NOT_GIVEN;
-    bool is_person = ctl_is_for_person(ctl) && (question != NULL ? can_ask() : offset.size == 0);
+    bool is_person = question != NULL ? typed_screen() >= 0 : typed_by_person() && offset.size == 0;
     bool has_count = options_has(span_of("partitions")); /* it speaks of the whole topic */
     *self = (struct partitions){.row = row,
                                 .topic = name,
@@ -290,7 +284,7 @@ int partitions_choose(const struct command *row, struct ctl *ctl, const char *na
         ctl_note("warning: '%s' is a Kafka topic with %" PRIu32 " partitions, and this is only "
                  "partition 0. Add %s--partition N",
                  name, self->count,
-                 offset.size != 0 && ctl_is_for_person(ctl) ? "" : "--all-partitions, or ");
+                 offset.size != 0 && typed_by_person() ? "" : "--all-partitions, or ");
     }
     if (self->is_whole && offset.size != 0) {
         return refuse_offset(self, offset);

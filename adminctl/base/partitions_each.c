@@ -12,6 +12,7 @@
 #include "adminctl/base/held_errors.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/topic_glance.h"
+#include "adminctl/base/typed.h"
 
 enum {
     ERRORS_SHOWN = 3,
@@ -245,7 +246,8 @@ int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl))
 
 int partitions_read_each(struct ctl *ctl, int (*run)(struct ctl *ctl), bool (*has_enough)(void))
 {
-    bool is_impatient = ctl_is_for_person(ctl) && !options_has(span_of("timeout"));
+    bool is_impatient =
+        ctl_is_for_person(ctl) && typed_by_person() && !options_has(span_of("timeout"));
     return run_round((struct round){.is_impatient = is_impatient, .has_enough = has_enough}, ctl,
                      run);
 }

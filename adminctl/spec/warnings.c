@@ -10,6 +10,7 @@
 #include "adminctl/base/doubts.h"
 #include "adminctl/spec/stored.h"
 #include "adminctl/base/request.h"
+#include "adminctl/base/typed.h"
 
 void warnings_of_value(const ProtobufCMessageDescriptor *type, const char *path, const char *value)
 {
@@ -124,7 +125,7 @@ int warnings_refuse(struct ctl *ctl, const Railgun__Ensure *request)
 {
     LOCAL_BUF(lines);
     const Railgun__GroupSpec *group = request->group_spec;
-    if (!ctl_is_for_person(ctl) || request->mode == RAILGUN__ENSURE__MODE__MODE_CHECK ||
+    if (!typed_by_person() || request->mode == RAILGUN__ENSURE__MODE__MODE_CHECK ||
         (group == NULL && request->stream == NULL)) {
         return 0;
     }
