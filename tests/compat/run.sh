@@ -9,7 +9,7 @@
 # in network namespaces. With UPGRADES=last, only the last release is upgraded node by node.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
-releases=(80771a3 c2207646 970d25a0 88a3927a) # the oldest first
+releases=(80771a3 c2207646 970d25a0 88a3927a 316f691c) # the oldest first
 prefix=$(mktemp -d)
 trap 'rm -rf "$prefix" "$prefix.log"' EXIT
 passed=0 failed=0

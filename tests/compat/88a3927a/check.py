@@ -4,23 +4,24 @@ from argparse import Namespace
 import clients
 import questions
 import rights
-import sites
 import upgrade
 from checks import check_configuration, check_program, count, judge, main
+from copies import expect_positions, sites
 from gateways import Cluster
 from nodes import KIT, PATIENCE, expect, wait_for
+from transactions import begin, committed
 
 
 def check_data(cluster: Cluster, programs: str, number: int, write: bool = False) -> None:
     for name in 'records', 'data':
         count(*questions.ask(cluster, name, programs, number, write))
     clients.expect_settings(number)
-    expect(clients.committed(cluster, number, 'paid', 2), ['first', 'second'])
+    expect(committed(cluster, number, 'paid', 2), ['first', 'second'])
 
 
 def check_unfinished(cluster: Cluster) -> None:
-    clients.begin(2, 'undecided', 'next').commit_transaction(PATIENCE)
-    expect(clients.committed(cluster, 3, 'undecided', 1), ['next'])
+    begin(2, 'undecided', 'next').commit_transaction(PATIENCE)
+    expect(committed(cluster, 3, 'undecided', 1), ['next'])
     wait_for(lambda: cluster.run(1, 'put', 'locks', 'report', 'bob', '--if-offset', '0').returncode == 0,
              lambda: f'the stored lease does not end: {cluster.said}')
 
@@ -46,11 +47,12 @@ def check_all_at_once(folder: str, arguments: Namespace) -> None:
         cluster.start_all(new)
         check_data(cluster, new, 2, write)
         check_data(cluster, old, 3)
-        sites.expect_positions(cluster, 1)
+        expect_positions(cluster, 1)
         count(*questions.ask(cluster, 'after', new, 1, write))
         check_unfinished(cluster)
         if not write:
             check_limits(cluster)
+        count(*questions.ask(cluster, 'scripts', new, 1, write))
         check_program(cluster, arguments, 'taken 1, refused 1, deleted 2, removed 1\n')
     count(1, 0)
 
@@ -60,4 +62,4 @@ def check_node_by_node(folder: str, arguments: Namespace) -> None:
     count(1, 0)
 
 
-main(check_all_at_once, check_node_by_node)
+main(Cluster, check_all_at_once, check_node_by_node)

@@ -2,8 +2,9 @@
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
-from gateways import Cluster, Nats, kafka_port
+from gateways import Nats
 from nodes import PATIENCE, expect
+from transactions import settings
 
 PARTITIONS = 3
 TOPIC = {'retention.ms': '-1', 'retention.bytes': '5000000', 'segment.ms': '3600000', 'max.message.bytes': '50000'}
@@ -14,30 +15,11 @@ CONSUMERS: dict[str, dict[str, object]] = {
     'pushed': {'deliver_subject': 'deliveries', 'deliver_group': 'tills', 'headers_only': True}}
 
 
-def settings(number: int) -> dict[str, object]:
-    return {'bootstrap.servers': f'127.0.0.1:{kafka_port(number)}', 'log_level': 0}
-
-
-def begin(number: int, topic: str, text: str, seconds: int = 900) -> Producer:
-    """Returns a producer with an open transaction. It has fenced the topic's previous producer."""
-    producer = Producer(settings(number) | {'transactional.id': topic, 'transaction.timeout.ms': 1000 * seconds})
-    producer.list_topics(topic, PATIENCE)
-    producer.init_transactions(PATIENCE)
-    producer.begin_transaction()
-    producer.produce(topic, text, partition=0)
-    expect(producer.flush(PATIENCE), 0)
-    return producer
-
-
 def add_position(producer: Producer, offset: int) -> None:
     """Let the transaction move the group `counter` in the topic `clicks`."""
     consumer = Consumer(settings(1) | {'group.id': 'counter'})
     producer.send_offsets_to_transaction([TopicPartition('clicks', 0, offset)], consumer.consumer_group_metadata(), PATIENCE)
     consumer.close()
-
-
-def committed(cluster: Cluster, number: int, topic: str, count: int) -> list[str]:
-    return cluster.kcat(number, '-C', '-t', topic, '-p', '0', '-c', str(count), '-Xisolation.level=read_committed').split()
 
 
 def expect_settings(number: int) -> None:

@@ -11,11 +11,13 @@ from pathlib import Path
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
-sys.path.append(os.path.dirname(os.path.abspath(__file__)) + '/../lib')
+sys.path += [f'{sys.path[0]}/{folder}' for folder in ('../lib', '../../lib')]
 import clients  # noqa: E402
+from copies import STREAMS  # noqa: E402
 from gateways import Cluster, Nats  # noqa: E402
-from nodes import NUMBERS, PATIENCE, STORE, wait_for  # noqa: E402
-from sites import STREAMS  # noqa: E402
+from nodes import PATIENCE, wait_for  # noqa: E402
+from steps import found  # noqa: E402
+from transactions import begin, settings  # noqa: E402
 
 LONG = '18000d'  # the data must outlast the project
 
@@ -55,7 +57,7 @@ def add_limits(cluster: Cluster) -> None:
 
 
 def add_kafka(cluster: Cluster) -> None:
-    admin = AdminClient(clients.settings(1))
+    admin = AdminClient(settings(1))
     topics = [NewTopic('clicks', clients.PARTITIONS, 3, config=clients.TOPIC)]
     topics += [NewTopic(name, 1, 3, config={'retention.ms': '-1'}) for name in ('paid', 'undecided')]
     for answer in admin.create_topics(topics).values():
@@ -63,7 +65,7 @@ def add_kafka(cluster: Cluster) -> None:
     for partition in range(clients.PARTITIONS):
         cluster.kcat(1, '-P', '-t', 'clicks', '-p', str(partition), '-K:', '-z', 'gzip', text=lines('click', 20, 1))
     for text, position in ('first', 3), ('aborted', 9), ('second', 5):
-        producer = clients.begin(1, 'paid', text)
+        producer = begin(1, 'paid', text)
         clients.add_position(producer, position)
         (producer.abort_transaction if text == 'aborted' else producer.commit_transaction)(PATIENCE)
 
@@ -90,19 +92,14 @@ def add_backups(cluster: Cluster) -> None:
 
 def add_unfinished(cluster: Cluster) -> None:
     """The cluster stops during a transaction and a lease."""
-    clients.begin(1, 'undecided', 'open', 30)
+    begin(1, 'undecided', 'open', 30)
     cluster.ctl('put locks report ann --ttl 30s')
 
 
 def main() -> None:
     programs = os.path.abspath(sys.argv[1])
     with tempfile.TemporaryDirectory() as folder, Cluster(folder) as cluster:
-        cluster.start(1, programs)
-        token = cluster.ctl('cluster token --uses 2').strip()
-        for number in NUMBERS[1:]:
-            cluster.start(number, programs, '--join', token)
-        cluster.wait_until_ok()
-        cluster.ctl(f'store set {STORE}')
+        found(cluster, programs)
         for add in add_tables, add_removed, add_limits, add_kafka, add_jetstream, add_backups, add_unfinished:
             add(cluster)
         cluster.save('store', 'store.key', 'backups')

@@ -4,31 +4,17 @@ from collections.abc import Callable
 
 import clients
 import questions
-import sites
 from checks import count
+from copies import sites
 from gateways import Cluster, fail_jobs, finish_jobs
-from nodes import KIT, NEWEST_LEVEL, NUMBERS, PATIENCE, Failed, expect, wait_for
+from nodes import KIT, NEWEST_LEVEL, Failed, expect
 from pipeline import Pipeline
 from receiver import Receiver
-from steps import change_catalogue, compare_catalogues, compare_replicas, old_daemons_refuse, replace
+from sites import produce_large
+from steps import change_catalogue, compare_catalogues, compare_replicas, old_daemons_refuse
+from transactions import replace_in_use
 
 LEVEL = 4
-
-
-def replace_in_use(cluster: Cluster, number: int, programs: str, name: str) -> None:
-    """A transaction of Kafka and a long lease must outlast the change, and a short lease must end."""
-    other = number % len(NUMBERS) + 1
-    cluster.ctl(f'stream ensure {name}')
-    producer = clients.begin(other, name, 'paid')
-    cluster.ctl(f'put locks {name}.long ann --if-offset 0 --ttl 1h')
-    cluster.ctl(f'put locks {name}.short ann --if-offset 0 --ttl 1s')
-    replace(cluster, number, programs)
-    producer.commit_transaction(PATIENCE)
-    expect(clients.committed(cluster, number, name, 1), ['paid'])
-    wait_for(lambda: cluster.run(number, 'put', 'locks', name + '.short', 'bob', '--if-offset', '0').returncode == 0,
-             lambda: f'a lease does not end: {cluster.said}')
-    expect(cluster.run(number, 'put', 'locks', name + '.long', 'bob', '--if-offset', '0').returncode, 4)
-    clients.expect_settings(number)
 
 
 def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], None]) -> None:
@@ -39,6 +25,7 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], 
         for number in order:
             print(f'{name}: node {number}', flush=True)
             replace_in_use(cluster, number, programs, f'{name}-{number}')
+            clients.expect_settings(number)
             pipeline.wait_for_progress()
             if name == 'up' and number != order[-1]:
                 change_catalogue(cluster, f'mixed-{number}')
@@ -60,7 +47,7 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], 
         with Pipeline(cluster, built, receiver) as pipeline:
             roll('up', (2, 1, 3), new)
             fail_jobs(cluster, 1, 'failed')
-            sites.produce_large(cluster, 1, 'large')
+            produce_large(cluster, 1, 'large')
             large = cluster.ctl('read large')
             roll('back', (3, 2, 1), old)
             expect(cluster.ctl('read large'), large)

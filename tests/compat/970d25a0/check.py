@@ -41,4 +41,4 @@ def check_node_by_node(folder: str, arguments: Namespace) -> None:
     count(1, 0)
 
 
-main(check_all_at_once, check_node_by_node)
+main(Cluster, check_all_at_once, check_node_by_node)

@@ -1,28 +1,32 @@
-"""checks: reads the arguments of check.sh, runs the two checks of a release, and counts the results."""
+"""checks: reads the arguments of check.sh, runs the checks of a release, and counts the results."""
 import argparse
 import os
 import signal
 import sys
 import tempfile
+from collections.abc import Callable
+from functools import partial
 
+import questions
 from load import ADDRESSES
 from nodes import KIT, Cluster, Failed
 
+Check = Callable[[str, argparse.Namespace], None]
 passed = failed = 0
 
 
-def count(right, wrong):
+def count(right: int, wrong: int) -> None:
     global passed, failed
     passed, failed = passed + right, failed + wrong
 
 
-def judge(is_right, what):
+def judge(is_right: bool, what: object) -> None:
     count(is_right, not is_right)
     if not is_right:
         print('FAILED', what)
 
 
-def check_configuration(cluster, new):
+def check_configuration(cluster: Cluster, new: str) -> None:
     for name in sorted(os.listdir(KIT + '/etc')):
         done = cluster.call([f'{new}/{name.removesuffix(".conf")}', '--check-config', '--config', f'{cluster.dir(1)}/etc/{name}'])
         judge(done.returncode == 0, cluster.said)
@@ -43,20 +47,37 @@ def check_program(cluster: Cluster, arguments: argparse.Namespace, output: str) 
         judge(done.returncode == 0 and done.stdout == output, f'program.c ({name}): {cluster.said}')
 
 
-def main(check_all_at_once, check_node_by_node):
+def check_at_terminal(kind: type[Cluster], folder: str, arguments: argparse.Namespace) -> None:
+    """A person starts the release's scripts, on a fresh copy of the stored cluster."""
+    with kind(folder, KIT + '/data.tar.xz') as cluster:
+        cluster.start_all(arguments.bin)
+        for name in 'records', 'data', 'after', 'scripts':
+            if os.path.exists(f'{KIT}/questions.{name}'):
+                count(*questions.ask_at_terminal(cluster, name, arguments.bin))
+
+
+def absolute(path: str) -> str:
+    return os.path.abspath(path)
+
+
+def main(kind: type[Cluster], check_all_at_once: Check, check_node_by_node: Check) -> None:
     """Each check gets an empty folder and the arguments."""
+    checks: dict[str, Check] = {'at-once': check_all_at_once,
+                                'at-a-terminal': partial(check_at_terminal, kind),
+                                'node-by-node': check_node_by_node}
     parser = argparse.ArgumentParser()
-    parser.add_argument('old', type=os.path.abspath)
+    parser.add_argument('old', type=absolute)
     parser.add_argument('--write', action='store_true')
     parser.add_argument('--without-upgrade', action='store_true')
-    parser.add_argument('--only', choices=['at-once', 'node-by-node'])
-    parser.add_argument('bin', type=os.path.abspath)
-    parser.add_argument('prefix', type=os.path.abspath, nargs='?')
+    parser.add_argument('--only', choices=list(checks))
+    parser.add_argument('bin', type=absolute)
+    parser.add_argument('prefix', type=absolute, nargs='?')
     arguments = parser.parse_intermixed_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # stops the nodes
-    for name, check in ('at-once', check_all_at_once), ('node-by-node', check_node_by_node):
-        if arguments.only in (None, name) and not ((arguments.write or arguments.without_upgrade) and check is check_node_by_node):
-            print(f'--- a cluster of three is upgraded {name.replace("-", " ")}', flush=True)
+    for name, check in checks.items():
+        is_left_out = name == 'node-by-node' and arguments.without_upgrade
+        if ('at-once' if arguments.write else arguments.only) in (None, name) and not is_left_out:
+            print(f'--- {os.path.basename(KIT)}: {name.replace("-", " ")}', flush=True)
             with tempfile.TemporaryDirectory() as folder:
                 try:
                     check(folder, arguments)

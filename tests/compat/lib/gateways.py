@@ -1,11 +1,10 @@
 """gateways: a cluster whose nodes serve NATS and Kafka, and small clients for both."""
 import json
 import socket
-import subprocess
 from typing import Any
 
 import nodes
-from nodes import PATIENCE, Failed, client_port, expect
+from nodes import PATIENCE, Done, Failed, client_port, expect
 
 
 def nats_port(number: int) -> int:
@@ -17,7 +16,7 @@ def kafka_port(number: int) -> int:
 
 
 class Cluster(nodes.Cluster):
-    def begin(self, number: int, programs: str, *words: str) -> subprocess.CompletedProcess[str]:
+    def begin(self, number: int, programs: str, *words: str) -> Done:
         return super().begin(number, programs, '--nats-port', str(nats_port(number)),
                              '--kafka-port', str(kafka_port(number)), *words)
 
@@ -25,7 +24,7 @@ class Cluster(nodes.Cluster):
         return self.must(1, *command.split(), text=text)
 
     def level(self) -> int:
-        return self.json(1, 'cluster', 'status')['level']
+        return int(self.json(1, 'cluster', 'status')['level'])
 
     def kcat(self, number: int, *words: str, text: str = '') -> str:
         done = self.call(['kcat', '-b', f'127.0.0.1:{kafka_port(number)}', '-Xfetch.wait.max.ms=10', *words], text)

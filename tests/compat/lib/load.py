@@ -4,14 +4,14 @@ import signal
 import subprocess
 import threading
 
-from nodes import NUMBERS, Failed, client_port, wait_for
+from nodes import NUMBERS, Cluster, Failed, client_port, wait_for
 
 PROGRESS = 100  # records
 ADDRESSES = ','.join(f'127.0.0.1:{client_port(number)}' for number in NUMBERS)
 TIMEOUT = ['--timeout', '30s']  # for a busy machine
 
 
-def read(path):
+def read(path: str) -> str:
     with open(path, errors='replace') as file:
         return file.read()
 
@@ -19,7 +19,8 @@ def read(path):
 class Flow:
     """One publisher and one consumer of a new stream."""
 
-    def __init__(self, cluster, stream, programs, server, namespace='default', mode='shared'):
+    def __init__(self, cluster: Cluster, stream: str, programs: str, server: str,
+                 namespace: str = 'default', mode: str = 'shared') -> None:
         self.cluster, self.stream = cluster, stream
         self.adminctl = [programs + '/adminctl', '-N', namespace, *TIMEOUT]
         self.server = server
@@ -32,19 +33,20 @@ class Flow:
         self.feeder = threading.Thread(target=self.feed, daemon=True)
         self.feeder.start()
 
-    def path(self, command, kind):
+    def path(self, command: str, kind: str) -> str:
         return f'{self.cluster.folder}/{self.stream}.{command}.{kind}'
 
-    def spawn(self, command, *words):
+    def spawn(self, command: str, *words: str) -> subprocess.Popen[bytes]:
         with open(self.path(command, 'out'), 'w') as out, open(self.path(command, 'err'), 'w') as err:
             return subprocess.Popen([*self.adminctl, command, self.stream, *words], stdin=subprocess.PIPE, stdout=out,
                                     stderr=err, env=dict(os.environ, RAILGUN_SERVER=self.server))
 
     @staticmethod
-    def record(number):
+    def record(number: int) -> str:
         return f'{number} {"." * 200}'  # large enough that logd makes chunks meanwhile
 
-    def feed(self):
+    def feed(self) -> None:
+        assert self.publisher.stdin
         try:
             while not self.ending.wait(0.02):
                 self.publisher.stdin.write(''.join(self.record(self.sent + i) + '\n' for i in range(5)).encode())
@@ -54,19 +56,19 @@ class Flow:
         except BrokenPipeError:
             pass  # `consumed` reports it
 
-    def errors(self):
+    def errors(self) -> str:
         return f'{self.stream}: {read(self.path("pub", "err"))[-1000:]} {read(self.path("consume", "err"))[-1000:]}'
 
-    def consumed(self):
+    def consumed(self) -> int:
         if self.consumer.poll() is not None or self.publisher.poll() not in (None, 0):
             raise Failed('a program has ended: ' + self.errors())
         return read(self.path('consume', 'out')).count('\n')
 
-    def wait_for_progress(self):
+    def wait_for_progress(self) -> None:
         wanted = self.sent + PROGRESS
         wait_for(lambda: self.consumed() >= wanted, lambda: 'no progress: ' + self.errors())
 
-    def finish(self):
+    def finish(self) -> None:
         self.ending.set()
         wait_for(lambda: self.publisher.poll() is not None, lambda: 'the publisher does not end: ' + self.errors())
         wait_for(lambda: self.consumed() >= self.sent, lambda: 'messages are missing: ' + self.errors())
@@ -82,7 +84,7 @@ class Flow:
         if self.consumer.returncode != 0:
             raise Failed(f'the consumer ends with exit code {self.consumer.returncode}: ' + self.errors())
 
-    def kill(self):
+    def kill(self) -> None:
         self.ending.set()
         for process in self.publisher, self.consumer:
             process.kill()

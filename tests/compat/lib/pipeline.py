@@ -50,6 +50,7 @@ class Pipeline:
             program.wait()
 
     def feed(self) -> None:
+        assert self.programs[0].stdin
         while not self.ending.wait(0.05) and self.programs[0].poll() is None:
             if len(self.sent) < len(self.receiver.of('flow.4')) + AHEAD:
                 self.sent.append(f'key{len(self.sent) % KEYS} {len(self.sent)}')
@@ -59,7 +60,7 @@ class Pipeline:
         def has_arrived() -> bool:
             for program in self.programs:
                 if program.poll() is not None:
-                    raise Failed(f'{program.args} has ended: {read(self.errors)[-2000:]}')
+                    raise Failed(f'{program.args!r} has ended: {read(self.errors)[-2000:]}')
             return len(self.receiver.of('flow.4')) >= count
 
         wait_for(has_arrived, lambda: f'the pipeline stands still: {read(self.errors)[-2000:]}')
@@ -72,6 +73,7 @@ class Pipeline:
         self.feeder.join()
         self.wait_until(len(self.sent))
         for program in self.programs:
+            assert program.stdin
             program.stdin.close()
         self.programs[-1].send_signal(signal.SIGINT)
         wait_for(lambda: all(program.poll() is not None for program in self.programs), lambda: 'a program does not end')

@@ -5,8 +5,10 @@ import os
 import re
 import shlex
 import sys
+from typing import Any
 
-from nodes import KIT
+from nodes import KIT, PATIENCE, Cluster, Done
+from terminal import in_terminal
 
 sys.path.append(KIT + '/../80771a3')
 import answers  # noqa: E402
@@ -15,7 +17,7 @@ import answers  # noqa: E402
 VOLATILE = {'bytes', 'leader', 'replicas', 'shipped', 'epoch', 'last_record', 'frontds', 'routerds'}
 
 
-def stable(value):
+def stable(value: object) -> Any:
     if isinstance(value, list):
         return [stable(item) for item in value]
     if isinstance(value, dict):
@@ -23,7 +25,7 @@ def stable(value):
     return value
 
 
-def shape(value):
+def shape(value: object) -> Any:
     if isinstance(value, list):
         return [shape(item) for item in value[:1]]
     if isinstance(value, dict):
@@ -31,19 +33,30 @@ def shape(value):
     return 'number' if type(value) in (int, float) else type(value).__name__
 
 
-def titles(table):
+def titles(table: str) -> dict[int, str]:
     line = re.search(r'^[A-Z][A-Z_ ]*  [A-Z_ ]*$', table, re.M)
     return dict(enumerate(re.split('  +', line[0].strip()))) if line else {}
 
 
-def answer(cluster, adminctl, number, question, only_shape):
+def call_at_terminal(cluster: Cluster, words: list[str], **variables: str) -> Done:
+    """Like Cluster.call, as a line of a script that a person has started."""
+    script = ['sh', '-c', 'cd "$0" && "$@" 2> errors; exit', cluster.folder, *words]
+    done = in_terminal(script, env=variables, timeout=2 * PATIENCE)
+    return Done(words, done.code, done.text)
+
+
+def answer(cluster: Cluster, adminctl: str, number: int, question: str, only_shape: bool,
+           at_terminal: bool = False) -> tuple[str, int]:
     words = shlex.split(question.replace('\\', '\\\\'))
     form = words.pop(0) if words[0] in ('sha256', 'sorted', 'columns') else None
     target, variables = ['--dir', cluster.dir(number)], {}
     if words[0] == 'as':
         target, variables, words = [], {'RAILGUN_SERVER': cluster.connection_string(words[1])}, words[2:]
-    output = 'table' if '-f' in words or form == 'columns' else 'json'
-    done = cluster.call([adminctl, *target, '-o', output, *words], **variables)
+    output = 'table' if '-f' in words or form == 'columns' or at_terminal else 'json'
+    if at_terminal:
+        done = call_at_terminal(cluster, [adminctl, *target, *words], **variables)
+    else:
+        done = cluster.call([adminctl, *target, '-o', output, *words], **variables)
     values = answers.parse(done.stdout) if output == 'json' else None
     if form == 'sha256':
         text = 'sha256 ' + hashlib.sha256(done.stdout.encode()).hexdigest()
@@ -55,18 +68,41 @@ def answer(cluster, adminctl, number, question, only_shape):
         text = done.stdout
     else:
         text = '\n'.join(map(json.dumps, shape(values) if only_shape else stable(values)))
-    return f'$ {question}\n{text}\nexit {done.returncode}\n'
+    return text, done.returncode
 
 
-def ask(cluster, name, programs, number=1, write=False):
-    """Ask node `number` with the adminctl in `programs`. Returns the number of right answers, and of wrong ones."""
+def listed(name: str) -> list[str]:
     with open(f'{KIT}/questions.{name}') as file:
-        asked = [line.strip() for line in file if line.strip() and not line.startswith('#')]
+        return [line.strip() for line in file if line.strip() and not line.startswith('#')]
+
+
+def ask_at_terminal(cluster: Cluster, name: str, programs: str) -> tuple[int, int]:
+    """Like `ask`, without `-o json`. Results may look different there, unless `-f` gives their
+    format. Exit codes must be the same."""
+    expected = answers.questions(f'{KIT}/expected/{name}')
+    found = {question: answer(cluster, programs + '/adminctl', 1, question, False, True)
+             for question in listed(name)}
+    wrong = 0
+    for question, (text, code) in found.items():
+        was_text, was_code = expected[question]
+        if code != int(was_code) or (' -f ' in question and text + '\n' != was_text):
+            wrong += 1
+            print(f'FAILED at a terminal: adminctl {question}: exit code {code} (was {was_code}): '
+                  f'{text[:300]!r} (was {was_text[:300]!r})')
+    return len(found) - wrong, wrong
+
+
+def ask(cluster: Cluster, name: str, programs: str, number: int = 1,
+        write: bool = False) -> tuple[int, int]:
+    """Ask node `number` with the adminctl in `programs`. Returns the number of right answers, and of wrong ones."""
+    asked = listed(name)
     expected = f'{KIT}/expected/{name}'
     now = expected if write else os.path.join(cluster.folder, name + '.now')
     with open(now, 'w') as file:
         for question in asked:
-            file.write(answer(cluster, programs + '/adminctl', number, question, name == 'scripts'))
+            text, code = answer(cluster, programs + '/adminctl', number, question,
+                                name == 'scripts')
+            file.write(f'$ {question}\n{text}\nexit {code}\n')
     verdict = cluster.call([sys.executable, answers.__file__, 'same', expected, now]).stdout.splitlines()
     for line in verdict[:-1]:
         print(line)

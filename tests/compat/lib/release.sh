@@ -10,7 +10,7 @@ set -uo pipefail
 kit=$(cd "$(dirname "$0")" && pwd)
 release=${kit##*/}
 unset "${!RAILGUN_@}" 2> /dev/null # a setting of the caller's own must not reach the nodes
-export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$kit/../lib
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$kit/../lib:$kit/../../lib:$kit/../../gateways
 python=$(command -v /usr/bin/python3 || echo python3) # Debian's has the clients of Kafka
 
 if ! "$kit/../lib/build.sh" "$release"; then

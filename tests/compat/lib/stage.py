@@ -15,7 +15,12 @@ with railgun.connect(timeout=60) as client:
             stream.publish_async(line.strip(), key=line.split()[0])
     else:
         consumer = stream.consume('python', mode='exclusive', transactional=True, prefetch=16)
-        threading.Thread(target=lambda: (sys.stdin.read(), consumer.drain())).start()
+
+        def drain_at_end() -> None:
+            sys.stdin.read()
+            consumer.drain()
+
+        threading.Thread(target=drain_at_end).start()
         for message in consumer:
             try:
                 consumer.commit(message, {sys.argv[3]: [railgun.NewRecord(message.payload, key=message.key)]})

@@ -1,18 +1,28 @@
 """steps: what the upgrades from all releases do and check."""
 import shutil
 
-from nodes import KIT, NUMBERS, Failed
+from nodes import KIT, NUMBERS, STORE, Cluster, Failed
 
 
-def replace(cluster, number, programs):
-    cluster.must(number, 'node', 'drain', str(number))
+def found(cluster: Cluster, programs: str) -> None:
+    """Start a new cluster with an object store."""
+    cluster.start(1, programs)
+    token = cluster.must(1, 'cluster', 'token', '--uses', '2').strip()
+    for number in NUMBERS[1:]:
+        cluster.start(number, programs, '--join', token)
+    cluster.wait_until_ok()
+    cluster.must(1, 'store', 'set', STORE)
+
+
+def replace(cluster: Cluster, number: int, programs: str) -> None:
+    cluster.must(number, 'node', 'drain', *cluster.to_drain(number))
     cluster.stop(number)
     cluster.start(number, programs)
-    cluster.must(number, 'node', 'undrain', str(number))
+    cluster.must(number, 'node', 'undrain', *cluster.to_drain(number))
     cluster.wait_until_ok()
 
 
-def change_catalogue(cluster, name):
+def change_catalogue(cluster: Cluster, name: str) -> None:
     """What is made through one node can be used at once on the next one, whichever releases they run."""
     for number in NUMBERS:
         stream, other = f'{name}.{number}', number % len(NUMBERS) + 1
@@ -27,19 +37,19 @@ def change_catalogue(cluster, name):
     cluster.must(3, 'user', 'delete', name, '--yes', name)
 
 
-def compare_catalogues(cluster):
+def compare_catalogues(cluster: Cluster) -> None:
     names = [sorted(stream['name'] for stream in cluster.json(number, 'stream', 'ls')) for number in NUMBERS]
     if any(other != names[0] for other in names):
         raise Failed(f'the nodes list different streams: {names}')
 
 
-def compare_replicas(cluster):
+def compare_replicas(cluster: Cluster) -> None:
     done = cluster.run(1, 'stream', 'verify', '--all')
     if done.returncode != 0:
         raise Failed(f'stream verify: {[line for line in done.stdout.splitlines() if " ok " not in line]} {done.stderr}')
 
 
-def old_daemons_refuse(cluster, old):
+def old_daemons_refuse(cluster: Cluster, old: str) -> None:
     """Each gets a copy, so that the cluster can go on."""
     for number in NUMBERS:
         copy = f'{cluster.folder}/copy-{number}'
