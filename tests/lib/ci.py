@@ -27,6 +27,7 @@ BUDGETS = {
     "releases": 150,
     "judges, simulators": 200,
 }
+NATS_STORIES = "buckets1,consumers1,crew,deadlines,jobs1,keys1,messages1,objects1,streams1"
 # Only the long run has these.
 LONG = re.compile(r"streams_survive_failing_(?!links)")
 
@@ -79,9 +80,9 @@ def tests() -> dict[str, list[Job]]:
             for name in ["install", *releases]
         ],
         "judges, simulators": [
-            make("laws", "laws ROUND=life0"),
-            make("beside-kafka", "beside-kafka NODES=3"),
-            make("beside-nats", "beside-nats NODES=3"),
+            make("laws", "laws ROUND=life1 MAINTENANCE=move,new-leader,crash"),
+            make("beside-kafka", "beside-kafka NODES=3 ROUND=1 PERCENT=30"),
+            make("beside-nats", f"beside-nats NODES=3 STORY={NATS_STORIES}"),
             *of(RELEASE, "all"),
         ],
     }

@@ -130,8 +130,9 @@ case ${LINT_ONLY:-all} in all | fast)
     run shellcheck shellcheck -S warning .ci/run $scripts
     refuses shellcheck SC2154 shellcheck -S warning $here/bad/bad.sh
     run mypy mypy --strict $python
+    run mypy-compat env MYPYPATH=tests/lib:tests/gateways:sdk/python mypy --strict tests/compat/lib/*.py tests/compat/316f691c/*.py
     refuses mypy no-untyped-def mypy --strict $here/bad/bad.py
-    run ruff node $here/ruff.mjs $python
+    run ruff node $here/ruff.mjs $python tests/compat/*/*.py
     refuses ruff "Undefined name" node $here/ruff.mjs $here/bad/bad.py
     # shellcheck disable=SC2046 # a list of files
     if has gofmt; then
