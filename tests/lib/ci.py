@@ -39,13 +39,13 @@ def shell(name: str, line: str, guess: float = 60, *, is_online: bool = False) -
 
 def builds() -> list[Job]:
     """Return what must be built and fetched before the tests."""
-    make = f"make -s -j{PROCESSORS} all test-bins"
+    make = f"make -s -j{PROCESSORS} all"
     lines = {
-        "release": f"{make} sdk-bins BUILD=release",
-        "asan": f"{make} sdk-bins BUILD=asan",
+        "release": f"{make} test-bins sdk-bins BUILD=release",
+        "asan": f"{make} test-bins sdk-bins BUILD=asan",
         "old": "bash tests/compat/run.sh build",
         "debian-13": "bash tests/packages/debian.sh --keep trixie "
-        f"'sh tests/lib/deps.sh check; {make} CFLAGS=\"-O0 -g0\"'",
+        f"'sh tests/lib/deps.sh demo; {make} CCACHE_DEPEND=1 CFLAGS=\"-O0 -g0\"'",
         "kafka": "sh tests/lib/jars.sh kafka",
     }
     return [shell(f"build/{name}", line, is_online=True) for name, line in lines.items()]
