@@ -230,7 +230,7 @@ static int ask_person(const struct partitions *self, struct ctl *ctl, const char
         buf_printf(&text, " in namespace %s", context_namespace(ctl));
     }
     buf_printf(&text, " at %s? [y/N] ", context_cluster(ctl));
-    if (dprintf(typed_screen(), "%s", buf_text(&text)) > 0 &&
+    if (dprintf(typed_screen(ctl), "%s", buf_text(&text)) > 0 &&
         fgets(line, sizeof(line), stdin) != NULL) {
         line[strcspn(line, "\r\n")] = '\0';
         if (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0) {
@@ -263,7 +263,8 @@ int partitions_choose(const struct command *row, struct ctl *ctl, const char *na
     const char *question = rule->question_of != NULL ? rule->question_of(ctl) : rule->question;
     struct span offset = find_offset(rule, ctl);
     bool is_one = given_partition != NOT_GIVEN;
-    bool is_person = question != NULL ? typed_screen() >= 0 : typed_by_person() && offset.size == 0;
+    bool is_person =
+        question != NULL ? typed_screen(ctl) >= 0 : typed_by_person(ctl) && offset.size == 0;
     bool has_count = options_has(span_of("partitions")); /* it speaks of the whole topic */
     *self = (struct partitions){.row = row,
                                 .topic = name,
@@ -284,7 +285,7 @@ int partitions_choose(const struct command *row, struct ctl *ctl, const char *na
         ctl_note("warning: '%s' is a Kafka topic with %" PRIu32 " partitions, and this is only "
                  "partition 0. Add %s--partition N",
                  name, self->count,
-                 offset.size != 0 && typed_by_person() ? "" : "--all-partitions, or ");
+                 offset.size != 0 && typed_by_person(ctl) ? "" : "--all-partitions, or ");
     }
     if (self->is_whole && offset.size != 0) {
         return refuse_offset(self, offset);

@@ -247,7 +247,7 @@ int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl))
 int partitions_read_each(struct ctl *ctl, int (*run)(struct ctl *ctl), bool (*has_enough)(void))
 {
     bool is_impatient =
-        ctl_is_for_person(ctl) && typed_by_person() && !options_has(span_of("timeout"));
+        ctl_is_for_person(ctl) && typed_by_person(ctl) && !options_has(span_of("timeout"));
     return run_round((struct round){.is_impatient = is_impatient, .has_enough = has_enough}, ctl,
                      run);
 }

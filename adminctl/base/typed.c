@@ -7,6 +7,8 @@
 
 #include "common/base/str.h"
 
+#include "adminctl/base/ctl.h"
+
 /* Returns the parent of a process that is sudo, or 0 if it is invisible. Otherwise -1. */
 static pid_t parent_of_sudo(pid_t pid)
 {
@@ -38,18 +40,19 @@ static bool is_job(void)
     return parent != 0 && getsid(parent) == getsid(command) && getpgid(parent) != getpgid(command);
 }
 
-bool typed_by_person(void)
+bool typed_by_person(const struct ctl *ctl)
 {
     return (isatty(STDIN_FILENO) != 0 || isatty(STDOUT_FILENO) != 0 ||
             isatty(STDERR_FILENO) != 0) &&
-           is_job();
+           ctl->format != OUTPUT_JSON && is_job();
 }
 
-int typed_screen(void)
+int typed_screen(const struct ctl *ctl)
 {
     /* A job in the background would be stopped when it reads the answer. */
     pid_t foreground = tcgetpgrp(STDIN_FILENO);
-    if (isatty(STDIN_FILENO) == 0 || (foreground > 0 && foreground != getpgrp()) || !is_job()) {
+    if (isatty(STDIN_FILENO) == 0 || (foreground > 0 && foreground != getpgrp()) ||
+        !typed_by_person(ctl)) {
         return -1;
     }
     int fd = isatty(STDERR_FILENO) != 0 ? STDERR_FILENO : STDOUT_FILENO;

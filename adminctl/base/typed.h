@@ -5,9 +5,12 @@
 
 #include <stdbool.h>
 
-/* Has the command a terminal, and did a shell start it as a job? In doubt, it is a script's. */
-bool typed_by_person(void);
+struct ctl;
+
+/* Has the command a terminal, and did a shell start it as a job? In doubt, it is a script's.
+ * A script's `exec` looks like a job, so released scripts rely on -o json to say what they are. */
+bool typed_by_person(const struct ctl *ctl);
 /* The descriptor on which that person sees a question; -1 if nobody could see and answer it. */
-int typed_screen(void);
+int typed_screen(const struct ctl *ctl);
 
 #endif

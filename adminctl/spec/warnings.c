@@ -125,7 +125,7 @@ int warnings_refuse(struct ctl *ctl, const Railgun__Ensure *request)
 {
     LOCAL_BUF(lines);
     const Railgun__GroupSpec *group = request->group_spec;
-    if (!typed_by_person() || request->mode == RAILGUN__ENSURE__MODE__MODE_CHECK ||
+    if (!typed_by_person(ctl) || request->mode == RAILGUN__ENSURE__MODE__MODE_CHECK ||
         (group == NULL && request->stream == NULL)) {
         return 0;
     }

@@ -201,9 +201,9 @@ static Railgun__DescribeOk *peek_chosen(struct ctl *ctl)
     return found;
 }
 
-static int object(const char *problem, const char *remedy)
+static int object(const struct ctl *ctl, const char *problem, const char *remedy)
 {
-    if (typed_by_person()) {
+    if (typed_by_person(ctl)) {
         return ctl_fail_with(ERR_DIFFERS, problem, remedy, "nothing was changed");
     }
     ctl_note("warning: %s. To avoid this, %s", problem, remedy);
@@ -218,7 +218,7 @@ int paused_members_check_seek(struct ctl *ctl)
         !is_held(ctl, or_empty(found->group->stream), found)) {
         return 0;
     }
-    return object("the group has running Kafka members, which ignore a seek until they commit",
+    return object(ctl, "the group has running Kafka members, which ignore a seek until they commit",
                   "run `group pause`, then `group seek`, then `group resume`");
 }
 
@@ -232,5 +232,5 @@ int paused_members_check_delete(struct ctl *ctl)
     }
     const char *problem = STR_FORMAT(
         128, "a deleted group comes back while it has Kafka members, and this one has %zu", count);
-    return count != 0 ? object(problem, "stop the members first; `group info` names them") : 0;
+    return count != 0 ? object(ctl, problem, "stop the members first; `group info` names them") : 0;
 }

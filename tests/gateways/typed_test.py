@@ -30,9 +30,14 @@ def check_reading(node: Node, topic: str, *lines: str) -> None:
 
 
 def test_only_a_typed_command_takes_the_whole_topic(node: Node) -> None:
-    piped = "true | CTL read all -o json | jq -r .payload > got"
+    piped = "true | CTL read all | sort > got"
     check_reading(node, "all", "CTL read all > got", piped)
     assert "only partition 0" in in_script(node, "CTL read all").text
+
+
+def test_json_is_for_scripts_even_after_exec(node: Node) -> None:
+    fill(node, "last")
+    assert "only partition 0" in at_prompt(node, 'sh -c "exec CTL read last -o json"').text
 
 
 def test_sudo_changes_nothing(node: Node) -> None:
@@ -53,7 +58,7 @@ def test_only_a_typed_command_asks_and_the_question_is_seen(node: Node) -> None:
     done = in_script(node, purge)
     assert done.code == 0 and "[y/N]" not in done.text, done
     assert values(node, "asked") and not values(node, "asked", "--partition 0")
-    for ending, answer, code in ("2> got", "n\n", 1), ("-o json > got", "y\n", 0):
+    for ending, answer, code in ("2> got", "n\n", 1), ("> got", "y\n", 0):
         done = at_prompt(node, f"{purge} {ending}", answer)
         assert done.code == code and "[y/N]" in done.text, done
     assert not values(node, "asked")
