@@ -27,7 +27,8 @@ struct catch_up {
     struct upstream *const *raftd;
     bool has_catalog;
     bool is_behind;       /* it may have missed a change */
-    unsigned rounds_left; /* input waits while it is not 0 */
+    bool has_stalled;     /* since the last round */
+    unsigned rounds_left; /* for which input may wait; only a calm round renews them */
     uint64_t revision;    /* the leader's; UINT64_MAX: not known yet */
     uint64_t question;    /* 0: none is open */
     uint64_t awake_ms;    /* of the last round, or the end of the last stall */
@@ -38,7 +39,6 @@ static void end_if_reached(struct catch_up *self)
 {
     if (self->is_behind && catalog_revision(self->frontd->catalog) >= self->revision) {
         self->is_behind = false;
-        self->rounds_left = 0;
         frontd_retry(self->frontd);
     }
 }
@@ -64,10 +64,7 @@ static void ask(struct catch_up *self)
 
 static void begin(struct catch_up *self)
 {
-    if (!self->is_behind) {
-        self->is_behind = true;
-        self->rounds_left = WAIT_ROUNDS;
-    }
+    self->is_behind = true;
     if (self->question != 0) {
         bus_request_cancel(self->frontd->bus, self->question);
     }
@@ -82,6 +79,7 @@ static uint64_t notice_stall(struct catch_up *self)
     uint64_t now_ms = timesource_boot_us(timesource_system()) / 1000;
     if (self->has_catalog && now_ms >= self->awake_ms + STALL_MS) {
         self->awake_ms = now_ms;
+        self->has_stalled = true;
         begin(self);
     }
     return now_ms;
@@ -91,7 +89,7 @@ static bool input_waits(void *ud)
 {
     struct catch_up *self = ud;
     (void) notice_stall(self);
-    return self->rounds_left != 0;
+    return self->is_behind && self->rounds_left != 0;
 }
 
 static void on_round(struct wheel_timer *timer, void *ud)
@@ -102,7 +100,11 @@ static void on_round(struct wheel_timer *timer, void *ud)
     if (self->is_behind && self->question == 0) {
         ask(self);
     }
-    if (self->rounds_left != 0 && --self->rounds_left == 0) {
+    bool is_calm = !self->is_behind && !self->has_stalled;
+    self->has_stalled = false;
+    if (is_calm) {
+        self->rounds_left = WAIT_ROUNDS;
+    } else if (self->rounds_left != 0 && --self->rounds_left == 0) {
         log_info("the catalogue's leader has not confirmed the catalogue here",
                  "revision=%" PRIu64 " action=\"the last known catalogue is used\"",
                  catalog_revision(self->frontd->catalog));

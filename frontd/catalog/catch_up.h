@@ -3,7 +3,7 @@
  * input of clients until it has the revision of the catalogue's leader.
  *
  * Streams have to work without that leader. So the wait is short, and after one in vain there is no
- * other until the leader has answered. */
+ * other until the leader has answered. A frontd whose turns are all slow stops waiting, too. */
 #ifndef FRONTD_CATALOG_CATCH_UP_H
 #define FRONTD_CATALOG_CATCH_UP_H
 

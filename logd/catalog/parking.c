@@ -3,6 +3,7 @@
 #include "logd/catalog/parking.h"
 
 #include "common/base/clock.h"
+#include "common/base/minmax.h"
 #include "common/wire/log.view.h"
 #include "logd/catalog/client.h"
 #include "logd/stream/body.h"
@@ -29,6 +30,7 @@ struct parking {
     struct wheel_timer timer;
     uint64_t round_ms;    /* when the last round began */
     unsigned wary_rounds; /* left after a stall */
+    uint64_t awaited;     /* the highest revision of a request in those rounds; otherwise 0 */
     struct wheel_timer round_timer;
 };
 
@@ -82,22 +84,29 @@ static void parking_on_round(struct wheel_timer *timer, void *ud)
     if (self->round_ms >= last_ms + STALL_MS) {
         self->wary_rounds = WARY_ROUNDS;
     } else if (self->wary_rounds != 0 && --self->wary_rounds == 0) {
+        self->awaited = 0;
         parking_wake(self);
     }
 }
 
-/* A logd that is stuck knows which streams it must not serve. */
-static bool is_behind_after_stall(const struct parking *self, const struct bus_message *message)
+static bool is_wary(const struct parking *self)
 {
-    return (self->wary_rounds != 0 || boot_ms() >= self->round_ms + STALL_MS) &&
-           self->logd->catalog != NULL && !logd_catalog_is_stuck(self->logd) &&
-           parking_revision_of(message) > catalog_client_revision(self->logd->catalog);
+    return self->wary_rounds != 0 || boot_ms() >= self->round_ms + STALL_MS;
+}
+
+/* Then requests without a revision wait, too, so that none overtakes. A logd that is stuck knows
+ * which streams it must not serve. */
+static bool is_behind_after_stall(const struct parking *self)
+{
+    return self->awaited != 0 && self->logd->catalog != NULL &&
+           self->awaited > catalog_client_revision(self->logd->catalog) &&
+           !logd_catalog_is_stuck(self->logd);
 }
 
 /* Must the request wait, although its stream is known? Those that only ask for numbers need not. */
 static bool must_hold(const struct stream *stream, const struct bus_message *message)
 {
-    return (logd_lacks_change(stream) || is_behind_after_stall(stream->logd->parking, message)) &&
+    return (logd_lacks_change(stream) || is_behind_after_stall(stream->logd->parking)) &&
            stream_leads(stream) && !stream->logd->draining &&
            message->type != RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO &&
            message->type != RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO &&
@@ -190,6 +199,9 @@ static void parking_add(struct parking *self, struct bus_link *link, struct bus_
 bool parking_hold(struct parking *self, struct bus_link *link, struct bus_message *message,
                   const struct stream *stream)
 {
+    if (is_wary(self)) {
+        self->awaited = max_u64(self->awaited, parking_revision_of(message));
+    }
     if (!must_hold(stream, message)) {
         return false;
     }

@@ -239,7 +239,7 @@ static void pending_append(void *ud, const struct group_pending *pending)
             group_replicated(member_of(pending->member)->hosted->group)->limits.ack_wait_ms;
         VIEW_WRITE(meta, pending_range, WITH(member, pending->member->number),
                    WITH(consumer, span_of(member_of(pending->member)->name)),
-                   WITH(age_ms, now_ms - pending->since_ms));
+                   WITH(age_ms, now_ms - min_u64(now_ms, pending->since_ms)));
         if (wait_ms != 0) {
             uint64_t at_ms = pending->since_ms + wait_ms;
             pb_append_varint(meta, PENDING_RANGE__DEADLINE_MS, at_ms > now_ms ? at_ms - now_ms : 0);
