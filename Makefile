@@ -19,10 +19,11 @@ COMPILE := $(CCACHE) $(CC) "-fdebug-prefix-map=$$PWD=."
 # Warnings depend on the compiler and on optimisation. They stop no build, but they fail CI.
 WARN := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wcast-qual -Wswitch-enum -Wvla -Wformat=2 \
         -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wundef -Wpointer-arith -Wwrite-strings
-# clang 14 has no -ftrivial-auto-var-init=zero without a second, longer flag.
+# gcc 11 and clang 14 lack a flag. A compiler that is still to be installed has it.
+accepted = $(shell ! command -v $(firstword $(CC)) > /dev/null || $(CC) $(1) -E -x c /dev/null > /dev/null 2>&1 && echo $(1))
 MACHINE := $(shell $(CC) -dumpmachine 2> /dev/null || uname -m)
 HARDEN := -fstack-protector-strong -fstack-clash-protection -fPIC $(if $(findstring 86,$(firstword $(subst -, ,$(MACHINE)))),-fcf-protection) \
-          $(if $(findstring clang,$(CC)),,-ftrivial-auto-var-init=zero)
+          $(call accepted,-ftrivial-auto-var-init=zero)
 # By default gcc clears structs with `rep stos`, which is slow for small ones.
 CLEARING := $(if $(findstring clang,$(CC)),,$(if $(findstring x86_64,$(MACHINE)),-mmemset-strategy=libcall:-1:noalign))
 FLAGS_debug   := -O1 -g -DRAILGUN_SLOW_CHECKS
@@ -123,7 +124,8 @@ $(PB_OBJ): $(B)/%.o: $(GEN)/%.c | $(PB_HDR)
 	$(Q)$(COMPILE) -std=c17 -I. -I$(GEN) $(FLAGS_$(BUILD)) $(HARDEN) $(CFLAGS) -w -MMD -MP -c $< -o $@
 
 # --- objects, archives, programs ---
-$(B)/%.o: %.c | $(PB_HDR)
+# This file has the flags and the version.
+$(B)/%.o: %.c Makefile | $(PB_HDR)
 	@mkdir -p $(@D)
 	$(call say,cc,$<)
 	$(Q)$(COMPILE) $(CFLAGS_ALL) $(WARN) $(WARN_$(subst /,_,$(*D))) -MMD -MP -c $< -o $@
@@ -174,7 +176,8 @@ endef
 $(foreach s,$(SOURCES),$(eval $(call copier_rule,$(s))))
 
 # The copier for Kafka prefers a newer librdkafka in lib/railgun. LIBRDKAFKA=bundled fetches one.
-$(B)/bin/railgun-copier-kafka: private RUNPATH := -Wl,-rpath,'$$ORIGIN/../lib/railgun'
+# The Debian package keeps that of an earlier release in a folder below.
+$(B)/bin/railgun-copier-kafka: private RUNPATH := -Wl,-rpath,'$$ORIGIN/../lib/railgun:$$ORIGIN/../lib/railgun/kept'
 BUNDLED := $(if $(filter bundled,$(LIBRDKAFKA)),lib/railgun/librdkafka.so.1)
 programs: $(BUNDLED:%=$(B)/%)
 build/librdkafka/librdkafka.so.1: mk/librdkafka.sh

@@ -67,7 +67,8 @@ check-deb: ## install, upgrade, remove and purge the packages in a small Debian 
 	@$(MAKE) --no-print-directory deb LIBRDKAFKA=system && install -D -m 644 build/bundled.deb build/deb/bundled/copier.deb
 	@bash tests/packages/run.sh
 check-debian: ## run demo, check, deb and install on a new DEBIAN (trixie), as a user with sudo (needs root)
-	@bash tests/packages/debian.sh $(or $(DEBIAN),trixie) 'make demo; make check; make deb; make install PREFIX=~/.local'
+	@bash tests/packages/debian.sh $(or $(DEBIAN),trixie) 'make demo; make check; make deb; make install PREFIX=~/.local; \
+	    sudo make install; cc examples/producer.c $$(pkg-config --cflags --libs railgun); ldd a.out | grep /usr/local'
 pods: ## build the container images, run a node as a pod, and three that form a cluster; kill some while they are used (needs root)
 	@bash tests/pods/run.sh
 chart: ## give the Helm chart to an API server of Kubernetes, which checks it (needs root)

@@ -5,11 +5,14 @@ set -u
 is_bad=0
 complain() { echo "Railgun needs $1" >&2; is_bad=1; }
 command -v "$1" > /dev/null || { complain "a C compiler, but $1 is not installed"; exit 1; }
-command -v protoc-gen-c > /dev/null || complain "the compiler of protobuf-c, which is not installed"
+command -v protoc-c > /dev/null || { command -v protoc && command -v protoc-gen-c; } > /dev/null ||
+    complain "the compiler of protobuf-c, which is not installed"
 
 while read -r name header oldest condition; do
     wanted=$name${oldest:+ $oldest or later}
     if ! echo "#include <$header>" | "$@" -E -x c - > /dev/null 2>&1; then
+        # Without these two, their copiers are left out.
+        case $name in rdkafka | libnats) continue ;; esac
         complain "$wanted, but its header $header is not installed"
     elif ! printf '#include <%s>\n#if !(%s)\n#error\n#endif\n' "$header" "${condition:-1}" |
         "$@" -E -x c - > /dev/null 2>&1; then
@@ -31,6 +34,8 @@ libxxhash xxhash.h 0.8 XXH_VERSION_NUMBER >= 800
 libzstd zstd.h 1.4 ZSTD_VERSION_NUMBER >= 10400
 jansson jansson.h 2.8 JANSSON_VERSION_HEX >= 0x020800
 hiredis hiredis/hiredis.h 0.14 HIREDIS_MAJOR * 100 + HIREDIS_MINOR >= 14
+rdkafka librdkafka/rdkafka.h 2.0 RD_KAFKA_VERSION >= 0x02000000
+libnats nats/version.h 3.0 NATS_VERSION_MAJOR >= 3
 libpcre2-8 pcre2posix.h
 libcares ares.h
 libxcrypt crypt.h

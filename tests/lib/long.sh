@@ -16,6 +16,10 @@ planted-judges  planted LISTS='laws beside_kafka beside_nats' SEED=1
 packages        check-deb
 packages        compat
 packages        kafka-move
+pods            pods
+pods            chart
+stores          store
+stores          caches
 debian-12       check-debian DEBIAN=bookworm
 debian-13       check-debian DEBIAN=trixie
 debian-sid      check-debian DEBIAN=sid
@@ -53,7 +57,8 @@ while read -r part words; do
     log=$logs/$part.${words%% *}.log start=$SECONDS
     [[ $words == *BUILD=* ]] || words+=" BUILD=release"
     echo "$part: make $words FIRST=$FIRST"
-    if sh -c "make --no-print-directory $words FIRST=$FIRST" > "$log" 2>&1 < /dev/null; then
+    if sh -c "make --no-print-directory $words FIRST=$FIRST" > "$log" 2>&1 < /dev/null &&
+        ! grep -aqE '^skipped( debian| laws)?:' "$log"; then # a whole step that cannot run has not passed
         passed=$((passed + 1))
         grep -a '^skipped\|^late' "$log"
         echo "ok $part, $((SECONDS - start)) s"

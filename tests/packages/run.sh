@@ -115,8 +115,8 @@ try "all three copiers run under systemd, and reach their source" \
 try "an upgrade keeps a bundled librdkafka while the system's is too old" \
     "dpkg -i /deb/railgun-copier-kafka_*.deb
      dpkg --compare-versions \$(dpkg-query -W -f '\${Version}' librdkafka1) ge 2.8 ||
-         ldd /usr/bin/railgun-copier-kafka | grep lib/railgun/librdkafka
-     dpkg -P railgun-copier-kafka railgun-copier-nats; test ! -e /usr/lib/railgun/librdkafka.so.1"
+         ldd /usr/bin/railgun-copier-kafka | grep lib/railgun/kept/librdkafka
+     dpkg -P railgun-copier-kafka railgun-copier-nats; test ! -e /usr/lib/railgun/kept"
 try "a killed gateway starts again" \
     "systemctl kill -s KILL railgun-gateway; sleep 1; $wait_for adminctl status | grep 'frontd-15 *ready'"
 try "an upgrade keeps data and changed configuration, and runs the node again" \
