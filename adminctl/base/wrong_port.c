@@ -13,9 +13,11 @@
 /* Kafka's ApiVersions with the correlation ID "port". An HTTP server refuses its first line, or
  * skips it and answers the request in the client ID. NATS speaks first. Railgun's own port also
  * serves HTTP, but not after these first bytes. */
-static const char question[] = "\0\0\0\x1f\0\x12\0\0port\0\x15\r\nHEAD / HTTP/1.0\r\n\r\n";
+static const char first[] = "\0\0\0\x1f\0\x12\0\0port\0\x15\r\nHEAD / HTTP/1.0\r\n\r\n";
+/* Some HTTP servers hang up at a zero byte, such as libmicrohttpd 1.0. They skip an empty line. */
+static const char second[] = "\r\nHEAD / HTTP/1.0\r\n\r\n";
 
-static const char *protocol_at(const struct sockaddr_storage *target, socklen_t size)
+static const char *ask(const struct sockaddr_storage *target, socklen_t size, struct span question)
 {
     const struct timeval patience = {.tv_sec = 1};
     char answer[8];
@@ -23,7 +25,7 @@ static const char *protocol_at(const struct sockaddr_storage *target, socklen_t 
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience)) < 0 ||
         setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience)) < 0 ||
         connect(fd, (const struct sockaddr *) target, size) < 0 ||
-        send(fd, question, sizeof(question) - 1, MSG_NOSIGNAL) < 0 ||
+        send(fd, question.data, question.size, MSG_NOSIGNAL) < 0 ||
         recv(fd, answer, sizeof(answer), MSG_WAITALL) != sizeof(answer)) {
         return NULL;
     }
@@ -31,6 +33,12 @@ static const char *protocol_at(const struct sockaddr_storage *target, socklen_t 
            : memcmp(answer, "HTTP/", 5) == 0    ? "an HTTP"
            : memcmp(answer + 4, "port", 4) == 0 ? "a Kafka"
                                                 : NULL;
+}
+
+static const char *protocol_at(const struct sockaddr_storage *target, socklen_t size)
+{
+    const char *protocol = ask(target, size, span_make(first, sizeof(first) - 1));
+    return protocol != NULL ? protocol : ask(target, size, span_of(second));
 }
 
 const char *wrong_port_of(const char *server)

@@ -16,16 +16,37 @@ struct pattern {
     int workspace[WORKSPACE_SIZE]; /* for 1,000 states at a time */
 };
 
-/* PCRE2 refuses [\w-.], in which RE2 and Java take the hyphen as it is. */
-static void escape_hyphens(struct span text, struct buf *out)
+/* Since 10.43, PCRE2 takes {,2} and { 1 } for repeats. In RE2 they are text. */
+static bool is_loose_repeat(struct span text)
 {
+    bool is_loose = false;
+    for (size_t i = 1; text.data[0] == '{' && i < text.size; i++) {
+        uint8_t byte = text.data[i];
+        if (byte == 0 || strchr("0123456789, \t", byte) == NULL) {
+            return is_loose && byte == '}';
+        }
+        is_loose = is_loose || byte == ' ' || byte == '\t' || (byte == ',' && i == 1);
+    }
+    return false;
+}
+
+/* Escape what only RE2 takes as it is: those braces, and the hyphen in [\w-.]. */
+static void escape(struct span text, struct buf *out)
+{
+    bool is_quoted = false; /* between \Q and \E */
     for (size_t i = 0; i < text.size;) {
+        if (!is_quoted && is_loose_repeat(span_make(text.data + i, text.size - i))) {
+            buf_append_text(out, "\\");
+        }
         size_t size = text.data[i] == '\\' && i + 1 < text.size ? 2 : 1;
+        if (size == 2) {
+            is_quoted = is_quoted ? text.data[i + 1] != 'E' : text.data[i + 1] == 'Q';
+        }
         bool is_class =
             size == 2 && text.data[i + 1] != 0 && strchr("dDsSwW", text.data[i + 1]) != NULL;
         buf_append(out, span_make(text.data + i, size));
         i += size;
-        if (is_class && i < text.size && text.data[i] == '-') {
+        if (is_class && !is_quoted && i < text.size && text.data[i] == '-') {
             buf_append_text(out, "\\");
         }
     }
@@ -40,7 +61,7 @@ struct pattern *pattern_new(struct span text)
     PCRE2_SIZE error_at = 0;
     uint32_t back_references = 0;
     LOCAL_BUF(escaped);
-    escape_hyphens(text, &escaped);
+    escape(text, &escaped);
     self->code = pcre2_compile(escaped.data, escaped.size, options, &error, &error_at, NULL);
     self->context = pcre2_match_context_create(NULL);
     self->match = pcre2_match_data_create(1, NULL);

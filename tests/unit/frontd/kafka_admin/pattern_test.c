@@ -35,6 +35,8 @@ TEST(a_pattern_must_match_the_whole_name)
         {"a|ab", "ab", "abc"},
         {"\\Aa{2,}\\z", "aaa", "a"},
         {"a{,2}", "a{,2}", "a"},
+        {"a{1, 2}", "a{1, 2}", "a"},
+        {"\\Qa{,2}\\E", "a{,2}", "a"},
         {"[]a]|", "]", "b"},
         {"(a*)*b{0}", "aa", "aab"},
     };
