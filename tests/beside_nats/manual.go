@@ -14,7 +14,7 @@ import (
 const manual = "docs/reference/nats-differences.md"
 
 // The rows that the stories avoid, with the tests of what Railgun does there. "FILE NAME" is the
-// function test_NAME or check_NAME in tests/gateways/jetstream_FILE.py.
+// function test_NAME or check_NAME in jetstream_FILE.py of tests/gateways.
 var avoided = map[string][]string{
 	"updates": {"differences_test an_update_without_subjects_keeps_them",
 		"replicas_test defaults_take_no_replicas_away"},

@@ -58,7 +58,8 @@ check_release() {
     if [ "${UPGRADES:-}" = last ] && [ "$1" != "${releases[-1]}" ] && has_source "$1"; then
         options=(--without-upgrade)
     fi
-    "tests/compat/$1/check.sh" "${options[@]}" "$prefix/bin" "$prefix" | tee "$prefix.log"
+    "tests/compat/$1/check.sh" "${options[@]}" "$prefix/bin" "$prefix" | tee "$prefix.log" |
+        sed -u "s/^[0-9]* passed, /release $1: &/"
     if [[ $(tail -n 1 "$prefix.log") =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
         passed=$((passed + BASH_REMATCH[1])) failed=$((failed + BASH_REMATCH[2]))
     else

@@ -141,7 +141,7 @@ def flowing(world: World, replicas: dict[str, int], allowed: Set[str]) -> Iterat
     traffic, outer = Traffic(world, allowed), (world.clients_rest, world.wait_for_clients)
     for name, count in replicas.items():
         traffic.flows.append(flow := Flow(name, world.nodes))
-        world.node.ensure(flow.path, {**STREAM, "replicas": count})
+        world.node.ensure(flow.path, dict(STREAM, replicas=count))
         world.node.ensure(flow.group, GROUP)
     with ThreadPoolExecutor(2 * len(replicas)) as pool:
         try:

@@ -68,8 +68,8 @@ def tests() -> dict[str, list[Job]]:
     releases = [path.parent.name for path in Path("tests/compat").glob("*/check.sh")]
     return {
         "builds, lint, demo": [
-            make("lint", "lint LINT_ONLY=fast"),
-            make("analysis", "lint LINT_ONLY=unreleased"),
+            make("lint", "lint LINT_ONLY=fast UNRELEASED=1"),
+            make("analysis", "lint LINT_ONLY=slow UNRELEASED=1"),
             shell("demo", "make -s demo"),
         ],
         "sanitizers": of(ASAN, "check replay"),

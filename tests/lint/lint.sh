@@ -1,14 +1,14 @@
 #!/bin/sh
 # lint: run all static checks. Usage: lint.sh BUILD_DIR GENERATED_DIR
 # Prints one line for each check, and exits with 1 if any failed. LINT_ONLY chooses a part:
-#   fast        all but clang-tidy and cppcheck
-#   slow        these two
-#   unreleased  these two, for the files that have changed since the last release
-#   changed     the quick checks, for the files that `git diff HEAD` shows
+#   fast     all but clang-tidy and cppcheck
+#   slow     these two
+#   changed  the quick checks, for the files that `git diff HEAD` shows
+# With UNRELEASED=1, linters that judge each file alone get only those changed since the last release.
 set -u
 build=$1 gen=$2
 here=tests/lint
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/railgun/tidy
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/railgun
 passed=0 failed=0
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
@@ -32,22 +32,24 @@ refuses() { # run a check on its bad sample: it must fail, and for the given rea
         passed=$((passed + 1)); echo "lint: $name refuses its bad sample ok"
     fi
 }
-# The files in tests/compat stay as users of an earlier release have them, so they are not checked.
-sources=$(git ls-files '*.c' '*.h' '*.java' | grep -Ev "^($here/bad|tests/compat)/")
-ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*.c' 'raftd/*.c' 'tierd/*.c' 'pushd/*.c' 'copier/*.c' 'adminctl/*.c' 'examples/raft/*.c')
-python=$(git ls-files '*.py' '*.pyi' | grep -Ev "^(tests/compat|$here/bad)/")
-scripts=$(git ls-files '*.sh' systemd/railgun-generator | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
-# Large files first, so that all processors end together.
-tidy_all() { echo "$ours" | xargs -r ls -S | xargs -r -P "$(nproc)" -n 1 sh $here/clang-tidy.sh "$cache" "$gen"; }
-# The sources that differ from the newest release in tests/compat; all, if git does not know one.
+# The last release is the newest in tests/compat. If git knows none, all files count as changed.
+release=${UNRELEASED:+$(ls tests/compat | git rev-list --ignore-missing --max-count=1 --stdin)}
+chosen() { # PATTERN...
+    if [ -n "$release" ]; then git diff --name-only --diff-filter=d "$release" -- "$@"; else git ls-files "$@"; fi
+}
 # A header is analysed with its own source, or else with one that includes it.
-unreleased() {
-    release=$(ls tests/compat | git rev-list --ignore-missing --max-count=1 --stdin)
-    [ -n "$release" ] || { echo "$ours"; return; }
-    for file in $(git diff --name-only --diff-filter=d "$release" -- '*.[ch]'); do
+chosen_sources() {
+    for file in $(chosen '*.[ch]'); do
         ls "${file%.?}.c" 2> /dev/null || git grep -lF "#include \"$file\"" -- '*.c' ':!tests' | head -n 1
     done
 }
+# The files in tests/compat stay as users of an earlier release have them, so they are not checked.
+sources=$(chosen '*.c' '*.h' '*.java' | grep -Ev "^($here/bad|tests/compat)/")
+ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*.c' 'raftd/*.c' 'tierd/*.c' 'pushd/*.c' 'copier/*.c' 'adminctl/*.c' 'examples/raft/*.c')
+python=$(git ls-files '*.py' '*.pyi' | grep -Ev "^(tests/compat|$here/bad)/")
+scripts=$(chosen '*.sh' systemd/railgun-generator | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
+# Large files first, so that all processors end together.
+tidy_all() { echo "$ours" | xargs -r ls -S | xargs -r -P "$(nproc)" -n 1 sh $here/clang-tidy.sh "$cache/tidy" "$gen"; }
 has() { command -v "$1" > /dev/null || { echo "skipped $1: it is not installed"; false; }; }
 is_formatted_go() { ! gofmt -e -l "$@" 2>&1 | grep .; }
 vet_go() {
@@ -125,13 +127,14 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses unused "'bad' is never used" python3 $here/unused.py $here/bad/common/base/bad.c
     run tidy sh $here/tidy.sh
     refuses tidy "use str_copy" sh $here/tidy.sh $here/bad
-    run clang-format sh -c "echo \"$sources\" | xargs clang-format --dry-run -Werror"
+    run clang-format sh -c "echo \"$sources\" | xargs -r clang-format --dry-run -Werror"
     refuses clang-format "clang-formatted" clang-format --dry-run -Werror $here/bad/common/base/bad.c
-    run shellcheck shellcheck -S warning .ci/run $scripts
+    run shellcheck shellcheck -x -S warning .ci/run $scripts
     refuses shellcheck SC2154 shellcheck -S warning $here/bad/bad.sh
-    run mypy mypy --strict $python
-    run mypy-compat env MYPYPATH=tests/lib:tests/gateways:sdk/python mypy --strict tests/compat/lib/*.py tests/compat/316f691c/*.py
-    refuses mypy no-untyped-def mypy --strict $here/bad/bad.py
+    run mypy mypy --cache-dir "$cache/mypy" --strict $python
+    run mypy-compat env MYPYPATH=tests/lib:tests/gateways:sdk/python mypy --cache-dir "$cache/mypy-compat" --strict \
+        tests/compat/lib/*.py tests/compat/80771a3/answers.py tests/compat/316f691c/*.py
+    refuses mypy no-untyped-def mypy --cache-dir "$cache/mypy-bad" --strict $here/bad/bad.py
     run ruff node $here/ruff.mjs $python tests/compat/*/*.py
     refuses ruff "Undefined name" node $here/ruff.mjs $here/bad/bad.py
     # shellcheck disable=SC2046 # a list of files
@@ -147,7 +150,7 @@ case ${LINT_ONLY:-all} in all | fast)
     fi
     # shellcheck disable=SC2046 # a list of files
     if has node; then
-        run javascript is_javascript $(git ls-files '*.js' | grep -v "^$here/bad/")
+        run javascript is_javascript $(chosen '*.js' | grep -v "^$here/bad/")
         refuses javascript SyntaxError is_javascript $here/bad/bad.js
     fi
     run tsc tsc -p frontd/dashboard/page
@@ -160,8 +163,8 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses tsc "implicitly has" tsc --allowJs --checkJs --noEmit --strict --lib es5 $here/bad/untyped.js
     ;;
 esac
-case ${LINT_ONLY:-all} in all | slow | unreleased)
-    [ "${LINT_ONLY:-}" != unreleased ] || ours=$(echo "$ours" | grep -Fx "$(unreleased)")
+case ${LINT_ONLY:-all} in all | slow)
+    [ -z "$release" ] || ours=$(echo "$ours" | grep -Fx "$(chosen_sources)")
     echo "analysing $(echo "$ours" | wc -w) files"
     run clang-tidy tidy_all
     refuses clang-tidy braces-around-statements clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
