@@ -32,7 +32,9 @@ struct reconciler {
     struct wheel_timer timer;
     struct history history;
     struct plan plan;
-    bool has_nodes;     /* the plan has the nodes that the catalogue has now */
+    bool has_nodes; /* the plan has the nodes that the catalogue has now */
+    /* A plan counts the streams that it has placed. A later one lacks them until they are applied. */
+    enum { NEW_NONE, NEW_COUNTED, NEW_FORGOTTEN, NEW_APPLIED } new_streams;
     bool has_asked;     /* for reports */
     bool has_reports;   /* from a round that began after this node was elected */
     uint64_t states_ms; /* when reconciler_found last looked at the sessions */
@@ -183,6 +185,8 @@ static void reconcile(struct reconciler *self, uint32_t leaving)
     }
     plan_decide(plan, &self->history);
     self->has_nodes = true;
+    bool may_lack = self->new_streams == NEW_COUNTED || self->new_streams == NEW_FORGOTTEN;
+    self->new_streams = may_lack ? NEW_FORGOTTEN : NEW_NONE;
     self->states_ms = 0;
     for (size_t i = 0; i < plan->change_count; i++) {
         propose_change(self, &plan->streams[plan->changes[i]]);
@@ -262,6 +266,9 @@ void reconciler_on_change(struct reconciler *self, const struct catalog_change *
     }
     bool is_nodes = change->kind == CATALOG_NODES_CHANGED;
     self->has_nodes = self->has_nodes && !is_nodes;
+    if (change->kind == CATALOG_STREAM_PUT && self->new_streams == NEW_FORGOTTEN) {
+        self->new_streams = NEW_APPLIED;
+    }
     if (raftd_leads(self->raftd) &&
         (is_nodes || change->kind == CATALOG_MODE_CHANGED ||
          (change->kind == CATALOG_STREAM_PUT && change->stream->placement != NULL))) {
@@ -292,9 +299,10 @@ void reconciler_found(struct reconciler *self, unsigned count,
 {
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self->raftd));
     uint16_t nodes[CATALOG_REPLICAS_MAX];
-    if (!self->has_nodes) {
+    if (!self->has_nodes || self->new_streams == NEW_APPLIED) {
         reconcile(self, 0);
     }
+    self->new_streams = NEW_COUNTED;
     if (self->states_ms != loop_now_ms(self->loop)) {
         read_states(self);
     }
