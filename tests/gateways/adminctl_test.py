@@ -269,10 +269,13 @@ def test_an_error_names_what_is_missing_and_the_nearest_name(node: Node) -> None
 def test_the_port_of_another_protocol_is_named(node: Node) -> None:
     with home(node):
         pin = data("cert ls")[0]["pin"]
+        http = (node.dir / "run/frontd-0.http").read_text().strip()
+        # Earlier versions answer a TLS greeting with an error.
+        hangs_up = int(run("pkg-config", "--modversion", "libmicrohttpd").split(".")[0]) >= 1
         for name, codes, address in (
             ("a NATS", (1, 1), node.address("nats")),
             ("a Kafka", (5, 5), node.address("kafka")),
-            ("an HTTP", (5, 1), (node.dir / "run/frontd-0.http").read_text().strip()),
+            ("an HTTP", (5, 5 if hangs_up else 1), http),
         ):
             servers = address, f"railgun://{address}/?ca={pin}"
             for server, code in zip(servers, codes, strict=True):

@@ -74,11 +74,12 @@ def run(*command: str | Path, stdin: str = "", env: Mapping[str, str] | None = N
 
 def wait_for(condition: Callable[[], object]) -> None:
     """Return as soon as the condition holds."""
-    until = time.monotonic() + PATIENCE
+    began = time.monotonic()
     while not condition():
-        if time.monotonic() > until:
+        waited = time.monotonic() - began
+        if waited > PATIENCE:
             raise TimeoutError("the condition never held")
-        time.sleep(0.02)
+        time.sleep(min(0.02 + waited / 10, 0.25))  # a look may start a program
 
 
 class Node:
