@@ -109,12 +109,17 @@ def password(node: Node, name: str) -> Steps:
 
 
 def nats_withdrawn(node: Node, name: str) -> Steps:
-    client = Raw(node, auth_token=token_of(node, name, "--role", "write"))
+    token = token_of(node, name, "--role", "write")
+    client = Raw(node, auth_token=token)
     client.ask()
     yield f"user set {name} --role read"
     client.send("PUB news 0\r\n\r\n")
     yield ""
-    assert "Permissions Violation" in client.ask()
+    with suppress(ConnectionError):  # a node that hears of the change first sends its users away
+        if "Permissions Violation" not in (said := client.ask()):
+            client.send("PING\r\n")
+            assert client.line() == "", said
+    assert "Permissions Violation" in Raw(node, auth_token=token).ask("PUB news 0\r\n\r\n")
 
 
 def nats_subject(node: Node, name: str) -> Steps:
@@ -138,8 +143,16 @@ def http_token(node: Node, name: str) -> Steps:
 
 
 def granted(node: Node, name: str) -> Steps:
-    link = Link(node, token_of(node, name, "--role", "read"))
-    return native(link, f"user set {name} --role write", "es_publish", {"messages": {"topic": "a"}})
+    token, fields = token_of(node, name, "--role", "read"), {"messages": {"topic": "a"}}
+    link = Link(node, token)
+    yield f"user set {name} --role write"
+    link.send("es_publish", fields, 0, CORR)
+    yield ""
+    if (got := outcome(link)) == "GOING_AWAY":  # as in nats_withdrawn
+        link = Link(node, token)
+        link.send("es_publish", fields, 0, CORR)
+        got = outcome(link)
+    assert got == "OK", got
 
 
 def exchange(node: Node, name: str) -> Steps:
