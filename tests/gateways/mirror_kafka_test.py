@@ -9,7 +9,7 @@ from typing import Any
 
 import confluent_kafka as rd  # type: ignore[import]
 from confluent_kafka import admin
-from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
+from gateway_node import HERE, PATIENCE, Node, Skipped, build_dir, main, run, wait_for
 from kafka_broker import IN_TRANSACTION, OFFSETS, Brokers, partition_of
 from kafka_test import token_of
 from kafka_topics_test import BROKER, DELETE, OF_ALL, OWN, change, create, entries, spec
@@ -246,6 +246,10 @@ def test_a_promotion_waits_for_the_positions_of_share_groups(new: Node) -> None:
     old.append(b"a")
     old.is_share = True
     mirror(new, "real", old.address)
+    if rd.libversion()[1] < 0x02030000 and not any(build_dir().glob("lib/railgun/librdkafka*")):
+        wait_for(lambda: "needs librdkafka 2.3" in attempt(new, "mirror", "info", "real"))
+        forget(new, "real")
+        raise Skipped("the rest needs librdkafka 2.3, or LIBRDKAFKA=bundled")
     problem = "cannot read the positions of share groups"
     wait_for(lambda: problem in attempt(new, "mirror", "info", "real"))
     said = attempt(new, "mirror", "promote", "real", "--timeout", "1s")

@@ -6,7 +6,7 @@ set -u
 # cores. With SEED, a simulator would make only one run, and a short test might miss a planted bug.
 steps="
 analysis        lint
-tests           check-all BUILD=debug SEED=$FIRST
+tests           check-all BUILD=debug LIBRDKAFKA=bundled SEED=$FIRST
 stalls          test T='system docs gateways sdk' STALLS=1 SEED=$FIRST
 asan            test T='unit runner sim replay system tls' BUILD=asan SEED=$FIRST
 asan-clients    test T='docs gateways sdk' BUILD=asan SEED=$FIRST

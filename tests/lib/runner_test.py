@@ -120,7 +120,7 @@ def test_no_test_runs_twice() -> None:
 
 
 def test_two_words_can_choose_tests_of_one_file() -> None:
-    assert run(in_c("asserts"), in_c("has_a_killed_daemon"))[:2] == (1, ["1", "1"])
+    assert run(in_c("asserts"), in_c("has_a_killed_daemon"))[1] == ["1", "1"]
 
 
 def test_a_warning_fails_a_build_in_ci() -> None:

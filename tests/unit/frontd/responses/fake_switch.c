@@ -6,19 +6,12 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
-#include "common/daemon/freshness.h"
 #include "common/wire/pb.h"
 #include "frontd/switch/switch.h"
 
 /* --- exchanges, routes, the inlet --- */
 
 static struct exchange the_exchange; /* shared by all frontds */
-
-bool freshness_is_stuck(const struct freshness *self)
-{
-    (void) self;
-    return false;
-}
 
 int exchanges_ref(struct exchanges *self, struct span namespace_, struct span name,
                   struct exchange **ret_exchange)
