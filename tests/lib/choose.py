@@ -33,9 +33,16 @@ def check_lines() -> dict[str, list[str]]:
     return {words[0]: words[1:] for words in map(str.split, text.splitlines()) if words}
 
 
+@cache
+def costly() -> list[str]:
+    """Return the lines of costly.txt."""
+    return re.sub(r"#.*", "", Path(__file__).with_name("costly.txt").read_text()).split()
+
+
 def parts_of(word: str) -> list[str]:
-    """Return the words for which "check" or "all" stands. For another word, nothing."""
-    return {"check": list(check_lines()), "all": ALL}.get(word, [])
+    """Return the words for which "check", "all" or "costly" stands. For another word, nothing."""
+    parts = {"check": list(check_lines()), "all": ALL, "costly": ["system", "gateways", "sdk"]}
+    return parts.get(word, [])
 
 
 def program_of(file: Path) -> Path:

@@ -2,7 +2,7 @@
 
 The builds come first. Then all tests run from one queue. The logs stay in build/ci, and the cost of
 each job in processor.txt there. A part that is over its budget fails nothing, because machines
-differ. Shrink its costliest job then, and keep the full size in long.sh.
+differ. Shrink its costliest job then, and keep the full size in long.sh; or add it to costly.txt.
 """
 
 import os
@@ -14,7 +14,7 @@ from pathlib import Path
 
 from job import Job
 from runner import PROCESSORS, Queue, conclude, set_seed, without_repeats
-from suites import jobs_of
+from suites import jobs_of, split_costly
 
 LOGS, RELEASE, ASAN = Path("build/ci"), Path("build/release"), Path("build/asan")
 WARNING = re.compile(r"^\S+\.[ch]:[0-9:]+ warning: .*|^.* \[-W\S+\]$", re.M)
@@ -22,14 +22,18 @@ WARNING = re.compile(r"^\S+\.[ch]:[0-9:]+ warning: .*|^.* \[-W\S+\]$", re.M)
 BUDGETS = {
     "builds, lint, demo": 400,
     "sanitizers": 500,
-    "system": 700,
+    "unit, system": 700,
     "clients, manual": 750,
     "releases": 150,
     "judges, simulators": 200,
 }
 NATS_STORIES = "buckets1,consumers1,crew,deadlines,jobs1,keys1,messages1,objects1,streams1"
-# Only the long run has these.
-LONG = re.compile(r"streams_survive_failing_(?!links)")
+# These jobs of `make check` get sanitizers only in the long run, as do the long unit tests.
+SLOW_WITH_SANITIZERS = re.compile(
+    r"system/(cli|cluster|faults|store|stream)/"
+    r"|unit/routerd/|unit/logd/(ship|seal|fitness|chunk/shipped|lead/remove)$"
+    r"|gateways/(adminctl|kafka_protect|kafka_topics|mirror|passwords)"
+)
 
 
 def shell(name: str, line: str, guess: float = 60, *, is_online: bool = False) -> Job:
@@ -51,13 +55,20 @@ def builds() -> list[Job]:
     return [shell(f"build/{name}", line, is_online=True) for name, line in lines.items()]
 
 
+def is_sanitized(job: Job) -> bool:
+    """Does this job of `make check` run with sanitizers?"""
+    is_long_unit = job.name.startswith("unit/") and Path(job.name).name in job.tests
+    return not is_long_unit and not SLOW_WITH_SANITIZERS.match(job.name)
+
+
 def tests() -> dict[str, list[Job]]:
     """Return the jobs of each part. A test runs only in the first list that has it."""
     taken: set[str] = set()
 
     def of(build: Path, words: str) -> list[Job]:
         jobs = [job for word in words.split() for job in jobs_of(build, word)]
-        return without_repeats([job for job in jobs if not LONG.search(job.name)], taken)
+        jobs = [job for job in split_costly(jobs)[0] if build != ASAN or is_sanitized(job)]
+        return without_repeats(jobs, taken)
 
     def make(name: str, words: str) -> Job:
         return shell(name, f"make -s BUILD=release {words}", 200, is_online=True)
@@ -73,7 +84,7 @@ def tests() -> dict[str, list[Job]]:
             shell("demo", "make -s demo"),
         ],
         "sanitizers": of(ASAN, "check replay"),
-        "system": in_full + of(RELEASE, "system tls"),
+        "unit, system": in_full + of(RELEASE, "unit system tls"),
         "clients, manual": of(RELEASE, "docs gateways sdk"),
         "releases": [
             shell(f"compat/{name}", f"UPGRADES=last bash tests/compat/run.sh {name}")

@@ -3,8 +3,8 @@
 
     runner.py BUILD_DIR WORD...
 
-A word is check, all, sim, replay, tls, sdk, gateways or runner, or else a folder, a file, a page or
-part of a test's name (choose.py). The environment may have:
+A word is check, all, costly, sim, replay, tls, sdk, gateways or runner, or else a folder, a file, a
+page or part of a test's name (choose.py). The environment may have:
 
     SEED=n      the seed of all tests; 1 by default. SEED=new draws one
     TLS=1       all system tests have encrypted clients with a token
@@ -146,7 +146,7 @@ class Queue:
             if time.monotonic() > measured + 0.4:
                 (spare, total), ticks, measured = ticks, processor_ticks(), time.monotonic()
                 has_room |= len(self.running) < most and ticks[0] - spare > 0.2 * (ticks[1] - total)
-            if time.monotonic() > told + 60:
+            if time.monotonic() > told + 60 and len(jobs) > 1:
                 told = time.monotonic()
                 print(f"{len(waiting)} of {len(jobs)} jobs wait, {len(self.running)} run", flush=True)
             if has_room and time.monotonic() < until and (job := self.next_of(waiting)):

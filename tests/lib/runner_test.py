@@ -13,6 +13,7 @@ import choose
 import ci
 import crashes
 import runner
+import suites
 from job import Job
 
 
@@ -157,6 +158,17 @@ def test_check_has_each_subject_and_names_only_tests_that_exist() -> None:
         for word in words:
             text = Path(f"tests/{Path(line).parent}_test.py").read_text()
             assert any(word in each for each in text.splitlines() if "def test_" in each), word
+
+
+def test_the_costly_tests_exist_and_only_they_are_left_out() -> None:
+    jobs = suites.gateway_jobs(Path()) + suites.library_jobs(Path())
+    for line in set(choose.costly()) - {job.name for job in jobs}:
+        (file,) = Path("tests").glob(f"{Path(line).parent}_test.*")
+        assert Path(line).name in file.read_text(), line
+    with patch("choose.costly", return_value=["a", "b/slow"]):
+        cheap, costly = suites.split_costly([Job(name, [name], 1) for name in "abc"])
+    assert [job.command for job in cheap] == [["b", "-slow"], ["c"]]
+    assert [job.command for job in costly] == [["a"], ["b", "slow"]]
 
 
 if __name__ == "__main__":

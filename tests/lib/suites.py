@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import choose
@@ -102,11 +103,26 @@ def library_jobs(build: Path) -> list[Job]:
     ]
 
 
+def split_costly(jobs: list[Job]) -> tuple[list[Job], list[Job]]:
+    """Return the jobs without the tests of costly.txt, and the jobs with only those."""
+    cheap, costly = [], []
+    for job in jobs:
+        if job.name in choose.costly():
+            costly.append(job)
+            continue
+        tests = [Path(line).name for line in choose.costly() if line.startswith(f"{job.name}/")]
+        cheap.append(replace(job, command=job.command + [f"-{test}" for test in tests]))
+        if tests:
+            costly.append(replace(job, command=job.command + tests))
+    return cheap, costly
+
+
 def jobs_of(build: Path, word: str) -> list[Job]:
     """Return the jobs that a word of the command line stands for."""
     tls = {"SYSTEM_TLS": "1"}
     if parts := choose.parts_of(word):
-        return [job for part in parts for job in jobs_of(build, part)]
+        jobs = [job for part in parts for job in jobs_of(build, part)]
+        return split_costly(jobs)[1] if word == "costly" else jobs
     if word == "runner":
         return [Job(word, [sys.executable, "-B", "tests/lib/runner_test.py", str(build)], 10)]
     if choose.suite(word):
