@@ -177,9 +177,11 @@ TEST_WITH(site, outages_of_a_push_and_its_receiver_make_no_dead_letters)
     TAKE(1, 2, 1);
     site_answer(site, "502", "");
     TAKE(1, 2, 1);
-    node_restart(site->node, NODE_PUSHD);
-    site_answer(site, NULL, NULL);
-    TAKE(1, 2, 1);
+    for (int i = 0; i < 5; i++) { /* the first crashes of a worker count no failure either */
+        node_restart(site->node, NODE_PUSHD);
+        site_answer(site, NULL, NULL);
+        TAKE(1, 2, 1);
+    }
     site_answer(site, "200", "");
     WAIT_INFO("\"floor\": 1");
     ck_assert(process_said(&site->said, "\"dead\": 0"));
