@@ -33,7 +33,8 @@ struct reconciler {
     struct history history;
     struct plan plan;
     bool has_nodes; /* the plan has the nodes that the catalogue has now */
-    /* A plan counts the streams that it has placed. A later one lacks them until they are applied. */
+    /* A plan counts the new streams that it has placed. A later plan lacks them until the
+     * catalogue has them. */
     enum { NEW_NONE, NEW_COUNTED, NEW_FORGOTTEN, NEW_APPLIED } new_streams;
     bool has_asked;     /* for reports */
     bool has_reports;   /* from a round that began after this node was elected */

@@ -19,7 +19,7 @@ from .world import World
 PAUSE_S = 0.1  # between two requests of a client
 STREAM: dict[str, object] = {"dedup": {"mode": "required", "window": "30d"}}
 GROUP = {"mode": "exclusive", "order": "strict", "on_crash": "ignore", "backoff_ms": [0]}
-# While a stream is made anew, or is at another site.
+# The errors that clients get while their stream is being recreated, or is at another site.
 ABSENT = {"NOT_FOUND", "ENSURE_FIRST", "STREAM_DELETED", "STREAM_CHANGED", "READ_ONLY"}
 
 
