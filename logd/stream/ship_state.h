@@ -1,5 +1,5 @@
 /* ship_state: what logd/ship remembers about a stream, in memory and on this node only. Other
- * modules read it; they set only has_new_groups. */
+ * modules read it; they only set has_new_groups, and add to `damaged`. */
 #ifndef LOGD_STREAM_SHIP_STATE_H
 #define LOGD_STREAM_SHIP_STATE_H
 
@@ -31,6 +31,7 @@ struct ship_state {
 
     uint64_t local_below; /* no record below it has to be recalled (ship/recall.h) */
     uint64_t recall_after_ms;
+    struct ranges *damaged; /* uploaded records to write to this disk again; NULL: none */
 
     enum ship_check wants_check; /* a check that has not begun yet */
     bool is_checking;            /* until the check has ended, and what it found is mended */

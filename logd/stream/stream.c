@@ -78,6 +78,7 @@ static void stream_release(struct stream *stream)
     sums_release(&stream->size.sums);
     shipped_release(&stream->shipped);
     ranges_destroy(&stream->ship.missing);
+    ranges_destroy(&stream->ship.damaged);
     MEM_FREE(stream->ship.head);
     buf_release(&stream->config);
     buf_release(&stream->wanted);
