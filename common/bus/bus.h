@@ -8,10 +8,10 @@
  *
  * Sessions: after connecting, the sides exchange HELLO (protocol version, cluster, name, random
  * epoch of the process, level, granted credit). A session ends when the peer has a new epoch or
- * breaks a rule, when the connection is lost (noticed within milliseconds), or after 6 s of
- * silence. Every open request then ends with BUS_UNKNOWN, on_down is called once, and nothing more
- * of this session is delivered. The connecting side tries again, at first after 10 ms, later after
- * up to 1 s. on_up is called for the new session.
+ * breaks a rule, when the connection is lost (noticed within milliseconds), or when its loop is
+ * silent (pulse.c). Every open request then ends with BUS_UNKNOWN, on_down is called once, and
+ * nothing more of this session is delivered. The connecting side tries again, at first after 10 ms,
+ * later after up to 1 s. on_up is called for the new session.
  *
  * Credit: each side grants the other a window of bytes and messages that may be unprocessed
  * (bus_options). Requests and events use credit; replies and control messages do not. The credit of

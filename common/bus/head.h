@@ -30,7 +30,9 @@ enum bus_kind {
     /* the sender waits for credit for a message, whose size is in `subject`: return credit as soon
      * as possible */
     BUS_KIND_STARVED,
-    BUS_KIND_PROBE, /* sent to find out whether the connection still exists */
+    /* shows that the sender's loop runs, and whether the connection still exists. `subject`: so
+     * many more seconds of silence are to be expected (pulse.c) */
+    BUS_KIND_PROBE,
     /* from level 3 on. The body is a series of requests, replies and events, each with head, meta
      * and body; only their heads return credit */
     BUS_KIND_BUNDLE,

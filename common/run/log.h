@@ -15,6 +15,13 @@ enum log_level { LOG_LEVEL_DEBUG, LOG_LEVEL_INFO, LOG_LEVEL_WARN, LOG_LEVEL_ERRO
 /* Call it once, at the start of main: the daemon's name for each line, and the lowest level that is
  * logged. */
 void log_setup(const char *daemon, enum log_level level);
+/* From now on a thread writes the lines, so that a disk that hangs or a full pipe stops nobody.
+ * Lines that find no room are left out, and the next line counts them. Standard error must not be
+ * replaced afterwards. */
+void log_start_writer(void);
+/* Wait for the lines that are not written yet, as exit does. Returns false if the log hangs. A
+ * signal handler may call it. */
+bool log_flush(void);
 /* Returns 0 or ERR_BAD_FORMAT. */
 int log_level_parse(const char *text, enum log_level *ret_level);
 
