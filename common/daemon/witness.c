@@ -504,6 +504,11 @@ int witness_declare_restored(const char *data_dir)
     return error;
 }
 
+int witness_end_restored(const char *data_dir)
+{
+    return put_file(data_dir, VERDICT_FILE, NULL);
+}
+
 bool witness_has_verdict(const char *data_dir)
 {
     LOCAL_FD(fd, open_journal_dir(data_dir));

@@ -56,6 +56,8 @@ void witness_set_disk(struct witness *self, const struct uuid *disk);
 /* Declare the directory of a daemon that does not run an old copy. Returns 0; ERR_NOT_FOUND if it
  * has no journal; or another error of the file system. */
 int witness_declare_restored(const char *data_dir);
+/* A daemon without peers has dealt with that declaration. Returns the same. */
+int witness_end_restored(const char *data_dir);
 /* Was this directory declared or found to be an old copy? For use before witness_open. */
 bool witness_has_verdict(const char *data_dir);
 

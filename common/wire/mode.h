@@ -19,7 +19,8 @@ enum {
     CLUSTER_LEVEL_GROUPS = 3, /* transactions, keyed groups, pushes, and what the gateways need */
     CLUSTER_LEVEL_JOBS = 4,   /* all that version 0.2.0 would misread */
     CLUSTER_LEVEL_SIZES = 5,  /* all that version 0.3.0 would misread */
-    CLUSTER_LEVEL_NEWEST = 6, /* the highest one of this version; no feature asks for it */
+    CLUSTER_LEVEL_AMEND = 6,  /* the catalogue makes up for changes that it has lost */
+    CLUSTER_LEVEL_NEWEST = 6, /* the highest one of this version */
     CLUSTER_SKIPPED_MAX = 64,
 };
 
@@ -51,12 +52,21 @@ struct cluster_settings {
     bool is_balance_off;
 };
 
+/* As in CatalogSetBack. */
+struct cluster_set_back {
+    uint64_t revision; /* 0: the catalogue is not set back */
+    uint64_t next_log_group;
+    uint64_t next_group_id;
+    bool has_new_users;
+};
+
 struct cluster_mode {
     uint32_t level; /* 0: the catalogue was not read yet */
     struct cluster_settings settings;
     /* After a recovery, until `cluster resume`: new clients are accepted only locally, nothing is
      * moved or reaped, and nothing in the object store is changed. */
     bool is_on_hold;
+    struct cluster_set_back set_back;
     uint32_t recoveries; /* how often the catalogue was recovered */
     uint64_t generation; /* random, a new one for each recovery; 0: there was none */
     uint64_t began_at;   /* the first revision of this generation */
