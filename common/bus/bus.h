@@ -189,6 +189,7 @@ struct bus_stats {
     /* replies dropped because the deadline had passed or the request was cancelled */
     uint64_t late;
     uint64_t refused; /* sessions that this process refused */
+    uint64_t silent;  /* sessions that it ended because the peer was silent */
 };
 void bus_stats_read(const struct bus *self, struct bus_stats *ret_stats);
 
