@@ -85,6 +85,15 @@ int chunk_heads_bytes(struct span header, size_t *ret_bytes);
  * read. */
 struct uuid chunk_key_id(struct span header);
 
+/* May it have blanks? From the same bytes; true if they are no header. */
+bool chunk_may_have_blanks(struct span header);
+
+/* A chunk without encryption is taken from its stream by writing this ID at CHUNK_STREAM_AT of its
+ * head. No stream has it, and the head keeps its checksum. The bytes lie in one sector, so a power
+ * failure leaves an intact head. */
+enum { CHUNK_STREAM_AT = 48 };
+struct uuid chunk_disowned_id(const struct uuid *stream);
+
 /* Check the head at the beginning of `heads` and copy it; the next one follows after head.size
  * bytes. With `key` (CHUNK_KEY_BYTES) the chunk must be encrypted with it; without, it must not be
  * encrypted. May return ERR_BAD_FORMAT; ERR_CORRUPT: damaged, forged, or another key; or

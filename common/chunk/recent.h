@@ -34,6 +34,7 @@ bool recent_parse_name(struct span name, const char *ending, struct uuid *ret_id
 /* What a head or a part says about a stream. */
 struct recent_state {
     uint64_t repairs;
+    uint64_t history;    /* random for each repair; 0: none, or not known */
     uint64_t last_ts_us; /* time of the last record */
     uint64_t applied_index;
     uint64_t saved_us; /* when it was made; 0: by an earlier release */
@@ -45,8 +46,12 @@ struct recent_state {
 
 /* From an encoded StateContent. Returns 0 or ERR_BAD_FORMAT. */
 int recent_state_read(struct span content, struct recent_state *ret_state);
-/* The wall clock decides only between states with the same entries. After a data directory was set
- * back, its states are newer as soon as the stream has a new record. */
+/* Does no repair lie between them? Their numbers of repairs do not tell: an old copy of the disks
+ * counts from its own number on. */
+bool recent_is_same_history(const struct recent_state *self, const struct recent_state *other);
+/* The wall clock decides only between states with the same entries, and between those of two
+ * repairs. After a data directory was set back without a repair, its states are newer as soon as
+ * the stream has a new record. */
 bool recent_is_newer(const struct recent_state *self, const struct recent_state *other);
 /* Is the part useless beside this head of its stream? */
 bool recent_is_replaced(const struct recent_state *part, const struct recent_state *head);

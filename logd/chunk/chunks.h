@@ -101,6 +101,10 @@ uint64_t chunks_local_bytes(const struct chunks *self, const struct uuid *stream
 /* The stream's records below this offset are no longer needed; UINT64_MAX: the stream was deleted.
  * Deletes files in which nothing is needed. */
 void chunks_trim(struct chunks *self, const struct uuid *stream, uint64_t first_offset);
+/* The stream's offsets from `from` on may get other records: drop its chunks there, so that no start
+ * finds them again. Nobody may be storing such chunks. Returns 0 when that is on stable storage;
+ * ERR_AGAIN: call it again soon; or an error of the file system, after which it may be repeated. */
+int chunks_disown(struct chunks *self, const struct uuid *stream, uint64_t from);
 /* The same as a deletion of each stream that is not known. */
 void chunks_drop_unknown(struct chunks *self, bool (*is_known)(void *ud, const struct uuid *stream),
                          void *ud);

@@ -39,6 +39,9 @@ struct ship_state {
     bool check_failed;           /* the store did not answer */
     uint64_t check_after_ms;     /* when to check again; 0: there is no need */
     uint64_t check_pause_ms;
+    /* The stream's `repairs` when all objects were last searched for blanks. Only this field is
+     * saved, and only while nothing is missing. */
+    uint32_t checked_repairs;
     struct list check_link;
     struct ranges *missing; /* offsets that the store has lost; NULL: none */
 };
