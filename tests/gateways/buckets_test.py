@@ -50,8 +50,12 @@ def test_a_list_counts_down_exactly_and_has_a_key_that_changes_meanwhile(node: N
     for key in keys:
         peer.send(f"PUB list.in.{key} 0\r\n\r\nPUB list.out.{key} 0\r\n")
     peer.request("list.out.last", "")
-    inbox, _ = peer.watch("list", "list.in.*", "last_per_subject")
-    assert [each.pending for each in peer.listing(inbox)] == [*reversed(keys)]
+    for policy in "last_per_subject", "all":
+        inbox, _ = peer.watch("list", "list.in.*", policy)
+        for key in keys:
+            peer.send(f"PUB list.out.{policy}.{key} 0\r\n")
+        peer.request("list.out.last", "")
+        assert [each.pending for each in peer.listing(inbox)] == [*reversed(keys)]
     inbox, _ = peer.watch("list", "list.in.*", "last_per_subject")
     peer.request("list.in.1099", "")
     assert [each.subject for each in peer.listing(inbox)] == [f"list.in.{key}" for key in keys]

@@ -485,6 +485,18 @@ TEST_WITH(shop, a_filter_leaves_records_out_and_a_new_one_spares_delivered_messa
     ck_assert_uint_eq(group_number(shop->node, "floor"), 12);
 }
 
+TEST_WITH(shop, a_narrower_filter_drops_messages_that_wait_for_their_key)
+{
+    open_with(shop, "--group-mode keyed --filter a,b", "aab");
+    (void) expect_offset(shop->consumer, 1);
+    process(shop, 3);
+    node_expect(shop->node, "$A group set orders workers filter=b", OK);
+    ack(shop, 1, 1);
+    publish(shop->client, "b");
+    process(shop, 4);
+    ck_assert(WAIT_FOR(group_number(shop->node, "floor") == 4, LONG));
+}
+
 /* The filter has left out the odd offsets from 3 on. 1 is a replayed dead letter whose record is
  * gone, 2 is finished, and 4 is a dead letter. */
 static void widen_the_filter(struct shop *self, const char *mode, unsigned count, bool restarts)

@@ -164,10 +164,14 @@ TEST_WITH(lagging, one_object_has_the_new_records_of_many_streams)
 
 TEST_WITH(lagging, recent_changes_count_only_when_they_were_read_back)
 {
+    const struct stream *stream = node_stream(lagging->node, NODE_STREAM);
     wait_for_all(lagging);
+    unsigned puts = lagging->depot->puts;
     lagging->depot->damage_put = 1;
     publish(lagging, NODE_STREAM, 3, 10);
-    RUN_UNTIL(lagging, has_records(lagging, NODE_STREAM, 1));
+    RUN_UNTIL(lagging, stream->ship.recent_end == stream->next_offset);
+    ck_assert_uint_ge(lagging->depot->puts, puts + 2);
+    ck_assert(has_records(lagging, NODE_STREAM, 1));
     ck_assert_uint_eq(lagging->depot->damage_put, 0);
 }
 
