@@ -17,6 +17,7 @@
 #include "adminctl/base/scale.h"
 #include "adminctl/diagnose/doctor.h"
 #include "adminctl/diagnose/doctor_machines.h"
+#include "adminctl/diagnose/downgrade.h"
 #include "adminctl/diagnose/narrowed.h"
 #include "adminctl/node/child.h"
 #include "adminctl/node/locate.h"
@@ -402,6 +403,9 @@ static int cmd_doctor(struct ctl *ctl)
     LOCAL_BUF(losses);
     if (status != NULL && status->level < CLUSTER_LEVEL_SIZES) {
         check_rights(ctl, &losses);
+        if (!narrowed_is_ahead(ctl)) {
+            downgrade_warn(ctl);
+        }
     }
     int exit_code = doctor.count == 0 ? CTL_OK : CTL_FAILED;
     result = print(ctl, &doctor, buf_span(&losses));
@@ -414,7 +418,8 @@ const struct command doctor_commands[] = {
      .summary = "show what is wrong on this machine, and what to do",
      .help = "Show what is wrong on this machine, and what to do: limits, clock, disks, "
              "permissions, port, daemons, and the health of its cluster. It needs no running node. "
-             "Before an upgrade, it also names the users who will lose rights. "
+             "Before an upgrade, it also names the users who will lose rights; after it, the "
+             "streams that would lose records if you went back. "
              "Exit code 0 if nothing is wrong, else 1.\n`adminctl -d DIR doctor` checks the node "
              "in DIR, and those on its other disks. Without -d it is the one in the folder 'run', "
              "or the installed services.",

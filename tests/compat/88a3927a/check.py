@@ -2,6 +2,7 @@
 from argparse import Namespace
 
 import clients
+import downgrade
 import questions
 import rights
 import upgrade
@@ -44,6 +45,7 @@ def check_all_at_once(folder: str, arguments: Namespace) -> None:
             sites.restore(cluster, new)
             sites.restore_backups(cluster, new)
             rights.check(cluster, old, new)
+            downgrade.check(cluster, old, new)
         cluster.start_all(new)
         check_data(cluster, new, 2, write)
         check_data(cluster, old, 3)
