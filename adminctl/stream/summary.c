@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/show/changed.h"
 #include "common/show/fields.h"
+#include "common/gateways/described.h"
 #include "common/show/info.h"
 #include "common/wire/client.view.h"
 
@@ -86,6 +87,9 @@ int summary_in_full(struct ctl *ctl)
     int result = ask_describe(ctl, ctl->arguments[0], ctl->arguments[1], ctl->what, &answer);
     if (result != 0) {
         return result;
+    }
+    if (ctl->format == OUTPUT_JSON) {
+        described_add_labels(answer);
     }
     struct output *out = output_new(ctl->format);
     if (ctl->arguments[1] != NULL) {

@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/gateways/kafka_topic.h"
+#include "common/gateways/described.h"
 #include "common/show/info.h"
 #include "common/show/items.h"
 #include "common/wire/client.view.h"
@@ -71,6 +72,7 @@ static void described(struct web_call *call, const struct gateway_answer *answer
         !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__describe_ok, &ok))) {
         return;
     }
+    described_add_labels(ok);
     struct output *out = output_new(OUTPUT_JSON);
     if (ok->group != NULL) {
         show_group(out, ok->group);

@@ -84,12 +84,10 @@ def label_by_http(node: Node, labels: str) -> None:
 
 
 def expect_labels(node: Node, labels: str) -> None:
-    is_old = level(node) < 5
     for what in OBJECTS:
-        shown = do(node, what, "info")["spec"].get("labels", "")
-        if is_old:
-            shown = re.sub(r"(?m)^(kafka\.partitions|kafka\.config|nats\.).*\n?", "", shown)
-        assert shown == labels, (what, shown)
+        shown = do(node, what, "info")["spec"]["labels"]
+        own, count = re.subn(r"(?m)^(kafka\.partitions|kafka\.config|nats\.).*\n?", "", shown)
+        assert own == labels and count, (what, shown)
 
 
 def change_through_gateways(node: Node, count: int) -> None:
@@ -179,7 +177,11 @@ def test_a_topic_can_get_its_lost_partitions_back(node: Node) -> None:
     for stream in "lost", "lost._p1", "lost._p2":
         node.adminctl("stream", "ensure", stream, "--labels", "team=shop")
     node.adminctl("stream", "set", "lost", "partitions=3")
-    assert partitions(node, "lost") == (0, 3) and spec(node, "lost")["labels"] == "team=shop"
+    assert partitions(node, "lost") == (0, 3)
+    address = (node.dir / "run/frontd-0.address").read_text().strip()
+    with urlopen(f"http://{address}/v1/streams/lost", timeout=PATIENCE) as answer:
+        for shown in json.load(answer)["spec"], spec(node, "lost"):
+            assert (shown["labels"], shown["partitions"]) == ("kafka.partitions=3\nteam=shop", 3)
 
 
 def test_backups_the_store_and_mirrors_keep_both(_: Node) -> None:

@@ -17,7 +17,10 @@ class Spec(dict[str, str]):
 
     def put(self, settings: dict[str, Any]) -> "Spec":
         for path, value in settings.items():
-            self[path] = "\n".join(sorted(as_text(value).splitlines()))
+            lines = as_text(value).splitlines()
+            if path == "labels":  # JSON repeats the gateways' fields there
+                lines = [line for line in lines if not line.startswith(("kafka.", "nats."))]
+            self[path] = "\n".join(sorted(lines))
             if self[path] in ("", "0", "false"):
                 del self[path]
         return self
