@@ -31,6 +31,7 @@ def read_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser("laws", description=__doc__)
     parser.add_argument("programs", type=Path, help="the folder with adminctl and the daemons")
     parser.add_argument("library", type=Path, help="machine.so, from tests/machine")
+    parser.add_argument("--earlier", type=Path, help="the programs of a release to go back to")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--minutes", type=float, default=0, help="go on with the next seeds")
     parser.add_argument("--round", default="", help="only rounds whose names begin like this")
@@ -46,6 +47,7 @@ def play_inside(options: argparse.Namespace) -> int:
     (chosen,) = (r for r in rounds_of(options.seed, options.stream) if r.name == options.round)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=0700", "none", options.inside], check=True)
     machine = Machine(options.inside, options.programs.resolve(), options.library.resolve())
+    machine.earlier = options.earlier and options.earlier.resolve()
     machine.traces = options.trace
     world = World(machine, chosen.setup, f"{options.seed} {chosen.name}", options.keep_going)
     with suppress(Stop):

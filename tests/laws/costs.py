@@ -4,13 +4,12 @@ import json
 import os
 import re
 import shutil
-import signal
 import subprocess
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +28,7 @@ COUNTS = dict.fromkeys([*GAUGES, "streams_used", "groups_used", "bytes_used"], 0
 FILES = {"files on a disk": 20, "open files": 20, "files and folders in the store": 40}
 BYTES = {"bytes on a disk": 22 * MIB, "bytes in the store": 18 * MIB, "bytes_used": 5 * MIB}
 RECORD_BYTES, RECORDS, SURVIVOR_EVERY = 100_000, 480, 40
-CROWD = 600
+CROWD, BATCH_BYTES = 600, 210_000
 
 
 def below(folder: Path) -> list[int]:
@@ -247,7 +246,7 @@ PRESSURES = {"no pressure": no_pressure, "a full disk": full_disk, "a quota": at
 
 def produce(world: World, name: str, codec: str, text: str) -> None:
     words = f"kcat -P -b 127.0.0.1:{world.node.kafka_port} -t {name} -K : -z {codec}".split()
-    words += ["-Xbatch.size=210000", "-Xenable.idempotence=true"]
+    words += [f"-Xbatch.size={BATCH_BYTES}", "-Xenable.idempotence=true"]
     subprocess.run(words, input=text.encode(), timeout=2 * PATIENCE, check=True)
 
 
@@ -295,12 +294,8 @@ def jobs_go_while_raftd_hangs(world: World) -> None:
         acknowledge(world, "queue")
         fill(world, "queue", WAYS["ack"][0], ["job"] * 9, 10)
         world.machine.note("# raftd hangs")
-        pids = [pid for node in world.nodes for pid in node.pids("raftd")]
-        try:
-            for pid in pids:
-                os.kill(pid, signal.SIGSTOP)
+        with ExitStack() as stack:
+            for node in world.nodes:
+                stack.enter_context(node.paused("raftd"))
             world.machine.skip(60)
             acknowledge(world, "queue")
-        finally:
-            for pid in pids:
-                os.kill(pid, signal.SIGCONT)

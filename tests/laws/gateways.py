@@ -58,7 +58,11 @@ def kafka_produce(node: Node, topic: str, pairs: list[tuple[str, str]], codec: s
     node.machine.note(f"Kafka: Produce {topic} {shown}, compression {codec}")
     now_ms = int(node.machine.now_ms())
     batch = compressed(codec, [Record(now_ms, k.encode(), v.encode()) for k, v in pairs])
-    request = produce.ProduceRequest[7](None, -1, 60000, [(topic, [(0, batch)])])
+    return kafka_send(node, topic, 0, batch)
+
+
+def kafka_send(node: Node, topic: str, partition: int, batch: bytes) -> int:
+    request = produce.ProduceRequest[7](None, -1, 60000, [(topic, [(partition, batch)])])
     return int(kafka_partition(node.kafka_port, request)[0]) + 1
 
 

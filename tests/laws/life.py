@@ -1,6 +1,7 @@
 """life: a round in which drawn streams are used, go through all maintenance, and grow old."""
 
 import os
+from functools import partial
 
 from . import costs, maintenance, users, uses
 from .compare import EXCEPTIONS
@@ -74,6 +75,7 @@ def live(world: World, draws: dict[str, Settings]) -> None:
         else:
             maintenance.maintain(world, event)
             users.judge_after(world, event)
+            maintenance.visit_earlier_release(world, partial(users.judge_after, kind="restart"))
     pass_days(world, 4)
     use_all(world, 1, uses.finish_all_jobs)
     pass_days(world, 10)

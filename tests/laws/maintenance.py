@@ -6,14 +6,17 @@ import time
 from collections.abc import Callable, Set
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 from random import Random
 
 from . import traffic, uses
 from .compare import EXCEPTIONS, is_older
 from .nodes import DAEMONS, Node
 from .verdict import Law, NotYet, Refused, eventually, expect, require, tolerating
+from .views import View
 from .world import Setup, Subject, World
 
+HISTORY_LOCAL = "RAILGUN_LOGD_HISTORY_LOCAL"
 LATE_S = 3.0  # longer than a new logd or frontd waits for the catalogue
 
 
@@ -31,6 +34,10 @@ def succeed(node: Node, *words: object) -> None:
             raise NotYet(refusal) from None
 
     eventually(attempt)
+
+
+def verify(world: World) -> None:
+    succeed(world.node, "stream", "verify", "--all")
 
 
 def delete(world: World, name: str) -> None:
@@ -132,9 +139,9 @@ def move(world: World) -> None:
     """With three replicas on three nodes, only an empty disk makes a node copy a stream."""
     keeper, empty = world.dice.sample([1, 2, 3], 2)
     move_to(world, keeper)
-    succeed(world.node, "stream", "verify", "--all")
+    verify(world)
     lose_disks(world, [world.nodes[empty - 1]])
-    succeed(world.node, "stream", "verify", "--all")
+    verify(world)
     move_to(world, empty)
 
 
@@ -196,7 +203,7 @@ def evict(world: World) -> None:
     """Leave the nodes no room for what the store has."""
     seal(world)
     ship(world)
-    world.machine.env["RAILGUN_LOGD_HISTORY_LOCAL"] = "1"
+    world.machine.env[HISTORY_LOCAL] = "1"
     restart(world)
     ship(world)
     seal(world)
@@ -205,7 +212,7 @@ def evict(world: World) -> None:
 def repair(world: World) -> None:
     move_to(world, 1)
     with world.clients_rest():
-        succeed(world.node, "stream", "verify", "--all")
+        verify(world)
         lose_disks(world, world.nodes[1:])
     repair_all(world)
 
@@ -233,12 +240,20 @@ def restore_from_file(world: World) -> None:
         world.node.insist("stream", "restore", f"{name}.tar")
 
 
-def restore_from_store(world: World) -> None:
+def save_key(world: World) -> None:
     (world.machine.folder / "key").write_text(eventually(lambda: world.node.run("store", "key")))
+
+
+def restore_from_store(world: World) -> None:
+    save_key(world)
     with world.clients_rest():
         ship(world)
         for node in world.nodes:
             node.kill()
+    restore_in_new_cluster(world)
+
+
+def restore_in_new_cluster(world: World) -> None:
     world.found_cluster()
     world.node.insist("restore", "--from", f"dir:{world.store}", "--key", "key")
     world.node.insist("store", "take-over", "--yes")
@@ -325,6 +340,12 @@ def perform(world: World, kind: str) -> None:
             eventually(partial(check_replicas_are_apart, world))
 
 
+def offset_of_id(world: World, name: str, tag: str) -> int | None:
+    with tolerating("exit code 3"):
+        return int(world.node.insist("dedup", "show", name, "--id", tag)["offset"])
+    return None
+
+
 def check_ids(world: World, subject: Subject, free: Set[str]) -> None:
     """The oldest and the newest ID within the window are still known."""
     spec = subject.view.spec
@@ -336,12 +357,27 @@ def check_ids(world: World, subject: Subject, free: Set[str]) -> None:
             del subject.ids[tag]
     for tag in {*[*subject.ids][:1], *[*subject.ids][-1:]}:
         record = subject.ids[tag]
-        found = world.node.insist("dedup", "show", subject.name, "--id", tag).get("offset")
+        found = offset_of_id(world, subject.name, tag)
         has_ended = is_older(record, window_ms, world.machine.now_ms() + 60_000)
         require(
             found == record["offset"] or has_ended,
             f"the ID of record {record['offset']} is forgotten",
         )
+
+
+def check_size(world: World, subject: Subject, old: View) -> None:
+    """The same records have the same size. It is an estimate only if a part of an object counts."""
+    is_whole = len(old.records) == old.next_offset - 1
+
+    def check() -> None:
+        if subject.view.size != old.size:
+            world.judge(subject)
+        new = subject.view
+        is_right = new.size == old.size or new.records.keys() != old.records.keys()
+        expect(is_right, f"the size is {new.size} instead of {old.size}")
+
+    if is_whole or not subject.is_in_store:
+        eventually(check)
 
 
 def maintain(world: World, kind: str) -> None:
@@ -363,7 +399,9 @@ def judge_after(world: World, kind: str) -> None:
     free = EXCEPTIONS.get(kind, set())
     for name, subject in list(world.subjects.items()):
         with world.checking(Law.MAINTENANCE, kind, name), world.quietly():
+            old = subject.view
             world.judge(subject, free)
+            check_size(world, subject, old)
             check_ids(world, subject, free)
             uses.look_up_keys(uses.Turn(world, subject, subject.view, world.node, Random(0)))
             if "secrets of pushes" in free and "push" in subject.view.groups:
@@ -374,23 +412,48 @@ def judge_after(world: World, kind: str) -> None:
                     require(push["state"] != "no_secret", "a push has lost its secret")
 
 
+def visit_earlier_release(world: World, *judges: Callable[[World], None]) -> None:
+    """Until the level is raised, going back is like a restart."""
+    machine = world.machine
+    for programs in (machine.earlier, machine.programs) if machine.earlier else ():
+        with world.checking(Law.MAINTENANCE, "another release"):
+            world.switch_to(programs)
+        judge_after(world, "restart")
+        for judge in judges:
+            judge(world)
+
+
+def flip_a_bit(world: World, file: Path, share: float) -> None:
+    if content := bytearray(file.read_bytes()):
+        at = int(share * len(content))
+        world.machine.note(f"# a bit flips in byte {at} of {len(content)} of {file.name}")
+        content[at] ^= 1
+        file.write_bytes(content)
+
+
 def verify_after_damage(world: World, name: str) -> None:
-    """If `stream verify` succeeds, all records can be read."""
+    """`stream verify` succeeds if and only if all records can be read."""
+
+    def check() -> None:
+        try:
+            world.node.insist("stream", "verify", name)
+        except Refused as refusal:
+            expect(world.setup.has_store or world.setup.nodes == 1, f"not mended: {refusal}")
+            try:
+                world.node.run("read", name, "-f", ".", "--timeout", "10s")
+            except (Refused, NotYet):
+                return
+            raise NotYet(f"all records can be read, but {refusal}") from None
+        read = len(eventually(lambda: world.node.run("read", name, "-f", ".")))
+        require(read == count, f"{read} of {count} records can be read")
+
     with world.checking(Law.SUCCESS, "verify", name):
         count = world.node.get(f"streams/{name}")["records"]
         stop(world.nodes)
         folder = world.store / "s" if world.setup.has_store else world.node.disk / "logd/chunks"
-        file = max(folder.rglob("*"), key=lambda file: file.stat().st_size)
-        world.machine.note(f"# a bit flips in the middle of {file}")
-        content = bytearray(file.read_bytes())
-        content[len(content) // 2] ^= 1
-        file.write_bytes(content)
+        flip_a_bit(world, max(folder.rglob("*"), key=lambda file: file.stat().st_size), 0.5)
         for node in world.nodes:
             node.up()
-        try:
+        with tolerating("CORRUPT"):
             world.node.get(f"streams/{name}/records?from=-1")
-            world.node.insist("stream", "verify", name)
-        except Refused:
-            return
-        read = len(eventually(lambda: world.node.run("read", name, "-f", ".")))
-        require(read == count, f"{read} of {count} records can be read")
+        eventually(check)

@@ -5,12 +5,15 @@ import json
 import os
 import re
 import shlex
+import shutil
 import signal
 import struct
 import subprocess
+import tempfile
 import time
 from collections import Counter
-from contextlib import closing, suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -47,11 +50,13 @@ class Machine:
 
     def __init__(self, folder: Path, programs: Path, library: Path) -> None:
         self.folder, self.programs = folder, programs
+        self.earlier: Path | None = None  # the programs of the release that founds all clusters
         self.nodes: list[Node] = []
         self.commands: list[tuple[str, str]] = []
         self.subject: str | None = ""  # "": all streams; None: commands are not noted
         self.traces = False
         self.skipped_s = 0
+        self.disk_bytes = DISK_BYTES  # of new nodes
         (folder / "machine").write_bytes(bytes(24))
         self.env = {f"RAILGUN_{key}": value for key, value in CONFIGURATION.items()}
         self.env |= {"PATH": os.environ["PATH"], "HOME": str(folder), "LD_PRELOAD": str(library)}
@@ -85,19 +90,29 @@ class Machine:
 
 
 class Node:
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: Machine, number: int) -> None:
         machine.nodes.append(self)
-        self.machine = machine
+        self.machine, self.number = machine, number  # in its cluster
         self.env: dict[str, str] = {}
         self.dir = machine.folder / f"node{len(machine.nodes)}"
         self.port = 20000 + 200 * len(machine.nodes)
         self.nats_port, self.kafka_port = self.port + 1, self.port + 2
         self.disk = self.dir / "data"
         self.disk.mkdir(parents=True)
-        self.mount(f"size={DISK_BYTES},mode=0700")
+        self.mount(f"size={machine.disk_bytes},mode=0700")
 
     def mount(self, options: str) -> None:
         subprocess.run(["mount", "-t", "tmpfs", "-o", options, "none", self.disk], check=True)
+
+    def copy_disk(self) -> Path:
+        copy = Path(tempfile.mkdtemp(dir=self.machine.folder))
+        shutil.copytree(self.disk, copy, dirs_exist_ok=True)
+        return copy
+
+    def replace_disk(self, copy: Path, *daemons: str) -> None:
+        for daemon in daemons:
+            shutil.rmtree(self.disk / daemon)
+            shutil.copytree(copy / daemon, self.disk / daemon)
 
     def up(self, *more: str) -> None:
         ports = f"--port {self.port} --nats-port {self.nats_port} --kafka-port {self.kafka_port}"
@@ -122,6 +137,27 @@ class Node:
             pids = map(int, Path(f"/proc/{first}/task/{first}/children").read_text().split())
             return [pid for pid in pids if name in Path(f"/proc/{pid}/comm").read_text()]
         return []
+
+    @contextmanager
+    def paused(self, name: str = "") -> Iterator[None]:
+        """No thread of the daemons with this name, or of any, runs meanwhile."""
+
+        def check(pid: int) -> None:
+            for file in Path(f"/proc/{pid}/task").glob("*/status"):
+                with suppress(OSError):
+                    expect("(stopped)" in file.read_text(), "a daemon does not pause")
+
+        pids = self.pids(name)
+        try:
+            for pid in pids:
+                os.kill(pid, signal.SIGSTOP)
+            for pid in pids:
+                eventually(partial(check, pid))
+            yield
+        finally:
+            for pid in pids:
+                with suppress(ProcessLookupError):  # the supervisor ends a daemon that hangs
+                    os.kill(pid, signal.SIGCONT)
 
     def kill(self) -> None:
         """Kill the supervisor and its daemons, and wait until they have let go of their files."""
@@ -154,7 +190,8 @@ class Node:
             raise Late(f"adminctl {shlex.join(given)} does not end") from None
         if done.returncode == 0:
             return done.stdout
-        said = f"adminctl {shlex.join(given)[:200]}: {done.stderr.strip()} {done.stdout[-1200:]}"
+        output = re.sub(r'.*"state": "ok".*\n', "", done.stdout)[-1200:]
+        said = f"adminctl {shlex.join(given)[:200]}: {done.stderr.strip()} {output}"
         found = re.search(r'([A-Z_]+)(?: \(\d+\)|", ?"code")', done.stderr)
         error = found[1] if found else f"exit code {done.returncode}"
         if done.returncode < 0:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from . import costs, life, maintenance, rows, work
+from . import archive, costs, disasters, life, maintenance, rows, work
 from .world import Setup, World
 
 STREAMS = 20  # of a seed, at least
@@ -55,4 +55,10 @@ def rounds_of(seed: int, only: str = "") -> list[Round]:
         rounds.append(Round(f"work{at + 1}", any_setup(has_store), partial(be_large, shapes[at])))
     rounds.append(Round("quiet", Setup(1, not odd, odd), work.quiet_beside_busy))
     rounds.append(Round("idle", any_setup(False), life.idle_through_maintenance))
-    return [*rounds, Round("crowd", any_setup(odd), costs.crowd_comes_and_goes)]
+    rounds.append(Round("crowd", any_setup(odd), costs.crowd_comes_and_goes))
+    for way, (_, clusters) in disasters.WAYS.items():
+        share = {name: draw for name, draw in dice.sample(draws, 2) if only in ("", name)}
+        setup = Setup(*dice.choice(clusters), dice.random() < 0.5)
+        rounds.append(Round(f"back-{way}", setup, partial(disasters.survive, way, share)))
+    rounds.append(Round("archive", any_setup(True), archive.outgrow_the_disks))
+    return [*rounds, Round("wide", Setup(1, False, odd), work.read_a_wide_topic)]

@@ -380,7 +380,7 @@ def work_over_http(turn: Turn) -> None:
     elif how == "reject" and has_letters:
         turn.node.http("POST", f"{url}/nack?reject=true", body)
         group.dead.add(offset)
-    elif how == "commit":
+    elif how == "commit" and f"{turn.view.name}-letters" in turn.world.subjects:
         target, output = f"{turn.view.name}-letters", {"key": "out", "payload": message["receipt"]}
         body["outputs"] = [{"stream": target, "records": [output]}]
         turn.node.http("POST", f"{url}/commit", body)

@@ -2,6 +2,9 @@
 
 import time
 from collections.abc import Callable
+from functools import partial
+
+from kafka_batches import PACKING, Record, compressed, noise
 
 from . import costs, gateways, maintenance
 from .nodes import Node
@@ -13,6 +16,7 @@ RECORDS, RECORD_BYTES, CROWD = 6000, 8000, 200
 READ_MAX, SENT_MAX = RECORDS * RECORD_BYTES // 4, 2 * costs.MIB
 GROWTH_MAX = 20  # bytes for each other stream
 ATTEMPTS, TURNS = 3, 40
+WIDE_BYTES, UNPACKINGS_MAX = 96 * costs.MIB, 4  # more than logd keeps unpacked; for each batch
 SHAPES: list[Settings] = [{}, {"table": True}]
 
 
@@ -60,13 +64,16 @@ REQUESTS: dict[str, Callable[[Node], object]] = {
 }
 
 
+def unpackings(world: World) -> int:
+    return sum(node.metrics()["unpacked_batches_total"] for node in world.nodes)
+
+
 def totals(world: World) -> tuple[int, int]:
-    """Return the bytes that were read from disks and the store, and that were sent to frontds."""
+    """Return the bytes that were read or unpacked, and those that were sent to frontds."""
     pids = [pid for node in world.nodes for pid in node.pids()]
     buses = [world.node.metrics(daemon) for daemon in ("frontd-0", "frontd-15")]
-    return costs.from_proc(pids, "io", r"^rchar: (\d+)"), sum(
-        m["bus_received_bytes_total"] for m in buses
-    )
+    read = costs.from_proc(pids, "io", r"^rchar: (\d+)") + unpackings(world) * costs.BATCH_BYTES
+    return read, sum(m["bus_received_bytes_total"] for m in buses)
 
 
 def wait_for_calm(world: World) -> None:
@@ -106,7 +113,7 @@ def small_requests(world: World, shape: Settings) -> None:
                 if is_small := read <= READ_MAX and sent <= SENT_MAX:
                     break
                 begin_cold(world, shape, "restart")
-            require(is_small, f"{read:,} bytes are read, and {sent:,} are sent")
+            require(is_small, f"{read:,} bytes are read or unpacked, and {sent:,} are sent")
     with world.checking(Law.SMALL, "many streams"):
         alone = {name: work_of(world, name)[1] for name in REQUESTS}
         costs.make_crowd(world, CROWD)
@@ -120,6 +127,33 @@ def small_requests(world: World, shape: Settings) -> None:
 
         with world.checking(Law.SMALL, name, "large"):
             eventually(check)
+
+
+def read_a_wide_topic(world: World) -> None:
+    """A client that takes turns among many partitions has each batch unpacked only a few times."""
+    dice, node = world.dice, world.node
+    partitions, codec = dice.choice([50, 100, 200]), dice.choice(PACKING)
+    values = [noise(dice, 100) + "text " * 180 for _ in range(WIDE_BYTES // partitions // 1000)]
+    now_ms, count = int(world.machine.now_ms()), partitions * len(values)
+    batch = compressed(codec, [Record(now_ms, v[:2].encode(), v.encode()) for v in values])
+    with world.checking(Law.SMALL, "a wide topic"):
+        for key in "JOURNAL_FILE_SIZE", "HISTORY_JOURNAL", "LIMITS_BATCH_SIZE", "MEMORY_TAIL":
+            del world.machine.env[f"RAILGUN_LOGD_{key}"]
+        maintenance.restart(world)
+        node.insist("stream", "ensure", "wide", "--partitions", partitions)
+        world.machine.note(f"# each partition gets {len(values)} records in a batch with {codec}")
+        for partition in range(partitions):
+            eventually(partial(gateways.kafka_send, node, "wide", partition, batch))
+        batches = node.metrics()["packed_batches_total"]
+        require(batches >= partitions, f"only {batches} batches are packed")
+    prefetch = dice.choice([500, 5000])
+    for reader in "read wide", "consume wide -g a", f"consume wide -g b --prefetch {prefetch}":
+        with world.checking(Law.SMALL, reader, "wide"):
+            before = unpackings(world)
+            node.run(*reader.split(), "--all-partitions", "-n", count, "-f", ".")
+            times = (unpackings(world) - before) / batches
+            world.machine.note(f"adminctl {reader}   # {times:.1f} times")
+            require(times <= UNPACKINGS_MAX, f"each byte is unpacked {times:.1f} times")
 
 
 def quiet_beside_busy(world: World) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Set
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from random import Random
 
 from .compare import SLACK_MS, changes, may_go, overdue
@@ -52,6 +53,11 @@ class Subject:
     def path(self) -> str:
         return f"streams/{self.name}"
 
+    @property
+    def is_in_store(self) -> bool:
+        """May some of its records be only there?"""
+        return "time of expiry" in self.excuses
+
 
 class Stop(Exception):
     """The round cannot go on. The reason was printed."""
@@ -79,6 +85,8 @@ class World:
         self.machine, self.setup, self.seed, self.keeps_going = machine, setup, seed, keeps_going
         self.dice = Random(seed)
         self.subjects: dict[str, Subject] = {}
+        self.deleted: set[str] = set()  # subjects that an older catalogue still has
+        self.ailments: set[str] = set()  # the reasons that the health may have for now
         self.exchanges: dict[str, list[str]] = {}
         self.users: list[object] = []  # as they were listed after the last change
         self.password = 0  # how often it was changed
@@ -99,13 +107,30 @@ class World:
 
     def found_cluster(self) -> None:
         """Go on with new, empty nodes."""
-        self.nodes = [Node(self.machine) for _ in range(self.setup.nodes)]
+        self.nodes = [Node(self.machine, at + 1) for at in range(self.setup.nodes)]
         for at, node in enumerate(self.nodes if self.setup.has_machines else []):
             node.env["RAILGUN_RAFTD_CLUSTER_MACHINE"] = f"m{at % 3 + 1}"
+        programs = self.machine.programs
+        self.machine.programs = self.machine.earlier or programs
         self.node.up()
         for node in self.nodes[1:]:
-            node.up("--join", eventually(lambda: self.node.run("cluster", "token")).strip())
+            self.join(node)
         self.wait_until_healthy()
+        if self.machine.earlier:
+            self.switch_to(programs)
+
+    def switch_to(self, programs: Path) -> None:
+        """An earlier release does not start if the level has been raised."""
+        self.machine.remark(f"a restart with {programs}")
+        for node in self.nodes:
+            node.run("down")
+        self.machine.programs = programs
+        for node in self.nodes:
+            node.up()
+        self.wait_until_healthy()
+
+    def join(self, node: Node) -> None:
+        node.up("--join", eventually(lambda: self.node.run("cluster", "token")).strip())
 
     def equip(self) -> None:
         if self.setup.has_store:
@@ -124,7 +149,7 @@ class World:
                 reasons = {each["kind"] for each in node.get("cluster")["health"]["reasons"]}
                 reasons -= {"store_behind", "store_down", "disk_slow", "disk_full", "push_lost"}
                 reasons.discard("seal_behind")  # days may pass while the disk is full
-                expect(not reasons, f"the cluster's health has {sorted(reasons)}")
+                expect(reasons <= self.ailments, f"the cluster's health has {sorted(reasons)}")
 
         eventually(check)
 
@@ -174,33 +199,34 @@ class World:
             if subject.joined_ms.setdefault(name, now_ms) + ttl_ms < now_ms + SLACK_MS and ttl_ms:
                 yield name
 
+    def changes(self, subject: Subject, new: View, free: Set[str]) -> list[str]:
+        source = self.subjects.get(subject.name.removesuffix("-letters"))
+        if subject.name.endswith("-letters") and (not source or source.makes_letters):
+            free = free | {"new records"}
+        idle = {f"group {name}" for name in self.idle_groups(subject)}
+        passing = {f"record {at}" for at in subject.passing}
+        return [*changes(subject.view, new, self.machine.now_ms() + 60_000, free | idle | passing)]
+
     def judge(self, subject: Subject, free: Set[str] = frozenset()) -> None:
         """Compare what clients see with what they should, and wait for what must go."""
         free, subject.free = free | subject.free, set()
         subject.excuses |= free
-        source = self.subjects.get(subject.name.removesuffix("-letters"))
-        if source is not subject and (not source or source.makes_letters):
-            free |= {"new records"}
 
         def check() -> None:
             try:
-                old, new = subject.view, see(self.node, subject.name)
+                new = see(self.node, subject.name)
             except Refused as refusal:
                 raise NotYet(refusal) from None
-            now_ms = self.machine.now_ms()
-            idle = {f"group {name}" for name in self.idle_groups(subject)}
-            passing = {f"record {at}" for at in subject.passing}
-            found = list(changes(old, new, now_ms + 60_000, free | idle | passing))
+            now_ms, idle = self.machine.now_ms(), {*self.idle_groups(subject)}
+            found = self.changes(subject, new, free)
             require(not found, "; ".join(found[:3]))
             subject.view = new
-            held = replace(
-                new, groups={n: g for n, g in new.groups.items() if f"group {n}" not in idle}
-            )
+            held = replace(new, groups={n: g for n, g in new.groups.items() if n not in idle})
             subject.passing |= {
                 at for at, r in new.records.items() if may_go(held, r, now_ms + SLACK_MS)
             }
             subject.makes_letters |= any(g.buries or g.is_push for g in new.groups.values())
-            late = list(overdue(new, now_ms, "time of expiry" in subject.excuses))
+            late = list(overdue(new, now_ms, subject.is_in_store))
             expect(not late, "; ".join(late[:3]))
 
         eventually(check, hurry=lambda: self.skip(61))
