@@ -6,7 +6,8 @@
 #     run.sh install    installs and uninstalls
 #     run.sh RELEASE    checks build/release against this release, such as 80771a3
 # After `run.sh build` and `make BUILD=release all`, the parts need no network, and can run at once
-# in network namespaces. With UPGRADES=last, only the last release is upgraded node by node.
+# in network namespaces. With UPGRADES=last, only the last release is upgraded node by node, and it
+# does not go back.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
 releases=(80771a3 c2207646 970d25a0 88a3927a 316f691c) # the oldest first

@@ -59,9 +59,9 @@ if [ "$purpose" = check-all ] || [ "$purpose" = lint ]; then
     fi
 fi
 missing=
+installed=" $(dpkg-query -W -f='${Package}=${db:Status-Status} ' 2> /dev/null || true)"
 for package in $packages; do
-    status=$(dpkg-query -W -f='${Status}' "$package" 2> /dev/null || true)
-    case $status in *"ok installed") ;; *) missing="$missing $package" ;; esac
+    case $installed in *" $package=installed "*) ;; *) missing="$missing $package" ;; esac
 done
 [ -n "$missing" ] || { from_npm; exit 0; }
 command -v apt-get > /dev/null || {

@@ -7,11 +7,10 @@ set -u
 steps="
 costly          test T=costly SEED=$FIRST
 analysis        lint
-tests           check-all BUILD=debug LIBRDKAFKA=bundled SEED=$FIRST
 stalls          test T='system docs gateways sdk' STALLS=1 SEED=$FIRST
 asan            test T='unit runner sim replay docs sdk' BUILD=asan SEED=$FIRST
 asan-system     test T='system tls' BUILD=asan SEED=$FIRST
-asan-gateways   test T=gateways BUILD=asan SEED=$FIRST
+asan-gateways   test T=gateways BUILD=asan LIBRDKAFKA=bundled SEED=$FIRST
 threads         unit BUILD=tsan SEED=$FIRST
 planted         planted NOT_LISTS='laws beside_kafka beside_nats' BUILD=debug SEED=1
 planted-judges  planted LISTS='laws beside_kafka beside_nats' SEED=1

@@ -4,7 +4,7 @@
 #   fast     all but clang-tidy and cppcheck
 #   slow     these two
 #   changed  the quick checks, for the files that `git diff HEAD` shows
-# With UNRELEASED=1, linters that judge each file alone get only those changed since the last release.
+# With UNRELEASED=1, linters that judge a file or folder alone get only those changed since the last release.
 set -u
 build=$1 gen=$2
 here=tests/lint
@@ -37,6 +37,7 @@ release=${UNRELEASED:+$(ls tests/compat | git rev-list --ignore-missing --max-co
 chosen() { # PATTERN...
     if [ -n "$release" ]; then git diff --name-only --diff-filter=d "$release" -- "$@"; else git ls-files "$@"; fi
 }
+is_chosen() { [ -n "$(chosen "$@")" ]; }
 # A header is analysed with its own source, or else with one that includes it.
 chosen_sources() {
     for file in $(chosen '*.[ch]'); do
@@ -153,13 +154,13 @@ case ${LINT_ONLY:-all} in all | fast)
         run javascript is_javascript $(chosen '*.js' | grep -v "^$here/bad/")
         refuses javascript SyntaxError is_javascript $here/bad/bad.js
     fi
-    run tsc tsc -p frontd/dashboard/page
-    run sdk-js npm run --silent --prefix sdk/js lint
+    ! is_chosen frontd/dashboard/page || run tsc tsc -p frontd/dashboard/page
+    ! is_chosen sdk/js || run sdk-js npm run --silent --prefix sdk/js lint
     # shellcheck disable=SC2046 # a list of files
     run eslint eslint $(git ls-files '*.mjs' | grep -Ev "^(sdk/js|$here/bad)/")
     refuses eslint no-undef eslint $here/bad/bad.mjs
-    run tsc-gateways npm run --silent --prefix tests/gateways check
-    run tsc-receiver npm run --silent --prefix examples/receiver check
+    ! is_chosen sdk/js 'tests/gateways/*js*' || run tsc-gateways npm run --silent --prefix tests/gateways check
+    ! is_chosen sdk/js examples/receiver || run tsc-receiver npm run --silent --prefix examples/receiver check
     refuses tsc "implicitly has" tsc --allowJs --checkJs --noEmit --strict --lib es5 $here/bad/untyped.js
     ;;
 esac

@@ -1,5 +1,6 @@
 """upgrade: the stored cluster goes to this build machine by machine while programs use it, and
 back. Then it goes up for good. Before and after that, a site with the other release mirrors it."""
+import os
 from collections.abc import Callable
 
 import clients
@@ -52,6 +53,10 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], 
         cluster.ctl('user add turns --role read')
         with Pipeline(cluster, built, receiver) as pipeline:
             roll('up', (2, 1, 3), new, 0)
+            if os.environ.get('UPGRADES') == 'last':
+                pipeline.finish()
+                compare_replicas(cluster)
+                return
             fail_jobs(cluster, 1, 'failed')
             roll('back', (3, 2, 1), old, 3)
             finish_jobs(cluster, 'failed')
