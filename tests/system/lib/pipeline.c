@@ -17,7 +17,9 @@
 #include "tests/system/lib/ctl.h"
 #include "tests/system/lib/links.h"
 
-enum { LONG = 90, WAIT_MS = 100, NODES = 3, KEYS = 40, BATCH = 10, PROCESSES = 4, THREADS = 3 };
+enum { LONG = 90, WAIT_MS = 100, NODES = 3, KEYS = 40, BATCH = 10, PROCESSES = 4 };
+/* A program reaches only the node in whose network it runs. So each stage runs on two nodes. */
+enum { PUBLISHERS = 2, THREADS = PUBLISHERS + 2 };
 
 struct thread {
     pthread_t id;
@@ -30,8 +32,9 @@ struct thread {
 struct pipeline {
     struct cluster *cluster;
     struct prng prng;
-    struct thread threads[THREADS]; /* the publisher, then the middle stage */
+    struct thread threads[THREADS]; /* the publishers, then the middle stage */
     struct process processes[PROCESSES];
+    int nodes[PROCESSES];
 };
 
 /* What a stream has for each key. */
@@ -114,6 +117,7 @@ static void start_worker(struct pipeline *self, int index, int node)
                         "-g", "g", "--to", is_first_stage ? "paid" : "final"),
                   NULL);
     network_leave(former);
+    self->nodes[index] = node;
 }
 
 /* A worker may end only because it could not join during a fault. */
@@ -124,6 +128,8 @@ static void keep_workers_running(struct pipeline *self, int node)
         if (process_wait(worker, 0)) {
             ck_assert_msg(worker->exit == UNAVAILABLE && process_complained(worker, "cannot"),
                           "a worker ended with %d: %.1500s", worker->exit, buf_text(&worker->err));
+            start_worker(self, i, node);
+        } else if (self->nodes[i] != node && self->nodes[i] == self->nodes[(i + 2) % PROCESSES]) {
             start_worker(self, i, node);
         }
     }
@@ -145,8 +151,9 @@ struct pipeline *pipeline_start(struct cluster *cluster, uint64_t seed, unsigned
         struct thread *thread = &self->threads[i];
         prng_init(&thread->prng, prng_below(&self->prng, UINT64_MAX));
         thread->client = connect_to(cluster, i % NODES);
-        thread->pause_ms = pause_ms;
-        ck_assert_int_eq(pthread_create(&thread->id, NULL, i == 0 ? publish : split, thread), 0);
+        thread->pause_ms = PUBLISHERS * pause_ms;
+        ck_assert_int_eq(
+            pthread_create(&thread->id, NULL, i < PUBLISHERS ? publish : split, thread), 0);
     }
     for (int i = 0; i < PROCESSES; i++) {
         start_worker(self, i, i % NODES);
@@ -247,13 +254,15 @@ void pipeline_finish(struct pipeline **pointer)
     static const char *const targets[] = {"paid", "split", "audit", "final"};
     struct pipeline *self = *pointer;
     *pointer = NULL;
-    end_thread(&self->threads[0]);
+    for (int i = 0; i < PUBLISHERS; i++) {
+        end_thread(&self->threads[i]);
+    }
     for (size_t i = 0; i < sizeof(sources) / sizeof(sources[0]); i++) {
         if (!WAIT_FOR(is_done(self, sources[i]), LONG)) {
             fail_as_stuck(self, 0);
         }
     }
-    for (int i = 1; i < THREADS; i++) {
+    for (int i = PUBLISHERS; i < THREADS; i++) {
         end_thread(&self->threads[i]);
     }
     for (int i = 0; i < PROCESSES; i++) {
