@@ -241,7 +241,7 @@ static void info_put_used(struct buf *meta, const struct logd *logd, struct view
             used->streams++;
             used->groups +=
                 stream->groups != NULL ? stream->logd->listeners->groups_count(stream->groups) : 0;
-            used->bytes += size_shown(stream);
+            used->bytes += size_for_quota(stream);
         }
     }
     for (size_t i = 0; i < namespaces.count; i++) {

@@ -294,15 +294,20 @@ static uint64_t estimate(struct stream *stream)
                               : scaled(most, unknown, stream->next_offset - stream->first_offset));
 }
 
+static void count_if_open(struct stream *stream)
+{
+    if (stream_is_open(stream) && !stream_is_deleted(stream)) {
+        (void) count_all(stream, false); /* it goes on in the next turns */
+    }
+}
+
 uint64_t size_shown(struct stream *stream)
 {
     const struct key_index *index = table_peek(stream);
     if (index != NULL) {
         return index->kept_bytes;
     }
-    if (stream_is_open(stream) && !stream_is_deleted(stream)) {
-        (void) count_all(stream, false); /* the rest is estimated */
-    }
+    count_if_open(stream);
     return estimate(stream);
 }
 
@@ -314,6 +319,9 @@ uint64_t size_for_quota(struct stream *stream)
     uint64_t disk = chunks_local_bytes(stream->logd->chunks, &stream->id);
     disk -= min_u64(disk, stream->logd->options.seal_above);
     const struct key_index *index = table_peek(stream);
-    return max_u64(index != NULL ? index->live.bytes : size_shown(stream),
+    if (index == NULL) {
+        count_if_open(stream);
+    }
+    return max_u64(index != NULL ? index->live.bytes : sums_of(stream)->size[SUM_EXACT],
                    disk / QUOTA_DISK_PER_BYTE);
 }

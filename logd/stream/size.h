@@ -34,7 +34,8 @@ uint64_t size_go_back(struct stream *stream, uint64_t end, uint64_t bytes);
 
 /* The size, with an estimate for what is not counted yet. Followers may ask, too. */
 uint64_t size_shown(struct stream *stream);
-/* The same, but more if the stream takes far more of the disk than its size explains. */
+/* Only what is counted, because an estimate must refuse nothing. But more if the stream takes far
+ * more of the disk than its size explains. */
 uint64_t size_for_quota(struct stream *stream);
 
 /* The batch was applied. Its records have this size. */

@@ -269,6 +269,7 @@ TEST_WITH(shipping, the_heads_of_chunks_tell_the_size_of_records_in_the_store)
     ck_assert_uint_le(size, (next - 1) * 1000);
     ck_assert_uint_ge(size, (next - 1 - records_in_split_chunks(stream)) * 1000);
     ck_assert_uint_eq(size_shown(stream), (next - 1) * 1000);
+    ck_assert_uint_eq(size_for_quota(stream), size); /* no estimate counts */
     ck_assert_uint_eq(shipping->depot.parts, parts);
 }
 
