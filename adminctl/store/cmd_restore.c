@@ -31,7 +31,6 @@
 #include "adminctl/records/message.h"
 #include "adminctl/store/key_file.h"
 #include "adminctl/store/live_streams.h"
-#include "adminctl/store/saved_objects.h"
 #include "adminctl/store/saved_records.h"
 #include "adminctl/store/saved_streams.h"
 #include "adminctl/store/saved_users.h"
@@ -237,13 +236,13 @@ static int find_streams(struct restore_all *self, const char *url)
 static bool has_no_more(const struct restore_all *self, struct ctl *ctl, struct lost_stream *stream,
                         uint64_t offset)
 {
-    struct lost_objects *objects = NULL;
-    struct lost_piece piece = {0};
+    struct saved_objects *objects = NULL;
+    struct saved_piece piece = {0};
     int result = lost_objects_open(ctl, buf_span(&self->keys), stream, &objects);
-    result = result == 0 ? lost_find(objects, &offset, &piece) : result;
-    bool has = piece.mark != NULL;
-    lost_close(&piece);
-    lost_objects_close(&objects);
+    result = result == 0 ? saved_find(objects, offset, &piece) : result;
+    bool has = piece.end != 0;
+    saved_piece_close(&piece);
+    saved_objects_close(&objects);
     return result == 0 && !has;
 }
 

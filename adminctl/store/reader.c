@@ -19,7 +19,7 @@ int lost_list(struct ctl *ctl, const char *folder, const char *after,
     return store_send(ctl, &request, "list what is in the store", ret_answer);
 }
 
-int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_fn *visit, void *ud)
+int lost_walk(void *ctl, const char *folder, const char *after, saved_name_fn *visit, void *ud)
 {
     char *last = mem_strdup(after);
     int result = 0;
@@ -69,7 +69,7 @@ static int read_bytes(struct ctl *ctl, const char *name, uint64_t begin, size_t 
     return 0;
 }
 
-int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
+int lost_read(void *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
               char **ret_problem)
 {
     struct lost_object object = {.content = *out, .problem = *ret_problem};

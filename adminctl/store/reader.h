@@ -7,6 +7,7 @@
 
 #include "common/base/buf.h"
 #include "common/chunk/recents.h"
+#include "common/chunk/saved_objects.h"
 #include "common/wire/client.pb-c.h"
 
 struct ctl;
@@ -14,15 +15,9 @@ struct ctl;
 /* The names in a folder after this one, at most 1,000. */
 int lost_list(struct ctl *ctl, const char *folder, const char *after,
               Railgun__ClusterOk **ret_answer);
-/* Call `visit` for each name in a folder after this one, until it returns false. */
-typedef bool lost_name_fn(void *ud, const char *name);
-int lost_walk(struct ctl *ctl, const char *folder, const char *after, lost_name_fn *visit,
-              void *ud);
-
-/* Append bytes of an object from `begin` + out->size on, until there are `size`, or to its end.
- * Appends nothing if it is missing. If the store does not give it now, *ret_problem says why, and
- * is to be freed. */
-int lost_read(struct ctl *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
+/* The functions of a saved_reader. The walk ends when `visit` returns false. */
+int lost_walk(void *ctl, const char *folder, const char *after, saved_name_fn *visit, void *ud);
+int lost_read(void *ctl, const char *name, uint64_t begin, size_t size, struct buf *out,
               char **ret_problem);
 
 struct lost_object {

@@ -6,6 +6,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/name.h"
 #include "common/chunk/key.h"
 #include "common/chunk/recents.h"
@@ -84,27 +85,17 @@ void lost_stream_release(struct lost_stream *self)
     backup_release(&self->backup);
     mem_free(self->group_ids);
     buf_release(&self->outbox);
-    mem_free(self->marks);
+    saved_uploads_release(&self->uploads);
     saved_set_release(&self->removed);
     mem_free(self->path);
     *self = (struct lost_stream){0};
 }
 
-static int read_shipped(struct span bytes, struct lost_stream *stream)
+static void take_end(struct lost_stream *stream)
 {
-    struct shipped_view shipped = shipped_view(bytes);
-    struct shipped_mark_view mark;
-    struct uuid id;
-    stream->backup.next_offset = shipped.end;
-    for (struct span item; view_next_bytes(&shipped.marks, &item);) {
-        if (shipped_mark_view_read(item, &mark) != 0 || uuid_from_bytes(mark.stream_id, &id) != 0) {
-            return ERR_BAD_FORMAT;
-        }
-        stream->marks = mem_resize(stream->marks, stream->mark_count + 1, sizeof(*stream->marks));
-        stream->marks[stream->mark_count++] =
-            (struct lost_mark){.from = mark.from, .mark = mark.mark, .stream = id};
-    }
-    return 0;
+    const struct saved_uploads *uploads = &stream->uploads;
+    stream->backup.next_offset = max_u64(uploads->end, 1);
+    stream->missing = uploads->next_offset - min_u64(uploads->next_offset, uploads->end);
 }
 
 static void copy_list(struct buf *out, struct view_list list)
@@ -121,15 +112,13 @@ static int read_stream(struct span bytes, struct lost_stream *stream)
     struct entry_config_view config = entry_config_view(state.config);
     struct span path = config.name;
     struct span name = name_path_name(path);
-    int error = read_shipped(state.shipped, stream);
-    error = error == 0 ? SCAN_UNPACK(config.spec, railgun__stream_spec, &backup->spec) : error;
+    int error = SCAN_UNPACK(config.spec, railgun__stream_spec, &backup->spec);
     if (error != 0 || name.size == 0) {
         return ERR_BAD_FORMAT;
     }
     (void) uuid_from_bytes(config.stream_id, &backup->stream_id); /* else it stays nil */
     stream->sender = backup->stream_id;
     (void) uuid_from_bytes(config.sender_id, &stream->sender); /* only after a repair */
-    stream->last_ts_us = state.last_ts_us;
     stream->path = mem_text(path.data, path.size);
     backup->name = mem_text(name.data, name.size);
     backup->version = config.version;
@@ -137,13 +126,9 @@ static int read_stream(struct span bytes, struct lost_stream *stream)
     buf_append(&backup->source_id, copy.source_id);
     buf_set(&backup->mirror, copy.mirror);
     backup->fork = copy.fork;
-    backup->first_offset = state.first_offset;
-    backup->first_offset += backup->first_offset == 0;
-    uint64_t end = state.next_offset;
-    uint64_t *next = &backup->next_offset;
-    *next = *next > backup->first_offset ? *next : backup->first_offset;
+    backup->first_offset = stream->uploads.first_offset;
+    take_end(stream);
     backup->spec->epochs_above += (uint64_t) config.repairs * REBUILD_EPOCHS;
-    stream->missing = end > *next ? end - *next : 0;
     copy_list(&stream->outbox, state.outbox);
     copy_list(&stream->outbox, state.received);
     copy_list(&stream->outbox, state.rewinds);
@@ -189,7 +174,7 @@ static int read_state(struct span bytes, struct lost_stream *stream)
     struct span item;
     int error = read_stream(state.stream, stream);
     error = error == 0 ? saved_set_read(&stream->removed, bytes) : error;
-    stream->time_us = state.has_saved_us ? state.saved_us : stream->time_us;
+    stream->time_us = stream->uploads.saved_us;
     stream->log_group = state.has_log_group ? state.log_group : stream->log_group;
     (void) uuid_from_bytes(state.cluster, &stream->cluster); /* else it stays nil */
     while (error == 0 && view_next_bytes(&state.groups, &item)) {
@@ -213,13 +198,14 @@ static int wrap_key(struct span masters, struct span bytes, struct lost_stream *
 
 /* Returns 0, or an error if the state is damaged; ERR_DENIED: no master key opens it. */
 static int read_head(struct span masters, struct recents *recents, const struct uuid *id,
-                     struct span object, struct lost_stream *stream)
+                     const char *name, struct span object, struct lost_stream *stream)
 {
     LOCAL_BUF(state);
     int error = stream_head_read(masters, object, &state);
     if (error == 0 && recents != NULL) {
         stream->is_forked = recents_take_state(recents, id, masters, object, &state);
     }
+    error = error == 0 ? saved_uploads_read(&stream->uploads, buf_span(&state), name) : error;
     error = error == 0 ? read_state(buf_span(&state), stream) : error;
     return error == 0 ? wrap_key(masters, object, stream) : error;
 }
@@ -239,11 +225,11 @@ int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recent
          i++) {
         LOCAL_BUF(object);
         name = folder->heads[i];
-        *ret_stream = (struct lost_stream){.is_older = i != 0, .time_us = time_of(name)};
+        *ret_stream = (struct lost_stream){.is_older = i != 0};
         result = lost_read(ctl, name, 0, STATE_MAX, &object, &refusal);
         error = result != 0 || refusal != NULL
                     ? ERR_TIER_UNAVAILABLE
-                    : read_head(masters, recents, &folder->id, buf_span(&object), ret_stream);
+                    : read_head(masters, recents, &folder->id, name, buf_span(&object), ret_stream);
         if (error != 0 && error != ERR_DENIED && error != ERR_TIER_UNAVAILABLE) {
             error = ERR_CORRUPT;
         }
@@ -260,6 +246,18 @@ int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recent
     }
     mem_free(refusal);
     *ret_error = error;
+    return result;
+}
+
+/* --- its objects --- */
+
+int lost_objects_open(struct ctl *ctl, struct span masters, struct lost_stream *stream,
+                      struct saved_objects **ret_objects)
+{
+    int result = saved_objects_open((struct saved_reader){lost_walk, lost_read, ctl},
+                                    &stream->uploads, ret_objects);
+    saved_objects_unlock(*ret_objects, masters, &stream->key_id, stream->wrapped_key);
+    take_end(stream);
     return result;
 }
 

@@ -3,8 +3,7 @@
 #ifndef ADMINCTL_STORE_SAVED_STREAMS_H
 #define ADMINCTL_STORE_SAVED_STREAMS_H
 
-#include "common/chunk/chunk.h"
-#include "common/chunk/object.h"
+#include "common/chunk/saved_objects.h"
 #include "common/chunk/saved_set.h"
 #include "common/wire/client.pb-c.h"
 
@@ -30,19 +29,12 @@ int lost_list_folders(struct ctl *ctl, struct lost_folders *ret_folders);
 /* The index of the first one that has this ID, or a higher one. */
 size_t lost_folder_from(const struct lost_folders *self, const struct uuid *id);
 
-struct lost_mark { /* these records are in objects with this mark of this stream */
-    uint64_t from;
-    uint64_t mark;
-    struct uuid stream;
-};
-
 /* Zeroed is empty. */
 struct lost_stream {
     char *path;           /* with the namespace */
     uint64_t time_us;     /* when the state was saved; 0: the store has none */
     bool is_older;        /* its newest state is damaged, so this is the one before it */
     bool is_forked;       /* a state that was saved later lacks changes that this one has */
-    uint64_t last_ts_us;  /* time of the last record that the state knows */
     struct uuid cluster;  /* that has saved it; nil: it is of release 0.1.0 */
     uint64_t log_group;   /* in that cluster */
     struct backup backup; /* next_offset: the store has the records below it */
@@ -57,8 +49,7 @@ struct lost_stream {
     uint64_t missing;     /* newer records that were not uploaded */
     uint64_t holes;       /* records before next_offset that the store has lost */
     struct saved_set removed;
-    struct lost_mark *marks;
-    size_t mark_count;
+    struct saved_uploads uploads;
     struct uuid key_id;
     uint8_t wrapped_key[64];        /* with the newest master key */
     const struct lost_entry *entry; /* in a copy of the catalogue; NULL: none */
@@ -71,6 +62,10 @@ void lost_stream_release(struct lost_stream *self);
 int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recents,
                     const struct lost_folder *folder, struct lost_stream *ret_stream,
                     int *ret_error, struct buf *problem);
+
+/* saved_objects_open, which may move the stream's end. */
+int lost_objects_open(struct ctl *ctl, struct span masters, struct lost_stream *stream,
+                      struct saved_objects **ret_objects);
 
 /* Choose the stream's removed offsets, when it is known where its records end. */
 int lost_choose_removed(struct ctl *ctl, struct span masters, struct recents *recents,

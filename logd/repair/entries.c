@@ -2,7 +2,6 @@
  * stream's end. */
 #include "logd/repair/entries.h"
 
-#include "common/chunk/writer.h"
 #include "common/wire/rewind.h"
 #include "logd/consumers/groups.h"
 #include "logd/group/epoch.h"
@@ -28,12 +27,15 @@ void repair_entries_release(struct repair_entries *self)
     *self = (struct repair_entries){0};
 }
 
-static void add_config(struct repair_entries *self, const struct stream *stream,
+/* `stored` is the configuration of a newer head, or empty. Its records must not meet older limits. */
+static void add_config(struct repair_entries *self, const struct stream *stream, struct span stored,
                        const struct placed_repair *repair)
 {
     struct buf *out = add(self, LOG_KIND_CONFIG, 0);
     /* The catalogue's configuration is not wanted if it is older than the stream's. */
-    buf_append(out, buf_span(stream->wanted.size != 0 ? &stream->wanted : &stream->config));
+    struct span own = buf_span(stream->wanted.size != 0 ? &stream->wanted : &stream->config);
+    buf_append(out,
+               entry_config_view(stored).version > entry_config_view(own).version ? stored : own);
     if (!span_equal(entry_config_view(buf_span(out)).sender_id, uuid_span(&repair->sender_id))) {
         VIEW_WRITE(out, entry_config, WITH(sender_id, uuid_span(&repair->sender_id)),
                    WITH(repairs, repair->count));
@@ -42,50 +44,68 @@ static void add_config(struct repair_entries *self, const struct stream *stream,
 
 /* --- records --- */
 
-/* Records that the replica lacks are read from the object. *ts_us: the time of the last one. */
-static int add_piece(struct repair_entries *self, const struct stream *stream,
-                     const struct stored_stream *stored, const struct stored_piece *piece,
-                     uint64_t *ts_us)
+/* Where the stream is after the entries so far. */
+struct progress {
+    uint64_t next_offset;
+    uint64_t shipped_end;
+    uint64_t ts_us; /* of the last record */
+};
+
+/* Records that the replica lacks are read from the object. */
+static int add_object(struct repair_entries *self, const struct uuid *id, struct saved_piece piece,
+                      struct progress *at)
 {
-    struct chunk_object object = piece->object;
     LOCAL_BUF(head);
     int error = 0;
-    if (piece->end > stream->next_offset) {
-        *ts_us = object.last_ts_us > *ts_us ? object.last_ts_us : *ts_us;
-        object.last_ts_us = *ts_us;
-        if (piece->is_missing && object.first < stream->next_offset) {
-            object.first = stream->next_offset; /* do not hide records that are here */
+    if (piece.end > at->next_offset) {
+        at->ts_us = piece.object.last_ts_us = max_u64(at->ts_us, piece.object.last_ts_us);
+        if (piece.is_missing && piece.object.first < at->next_offset) {
+            piece.object.first = at->next_offset; /* do not hide records that are here */
         }
-        error = chunk_guess_head(&object, &stored->id, piece->end, &head);
+        error = saved_piece_head(&piece, id, &head);
+        at->next_offset = piece.end;
     }
-    struct shipped_upload upload = {.from = piece->from > stream->shipped.end ? piece->from
-                                                                              : stream->shipped.end,
-                                    .end = piece->end,
-                                    .mark = object.mark,
-                                    .stream = &object.stream,
+    struct shipped_upload upload = {.from = max_u64(piece.from, at->shipped_end),
+                                    .end = piece.end,
+                                    .mark = piece.object.mark,
+                                    .stream = &piece.object.stream,
                                     .head = buf_span(&head)};
-    shipped_put_entry(&upload, add(self, LOG_KIND_SHIPPED, head.size != 0 ? *ts_us : 0));
+    shipped_put_entry(&upload, add(self, LOG_KIND_SHIPPED, head.size != 0 ? at->ts_us : 0));
+    at->shipped_end = piece.end;
     return error;
 }
 
-/* Recent records are in no object of the stream, so they become entries again. */
-static int add_batch(struct repair_entries *self, const struct stream *stream,
-                     const struct stored_batch *batch, uint64_t *ts_us)
+/* The records that the replica lacks become entries again. */
+static int add_batches(struct repair_entries *self, const struct saved_batches *batches,
+                       struct progress *at)
 {
-    struct chunk_batch rest = {batch->base, batch->count, batch->ts_us, buf_span(&batch->records)};
-    LOCAL_BUF(plain);
-    if (chunk_batch_cut_any(&rest, stream->next_offset, UINT64_MAX, &plain) != 0) {
-        return ERR_OUT_OF_RANGE;
+    for (size_t i = 0; i < batches->count; i++) {
+        struct chunk_batch rest = saved_batches_at(batches, i);
+        LOCAL_BUF(plain);
+        if (rest.base > at->next_offset ||
+            chunk_batch_cut_any(&rest, at->next_offset, UINT64_MAX, &plain) != 0) {
+            return ERR_OUT_OF_RANGE;
+        }
+        if (rest.count != 0) {
+            uint8_t kind = rest.batch.size == 0 ? LOG_KIND_BLANK : LOG_KIND_BATCH;
+            buf_append(add(self, kind, rest.ts_us), rest.batch);
+            self->items[self->count - 1].base = rest.base;
+            self->items[self->count - 1].count = rest.count;
+            at->ts_us = max_u64(at->ts_us, rest.ts_us);
+            at->next_offset += rest.count;
+        }
     }
-    if (rest.count == 0) {
-        return 0;
-    }
-    bool is_blank = rest.batch.size == 0;
-    *ts_us = max_u64(*ts_us, batch->ts_us);
-    buf_append(add(self, is_blank ? LOG_KIND_BLANK : LOG_KIND_BATCH, batch->ts_us), rest.batch);
-    self->items[self->count - 1].base = rest.base;
-    self->items[self->count - 1].count = rest.count;
     return 0;
+}
+
+static int add_piece(struct repair_entries *self, const struct uuid *id,
+                     const struct stored_piece *piece, struct progress *at)
+{
+    const struct saved_copy *copy = &piece->copy;
+    bool begins_in_store = copy->batches.count != 0 && copy->before.end > at->next_offset;
+    int error = begins_in_store ? add_object(self, id, copy->before, at) : 0;
+    error = error == 0 ? add_batches(self, &copy->batches, at) : error;
+    return error == 0 ? add_object(self, id, piece->saved, at) : error;
 }
 
 /* A set from before an earlier repair says nothing about the replica's own records. */
@@ -108,12 +128,15 @@ static void add_removed(struct repair_entries *self, const struct stream *stream
     }
 }
 
-/* Is the store's state a later one of the replica's own history? */
+/* Is the store's state a later one of the replica's own history, or of a repair that kept all of it? */
 static bool store_knows_more(const struct stream *stream, const struct stored_stream *stored)
 {
-    struct span state = state_content_view(buf_span(&stored->state)).stream;
-    return stored->removed.repairs == stream->repairs &&
-           stream_state_view(state).applied_index > stream->applied_index;
+    struct stream_state_view state =
+        stream_state_view(state_content_view(buf_span(&stored->state)).stream);
+    struct entry_config_view config = entry_config_view(state.config);
+    return span_equal(config.sender_id, entry_config_view(buf_span(&stream->config)).sender_id)
+               ? state.applied_index > stream->applied_index
+               : config.repairs > stream->repairs && state.next_offset >= stream->next_offset;
 }
 
 /* End the replica's open transactions. If the store knows more, add_removed has removed the records
@@ -139,19 +162,15 @@ static int add_records(struct repair_entries *self, const struct stream *stream,
                                  .key_id = &stored->shipped.key_id,
                                  .key = stored->shipped.key};
     shipped_put_entry(&key, add(self, LOG_KIND_SHIPPED, 0));
+    struct progress at = {max_u64(stream->next_offset, stored->first_offset), stream->shipped.end,
+                          *ts_us};
     for (size_t i = 0; i < stored->count && error == 0; i++) {
-        if (stored->pieces[i].end > stream->shipped.end) {
-            error = add_piece(self, stream, stored, &stored->pieces[i], ts_us);
+        if (stored->pieces[i].saved.end > at.shipped_end) {
+            error = add_piece(self, &stored->id, &stored->pieces[i], &at);
         }
     }
-    uint64_t end =
-        stored->count != 0 ? stored->pieces[stored->count - 1].end : stored->first_offset;
-    if (stored->batch_count != 0 && stored->batches[0].base > max_u64(end, stream->next_offset)) {
-        return ERR_OUT_OF_RANGE;
-    }
-    for (size_t i = 0; i < stored->batch_count && error == 0; i++) {
-        error = add_batch(self, stream, &stored->batches[i], ts_us);
-    }
+    error = error == 0 ? add_batches(self, &stored->recent, &at) : error;
+    *ts_us = at.ts_us;
     return error;
 }
 
@@ -198,6 +217,7 @@ struct grouping {
     struct repair_entries *entries;
     struct span head;   /* a StateContent; empty: none */
     bool is_newer;      /* its positions count */
+    bool knows_more;    /* also lower ones, and its notes */
     uint64_t last;      /* the stream's last offset */
     struct ranges *own; /* the IDs of the replica's groups */
 };
@@ -235,6 +255,20 @@ static uint64_t epoch_of(struct span state)
     return epoch_view(group_state_view(state).epoch).epoch;
 }
 
+/* A note has Kafka's committed offset. Its times are of another clock, so it does not expire. */
+static void put_note(struct buf *out, struct span own, const struct group_state_view *stored)
+{
+    struct group_note_view note = group_note_view(stored->note);
+    bool holds = note.has_settled && note.settled == stored->floor - stored->gap_records;
+    if (note.has_text || note.has_floor) {
+        VIEW_WRITE(
+            out, entry_acks__of_group,
+            WITH_MESSAGE(note, group_note, WITH(text, note.text), .has_floor = note.has_floor,
+                         .floor = note.floor, .has_settled = holds,
+                         .settled = holds ? stored->floor - group_state_view(own).gap_records : 0));
+    }
+}
+
 /* Let a group continue. `own` and `stored` are its GroupStates; one may be empty. */
 static void add_group(const struct grouping *self, uint64_t id, struct span own, struct span stored)
 {
@@ -247,6 +281,13 @@ static void add_group(const struct grouping *self, uint64_t id, struct span own,
     pb_append_varint(out, ENTRY_ACKS__OF_GROUP__GROUP_ID, id);
     if (self->is_newer && own.size != 0 && position_of(self, stored) > floor) {
         range_append(out, ENTRY_ACKS__OF_GROUP__ACKED, floor + 1, position_of(self, stored));
+    }
+    struct group_state_view later = group_state_view(stored);
+    if (self->knows_more && later.has_floor && later.floor < floor) { /* it was set back */
+        pb_append_varint(out, ENTRY_ACKS__OF_GROUP__SEEK_FLOOR, later.floor + 1);
+    }
+    if ((self->knows_more || own.size == 0) && position_of(self, stored) == later.floor) {
+        put_note(out, own, &later);
     }
     if (epoch != 0 ||
         (group_limits_read(group_state_view(state).spec, &limits) == 0 && limits.is_exclusive)) {
@@ -300,11 +341,11 @@ int repair_entries_make(struct repair_entries *self, struct stream *stream,
                         const struct placed *placed, const struct stored_stream *stored,
                         bool is_newer)
 {
-    struct grouping grouping = {self, {0}, is_newer, stream->next_offset - 1, NULL};
     uint64_t ts_us = stream->ts_us;
     int error = 0;
     bool knows_more = stored != NULL && store_knows_more(stream, stored);
-    add_config(self, stream, &placed->repair);
+    struct grouping grouping = {self, {0}, is_newer, knows_more, stream->next_offset - 1, NULL};
+    add_config(self, stream, is_newer ? stored_config(stored) : (struct span){0}, &placed->repair);
     if (stored != NULL) {
         error = add_records(self, stream, stored, &ts_us);
         add_removed(self, stream, &stored->removed, &placed->repair, knows_more);

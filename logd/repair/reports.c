@@ -10,6 +10,7 @@
 #include "logd/consumers/groups.h"
 #include "logd/recovery/database.h"
 #include "logd/repair/stored.h"
+#include "logd/repair/survivor.h"
 #include "logd/ship/leave.h"
 #include "logd/stream/body.h"
 
@@ -303,7 +304,7 @@ static int ask_store(struct reports *self, const Railgun__Repair *request, uint6
         if (self->questions[i].stored == NULL) {
             self->questions[i] = (struct question){
                 ticket, request->log_group, loop_now_ms(self->logd->loop) + PATIENCE_MS,
-                stored_read(self->logd, &self->stored, &id, stream)};
+                stored_read(self->logd, &self->stored, &id, stream, true)};
             return 0;
         }
     }
@@ -338,11 +339,12 @@ static void answer_store(struct logd *logd, const struct question *question)
                             WITH(first_offset, stored->first_offset),
                             WITH(next_offset, stored->next_offset),
                             WITH(recent_end, stored->recent_end),
+                            .repairs = entry_config_view(stored_config(stored)).repairs,
                             .may_lack_keys = stored->removed.may_lack_keys));
     pb_append_varint(&ok, REPAIR_OK__IS_LOST, stored->has_damage);
     size_t report = pb_begin(&ok, REPAIR_OK__REPLICAS);
     for (size_t i = 0; i < stored->count; i++) {
-        const struct stored_piece *piece = &stored->pieces[i];
+        const struct saved_piece *piece = &stored->pieces[i].saved;
         uint64_t first =
             offset_set_skip(&stored->removed.chosen, max_u64(piece->from, stored->own_end));
         if (piece->is_missing && first < piece->end) {
@@ -391,6 +393,10 @@ static void put_one(struct reports *self, const Railgun__Repair *request, struct
         pb_append_varint(out, REPLICA_REPORT__WAS_PAUSED, resume(self, request->log_group));
     }
     put_report(out, self->logd, request->log_group);
+    if (request->step == RAILGUN__REPAIR__STEP__RESUME) {
+        VIEW_WRITE(out, replica_report,
+                   WITH(busy, pending_repairs_read_store(self->logd->pending_repairs, stream)));
+    }
     bool asks_time = stream != NULL && stream->replica != NULL && request->offset != 0;
     uint64_t ts_us = asks_time ? stored_own_time_us(stream, request->offset) : 0;
     if (stream != NULL && ts_us == 0 && offset_set_has(&stream->removal.removed, request->offset)) {

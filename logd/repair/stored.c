@@ -5,20 +5,30 @@
 #include "common/chunk/stream_head.h"
 #include "common/replica/stop.h"
 #include "common/wire/tier.view.h"
+#include "logd/repair/answers.h"
+#include "logd/ship/requests.h"
 #include "logd/ship/ship.h"
-#include "logd/ship/store.h"
 #include "logd/stream/body.h"
 
 enum { LIST_MAX = 1000 };
+
+static void piece_release(struct stored_piece *self)
+{
+    saved_batches_release(&self->copy.batches);
+    saved_piece_close(&self->saved);
+}
 
 static void stored_free(struct stored_stream *self)
 {
     list_remove(&self->link);
     list_remove(&self->wait.link);
-    for (size_t i = 0; i < self->batch_count; i++) {
-        buf_release(&self->batches[i].records);
+    for (size_t i = 0; i < self->count; i++) {
+        piece_release(&self->pieces[i]);
     }
-    mem_free(self->batches);
+    saved_batches_release(&self->recent);
+    saved_objects_close(&self->objects);
+    saved_uploads_release(&self->uploads);
+    answers_destroy(&self->answers);
     buf_release(&self->state);
     buf_release(&self->heads);
     saved_set_release(&self->removed);
@@ -28,22 +38,21 @@ static void stored_free(struct stored_stream *self)
 }
 
 /* Returns false if reading has ended with this answer. */
-static bool goes_on(struct stored_stream *self, enum bus_outcome outcome,
-                    const struct bus_message *reply)
+static bool goes_on(struct stored_stream *self, int error)
 {
     if (self->is_dropped) {
         stored_free(self);
         return false;
     }
-    self->error = outcome == BUS_OK && reply->status == 0 ? ERR_AGAIN : ERR_TIER_UNAVAILABLE;
+    self->error = error == 0 ? ERR_AGAIN : ERR_TIER_UNAVAILABLE;
     return self->error == ERR_AGAIN;
 }
 
 /* Ask for the names after the last one, in its folder. */
-static void list(struct stored_stream *self, const struct uuid *id, bus_done_fn *done)
+static void list(struct stored_stream *self, bus_done_fn *done)
 {
     char folder[CHUNK_OBJECT_NAME_BYTES];
-    chunk_object_folder(id, folder);
+    chunk_object_folder(&self->id, folder);
     folder[0] = self->after[0];
     if (store_list(shipper_store(self->logd->shipper), folder, self->after, LIST_MAX, done, self) !=
         0) {
@@ -71,7 +80,7 @@ static void on_older_head(void *ud, enum bus_outcome outcome, const struct bus_m
 {
     struct stored_stream *self = ud;
     LOCAL_BUF(state);
-    if (goes_on(self, outcome, reply)) {
+    if (goes_on(self, request_error(outcome, reply))) {
         struct span masters = store_master_keys(shipper_store(self->logd->shipper));
         find_set(self, stream_head_read(masters, reply->body.bytes, &state) == 0 &&
                            saved_set_offer(&self->removed, buf_span(&state)));
@@ -93,7 +102,7 @@ static void find_set(struct stored_stream *self, bool is_found)
         saved_set_force(&self->removed, self->own_end, UINT64_MAX);
     }
     for (size_t i = 0; i < self->count; i++) {
-        const struct stored_piece *piece = &self->pieces[i];
+        const struct saved_piece *piece = &self->pieces[i].saved;
         if (piece->is_missing) {
             saved_set_force(&self->removed, max_u64(piece->from, self->own_end), piece->end);
         }
@@ -106,10 +115,7 @@ static void find_set(struct stored_stream *self, bool is_found)
 static bool add_batch(void *ud, const struct chunk_batch *batch)
 {
     struct stored_stream *self = ud;
-    self->batches = mem_resize(self->batches, self->batch_count + 1, sizeof(*self->batches));
-    struct stored_batch *own = &self->batches[self->batch_count++];
-    *own = (struct stored_batch){batch->base, batch->count, batch->ts_us, {0}};
-    buf_append(&own->records, batch->batch);
+    saved_batches_add(&self->recent, batch);
     self->next_offset = batch->base + batch->count;
     return true;
 }
@@ -123,7 +129,7 @@ static void read_recent(struct stored_stream *self)
     if (recents == NULL) {
         return;
     }
-    const struct stored_piece *last = self->count != 0 ? &self->pieces[self->count - 1] : NULL;
+    const struct saved_piece *last = self->count != 0 ? &self->pieces[self->count - 1].saved : NULL;
     walk.ts_us = last != NULL && last->end == last->object.last + 1 ? last->object.last_ts_us : 0;
     if (self->own_end > walk.next) {
         walk.next = self->own_end - 1;
@@ -142,85 +148,58 @@ static void read_recent(struct stored_stream *self)
 
 /* --- objects --- */
 
-/* The mark of the next record. The last one may have objects that are newer than the head. Returns
- * NULL if the head has no marks. *ret_end: where the next mark begins. */
-static const struct shipped_mark *next_mark(const struct stored_stream *self, uint64_t *ret_end)
+static int list_objects(struct stored_stream *self)
 {
-    const struct shipped *shipped = &self->shipped;
-    size_t i = shipped->count;
-    while (i > 1 && shipped->marks[i - 1].from > self->offset) {
-        i--;
+    int error = saved_objects_open(answers_reader(self->answers), &self->uploads, &self->objects);
+    saved_objects_unlock(self->objects, store_master_keys(shipper_store(self->logd->shipper)),
+                         &self->shipped.key_id, self->shipped.key);
+    if (error != 0) {
+        saved_objects_close(&self->objects);
     }
-    *ret_end = i < shipped->count ? shipped->marks[i].from : UINT64_MAX;
-    return i != 0 ? &shipped->marks[i - 1] : NULL;
+    return error;
 }
 
-static void add_piece(struct stored_stream *self, const struct chunk_object *object, uint64_t end,
-                      bool is_missing)
+/* Returns ERR_NOT_FOUND after the last one. Offsets that were certainly uploaded are not used
+ * again, even if their objects are gone. */
+static int add_piece(struct stored_stream *self)
 {
+    struct stored_piece piece = {0};
+    int error = saved_find(self->objects, self->offset, &piece.saved);
+    uint64_t gap_end = piece.saved.end != 0 ? piece.saved.from : self->shipped.end;
+    if (error == 0 && gap_end > self->offset && self->uploads.mark_count != 0) {
+        saved_piece_close(&piece.saved);
+        piece.saved = saved_gap(&self->uploads, self->offset, gap_end);
+    }
+    if (error == 0) {
+        error = saved_copy_read(self->objects, &piece.saved, max_u64(self->offset, self->own_end),
+                                &self->removed.newest, &piece.copy);
+    }
+    if (error != 0 || piece.saved.end == 0) {
+        piece_release(&piece);
+        return error != 0 ? error : ERR_NOT_FOUND;
+    }
     self->pieces = mem_resize(self->pieces, self->count + 1, sizeof(*self->pieces));
-    self->pieces[self->count++] = (struct stored_piece){*object, self->offset, end, is_missing};
-    self->offset = end;
-    self->next_offset = end > self->next_offset ? end : self->next_offset;
+    self->pieces[self->count++] = piece;
+    self->offset = piece.saved.end;
+    self->next_offset = max_u64(self->next_offset, self->offset);
+    answers_forget(self->answers);
+    return 0;
 }
 
-/* The records up to `end` have no object. Their offsets are not used again. */
-static void add_missing(struct stored_stream *self, const struct shipped_mark *mark, uint64_t end)
-{
-    struct chunk_object object = {.stream = mark->stream,
-                                  .first = self->offset,
-                                  .last = end - 1,
-                                  .mark = mark->mark != 0 ? mark->mark : 1};
-    if (self->offset < end) {
-        add_piece(self, &object, end, true);
-    }
-}
-
-static void on_objects(void *ud, enum bus_outcome outcome, const struct bus_message *reply);
-
-static void begin_mark(struct stored_stream *self)
-{
-    uint64_t end;
-    const struct shipped_mark *mark = next_mark(self, &end);
-    if (mark == NULL) {
-        read_recent(self);
-        return;
-    }
-    chunk_object_before(&mark->stream, self->offset, self->after);
-    list(self, &mark->stream, on_objects);
-}
-
-static void on_objects(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+/* Go on until an answer of the store is missing. */
+static void read_objects(void *ud, int error)
 {
     struct stored_stream *self = ud;
-    if (!goes_on(self, outcome, reply)) {
+    if (!goes_on(self, error)) {
         return;
     }
-    uint64_t end;
-    const struct shipped_mark *mark = next_mark(self, &end);
-    uint64_t certain = end != UINT64_MAX ? end : self->shipped.end;
-    end = uuid_equal(&mark->stream, &self->id) ? end : certain; /* the other stream went on */
-    struct tier_list_ok_view listed = tier_list_ok_view(reply->meta);
-    struct chunk_object object;
-    while (self->offset < end && next_name(self, &listed.objects)) {
-        if (chunk_object_parse(span_of(self->after), &object) != 0 || object.mark != mark->mark ||
-            object.last < self->offset) {
-            continue;
-        }
-        add_missing(self, mark, object.first < certain ? object.first : certain);
-        if (object.first <= self->offset && self->offset < end) {
-            add_piece(self, &object, object.last < end ? object.last + 1 : end, false);
-        }
+    error = self->objects == NULL ? list_objects(self) : 0;
+    while (error == 0) {
+        error = add_piece(self);
     }
-    if (self->offset < end && listed.more) {
-        list(self, &mark->stream, on_objects);
-        return;
-    }
-    add_missing(self, mark, certain);
-    if (mark == &self->shipped.marks[self->shipped.count - 1]) {
+    self->error = error;
+    if (error == ERR_NOT_FOUND) {
         read_recent(self);
-    } else {
-        begin_mark(self);
     }
 }
 
@@ -231,10 +210,15 @@ static struct span head_state(const struct stored_stream *self)
     return state_content_view(buf_span(&self->state)).stream;
 }
 
+struct span stored_config(const struct stored_stream *self)
+{
+    return stream_state_view(head_state(self)).config;
+}
+
 static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct stored_stream *self = ud;
-    if (!goes_on(self, outcome, reply)) {
+    if (!goes_on(self, request_error(outcome, reply))) {
         return;
     }
     struct span masters = store_master_keys(shipper_store(self->logd->shipper));
@@ -247,6 +231,9 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
         error = shipped_read(&self->shipped, stream_state_view(head_state(self)).shipped);
         error = error == 0 ? saved_set_read(&self->removed, buf_span(&self->state)) : error;
     }
+    if (error == 0) {
+        error = saved_uploads_read(&self->uploads, buf_span(&self->state), self->after);
+    }
     if (error != 0) {
         self->error = error;
         return;
@@ -254,17 +241,16 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
     /* the key in a recent state may need an older master key */
     memcpy(self->shipped.key, stream_head_view(reply->body.bytes).wrapped.data,
            CHUNK_WRAPPED_BYTES);
-    uint64_t first = stream_state_view(head_state(self)).first_offset;
-    self->first_offset = first != 0 ? first : 1;
-    self->next_offset = self->shipped.end > first ? self->shipped.end : self->first_offset;
-    self->offset = self->offset > first ? self->offset : self->first_offset;
-    begin_mark(self);
+    self->first_offset = self->uploads.first_offset;
+    self->next_offset = self->uploads.end;
+    self->offset = max_u64(self->offset, self->first_offset);
+    read_objects(self, 0);
 }
 
 static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct stored_stream *self = ud;
-    if (!goes_on(self, outcome, reply)) {
+    if (!goes_on(self, request_error(outcome, reply))) {
         return;
     }
     struct tier_list_ok_view listed = tier_list_ok_view(reply->meta);
@@ -272,7 +258,7 @@ static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_messag
         buf_append(&self->heads, span_make(self->after, sizeof(self->after)));
     }
     if (listed.more) {
-        list(self, &self->id, on_heads);
+        list(self, on_heads);
     } else if (self->after[strlen(self->after) - 1] == '/') {
         self->error = 0; /* only the folder: there is no head */
     } else if (store_get(shipper_store(self->logd->shipper), self->after, 0, 0, on_head, self) !=
@@ -287,17 +273,18 @@ static void on_gathered(struct gather_wait *wait, int error)
     if (error != 0) {
         self->error = error;
     } else {
-        list(self, &self->id, on_heads);
+        list(self, on_heads);
     }
 }
 
 struct stored_stream *stored_read(struct logd *logd, struct list *all, const struct uuid *id,
-                                  const struct stream *stream)
+                                  const struct stream *stream, bool only_compares)
 {
     struct stored_stream *self = MEM_NEW(struct stored_stream);
     self->error = ERR_AGAIN;
     self->logd = logd;
     self->id = *id;
+    self->answers = answers_new(shipper_store(logd->shipper), only_compares, read_objects, self);
     if (stream != NULL && stream->replica != NULL) {
         self->offset = stream->shipped.end;
         self->own_end = stream->next_offset;
@@ -377,8 +364,8 @@ uint64_t stored_own_time_us(struct stream *stream, uint64_t offset)
  * decides. Uncommitted ones always decide, or they could take the place of uploaded records. */
 static bool has_other_record(const struct stored_stream *self, struct stream *stream, uint64_t end)
 {
-    for (size_t i = self->batch_count; i-- > 0;) {
-        const struct stored_batch *batch = &self->batches[i];
+    for (size_t i = self->recent.count; i-- > 0;) {
+        const struct saved_batch *batch = &self->recent.items[i];
         uint64_t last = min_u64(batch->base + batch->count, end) - 1;
         uint64_t ts_us =
             batch->base < end && batch->records.size != 0 ? stored_own_time_us(stream, last) : 0;
@@ -387,7 +374,7 @@ static bool has_other_record(const struct stored_stream *self, struct stream *st
         }
     }
     for (size_t i = self->count; i-- > 0;) {
-        const struct stored_piece *piece = &self->pieces[i];
+        const struct saved_piece *piece = &self->pieces[i].saved;
         if (!piece->is_missing && piece->end == piece->object.last + 1 && piece->end <= end) {
             uint64_t ts_us = stored_own_time_us(stream, piece->object.last);
             bool may_be_blank = piece->end <= stream->next_offset &&
@@ -419,13 +406,13 @@ static uint64_t newest_us(const struct stored_stream *self)
 {
     /* after an error, the objects decide */
     uint64_t ts_us = stream_state_view(head_state(self)).last_ts_us;
-    uint64_t last_us = self->count != 0 ? self->pieces[self->count - 1].object.last_ts_us : 0;
+    uint64_t last_us = self->count != 0 ? self->pieces[self->count - 1].saved.object.last_ts_us : 0;
     return ts_us > last_us ? ts_us : last_us;
 }
 
 Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, struct stream *stream)
 {
-    struct span config = stream_state_view(head_state(self)).config;
+    struct span config = stored_config(self);
     if (self->state.size == 0) {
         return RAILGUN__STORE_VERDICT__KIND__NOTHING;
     }

@@ -5,7 +5,7 @@
 #define LOGD_REPAIR_STORED_H
 
 #include "common/base/list.h"
-#include "common/chunk/object.h"
+#include "common/chunk/saved_objects.h"
 #include "common/wire/repair.pb-c.h"
 #include "logd/chunk/shipped.h"
 #include "logd/repair/gather.h"
@@ -14,17 +14,8 @@ struct stream;
 
 /* Consecutive records that were uploaded. */
 struct stored_piece {
-    struct chunk_object object; /* may begin earlier and end later */
-    uint64_t from;
-    uint64_t end;
-    bool is_missing; /* the store has no such object */
-};
-
-struct stored_batch {
-    uint64_t base;
-    uint32_t count;
-    uint64_t ts_us;
-    struct buf records;
+    struct saved_piece saved;
+    struct saved_copy copy; /* of records that the replica lacks */
 };
 
 struct stored_stream {
@@ -40,8 +31,7 @@ struct stored_stream {
     size_t count;
     /* The recent records that follow the pieces or the replica's own, up to next_offset. They begin
      * with the replica's last one, if they have it. */
-    struct stored_batch *batches;
-    size_t batch_count;
+    struct saved_batches recent;
     uint64_t recent_end; /* as in StoreVerdict */
     bool has_damage;     /* some recent changes cannot be read, maybe of other streams */
     uint64_t own_end;    /* of the replica */
@@ -53,17 +43,24 @@ struct stored_stream {
     struct gather_wait wait;
     bool is_dropped;
     struct uuid id;
-    uint64_t offset;  /* of the next piece */
-    struct buf heads; /* names of those that were not read, each as long as `after` */
+    struct answers *answers;
+    struct saved_uploads uploads;
+    struct saved_objects *objects; /* NULL: they are not listed yet */
+    uint64_t offset;               /* of the next piece */
+    struct buf heads;              /* names of those that were not read, each as long as `after` */
 };
 
 /* Begin to read the stream's newest state, and to find the records that this replica, which may be
- * NULL, does not know to be uploaded. The result is kept in `all` until stored_drop. */
+ * NULL, does not know to be uploaded. The result is kept in `all` until stored_drop.
+ * `only_compares`: the names of its objects are enough. */
 struct stored_stream *stored_read(struct logd *logd, struct list *all, const struct uuid *id,
-                                  const struct stream *stream);
+                                  const struct stream *stream, bool only_compares);
 void stored_drop(struct stored_stream **self); /* accepts NULL */
 /* Free what is left. Call it when the bus is closed. */
 void stored_destroy_all(struct list *all);
+
+/* The EntryConfig of the store's newest state. */
+struct span stored_config(const struct stored_stream *self);
 
 /* Compare with a replica, also with its entries that may not be committed. `stream` may be NULL. */
 Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, struct stream *stream);

@@ -148,7 +148,7 @@ static int run_stage(struct pending_repairs *all, struct survivor *self, unsigne
             return ERR_AGAIN;
         }
         if (self->placed.repair.with_store) {
-            self->stored = stored_read(all->logd, &all->stored, &self->id, self->stream);
+            self->stored = stored_read(all->logd, &all->stored, &self->id, self->stream, false);
         }
         return 0;
     case READING:
@@ -292,6 +292,16 @@ bool pending_repairs_use(const struct pending_repairs *self, const struct stream
 {
     LIST_EACH (struct survivor, each, &self->all, link) {
         if (each->stream == stream) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool pending_repairs_read_store(const struct pending_repairs *self, const struct stream *stream)
+{
+    LIST_EACH (struct survivor, each, &self->all, link) {
+        if (each->stream == stream && each->stage <= READING && !each->has_warned) {
             return true;
         }
     }

@@ -17,5 +17,7 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
                           uint32_t node);
 /* Is a repair working with this stream? */
 bool pending_repairs_use(const struct pending_repairs *self, const struct stream *stream);
+/* Is it still reading the store, without a failure so far? That may take long. */
+bool pending_repairs_read_store(const struct pending_repairs *self, const struct stream *stream);
 
 #endif

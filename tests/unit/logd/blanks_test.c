@@ -551,6 +551,22 @@ TEST(a_set_from_before_an_earlier_repair_removes_no_record_of_the_replica)
     saved_set_release(&stored.removed);
 }
 
+TEST(a_repair_takes_the_settings_of_a_newer_head)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    struct stored_stream stored = {0};
+    struct entry_config_view config = {.version = stream->version + 1};
+    struct repair_entries entries CLOSED_BY(repair_entries_release) = {0};
+    struct placed placed = {.own = {1, 1}, .repair.count = 1};
+    VIEW_WRITE(&stored.state, state_content,
+               WITH_MESSAGE(stream, stream_state, .config_view = &config));
+    ck_assert_int_eq(repair_entries_make(&entries, stream, &placed, &stored, true), 0);
+    ck_assert_uint_eq(entry_config_view(buf_span(&entries.items[0].payload)).version,
+                      config.version);
+    buf_release(&stored.state);
+}
+
 static bool has_own_records(void *ud)
 {
     return stored_own_end(ud) > 1;
@@ -571,12 +587,13 @@ TEST_WITHIN(a_repair_prefers_uploaded_records_to_uncommitted_ones_despite_a_remo
     trio_kill(&trio, (leader + 1) % TRIO, 0);
     trio_kill(&trio, (leader + 2) % TRIO, 0);
     trio_run_until(&trio, has_own_records, stream);
-    struct stored_piece piece = {{.first = 1, .last = 5, .last_ts_us = ts_us}, 1, 6, false};
+    struct stored_piece piece = {
+        .saved = {.object = {.first = 1, .last = 5, .last_ts_us = ts_us}, .from = 1, .end = 6}};
     struct stored_stream stored = {.next_offset = 6, .pieces = &piece, .count = 1};
     VIEW_WRITE(&stored.state, state_content, .log_group = TRIO_STREAM);
     offset_set_add(&stored.removed.newest, 5, 5);
     ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__CONTAINED);
-    piece.object.last_ts_us++;
+    piece.saved.object.last_ts_us++;
     ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__AHEAD);
     saved_set_release(&stored.removed);
     buf_release(&stored.state);
@@ -590,14 +607,16 @@ TEST_WITHIN(a_repair_compares_removed_records_that_are_still_stored, 60)
     unsigned leader = trio_leader(&trio);
     struct stream *stream = stream_of(&trio, leader);
     struct stored_piece piece = {
-        {.first = 1, .last = 5, .last_ts_us = stream->last_ts_us}, 1, 6, false};
+        .saved = {.object = {.first = 1, .last = 5, .last_ts_us = stream->last_ts_us},
+                  .from = 1,
+                  .end = 6}};
     struct stored_stream stored = {.next_offset = 6, .pieces = &piece, .count = 1};
     VIEW_WRITE(&stored.state, state_content, .log_group = TRIO_STREAM);
     (void) node_remove(&trio.nodes[leader].node, TRIO_STREAM, 1, 9);
     ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__CONTAINED);
-    piece.object.last_ts_us--; /* the object may end with a blank */
+    piece.saved.object.last_ts_us--; /* the object may end with a blank */
     ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__CONTAINED);
-    piece.object.last_ts_us += 2;
+    piece.saved.object.last_ts_us += 2;
     ck_assert_int_eq(stored_compare(&stored, stream), RAILGUN__STORE_VERDICT__KIND__DIFFERENT);
     buf_release(&stored.state);
 }
