@@ -125,7 +125,7 @@ static void raftd_on_apply(void *ud, uint64_t index, struct span command)
                     "it comes from another node; run the same version on all nodes");
         return;
     }
-    if (outcome.command == CATALOG_DELETE && outcome.due_us != 0) {
+    if (outcome.begins_grace) {
         raftd_follow_clock(self, command);
     }
     if (self->watch != NULL) {

@@ -16,6 +16,7 @@
 #include "raftd/base/to_leader.h"
 #include "raftd/join/secret.h"
 #include "raftd/join/services.h"
+#include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
 #include "raftd/cluster/authorities.h"
 #include "raftd/store/object_store.h"
@@ -230,6 +231,7 @@ static int raftd_open(struct raftd *self)
     if (error != 0) {
         return error;
     }
+    catch_up_begin(claim_catch_up(self->claim));
     /* After the reconciler, which must still exist when the survey ends. */
     self->survey = survey_new(self->owner, self, self->context);
     gauges_add(daemon_metrics(self->context), self);

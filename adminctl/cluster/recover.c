@@ -165,9 +165,10 @@ static bool name_unknown(struct ctl *ctl, struct span master_key,
         lost_stream_release(&stream);
     }
     if (count != 0) {
-        ctl_note("only the object store has these streams (%zu): %s%s. After `adminctl cluster "
-                 "resume`, `adminctl restore` gets them back",
-                 count, buf_text(&names), count > NAMED_MAX ? ", ..." : "");
+        ctl_note(
+            "only the object store has these streams (%zu): %s%s. After `adminctl stream repair "
+            "--all`, `adminctl restore` gets back those that are still missing",
+            count, buf_text(&names), count > NAMED_MAX ? ", ..." : "");
     }
     return result == 0 && problems.size == 0;
 }

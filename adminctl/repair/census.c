@@ -10,7 +10,11 @@
 
 #include "adminctl/base/request.h"
 
-enum { RETRY_MS = 50, PATIENCE_MS = 5000 }; /* daemons may be starting just now */
+enum {
+    RETRY_MS = 50,
+    PATIENCE_MS = 5000,  /* daemons may be starting just now */
+    READING_MS = 300000, /* until raftd has the store's catalogue, or has given up */
+};
 
 static int ask_once(const struct census *self, const Railgun__Repair *step,
                     Railgun__RepairOk **ret_answer, Railgun__Error **ret_refusal)
@@ -152,8 +156,60 @@ static int take_catalogue(struct census *self)
         }
         self->revision = answer->revision;
         self->is_on_hold = answer->on_hold;
+        self->is_set_back = answer->set_back;
         more = answer->more && answer->n_streams != 0;
     }
+    return 0;
+}
+
+/* A step that needs the store's catalogue. raftd may have tried to read that before tierd was
+ * ready. Returns an exit code. */
+static int ask_saved(struct census *self, Railgun__Repair *request, Railgun__RepairOk **ret_answer)
+{
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    uint64_t began_ms = ctl_now_ms();
+    int error;
+    while (((error = census_ask(self, request, ret_answer, &refusal)) == ERR_OVERLOADED &&
+            ctl_now_ms() - began_ms < READING_MS) ||
+           (error == ERR_TIER_UNAVAILABLE && ctl_now_ms() - began_ms < PATIENCE_MS)) {
+        SCAN_FREE(&refusal);
+        (void) poll(NULL, 0, RETRY_MS); /* a signal only shortens the pause */
+    }
+    if (error != ERR_TIER_UNAVAILABLE) {
+        return error != 0 ? ask_explain(self->ctl, error, refusal, "use the store's catalogue") : 0;
+    }
+    return ctl_fail_with(error, refusal != NULL ? refusal->detail : NULL,
+                         "see `adminctl store check`. To give up what only the store has: "
+                         "`adminctl stream repair --all --without-store`",
+                         "cannot use the object store");
+}
+
+int census_end_set_back(struct census *self, Railgun__Repair__Step step)
+{
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
+    Railgun__Repair request = {MESSAGE(repair), .step = step};
+    return self->is_set_back ? ask_saved(self, &request, &answer) : 0;
+}
+
+static int take_saved(struct census *self)
+{
+    size_t sorted = self->count;
+    Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__COMPARE};
+    for (bool more = true; more;) {
+        Railgun__RepairOk *answer = NULL;
+        int result = ask_saved(self, &request, &answer);
+        if (answer == NULL) {
+            return result;
+        }
+        keep(self, answer);
+        self->lost = self->lost != NULL ? self->lost : answer;
+        for (size_t i = 0; i < answer->n_streams; i++) {
+            request.after = answer->streams[i]->log_group;
+            get_or_add(self, sorted, request.after)->saved = answer->streams[i];
+        }
+        more = answer->more && answer->n_streams != 0;
+    }
+    sort_items(self->streams, self->count, sizeof(*self->streams), compare_streams);
     return 0;
 }
 
@@ -185,6 +241,9 @@ static bool take_node(struct census *self, size_t index)
 int census_take(struct census *self)
 {
     int result = take_catalogue(self);
+    if (result == 0 && self->with_store && self->is_set_back) {
+        result = take_saved(self);
+    }
     for (size_t i = 0; result == 0 && i < self->node_count; i++) {
         self->nodes[i].answers = take_node(self, i);
     }

@@ -10,7 +10,8 @@
 
 struct census_stream {
     uint64_t log_group;
-    const Railgun__CatalogStream *stream; /* NULL: only replicas know of it */
+    const Railgun__CatalogStream *stream; /* NULL: the catalogue lacks it */
+    const Railgun__CatalogStream *saved;  /* then: as the store's catalogue has it, or NULL */
     struct node_answer *nodes;            /* one for each node of the cluster */
 };
 
@@ -18,7 +19,10 @@ struct census_stream {
 struct census {
     struct ctl *ctl;
     bool accepts_loss;
+    bool with_store; /* also ask for the streams that only its catalogue has */
     bool is_on_hold;
+    bool is_set_back;              /* the store may have changes that the catalogue has lost */
+    const Railgun__RepairOk *lost; /* has the first of these; NULL: not asked */
     uint64_t revision;         /* logds answer only if they have this revision of the catalogue */
     struct node_answer *nodes; /* without reports */
     size_t node_count;
@@ -42,6 +46,8 @@ int census_ask(struct census *self, Railgun__Repair *step, Railgun__RepairOk **r
  * has exactly one report. */
 Railgun__RepairOk *census_ask_replica(struct census *self, Railgun__Repair__Step step,
                                       uint32_t node, uint64_t log_group);
+/* Send CATCH_UP or GIVE_UP, if the catalogue is set back. Returns an exit code. */
+int census_end_set_back(struct census *self, Railgun__Repair__Step step);
 /* Let logds wait for the catalogue's present revision. Returns an exit code. */
 int census_refresh(struct census *self);
 

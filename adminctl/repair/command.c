@@ -23,6 +23,7 @@ struct repairing {
     struct repair_options options;
     const char *name; /* NULL: all streams */
     bool only_checks;
+    bool takes_changes; /* of the store's catalogue */
     struct repair *repairs;
     size_t count;
 };
@@ -48,7 +49,8 @@ static int is_lost(struct census *census, uint64_t log_group, bool *ret_is_lost)
 /* Returns false if nobody knows the stream's name. */
 static bool read_name(const struct census *census, struct repair *repair)
 {
-    const Railgun__CatalogStream *stream = repair->stream->stream;
+    const Railgun__CatalogStream *stream =
+        repair->stream->stream != NULL ? repair->stream->stream : repair->stream->saved;
     const Railgun__EntryConfig *config = repair_config(repair->stream, census->node_count);
     if (stream != NULL ? stream->namespace_ == NULL || stream->name == NULL : config == NULL) {
         return false;
@@ -104,7 +106,9 @@ static int select_streams(struct repairing *self)
     self->repairs = MEM_NEW_ARRAY(census->count + 1, struct repair);
     for (size_t i = 0; i < census->count; i++) {
         struct repair *repair = &self->repairs[self->count];
-        const Railgun__CatalogStream *known = census->streams[i].stream;
+        const Railgun__CatalogStream *known = census->streams[i].stream != NULL
+                                                  ? census->streams[i].stream
+                                                  : census->streams[i].saved;
         bool counts = known != NULL && (self->name == NULL || known->deleted_us == 0);
         *repair = (struct repair){.stream = &census->streams[i]};
         if (!read_name(census, repair) ||
@@ -169,6 +173,33 @@ static void print_repair(struct output *out, const struct repair *repair)
     output_end(out);
 }
 
+static bool is_selected(const struct repairing *self, uint64_t log_group)
+{
+    size_t i = 0;
+    while (self->name != NULL && i < self->count &&
+           self->repairs[i].stream->log_group != log_group) {
+        i++;
+    }
+    return self->name == NULL || i < self->count;
+}
+
+static void print_changes(struct repairing *self)
+{
+    const Railgun__RepairOk *lost = self->census.lost;
+    LOCAL_BUF(lines);
+    for (size_t i = 0; lost != NULL && i < lost->n_changes; i++) {
+        if (is_selected(self, lost->changes[i]->log_group)) {
+            buf_printf(&lines, "\n  %s", or_empty(lost->changes[i]->text));
+        }
+    }
+    self->takes_changes = lines.size != 0;
+    if (self->takes_changes) {
+        ctl_note("the object store has changes that the catalogue has lost. They are taken over, "
+                 "except by a repair with --without-store:%s",
+                 buf_text(&lines));
+    }
+}
+
 static int print_all(const struct repairing *self)
 {
     struct output *out = report_list(self->census.ctl);
@@ -192,7 +223,8 @@ static int print_all(const struct repairing *self)
             ctl_note("the logd of node %" PRIu32 " does not answer", self->census.nodes[i].node);
         }
     }
-    if (counts[REPAIR_PLANNED] != 0) {
+    if (counts[REPAIR_PLANNED] != 0 ||
+        (self->takes_changes && self->name == NULL && !self->census.accepts_loss)) {
         ctl_note("nothing was changed. %sTo repair, add --accept-loss",
                  loses_records
                      ? "From the offset `lost_from` on, a repair loses all records that it "
@@ -200,7 +232,7 @@ static int print_all(const struct repairing *self)
                      : "");
         return result != CTL_OK ? result : CTL_CONFLICT;
     }
-    if (counts[REPAIR_NOT_NEEDED] == self->count) {
+    if (counts[REPAIR_NOT_NEEDED] == self->count && (!self->takes_changes || self->name != NULL)) {
         ctl_note("%s a majority: there is nothing to repair",
                  self->name != NULL ? "the stream has" : "all streams have");
     }
@@ -242,7 +274,9 @@ static bool has_outdated(const struct repairing *self)
  * catalogue gives them new replicas on the empty disks. Returns an exit code. */
 static int look_again(struct repairing *self)
 {
-    struct census next = {.ctl = self->census.ctl, .accepts_loss = self->census.accepts_loss};
+    struct census next = {.ctl = self->census.ctl,
+                          .accepts_loss = self->census.accepts_loss,
+                          .with_store = self->census.with_store};
     int result = census_take(&next);
     for (size_t i = 0; result == 0 && i < self->count; i++) {
         struct repair *repair = &self->repairs[i];
@@ -250,8 +284,9 @@ static int look_again(struct repairing *self)
         const struct census_stream *now =
             is_open ? census_find(&next, repair->stream->log_group) : NULL;
         bool is_deleted =
-            now == NULL || (now->stream == NULL && (repair->stream->stream != NULL ||
-                                                    repair_config(now, next.node_count) == NULL));
+            now == NULL ||
+            (now->stream == NULL && now->saved == NULL &&
+             (repair->stream->stream != NULL || repair_config(now, next.node_count) == NULL));
         repair->stream = is_deleted ? NULL : now;
         repair->state = is_open ? REPAIR_NOT_NEEDED : repair->state;
     }
@@ -263,14 +298,13 @@ static int look_again(struct repairing *self)
 static int run(struct repairing *self, bool without_store)
 {
     struct census *census = &self->census;
-    int result = census_take(census);
+    int result = without_store ? 0 : has_store(census->ctl, &census->with_store);
+    result = result == 0 ? census_take(census) : result;
     result = result == 0 ? select_streams(self) : result;
-    if (result == 0 && !without_store) {
-        result = has_store(census->ctl, &self->options.with_store);
-    }
     if (result != 0) {
         return result;
     }
+    print_changes(self);
     result = repair_all(self);
     for (unsigned look = 2; result == 0 && has_outdated(self); look++) {
         self->options.is_last_look = look == LOOKS_MAX;
@@ -278,7 +312,11 @@ static int run(struct repairing *self, bool without_store)
         result = result == 0 ? repair_all(self) : result;
     }
     int printed = print_all(self);
-    return result != 0 ? result : printed;
+    if (result != 0 || printed != 0 || self->name != NULL || !census->accepts_loss) {
+        return result != 0 ? result : printed;
+    }
+    return census_end_set_back(census, without_store ? RAILGUN__REPAIR__STEP__GIVE_UP
+                                                     : RAILGUN__REPAIR__STEP__CATCH_UP);
 }
 
 static bool given_all;
@@ -291,7 +329,7 @@ static const struct option_spec stream_repair_specs[] = {
      "repair; without it, only show what would be kept"},
     {"from", 0, OPTION_NUMBER, &given_from, "NODE", "continue with the replica on this node"},
     {"without-store", 0, OPTION_FLAG, &given_without_store, NULL,
-     "do not ask the object store for records that the replicas lack"},
+     "do not ask the object store for newer records, settings and deletions"},
 };
 
 static const char *repair_question(const struct ctl *ctl)
@@ -335,9 +373,10 @@ static int ask_hold(struct census *census)
     int error = census_ask(census, &request, &answer, &refusal);
     /* A cluster that does not know repairs was never recovered. */
     if (error != 0 && error != ERR_UNSUPPORTED && error != ERR_BAD_REQUEST) {
-        return ask_explain(census->ctl, error, refusal, "resume the cluster");
+        return ask_explain(census->ctl, error, refusal, "ask the catalogue");
     }
     census->is_on_hold = error == 0 && answer->on_hold;
+    census->is_set_back = error == 0 && answer->set_back;
     return 0;
 }
 
@@ -365,6 +404,38 @@ int stream_repair_check_hold(struct ctl *ctl)
     return result;
 }
 
+/* --- before the store's catalogue is overwritten --- */
+
+int stream_repair_catch_up(struct ctl *ctl, bool may_wait)
+{
+    static const char REPAIR_FIRST[] =
+        "uploads wait, because the store has changes that the catalogue has lost. Run `adminctl "
+        "stream repair --all`";
+    struct repairing self = {.census = {.ctl = ctl, .accepts_loss = true, .with_store = true},
+                             .only_checks = true};
+    struct census *census = &self.census;
+    bool is_needed = false;
+    int result = ask_hold(census);
+    result = result == 0 && census->is_set_back ? census_take(census) : result;
+    if (result == 0 && census->lost != NULL && census->lost->n_changes != 0) {
+        result = select_streams(&self);
+    }
+    for (size_t i = 0; result == 0 && !is_needed && i < self.count; i++) {
+        is_needed = repair_is_needed(self.repairs[i].stream, census);
+    }
+    if (is_needed && may_wait) {
+        ctl_note("%s", REPAIR_FIRST);
+    } else if (is_needed) {
+        result = ctl_refuse(ERR_DIFFERS, "%s", REPAIR_FIRST);
+    } else if (result == 0) {
+        print_changes(&self);
+        result = census_end_set_back(census, RAILGUN__REPAIR__STEP__CATCH_UP);
+    }
+    mem_free(self.repairs);
+    census_release(census);
+    return result;
+}
+
 const struct command repair_commands[] = {
     {.usage = "adminctl stream repair NAME|--all [--accept-loss] [--from NODE] [--without-store]",
      .summary = "continue after the majority of its replicas is lost",
@@ -374,8 +445,10 @@ const struct command repair_commands[] = {
          "changed. Each node with a replica must answer, or have been removed.\nRecords from the "
          "offset `lost_from` on are lost, and their offsets are used again. So the stream gets a "
          "new ID, and readers get STREAM_CHANGED. Groups keep their positions. The stream then "
-         "gets its other replicas again.\nAfter `cluster recover`, it also enters streams and "
-         "groups that the catalogue has lost.\nExit code 4: streams need a repair, but "
+         "gets its other replicas again.\nAfter `cluster recover` or `node restored`, it also "
+         "enters what "
+         "the catalogue has lost, from the replicas and the store.\nExit code 4: streams need a "
+         "repair, but "
          "--accept-loss was not given. The command can be interrupted and repeated.",
      OPTIONS(stream_repair_specs),
      PARTITIONS(.runs_once = true, .question_of = repair_question),

@@ -1,4 +1,4 @@
-/* command: `adminctl stream repair`, and its check for `adminctl cluster resume`. */
+/* command: `adminctl stream repair`, and its parts of `cluster resume` and `store take-over`. */
 #ifndef ADMINCTL_REPAIR_COMMAND_H
 #define ADMINCTL_REPAIR_COMMAND_H
 
@@ -7,5 +7,8 @@
 /* Refuse to end the hold while `stream repair --all` has something to do. Returns 0, or an exit
  * code after printing the error. */
 int stream_repair_check_hold(struct ctl *ctl);
+/* Take the changes that only the store's catalogue has, unless a stream needs a repair first. With
+ * `may_wait`, that is no error. Returns an exit code. */
+int stream_repair_catch_up(struct ctl *ctl, bool may_wait);
 
 #endif

@@ -50,6 +50,9 @@ int replica_groups_read(struct replica_groups *self, struct census *census, uint
             return ERR_NO_QUORUM;
         }
         take_report(self, answer->replicas[0]);
+        SCAN_FREE(&self->config);
+        self->config = answer->replicas[0]->config;
+        answer->replicas[0]->config = NULL;
         request.after = answer->replicas[0]->groups_after;
     } while (request.after != 0);
     sort_items((void *) self->items, self->count, sizeof(Railgun__CatalogGroup *), compare_groups);
@@ -62,7 +65,23 @@ void replica_groups_release(struct replica_groups *self)
         SCAN_FREE(&self->items[i]);
     }
     mem_free((void *) self->items);
+    SCAN_FREE(&self->config);
     *self = (struct replica_groups){0};
+}
+
+/* Add to *count what the catalogue has lost of this. With `enters`, enter it, too. */
+static int find(struct census *census, Railgun__CatalogReplicas *part, bool enters, size_t *count)
+{
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__IS_LOST,
+                               .log_group = part->log_group, .choice = part};
+    int error = census_ask(census, &request, &answer, &refusal);
+    size_t lost = error == 0 ? answer->n_lost_groups + (answer->lost_settings != 0) : 0;
+    *count += lost;
+    SCAN_FREE(&answer);
+    request.step = RAILGUN__REPAIR__STEP__CHOOSE;
+    return lost != 0 && enters ? census_ask(census, &request, &answer, &refusal) : error;
 }
 
 int lost_groups_find(const struct replica_groups *groups, struct census *census, size_t first,
@@ -71,22 +90,26 @@ int lost_groups_find(const struct replica_groups *groups, struct census *census,
     int error = 0;
     *ret_count = 0;
     for (size_t at = first; error == 0 && at < groups->count; at += LOST_GROUPS_AT_ONCE) {
-        LOCAL_MESSAGE(Railgun__RepairOk, answer);
-        LOCAL_MESSAGE(Railgun__Error, refusal);
         Railgun__CatalogReplicas part = {
             MESSAGE(catalog_replicas), WITH(log_group, groups->log_group),
             .n_groups = min_u64(groups->count - at, LOST_GROUPS_AT_ONCE),
             .groups = groups->items + at};
-        Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__IS_LOST,
-                                   .log_group = groups->log_group, .choice = &part};
-        error = census_ask(census, &request, &answer, &refusal);
-        size_t lost = error == 0 ? answer->n_lost_groups : 0;
-        *ret_count += lost;
-        if (lost != 0 && enters) {
-            SCAN_FREE(&answer);
-            request.step = RAILGUN__REPAIR__STEP__CHOOSE;
-            error = census_ask(census, &request, &answer, &refusal);
-        }
+        error = find(census, &part, enters, ret_count);
     }
     return error;
+}
+
+int lost_settings_find(const struct replica_groups *groups, struct census *census, bool enters,
+                       size_t *ret_count)
+{
+    const Railgun__EntryConfig *config = groups->config;
+    *ret_count = 0;
+    if (config == NULL) {
+        return 0;
+    }
+    Railgun__CatalogStream stream = {MESSAGE(catalog_stream), WITH(stream_id, config->stream_id),
+                                     WITH(version, config->version), .spec = config->spec};
+    Railgun__CatalogReplicas part = {MESSAGE(catalog_replicas), WITH(log_group, groups->log_group),
+                                     .stream = &stream};
+    return find(census, &part, enters, ret_count);
 }

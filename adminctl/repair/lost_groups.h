@@ -1,5 +1,5 @@
-/* lost_groups: reads the groups of a replica, and enters those again that the catalogue has lost.
- * Both take several messages if the stream has many groups. */
+/* lost_groups: reads the groups and settings of a replica, and enters those again that the
+ * catalogue has lost. Both take several messages if the stream has many groups. */
 #ifndef ADMINCTL_REPAIR_LOST_GROUPS_H
 #define ADMINCTL_REPAIR_LOST_GROUPS_H
 
@@ -14,6 +14,7 @@ struct replica_groups {
     Railgun__CatalogGroup **items; /* in the order of their IDs */
     size_t count;
     size_t capacity;
+    Railgun__EntryConfig *config; /* the replica's settings; NULL: it has none */
 };
 
 /* Ask the logd of `node`. Returns 0 or an error. Release `self` in both cases. */
@@ -25,5 +26,8 @@ void replica_groups_release(struct replica_groups *self);
  * 0 or an error. */
 int lost_groups_find(const struct replica_groups *groups, struct census *census, size_t first,
                      bool enters, size_t *ret_count);
+/* The same for the settings, if the replica has newer ones than the catalogue. */
+int lost_settings_find(const struct replica_groups *groups, struct census *census, bool enters,
+                       size_t *ret_count);
 
 #endif

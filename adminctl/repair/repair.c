@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/str.h"
 #include "common/chunk/relatives.h"
 
 #include "adminctl/repair/histories.h"
@@ -18,7 +19,7 @@ enum { LOOK_MS = 20, BUSY_MS = 15000, FINISH_MS = 60000 };
 
 #define AGAIN "run the command again"
 
-static const char NO_GROUPS[] = "its groups cannot be compared with the catalogue";
+static const char NO_GROUPS[] = "its groups and settings cannot be compared with the catalogue";
 
 /* The answers of all nodes about one stream. */
 struct round {
@@ -300,11 +301,16 @@ static void explain(struct repair *self, const struct diagnosis_choice *choice)
 
 /* --- the store and the catalogue --- */
 
-static ProtobufCBinaryData id_of(const struct repair *self, const struct census *census)
+/* The stream's ID, version and settings. */
+static Railgun__CatalogStream entry_of(const struct repair *self, const struct census *census)
 {
     const struct census_stream *stream = self->stream;
-    return stream->stream != NULL ? stream->stream->stream_id
-                                  : repair_config(stream, census->node_count)->stream_id;
+    if (stream->stream != NULL || stream->saved != NULL) {
+        return stream->stream != NULL ? *stream->stream : *stream->saved;
+    }
+    const Railgun__EntryConfig *config = repair_config(stream, census->node_count);
+    return (Railgun__CatalogStream){MESSAGE(catalog_stream), WITH(stream_id, config->stream_id),
+                                    WITH(version, config->version), .spec = config->spec};
 }
 
 /* Returns NULL after printing the error. */
@@ -317,7 +323,7 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
         .step = RAILGUN__REPAIR__STEP__STORE,
         .node = node,
         .log_group = self->stream->log_group,
-        WITH(stream_id, id_of(self, census)),
+        WITH(stream_id, entry_of(self, census).stream_id),
     };
     int error = census_ask(census, &request, &answer, &refusal);
     while (error == ERR_OVERLOADED) {
@@ -344,7 +350,7 @@ static Railgun__RepairOk *ask_store(struct repair *self, struct census *census, 
 static void send_choice(struct repair *self, struct census *census,
                         Railgun__CatalogReplicas *message)
 {
-    Railgun__CatalogStream stream = RAILGUN__CATALOG_STREAM__INIT;
+    Railgun__CatalogStream stream = entry_of(self, census);
     LOCAL_MESSAGE(Railgun__RepairOk, answer);
     LOCAL_MESSAGE(Railgun__Error, refusal);
     const Railgun__CatalogStream *known = self->stream->stream;
@@ -352,15 +358,8 @@ static void send_choice(struct repair *self, struct census *census,
     message->log_group = self->stream->log_group;
     message->report = known != NULL ? known->report : 0;
     message->known_incarnation = known != NULL ? known->incarnation : 0;
-    if (known == NULL) {
-        const Railgun__EntryConfig *config = repair_config(self->stream, census->node_count);
-        stream.namespace_ = self->namespace_;
-        stream.name = self->name;
-        stream.has_stream_id = stream.has_version = 1;
-        stream.stream_id = config->stream_id;
-        stream.version = config->version;
-        stream.spec = config->spec;
-    }
+    stream.namespace_ = self->namespace_;
+    stream.name = self->name;
     Railgun__CatalogReplicas choice = *message;
     choice.stream = known == NULL ? &stream : NULL;
     Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__CHOOSE,
@@ -380,7 +379,7 @@ static void choose(struct repair *self, struct census *census,
                    const struct diagnosis_choice *choice, ProtobufCBinaryData disk,
                    const Railgun__StoreVerdict *store, const struct replica_groups *groups)
 {
-    ProtobufCBinaryData known = id_of(self, census);
+    ProtobufCBinaryData known = entry_of(self, census).stream_id;
     struct uuid id = uuid_random();
     (void) uuid_from_bytes(bytes_of(known), &id); /* else it stays random */
     struct uuid sender_id = relatives_new(&id);   /* `adminctl restore` still knows the stream */
@@ -392,7 +391,8 @@ static void choose(struct repair *self, struct census *census,
         .has_sender_id = true,
         .sender_id = {sizeof(sender_id.bytes), sender_id.bytes},
         WITH(term, choice->term),
-        WITH(count, choice->count),
+        /* the same copy of the disks may have been repaired before */
+        WITH(count, (uint32_t) max_u64(choice->count, store != NULL ? store->repairs + 1 : 0)),
         WITH(with_store, store != NULL),
         WITH(fresh, choice->report == NULL ||
                         (store != NULL && store->kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT)),
@@ -419,32 +419,42 @@ static struct diagnosis diagnosis_of(const struct census_stream *stream,
                               census->is_on_hold};
 }
 
-/* lost_groups_find for the stream's newest replica. */
-static int send_groups(const struct census_stream *stream, struct census *census, bool enters,
-                       size_t *ret_lost)
+struct lost {
+    size_t groups;
+    size_t settings;
+};
+
+/* Find what the catalogue has lost of this node's replica. With `enters`, enter it, too. */
+static int compare_replica(const struct census_stream *stream, struct census *census, uint32_t node,
+                           bool enters, struct lost *lost)
 {
-    struct diagnosis counted = diagnosis_of(stream, census);
-    const struct node_answer *newest = diagnosis_newest(&counted);
-    *ret_lost = 0;
-    if (newest == NULL) {
-        return 0;
-    }
     struct replica_groups groups = {0};
-    int error = replica_groups_read(&groups, census, newest->node, stream->log_group);
-    error = error != 0 ? error : lost_groups_find(&groups, census, 0, enters, ret_lost);
+    int error = replica_groups_read(&groups, census, node, stream->log_group);
+    error = error != 0 ? error : lost_settings_find(&groups, census, enters, &lost->settings);
+    error = error != 0 ? error : lost_groups_find(&groups, census, 0, enters, &lost->groups);
     replica_groups_release(&groups);
     return error;
 }
 
-/* Enter the groups again that a recovery of the catalogue has lost. */
+static int compare_newest(const struct census_stream *stream, struct census *census, bool enters,
+                          struct lost *lost)
+{
+    struct diagnosis counted = diagnosis_of(stream, census);
+    const struct node_answer *newest = diagnosis_newest(&counted);
+    return newest != NULL ? compare_replica(stream, census, newest->node, enters, lost) : 0;
+}
+
+/* Enter the groups and settings again that a recovery of the catalogue has lost. */
 static void repair_groups(struct repair *self, struct census *census)
 {
-    size_t lost = 0;
-    int error = send_groups(self->stream, census, census->accepts_loss, &lost);
-    if (lost != 0) {
-        ctl_note("the catalogue has lost %zu of the groups of stream '%s' in namespace '%s'. A "
-                 "repair enters them again, and loses no records",
-                 lost, self->name, self->namespace_);
+    struct lost lost = {0};
+    int error = compare_newest(self->stream, census, census->accepts_loss, &lost);
+    if (lost.groups + lost.settings != 0) {
+        ctl_note("the catalogue has lost %s%s%s of stream '%s' in namespace '%s'. A repair enters "
+                 "them again, and loses no records",
+                 lost.groups != 0 ? STR_FORMAT(40, "%zu of the groups", lost.groups) : "",
+                 lost.groups != 0 && lost.settings != 0 ? " and " : "",
+                 lost.settings != 0 ? "the newest settings" : "", self->name, self->namespace_);
         self->only_groups = true;
         self->state = census->accepts_loss ? REPAIR_DONE : REPAIR_PLANNED;
     }
@@ -467,8 +477,8 @@ static void begin_with(struct repair *self, struct census *census,
         explain(self, &choice);
         return;
     }
-    Railgun__RepairOk *store = options->with_store ? ask_store(self, census, choice.node) : NULL;
-    if (options->with_store && store == NULL) {
+    Railgun__RepairOk *store = census->with_store ? ask_store(self, census, choice.node) : NULL;
+    if (census->with_store && store == NULL) {
         return;
     }
     uint64_t next_before = self->next_offset;
@@ -530,23 +540,27 @@ bool repair_is_needed(const struct census_stream *stream, struct census *census)
 {
     struct diagnosis counted = diagnosis_of(stream, census);
     bool is_needed = diagnosis_choose(&counted, 0).verdict != DIAGNOSIS_HAVE_MAJORITY;
-    size_t lost = 0;
+    struct lost lost = {0};
     if (is_needed) { /* ask again: the nodes have reported at different times */
         struct round round = round_ask(census, stream, RAILGUN__REPAIR__STEP__REPORT);
         is_needed = diagnosis_choose(&round.diagnosis, 0).verdict != DIAGNOSIS_HAVE_MAJORITY;
         round_release(&round);
     }
-    return is_needed || send_groups(stream, census, false, &lost) != 0 || lost != 0;
+    return is_needed || compare_newest(stream, census, false, &lost) != 0 ||
+           lost.groups + lost.settings != 0;
 }
 
-/* Has this node done its part? A logd that has the catalogue's revision has stopped its replica. */
-static bool has_finished(struct repair *self, struct census *census, uint32_t node)
+/* Has this node done its part? A logd that has the catalogue's revision has stopped its replica. One
+ * that is at work gets more time. */
+static bool has_finished(struct repair *self, struct census *census, uint32_t node,
+                         uint64_t *until_ms)
 {
     Railgun__RepairOk *answer =
         census_ask_replica(census, RAILGUN__REPAIR__STEP__RESUME, node, self->stream->log_group);
     const Railgun__ReplicaReport *report = answer != NULL ? answer->replicas[0] : NULL;
     bool is_done = report != NULL;
     if (is_done && node == self->node) {
+        *until_ms = report->busy ? ctl_now_ms() + FINISH_MS : *until_ms;
         /* It may have handed over already, if the stream has grown meanwhile. */
         is_done = report->incarnation == self->incarnation &&
                   (report->state == RAILGUN__REPLICA_REPORT__STATE__LEADS || report->n_voters > 1);
@@ -562,7 +576,7 @@ void repair_finish(struct repair *self, struct census *census)
         const struct node_answer *node = &self->stream->nodes[i];
         uint64_t until_ms = ctl_now_ms() + (census->nodes[i].answers ? FINISH_MS : 0);
         bool takes_part = node->node == self->node || diagnosis_is_replica(node->report);
-        while (takes_part && !has_finished(self, census, node->node)) {
+        while (takes_part && !has_finished(self, census, node->node, &until_ms)) {
             if (ctl_now_ms() >= until_ms) {
                 census->nodes[i].answers = false; /* do not wait as long for each stream */
                 (void) snprintf(detail, sizeof(detail),
@@ -574,5 +588,11 @@ void repair_finish(struct repair *self, struct census *census)
             (void) poll(NULL, 0, LOOK_MS); /* a signal only shortens the pause */
         }
     }
-    self->state = REPAIR_DONE;
+    /* The replica, or its state in the store, may be newer than any catalogue. */
+    int error = compare_replica(self->stream, census, self->node, true, &(struct lost){0});
+    if (error != 0) {
+        fail(self, error, NO_GROUPS, AGAIN);
+    } else {
+        self->state = REPAIR_DONE;
+    }
 }

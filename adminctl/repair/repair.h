@@ -10,8 +10,7 @@
 #include "adminctl/repair/census.h"
 
 struct repair_options {
-    uint32_t from; /* the node that the operator chose; 0: none */
-    bool with_store;
+    uint32_t from;     /* the node that the operator chose; 0: none */
     bool is_last_look; /* refuse instead of REPAIR_OUTDATED */
 };
 
@@ -32,7 +31,7 @@ struct repair {
 
     enum repair_state state;
     int exit_code;    /* not 0 if an error was printed */
-    bool only_groups; /* it has a majority, but the catalogue has lost groups of it */
+    bool only_groups; /* it has a majority, but the catalogue has lost groups or settings of it */
     /* the rest is valid unless the repair is not needed, refused, or only for groups */
     uint32_t node;
     uint32_t incarnation;

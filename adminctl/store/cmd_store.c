@@ -30,8 +30,7 @@
 #include "adminctl/store/saved_streams.h"
 #include "adminctl/store/store.h"
 
-/* Print the address and state of the store. `behind` may be NULL. */
-static int store_show(const struct ctl *ctl, const Railgun__ClusterOk *answer, const char *behind)
+int store_show(const struct ctl *ctl, const Railgun__ClusterOk *answer, const char *behind)
 {
     static const Railgun__StoreInfo none = RAILGUN__STORE_INFO__INIT;
     INVARIANT(answer != NULL); /* store_ask returned 0 */
@@ -129,40 +128,12 @@ int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
     return result;
 }
 
-/* Set the store and print it. */
-static int use(struct ctl *ctl, const char *url, Railgun__Cluster *request)
-{
-    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    int result = store_use(ctl, url, request, &answer);
-    return result != 0 ? result : store_show(ctl, answer, NULL);
-}
-
 static int store_set(struct ctl *ctl)
 {
+    LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     Railgun__Cluster request = RAILGUN__CLUSTER__INIT;
-    return use(ctl, ctl->arguments[0], &request);
-}
-
-static bool given_sure;
-static const char *given_file;
-static const struct option_spec store_take_over_specs[] = {
-    {"yes", 'y', OPTION_FLAG, &given_sure, NULL, "the other cluster does not need the store"},
-    {"key", 0, OPTION_TEXT, &given_file, "FILE", "what `adminctl store key` has printed"},
-};
-
-static int store_take_over(struct ctl *ctl)
-{
-    LOCAL_SECRET(keys);
-    if (!given_sure) {
-        return ctl_usage("store take-over: make sure that no other cluster needs this store, then "
-                         "add --yes");
-    }
-    int result = given_file != NULL ? key_file_open(given_file, &keys) : 0;
-    Railgun__Cluster request = {MESSAGE(cluster), WITH(take_over, 1),
-                                .has_master_key = keys.size != 0,
-                                .master_key = {keys.size, keys.data}};
-    return result == 0 ? use(ctl, ctl->argument_count != 0 ? ctl->arguments[0] : NULL, &request)
-                       : result;
+    int result = store_use(ctl, ctl->arguments[0], &request, &answer);
+    return result != 0 ? result : store_show(ctl, answer, NULL);
 }
 
 static int store_cache(struct ctl *ctl)
@@ -416,6 +387,7 @@ static int check_keys(struct ctl *ctl, struct span given)
     return result;
 }
 
+static const char *given_file;
 static const struct option_spec store_check_specs[] = {
     {"key", 0, OPTION_TEXT, &given_file, "FILE", "test the master key that you have saved"},
 };
@@ -578,14 +550,6 @@ const struct command store_commands[] = {
      .help = "Use no store any more. What is there stays there, but cannot be read until you set "
              "the same store again.",
      .run = store_unset},
-    {.usage = "adminctl store take-over [URL] [--key FILE] --yes",
-     .summary = "use a store that another cluster has used",
-     .help = "Let this cluster store and delete objects in a store that another cluster uses, or a "
-             "copy of this one. The other one then stores and deletes nothing there any more. "
-             "Without a URL, it is the store in use.\nIf this cluster has lost its master key, "
-             "give it back with --key.",
-     OPTIONS(store_take_over_specs),
-     .run = store_take_over},
     {.usage = "adminctl store cache URL|off",
      .summary = "share a cache between the nodes",
      .help = "Let all nodes share a cache for what they read from the store, if a test of it "

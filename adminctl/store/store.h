@@ -18,6 +18,9 @@ int store_ask(struct ctl *ctl, Railgun__Cluster__Op op, const char *what,
 int store_use(struct ctl *ctl, const char *url, Railgun__Cluster *request,
               Railgun__ClusterOk **ret_answer);
 
+/* Print the address and state of the store. `behind` may be NULL. Returns an exit code. */
+int store_show(const struct ctl *ctl, const Railgun__ClusterOk *answer, const char *behind);
+
 /* Returns 0 if a store is set and does not fail. Otherwise prints why, and returns the exit code.
  * `ret_wait` gets the reason if uploads have to wait, else "". It may be NULL. */
 int store_require(struct ctl *ctl, struct buf *ret_wait);

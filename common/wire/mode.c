@@ -72,11 +72,14 @@ int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
 {
     struct catalog_mode_view given;
     int error = catalog_mode_view_read(message, &given);
-    struct cluster_mode mode = {.level = given.has_level ? given.level : CLUSTER_LEVEL_OLDEST,
-                                .is_on_hold = given.on_hold,
-                                .recoveries = given.recoveries,
-                                .generation = given.generation,
-                                .began_at = given.began_at};
+    struct catalog_set_back_view loss = catalog_set_back_view(given.set_back);
+    struct cluster_mode mode = {
+        .level = given.has_level ? given.level : CLUSTER_LEVEL_OLDEST,
+        .is_on_hold = given.on_hold,
+        .set_back = {loss.revision, loss.next_log_group, loss.next_group_id, loss.has_new_users},
+        .recoveries = given.recoveries,
+        .generation = given.generation,
+        .began_at = given.began_at};
     if (error != 0 || mode.level < CLUSTER_LEVEL_OLDEST || mode.level > CLUSTER_LEVEL_NEWEST ||
         cluster_settings_change(&mode.settings, given.settings) != NULL ||
         skipped_read(given.skipped_log_groups, &mode.log_groups) != 0 ||
@@ -108,6 +111,14 @@ void cluster_mode_write(const struct cluster_mode *self, struct buf *out)
         VIEW_WRITE(out, catalog_mode, WITH(on_hold, self->is_on_hold),
                    WITH(recoveries, self->recoveries), WITH(generation, self->generation),
                    WITH(began_at, self->began_at));
+    }
+    if (self->set_back.revision != 0) {
+        const struct cluster_set_back *loss = &self->set_back;
+        VIEW_WRITE(out, catalog_mode,
+                   WITH_MESSAGE(set_back, catalog_set_back, .revision = loss->revision,
+                                .next_log_group = loss->next_log_group,
+                                .next_group_id = loss->next_group_id,
+                                .has_new_users = loss->has_new_users));
     }
     skipped_write(&self->log_groups, CATALOG_MODE__SKIPPED_LOG_GROUPS, out);
     skipped_write(&self->group_ids, CATALOG_MODE__SKIPPED_GROUP_IDS, out);

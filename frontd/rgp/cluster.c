@@ -245,8 +245,11 @@ bool cluster_is_logged(const struct cluster_view *cluster)
     switch (cluster->op) {
     case OP(REMOVE_NODE):
         return !cluster->again || cluster->accept_loss;
-    case OP(REPAIR_STREAM):
-        return repair_view(cluster->repair).step == RAILGUN__REPAIR__STEP__CHOOSE;
+    case OP(REPAIR_STREAM): {
+        uint32_t step = repair_view(cluster->repair).step;
+        return step == RAILGUN__REPAIR__STEP__CHOOSE || step == RAILGUN__REPAIR__STEP__CATCH_UP ||
+               step == RAILGUN__REPAIR__STEP__GIVE_UP;
+    }
     case OP(SET):
         return cluster->settings.size != 0;
     default:

@@ -624,6 +624,16 @@ static void catalog_apply_lost(struct catalog *self, const Railgun__CatalogNumbe
     }
 }
 
+int catalog_change_users(struct catalog *self, struct span change)
+{
+    int error = users_apply(self->users, change);
+    if (error == 0) {
+        catalog_tell(
+            self, &(struct catalog_change){.kind = CATALOG_USERS_CHANGED, .user_change = change});
+    }
+    return error;
+}
+
 static void catalog_apply_access(struct catalog *self, const Railgun__Access *message,
                                  uint64_t now_us, struct catalog_outcome *outcome)
 {
@@ -631,11 +641,10 @@ static void catalog_apply_access(struct catalog *self, const Railgun__Access *me
     outcome->error =
         users_decide(self->users, message, now_us, self->mode.level, &change, &outcome->detail);
     if (outcome->error == 0) {
-        outcome->error = users_apply(self->users, buf_span(&change));
-    }
-    if (outcome->error == 0) {
-        catalog_tell(self, &(struct catalog_change){.kind = CATALOG_USERS_CHANGED,
-                                                    .user_change = buf_span(&change)});
+        uint64_t before = users_checksum(self->users);
+        outcome->error = catalog_change_users(self, buf_span(&change));
+        self->mode.set_back.has_new_users |=
+            self->mode.set_back.revision != 0 && users_checksum(self->users) != before;
     }
 }
 
@@ -647,7 +656,7 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
                 (command->undelete != NULL) + (command->reap != NULL) + (command->lock != NULL) +
                 (command->lost != NULL) + (command->cluster != NULL) + (command->access != NULL) +
                 (command->replicas != NULL) + (command->mode != NULL) + command->has_roster +
-                command->has_steps;
+                command->has_steps + (command->amendment != NULL);
     if (parts != 1 || (self->node == 0) != (command->bootstrap != NULL)) {
         return ERR_BAD_FORMAT; /* only the first command sets the identity */
     }
@@ -704,6 +713,10 @@ static int catalog_apply_command(struct catalog *self, const Railgun__CatalogCom
     if (command->mode != NULL) {
         outcome->command = CATALOG_MODE;
         return catalog_apply_mode(self, command->mode);
+    }
+    if (command->amendment != NULL) {
+        outcome->command = CATALOG_AMENDMENT;
+        return catalog_apply_amendment(self, command->amendment, &time, outcome);
     }
     if (command->has_roster) {
         struct span change = span_make(command->roster.data, command->roster.len);

@@ -146,6 +146,7 @@ enum catalog_command {
     CATALOG_MODE,
     CATALOG_ROSTER,
     CATALOG_STEPS,
+    CATALOG_AMENDMENT,
     CATALOG_NOTHING, /* the empty command */
 };
 
@@ -179,6 +180,7 @@ struct catalog_outcome {
     enum spec_kind kind;           /* locks: the kind of the object */
     uint64_t locked;               /* locks: the fields, as in lock_paths */
     uint32_t node;                 /* CATALOG_CLUSTER: the number of the changed node */
+    bool begins_grace;             /* deletes and amendments: a grace period has begun */
     bool is_join;                  /* CATALOG_CLUSTER: a node asked to join */
     bool is_drain;                 /* CATALOG_CLUSTER: the node is drained */
 };

@@ -73,9 +73,8 @@ void catalog_free_names(struct catalog *self, struct catalog_stream *stream)
     (void) hash_remove(self->streams, span_of(stream->key));
 }
 
-/* Mark the stream as deleted: its name and those of its groups become free, the rest stays. */
-static void catalog_mark_deleted(struct catalog *self, struct catalog_stream *stream,
-                                 const struct catalog_time *time)
+void catalog_mark_deleted(struct catalog *self, struct catalog_stream *stream,
+                          const struct catalog_time *time)
 {
     catalog_free_names(self, stream);
     stream->deleted_us = time->now_us != 0 ? time->now_us : 1;
@@ -83,7 +82,7 @@ static void catalog_mark_deleted(struct catalog *self, struct catalog_stream *st
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_DELETED, .stream = stream});
 }
 
-static void catalog_undelete_stream(struct catalog *self, struct catalog_stream *stream)
+void catalog_undelete_stream(struct catalog *self, struct catalog_stream *stream)
 {
     stream->deleted_us = 0;
     void *old = hash_put(self->streams, span_of(stream->key), stream);
@@ -168,6 +167,7 @@ static void catalog_delete_found(struct catalog *self, struct catalog_stream *st
     outcome->stream_id = grace ? *catalog_stream_sender(stream) : stream->id;
     if (grace && catalog_grace_ms(stream) > 0) {
         catalog_mark_deleted(self, stream, time);
+        outcome->begins_grace = true;
         outcome->due_us = catalog_grace_end_us(stream, stream->deleted_us);
     } else {
         catalog_drop_stream(self, stream);

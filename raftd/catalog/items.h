@@ -35,6 +35,7 @@ struct catalog_repair {
     struct uuid sender_id;
     uint64_t term;
     uint64_t lost_from;
+    uint64_t revision;
     uint32_t count;
     uint32_t replicas;
     bool is_pending;
@@ -130,6 +131,9 @@ int catalog_repair_from(const Railgun__CatalogRepair *message, struct catalog_re
 const struct uuid *catalog_stream_sender(const struct catalog_stream *self);
 /* How many replicas the stream gets if the cluster has enough nodes. */
 unsigned catalog_stream_replicas_due(const struct catalog_stream *self);
+
+/* NAME-NUMBER, for a lost object whose name another one has by now. */
+void catalog_numbered_name(const char *name, uint64_t number, char ret_name[NAME_SIZE_MAX + 1]);
 
 /* Create an object with only key and name set. */
 struct catalog_stream *catalog_stream_new(struct span namespace_, struct span name);

@@ -24,6 +24,15 @@ void catalog_tell_mode(const struct catalog *self)
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_MODE_CHANGED});
 }
 
+void catalog_set_back(struct catalog *self)
+{
+    if (self->mode.set_back.revision == 0) {
+        self->mode.set_back = (struct cluster_set_back){.revision = self->applied,
+                                                        .next_log_group = self->next_log_group,
+                                                        .next_group_id = self->next_group_id};
+    }
+}
+
 int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *message)
 {
     if (message->level > CLUSTER_LEVEL_NEWEST) {
@@ -40,6 +49,11 @@ int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *m
         scan_pack(&settings, &known.base);
         /* the values were checked before the command was proposed */
         (void) cluster_settings_change(&self->mode.settings, buf_span(&settings));
+    }
+    if (message->set_back) {
+        catalog_set_back(self);
+    } else if (message->has_set_back) {
+        self->mode.set_back = (struct cluster_set_back){0};
     }
     if (message->resume) {
         self->mode.is_on_hold = false;

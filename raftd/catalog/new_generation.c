@@ -140,6 +140,7 @@ static void remove_lost(struct cluster_table *table, const struct catalog_loss *
 void catalog_begin_generation(struct catalog *self, const struct catalog_loss *loss)
 {
     struct cluster_mode *mode = &self->mode;
+    catalog_set_back(self);
     remove_lost(self->nodes, loss);
     skip(&mode->log_groups, &self->next_log_group, loss->known.log_group);
     skip(&mode->group_ids, &self->next_group_id, loss->known.group_id);

@@ -151,6 +151,27 @@ void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *
                           struct catalog_outcome *outcome);
 void catalog_apply_reap(struct catalog *self, const Railgun__CatalogReap *message,
                         uint64_t steady_us);
+int catalog_apply_amendment(struct catalog *self, const Railgun__CatalogAmendment *message,
+                            const struct catalog_time *time, struct catalog_outcome *outcome);
+/* Apply a UserChange. Returns 0 or ERR_BAD_FORMAT. */
+int catalog_change_users(struct catalog *self, struct span change);
+
+/* Note that changes after this revision may be lost, unless earlier ones still are. */
+void catalog_set_back(struct catalog *self);
+bool catalog_has_lost_group_id(const struct catalog *self, uint64_t group_id);
+/* Does nothing unless the catalogue has lost the group. Call catalog_tell_mode afterwards. */
+void catalog_enter_group(struct catalog *self, struct catalog_stream *stream,
+                         const Railgun__CatalogGroup *message);
+/* Take the version, settings, secrets and locks. */
+void catalog_group_take(struct catalog_group *group, const Railgun__CatalogGroup *message);
+/* Another stream that has this name in the namespace of `stream`, or NULL. */
+const struct catalog_stream *
+catalog_namesake(const struct catalog *self, const struct catalog_stream *stream, const char *name);
+
+/* Mark the stream as deleted: its name and those of its groups become free, the rest stays. */
+void catalog_mark_deleted(struct catalog *self, struct catalog_stream *stream,
+                          const struct catalog_time *time);
+void catalog_undelete_stream(struct catalog *self, struct catalog_stream *stream);
 /* Free the name of a stream that is deleted, and the names of its groups. */
 void catalog_free_names(struct catalog *self, struct catalog_stream *stream);
 

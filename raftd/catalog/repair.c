@@ -27,7 +27,8 @@ void catalog_repair_pack(const struct catalog_repair *self, struct buf *out)
                             WITH(incarnation, self->incarnation), WITH(term, self->term),
                             WITH(count, self->count), WITH(replicas, self->replicas),
                             WITH(pending, self->is_pending), WITH(fresh, self->is_fresh),
-                            WITH(with_store, self->with_store), .lost_from = self->lost_from));
+                            WITH(with_store, self->with_store), .lost_from = self->lost_from,
+                            .revision = self->revision));
 }
 
 int catalog_repair_from(const Railgun__CatalogRepair *message, struct catalog_repair *ret_repair)
@@ -39,6 +40,7 @@ int catalog_repair_from(const Railgun__CatalogRepair *message, struct catalog_re
     *ret_repair = (struct catalog_repair){.incarnation = message->incarnation,
                                           .term = message->term,
                                           .lost_from = message->lost_from,
+                                          .revision = message->revision,
                                           .count = message->count,
                                           .replicas = message->replicas,
                                           .is_pending = message->pending,
@@ -81,11 +83,24 @@ bool catalog_has_lost_stream(const struct catalog *self, uint64_t log_group)
             (log_group >= CATALOG_LOG_GROUP_FIRST && log_group <= self->lost.log_group));
 }
 
-static bool has_lost_group(const struct catalog *self, uint64_t group_id)
+bool catalog_has_lost_group_id(const struct catalog *self, uint64_t group_id)
 {
     return hash64_get(self->groups_by_id, group_id) == NULL &&
            (cluster_skipped_has(&self->mode.group_ids, group_id) ||
             (group_id >= CATALOG_GROUP_ID_FIRST && group_id <= self->lost.group_id));
+}
+
+void catalog_numbered_name(const char *name, uint64_t number, char ret_name[NAME_SIZE_MAX + 1])
+{
+    (void) snprintf(ret_name, NAME_SIZE_MAX + 1, "%.230s-%" PRIu64, name, number); /* it fits */
+}
+
+const struct catalog_stream *catalog_namesake(const struct catalog *self,
+                                              const struct catalog_stream *stream, const char *name)
+{
+    const struct catalog_stream *other =
+        catalog_stream_of(self, catalog_stream_namespace(stream), span_of(name));
+    return other != NULL && other->log_group != stream->log_group ? other : NULL;
 }
 
 /* Returns the new stream, which is not in the tables yet; or NULL with the reason in `outcome`. */
@@ -128,18 +143,16 @@ static struct catalog_stream *make_stream(const struct catalog *self, uint64_t l
 static bool name_group(const struct catalog *self, const struct catalog_stream *stream,
                        const Railgun__CatalogGroup *message, char ret_name[NAME_SIZE_MAX + 1])
 {
-    if (!has_lost_group(self, message->group_id) || stream->deleted_us != 0 ||
+    if (!catalog_has_lost_group_id(self, message->group_id) || stream->deleted_us != 0 ||
         message->name == NULL || message->spec == NULL ||
         ensure_name_problem(message->name) != NULL) {
         return false;
     }
-    /* both fit */
     if (catalog_group_of(self, stream, span_of(message->name)) == NULL) {
-        (void) snprintf(ret_name, NAME_SIZE_MAX + 1, "%s", message->name);
+        (void) snprintf(ret_name, NAME_SIZE_MAX + 1, "%s", message->name); /* it fits */
         return true;
     }
-    (void) snprintf(ret_name, NAME_SIZE_MAX + 1, "%.230s-%" PRIu64, message->name,
-                    message->group_id);
+    catalog_numbered_name(message->name, message->group_id, ret_name);
     return catalog_group_of(self, stream, span_of(ret_name)) == NULL;
 }
 
@@ -151,20 +164,17 @@ bool catalog_has_lost_group(const struct catalog *self, uint64_t log_group,
     return stream != NULL && name_group(self, stream, group, name);
 }
 
-static void enter_group(struct catalog *self, struct catalog_stream *stream,
-                        const Railgun__CatalogGroup *message)
+void catalog_enter_group(struct catalog *self, struct catalog_stream *stream,
+                         const Railgun__CatalogGroup *message)
 {
-    struct spec spec;
     char name[NAME_SIZE_MAX + 1];
     if (!name_group(self, stream, message, name)) {
         return;
     }
     struct catalog_group *group = catalog_group_new(stream, span_of(name));
     group->id = message->group_id;
-    group->version = 1;
     group->created_us = message->created_us;
-    spec_from_group(message->spec, &spec);
-    catalog_restore_spec(&group->spec, &spec);
+    catalog_group_take(group, message);
     catalog_add_group(self, group);
     cluster_skipped_remove(&self->mode.group_ids, group->id);
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
@@ -182,7 +192,7 @@ void catalog_apply_lost_groups(struct catalog *self, const Railgun__CatalogRepli
         return;
     }
     for (size_t i = 0; i < message->n_groups; i++) {
-        enter_group(self, stream, message->groups[i]);
+        catalog_enter_group(self, stream, message->groups[i]);
     }
     catalog_tell_mode(self);
 }
@@ -230,6 +240,7 @@ void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *
     next.report = next.repair.term << 32; /* reports of lost leaders are old now */
     next.repair.incarnation = next.incarnation;
     next.repair.replicas = catalog_stream_replicas_due(stream);
+    next.repair.revision = self->applied + 1;
     next.repair.is_pending = true;
     if (stream->placement == NULL) {
         stream->placement = MEM_NEW(struct catalog_placement);
@@ -242,7 +253,7 @@ void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = stream});
     size_t groups = stream->group_count;
     for (size_t i = 0; i < message->n_groups; i++) {
-        enter_group(self, stream, message->groups[i]);
+        catalog_enter_group(self, stream, message->groups[i]);
     }
     if (known == NULL || stream->group_count != groups) {
         catalog_tell_mode(self);

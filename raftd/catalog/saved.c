@@ -66,6 +66,18 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
     return 0;
 }
 
+void catalog_group_take(struct catalog_group *group, const Railgun__CatalogGroup *message)
+{
+    struct spec spec;
+    const char *unknown;
+    group->version = message->has_version ? message->version : 1;
+    (void) lock_read(SPEC_GROUP, message->locked, message->n_locked, &group->locked,
+                     &unknown); /* or the locks stay */
+    spec_from_group(message->spec, &spec);
+    spec_push_take_secrets(&spec, message);
+    catalog_restore_spec(&group->spec, &spec);
+}
+
 int catalog_restore_group(struct catalog *self, struct span bytes)
 {
     INVARIANT(self->applied == 0 || self->follows);
@@ -85,13 +97,8 @@ int catalog_restore_group(struct catalog *self, struct span bytes)
     }
     struct catalog_group *group = catalog_group_new(stream, span_of(message->name));
     group->id = message->group_id;
-    group->version = message->version;
     group->created_us = message->created_us;
-    group->locked = locked;
-    struct spec spec;
-    spec_from_group(message->spec, &spec);
-    spec_push_take_secrets(&spec, message);
-    catalog_restore_spec(&group->spec, &spec);
+    catalog_group_take(group, message);
     catalog_add_group(self, group);
     return 0;
 }

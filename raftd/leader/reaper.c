@@ -4,6 +4,8 @@
 
 #include "common/store/steady.h"
 #include "raftd/base/raftd.h"
+#include "raftd/store/catch_up.h"
+#include "raftd/store/claim.h"
 
 enum {
     REAPER_BATCH_MAX = 256,     /* streams per command */
@@ -31,9 +33,9 @@ static void reaper_on_timer(struct wheel_timer *timer, void *ud)
     uint64_t wait_ms = next_us == UINT64_MAX ? UINT64_MAX
                        : next_us <= now_us   ? 0
                                              : (next_us - now_us) / 1000 + 1;
-    if (count > 0 &&
-        (!raftd_leads(self->raftd) || catalog_is_on_hold(raftd_catalog(self->raftd)))) {
-        wait_ms = REAPER_WAIT_MAX_MS; /* the leader ends grace periods, unless it is on hold */
+    if (count > 0 && (!raftd_leads(self->raftd) || catalog_is_on_hold(raftd_catalog(self->raftd)) ||
+                      catch_up_is_due(claim_catch_up(raftd_claim(self->raftd))))) {
+        wait_ms = REAPER_WAIT_MAX_MS; /* the leader ends grace periods, if it knows all changes */
     } else if (count > 0) {
         Railgun__CatalogReap reap = {MESSAGE(catalog_reap), .n_log_groups = count,
                                      .log_groups = log_groups};

@@ -6,6 +6,8 @@
 #include "common/base/err.h"
 #include "common/wire/client.view.h"
 #include "raftd/base/raftd.h"
+#include "raftd/store/catch_up.h"
+#include "raftd/store/claim.h"
 
 void handle_delete_reply(struct raftd *self, uint64_t ticket, const struct catalog_outcome *outcome)
 {
@@ -66,6 +68,9 @@ int handle_delete(struct raftd *self, struct call *call)
     }
     if (ensure_namespace(request->namespace_, &namespace_, &problem) != 0) {
         return call_refuse(call, ERR_BAD_REQUEST, "namespace: not a valid name");
+    }
+    if (request->has_deleted_us && catch_up_is_due(claim_catch_up(raftd_claim(self)))) {
+        return call_refuse(call, ERR_DIFFERS, "a lost change may have undeleted the stream");
     }
     if (request->delete_->copy_of != NULL &&
         catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_SIZES) {

@@ -12,6 +12,8 @@
 #include "common/wire/machines.h"
 #include "raftd/leader/reconciler.h"
 #include "raftd/base/raftd.h"
+#include "raftd/store/catch_up.h"
+#include "raftd/store/claim.h"
 #include "raftd/spec/gateway.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
@@ -214,6 +216,9 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
             : request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(decision));
     int error =
         spec_is_push(&request->wanted) ? need(self, CLUSTER_LEVEL_GROUPS, "a push", problem) : 0;
+    if (error == 0 && decision->action == ENSURE_DO_UPDATE) {
+        error = catch_up_admit(claim_catch_up(raftd_claim(self)), request, problem);
+    }
     if (error == 0 && spec_push_has_headers(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_JOBS, "a push with headers", problem);
     }

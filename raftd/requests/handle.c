@@ -117,6 +117,7 @@ void handle_outcome(struct raftd *self, uint64_t ticket, const struct catalog_ou
         handle_register_reply(self, ticket);
         break;
     case CATALOG_MODE:
+    case CATALOG_AMENDMENT:
         level_reply(self, ticket);
         break;
     case CATALOG_ROSTER:

@@ -12,6 +12,7 @@
 #include "raftd/base/to_leader.h"
 #include "raftd/store/object_store.h"
 #include "raftd/base/raftd.h"
+#include "raftd/store/catch_up.h"
 #include "raftd/store/copy.h"
 
 static const char OTHER[] =
@@ -46,6 +47,7 @@ struct claim {
     char *data_dir;
     struct object_store *store;
     struct store_copy *copy;
+    struct catch_up *catch_up;
     struct wheel_timer timer;
     uint64_t look_ms;
     struct ownership ownership;
@@ -75,10 +77,16 @@ static bool is_on_hold(const struct claim *self)
     return catalog_is_on_hold(raftd_catalog(self->raftd));
 }
 
+static bool must_keep_off(const struct claim *self)
+{
+    return is_on_hold(self) || catch_up_is_due(self->catch_up) ||
+           object_store_doubts_key(self->store);
+}
+
 bool claim_may_change(const struct claim *self)
 {
-    return self->ownership.state != OWNER_OTHER && !is_on_hold(self) &&
-           !object_store_doubts_key(self->store) && loop_now_ms(self->loop) < self->until_ms;
+    return self->ownership.state != OWNER_OTHER && !must_keep_off(self) &&
+           loop_now_ms(self->loop) < self->until_ms;
 }
 
 static void allow(struct claim *self)
@@ -86,6 +94,7 @@ static void allow(struct claim *self)
     const char *why = !object_store_is_set(self->store)      ? ""
                       : is_on_hold(self)                     ? ON_HOLD
                       : object_store_doubts_key(self->store) ? WRONG_KEY
+                      : catch_up_is_due(self->catch_up)      ? catch_up_problem(self->catch_up)
                       : self->ownership.state == OWNER_OTHER ? OTHER
                       : self->misses >= MISSES_MAX           ? ELSEWHERE
                                                              : "";
@@ -100,6 +109,11 @@ static void allow(struct claim *self)
         daemon_warn(self->context, is_bad ? text : "");
         self->is_warned = is_bad;
     }
+}
+
+static void on_news(void *ud)
+{
+    allow(ud);
 }
 
 /* --- writing --- */
@@ -214,7 +228,7 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
 static void look(struct claim *self)
 {
     if (!self->is_busy && object_store_is_set(self->store) && raftd_leads(self->raftd) &&
-        !is_on_hold(self) && !object_store_doubts_key(self->store)) {
+        !must_keep_off(self)) {
         self->asked_ms = loop_now_ms(self->loop);
         self->is_busy = object_store_ask_owner(self->store, NULL, on_found, self) == 0;
     }
@@ -372,6 +386,11 @@ struct store_copy *claim_copy(const struct claim *self)
     return self->copy;
 }
 
+struct catch_up *claim_catch_up(const struct claim *self)
+{
+    return self->catch_up;
+}
+
 bool claim_has_problem(const struct claim *self)
 {
     return self->is_warned;
@@ -394,6 +413,7 @@ void claim_begin(struct claim *self, bool takes)
     self->until_ms = 0;
     self->is_new = true;
     store_copy_forget(self->copy);
+    catch_up_forget(self->catch_up);
     allow(self);
 }
 
@@ -431,6 +451,7 @@ int claim_open(struct owner *owner, struct raftd *raftd, struct daemon_context *
     self->is_new = true;
     self->store = store;
     self->copy = store_copy_new(owner, raftd, store, self->loop, look_ms);
+    self->catch_up = catch_up_new(owner, raftd, store, self->loop, on_news, self);
     self->look_ms = look_ms;
     self->ownership.look_ms = look_ms;
     self->ownership.usual_ms = conf->store_look_ms;

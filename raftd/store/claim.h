@@ -10,6 +10,7 @@
 #include "common/daemon/daemon.h"
 #include "common/run/owner.h"
 
+struct catch_up;
 struct claim;
 struct object_store;
 struct raftd;
@@ -21,6 +22,7 @@ int claim_open(struct owner *owner, struct raftd *raftd, struct daemon_context *
                const struct raftd_conf *conf, struct claim **ret_claim);
 struct object_store *claim_store(const struct claim *self);
 struct store_copy *claim_copy(const struct claim *self);
+struct catch_up *claim_catch_up(const struct claim *self);
 /* May objects be stored and deleted now? */
 bool claim_may_change(const struct claim *self);
 

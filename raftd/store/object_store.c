@@ -536,16 +536,25 @@ int object_store_put(struct object_store *self, const char *name, struct span co
     return error;
 }
 
-int object_store_ask_owner(struct object_store *self, const char *text, bus_done_fn *done, void *ud)
+int object_store_get(struct object_store *self, const char *name, bus_done_fn *done, void *ud)
 {
     LOCAL_BUF(meta);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_GET};
-    if (text != NULL) {
-        return object_store_put(self, OWNER_NAME, span_of(text), done, ud);
-    }
-    pb_append_bytes(&meta, TIER_OBJECT__NAME, span_of(OWNER_NAME));
+    pb_append_bytes(&meta, TIER_OBJECT__NAME, span_of(name));
     out.meta = buf_span(&meta);
     return bus_request(find_tierd(self), &out, PUT_MS_MAX, done, ud, NULL);
+}
+
+int object_store_ask_owner(struct object_store *self, const char *text, bus_done_fn *done, void *ud)
+{
+    return text != NULL ? object_store_put(self, OWNER_NAME, span_of(text), done, ud)
+                        : object_store_get(self, OWNER_NAME, done, ud);
+}
+
+void object_store_master_keys(const struct object_store *self, struct buf *out)
+{
+    buf_append(out, bytes_of(self->settings->master_key));
+    buf_append(out, bytes_of(self->settings->old_keys));
 }
 
 struct span object_store_master_key(const struct object_store *self)

@@ -64,9 +64,12 @@ int object_store_check(struct object_store *self, struct span address, bus_done_
 /* Read or write the object `owner`, in the same way. `text` is NULL to read it. */
 int object_store_ask_owner(struct object_store *self, const char *text, bus_done_fn *done,
                            void *ud);
-/* Write any object, in the same way. */
+/* Read or write any object, in the same way. */
+int object_store_get(struct object_store *self, const char *name, bus_done_fn *done, void *ud);
 int object_store_put(struct object_store *self, const char *name, struct span content,
                      bus_done_fn *done, void *ud);
+/* Append all master keys, the newest first. A store was set. */
+void object_store_master_keys(const struct object_store *self, struct buf *out);
 /* The newest master key; empty: there is none. */
 struct span object_store_master_key(const struct object_store *self);
 /* The address and keys in use; NULL: none. */

@@ -154,6 +154,41 @@ TEST_WITHIN(a_repair_by_an_operator_keeps_the_recent_records_and_positions, 300)
          "repair s; is '1 2 3 4 5 6' $A read s; $A stream verify s");
 }
 
+TEST_WITHIN(a_repair_from_objects_keeps_the_size_and_the_newest_ids, 300)
+{
+    play("", REPAIRS "$A stream ensure s --dedup optional; $A pub s 1 --id 1; $A pub s 2; "
+                     "$A stream ensure big; seq -f %0999g 1000 | $A pub big; ship; "
+                     "size() { $A -o json stream info big | grep '\"bytes\"' | xargs; }; "
+                     "before=$(size); wipe; rm -rf $S/r; repair --all; is \"$before\" size; "
+                     "$A pub s again --id 1; is '1 2' $A read s; $A stream verify --all");
+}
+
+#define SNAPSHOTS                                                                                  \
+    "snapshot() { ship; $A down; cp -a $a/data $b/copy; up $A; take; }; "                          \
+    "put_back() { ship; $A down; rm -r $a/data; cp -a $b/copy $a/data; $ctl node restored $a; "    \
+    "up $A || :; }; "
+
+TEST_WITHIN(a_restored_disk_gets_the_newer_catalogue_of_the_store, 300)
+{
+    play("", SNAPSHOTS
+         "$A stream ensure s --max-records 3; $A group ensure s g; $A group ensure s old; "
+         "for s in s back twice undone; do $A stream ensure $s; seq 2 | $A pub $s; done; "
+         "$A consume s -g g -n 2; $A stream delete back --yes back; snapshot; "
+         "$A stream set s --max-records 0; seq 3 6 | $A pub s; $A group seek s g --to 2 --yes g; "
+         "$A group delete s old --yes old; $A stream undelete back; $A pub back 3; "
+         "for s in twice undone; do $A stream delete $s --yes $s; done; "
+         "$A stream ensure twice; $A group ensure twice g; seq 7 9 | $A pub twice; "
+         "$A consume twice -g g -n 1; $A user add late --role operator; put_back; "
+         "ends 4 $A stream repair --all; said \"undone' was deleted\"; "
+         "ends 4 $A store take-over --yes; $A stream set s --description x && exit 1; "
+         "$A stream repair undone --without-store --accept-loss; "
+         "$A stream repair --all --accept-loss; take; $A stream set s --description x; "
+         "check() { is '1 2 3 4 5 6' $A read s; is '1 2 3' $A read back; is '1 2' $A read undone; "
+         "is '7 8 9' $A read twice; ends 3 $A group info s old; $A user ls | grep late; }; "
+         "check; is 2 $A consume s -g g -n 1; is 8 $A consume twice -g g -n 1; "
+         "ship; lose; restore; check");
+}
+
 TEST_WITHIN(a_repair_names_recent_records_that_the_store_has_lost, 300)
 {
     play(SHORT_LAG,

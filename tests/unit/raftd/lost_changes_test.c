@@ -1,0 +1,122 @@
+/* A catalogue that was set back makes up for the changes that a saved copy has more. */
+#include "tests/lib/test.h"
+
+#include "common/wire/catalog.view.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
+#include "raftd/catalog/lost_changes.h"
+#include "raftd/catalog/new_generation.h"
+#include "tests/unit/raftd/catalog_lib.h"
+
+enum { ROUNDS = 100, COMMANDS = 40 };
+
+static void put_object(void *ud, uint32_t field, struct span object)
+{
+    pb_append_bytes(ud, field, object);
+}
+
+static struct catalog *read_copy(const struct catalog *own, const struct catalog *other)
+{
+    struct catalog *saved = NULL;
+    LOCAL_BUF(copy);
+    struct catalog_numbers_view next = {.log_group = catalog_next_log_group(other),
+                                        .group_id = catalog_next_group_id(other)};
+    catalog_pack_all(other, put_object, &copy);
+    VIEW_WRITE(&copy, catalog_changes, .revision = catalog_revision(other),
+               WITH_MESSAGE(store_copy, store_copy, .next_view = &next));
+    ck_assert_int_eq(lost_changes_read(own, buf_span(&copy), &saved), 0);
+    return saved;
+}
+
+static struct catalog *set_back(const struct catalog *catalog)
+{
+    LOCAL_BUF(command);
+    struct catalog *own = catalog_clone(catalog);
+    struct catalog_numbers_view next = {.log_group = 1 << 20, .group_id = 1 << 20};
+    VIEW_WRITE(&command, catalog_command,
+               WITH_MESSAGE(mode, catalog_mode_change, .set_back = true));
+    ck_assert_int_eq(apply_and_reset(own, &command), 0);
+    VIEW_WRITE(&command, catalog_command,
+               WITH_MESSAGE(amendment, catalog_amendment, .next_view = &next));
+    ck_assert_int_eq(apply_and_reset(own, &command), 0);
+    return own;
+}
+
+static void collect(void *ud, const struct lost_change *change)
+{
+    if (change->amendment.size != 0) {
+        pb_append_bytes(ud, 1, change->amendment);
+    }
+}
+
+/* Returns the number of amendments. */
+static unsigned amend(struct catalog *own, const struct catalog *saved)
+{
+    LOCAL_BUF(all);
+    LOCAL_BUF(command);
+    unsigned count = 0;
+    lost_changes_visit(&(struct lost_changes){own, saved, collect, &all});
+    struct span rest = buf_span(&all);
+    for (struct pb_field field; pb_next(&rest, &field) == 1; count++) {
+        pb_append_bytes(&command, CATALOG_COMMAND__AMENDMENT, field.bytes);
+        ck_assert_int_eq(apply_and_reset(own, &command), 0);
+    }
+    return count;
+}
+
+static void change_at_random(struct catalog *catalog, struct prng *prng)
+{
+    LOCAL_BUF(command);
+    for (unsigned i = 0; i < COMMANDS; i++) {
+        command_random(prng, catalog_revision(catalog) + 1, &command);
+        (void) apply_and_reset(catalog, &command); /* many are refused */
+    }
+}
+
+TEST(amendments_give_each_stream_its_later_state_and_remove_none)
+{
+    struct prng prng;
+    prng_init(&prng, test_seed());
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        struct catalog *later CLOSED_BY(catalog_destroy) = catalog_new(NULL, NULL);
+        change_at_random(later, &prng);
+        struct catalog *own CLOSED_BY(catalog_destroy) = set_back(later);
+        size_t streams = catalog_stream_count(own) + catalog_deleted_count(own);
+        ck_assert_ptr_null(read_copy(own, later));
+        change_at_random(later, &prng);
+        struct catalog *saved CLOSED_BY(catalog_destroy) = read_copy(own, later);
+        (void) amend(own, saved); /* there may be none */
+        ck_assert_uint_eq(amend(own, saved), 0);
+        ck_assert_uint_eq(catalog_stream_count(own) + catalog_deleted_count(own), streams);
+        WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, own) {
+            const struct catalog_stream *wanted = catalog_find_log_group(later, stream->log_group);
+            bool lives = wanted != NULL && wanted->deleted_us == 0;
+            ck_assert_int_eq(stream->deleted_us == 0, lives);
+            if (lives) {
+                ck_assert_str_eq(stream->key, wanted->key);
+                ck_assert_uint_eq(stream->version, wanted->version);
+                ck_assert_uint_eq(stream->group_count, wanted->group_count);
+            }
+        }
+    }
+}
+
+TEST(a_stream_that_was_made_since_the_loss_keeps_its_name)
+{
+    LOCAL_BUF(command);
+    struct catalog *later CLOSED_BY(catalog_destroy) = catalog_bootstrapped();
+    command_ensure_stream(&command, "s", 1, "", 1);
+    ck_assert_int_eq(apply_and_reset(later, &command), 0);
+    command_delete_stream_at(&command, "s", 5);
+    ck_assert_int_eq(apply_and_reset(later, &command), 0);
+    struct catalog *own CLOSED_BY(catalog_destroy) = set_back(later);
+    command_undelete(&command, "s", NULL);
+    ck_assert_int_eq(apply_and_reset(later, &command), 0);
+    command_ensure_stream(&command, "s", 1, "", 2);
+    ck_assert_int_eq(apply_and_reset(own, &command), 0);
+    struct catalog *saved CLOSED_BY(catalog_destroy) = read_copy(own, later);
+    ck_assert_uint_eq(amend(own, saved), 1);
+    ck_assert_uint_eq(amend(own, saved), 0);
+    ck_assert_uint_eq(find_stream(own, "s")->log_group, 1 << 20);
+    ck_assert_ptr_nonnull(find_stream(own, "s-1024"));
+}
