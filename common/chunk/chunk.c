@@ -43,6 +43,24 @@ int chunk_heads_bytes(struct span header, size_t *ret_bytes)
     return *ret_bytes >= first && *ret_bytes <= CHUNK_HEADS_BYTES_MAX ? 0 : ERR_BAD_FORMAT;
 }
 
+bool chunk_may_have_blanks(struct span header)
+{
+    size_t size = 0;
+    return chunk_head_bytes(header, &size) != 0 || (chunk_features(header.data) & WITH_BLANKS) != 0;
+}
+
+/* A CRC takes in four bytes by XOR with its state. So the last four can undo any change before. */
+struct uuid chunk_disowned_id(const struct uuid *stream)
+{
+    struct span word = span_of("RAILDISOWNED");
+    struct uuid id;
+    span_copy(id.bytes, word);
+    bytes_put_u32(id.bytes + word.size, bytes_get_u32(stream->bytes + word.size) ^
+                                            crc32c_extend(0, span_make(stream->bytes, word.size)) ^
+                                            crc32c_extend(0, word));
+    return id;
+}
+
 struct uuid chunk_key_id(struct span header)
 {
     struct uuid id;

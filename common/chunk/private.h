@@ -23,7 +23,7 @@ enum {
     AT_CIPHER = 35,
     AT_BLOCKS = 36,
     AT_LAST_TS = 40,
-    AT_STREAM = 48,
+    AT_STREAM = CHUNK_STREAM_AT,
     AT_KEY_ID = 64,
     AT_SALT = 80,
     AT_SUM_SIZE = 96,

@@ -14,6 +14,7 @@
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/chunk/private.h"
+#include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
@@ -58,10 +59,13 @@ int recent_state_read(struct span content, struct recent_state *ret_state)
     struct state_content_view all;
     int error = state_content_view_read(content, &all);
     int inner = stream_state_view_read(all.stream, &stream);
+    struct span sender = entry_config_view(stream.config).sender_id;
     *ret_state = (struct recent_state){
         .first = max_u64(shipped_view(stream.shipped).end, stream.first_offset),
         .end = stream.next_offset,
         .repairs = entry_config_view(stream.config).repairs,
+        .history =
+            sender.size == sizeof(struct uuid) ? bytes_get_u64(sender.data + RELATIVES_BYTES) : 0,
         .last_ts_us = stream.last_ts_us,
         .applied_index = stream.applied_index,
         .saved_us = all.saved_us};
@@ -75,10 +79,18 @@ static bool follows(const struct recent_state *self, const struct recent_state *
            self->saved_us > other->saved_us && other->saved_us != 0;
 }
 
+bool recent_is_same_history(const struct recent_state *self, const struct recent_state *other)
+{
+    return self->repairs == other->repairs &&
+           (self->history == other->history || self->history == 0 || other->history == 0);
+}
+
 bool recent_is_newer(const struct recent_state *self, const struct recent_state *other)
 {
-    if (self->repairs != other->repairs) {
-        return self->repairs > other->repairs;
+    if (!recent_is_same_history(self, other)) {
+        bool is_by_time = self->repairs != 0 && other->repairs != 0 && self->saved_us != 0 &&
+                          other->saved_us != 0;
+        return is_by_time ? self->saved_us > other->saved_us : self->repairs > other->repairs;
     }
     /* A replica that has restarted may know only an upper bound of the last record's time. */
     if (self->last_ts_us != other->last_ts_us && !follows(self, other) && !follows(other, self)) {
@@ -92,7 +104,7 @@ bool recent_is_newer(const struct recent_state *self, const struct recent_state 
 
 bool recent_is_replaced(const struct recent_state *part, const struct recent_state *head)
 {
-    bool is_given_up = head->repairs != part->repairs || head->end < part->end;
+    bool is_given_up = !recent_is_same_history(head, part) || head->end < part->end;
     bool has_records = head->first >= part->end;
     return !recent_is_newer(part, head) && (has_records || is_given_up);
 }
@@ -151,6 +163,8 @@ int recent_put_part(struct buf *object, const struct recent_part *part, const ui
         &content,
         stream_head_is_new_state(state) ? RECENT_CONTENT__NEW_STATE : RECENT_CONTENT__STATE, state);
     buf_append(&content, records);
+    /* Release 0.4.0 expects exactly the fields above in the content. */
+    VIEW_WRITE(&stored, recent_part, .history = part->state.history);
     int error = content.size > RECENT_CONTENT_BYTES_MAX
                     ? ERR_TOO_LARGE
                     : put_content(buf_span(&content), key, &stored);
@@ -204,6 +218,7 @@ int recent_part_read(struct span stored, struct recent_part *ret_part)
     state->first = view.first;
     state->end = view.end;
     state->repairs = view.repairs;
+    state->history = view.history;
     state->last_ts_us = view.last_ts_us;
     state->applied_index = view.applied_index;
     state->saved_us = view.saved_us;

@@ -304,7 +304,8 @@ static struct series choose_series(const struct parts *parts, uint64_t from)
         struct series series = {&places[i], 0, from};
         for (; i < count && places[i].series == series.places->series; i++) {
             const struct recent_state *state = &places[i].state;
-            bool is_same_history = state->repairs == newest->repairs && state->end <= newest->end &&
+            bool is_same_history = recent_is_same_history(state, newest) &&
+                                   state->end <= newest->end &&
                                    state->applied_index <= newest->applied_index;
             if (is_same_history && state->first <= series.end && state->end > series.end) {
                 series.end = state->end;

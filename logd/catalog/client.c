@@ -331,6 +331,16 @@ static bool is_deleted_here(const struct logd *logd, uint64_t log_group)
     return stream != NULL ? stream_is_ending(stream) : removed_is_deleted(logd, log_group);
 }
 
+static void take_later(struct catalog_client *self, uint64_t log_group, struct span told)
+{
+    struct buf *copy = MEM_NEW(struct buf);
+    buf_append(copy, told);
+    (void) hash64_put(self->later, log_group, copy); /* it was just removed */
+    /* many may wait for the object store, and for long */
+    loop_timer_start(self->logd->loop, &self->later_timer,
+                     CATALOG_LATER_MS + hash64_count(self->later) / 4);
+}
+
 /* Create or configure a stream of the catalogue. */
 static void catalog_take_stream(struct catalog_client *self, struct span bytes)
 {
@@ -359,12 +369,7 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
     deleted_note_place(self->deleted, told.log_group, next == PLACE_STAYS_CLOSED);
     later_free(hash64_remove(self->later, told.log_group));
     if (next == PLACE_OPENS_LATER) {
-        struct buf *copy = MEM_NEW(struct buf);
-        buf_append(copy, bytes);
-        (void) hash64_put(self->later, told.log_group, copy); /* it was just removed */
-        /* many may wait for the object store, and for long */
-        loop_timer_start(logd->loop, &self->later_timer,
-                         CATALOG_LATER_MS + hash64_count(self->later) / 4);
+        take_later(self, told.log_group, bytes);
     }
     if (place != PLACE_ALONE) {
         remote_put(logd->remote_streams, told.log_group, path, bytes, self->node);
@@ -396,7 +401,9 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
                   "log_group=%" PRIu64 " action=\"ignored: ids never change\"", told.log_group);
         return;
     }
-    place_begin(stream, bytes, self->node);
+    if (!place_begin(stream, bytes, self->node)) {
+        take_later(self, told.log_group, bytes);
+    }
     pending_repairs_take(logd->pending_repairs, stream, bytes, self->node);
     config_take(stream, &told, path);
     if (stream_is_closed(stream) != (told.deleted_us != 0)) {

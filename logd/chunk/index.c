@@ -8,6 +8,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
+#include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -212,6 +213,16 @@ void chunk_index_remove(struct chunk_index *self, const char *name)
     } else if (page->used * USED_PARTS <= page->used + page->removed) {
         shrink_page(self, file / PAGE_FILES, page);
     }
+}
+
+int chunk_index_outdate(const struct chunk_index *self, const char *name)
+{
+    LOCAL_FD(fd, fs_open_file(NULL, self->dir_fd, FOLDER, O_RDONLY | O_DIRECTORY));
+    if (fd < 0) {
+        return fd == ERR_NOT_FOUND ? 0 : fd;
+    }
+    int error = fs_unlink(NULL, self->dir_fd, PAGE_PATH(number_of(name) / PAGE_FILES));
+    return error == 0 ? fs_sync_dir(NULL, fd) : error;
 }
 
 struct chunk_index *chunk_index_new(int dir_fd)

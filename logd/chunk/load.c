@@ -149,6 +149,7 @@ static struct chunk_file *take_summary(struct chunks *self, const char *name, st
     (void) snprintf(file->name, sizeof(file->name), "%s", name);
     file->chunks = self;
     file->places = 1;
+    list_init(&file->leftovers);
     while (take_place(file, &summary)) {
     }
     self->files++;
@@ -225,6 +226,7 @@ int chunks_open(const char *folder, const struct fs_ops *ops, struct chunks **re
         return error;
     }
     self->place_lists = hash_new();
+    self->leftovers = hash_new();
     self->index = chunk_index_new(self->objects.dir_fd);
     self->reserve = fs_total_bytes(folder) / FREE_PARTS;
     self->reserve = self->reserve < FREE_BYTES ? self->reserve : FREE_BYTES;
@@ -266,11 +268,12 @@ void chunks_close(struct chunks **self)
     HASH_EACH (struct place_list, list, (*self)->place_lists) {
         for (size_t i = 0; i < list->count; i++) {
             if (--list->places[i].file->places == 0) {
-                places_forget_file(*self, list->places[i].file);
+                places_forget_file(*self, list->places[i].file, false);
             }
         }
         places_free(list);
     }
+    leftovers_destroy(*self);
     job_free_spare(*self);
     workers_destroy(&(*self)->workers);
     workers_destroy(&(*self)->urgent_workers);

@@ -15,8 +15,9 @@ uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole)
     return whole != 0 ? (uint64_t) ((double) bytes * (double) part / (double) whole) : 0;
 }
 
-void places_forget_file(struct chunks *self, struct chunk_file *file)
+void places_forget_file(struct chunks *self, struct chunk_file *file, bool is_deleted)
 {
+    leftovers_leave_file(file, is_deleted);
     self->files--;
     self->bytes -= file->bytes;
     mem_free(file);
@@ -33,7 +34,8 @@ void places_leave_file(struct chunks *self, struct chunk_file *file)
                  err_reason(error));
     }
     chunk_index_remove(self->index, file->name);
-    places_forget_file(self, file);
+    self->has_deleted = true;
+    places_forget_file(self, file, error == 0 && !file->is_damaged);
 }
 
 void places_note_evicted(struct chunk_file *file)
@@ -111,6 +113,7 @@ void places_remove(struct chunks *chunks, struct place_list *self, size_t from, 
         self->offsets -= self->places[i].last - self->places[i].first + 1;
         chunks->removed += self->places[i].raw_bytes;
         places_set_kept(self->places[i].file, places_kept(&self->places[i]), 0);
+        leftovers_add(&self->stream, &self->places[i]);
         places_leave_file(chunks, self->places[i].file);
     }
     if (to == from) {
@@ -169,6 +172,8 @@ void places_add(struct chunks *chunks, struct place_list *self, const struct chu
             places_insert(self, from + 1, *older);
             places_narrow(self, from + 1, place->last + 1, self->places[from + 1].last);
             older = &self->places[from];
+        } else {
+            leftovers_add(&self->stream, older);
         }
         places_narrow(self, from, older->first, place->first - 1);
         if (!place->has_blanks) {

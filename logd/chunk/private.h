@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/hash.h"
+#include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/run/log.h"
@@ -15,6 +16,7 @@
 struct chunk_file {
     char name[CHUNKS_NAME_BYTES]; /* a number and a random part; later files have higher numbers */
     struct chunks *chunks;
+    struct list leftovers; /* see disown.c */
     uint64_t bytes;
     uint64_t heads_bytes;
     uint64_t all_raw_bytes; /* of all records, before compression */
@@ -51,6 +53,9 @@ struct chunks {
     struct objects objects;
     struct chunk_index *index;
     struct hash *place_lists; /* by stream */
+    struct hash *leftovers;   /* likewise */
+    uint64_t disown_until_us; /* the end of its slice of time */
+    bool has_deleted;         /* files that a power failure may bring back */
     uint64_t last_number;
     uint64_t reserve; /* bytes that stay free on the disk */
     uint64_t files;
@@ -69,7 +74,7 @@ struct chunks {
 
 /* `bytes` times `part`, divided by `whole`; 0 if that is 0. */
 uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole);
-void places_forget_file(struct chunks *self, struct chunk_file *file);
+void places_forget_file(struct chunks *self, struct chunk_file *file, bool is_deleted);
 /* One place of this file is no longer needed. If none is left, delete the file. */
 void places_leave_file(struct chunks *self, struct chunk_file *file);
 /* The first call looks at the file, because the index may have missed its eviction. */
@@ -92,5 +97,12 @@ void places_remove(struct chunks *chunks, struct place_list *self, size_t from, 
 void places_add(struct chunks *chunks, struct place_list *self, const struct chunk_place *place);
 struct place_list *places_of(struct chunks *self, const struct uuid *stream);
 struct place_list *places_get(const struct chunks *self, const struct uuid *stream);
+
+/* --- disown.c --- */
+
+/* The end of this place, or all of it, leaves the stream's list. */
+void leftovers_add(const struct uuid *stream, const struct chunk_place *place);
+void leftovers_leave_file(struct chunk_file *file, bool is_deleted);
+void leftovers_destroy(struct chunks *chunks);
 
 #endif

@@ -368,12 +368,9 @@ void place_clean(struct logd *logd, struct span id, uint64_t log_group)
     bool is_used = stream != NULL && stream_has_data(stream);
     const struct stream *owner = hash_get(logd->stream_ids, id);
     if (removed == 0 || removed_begun(logd, log_group) > removed || is_used ||
-        (owner != NULL && owner != stream) || uuid_from_bytes(id, &uuid) != 0 ||
-        chunks_end(logd->chunks, &uuid) == 0) {
+        (owner != NULL && owner != stream) || uuid_from_bytes(id, &uuid) != 0) {
         return;
     }
-    log_info("older records of a removed replica are deleted",
-             "log_group=%" PRIu64 " reason=\"an earlier attempt failed\"", log_group);
     chunks_trim(logd->chunks, &uuid, UINT64_MAX);
 }
 
@@ -422,10 +419,25 @@ static bool founds_alone(const struct stream *stream, const struct placed *place
            had_disk(stream->logd, stream->log_group);
 }
 
+/* What earlier replicas have left on this disk may be of a history that a repair has given up.
+ * Returns the same as chunks_disown. */
+static int clear_past(const struct stream *stream, struct span told)
+{
+    struct logd *logd = stream->logd;
+    struct uuid id;
+    int error = uuid_from_bytes(catalog_stream_view(told).stream_id, &id);
+    const struct stream *owner = error == 0 ? hash_get(logd->stream_ids, uuid_span(&id)) : NULL;
+    if (error == 0 && (owner == NULL || owner == stream)) {
+        error = chunks_disown(logd->chunks, &id, 0);
+    }
+    return error == 0 && ids_cold_is_dropping(logd->ids, stream->log_group) ? ERR_AGAIN : error;
+}
+
 /* Open a new replica. Only the founders begin the stream: any other one would begin a second, empty
  * stream, so it waits for the leader. Returns 0, or an error that says why this disk may not do
- * that. */
-static int begin(struct stream *stream, const struct placed *placed)
+ * that. *ret_waits: try it again soon. */
+static int begin(struct stream *stream, struct span told, const struct placed *placed,
+                 bool *ret_waits)
 {
     bool has_log = stream->replica != NULL || stream->applied_index != 0;
     bool is_first = placed->founders.count == 0 && placed->own.incarnation == FIRST_INCARNATION;
@@ -438,8 +450,13 @@ static int begin(struct stream *stream, const struct placed *placed)
         return ERR_CORRUPT; /* the replica has a log, but no hard state */
     }
     bool is_founder = raft_members_find(&placed->founders, placed->own) != NULL;
+    int error = is_founder ? 0 : clear_past(stream, told);
+    if (error != 0) {
+        *ret_waits = true;
+        return error;
+    }
     removed_begin(stream->logd, stream->log_group, placed->own.incarnation);
-    int error = place_open(stream, placed->own, NULL, is_founder ? &placed->founders : NULL);
+    error = place_open(stream, placed->own, NULL, is_founder ? &placed->founders : NULL);
     if (error == 0 && removed_upto(stream->logd, stream->log_group) != 0) {
         /* The journal may have damaged entries of the removed replica. The next hard state that is
          * written voids them, so an error here does no harm. */
@@ -448,7 +465,7 @@ static int begin(struct stream *stream, const struct placed *placed)
     return error;
 }
 
-void place_begin(struct stream *stream, struct span told, uint32_t node)
+bool place_begin(struct stream *stream, struct span told, uint32_t node)
 {
     struct logd *logd = stream->logd;
     struct placed placed;
@@ -475,9 +492,14 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
         stream_is_stopped(stream) ||
         (is_alone && placed.founders.count <= 1 && placed.own.incarnation <= FIRST_INCARNATION) ||
         founds_alone(stream, &placed)) { /* a single replica opens when its stream is configured */
-        return;
+        return true;
     }
-    int error = begin(stream, &placed);
+    bool waits = false;
+    int error = begin(stream, told, &placed, &waits);
+    if (waits && error == ERR_AGAIN) {
+        stream_follow(stream);
+        return false;
+    }
     neighbours_opened(logd->neighbours);
     if (error != 0 && !stream_is_lost(stream)) {
         stream_follow(stream);
@@ -490,6 +512,7 @@ void place_begin(struct stream *stream, struct span told, uint32_t node)
                         "if it is lost for good, use `adminctl stream repair`\"");
     }
     stream_mark_lost(stream, error != 0); /* a new replica may take the place of a lost one */
+    return !waits;
 }
 
 bool place_refuse(const struct stream *stream, uint64_t ticket)

@@ -71,8 +71,8 @@ enum place {
 };
 enum place place_of(struct span told, uint32_t node);
 /* Unless PLACE_ELSEWHERE: open the replica, if it is not open. A new replica needs the disk that
- * the catalogue names. */
-void place_begin(struct stream *stream, struct span told, uint32_t node);
+ * the catalogue names. Returns false while that disk has data of earlier replicas: call it again. */
+bool place_begin(struct stream *stream, struct span told, uint32_t node);
 /* If the stream's only replica belongs on this node but cannot be used, answer the request with
  * cause and remedy, and return true. */
 bool place_refuse(const struct stream *stream, uint64_t ticket);
@@ -87,9 +87,9 @@ enum place_next {
 };
 enum place_next place_leave(struct logd *logd, struct span told, uint64_t log_group, uint32_t node);
 void place_end(struct logd *logd);
-/* For PLACE_ELSEWHERE: delete chunks that the removal of a replica has left, because it was
- * interrupted or the disk failed. The list of removed replicas on this disk decides; the catalogue
- * only tells the stream's id. */
+/* For PLACE_ELSEWHERE: drop the chunks of a removed replica that a start has found again, so that
+ * they keep no files. The list of removed replicas on this disk decides; the catalogue only tells
+ * the stream's id. */
 void place_clean(struct logd *logd, struct span id, uint64_t log_group);
 /* The stream was deleted for good: remove its replica soon. */
 void place_give_up(struct stream *stream);

@@ -41,5 +41,8 @@ bool ids_cold_forget(struct ids *ids, const struct ids_key *key, uint64_t below)
 /* Begin to write a run with the oldest committed IDs of records below `upto` (UINT64_MAX: all).
  * Returns false if another run is being written, or there are too few IDs. */
 bool ids_cold_begin(struct ids *ids, uint64_t upto);
+/* Has the database still runs that this stream has dropped? A start would give them to a new
+ * replica. */
+bool ids_cold_is_dropping(struct ids_pool *pool, uint64_t log_group);
 
 #endif

@@ -362,6 +362,16 @@ static int drop_delete(struct ids_pool *pool, struct bdb_txn *txn, struct ids_dr
     return error;
 }
 
+bool ids_cold_is_dropping(struct ids_pool *pool, uint64_t log_group)
+{
+    LIST_EACH (const struct ids_drop, drop, &pool->drops, link) {
+        if (drop->log_group == log_group) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int drop_step(struct ids_pool *pool)
 {
     struct ids_drop *drop = LIST_ENTRY(pool->drops.next, struct ids_drop, link);

@@ -230,6 +230,7 @@ static int database_visit_stream(void *ud, struct span key, struct span value)
     } else if (!is_removed(self->logd, bytes_get_big_u64(key.data), value)) {
         struct stream *stream = streams_get_or_make(self->logd, bytes_get_big_u64(key.data));
         stream->incarnation = stream_state_view(value).incarnation;
+        stream->ship.checked_repairs = stream_state_view(value).checked_repairs;
         self->load_error = database_decode_stream(stream, value);
     } else {
         database_forget(self, bytes_get_big_u64(key.data));
@@ -411,7 +412,8 @@ static int database_save_stream(struct database *self, struct bdb_txn *txn, stru
     size_save(stream, value);
     groups_save_idle(stream->groups, value);
     stream_save_clock(stream, value);
-    VIEW_WRITE(value, stream_state, .incarnation = stream->incarnation);
+    VIEW_WRITE(value, stream_state, .incarnation = stream->incarnation,
+               .checked_repairs = stream->ship.missing == NULL ? stream->ship.checked_repairs : 0);
     /* IDs are not part of a snapshot: they are only valid together with the runs in this
      * database */
     if (stream->ids != NULL) {

@@ -236,6 +236,45 @@ static void recovery_drop_damaged(struct stream *stream)
     extents_release(&found);
 }
 
+/* Does the next chunk end at a time before that of this offset? */
+static bool has_older_chunk(const struct stream *stream, uint64_t offset, uint64_t ts_us)
+{
+    const struct chunk_place *place = chunks_find(stream->logd->chunks, &stream->id, offset);
+    return place != NULL && !place->has_blanks && place->last_ts_us != 0 &&
+           place->last_ts_us < ts_us;
+}
+
+/* Chunks that a repair has given up may have stayed: under release 0.4.0, or in a file that could
+ * not be read then. Their times reveal them. They go only where the journal has all records. */
+static int recovery_disown_older(const struct stream *stream)
+{
+    uint64_t end = stream->next_offset;
+    if (stream->repairs == 0 || stream->extents.count == 0 || stream_has_foreign_times(stream)) {
+        return 0;
+    }
+    /* The time of the last entry: other times of the stream may be only upper bounds. */
+    uint64_t last_us = stream->extents.items[stream->extents.count - 1].last_ts_us;
+    uint64_t from = has_older_chunk(stream, end, last_us) ? end : 0;
+    for (size_t i = stream->extents.count; i-- > 0;) {
+        const struct extent *extent = &stream->extents.items[i];
+        if (extent->records != 0 && extent->base + extent->records == end) {
+            end = extent->base;
+            from = has_older_chunk(stream, end, extent->first_ts_us) ? end : from;
+        }
+    }
+    int error = from != 0 ? ERR_AGAIN : 0;
+    while (error == ERR_AGAIN) {
+        error = chunks_disown(stream->logd->chunks, &stream->id, from);
+    }
+    if (error != 0) {
+        log_error("chunks from before a repair cannot be dropped",
+                  "log_group=%" PRIu64 " error=%s action=\"not started\" remedy=\"check the disk, "
+                  "and make room on it\"",
+                  stream->log_group, err_name(error));
+    }
+    return error;
+}
+
 /* After the replay: mark missing offsets, and allow for entries in damaged ranges. Returns the
  * highest index that can ever have been assigned. */
 static uint64_t recovery_settle(const struct recovery *self, struct stream *stream, uint64_t known,
@@ -466,6 +505,7 @@ static int recovery_finish_stream(struct recovery *self, struct stream *stream)
     recovery_drop_damaged(stream);
     struct applied applied;
     error = recovery_apply(stream, is_member, 0, last_index, &applied);
+    error = error == 0 && !applied.is_damaged ? recovery_disown_older(stream) : error;
     if (error != 0) {
         return error;
     }

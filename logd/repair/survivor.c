@@ -4,6 +4,7 @@
 
 #include "common/replica/stop.h"
 #include "common/wire/catalog.view.h"
+#include "logd/chunk/chunks.h"
 #include "logd/cluster/removed.h"
 #include "logd/repair/entries.h"
 #include "logd/stream/body.h"
@@ -14,6 +15,7 @@ enum stage {
     WAITING,  /* to ask the store */
     READING,  /* the store */
     SEALING,  /* the replica's own entries */
+    CUTTING,  /* its chunks at the end of these */
     WRITING,  /* the new entries */
     RENAMING, /* until its new hard state is on the disk */
 };
@@ -89,6 +91,15 @@ static int seal(struct survivor *self)
     return error;
 }
 
+/* A copy that was interrupted leaves chunks that are ahead of the log. */
+static int cut_chunks(const struct survivor *self)
+{
+    const struct stream *stream = self->stream;
+    cold_drop(stream->logd->cold, stream->log_group);
+    return stream->holds != 0 ? ERR_AGAIN
+                              : chunks_disown(stream->logd->chunks, &self->id, stream->next_offset);
+}
+
 static int write_entry(const struct survivor *self, const struct repair_entry *own)
 {
     const struct stream *stream = self->stream;
@@ -155,6 +166,8 @@ static int run_stage(struct pending_repairs *all, struct survivor *self, unsigne
         return read_store(self);
     case SEALING:
         return seal(self);
+    case CUTTING:
+        return cut_chunks(self);
     case WRITING:
         return write_entries(self);
     case RENAMING:

@@ -15,7 +15,7 @@ enum {
     PAUSE_LOOKS_MAX = 600,
 };
 
-enum stage { IDLE, PROVING, RESENDING, PROVING_AGAIN, READING_HEAD };
+enum stage { IDLE, PROVING, PROVING_HOLLOW, RESENDING, PROVING_AGAIN, READING_HEAD };
 
 struct auditor {
     struct logd *logd;
@@ -30,8 +30,10 @@ struct auditor {
     enum stage stage;
     struct stream *stream;
     enum ship_check depth;
-    bool is_outdated; /* the store's state has changed meanwhile */
-    uint64_t found;   /* how many records were missing before any were uploaded */
+    bool is_outdated;  /* the store's state has changed meanwhile */
+    uint64_t found;    /* how many records were missing before any were uploaded */
+    bool has_progress; /* uploads have made them fewer */
+    uint32_t repairs;  /* the stream's `checked_repairs` after this check */
     char head[CHUNK_OBJECT_NAME_BYTES];
     struct proof *proof;
     struct resender *resender;
@@ -55,6 +57,12 @@ static void clear_missing(struct stream *stream, uint64_t first, uint64_t last)
             ranges_destroy(&stream->ship.missing);
         }
     }
+}
+
+static void add_missing(struct stream *stream, uint64_t first, uint64_t last)
+{
+    stream->ship.missing = stream->ship.missing != NULL ? stream->ship.missing : ranges_new();
+    ranges_set(stream->ship.missing, first, last, 0);
 }
 
 static void enqueue(struct auditor *self, struct stream *stream, bool is_urgent)
@@ -162,8 +170,8 @@ static void finish(struct auditor *self)
         range.first = range.first > from ? range.first : from;
         is_coming = fetch_range(stream, &range, asks_others) || is_coming;
     }
-    if (count_missing(stream) < self->found) {
-        ship->check_pause_ms = look_ms / 2; /* there is progress: go on soon */
+    if (self->has_progress) {
+        ship->check_pause_ms = look_ms / 2; /* go on soon */
     }
     bool waits = is_coming && ship->check_pause_ms < look_ms * WAITING_LOOKS;
     if (ship->missing != NULL && ship->is_checking && !waits) {
@@ -258,40 +266,70 @@ static void take_gaps(struct stream *stream, const struct ranges *gaps)
         uint64_t end = cold_covered(chunks, &places, from, gap.last + 1);
         end = end < gap.last + 1 ? end : gap.last + 1;
         if (end > from) {
-            stream->ship.missing =
-                stream->ship.missing != NULL ? stream->ship.missing : ranges_new();
-            ranges_set(stream->ship.missing, from, end - 1, 0);
+            add_missing(stream, from, end - 1);
         }
         from = end > from ? end : cold_next(chunks, &places, from, gap.last + 1);
     }
     clear_missing(stream, 0, 0); /* some pieces may have only removed records */
 }
 
-/* Readers of earlier releases try only the first object that has a record.
- *
- * The leader may read the object intact, and delete the others in its favour (rewrite.h). So another
- * node deletes it only after it has uploaded records itself. */
-static void delete_replaced(const struct auditor *self, const struct proof_result *result)
+/* A hollow object can go only if the others with its records are read. Returns true if the proof
+ * may have left some of them out; the next one will not. */
+static bool doubt_hollow(struct stream *stream, const struct proof_result *result)
 {
-    const struct chunk_object *damaged = (const void *) result->damaged.data;
-    if (!stream_may_upload(self->stream) && self->stage != PROVING_AGAIN) {
-        return;
+    const struct hollow_object *hollow = (const void *) result->hollow.data;
+    uint64_t before = count_missing(stream);
+    for (size_t i = 0; i < result->hollow.size / sizeof(*hollow); i++) {
+        add_missing(stream, hollow[i].valid.first, hollow[i].valid.last);
     }
-    for (size_t i = 0; i < result->damaged.size / sizeof(*damaged); i++) {
-        char name[CHUNK_OBJECT_NAME_BYTES];
-        if (proof_has_kept(self->stream, result->read, damaged[i].first, damaged[i].last) &&
-            store_is_usable(self->store)) {
-            chunk_object_name(&damaged[i], name);
-            store_delete(self->store, name);
-        }
+    return count_missing(stream) != before;
+}
+
+static void delete_if_read(const struct auditor *self, const struct proof_result *result,
+                           const struct chunk_object *object, uint64_t first, uint64_t last)
+{
+    char name[CHUNK_OBJECT_NAME_BYTES];
+    if (proof_has_kept(self->stream, result->read, first, last) && store_is_usable(self->store)) {
+        chunk_object_name(object, name);
+        store_delete(self->store, name);
     }
 }
 
-/* Nothing more can be uploaded now. The intact blocks of damaged objects are not lost. */
+/* Readers of earlier releases try only the first object that has a record.
+ *
+ * The leader may read a damaged object intact, and delete the others in its favour (rewrite.h). So
+ * another node deletes it only after it has uploaded records itself. Only the leader knows for sure
+ * which records are kept, and so whether an object is hollow. */
+static void delete_replaced(const struct auditor *self, const struct proof_result *result)
+{
+    const struct chunk_object *damaged = (const void *) result->damaged.data;
+    const struct hollow_object *hollow = (const void *) result->hollow.data;
+    bool leads = stream_may_upload(self->stream);
+    if (!leads && self->stage != PROVING_AGAIN) {
+        return;
+    }
+    for (size_t i = 0; i < result->damaged.size / sizeof(*damaged); i++) {
+        delete_if_read(self, result, &damaged[i], damaged[i].first, damaged[i].last);
+    }
+    for (size_t i = 0; leads && i < result->hollow.size / sizeof(*hollow); i++) {
+        delete_if_read(self, result, &hollow[i].object,
+                       max_u64(hollow[i].valid.first, self->stream->first_offset),
+                       hollow[i].valid.last);
+    }
+}
+
+/* Nothing more can be uploaded now. What damaged and hollow objects still have is not lost. */
 static void end_records(struct auditor *self, const struct proof_result *result)
 {
-    RANGE_EACH (range, result->readable) {
-        clear_missing(self->stream, range.first, range.last);
+    struct stream *stream = self->stream;
+    self->has_progress = count_missing(stream) < self->found;
+    RANGE_EACH (range, stream->ship.missing != NULL ? result->readable : NULL) {
+        (void) ranges_clear_range(stream->ship.missing, range.first, range.last); /* any number */
+    }
+    clear_missing(stream, 0, 0); /* some pieces may have only removed records */
+    if (stream->ship.checked_repairs != self->repairs && stream_may_upload(stream)) {
+        stream->ship.checked_repairs = self->repairs;
+        stream_mark_unsaved(stream, STREAM_UNSAVED_OFFSETS);
     }
     delete_replaced(self, result);
     check_head(self);
@@ -311,6 +349,9 @@ static void begin(struct auditor *self, struct stream *stream)
     stream->ship.wants_check = SHIP_CHECK_NONE;
     stream->ship.check_after_ms = 0;
     self->is_outdated = false;
+    /* Until the store is taken over, another cluster may still rewrite objects. */
+    bool is_final = proof_seeks_blanks(stream) && store_is_usable(self->store);
+    self->repairs = is_final ? stream->repairs : stream->ship.checked_repairs;
     if (self->depth == SHIP_CHECK_NAMES && !store_is_readable(self->store)) {
         fail(self); /* a routine check does not try a store that is down */
     } else {
@@ -334,12 +375,15 @@ static bool step(struct auditor *self)
         end(self, false);
     } else if (result->has_failed) {
         fail(self);
-    } else if (self->stage == PROVING) {
+    } else if (self->stage == PROVING && doubt_hollow(self->stream, result)) {
+        prove(self, PROVING_HOLLOW, self->depth);
+    } else if (self->stage == PROVING || self->stage == PROVING_HOLLOW) {
         take_gaps(self->stream, result->gaps);
         self->found = count_missing(self->stream);
         self->stage = RESENDING;
         resender_begin(self->resender, self->stream);
     } else if (self->stage == RESENDING && resender_has_sent(self->resender)) {
+        (void) doubt_hollow(self->stream, result); /* a proof follows anyway */
         prove(self, PROVING_AGAIN, SHIP_CHECK_NAMES);
     } else {
         take_gaps(self->stream, result->gaps);
@@ -398,6 +442,8 @@ void auditor_look(struct auditor *self)
         clear_missing(stream, 0, stream_may_check(stream) ? stream->first_offset - 1 : UINT64_MAX);
         if (is_moved && (stream_may_upload(stream) || ship->missing != NULL)) {
             auditor_check(self, stream, self->has_checked ? SHIP_CHECK_NEWEST : SHIP_CHECK_NAMES);
+        } else if (is_usable && !ship->is_checking && proof_seeks_blanks(stream)) {
+            auditor_check(self, stream, SHIP_CHECK_NAMES);
         } else if (ship->check_after_ms != 0 &&
                    ((ship->is_checking && is_back) ||
                     (ship->check_after_ms <= now_ms && (ship->is_checking || is_first)))) {

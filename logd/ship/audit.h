@@ -17,8 +17,8 @@ struct auditor *auditor_new(struct logd *logd, struct store *store, struct due_q
 
 /* Check the stream. Checks that read objects go first, because a command waits for them. */
 void auditor_check(struct auditor *self, struct stream *stream, enum ship_check depth);
-/* Find the streams that are to be checked again, and all that this node leads if the store has a
- * new address. Call it once a second. */
+/* Find the streams that are to be checked again, and those that this node leads after their repair,
+ * or if the store has a new address. Call it once a second. */
 void auditor_look(struct auditor *self);
 /* Go on with the checks. Call it at the end of each turn. */
 void auditor_turn(struct auditor *self);

@@ -405,8 +405,11 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
         return;
     }
     struct stream_state_view saved = stream_state_view(state_content_view(buf_span(&state)).stream);
-    bool has_set =
-        saved.removed.size != 0 && entry_config_view(saved.config).repairs == stream->repairs;
+    /* An old copy of the disks counts its repairs again, but gets another sender ID. */
+    struct span sender = entry_config_view(saved.config).sender_id;
+    bool is_same_history = entry_config_view(saved.config).repairs == stream->repairs &&
+                           !stream_is_other(stream, sender);
+    bool has_set = saved.removed.size != 0 && is_same_history;
     if (has_set && saved.next_offset > due_begin(stream)) { /* a restore needs an earlier head */
         memcpy(self->young, self->heads, sizeof(self->young));
         list_heads(self);
@@ -420,8 +423,7 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
      * stream. */
     first = first < stream->first_offset ? first : stream->first_offset;
     self->first = first;
-    bool is_other_history = entry_config_view(saved.config).repairs != stream->repairs;
-    self->shipped_end = is_other_history ? 0 : shipped_view(saved.shipped).end;
+    self->shipped_end = is_same_history ? shipped_view(saved.shipped).end : 0;
     chunk_object_before(&self->id, first, self->records);
     begin_deleting(self, DELETING_HEADS);
 }

@@ -42,7 +42,6 @@ struct load {
     uint64_t log_group;
     uint64_t offset;
     uint64_t mark;                       /* of the object with the offset */
-    uint64_t mark_end;                   /* its records from here on may be of another history */
     struct uuid stream;                  /* in whose folder it is */
     char after[CHUNK_OBJECT_NAME_BYTES]; /* list the names after this one */
     struct chunk_object names[LIST_MAX]; /* the objects that may have the offset */
@@ -190,23 +189,65 @@ static void fail_answer(struct load *self, enum bus_outcome outcome,
 static void ask_head(struct load *self);
 static void ask_list(struct load *self);
 
-/* Take the blocks that were fetched. */
-static int take_records(const struct load *self, struct span bytes)
+/* A blank for a kept record says nothing: the disk or another object may have it. Let the block
+ * begin after such blanks, and the fetch end before them. Returns 0; ERR_INCOMPLETE if the wanted
+ * record is one of them; or ERR_CORRUPT. */
+static int leave_out_hollows(struct load *self, const struct stream *stream,
+                             struct chunk_block *block, struct chunk_records *records)
 {
+    struct chunk_records rest = *records;
+    struct chunk_batch batch;
+    int more = 0;
+    while (rest.next < self->end && (more = chunk_batch_next(&rest, &batch)) == 1) {
+        uint64_t end = min_u64(batch.base + batch.count, self->end);
+        if (batch.batch.size != 0 || stream_has_removed(stream, batch.base, end)) {
+            continue;
+        }
+        if (end > self->offset) {
+            self->end = batch.base > self->offset ? batch.base : end;
+            return batch.base > self->offset ? 0 : ERR_INCOMPLETE;
+        }
+        block->records -= (uint32_t) (end - block->first);
+        block->first = end;
+        *records = rest;
+    }
+    return more < 0 ? more : 0;
+}
+
+/* Where the objects with this mark of the stream end. */
+static uint64_t end_of_mark(const struct shipped *shipped, const struct shipped_mark *mark)
+{
+    return mark == &shipped->marks[shipped->count - 1] ? shipped->end : mark[1].from;
+}
+
+/* Take the blocks that were fetched, unless a replica with another history has begun meanwhile. */
+static int take_records(struct load *self, struct span bytes)
+{
+    const struct stream *stream = streams_find(self->loader->logd, self->log_group);
+    const struct shipped_mark *mark =
+        stream != NULL ? shipped_find(&stream->shipped, self->offset) : NULL;
     const struct chunk *chunk = &self->source->chunk;
     struct chunk_block block = self->block;
     int error = 0;
-    for (uint32_t i = 0; error == 0 && i < self->blocks; i++) {
+    if (mark == NULL || mark->mark != self->mark || !stream_is_kept(stream)) {
+        return 0;
+    }
+    self->end = min_u64(self->end, end_of_mark(&stream->shipped, mark));
+    for (uint32_t i = 0; error == 0 && i < self->blocks && block.first < self->end; i++) {
         LOCAL_BUF(content);
         struct chunk_records records;
+        struct chunk_block part = block;
         size_t at = block.position - self->block.position;
         error = bytes.size < at + block.bytes
                     ? ERR_CORRUPT
                     : chunk_read_stored(chunk, &block, span_make(bytes.data + at, block.bytes),
                                         &content, &records);
-        if (error == 0) {
-            error = cold_put(self->loader->logd->cold, self->log_group, &block, self->mark_end,
-                             &records, &content);
+        if (error == 0 && chunk->has_blanks) {
+            error = leave_out_hollows(self, stream, &part, &records);
+        }
+        if (error == 0 && part.first < self->end) {
+            error = cold_put(self->loader->logd->cold, self->log_group, &part, self->end, &records,
+                             &content);
         }
         (void) chunk_block_next(chunk, &block);
     }
@@ -230,7 +271,8 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
         return;
     }
     /* the records were uploaded again, or the object was replaced */
-    if (self->next + 1 < self->count || (error == ERR_NOT_FOUND && self->is_recalled)) {
+    if (self->next + 1 < self->count || error == ERR_INCOMPLETE ||
+        (error == ERR_NOT_FOUND && self->is_recalled)) {
         source_close(self->source);
         self->source = NULL;
         self->blocks = 0;
@@ -282,9 +324,9 @@ static void ask_records(struct load *self)
         raw_bytes += block.raw_bytes;
         bytes += block.bytes;
         self->blocks++;
-        self->end = min_u64(block.first + block.records, self->mark_end);
+        self->end = block.first + block.records;
     } while (raw_bytes < PIECE_BYTES && block.number % PIECE_BLOCKS != 0 &&
-             self->end < self->mark_end && chunk_block_next(chunk, &block));
+             chunk_block_next(chunk, &block));
     chunk_object_name(&self->source->object, name);
     if (store_get(self->loader->store, name, self->block.position, bytes, on_records, self) != 0) {
         (void) fail(self, PAUSE_MS, "");
@@ -494,9 +536,7 @@ static void begin(struct load *self, struct want *want)
         fail_missing(self);
         return;
     }
-    bool is_last = mark == &stream->shipped.marks[stream->shipped.count - 1];
-    self->end = is_last ? stream->shipped.end : mark[1].from;
-    self->mark_end = self->end;
+    self->end = end_of_mark(&stream->shipped, mark);
     self->mark = mark->mark;
     self->stream = mark->stream;
     chunk_object_before(&mark->stream, want->offset, self->after);

@@ -30,6 +30,7 @@ struct proof {
     struct proof_result result;
     const struct stream *stream;
     enum ship_check depth;
+    bool seeks_blanks;
     /* a restored stream has objects in several folders; this one is being listed: */
     struct uuid folder;
     uint64_t folder_first;
@@ -40,6 +41,7 @@ struct proof {
     size_t count;
     size_t next;
     size_t newest;        /* the objects from this one on are read */
+    bool has_blanks;      /* the header of the next object says so */
     bool is_rereading;    /* the next object seemed damaged, */
     uint32_t damaged_crc; /* with this content */
 };
@@ -86,6 +88,11 @@ void proof_note_missing(struct stream *stream, uint64_t first, uint64_t last)
         ship->check_after_ms = 1;
         ship->check_pause_ms = 0;
     }
+}
+
+bool proof_seeks_blanks(const struct stream *stream)
+{
+    return stream->ship.checked_repairs != stream->repairs && stream_may_upload(stream);
 }
 
 /* --- the size in a name: 32 random bits, 16 for the size, and 16 that show this form --- */
@@ -143,9 +150,43 @@ static bool find_valid(const struct proof *self, const struct chunk_object *obje
     return false;
 }
 
-/* Add the valid records of all intact blocks to the set. The key protects the head, which has the
- * checksums of the blocks. Returns 0; ERR_CORRUPT: the object is damaged, or is another one; or
- * another error, if that cannot be said. */
+/* Add the valid offsets of an intact block to the set, except blanks for kept records. Returns 0;
+ * ERR_INCOMPLETE if it has such blanks; or an error of chunk_read. */
+static int read_block(const struct stream *stream, const struct chunk *chunk,
+                      const struct chunk_block *block, struct span stored,
+                      const struct range *valid, struct ranges *intact)
+{
+    LOCAL_BUF(content);
+    struct chunk_records records;
+    struct chunk_batch batch;
+    uint64_t first = max_u64(block->first, valid->first);
+    uint64_t end = min_u64(block->first + block->records, valid->last + 1);
+    int result = 0;
+    if (first >= end) {
+        return 0;
+    }
+    ranges_set(intact, first, end - 1, 0);
+    if (!chunk->has_blanks || stream_has_removed(stream, first, end)) {
+        return 0;
+    }
+    int error = chunk_read_stored(chunk, block, stored, &content, &records);
+    while (error >= 0 && (error = chunk_batch_next(&records, &batch)) == 1) {
+        uint64_t from = max_u64(batch.base, first);
+        uint64_t before = min_u64(batch.base + batch.count, end);
+        if (batch.batch.size == 0 && from < before && !stream_has_removed(stream, from, before)) {
+            (void) ranges_clear_range(intact, from, before - 1); /* all of them */
+            result = ERR_INCOMPLETE;
+        }
+    }
+    if (error != 0) {
+        (void) ranges_clear_range(intact, first, end - 1); /* any number */
+    }
+    return error != 0 ? error : result;
+}
+
+/* The same for all blocks. The key protects the head, which has their checksums. Returns 0;
+ * ERR_INCOMPLETE: the object is hollow; ERR_CORRUPT: it is damaged, or is another one; or another
+ * error, if that cannot be said. */
 static int read_blocks(const struct proof *self, const struct chunk_object *object,
                        const struct range *valid, struct span content, struct ranges *intact)
 {
@@ -160,19 +201,19 @@ static int read_blocks(const struct proof *self, const struct chunk_object *obje
     bool is_named = error == 0 && uuid_equal(&chunk.stream, &object->stream) &&
                     chunk.first == object->first && chunk.last == object->last;
     bool is_intact = is_named;
-    while (is_named && chunk_block_next(&chunk, &block)) {
-        uint64_t first = block.first > valid->first ? block.first : valid->first;
-        uint64_t last = block.first + block.records - 1;
-        last = last < valid->last ? last : valid->last;
-        if (content.size < (uint64_t) block.position + block.bytes ||
-            crc32c_extend(0, span_make(content.data + block.position, block.bytes)) != block.crc) {
-            is_intact = false;
-        } else if (first <= last) {
-            ranges_set(intact, first, last, 0);
-        }
+    int result = 0;
+    while (is_named && error != ERR_NO_MEMORY && chunk_block_next(&chunk, &block)) {
+        bool is_whole = content.size >= (uint64_t) block.position + block.bytes;
+        struct span stored =
+            is_whole ? span_make(content.data + block.position, block.bytes) : content;
+        error = is_whole && crc32c_extend(0, stored) == block.crc
+                    ? read_block(self->stream, &chunk, &block, stored, valid, intact)
+                    : ERR_CORRUPT;
+        result = error == ERR_INCOMPLETE ? error : result;
+        is_intact = is_intact && (error == 0 || error == ERR_INCOMPLETE);
     }
     chunk_close(&chunk);
-    return error == ERR_NO_MEMORY ? error : is_intact ? 0 : ERR_CORRUPT;
+    return error == ERR_NO_MEMORY ? error : is_intact ? result : ERR_CORRUPT;
 }
 
 /* An object may be damaged on its way. So it counts as damaged only if the same bytes come twice.
@@ -206,8 +247,11 @@ static int take_object(struct proof *self, const struct chunk_object *object, st
     ranges_destroy(&intact);
     if (error == ERR_CORRUPT) {
         buf_append(&result->damaged, span_make(object, sizeof(*object)));
+    } else if (error == ERR_INCOMPLETE) {
+        struct hollow_object hollow = {*object, valid};
+        buf_append(&result->hollow, span_make(&hollow, sizeof(hollow)));
     }
-    return error == ERR_CORRUPT ? 0 : error;
+    return error == ERR_CORRUPT || error == ERR_INCOMPLETE ? 0 : error;
 }
 
 /* --- all objects --- */
@@ -247,6 +291,7 @@ static void on_object(void *ud, enum bus_outcome outcome, const struct bus_messa
         (void) ranges_clear_range(self->result.gaps, valid.first, valid.last); /* any number */
         error = 0;
     }
+    self->has_blanks = false;
     self->is_rereading = is_unsure;
     self->next += !is_unsure;
     if (error != 0 && !is_unsure && error != ERR_NOT_FOUND) { /* a list may be out of date */
@@ -254,6 +299,22 @@ static void on_object(void *ud, enum bus_outcome outcome, const struct bus_messa
     } else {
         go_on(self);
     }
+}
+
+/* Without blanks, the object counts by its name. */
+static void on_header(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct proof *self = ud;
+    struct range valid;
+    if (outcome != BUS_OK || reply->status != 0) {
+        on_object(self, outcome, reply);
+        return;
+    }
+    self->has_blanks = chunk_may_have_blanks(reply->body.bytes);
+    if (!self->has_blanks && find_valid(self, &self->page[self->next++].object, &valid)) {
+        (void) ranges_clear_range(self->result.gaps, valid.first, valid.last); /* any number */
+    }
+    go_on(self);
 }
 
 static size_t find_newest(const struct proof *self)
@@ -291,8 +352,9 @@ static void on_page(void *ud, enum bus_outcome outcome, const struct bus_message
     go_on(self);
 }
 
-/* Take objects by their names, up to one that has to be read. Returns false at the page's end. */
-static bool find_unsure(struct proof *self)
+/* Take objects by their names, up to one that has to be read, or whose header has. Returns false at
+ * the page's end. */
+static bool find_unsure(struct proof *self, bool *ret_only_header)
 {
     for (; self->next < self->count; self->next++) {
         const struct listed *listed = &self->page[self->next];
@@ -305,6 +367,9 @@ static bool find_unsure(struct proof *self)
                 return true;
             }
         } else if (self->next >= self->newest || is_doubted(self, listed, &valid)) {
+            return true;
+        } else if (self->seeks_blanks) {
+            *ret_only_header = true;
             return true;
         } else {
             (void) ranges_clear_range(self->result.gaps, valid.first, valid.last); /* any number */
@@ -343,12 +408,14 @@ static void go_on(struct proof *self)
 {
     char name[CHUNK_OBJECT_NAME_BYTES];
     bool reads_all = self->depth == SHIP_CHECK_ALL;
+    bool only_header = false;
     int error = 0;
     if (self->result.has_failed) {
         error = ERR_TIER_UNAVAILABLE;
-    } else if (self->is_rereading || find_unsure(self)) {
+    } else if (self->is_rereading || self->has_blanks || find_unsure(self, &only_header)) {
         chunk_object_name(&self->page[self->next].object, name);
-        error = store_get(self->store, name, 0, 0, on_object, self);
+        error = only_header ? store_get(self->store, name, 0, CHUNK_HEADER_BYTES, on_header, self)
+                            : store_get(self->store, name, 0, 0, on_object, self);
     } else if ((self->has_more &&
                 (!reads_all ||
                  proof_has_any(self->result.gaps, self->folder_first, self->folder_end - 1))) ||
@@ -374,6 +441,7 @@ void proof_begin(struct proof *self, const struct stream *stream, uint64_t first
     ranges_clear(result->read);
     ranges_clear(result->readable);
     buf_reset(&result->damaged);
+    buf_reset(&result->hollow);
     for (size_t i = 0; i < shipped->count; i++) {
         uint64_t from = shipped->marks[i].from > first ? shipped->marks[i].from : first;
         uint64_t before = mark_end(shipped, i) < end ? mark_end(shipped, i) : end;
@@ -383,6 +451,8 @@ void proof_begin(struct proof *self, const struct stream *stream, uint64_t first
     }
     self->is_busy = true;
     self->is_rereading = false;
+    self->has_blanks = false;
+    self->seeks_blanks = proof_seeks_blanks(stream);
     self->stream = stream;
     self->depth = depth;
     self->folder_end = 0;
@@ -414,6 +484,7 @@ static void proof_on_end(void *ud)
     ranges_destroy(&self->result.read);
     ranges_destroy(&self->result.readable);
     buf_release(&self->result.damaged);
+    buf_release(&self->result.hollow);
     mem_free(self->page);
 }
 

@@ -2,6 +2,9 @@
  * says only what was uploaded. Since then, a rule of the bucket may have deleted objects, or an
  * operator may have set another store and copied only some of them, or only their first bytes.
  *
+ * An object proves only the records that it has. If the stream was set back, it may keep records
+ * whose object has got blanks for them. Such a *hollow* object counts like a damaged one.
+ *
  * It changes nothing in the store. It reads objects as a whole, because only parts come from a
  * cache. */
 #ifndef LOGD_SHIP_PROOF_H
@@ -13,21 +16,30 @@
 
 struct proof;
 
+struct hollow_object {
+    struct chunk_object object;
+    struct range valid; /* its offsets that belong to the stream's history */
+};
+
 struct proof_result {
     /* the store did not answer or was changed, or the key is missing: the rest means nothing */
     bool has_failed;
     struct ranges *gaps;     /* records that were uploaded, but no intact object has them */
     struct ranges *read;     /* records in objects that were read and are intact; also others */
-    struct ranges *readable; /* records in intact blocks of damaged objects */
-    struct buf damaged;      /* these objects: struct chunk_object */
+    struct ranges *readable; /* intact records of damaged and hollow objects */
+    struct buf damaged;      /* struct chunk_object */
+    struct buf hollow;       /* struct hollow_object */
 };
 
 struct proof *proof_new(struct logd *logd, struct store *store);
 
 /* Look for the records from `first` to before `end`. At any depth, an object is read if its size is
- * wrong, or if it should have missing records. Call it only while there is a result. */
+ * wrong, or if it should have missing records; with proof_seeks_blanks, also if it has blanks. Call
+ * it only while there is a result. */
 void proof_begin(struct proof *self, const struct stream *stream, uint64_t first, uint64_t end,
                  enum ship_check depth);
+/* Does this replica lead, and has it yet to look for hollow objects after a repair? */
+bool proof_seeks_blanks(const struct stream *stream);
 /* Returns NULL while it goes on. Valid until the next proof_begin. */
 const struct proof_result *proof_result(const struct proof *self);
 /* The store may be another one now: the result is a failure, even if it is complete. */

@@ -170,7 +170,8 @@ static void skip(struct uploader *self, struct stream *stream, uint64_t end_offs
 }
 
 /* If the store already has a state of the stream, this disk has lost the records and the key. A new
- * state would replace the old one, and nobody could restore the records. */
+ * state would replace the old one, and nobody could restore the records. Only a repair may give
+ * them up. */
 static void on_earlier(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct uploader *self = ud;
@@ -403,7 +404,7 @@ static void begin(struct uploader *self)
     self->log_group = stream->log_group;
     self->from = stream->shipped.end;
     self->mark = mark_of(self, stream);
-    if (uuid_is_nil(&stream->shipped.key_id)) {
+    if (uuid_is_nil(&stream->shipped.key_id) && stream->repairs == 0) {
         look_for_earlier(self, stream);
     } else if (!keys_has(self->store, stream)) {
         make_key(self, stream);

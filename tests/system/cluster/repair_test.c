@@ -63,6 +63,39 @@ static void expect_records(struct cluster *cluster, const char *stream, int coun
 
 /* --- one replica --- */
 
+static void repair_old_copy(struct cluster *cluster)
+{
+    OK(cluster, 0, "$A node restored $D/data/logd");
+    up(cluster, 0);
+    ck_assert(WAIT_FOR(
+        cluster_shell(cluster, 0, "$A stream repair s --accept-loss --without-store") == 0, LONG));
+}
+
+TEST_WITHIN(chunks_beyond_the_end_of_a_repaired_log_hide_no_new_records, 120)
+{
+    struct cluster cluster;
+    cluster_open_healthy(&cluster, 1);
+    OK(&cluster, 0, "$A stream ensure s; seq 10 | $A pub s");
+    cluster_down(&cluster, 0);
+    repair_old_copy(&cluster); /* from now on, only the log says where the stream ends */
+    cluster_down(&cluster, 0);
+    cluster_copy_disk(&cluster, 0, "data/logd");
+    up(&cluster, 0);
+    OK(&cluster, 0,
+       "seq 901 920 | $A pub s; mkdir $D/store; $A store set dir:$D/store; $A store ship --wait;"
+       "$A store unset; cp -a $D/data/logd/chunks $D/ahead");
+    cluster_down(&cluster, 0);
+    cluster_restore_disk(&cluster, 0, "data/logd");
+    OK(&cluster, 0, "cp $D/ahead/* $D/data/logd/chunks");
+    repair_old_copy(&cluster);
+    OK(&cluster, 0, "[ ! -e $D/data/logd/chunks/$(ls $D/ahead) ]; seq 11 20 | $A pub s");
+    cluster_down(&cluster, 0);
+    OK(&cluster, 0, "cp $D/ahead/* $D/data/logd/chunks"); /* as if it had been unreadable */
+    up(&cluster, 0);
+    expect_records(&cluster, "s", 20);
+    cluster_close(&cluster);
+}
+
 TEST_WITHIN(a_stream_of_a_lone_node_waits_for_its_disk_until_it_is_repaired, 120)
 {
     struct cluster cluster;

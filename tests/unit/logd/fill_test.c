@@ -11,6 +11,7 @@
 #include "common/base/rand.h"
 #include "common/replica/private.h"
 #include "common/wire/batch.h"
+#include "common/chunk/writer.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/piece.h"
 #include "logd/keys/key_search.h"
@@ -574,6 +575,29 @@ TEST_WITHIN(chunks_that_a_removed_replica_has_left_are_deleted_at_the_next_start
     trio_kill(&trio, number, 1000);
     trio_start(&trio, number);
     trio_run_until(&trio, has_no_chunks, node);
+}
+
+TEST_WITHIN(a_replica_that_comes_back_takes_no_chunks_of_the_removed_one, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    struct fs_ops ops = {.unlinkat = failing_unlink};
+    trio_init(&trio);
+    trio.nodes[2].node.options.chunk_ops = &ops;
+    trio_open(&trio);
+    ck_assert_uint_eq(trio_publish(&trio, 1, 4), 1);
+    struct chunk_options options = {.stream = wait_for_all(&trio, 2, 4)->id};
+    struct chunk_writer *writer CLOSED_BY(chunk_writer_destroy) = chunk_writer_new(&options);
+    struct slice batch CLOSED_BY(slice_release) = batch_make("given-up", 5, 4, 20);
+    LOCAL_BUF(file);
+    ck_assert_int_eq(chunk_writer_add(writer, 5, 4, 1, batch.bytes), 0);
+    ck_assert_int_eq(chunk_writer_finish(writer, &file), 0);
+    ck_assert_int_eq(chunks_add(node_of(&trio, 2)->logd->chunks, buf_span(&file)), 0);
+    for (uint32_t incarnation = 0; incarnation <= 2; incarnation += 2) {
+        trio_place(&trio, (uint32_t[TRIO]){1, 1, incarnation});
+        trio_settle(&trio);
+    }
+    trio_restart(&trio, 2);
+    ck_assert_uint_eq(chunks_end(node_of(&trio, 2)->logd->chunks, &options.stream), 0);
 }
 
 static bool has_released_files(void *ud)

@@ -403,3 +403,91 @@ TEST_WITH(shipping, a_cleaning_that_an_outage_has_interrupted_is_repeated)
     depot_open(&shipping->depot, &shipping->node);
     node_run_until(&shipping->node, has_one_more_object, shipping);
 }
+
+/* --- a stream that is set back --- */
+
+/* The first object is written again without the records 11 to 90; the second round deletes the
+ * original. Then the stream keeps these records again. */
+static void undo_removal(struct shipping *self, unsigned rounds, bool is_evicted)
+{
+    struct stream *stream = stream_of(self);
+    stream->logd->options.local_bytes = is_evicted ? 1 : 1 << 30;
+    for (unsigned i = 0; i < 2; i++) {
+        add_chunk(&self->node, 100, 1000);
+        ship_and_check(self);
+    }
+    if (is_evicted) {
+        shipping_wait(self, 101);
+    }
+    stream->logd->options.seals = false; /* the disk gets no blanks */
+    set_level(self, CLUSTER_LEVEL_SIZES);
+    offset_set_add(&stream->removal.removed, 11, 90);
+    stream->ship.has_new_groups = true;
+    ship_and_check(self);
+    for (unsigned round = 0; round < rounds; round++) {
+        run_round(self, 0);
+    }
+    ck_assert_uint_eq(counted(self, "railgun_ship_rewrites_total"), 1);
+    offset_set_release(&stream->removal.removed);
+}
+
+static bool has_sought_blanks(void *ud)
+{
+    const struct stream *stream = stream_of(ud);
+    return stream->ship.checked_repairs == stream->repairs && !stream->ship.is_checking &&
+           stock_of(ud).objects == 2;
+}
+
+static void repair(struct shipping *self)
+{
+    stream_of(self)->repairs++;
+    node_run_until(&self->node, has_sought_blanks, self);
+}
+
+TEST_WITH(shipping, a_blank_in_the_store_lets_no_kept_record_leave_the_disk)
+{
+    undo_removal(shipping, 2, false);
+    shipping->node.logd->options.local_bytes = 1;
+    shipping_wait(shipping, 101);
+    check_records(shipping, 1, 201);
+}
+
+TEST_WITH(shipping, a_hollow_object_is_replaced_after_a_repair)
+{
+    undo_removal(shipping, 2, false);
+    repair(shipping);
+    ck_assert_ptr_null(stream_of(shipping)->ship.missing);
+    ck_assert_uint_gt(stock_of(shipping).raw_bytes, 200000);
+    shipping_restart(shipping);
+    ck_assert_uint_eq(stream_of(shipping)->ship.checked_repairs, 1);
+}
+
+TEST_WITH(shipping, a_hollow_object_neither_hides_nor_replaces_its_original)
+{
+    undo_removal(shipping, 1, true);
+    check_records(shipping, 1, 201);
+    run_round(shipping, 0);
+    repair(shipping);
+    ck_assert_ptr_null(stream_of(shipping)->ship.missing);
+    check_records(shipping, 1, 201);
+}
+
+TEST_WITH(shipping, only_the_blanks_of_a_hollow_object_are_lost)
+{
+    undo_removal(shipping, 2, true);
+    repair(shipping);
+    ck_assert_uint_eq(ranges_total(stream_of(shipping)->ship.missing), 80);
+    check_records(shipping, 1, 11);
+    check_records(shipping, 91, 201);
+}
+
+TEST_WITH(shipping, a_repaired_stream_without_a_key_is_uploaded_despite_an_earlier_head)
+{
+    add_chunk(&shipping->node, 5, 20);
+    ship_and_check(shipping);
+    shipped_release(&stream_of(shipping)->shipped);
+    stream_of(shipping)->ship.head_index = 0;
+    stream_of(shipping)->repairs++;
+    ship_and_check(shipping);
+    ck_assert_uint_eq(stream_of(shipping)->shipped.end, 6);
+}

@@ -71,19 +71,19 @@ TEST(an_object_with_recent_changes_that_is_cut_or_changed_anywhere_counts_as_dam
 
 TEST(a_head_replaces_a_part_only_if_it_has_its_state_and_its_records)
 {
-    const struct recent_state part = {0, 100, 9, 1000, 5, 8};
+    const struct recent_state part = {0, 0, 100, 9, 1000, 5, 8};
     static const struct {
         struct recent_state head;
         bool replaces;
     } cases[] = {
-        {{0, 100, 10, 2000, 8, 8}, true},
-        {{0, 100, 10, 0, 8, 8}, true},     /* the clock was set back */
-        {{0, 200, 12, 2000, 7, 9}, false}, /* it lacks a record */
-        {{0, 100, 8, 2000, 8, 8}, false},  /* it lacks acknowledgements */
-        {{0, 100, 9, 500, 8, 8}, false},   /* it may lack a group */
-        {{1, 50, 3, 2000, 5, 9}, true},    /* a repair has given up the records */
-        {{0, 200, 3, 2000, 5, 6}, true},   /* the data directory was set back, and has gone on */
-        {{0, 50, 3, 2000, 5, 6}, false},
+        {{0, 0, 100, 10, 2000, 8, 8}, true},
+        {{0, 0, 100, 10, 0, 8, 8}, true},     /* the clock was set back */
+        {{0, 0, 200, 12, 2000, 7, 9}, false}, /* it lacks a record */
+        {{0, 0, 100, 8, 2000, 8, 8}, false},  /* it lacks acknowledgements */
+        {{0, 0, 100, 9, 500, 8, 8}, false},   /* it may lack a group */
+        {{1, 0, 50, 3, 2000, 5, 9}, true},    /* a repair has given up the records */
+        {{0, 0, 200, 3, 2000, 5, 6}, true},   /* the data directory was set back, and has gone on */
+        {{0, 0, 50, 3, 2000, 5, 6}, false},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         ck_assert_msg(recent_is_replaced(&part, &cases[i].head) == cases[i].replaces, "%zu", i);
@@ -108,4 +108,16 @@ TEST(a_later_state_with_the_same_records_is_newer_although_a_replica_has_guessed
     ck_assert(recent_is_newer(&later, &guessed) && !recent_is_newer(&guessed, &later));
     later.end = 2; /* its data directory was set back */
     ck_assert(!recent_is_newer(&later, &guessed) && recent_is_newer(&guessed, &later));
+}
+
+TEST(the_later_repair_wins_although_an_old_copy_has_counted_fewer)
+{
+    struct recent_state old = {.history = 7, .last_ts_us = 20, .saved_us = 30, .end = 9};
+    const struct recent_state new = {
+        .repairs = 1, .history = 8, .last_ts_us = 10, .saved_us = 40, .end = 3};
+    for (old.repairs = 1; old.repairs <= 2; old.repairs++) {
+        ck_assert(recent_is_newer(&new, &old) && recent_is_replaced(&old, &new));
+    }
+    old = (struct recent_state){.saved_us = 50};
+    ck_assert(recent_is_newer(&new, &old));
 }

@@ -394,3 +394,54 @@ TEST_WITH(node, a_file_that_waits_for_eviction_counts_no_more_than_its_size)
     ck_assert_uint_le(chunks_local_bytes(node->chunks, &A), chunks_disk_bytes(node->chunks));
     ck_assert_uint_gt(chunks_local_bytes(node->chunks, &A), chunks_disk_bytes(node->chunks) / 2);
 }
+
+/* --- offsets that get other records --- */
+
+static int disown(struct node *self, uint64_t from)
+{
+    int error;
+    while ((error = chunks_disown(self->chunks, &A, from)) == ERR_AGAIN) {
+    }
+    return error;
+}
+
+TEST(a_start_finds_no_disowned_chunk_in_a_shared_file_or_its_index)
+{
+    struct node node CLOSED_BY(node_end);
+    begin_with_many(&node);
+    chunks_trim(node.chunks, &A, 5);
+    add_two(&node, MANY + 1, MANY + 5, 1, 10);
+    add_two(&node, MANY + 1, MANY + 9, 10, 20); /* hides the one before */
+    ck_assert_int_eq(disown(&node, MANY + 1), 0);
+    restart(&node);
+    ck_assert_uint_eq(chunks_end(node.chunks, &A), MANY + 1);
+    ck_assert(has(&node, &A, MANY) && has(&node, &B, 1) && has(&node, &B, 19));
+}
+
+TEST_WITH(node, chunks_that_were_trimmed_are_disowned_too)
+{
+    add_two(node, 1, 10, 1, 10);
+    chunks_trim(node->chunks, &A, UINT64_MAX);
+    ck_assert_int_eq(disown(node, 0), 0);
+    add_one(node, &A, 1, 3);
+    restart(node);
+    ck_assert_uint_eq(chunks_end(node->chunks, &A), 3);
+    ck_assert(has(node, &A, 2) && has(node, &B, 9));
+}
+
+TEST_WITH(node, disowning_keeps_the_earlier_records_of_a_chunk)
+{
+    struct chunk_part *parts;
+    add_one(node, &A, 1, 100);
+    ck_assert_uint_eq(chunks_find_stored(node->chunks, all_is_stored, NULL, "", 1, &parts), 1);
+    chunks_evict(node->chunks, parts, 1);
+    mem_free(parts);
+    add_two(node, 20, 100, 1, 10);
+    add_one(node, &A, 40, 100);
+    ck_assert_int_eq(disown(node, 50), 0);
+    restart(node);
+    ck_assert_uint_eq(chunks_covered(node->chunks, &A, 1), 50);
+    ck_assert_uint_eq(chunks_end(node->chunks, &A), 50);
+    ck_assert(chunks_is_evicted(node->chunks, &A, 19));
+    ck_assert(has(node, &A, 20) && has(node, &A, 49) && has(node, &B, 9));
+}
