@@ -57,8 +57,9 @@ static bool is_calm(const struct plan_node *node)
 bool balance_may_move(const struct plan *self, const struct plan_stream *stream, unsigned at)
 {
     if (!stream->is_settled || !stream->has_leader || stream->is_manual || stream->is_frozen ||
-        stream->count == 1 || stream->count != stream->due || stream->lost != 0 ||
-        stream->is_unsized || (stream->caught_up | 1U << at) != (1U << stream->count) - 1) {
+        (stream->count == 1 && self->keeps_singles) || stream->count != plan_due(self, stream) ||
+        stream->lost != 0 || stream->is_unsized ||
+        (stream->caught_up | 1U << at) != (1U << stream->count) - 1) {
         return false;
     }
     for (unsigned i = 0; i < stream->count; i++) {
@@ -214,13 +215,15 @@ static void consider(struct balance *self, uint16_t source, uint16_t target, str
         (best->stream != NULL && best->cost == 0 && load <= best->load)) {
         return;
     }
+    bool takes_singles = plan_machine(plan, source) == plan_machine(plan, target) ||
+                         target_sheds_singles(plan, from);
     for (unsigned i = sample(self, source, moves); i-- > 0;) {
         struct move *move = &moves[i];
         const struct need need = target_need(move->stream, move->at, PERCENT_TARGET);
         double weight = (double) need.bytes + (double) plan->base_bytes;
         /* With more than half the difference, the stream might move back. */
         if (weight * (from->scale + to->scale) / 2 > self->shift * difference ||
-            !target_fits(plan, &need, target) ||
+            (move->stream->count == 1 && !takes_singles) || !target_fits(plan, &need, target) ||
             target_crowd(plan, &need, target) > target_crowd(plan, &need, source)) {
             continue;
         }

@@ -69,6 +69,15 @@ void history_free(const struct history *self, struct node_history *node, uint64_
     node->freed[self->now_ms / HISTORY_SLOT_MS % HISTORY_SLOTS] += bytes;
 }
 
+void history_keep(struct node_history *node, uint64_t bytes)
+{
+    for (unsigned i = 0; i < HISTORY_SLOTS; i++) {
+        uint64_t part = min_u64(node->freed[i], bytes);
+        node->freed[i] -= part;
+        bytes -= part;
+    }
+}
+
 uint64_t history_freed(const struct node_history *node)
 {
     uint64_t bytes = 0;

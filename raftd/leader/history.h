@@ -45,6 +45,8 @@ void history_end(struct history *self);
 struct node_history *history_node(struct history *self, uint32_t number, uint32_t saved_down_s,
                                   bool is_down, uint64_t reset_ms);
 void history_free(const struct history *self, struct node_history *node, uint64_t bytes);
+/* Take that back: the move was given up. */
+void history_keep(struct node_history *node, uint64_t bytes);
 uint64_t history_freed(const struct node_history *node);
 
 /* Call it once for each stream that is being copied. Returns for how long `progress` has had this

@@ -28,7 +28,8 @@ bool plan_stays(const struct plan_node *node)
 /* The journal frees space late. Until then, a full node would give away all that it has. */
 bool plan_is_full(const struct plan_node *node)
 {
-    uint64_t used = node->disk_used - min_u64(node->disk_used, history_freed(node->history));
+    uint64_t used = node->lacks_space ? node->disk_bytes : node->disk_used;
+    used -= min_u64(used, history_freed(node->history));
     return node->disk_bytes != 0 && (double) used * 100 >= (double) node->disk_bytes * PERCENT_FULL;
 }
 
@@ -58,6 +59,12 @@ void plan_wait(struct plan *self, enum plan_wait kind, const struct plan_stream 
 }
 
 /* --- streams --- */
+
+unsigned plan_due(const struct plan *self, const struct plan_stream *stream)
+{
+    bool waits = self->machines < CATALOG_REPLICAS_USUAL || !stream->is_settled;
+    return stream->count == 1 && !self->keeps_singles && waits ? 1 : stream->due;
+}
 
 unsigned plan_incoming(const struct plan *self, const struct plan_stream *stream)
 {
@@ -144,6 +151,8 @@ void loads_change(struct plan *self, struct plan_stream *stream, const uint16_t 
     }
     if (old.is_settled && source < PLAN_GONE) {
         history_free(self->history, self->nodes[source].history, stream->bytes);
+    } else if (!old.is_settled && count == 1 && nodes[0] == old.source) {
+        history_keep(self->nodes[old.source].history, stream->bytes);
     }
     loads_put(self, stream, 1);
 }

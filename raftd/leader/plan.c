@@ -18,6 +18,7 @@ enum {
 enum task {
     TASK_NONE,
     TASK_REPLACE,
+    TASK_RETURN, /* to the source of its move */
     TASK_EMPTY,
     TASK_RESIZE,
     TASK_SEPARATE, /* two of its replicas are on one machine */
@@ -59,14 +60,6 @@ static unsigned count_pairs(const struct plan *self, const struct plan_stream *s
 static unsigned count_unused(const struct plan *self, const struct plan_stream *stream)
 {
     return self->machines + count_pairs(self, stream) - stream->count;
-}
-
-/* How many replicas the stream should have now. An only replica can move between the nodes of one
- * or two machines. Such a move ends before the stream grows, or a source could get a sibling. */
-static unsigned due_now(const struct plan *self, const struct plan_stream *stream)
-{
-    bool waits = self->machines < CATALOG_REPLICAS_USUAL || !stream->is_settled;
-    return stream->count == 1 && self->machines < self->node_count && waits ? 1 : stream->due;
 }
 
 /* The position of the replica that is worst for the stream: down, or beside a sibling, or in a
@@ -115,6 +108,25 @@ static enum crowding crowding_of(const struct plan *self, const struct plan_stre
     return most > 1 && (most - 1) * self->zones >= stream->count ? CROWDING_UNEVEN : CROWDING_NONE;
 }
 
+/* If a copy has no other target, the stream keeps the replica that was to leave. */
+static uint16_t way_back(const struct plan *self, const struct plan_stream *stream)
+{
+    uint16_t node = stream->source;
+    return !stream->is_settled && node < PLAN_GONE && self->nodes[node].is_up &&
+                   !self->nodes[node].is_removing && !has_node(stream, node)
+               ? node
+               : PLAN_NONE;
+}
+
+/* An only replica does not hand over to a target that has become full or drained. The move would
+ * never end, and the stream would need both nodes. */
+static bool must_return(const struct plan *self, const struct plan_stream *stream)
+{
+    const struct plan_node *target = &self->nodes[stream->nodes[0]];
+    return stream->count == 1 && stream->has_leader && way_back(self, stream) == stream->leader &&
+           (target->lacks_space || target->is_drained);
+}
+
 /* One replica changes at a time. While one is being copied, only that one may get another node. */
 static struct job job_of(struct plan *self, const struct plan_stream *stream)
 {
@@ -122,13 +134,16 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
     unsigned open = stream->is_settled ? ~0U : ~(unsigned) stream->voting;
     unsigned stalled = stream->is_stalled ? plan_incoming(self, stream) : 0;
     unsigned cut_off = plan_cut_off(self, stream);
-    unsigned due = due_now(self, stream);
+    unsigned due = plan_due(self, stream);
     enum plan_wait down = PLAN_WAITS;
     stalled = (stalled & open) != 0 ? stalled & open : stalled;
     stalled = (stalled & cut_off) != 0 ? cut_off : stalled;
     if (has_node(stream, PLAN_GONE) || (stream->count == 1 && due > 1)) {
         job.task = has_node(stream, PLAN_GONE) ? TASK_REPLACE : TASK_RESIZE;
         return job;
+    }
+    if (must_return(self, stream)) {
+        return (struct job){job.stream, TASK_RETURN, 0};
     }
     for (uint8_t i = 0; i < stream->count; i++) {
         const struct plan_node *node = &self->nodes[stream->nodes[i]];
@@ -158,10 +173,10 @@ static struct job job_of(struct plan *self, const struct plan_stream *stream)
         plan_wait(self, stream->has_leader ? down : PLAN_WAIT_NO_LEADER, stream);
     } else if (stream->is_settled && count_pairs(self, stream) != 0) {
         job.task = TASK_SEPARATE;
-    } else if (stream->is_settled && due != stream->due) {
-        plan_wait(self, PLAN_WAIT_FEW_NODES, stream);
     } else if (stream->is_manual) {
         plan_wait(self, PLAN_WAIT_MANUAL, stream);
+    } else if (stream->is_settled && due != stream->due) {
+        plan_wait(self, PLAN_WAIT_FEW_NODES, stream);
     } else if (stream->is_settled && crowding_of(self, stream) != CROWDING_NONE) {
         job.task = TASK_SPREAD;
     }
@@ -184,16 +199,6 @@ static void draft_add(struct draft *self, const struct plan *plan, uint16_t node
     self->is_queued = self->is_queued || (copies && plan->nodes[node].copies >= PLAN_COPIES_MAX);
 }
 
-/* If a copy has no other target, the stream keeps the replica that was to leave. */
-static uint16_t way_back(const struct plan *self, const struct plan_stream *stream)
-{
-    uint16_t node = stream->source;
-    return !stream->is_settled && node < PLAN_GONE && self->nodes[node].is_up &&
-                   !self->nodes[node].is_removing && !has_node(stream, node)
-               ? node
-               : PLAN_NONE;
-}
-
 /* Find nodes for the replica that leaves, for those of removed nodes, and for missing ones. A node
  * with a new disk keeps its position. Returns false if there are too few. */
 static bool draft_fill(struct draft *self, struct plan *plan, const struct plan_stream *stream,
@@ -203,7 +208,7 @@ static bool draft_fill(struct draft *self, struct plan *plan, const struct plan_
     struct need need =
         target_need(stream, job.at, is_first_growth ? PERCENT_TARGET : PERCENT_URGENT);
     uint16_t back = way_back(plan, stream);
-    unsigned due = due_now(plan, stream);
+    unsigned due = plan_due(plan, stream);
     need.is_urgent = true;
     for (unsigned i = 0; i < max_u64(stream->count, due); i++) {
         uint16_t node = i < stream->count ? stream->nodes[i] : PLAN_NONE;
@@ -324,7 +329,9 @@ static enum plan_wait job_do(struct plan *self, struct plan_stream *stream, stru
         return PLAN_WAIT_NO_TARGET;
     }
     self->has_met_cut = plan_cut_off(self, stream) != 0;
-    if (job.task < TASK_SEPARATE && !draft_fill(&draft, self, stream, job)) {
+    if (job.task == TASK_RETURN) {
+        draft_add(&draft, self, stream->source, false);
+    } else if (job.task < TASK_SEPARATE && !draft_fill(&draft, self, stream, job)) {
         return self->has_met_cut    ? PLAN_WAIT_LINK_CUT
                : stream->is_stalled ? PLAN_WAIT_STALLED
                                     : PLAN_WAIT_NO_TARGET;
@@ -433,7 +440,8 @@ const char *plan_why(const struct plan *self, const struct plan_stream *stream)
     if (target_crowd(self, &need, stream->nodes[at]) < target_crowd(self, &need, stream->source)) {
         return "zones";
     }
-    return (double) source->disk_used * 100 > (double) source->disk_bytes * PERCENT_FULL
+    return source->lacks_space ||
+                   (double) source->disk_used * 100 > (double) source->disk_bytes * PERCENT_FULL
                ? "disk"
                : "balance";
 }

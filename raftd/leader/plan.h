@@ -31,6 +31,7 @@ struct plan_node {
     bool is_known;    /* it was asked for a report */
     bool is_up;       /* its logd */
     bool is_well;     /* it is up, its catalogue is current, and its disk neither full nor slow */
+    bool lacks_space; /* it refuses records, which a small disk does long before it is used up */
     bool is_drained;
     bool is_removing;
     uint32_t saved_down_s; /* as in the catalogue */
@@ -109,7 +110,8 @@ struct plan {
     size_t stream_count;
     bool *cuts; /* for each pair of nodes that are up: the link of their logds is cut; NULL: none */
     struct cluster_settings settings;
-    bool is_old_level; /* only replace lost disks and removed nodes, and let streams grow */
+    bool is_old_level;  /* only replace lost disks and removed nodes, and let streams grow */
+    bool keeps_singles; /* at this level, an only replica that has moved would not grow any more */
     bool is_on_hold;
     bool only_looks; /* change nothing */
     uint64_t now_ms;

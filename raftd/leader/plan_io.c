@@ -91,6 +91,7 @@ static void read_nodes(struct reading *self)
         if (report != NULL && report_find_daemon(report, span_of("logd-0"), &logd)) {
             node->disk_bytes = logd.disk_bytes;
             node->disk_used = logd.disk_used;
+            node->lacks_space = reports_lacks_space(self->reports, known->node, 0);
             node->is_named = daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING) != 0;
         }
         /* a logd that restarts cannot tell whether it has the last copy of some records */
@@ -194,9 +195,10 @@ static void read_stream(const struct reading *self, const struct catalog_stream 
             }
         }
     }
-    /* The disk of an only replica may come back, with the records. */
+    /* The disk of an only replica may come back, with the records. That of a target had none. */
+    bool is_copied = !stream->is_settled && stream->has_leader && stream->voting == 0;
     stream->is_frozen = (placement != NULL && placement->repair.is_pending) ||
-                        (stream->count == 1 && stream->lost != 0);
+                        (stream->count == 1 && stream->lost != 0 && !is_copied);
     if (placement != NULL && !stream->is_settled) {
         read_members(self, placement, stream);
         stream->is_source_paired =
@@ -216,6 +218,7 @@ void plan_io_read(struct plan *plan, const struct catalog *catalog, const struct
     (void) cluster_machines(table, self.machines); /* the plan counts them itself */
     plan->settings = catalog_mode(catalog)->settings;
     plan->is_old_level = catalog_level(catalog) < CLUSTER_LEVEL_PLAN;
+    plan->keeps_singles = catalog_level(catalog) < CLUSTER_LEVEL_SIZES;
     plan->is_on_hold = catalog_is_on_hold(catalog);
     plan->node_count = is_alone ? 1 : table->node_count;
     plan->nodes = MEM_NEW_ARRAY(plan->node_count, struct plan_node);

@@ -38,6 +38,9 @@ void loads_put(struct plan *self, const struct plan_stream *stream, int sign);
 /* Give a stream another placement. `source` loses its replica. */
 void loads_change(struct plan *self, struct plan_stream *stream, const uint16_t *nodes,
                   unsigned count, uint16_t source);
+/* How many replicas the stream should have now. An only replica can move between the nodes of one
+ * or two machines. Such a move ends before the stream grows, or a source could get a sibling. */
+unsigned plan_due(const struct plan *self, const struct plan_stream *stream);
 bool plan_may_change(const struct plan *self);
 /* `stream` may be NULL. */
 void plan_wait(struct plan *self, enum plan_wait kind, const struct plan_stream *stream);
@@ -62,6 +65,9 @@ bool target_is_paired(const struct plan *self, const struct need *need, uint16_t
 unsigned target_crowd(const struct plan *self, const struct need *need, uint16_t node);
 /* How many partners this would add to nodes that have enough. */
 unsigned target_strangers(const struct plan *self, const struct need *need, uint16_t node);
+/* Has this node so much that streams with one replica should go to another machine? A few stay
+ * together, because each machine that has some stops them when it is down. */
+bool target_sheds_singles(const struct plan *self, const struct plan_node *node);
 
 /* Put the node first that leads the fewest streams. */
 void target_order(const struct plan *self, uint16_t *nodes, unsigned count);

@@ -81,6 +81,8 @@ static void propose_change(struct reconciler *self, const struct plan_stream *st
         MESSAGE(catalog_replicas), WITH(log_group, stream->log_group), .n_nodes = stream->count,
         .nodes = nodes, .before = before};
     replicas.n_before = plan->is_old_level ? 0 : stream_wanted_nodes(known, before);
+    /* An operator has chosen only one of the nodes of a stream that grows: it is balanced again. */
+    replicas.has_manual = stream->is_manual && replicas.n_before == 1 && stream->count > 1;
     if (propose(self, RAFTD_COMMAND(.replicas = &replicas), KEY)) {
         self->changes++;
         log_info("a stream gets another placement", "stream=%s nodes=%s why=%s", known->key,

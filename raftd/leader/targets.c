@@ -113,6 +113,11 @@ static bool is_heavy(const struct plan *self, const struct plan_node *node, unsi
     return plan_load(self, node) > 1.1 * (self->mean_load + slack * (double) self->base_bytes);
 }
 
+bool target_sheds_singles(const struct plan *self, const struct plan_node *node)
+{
+    return is_heavy(self, node, SINGLE_SLACK);
+}
+
 /* The best node so far. A lower rank wins, then a lower load. */
 struct choice {
     uint16_t node;
@@ -178,7 +183,7 @@ static uint16_t found_next(const struct plan *self, const struct need *need, boo
             continue;
         }
         if (is_single) {
-            offer(&best, node, against(it) << 1 | is_heavy(self, it, SINGLE_SLACK), it->number);
+            offer(&best, node, against(it) << 1 | target_sheds_singles(self, it), it->number);
         } else {
             offer(&best, node, against(it) << RANK_BITS | (rank_of(self, need, node) & ~(1U << 5)),
                   plan_load(self, it));

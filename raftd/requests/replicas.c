@@ -120,11 +120,12 @@ static int check_machines(const struct cluster_table *table, const Railgun__Clus
 }
 
 /* Has the stream one replica only because the nodes are on too few machines? */
-static bool awaits_machines(const struct cluster_table *table, const struct catalog_stream *stream)
+static bool awaits_machines(const struct catalog *catalog, const struct catalog_stream *stream)
 {
     uint32_t nodes[CATALOG_REPLICAS_MAX];
-    size_t machines = cluster_machines(table, NULL);
-    return table != NULL && machines < table->node_count && machines < CATALOG_REPLICAS_USUAL &&
+    const struct cluster_table *table = catalog_nodes(catalog);
+    return table != NULL && catalog_level(catalog) >= CLUSTER_LEVEL_SIZES &&
+           cluster_machines(table, NULL) < CATALOG_REPLICAS_USUAL &&
            stream_wanted_nodes(stream, nodes) == 1 && catalog_stream_replicas_due(stream) > 1;
 }
 
@@ -134,9 +135,9 @@ static int check_nodes(struct raftd *self, const struct catalog_stream *stream,
 {
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self));
     size_t count = request->n_nodes;
-    bool is_valid =
-        count % 2 == 1 && count <= CATALOG_REPLICAS_MAX &&
-        (count > 1 || catalog_stream_replicas_due(stream) == 1 || awaits_machines(table, stream));
+    bool is_valid = count % 2 == 1 && count <= CATALOG_REPLICAS_MAX &&
+                    (count > 1 || catalog_stream_replicas_due(stream) == 1 ||
+                     awaits_machines(raftd_catalog(self), stream));
     for (size_t i = 0; is_valid && i < count; i++) {
         is_valid = !search_u32(request->nodes, i, request->nodes[i]);
     }
@@ -184,8 +185,7 @@ int handle_move(struct raftd *self, struct call *call)
         replicas.before = replicas.nodes = now;
     }
     replicas.has_manual = catalog_level(catalog) >= CLUSTER_LEVEL_PLAN;
-    /* The cluster will choose the further replicas of a stream that grows, and so balances them. */
-    replicas.manual = !request->automatic && !awaits_machines(catalog_nodes(catalog), stream);
+    replicas.manual = !request->automatic;
     /* if raftd_propose fails, it has answered with the error */
     (void) raftd_propose(self, RAFTD_COMMAND(.replicas = &replicas), call->ticket,
                          span_of("replicas"));

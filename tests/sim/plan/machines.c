@@ -147,6 +147,46 @@ static struct world *simulate(struct layout layout, uint64_t hours, uint64_t see
     return self;
 }
 
+/* Streams with one replica grow on a server, whose operator adds a disk whenever 60 % are used. The
+ * disks from `own_disks` on are in a second machine. Nodes restart or are drained during moves. */
+static void simulate_growth(size_t own_disks, uint64_t seed)
+{
+    struct world *self = world_new(1, STREAMS_PER_NODE, seed);
+    uint64_t stored = 0;
+    self->replicas = 1;
+    add_machine(self, 1, PLAN_NONE, true);
+    world_found(self, STREAMS_PER_NODE);
+    while (stored * 100 < DISKS_MAX * self->disk_bytes * 55) {
+        size_t stream = prng_below(&self->prng, self->stream_count);
+        world_resize(self, stream, self->streams[stream].bytes + self->disk_bytes / 100);
+        stored += self->disk_bytes / 100;
+        if (stored * 100 > self->node_count * self->disk_bytes * 60) {
+            uint16_t added = world_join(self, PLAN_NONE);
+            self->real[added].seen.machine = (uint16_t) (added < own_disks ? 1 : own_disks + 1);
+        }
+        world_pass(self, MINUTE);
+        uint16_t node = (uint16_t) prng_below(&self->prng, self->node_count);
+        self->real[node].seen.is_drained = prng_below(&self->prng, 2) == 0;
+        world_set_up(self, node, prng_below(&self->prng, 2) == 0);
+        world_pass(self, prng_below(&self->prng, HOUR / 6));
+        self->real[node].seen.is_drained = false;
+        world_set_up(self, node, true);
+        world_pass(self, HOUR / 2);
+        for (size_t i = 0; i < self->node_count; i++) {
+            world_expect(self, self->real[i].stored * 100 < self->disk_bytes * 90,
+                         "a disk fills beside one with room");
+        }
+    }
+    world_pass(self, (uint64_t) 2 * HOUR);
+    uint64_t moves = self->moves;
+    world_pass(self, HOUR);
+    (void) printf("one replica, %zu disks in the first machine: %" PRIu64 " moves\n", own_disks,
+                  moves);
+    world_expect(self, self->moves == moves && self->copy_count == 0, "the moves have no end");
+    world_expect(self, self->moved_bytes < 2 * stored, "streams move back and forth");
+    world_destroy(&self);
+}
+
 void machines_simulate(size_t nodes, uint64_t hours, uint64_t seed)
 {
     const struct layout layouts[] = {
@@ -159,5 +199,8 @@ void machines_simulate(size_t nodes, uint64_t hours, uint64_t seed)
     for (size_t i = 0; i < sizeof(layouts) / sizeof(layouts[0]); i++) {
         self = simulate(layouts[i], hours, seed);
         world_destroy(&self);
+    }
+    for (size_t disks = 1; disks <= DISKS_MAX; disks++) {
+        simulate_growth(disks, seed);
     }
 }

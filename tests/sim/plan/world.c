@@ -11,7 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 
-enum { REPLICAS = 3, RATE = 64 * MB, FREE_S = 20 * MINUTE, IDLE_S = 60, BUSY_S = 5 };
+enum { RATE = 64 * MB, FREE_S = 20 * MINUTE, IDLE_S = 60, BUSY_S = 5 };
 
 void world_expect(const struct world *self, bool condition, const char *format, ...)
 {
@@ -49,7 +49,7 @@ void world_set_up(struct world *self, uint16_t node, bool is_up)
 
 void world_resize(struct world *self, size_t stream, uint64_t bytes)
 {
-    for (unsigned i = 0; i < REPLICAS; i++) {
+    for (unsigned i = 0; i < self->replicas; i++) {
         self->real[self->voters[stream][i]].stored += bytes - self->streams[stream].bytes;
     }
     self->streams[stream].bytes = bytes;
@@ -58,25 +58,26 @@ void world_resize(struct world *self, size_t stream, uint64_t bytes)
 static unsigned count_up(const struct world *self, const uint16_t *nodes)
 {
     unsigned up = 0;
-    for (unsigned i = 0; i < REPLICAS; i++) {
+    for (unsigned i = 0; i < self->replicas; i++) {
         up += self->real[nodes[i]].seen.is_up;
     }
     return up;
 }
 
-static bool has(const uint16_t *nodes, uint16_t node)
+static bool has(const struct world *self, const uint16_t *nodes, uint16_t node)
 {
-    return nodes[0] == node || nodes[1] == node || nodes[2] == node;
+    return nodes[0] == node || (self->replicas != 1 && (nodes[1] == node || nodes[2] == node));
 }
 
 /* What the leader of the stream would report. */
 static void report(struct world *self, size_t at)
 {
     struct plan_stream *stream = &self->streams[at];
-    stream->has_leader = count_up(self, self->voters[at]) >= 2;
+    stream->has_leader = count_up(self, self->voters[at]) > self->replicas / 2;
+    stream->leader = self->voters[at][0];
     stream->voting = stream->caught_up = 0;
-    for (unsigned i = 0; stream->has_leader && i < REPLICAS; i++) {
-        unsigned votes = has(self->voters[at], stream->nodes[i]);
+    for (unsigned i = 0; stream->has_leader && i < self->replicas; i++) {
+        unsigned votes = has(self, self->voters[at], stream->nodes[i]);
         stream->voting |= (uint8_t) (votes << i);
         stream->caught_up |= (uint8_t) ((votes && self->real[stream->nodes[i]].seen.is_up) << i);
     }
@@ -116,11 +117,12 @@ static void settle(struct world *self, uint32_t at)
 /* Voters are always a former placement, since a new replica and its source swap in one step. */
 static void check_placement(struct world *self, const struct plan_stream *stream)
 {
-    for (unsigned i = 0; i < REPLICAS; i++) {
+    for (unsigned i = 0; i < self->replicas; i++) {
         uint16_t machine = self->real[stream->nodes[i]].seen.machine;
         world_expect(self,
-                     machine == 0 ||
-                         machine != self->real[stream->nodes[(i + 1) % REPLICAS]].seen.machine,
+                     machine == 0 || self->replicas == 1 ||
+                         machine !=
+                             self->real[stream->nodes[(i + 1) % self->replicas]].seen.machine,
                      "a machine gets two replicas of a stream");
         self->digest = (self->digest * 65599 + stream->log_group) * 65599 + stream->nodes[i];
     }
@@ -140,14 +142,16 @@ static void take_change(struct world *self, uint32_t at)
     const struct plan_stream *stream = &self->streams[at];
     struct copy copy = {.stream = at, .left = stream->bytes};
     unsigned added = 0;
-    for (unsigned i = 0; i < REPLICAS; i++) {
-        if (!has(self->voters[at], stream->nodes[i])) {
+    for (unsigned i = 0; i < self->replicas; i++) {
+        if (!has(self, self->voters[at], stream->nodes[i])) {
             copy.target = stream->nodes[i];
             added++;
         }
     }
-    world_expect(self, count_up(self, self->voters[at]) >= 2, "a stream without a leader changes");
-    world_expect(self, stream->count == REPLICAS && added <= 1, "two replicas change at once");
+    world_expect(self, count_up(self, self->voters[at]) > self->replicas / 2,
+                 "a stream without a leader changes");
+    world_expect(self, stream->count == self->replicas && added <= 1,
+                 "two replicas change at once");
     check_placement(self, stream);
     drop_copy(self, at);
     if (added == 0) {
@@ -180,9 +184,10 @@ static bool advance(struct world *self, struct copy *copy, uint64_t bytes)
     if (copy->left != 0) {
         return false;
     }
-    world_expect(self, count_up(self, stream->nodes) >= 2, "a move costs a majority");
-    for (unsigned i = 0; i < REPLICAS; i++) {
-        if (!has(stream->nodes, self->voters[copy->stream][i])) {
+    world_expect(self, count_up(self, stream->nodes) > self->replicas / 2,
+                 "a move costs a majority");
+    for (unsigned i = 0; i < self->replicas; i++) {
+        if (!has(self, stream->nodes, self->voters[copy->stream][i])) {
             self->real[self->voters[copy->stream][i]].stored -= stream->bytes;
             self->real[self->voters[copy->stream][i]].unfreed += stream->bytes;
         }
@@ -200,7 +205,7 @@ static void copy_for(struct world *self, unsigned seconds)
     }
     for (size_t i = self->copy_count; i-- > 0;) {
         struct copy *copy = &self->copies[i];
-        bool is_whole = count_up(self, self->voters[copy->stream]) == REPLICAS;
+        bool is_whole = count_up(self, self->voters[copy->stream]) == self->replicas;
         uint64_t rate = is_whole ? RATE / 2 : RATE;
         self->last_move_s = self->now_s + seconds;
         if (advance(self, copy, rate * seconds / receives[copy->target])) {
@@ -245,8 +250,9 @@ struct world *world_new(size_t nodes, size_t streams, uint64_t seed)
 {
     struct world *self = MEM_NEW(struct world);
     prng_init(&self->prng, seed);
+    self->replicas = CATALOG_REPLICAS_USUAL;
     self->now_s = seed % HOUR;
-    self->disk_bytes = (uint64_t) 1000 * MB * max_u64(streams * REPLICAS / nodes / 4, 100);
+    self->disk_bytes = (uint64_t) 1000 * MB * max_u64(streams * self->replicas / nodes / 4, 100);
     self->streams = MEM_NEW_ARRAY(streams, struct plan_stream);
     self->voters = mem_new_array(streams, sizeof(self->voters[0]));
     self->copies = MEM_NEW_ARRAY(streams, struct copy);
@@ -255,7 +261,8 @@ struct world *world_new(size_t nodes, size_t streams, uint64_t seed)
 
 static void place(struct world *self, uint32_t at)
 {
-    world_expect(self, plan_found(&self->plan, REPLICAS, self->streams[at].nodes), "no nodes");
+    world_expect(self, plan_found(&self->plan, self->replicas, self->streams[at].nodes),
+                 "no nodes");
     check_placement(self, &self->streams[at]);
     settle(self, at);
 }
@@ -266,7 +273,8 @@ void world_found(struct world *self, size_t count)
     for (; count != 0; count--) {
         uint32_t i = (uint32_t) self->stream_count;
         struct plan_stream *stream = &self->streams[self->stream_count++];
-        *stream = (struct plan_stream){.log_group = i + 1024, .count = REPLICAS, .due = REPLICAS};
+        *stream = (struct plan_stream){
+            .log_group = i + 1024, .count = self->replicas, .due = CATALOG_REPLICAS_USUAL};
         place(self, i);
     }
 }
@@ -275,7 +283,7 @@ size_t world_restore(struct world *self)
 {
     size_t count = 0;
     for (uint32_t i = 0; i < self->stream_count; i++) {
-        if (count_up(self, self->voters[i]) >= 2) {
+        if (count_up(self, self->voters[i]) > self->replicas / 2) {
             continue;
         }
         if (count++ == 0) {

@@ -33,6 +33,7 @@ struct world {
     struct plan_stream *streams;
     uint16_t (*voters)[CATALOG_REPLICAS_MAX];
     size_t stream_count;
+    uint8_t replicas; /* of each stream: 3; or 1, on fewer than three machines */
     struct copy *copies;
     size_t copy_count;
     uint64_t disk_bytes;
@@ -52,7 +53,7 @@ struct world {
 /* A world without nodes, with room for so many. */
 struct world *world_new(size_t nodes, size_t streams, uint64_t seed);
 void world_destroy(struct world **self);
-/* Add empty streams with three replicas that the plan chooses. */
+/* Add empty streams with replicas that the plan chooses. */
 void world_found(struct world *self, size_t count);
 /* Give each stream without a majority new replicas, at once, as if an operator had restored it.
  * Returns their number. */

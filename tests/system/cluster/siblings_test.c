@@ -45,6 +45,7 @@ TEST_WITHIN(streams_move_between_the_disks_of_a_lone_machine_and_grow_with_the_t
     cluster_open(c, 5);
     up_on(c, 0, "a", NULL);
     MUST(c, cluster_shell(c, 0, "$A stream ensure s1 && seq 9 | $A pub s1") == 0);
+    MUST(c, CLUSTER_CTL(c, 0, "cluster", "set", "balance=off") == 0);
     cluster_token(c, 0, token);
     up_on(c, 1, "a", token);
     MUST(c, cluster_count_logged(c, 0, "raftd", "machine=\"a\"") == 1); /* already as it joins */
@@ -73,6 +74,7 @@ TEST_WITHIN(streams_move_between_the_disks_of_a_lone_machine_and_grow_with_the_t
     expect_replicas(c, "1 2 0");
     up_on(c, 4, "c", token);
     expect_replicas(c, "1 2 3 3");
+    MUST(c, CLUSTER_CTL(c, 0, "cluster", "plan") == 0 && !cluster_said(c, "manual"));
     cluster_wait_ok(c, 0);
     cluster_crash(c, 0);
     cluster_crash(c, 1);

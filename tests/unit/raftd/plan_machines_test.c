@@ -69,6 +69,42 @@ TEST_WITH(site, an_only_replica_moves_on_two_machines_and_grows_on_three_after_t
     ck_assert_uint_eq(strspn(nodes_of(stream), "124"), 3);
 }
 
+/* They are on node 0, and wait for a third machine. */
+static void add_singles(struct site *self, size_t count)
+{
+    self->input.settings.is_balance_off = false;
+    for (size_t i = 0; i < count; i++) {
+        add_streams(self, 1, "0", 200 * GB)->due = 3;
+    }
+}
+
+TEST_WITH(site, a_few_single_replicas_spread_over_their_machine_and_stay_on_it)
+{
+    set_machines(site, "aab");
+    add_singles(site, 4);
+    site->streams[0].is_manual = site->streams[1].is_manual = true;
+    ck_assert_uint_eq(settle(site), 2);
+    ck_assert_str_eq(nodes_of(&site->streams[2]), "1");
+    ck_assert_str_eq(nodes_of(&site->streams[3]), "1");
+}
+
+TEST_WITH(site, a_single_replica_leaves_a_full_machine_and_returns_from_a_target_that_fills)
+{
+    set_machines(site, "ab");
+    add_singles(site, 1);
+    site->nodes[0].lacks_space = true;
+    for (uint8_t votes = 0; votes <= 1; votes++) {
+        site->nodes[1].lacks_space = false;
+        ck_assert_uint_eq(pass(site, MINUTE), 1);
+        ck_assert_str_eq(nodes_of(site->streams), "1");
+        site->streams->voting = site->streams->caught_up = votes;
+        site->nodes[1].lacks_space = true;
+        ck_assert_uint_eq(pass(site, MINUTE), 1);
+        ck_assert_str_eq(nodes_of(site->streams), "0");
+        finish(site);
+    }
+}
+
 TEST_WITH(site, with_three_machines_only_a_sibling_replaces_a_disk)
 {
     set_machines(site, "aabbcc");

@@ -498,10 +498,11 @@ TEST_WITH(site, a_larger_disk_gets_more_replicas)
     ck_assert_uint_ge(site->results[7].replicas, 56);
 }
 
-TEST_WITH(site, balancing_skips_streams_that_are_single_or_manual_or_not_whole)
+TEST_WITH(site, balancing_skips_streams_that_are_manual_or_not_whole_or_single_below_level_5)
 {
     add_nodes(site, 8);
     add_streams(site, 10, "0", GB);
+    site->input.keeps_singles = true;
     add_streams(site, 10, "013", GB);
     add_streams(site, 10, "014", GB);
     for (int i = 0; i < 10; i++) {
