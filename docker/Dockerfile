@@ -55,6 +55,8 @@ ENTRYPOINT ["frontd"]
 FROM pushd AS node
 COPY --from=build /src/build/release/bin/ /usr/bin/
 ENV RAILGUN_SERVER=unix:/var/lib/railgun/run/clients-0.sock
+# Outside the volume, so that a restarted container notices when the host has not mounted its disk.
+ENV XDG_STATE_HOME=/var/tmp
 ENTRYPOINT ["adminctl", "up", "--dir", "/var/lib/railgun"]
 
 FROM base AS adminctl

@@ -4,6 +4,8 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/daemon/admission.h"
+#include "common/daemon/disk_notes.h"
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
 #include "common/run/owner.h"
@@ -304,13 +306,22 @@ static int raftd_enter(struct raftd *self)
                                                         .advertise = options.advertise,
                                                         .machine = options.machine,
                                                         .cluster_port = options.cluster_port});
-    if (error == 0 && forming_is_needed(options.data_dir)) {
+    if (error == 0 && admission_is_new(options.data_dir)) {
         if (conf->cluster_seeds[0] != '\0') {
             return forming_open(&options, &self->forming);
         }
         error = enter_check_new(options.data_dir, conf->daemon.run_dir, conf->cluster_reminder_dir);
     }
     return error != 0 ? error : raftd_begin(self);
+}
+
+/* Without a folder for the notes, whoever starts raftd looks after the disk, as `up` does. */
+static int raftd_check_disk(const struct raftd_conf *conf)
+{
+    const char *notes = conf->cluster_reminder_dir;
+    bool joins = conf->cluster_join_token[0] != '\0' || conf->cluster_seeds[0] != '\0';
+    enum disk_start start = disk_start_of(admission_is_new(conf->daemon.data_dir), joins);
+    return notes[0] != '\0' ? disk_notes_admit(notes, conf->daemon.data_dir, start) : 0;
 }
 
 static int raftd_start(struct daemon_context *context, void **ret_self)
@@ -323,11 +334,13 @@ static int raftd_start(struct daemon_context *context, void **ret_self)
     self->parts.lock_fd = -1;
     self->owner = owner_new(daemon_loop(context));
     owner_timer(self->owner, &self->commit_timer, raftd_on_commit_timer, self);
-    int error = raftd_enter(self);
+    int error = raftd_check_disk(self->conf);
+    error = error != 0 ? error : raftd_enter(self);
     if (error != 0) {
         raftd_stop(self);
         return error;
     }
+    disk_notes_keep(self->conf->cluster_reminder_dir, self->conf->daemon.data_dir);
     *ret_self = self;
     return 0;
 }

@@ -14,6 +14,7 @@
 #include "common/base/err.h"
 #include "common/base/span.h"
 #include "common/base/str.h"
+#include "common/daemon/mounts.h"
 #include "common/store/fs.h"
 #include "common/store/fs_list.h"
 
@@ -113,12 +114,70 @@ bool node_is_hidden(const char *dir)
     return node_path(dir, "lock", path) == 0 && access(path, R_OK) < 0 && errno == EACCES;
 }
 
+bool node_is_disk_error(int number)
+{
+    return number == EIO || number == ENXIO || number == ENODEV || number == ESTALE ||
+           number == ENOTCONN || number == EUCLEAN;
+}
+
+bool node_is_unreadable(const char *dir)
+{
+    char byte = 0;
+    LOCAL_FD(fd, open(STR_FORMAT(NODE_PATH_MAX, "%s/lock", dir), O_RDONLY | O_CLOEXEC));
+    return (fd < 0 || read(fd, &byte, 1) < 0) && node_is_disk_error(errno);
+}
+
+static bool link_is(int dir_fd, const char *name, const char *target)
+{
+    char text[PATH_MAX];
+    ssize_t size = readlinkat(dir_fd, name, text, sizeof(text));
+    return size > 0 && span_is(span_make(text, (size_t) size), target);
+}
+
+/* The link of a descriptor has the mode in which its file was opened. */
+static bool may_write(const char *process, const char *path)
+{
+    struct stat link;
+    bool may = false;
+    struct fs_list files = fs_list_open(AT_FDCWD, STR_FORMAT(64, "/proc/%s/fd", process));
+    while (!may && fs_list_next(&files)) {
+        may = link_is(files.fd, files.name, path) &&
+              fstatat(files.fd, files.name, &link, AT_SYMLINK_NOFOLLOW) == 0 &&
+              (link.st_mode & S_IWUSR) != 0;
+    }
+    (void) fs_list_close(&files); /* it may have ended */
+    return may;
+}
+
+/* Find the process that has the lock file open for writing, without reading its disk. In another
+ * container, the same path is another file. */
+static pid_t find_owner(char path[PATH_MAX])
+{
+    char mounts[64] = "";
+    pid_t owner = 0;
+    mounts_resolve(path);
+    (void) !readlink("/proc/self/ns/mnt", mounts, sizeof(mounts) - 1); /* else none is found */
+    struct fs_list all = fs_list_open(AT_FDCWD, "/proc");
+    for (uint64_t pid = 0; owner == 0 && fs_list_next(&all);) {
+        if (str_to_u64(span_of(all.name), &pid) == 0 &&
+            link_is(all.fd, STR_FORMAT(64, "%s/ns/mnt", all.name), mounts) &&
+            may_write(all.name, path)) {
+            owner = (pid_t) pid;
+        }
+    }
+    (void) fs_list_close(&all); /* there may be no /proc */
+    return owner;
+}
+
 pid_t node_owner(const char *dir)
 {
     char path[NODE_PATH_MAX];
     uint64_t pid = 0;
     if (node_path(dir, "lock", path) < 0) {
         return 0;
+    }
+    if (node_is_unreadable(dir)) {
+        return find_owner(path);
     }
     LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC));
     if (fd < 0) {

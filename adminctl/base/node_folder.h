@@ -29,7 +29,11 @@ int node_address(const char *dir, char *ret_address, size_t capacity);
 
 /* Returns true if this user lacks the permission to find out whether a node runs in the folder. */
 bool node_is_hidden(const char *dir);
-/* The pid of the node's supervisor, or 0. */
+/* Does this errno mean that a disk has failed? */
+bool node_is_disk_error(int number);
+/* Has the disk of this folder failed? */
+bool node_is_unreadable(const char *dir);
+/* The pid of the node's supervisor, or 0. It is also found if the disk has failed. */
 pid_t node_owner(const char *dir);
 /* Send a signal to the supervisor. ERR_NOT_FOUND: the supervisor runs in another container, or on
  * another machine that shares the folder, so its pid is not valid here. */

@@ -28,6 +28,16 @@ static int wait_for_orphans(const char *dir)
                : ctl_refuse(ERR_TIMEOUT, "daemons run in %s without a supervisor: kill them", dir);
 }
 
+/* Such a node stops by itself. The result must not depend on who was faster. */
+static bool has_dead_disk(const char *dir)
+{
+    bool is_dead = node_is_unreadable(dir);
+    if (is_dead) {
+        ctl_note("the disk of %s cannot be read, so its node has stopped", dir);
+    }
+    return is_dead;
+}
+
 static int down_one(const struct ctl *ctl, const char *dir)
 {
     pid_t owner = node_owner(dir);
@@ -38,7 +48,8 @@ static int down_one(const struct ctl *ctl, const char *dir)
         return stop_node(dir, owner);
     }
     int result = wait_for_orphans(dir);
-    return result != 0 ? result : ctl_refuse(ERR_NOT_FOUND, "no node runs in %s", dir);
+    return result != 0 || has_dead_disk(dir) ? result
+                                             : ctl_refuse(ERR_NOT_FOUND, "no node runs in %s", dir);
 }
 
 static int down_machine(const struct ctl *ctl, struct disks *disks)
@@ -62,7 +73,7 @@ static int down_machine(const struct ctl *ctl, struct disks *disks)
             result = wait_for_orphans(disk->path);
         }
     }
-    if (!runs_any && result == 0) {
+    if (!runs_any && result == 0 && !has_dead_disk(chosen->path)) {
         return ctl_refuse(ERR_NOT_FOUND, "no node runs in %s", chosen->path);
     }
     int code = stop_nodes(chosen, count);

@@ -57,7 +57,8 @@ static const struct option_spec up_specs[] = {
     {"replace-disk", 0, OPTION_TEXTS, &given_disks.replace, "DIR",
      "this folder's data are lost, and it has an empty disk: give it a new node"},
     {"forget-disk", 0, OPTION_TEXTS, &given_disks.forget, "DIR",
-     "run no node in this folder any more, after `node remove`; its files stay"},
+     "run no node in this folder any more, after `node remove`; its files stay. For the only disk: "
+     "start without it"},
     {"machine", 0, OPTION_TEXT, &given_options.machine, "NAME",
      "name this machine, for ever (default: none; with --disk, the host's name and random digits)"},
     {"systemd", 0, OPTION_FLAG, &given_disks.has_services, NULL,

@@ -1,43 +1,58 @@
-/* disk_guard: see the header. Must never touch another disk itself, because that may hang: a helper
- * process for each disk does. The supervisor reaps the helpers. */
+/* disk_guard: see the header. Any disk may hang. So a thread reads from its own disk, and a helper
+ * process touches each other one. The supervisor reaps the helpers. */
 #include "adminctl/node/disk_guard.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/base/str.h"
 #include "common/run/log.h"
+#include "common/store/fs.h"
 
 #include "adminctl/node/bounded.h"
 #include "adminctl/node/shared_conf.h"
 
-enum { SHARE_MS = 2000 };
+enum { SHARE_MS = 2000, READ_MS = 5000, FAILED_READS_MAX = 3, BLOCK_BYTES = 4096 };
 
-static bool is_same_folder(const struct disk_guard *self)
+/* --- its own disk --- */
+
+/* After a failed call. A lack of memory or rights says nothing about the disk. */
+static bool may_be_there(void)
 {
-    struct stat now;
-    return stat(self->dir, &now) == 0 && now.st_ino == self->folder.st_ino;
+    return errno != ENOENT && errno != ENOTDIR && !node_is_disk_error(errno);
 }
 
-bool disk_guard_look(struct disk_guard *self)
+static bool has_folder(struct disk_guard *self)
+{
+    struct stat now;
+    if (stat(self->dir, &now) != 0) {
+        return may_be_there();
+    }
+    self->folder = self->folder.st_mode != 0 ? self->folder : now;
+    return now.st_dev == self->folder.st_dev && now.st_ino == self->folder.st_ino;
+}
+
+/* A folder gets its mark with the machine's second disk, perhaps while its node runs. */
+static bool keeps_mark(struct disk_guard *self)
 {
     struct stat now;
     struct disk_mark mark;
     if (stat(STR_FORMAT(NODE_PATH_MAX, "%s/" DISK_MARK_FILE, self->dir), &now) != 0) {
-        return !self->has_mark || errno == ENOMEM;
+        return !self->has_mark || may_be_there();
     }
     if (self->has_mark) { /* a program such as rsync may have replaced the file by an equal one */
-        return now.st_dev == self->mark.st_dev &&
-               (now.st_ino == self->mark.st_ino ||
-                (is_same_folder(self) && disk_mark_read(self->dir, &mark) == 0 &&
-                 uuid_equal(&mark.id, &self->id)));
+        return now.st_ino == self->mark.st_ino ||
+               (disk_mark_read(self->dir, &mark) == 0 && uuid_equal(&mark.id, &self->id));
     }
     char path[NODE_PATH_MAX];
-    if (disk_mark_read(self->dir, &mark) == 0 && realpath(self->dir, path) != NULL &&
-        stat(path, &self->folder) == 0) {
+    if (disk_mark_read(self->dir, &mark) == 0 && realpath(self->dir, path) != NULL) {
         const char *value = STR_FORMAT(NODE_PATH_MAX, "%s:%s", UUID_TEXT(&mark.id), path);
         self->has_mark = setenv(DISK_VARIABLE, value, 1) == 0;
         self->is_first = mark.port == 0;
@@ -46,6 +61,45 @@ bool disk_guard_look(struct disk_guard *self)
     }
     return true;
 }
+
+/* The thread may outlive the guard, because nobody can wait for it. */
+static struct {
+    char dir[NODE_PATH_MAX];
+    atomic_bool has_failed;
+} reader;
+
+/* The cache would hide a dead disk, but not all file systems can read past it. */
+static bool can_read(const char *dir)
+{
+    _Alignas(BLOCK_BYTES) char block[BLOCK_BYTES];
+    LOCAL_FD(fd, open(STR_FORMAT(NODE_PATH_MAX, "%s/lock", dir), O_RDONLY | O_DIRECT | O_CLOEXEC));
+    bool has_failed = (fd < 0 || read(fd, block, sizeof(block)) < 0) && node_is_disk_error(errno);
+    return !has_failed && !node_is_unreadable(dir);
+}
+
+/* Takes no lock and no memory, because the supervisor forks. */
+static void *read_until_failed(void *ud)
+{
+    for (unsigned failed = 0; failed < FAILED_READS_MAX;) {
+        (void) poll(NULL, 0, failed != 0 ? DISK_GUARD_LOOK_MS : READ_MS);
+        failed = can_read(reader.dir) ? 0 : failed + 1;
+    }
+    atomic_store(&reader.has_failed, true);
+    return ud;
+}
+
+bool disk_guard_look(struct disk_guard *self)
+{
+    if (!self->has_reader) {
+        pthread_t thread;
+        (void) snprintf(reader.dir, sizeof(reader.dir), "%s", self->dir);
+        self->has_reader = pthread_create(&thread, NULL, read_until_failed, NULL) == 0 &&
+                           pthread_detach(thread) == 0;
+    }
+    return !atomic_load(&reader.has_failed) && has_folder(self) && keeps_mark(self);
+}
+
+/* --- the other disks --- */
 
 /* Returns false if the disk is there, but keeps its old configuration. */
 static bool help(const struct disk *first, const struct disk *disk, int signal_number)

@@ -21,6 +21,7 @@
 #include "common/base/str.h"
 #include "common/bus/dir.h"
 #include "common/bus/presence.h"
+#include "common/daemon/mounts.h"
 #include "common/daemon/nodes.h"
 #include "common/store/fs.h"
 #include "common/store/fs_list.h"
@@ -32,26 +33,9 @@ enum { LIST_SIZE_MAX = 128 << 10 };
 
 /* --- paths --- */
 
-/* Resolve the longest beginning that exists. */
 static void resolve(void *job)
 {
-    char *path = job;
-    char real[PATH_MAX];
-    for (size_t size = strlen(path); size > 0; size--) {
-        if ((path[size] == '/' || path[size] == '\0') &&
-            realpath(STR_FORMAT(PATH_MAX, "%.*s", (int) size, path), real) != NULL) {
-            LOCAL_BUF(whole);
-            buf_append_text(&whole, real);
-            for (struct span rest = span_of(path + size); rest.size != 0;) {
-                struct span name = str_take(&rest, '/');
-                if (name.size != 0 && !span_is(name, ".")) {
-                    buf_printf(&whole, "/%.*s", (int) name.size, name.data);
-                }
-            }
-            (void) snprintf(path, NODE_PATH_MAX, "%s", buf_text(&whole));
-            return;
-        }
-    }
+    mounts_resolve(job);
 }
 
 bool disks_resolve(const char *given, char ret_path[DISK_PATH_SIZE])
@@ -64,25 +48,10 @@ bool disks_resolve(const char *given, char ret_path[DISK_PATH_SIZE])
     return str_copy(ret_path, DISK_PATH_SIZE, span_of(path)) == 0;
 }
 
-void disks_mount_point(const char *table, const char *path, char ret_mount[DISK_PATH_SIZE])
+void disks_mount_point(const char *path, char ret_mount[DISK_PATH_SIZE])
 {
-    size_t longest = 1;
-    FILE *file = setmntent(table != NULL ? table : "/proc/self/mounts", "re");
-    for (const struct mntent *entry; file != NULL && (entry = getmntent(file)) != NULL;) {
-        char resolved[DISK_PATH_SIZE];
-        bool may_have_links = table != NULL && entry->mnt_dir[0] == '/';
-        const char *mount =
-            may_have_links && disks_resolve(entry->mnt_dir, resolved) ? resolved : entry->mnt_dir;
-        size_t size = strlen(mount);
-        if (size > longest && strncmp(mount, path, size) == 0 &&
-            (path[size] == '/' || path[size] == '\0')) {
-            longest = size;
-        }
-    }
-    if (file != NULL) {
-        (void) endmntent(file);
-    }
-    (void) snprintf(ret_mount, DISK_PATH_SIZE, "%.*s", (int) longest, path);
+    size_t size = mounts_present(path);
+    (void) snprintf(ret_mount, DISK_PATH_SIZE, "%.*s", size != 0 ? (int) size : 1, path);
 }
 
 const char *disks_memory(const char *path, char out[NODE_PATH_MAX])
@@ -230,7 +199,7 @@ int disks_save(struct disks *self)
 {
     for (struct disk *disk = self->items; disk < self->items + self->count; disk++) {
         if (disk->state.fault[0] == '\0') {
-            disks_mount_point(NULL, disk->path, disk->mount);
+            disks_mount_point(disk->path, disk->mount);
         }
     }
     for (struct disk *disk = self->items; disk < self->items + self->count; disk++) {
@@ -301,7 +270,7 @@ static bool is_deleted(const struct disks *self)
 {
     for (const struct disk *disk = self->items; disk < self->items + self->count; disk++) {
         char mount[DISK_PATH_SIZE];
-        disks_mount_point(NULL, disk->path, mount);
+        disks_mount_point(disk->path, mount);
         bool is_trial = strcmp(mount, self->items[0].mount) == 0 && strcmp(mount, disk->path) != 0;
         if (!is_trial || strcmp(mount, disk->mount) != 0 || may_be_there(disk)) {
             return false;
@@ -413,7 +382,7 @@ bool disks_find_beside(const char *path, struct disks *ret_disks, uid_t *ret_own
     char now[DISK_PATH_SIZE];
     struct reading found;
     bool is_found = false;
-    disks_mount_point(NULL, path, now);
+    disks_mount_point(path, now);
     FILE *file = setmntent("/proc/self/mounts", "re");
     if (file == NULL) {
         return false;
@@ -511,6 +480,7 @@ static void look_now(void *job)
             buf_printf(&why, "cannot be written: %s", strerror(errno));
         }
     } else {
+        state->pid = node_is_unreadable(path) ? node_owner(path) : 0;
         put_true_place(self, &why);
     }
     (void) snprintf(state->fault, sizeof(state->fault), "%s", buf_text(&why));
@@ -576,7 +546,7 @@ void disks_put_fault(const struct disks *self, const struct disk *disk, struct b
                          ? "adminctl up --systemd"
                          : STR_FORMAT(PATH_MAX, "adminctl up -D --dir '%s'", self->items[0].path);
     char mount[DISK_PATH_SIZE];
-    disks_mount_point(NULL, disk->path, mount);
+    disks_mount_point(disk->path, mount);
     buf_printf(out, "the folder %s %s. ", disk->path, disk->state.fault);
     if (disk->state.is_hidden) {
         buf_append_text(out, "Run this command as the user of the node");

@@ -14,10 +14,11 @@
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/scale.h"
 
-#define SERVICES_DATA "/var/lib/railgun"
-#define SERVICES_ETC  "/etc/railgun"
-#define SERVICES_RUN  "/run/railgun"
-#define SERVICES_USER "railgun"
+#define SERVICES_DATA  "/var/lib/railgun"
+#define SERVICES_ETC   "/etc/railgun"
+#define SERVICES_NOTES "/var/cache/railgun"
+#define SERVICES_RUN   "/run/railgun"
+#define SERVICES_USER  "railgun"
 
 enum { DISKS_MAX = 32, DISK_PATH_SIZE = 1024, DISK_FAULT_SIZE = 400 };
 
@@ -89,8 +90,7 @@ bool disks_become_owner(const struct disks *self);
 
 /* Make a path absolute and free of links; it need not exist. Returns false if it is too long. */
 bool disks_resolve(const char *given, char ret_path[DISK_PATH_SIZE]);
-/* The mount point that a table such as /etc/fstab has for the path; NULL: the present one. */
-void disks_mount_point(const char *table, const char *path, char ret_mount[DISK_PATH_SIZE]);
+void disks_mount_point(const char *path, char ret_mount[DISK_PATH_SIZE]);
 /* The file that remembers a folder; NULL: the folder of these files. "" without a home. */
 const char *disks_memory(const char *path, char out[NODE_PATH_MAX]);
 

@@ -11,6 +11,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/daemon/mounts.h"
 #include "common/store/fs.h"
 #include "common/wire/scan.h"
 
@@ -133,14 +134,12 @@ static void mark_now(void *job)
 /* `job` has the list, the path, is_new and the port. `mount` is where its disk was; or "". */
 static int mark_folder(struct marking *job, const char *mount)
 {
-    char now[DISK_PATH_SIZE];
-    char planned[DISK_PATH_SIZE];
-    disks_mount_point(NULL, job->path, now);
-    disks_mount_point("/etc/fstab", job->path, planned);
-    const char *wanted = strlen(planned) > strlen(mount) ? planned : mount;
-    if (strlen(wanted) > strlen(now)) {
-        return ctl_refuse(ERR_IO, "cannot use the folder %s: no disk is mounted at %s", job->path,
-                          wanted);
+    size_t present = mounts_present(job->path);
+    size_t missing =
+        present != 0 && strlen(mount) > present ? strlen(mount) : mounts_missing(job->path);
+    if (missing != 0) {
+        return ctl_refuse(ERR_IO, "cannot use the folder %s: no disk is mounted at %.*s", job->path,
+                          (int) missing, job->path);
     }
     job->mark.id = uuid_random();
     memcpy(job->mark.machine, job->disks->machine, sizeof(job->mark.machine));
@@ -160,7 +159,7 @@ static void take_mark(struct disks *self, struct disk *disk, const struct markin
 {
     *disk = (struct disk){.id = job->mark.id, .port = job->mark.port};
     (void) snprintf(disk->path, sizeof(disk->path), "%s", job->path);
-    disks_mount_point(NULL, disk->path, disk->mount);
+    disks_mount_point(disk->path, disk->mount);
     disks_look_at(self, disk, true);
     self->serial++;
 }
@@ -235,9 +234,7 @@ static uint16_t choose_ports(struct disks *self, unsigned from)
 /* Does this mount point contain that of a listed folder? A new folder there is on no new disk. */
 static bool is_above(const char *mount, const struct disk *disk)
 {
-    size_t size = strlen(mount);
-    return strlen(disk->mount) > size && strncmp(disk->mount, mount, size) == 0 &&
-           (size == 1 || disk->mount[size] == '/');
+    return strlen(disk->mount) > strlen(mount) && mounts_is_within(disk->mount, span_of(mount));
 }
 
 static void warn_if_no_disk(const struct disks *self, const struct disk *added)
@@ -263,7 +260,7 @@ static int add(struct disks *self, const char *path, unsigned from)
                           path, other.items[0].path, disks_memory(path, memory));
     }
     char mount[DISK_PATH_SIZE];
-    disks_mount_point(NULL, path, mount);
+    disks_mount_point(path, mount);
     for (size_t i = 0; i < self->count; i++) {
         if (is_above(mount, &self->items[i]) && access(path, F_OK) != 0) {
             return ctl_refuse(ERR_IO, "the folder %s is missing: mount a disk there", path);

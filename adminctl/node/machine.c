@@ -19,6 +19,7 @@
 #include "common/store/fs.h"
 
 #include "adminctl/node/join.h"
+#include "adminctl/node/own_disk.h"
 #include "adminctl/node/services.h"
 #include "adminctl/node/shared_conf.h"
 #include "adminctl/node/siblings.h"
@@ -80,23 +81,6 @@ static int find_unmounted(struct disks *disks, const char *given)
                       dir, disks->machine, disks->items[disks->own].mount, owner);
 }
 
-static void warn_if_unmounted(const char *given)
-{
-    char dir[DISK_PATH_SIZE];
-    char now[DISK_PATH_SIZE];
-    char planned[DISK_PATH_SIZE];
-    if (!is_unused(given) || !disks_resolve(given, dir)) {
-        return;
-    }
-    disks_mount_point(NULL, dir, now);
-    disks_mount_point("/etc/fstab", dir, planned);
-    if (strlen(planned) > strlen(now)) {
-        ctl_note("warning: the disk that /etc/fstab names for %s is not mounted: this node is on "
-                 "the file system of %s",
-                 planned, now);
-    }
-}
-
 /* Refuse what cannot be done, before anything is written. */
 static int check(struct machine *self, const char *dir, const struct disks_wish *wish)
 {
@@ -113,7 +97,11 @@ static int check(struct machine *self, const char *dir, const struct disks_wish 
     }
     if (disks->count == 0) {
         pid_t owner = node_owner(dir);
-        return owner != 0 && start_differs(dir, &self->up) ? start_refuse_running(dir, owner) : 0;
+        if (owner != 0 && start_differs(dir, &self->up)) {
+            return start_refuse_running(dir, owner);
+        }
+        return wish->has_services ? own_disk_check_services()
+                                  : own_disk_check(dir, own_disk_start(dir, self->up.join), true);
     }
     const struct disk *own = &disks->items[disks->own];
     if (disks->own != 0 && own->state.fault[0] == '\0' &&
@@ -223,7 +211,9 @@ static int start_one(struct machine *self, const struct disk *disk)
     if (disk->state.pid != 0) {
         return start_scale_running(self->ctl, disk->path, &self->up);
     }
-    int result = start_lock(self->ctl, disk->path, &lock_fd);
+    /* An old copy of the node, with the same mark, may lie under the mount point. */
+    int result = own_disk_check(disk->path, DISK_START_AGAIN, false);
+    result = result == 0 ? start_lock(self->ctl, disk->path, &lock_fd) : result;
     if (result == 0 && disk->state.is_joining) {
         self->up.has_joined = !join_is_member(disk->path, NULL); /* else: before a crash */
         result = siblings_join(self->ctl, &self->disks, disk);
@@ -420,6 +410,33 @@ static int run(struct machine *self, const struct disks_wish *wish)
     return print(self, !starts_any && start_scales(&self->up) ? "scaled" : "ready");
 }
 
+static bool names_only(const struct option_texts *given, const char *dir)
+{
+    char own[DISK_PATH_SIZE];
+    char path[DISK_PATH_SIZE];
+    return given->count == 0 || (given->count == 1 && disks_resolve(dir, own) &&
+                                 disks_resolve(given->values[0], path) && strcmp(own, path) == 0);
+}
+
+/* For a machine with one disk, which has no list. Returns 0 or an exit code. */
+static int check_single(const struct ctl *ctl, const char *dir, const struct up_options *up,
+                        const struct disks_wish *wish)
+{
+    enum disk_start start = own_disk_start(dir, up->join);
+    if (!names_only(&wish->replace, dir) || !names_only(&wish->forget, dir)) {
+        return ctl_refuse(ERR_NOT_FOUND, "the node in %s has no other disks", dir);
+    }
+    if (wish->replace.count != 0) {
+        return start == DISK_START_AGAIN
+                   ? ctl_refuse(ERR_IO,
+                                "the folder %s has a node: --replace-disk needs an empty one", dir)
+                   : own_disk_check(dir, DISK_START_EMPTY, true);
+    }
+    /* ./run is often deleted, and some file systems have another ID after a reboot. */
+    start = ctl->dir == NULL ? DISK_START_AGAIN : start;
+    return wish->forget.count != 0 ? 0 : own_disk_check(dir, start, true);
+}
+
 int machine_up(struct ctl *ctl, const char *dir, const struct up_options *up,
                const struct disks_wish *wish)
 {
@@ -434,9 +451,9 @@ int machine_up(struct ctl *ctl, const char *dir, const struct up_options *up,
     }
     struct disks beside = {0};
     int result = self.disks.count == 0 ? find_unmounted(&beside, dir) : 0;
-    if (self.disks.count + beside.count == 0 && !disks_wish_changes(wish) && !wish->has_services) {
-        warn_if_unmounted(dir);
-        return start_single(ctl, dir, up);
+    if (self.disks.count + beside.count == 0 && wish->add.count == 0 && !wish->has_services) {
+        result = check_single(ctl, dir, up, wish);
+        return result != 0 ? result : start_single(ctl, dir, up);
     }
     result = result == 0 ? prepare(&self, dir, wish, &beside) : result;
     if (result != 0) {

@@ -1,4 +1,4 @@
-/* machine: `up` for a machine with several disks. */
+/* machine: `up` for a machine with one disk or more. */
 #ifndef ADMINCTL_NODE_MACHINE_H
 #define ADMINCTL_NODE_MACHINE_H
 

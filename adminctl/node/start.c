@@ -33,6 +33,7 @@
 #include "adminctl/base/node_conf.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/node/join.h"
+#include "adminctl/node/own_disk.h"
 #include "adminctl/node/removed.h"
 #include "adminctl/node/stop.h"
 #include "adminctl/node/supervisor.h"
@@ -660,6 +661,7 @@ int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, 
         return ctl_fail(ctl, path_error(result), err_reason(result),
                         "cannot write etc/scale.conf in '%s'", dir);
     }
+    own_disk_note(dir);
     log_setup("up", LOG_LEVEL_INFO);
     keep_cleaners_away(dir);
     struct supervisor_options options = {

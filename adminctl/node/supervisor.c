@@ -391,10 +391,10 @@ static int tend(struct supervisor *self)
             next = kill_time(child);
         }
     }
-    if (self->guard.has_mark && now + DISK_GUARD_LOOK_MS < next) {
+    if (now + DISK_GUARD_LOOK_MS < next) {
         next = now + DISK_GUARD_LOOK_MS;
     }
-    return next == UINT64_MAX ? -1 : next <= now ? 0 : (int) (next - now);
+    return next <= now ? 0 : (int) (next - now);
 }
 
 /* --- the main loop --- */
@@ -442,7 +442,8 @@ static bool has_disk(struct supervisor *self)
             }
         }
         log_error("the disk is gone",
-                  "dir=%s action=\"the node is stopped\" remedy=\"mount it, then: adminctl up\"",
+                  "dir=%s action=\"the node is stopped\" remedy=\"mount or repair it, then: "
+                  "adminctl up\"",
                   self->options->dir);
         self->has_lost_disk = true;
         self->exit = CTL_FAILED;

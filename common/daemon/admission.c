@@ -151,6 +151,20 @@ static int ask_cluster(const struct invitation *invitation, const char *advertis
 
 /* --- the directory --- */
 
+bool admission_is_new(const char *data_dir)
+{
+    static const char *const files[] = {"cluster-id", "node-id", "node-key", "journal", "db"};
+    LOCAL_FD(dir_fd, fs_open_dir(data_dir));
+    bool is_empty = true;
+    if (dir_fd < 0) {
+        return dir_fd == ERR_NOT_FOUND; /* other errors are reported when the folder is used */
+    }
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        is_empty = is_empty && !fs_has_file(dir_fd, files[i]);
+    }
+    return is_empty;
+}
+
 void admission_owner(const char *data_dir, char ret_cluster[UUID_TEXT_SIZE])
 {
     LOCAL_BUF(text);

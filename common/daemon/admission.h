@@ -29,5 +29,7 @@ int admission_reach(const char *host, uint16_t port, char ret_ours[CLUSTER_HOST_
 
 /* The cluster of the data in this directory, as text. "": there is none. */
 void admission_owner(const char *data_dir, char ret_cluster[UUID_TEXT_SIZE]);
+/* Has this data directory of raftd no node yet? */
+bool admission_is_new(const char *data_dir);
 
 #endif

@@ -17,6 +17,7 @@
 #include "common/daemon/args.h"
 #include "common/daemon/core.h"
 #include "common/daemon/disk.h"
+#include "common/daemon/disk_notes.h"
 #include "common/daemon/mesh_metrics.h"
 #include "common/daemon/monitor.h"
 #include "common/daemon/report.h"
@@ -579,7 +580,8 @@ static int daemon_run(struct daemon_context *self)
     wheel_timer_init(&self->watchdog_timer, daemon_on_watchdog, self);
     wheel_timer_init(&self->started_timer, daemon_on_started, self);
     sd_open(&self->sd);
-    int rc = daemon_open_bus(self);
+    int rc = disk_notes_guard(self->conf->data_dir);
+    rc = rc == 0 ? daemon_open_bus(self) : rc;
     if (rc == 0) {
         metrics_source(self->metrics, put_metrics, self);
         mesh_metrics_add(self->metrics, self->bus, self->name);

@@ -28,20 +28,6 @@ struct forming {
     struct buf reason;        /* the last reason passed to on_wait */
 };
 
-bool forming_is_needed(const char *data_dir)
-{
-    static const char *const files[] = {"cluster-id", "node-id", "node-key", "journal", "db"};
-    LOCAL_FD(dir_fd, fs_open_dir(data_dir));
-    bool is_empty = true;
-    if (dir_fd < 0) {
-        return dir_fd == ERR_NOT_FOUND; /* other errors are reported when the folder is used */
-    }
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
-        is_empty = is_empty && !fs_has_file(dir_fd, files[i]);
-    }
-    return is_empty;
-}
-
 /* --- answering --- */
 
 static void on_question(void *ud, uint64_t asker, struct span question)

@@ -25,8 +25,6 @@ struct forming_options { /* borrowed */
     void *ud;
 };
 
-/* Is this a node without data, which has to find its cluster? */
-bool forming_is_needed(const char *data_dir);
 /* Returns 0, or an error after logging the reason. */
 int forming_open(const struct forming_options *options, struct forming **ret_forming);
 void forming_close(struct forming **self); /* accepts NULL */

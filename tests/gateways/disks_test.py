@@ -1,5 +1,6 @@
 """disks_test: `adminctl up --disk`, and what happens when a disk is missing, replaced or hangs."""
 
+import fcntl
 import json
 import os
 import re
@@ -16,6 +17,8 @@ from typing import Any
 
 from gateway_node import PATIENCE, Node, Skipped, build_dir, main, run, wait_for
 from terminal import in_terminal
+
+EXT4_IOC_SHUTDOWN = 0x8004587D
 
 
 class Machine:
@@ -350,6 +353,48 @@ def test_a_full_first_disk_gets_a_sibling_and_missing_subfolders_are_refused(_: 
         for folder in m.a, m.b, m.c:
             folder.rename(folder.with_name("away"))
         assert m.up(code=1, says="is missing") == ["failed"] * 3
+
+
+def test_the_only_disk_is_missed_and_replaced_and_its_node_stops_when_it_dies(_: Node) -> None:
+    with machine() as m:
+        disk, m.a = m.a, m.root / "link"
+        m.a.symlink_to(disk / "node")
+        disk.mkdir()
+
+        def mount_new_disk(name: str) -> None:
+            run("mkfs.ext4", "-q", m.root / name, "1G")
+            run("mount", "-o", "loop", m.root / name, disk)
+            (disk / "node").mkdir()
+
+        def let_it_die() -> None:
+            folder = os.open(disk, os.O_RDONLY)
+            fcntl.ioctl(folder, EXT4_IOC_SHUTDOWN, (2).to_bytes(4, sys.byteorder))
+            os.close(folder)
+
+        try:
+            assert "OWN_MOUNTS" in os.environ
+            mount_new_disk("first")
+        except (AssertionError, OSError) as error:
+            raise Skipped("it cannot mount a file system") from error
+        m.ask("up", "--detach")
+        let_it_die()
+        m.ask("down")
+        run("umount", disk)
+        for option in "--kafka", f"--disk={m.b}", f"--replace-disk={m.a}", "--join=token":
+            m.says(1, f"not mounted at {disk} ", "up", "--detach", option)
+        assert not list(disk.iterdir()) and not m.b.exists()
+
+        mount_new_disk("second")
+        m.says(1, "another one is there", "up", "--detach")
+        supervisor = m.ask("up", "--detach", "--replace-disk", m.a)["pid"]
+        let_it_die()
+        wait_for(lambda: has_ended(supervisor))
+        m.says(0, "cannot be read", "down")
+        run("umount", disk)
+
+        (disk / "node").mkdir()
+        m.ask("up", "--detach", "--forget-disk", m.a)
+        m.says(4, "already", "up", "--detach")
 
 
 def test_down_names_a_frontd_that_hangs_and_a_fresh_status_has_no_complaint(_: Node) -> None:
