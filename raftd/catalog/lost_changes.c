@@ -163,7 +163,10 @@ static const char *event_of(const struct catalog_stream *own, const struct catal
                             bool gets_name)
 {
     if (fate->deleted_us > own->deleted_us) {
-        return "deleted. Its grace period begins again, so `adminctl stream undelete` can keep it";
+        return fate->spec.numbers[SPEC_STREAM_DELETE_GRACE] == 0
+                   ? "deleted, and has no grace period"
+                   : "deleted. Its grace period begins again, so `adminctl stream undelete` can "
+                     "keep it";
     }
     if (fate->deleted_us == 0 && own->deleted_us != 0) {
         return "undeleted";

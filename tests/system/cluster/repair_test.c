@@ -421,7 +421,7 @@ TEST_WITHIN(the_hold_ends_after_lost_groups_and_deletions_are_made_up_for, 240)
     copy_catalogue(&cluster);
     OK(&cluster, 0,
        "for g in g h; do $A group ensure s $g; $A consume s -g $g -n 4; done;"
-       "$A stream delete gone --yes gone --now");
+       "$A stream set s --description later; $A stream delete gone --yes gone --now");
     wait_for_three(&cluster, "s");
     restore_catalogue(&cluster);
     ck_assert(WAIT_FOR(
@@ -432,6 +432,7 @@ TEST_WITHIN(the_hold_ends_after_lost_groups_and_deletions_are_made_up_for, 240)
        "$A group ensure s h; $A stream repair s --accept-loss; $A stream repair s;"
        "$A consume s -g g -n 5 | cmp - <(seq 5 9); $A group ls s");
     SAID(&cluster, out, "h-");
+    OK(&cluster, 0, "$A stream ls | grep later");
 
     RUN(&cluster, 0, 3, "$A stream repair --all --accept-loss");
     SAID(&cluster, err, "has deleted it for good");

@@ -156,11 +156,12 @@ TEST_WITHIN(a_repair_by_an_operator_keeps_the_recent_records_and_positions, 300)
 
 TEST_WITHIN(a_repair_from_objects_keeps_the_size_and_the_newest_ids, 300)
 {
-    play("", REPAIRS "$A stream ensure s --dedup optional; $A pub s 1 --id 1; $A pub s 2; "
-                     "$A stream ensure big; seq -f %0999g 1000 | $A pub big; ship; "
-                     "size() { $A -o json stream info big | grep '\"bytes\"' | xargs; }; "
-                     "before=$(size); wipe; rm -rf $S/r; repair --all; is \"$before\" size; "
-                     "$A pub s again --id 1; is '1 2' $A read s; $A stream verify --all");
+    play("",
+         REPAIRS "$A stream ensure s --dedup optional; $A pub s 1 --id 1; $A pub s 2; "
+                 "$A stream ensure big; seq -f %0999g 1000 | $A pub big; ship; "
+                 "size() { $A -o json stream info big | grep -o '\"bytes\": [0-9]*' | xargs; }; "
+                 "before=$(size); wipe; rm -rf $S/r; repair --all; is \"$before\" size; "
+                 "$A pub s 1 --id 1; is '1 2' $A read s; $A stream verify --all");
 }
 
 #define SNAPSHOTS                                                                                  \
@@ -180,7 +181,8 @@ TEST_WITHIN(a_restored_disk_gets_the_newer_catalogue_of_the_store, 300)
          "$A stream ensure twice; $A group ensure twice g; seq 7 9 | $A pub twice; "
          "$A consume twice -g g -n 1; $A user add late --role operator; put_back; "
          "ends 4 $A stream repair --all; said \"undone' was deleted\"; "
-         "ends 4 $A store take-over --yes; $A stream set s --description x && exit 1; "
+         "ends 4 $A store take-over --yes; "
+         "$ctl --timeout 1s --dir $a stream set s --description x && exit 1; "
          "$A stream repair undone --without-store --accept-loss; "
          "$A stream repair --all --accept-loss; take; $A stream set s --description x; "
          "check() { is '1 2 3 4 5 6' $A read s; is '1 2 3' $A read back; is '1 2' $A read undone; "
