@@ -432,6 +432,7 @@ int copier_main(int argc, char **argv, const struct source_type *type)
     if (is_dry) {
         _exit(dry_run(&self));
     }
+    log_start_writer();
     self.has_parent = true;
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
     for (uint64_t pause_us = 0; poll(&input, 1, (int) (pause_us / 1000)) <= 0;) {
@@ -450,5 +451,6 @@ int copier_main(int argc, char **argv, const struct source_type *type)
         pause_us = max_u64(pause_us, quiet_pause_us(&self, quiet_us, QUIET_ROUND_US_MAX));
         pause_us = min_u64(pause_us - min_u64(pause_us, client_now_us() - began_us), RETRY_US_MAX);
     }
-    _exit(0); /* the other threads still use everything */
+    (void) log_flush(); /* there is no other place to report it */
+    _exit(0);           /* the other threads still use everything */
 }

@@ -26,6 +26,7 @@
 #include "common/run/address.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
+#include "common/run/side_files.h"
 #include "common/wire/bus.pb-c.h"
 
 #include "frontd/catalog/catalog.h"
@@ -504,6 +505,7 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
         warn_insecure(&self->hourly_timer, self);
     }
     loop_timer_start(self->loop, &self->catalog_timer, self->settings->catalog_wait_ms);
+    side_files_start();
     daemon_not_ready(context, "waiting for the catalogue from raftd-0");
     return 0;
 }

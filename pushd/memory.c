@@ -6,6 +6,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/run/log.h"
+#include "common/run/side_files.h"
 #include "common/store/fs.h"
 
 enum { PAIR_SIZE = 16, SIZE_LIMIT = 200000 * PAIR_SIZE };
@@ -33,6 +34,7 @@ static void warn(const struct memory *self, int error)
 struct memory *memory_open(const char *dir)
 {
     struct memory *self = MEM_NEW(struct memory);
+    side_files_start();
     self->dir = mem_strdup(dir);
     self->ends = hash64_new();
     int error = fs_load(dir, "memory", SIZE_LIMIT, &self->pairs);
@@ -83,8 +85,8 @@ void memory_save(struct memory *self)
 {
     if (self->has_changed) {
         self->has_changed = false;
-        int error = fs_make_dirs(self->dir);
-        error = error != 0 ? error : fs_save(self->dir, "memory", buf_span(&self->pairs));
+        side_files_make_dirs(self->dir);
+        int error = side_files_put(self->dir, "memory", buf_span(&self->pairs));
         if (error != 0) {
             warn(self, error);
         }

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/run/conf_text.h"
+#include "common/run/side_files.h"
 #include "common/store/fs.h"
 
 #include "adminctl/base/node_conf.h"
@@ -167,7 +168,7 @@ int scale_state_write(const char *dir, const struct scale_state *state, const ch
         buf_append_byte(&text, is_plain ? (uint8_t) *at : *at == '"' ? '\'' : ' ');
     }
     buf_printf(&text, "\";\n%s", daemons);
-    return fs_save(dir, state_file, buf_span(&text));
+    return side_files_put(dir, state_file, buf_span(&text));
 }
 
 int scale_state_read(const char *dir, struct scale_state *ret_state)
@@ -199,8 +200,5 @@ int scale_state_read(const char *dir, struct scale_state *ret_state)
 
 void scale_state_remove(const char *dir)
 {
-    char path[NODE_PATH_MAX];
-    if (node_path(dir, state_file, path) == 0) {
-        (void) unlink(path); /* the file may not exist */
-    }
+    (void) side_files_put(dir, state_file, (struct span){0}); /* the next start tries again */
 }

@@ -1,5 +1,5 @@
-/* child: see the header. Owns the notification socket. Between fork and exec it calls only
- * async-signal-safe functions; this process has no other threads. */
+/* child: see the header. Owns the notification socket. Between fork and exec it must take no lock
+ * that the supervisor's spools may hold. */
 #include "adminctl/node/child.h"
 
 #include <errno.h>

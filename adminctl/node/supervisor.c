@@ -1,6 +1,7 @@
 /* supervisor: the parent of a node's daemons. Owns their processes and the folder's lock (taken by
  * the caller). Restarts daemons that end, after a delay that grows if they end soon, and a gateway
- * that hangs. Never touches data. Single-threaded, because it forks.
+ * that hangs. Never touches data. Its only other threads write the log and the state file, so
+ * that it works while the disk hangs.
  *
  * The node needs the first instance of each daemon: if one of those never becomes ready, the
  * supervisor stops the node. If an additional frontd or routerd never becomes ready, it reports
@@ -20,6 +21,7 @@
 #include "common/base/str.h"
 #include "common/bus/presence.h"
 #include "common/run/log.h"
+#include "common/run/side_files.h"
 #include "common/run/signals.h"
 #include "common/store/fs.h"
 
@@ -120,7 +122,7 @@ static void tell(struct supervisor *self)
     }
     if (!span_equal(buf_span(&daemons), buf_span(&self->told))) {
         int result = scale_state_write(self->options->dir, &state, buf_text(&daemons));
-        if (result < 0) {
+        if (result < 0 && result != ERR_TIMEOUT) {
             log_warn(
                 "cannot write the state",
                 "file=%s/state error=%s action=\"adminctl up --frontd will not find the node\"",
@@ -574,6 +576,8 @@ int supervisor_run(const struct supervisor_options *options)
         report(&self, "cannot prepare to start daemons\n");
         return CTL_FAILED;
     }
+    log_start_writer();
+    side_files_start();
     bool stop_asked = false;
     while (!self.stopping && !stop_asked && has_disk(&self)) {
         disk_guard_tend(&self.guard);
@@ -585,6 +589,7 @@ int supervisor_run(const struct supervisor_options *options)
     if (has_disk(&self)) {
         scale_state_remove(options->dir);
     }
+    (void) log_flush(); /* there is no other place to report it */
     report(&self, self.why[0] != 0 ? self.why : "stopped before it was ready\n");
     for (size_t i = 0; i < CHILDREN; i++) {
         child_release(&self.children[i]);

@@ -24,20 +24,14 @@ void *bus_socket(const struct bus *self, int type, bool is_tcp)
     if (socket == NULL) {
         return NULL;
     }
-    /* Heartbeats are rare, because each one wakes threads in two processes. They are needed to
-     * notice a process that hangs. When a process dies, its connections close. When another node
-     * cannot be reached, TCP notices it after something was sent (ZMQ_TCP_MAXRT).
-     *
-     * On a slow link, a node's heartbeat waits behind its data, and so gets no answer in time. But
-     * whatever arrives counts as an answer. So each side sends its own heartbeats more often than
-     * the other one expects something. */
-    int silence_ms = is_tcp ? 2000 : 6000;
     /* This also applies to strangers. Nodes send larger messages in pieces. */
     int64_t message_max = (int64_t) min_u64(self->message_bytes_max, BUS_MESSAGE_BYTES);
     int failed = zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &message_max, sizeof(message_max));
-    failed |= socket_set(socket, ZMQ_HEARTBEAT_IVL, is_tcp ? 1000 : 2000);
-    failed |= socket_set(socket, ZMQ_HEARTBEAT_TIMEOUT, silence_ms);
-    failed |= socket_set(socket, ZMQ_HEARTBEAT_TTL, 6000);
+    /* TCP notices that a node cannot be reached after something was sent. A connection without a
+     * session has no probes (pulse.c), and a ROUTER cannot close it. */
+    failed |= socket_set(socket, ZMQ_TCP_KEEPALIVE, 1);
+    failed |= socket_set(socket, ZMQ_TCP_KEEPALIVE_IDLE, 10);
+    failed |= socket_set(socket, ZMQ_TCP_KEEPALIVE_INTVL, 5);
     failed |= socket_set(socket, ZMQ_TCP_MAXRT, is_tcp ? 1000 : 0);
     failed |= socket_set(socket, ZMQ_HANDSHAKE_IVL, 5000);
     failed |= socket_set(socket, ZMQ_LINGER, BUS_LINGER_MS);
@@ -164,6 +158,7 @@ int bus_open(const struct bus_options *options, struct loop *loop,
     self->lock_fd = -1;
     bus_listener_init(&self->local, self);
     bus_listener_init(&self->tcp, self);
+    bus_pulse_init(self);
     list_init(&self->nodes);
     list_init(&self->peers);
     list_init(&self->ending);
@@ -211,6 +206,7 @@ void bus_close(struct bus **self)
     bus_mesh_release(bus);
     bus_nodes_release(bus);
     fs_close(bus->lock_fd);
+    wheel_cancel(loop_wheel(bus->loop), &bus->pulse.timer);
     loop_defer_cancel(bus->loop, bus_sweep, bus);
     bus_dir_close(&bus->dir);
     hash64_destroy(&bus->links);

@@ -21,7 +21,7 @@ static void listener_probe(struct bus_listener *self)
     bus_receive_listener(self, 4 * BUS_READ_MAX);
     HASH64_EACH (struct bus_link, link, self->routes) {
         if (!link->dying) {
-            (void) bus_link_control(link, BUS_KIND_PROBE, 0);
+            (void) bus_link_control(link, BUS_KIND_PROBE, self->bus->pulse.extra_rounds);
         }
     }
     if (self->probe_step < BUS_PROBES) {

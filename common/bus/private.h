@@ -2,7 +2,7 @@
  * two sides of a connection; receive.c passes messages from sockets to handlers; link.c keeps a
  * session's credit, requests and tickets; bundle.c collects small messages, and send.c sends
  * frames; nodes.c knows the other nodes, and zap.c admits them; mesh.c and relayed.c carry sessions
- * through the mesh. */
+ * through the mesh; pulse.c ends silent sessions. */
 #ifndef COMMON_BUS_PRIVATE_H
 #define COMMON_BUS_PRIVATE_H
 
@@ -23,6 +23,7 @@
 #include "common/bus/slots.h"
 #include "common/mesh/relay.h"
 #include "common/mesh/sessions.h"
+#include "common/run/stall.h"
 
 enum {
     BUS_WINDOW_MESSAGES = 16384,
@@ -33,13 +34,14 @@ enum {
     BUS_LINKS_MAX = 4096,
     BUS_READ_MAX = 64,     /* messages read per socket and turn */
     BUS_INLINE_MAX = 4096, /* bodies up to this size are copied after the meta */
-    /* Between nodes, a large body is sent in frames of this size, because ZeroMQ ends a connection
-     * on which no whole frame arrives for two seconds. */
+    /* Between nodes, a large body is sent in frames of this size, because earlier releases end a
+     * connection on which no whole frame arrives for two seconds. */
     BUS_PIECE_BYTES = 64 << 10,
     /* One system call sends this much to another node. With ZeroMQ's 8 KiB, a piece takes two. */
     BUS_WRITE_BYTES = 256 << 10,
     BUS_LEVEL_META_IN_PIECES = 3, /* from this level on, peers take a large meta in pieces, too */
     BUS_LEVEL_BUNDLES = 3,        /* from this level on, peers take bundles */
+    BUS_LEVEL_PULSE = 6,          /* from this level on, peers send a probe each second */
     BUS_BUNDLE_BYTES = 32 << 10,  /* from this size on, a bundle is sent before the turn ends */
     /* Within a node, bundles are larger, and take batches of Kafka's usual size. Copying these is
      * cheaper than waking threads for each, and logd stores all of a request in one round. */
@@ -156,6 +158,20 @@ struct bus_flow {
     uint64_t messages;
 };
 
+struct bus_link_pulse {
+    int fd;         /* of the connection; ZeroMQ owns it */
+    bool was_heard; /* since the last round */
+    unsigned silent_rounds;
+    uint64_t extra_rounds; /* that the peer has asked for */
+};
+
+struct bus_pulse {
+    struct wheel_timer timer;
+    struct stall stall;
+    uint64_t extra_rounds; /* that this process asks for */
+    unsigned busy_rounds;  /* for how long it does */
+};
+
 struct bus_link {
     struct list ending; /* member of bus.ending while the link is ending */
     struct bus *bus;
@@ -176,6 +192,7 @@ struct bus_link {
      * the turn */
     bool dying;
     bool reported; /* the callback on_up was called */
+    struct bus_link_pulse pulse;
     /* what this process may send to the peer: */
     uint64_t window_bytes;
     uint64_t window_messages;
@@ -273,6 +290,7 @@ struct bus {
     struct bus_slots calls;
     struct bus_slots tickets;
     bool swept_later; /* bus_sweep will run at the end of this turn */
+    struct bus_pulse pulse;
     struct bus_stats stats;
 };
 
@@ -311,6 +329,14 @@ void bus_listener_close(struct bus_listener *self, unsigned accepted);
 /* A listening TCP socket on all addresses. Returns a descriptor >= 0; ERR_LOCKED: another process
  * has the port; ERR_IO. `is_local`: only at 127.0.0.1. */
 int bus_listen_tcp(uint16_t port, bool is_local);
+
+/* --- pulse.c --- */
+
+void bus_pulse_init(struct bus *self);
+/* A direct session has begun on the connection with this descriptor. */
+void bus_pulse_watch(struct bus_link *link, int fd);
+/* What the timer does. `gap_ms`: the time since the last round. */
+void bus_pulse_round(struct bus *self, uint64_t gap_ms);
 
 /* --- nodes.c --- */
 

@@ -160,7 +160,7 @@ static bool hello_is_copy(const struct bus *self, uint32_t node, const struct bu
     HASH64_EACH (struct bus_link, link, self->tcp.routes) {
         if (link->number == node && strcmp(link->name, hello->name) == 0 &&
             link->epoch != hello->epoch && !link->dying &&
-            bus_link_control(link, BUS_KIND_PROBE, 0) == 0) {
+            bus_link_control(link, BUS_KIND_PROBE, self->pulse.extra_rounds) == 0) {
             return true;
         }
     }
@@ -182,10 +182,8 @@ static void link_note_source(struct bus_link *link, const struct bus_incoming *i
 /* A Unix socket holds about 200 KiB, so a page of records would wake both sides several times.
  * ZMQ_SNDBUF applies only to TCP. If the connection has just ended, its descriptor may be that of
  * another one by now: a larger buffer does no harm to any Unix socket. */
-static void incoming_widen_socket(const struct bus *self, const struct bus_incoming *in)
+static void socket_widen(int fd)
 {
-    int fd =
-        self->expects_records && !in->path.is_relayed ? zmq_msg_get(&in->first, ZMQ_SRCFD) : -1;
     int bytes = BUS_LOCAL_SOCKET_BYTES;
     int domain = 0;
     socklen_t size = sizeof(domain);
@@ -193,6 +191,18 @@ static void incoming_widen_socket(const struct bus *self, const struct bus_incom
         domain == AF_UNIX) {
         (void) setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes)); /* less works, too */
     }
+}
+
+static void link_begin(struct bus_link *link, const struct bus_incoming *in)
+{
+    if (!in->path.is_relayed) {
+        int fd = zmq_msg_get(&in->first, ZMQ_SRCFD);
+        if (link->bus->expects_records) {
+            socket_widen(fd);
+        }
+        bus_pulse_watch(link, fd);
+    }
+    bus_link_report(link);
 }
 
 static bool hello_is_of_carrier(const struct bus_hello *hello)
@@ -247,14 +257,13 @@ static void receive_hello(struct bus *self, struct bus_incoming *in)
     if (in->path.is_tcp) {
         link_note_source(link, in);
     }
-    incoming_widen_socket(self, in);
     struct bus_hello ours;
     bus_hello_fill(self, &ours);
     bus_hello_write(&ours, &meta);
     struct bus_head head = {.kind = BUS_KIND_HELLO_OK};
     rc = bus_link_send(link, &head, buf_span(&meta), NULL); /* if this fails, the session ends */
     if (rc == 0) {
-        bus_link_report(link);
+        link_begin(link, in);
         bus_peer_greeted_us(self, node, hello.name);
     }
 }
@@ -296,9 +305,8 @@ static void receive_hello_answer(struct bus *self, struct bus_incoming *in)
     }
     struct bus_link *link = bus_link_new(self, &in->path, peer->number, &hello, peer->session);
     link->peer = peer;
-    incoming_widen_socket(self, in);
     bus_peer_is_up(peer, link);
-    bus_link_report(link);
+    link_begin(link, in);
 }
 
 /* --- in a session --- */
@@ -330,6 +338,7 @@ static void receive_in_session(struct bus *self, struct bus_incoming *in)
 {
     struct bus_link *link = in->link;
 
+    link->pulse.was_heard = true;
     if (!bus_link_take_credit(link, &in->head)) {
         self->stats.malformed++;
         bus_link_close(link);
@@ -349,8 +358,10 @@ static void receive_in_session(struct bus *self, struct bus_incoming *in)
     case BUS_KIND_BYE:
         bus_link_close(link);
         break;
-    case BUS_KIND_CREDIT:
     case BUS_KIND_PROBE:
+        link->pulse.extra_rounds = in->head.subject;
+        break;
+    case BUS_KIND_CREDIT:
     case BUS_KIND_HELLO:
     case BUS_KIND_HELLO_OK:
     case BUS_KIND_REFUSE:

@@ -15,6 +15,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "common/run/log.h"
 #include "common/store/fs.h"
 
 /* Only areas of at least this size are left out. Smaller ones belong to the dynamic linker:
@@ -65,7 +66,7 @@ static void leave_out(const char *line)
     }
 }
 
-/* The log's own functions must not run in a signal handler. */
+/* log_line must not run in a signal handler. */
 static void tell(const char *text)
 {
     ssize_t written = write(STDERR_FILENO, text, strlen(text));
@@ -110,7 +111,7 @@ static void on_crash(int number, siginfo_t *info, void *context)
         (void) close(fd);
         filter_write(filter_usual);
     }
-    if (number != SIGQUIT) {
+    if (log_flush() && number != SIGQUIT) {
         tell_crash();
     }
     /* SA_RESETHAND has restored the default action. A fault happens again on return; a signal that

@@ -495,6 +495,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
         "Messages to other daemons that had to wait, because the other side accepted no more.");
     metrics_put(out, "railgun_bus_sessions_total", bus.sessions,
                 "Sessions opened with other daemons. One more each time a daemon restarts.");
+    metrics_put(out, "railgun_bus_silent_total", bus.silent,
+                "Sessions that were ended, because the other daemon did not answer.");
     metrics_put(out, "railgun_bus_malformed_total", bus.malformed,
                 "Messages from other daemons that were dropped, because they were not valid.");
     metrics_put(out, "railgun_bus_stale_total", bus.stale,
@@ -674,6 +676,7 @@ int daemon_main(int argc, char **argv, const struct daemon_program *program)
             (void) snprintf(self.name, sizeof(self.name), "%s-%" PRIu64, program->name,
                             self.conf->instance);
             daemon_apply_log_level(&self);
+            log_start_writer();
             exit_code = daemon_check_limits(&self);
             exit_code = exit_code == 0 ? daemon_run(&self) : exit_code;
         }

@@ -2,7 +2,6 @@
 #include "common/daemon/waiting.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
 #include "common/store/fs.h"
 
@@ -18,11 +17,11 @@ static int open_place(const char *run_dir, const char *daemon, char ret_name[NAM
 void waiting_tell(const char *run_dir, const char *daemon, const char *reason)
 {
     char name[NAME_SIZE];
-    int dir_fd = open_place(run_dir, daemon, name);
-    if (dir_fd >= 0) {
+    LOCAL_FD(dir_fd, open_place(run_dir, daemon, name));
+    /* on a disk that hangs, even removing a missing file waits */
+    if (dir_fd >= 0 && (reason[0] != '\0' || fs_has_file(dir_fd, name))) {
         (void) (reason[0] != '\0' ? fs_write_file(NULL, dir_fd, name, span_of(reason))
                                   : fs_unlink(NULL, dir_fd, name));
-        (void) close(dir_fd); /* nothing was written through it */
     }
 }
 

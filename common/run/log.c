@@ -1,25 +1,33 @@
 /* log: one line on standard error per event, written with a single write, so that lines of several
  * threads and processes do not mix. Owns the daemon's name and the log level, set once at the start
- * of main. Never allocates, never fails, never waits for a pipe that nobody reads, and escapes
- * control characters of foreign text. */
+ * of main, and the spool that writes. Never fails, and escapes control characters of foreign
+ * text. */
 #include "common/run/log.h"
 
-#include <fcntl.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/base/span.h"
 #include "common/base/str.h"
+#include "common/run/spool.h"
 
 enum { LOG_LINE_MAX = 4096, LOG_NAME_MAX = 64, LOG_LEFT_OUT_MAX = 40 };
+/* In each second, callers give the writer so much time in all. A healthy log then has each line
+ * before its event has an effect, even if the process is killed. */
+enum { LOG_YIELD_US = 30000 };
 
 static const char *const log_level_names[] = {"debug", "info", "warn", "error"};
 
@@ -27,6 +35,9 @@ static const char *const log_level_names[] = {"debug", "info", "warn", "error"};
 static char log_daemon[LOG_NAME_MAX] = "";
 static atomic_int log_lowest = LOG_LEVEL_INFO;
 static atomic_uint_fast64_t log_left_out;
+static struct spool log_spool;
+static atomic_uint_fast64_t log_second;
+static atomic_uint_fast64_t log_yielded_us; /* in that second */
 
 void log_setup(const char *daemon, enum log_level level)
 {
@@ -75,32 +86,70 @@ static size_t log_prefix(char *line, enum log_level level, const char *event)
     return log_advance(used, snprintf(line + used, LOG_LINE_MAX - used, "event=\"%s\"", event));
 }
 
-/* Write the line, or drop it if writing would block, so that a daemon does not hang because nobody
- * reads its log. The next line says how many were dropped. */
-static void log_write(char *line, size_t used)
+static int log_put(const char *key, struct span rest)
 {
-    struct pollfd out = {.fd = STDERR_FILENO, .events = POLLOUT};
-    if (poll(&out, 1, 0) == 0) {
-        (void) atomic_fetch_add(&log_left_out, 1);
-        return;
-    }
-    if (used + LOG_LEFT_OUT_MAX < LOG_LINE_MAX) {
-        uint64_t left_out = atomic_exchange(&log_left_out, 0);
-        if (left_out != 0) {
-            used = log_advance(used, snprintf(line + used, LOG_LINE_MAX - used,
-                                              " lines_left_out=%" PRIu64, left_out));
+    (void) key;
+    while (rest.size != 0) {
+        ssize_t written = write(STDERR_FILENO, rest.data, rest.size);
+        if (written > 0) {
+            rest = span_after(rest, (size_t) written);
+        } else if (written < 0 && (errno == EAGAIN || errno == EINTR)) {
+            (void) poll(&(struct pollfd){.fd = STDERR_FILENO, .events = POLLOUT}, 1, -1);
+        } else {
+            return ERR_IO;
         }
     }
+    return 0;
+}
+
+/* Not even SIGKILL ends a thread that waits for a disk. If it shared the descriptors, the clients of
+ * a dead process would stay connected. */
+static int log_leave_descriptors(const char *key, struct span nothing)
+{
+    enum { UNSHARE = 2 }; /* CLOSE_RANGE_UNSHARE */
+    (void) key;
+    (void) nothing;
+    return syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, UNSHARE) == 0 ? 0 : ERR_UNSUPPORTED;
+}
+
+bool log_flush(void)
+{
+    return spool_flush(&log_spool);
+}
+
+static void log_at_exit(void)
+{
+    (void) log_flush(); /* there is no other place to report it */
+}
+
+void log_start_writer(void)
+{
+    if (spool_start(&log_spool)) {
+        /* the log works without either */
+        (void) spool_run(&log_spool, &(struct spool_order){log_leave_descriptors, .key = ""});
+        (void) atexit(log_at_exit);
+    }
+}
+
+static void log_write(char *line, size_t used)
+{
+    uint64_t left_out =
+        used + LOG_LEFT_OUT_MAX < LOG_LINE_MAX ? atomic_exchange(&log_left_out, 0) : 0;
+    if (left_out != 0) {
+        used = log_advance(
+            used, snprintf(line + used, LOG_LINE_MAX - used, " lines_left_out=%" PRIu64, left_out));
+    }
     line[used++] = '\n';
-    /* A terminal may have room for only a part of the line. Without O_NONBLOCK, write would
-     * wait. */
-    int terminal = isatty(STDERR_FILENO)
-                       ? open("/proc/self/fd/2", O_WRONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC)
-                       : -1;
-    ssize_t written = write(terminal >= 0 ? terminal : STDERR_FILENO, line, used);
-    (void) written; /* there is no other place to report it */
-    if (terminal >= 0) {
-        (void) close(terminal);
+    uint64_t began_us = clock_now_us();
+    if (atomic_exchange(&log_second, began_us / 1000000) != began_us / 1000000) {
+        log_yielded_us = 0;
+    }
+    uint64_t wait_us = LOG_YIELD_US - min_u64(log_yielded_us, LOG_YIELD_US);
+    int result = spool_run(
+        &log_spool, &(struct spool_order){log_put, "", span_make(line, used), .wait_us = wait_us});
+    log_yielded_us += clock_now_us() - began_us;
+    if (result != 0 && result != ERR_TIMEOUT) {
+        log_left_out += left_out + 1;
     }
 }
 

@@ -10,6 +10,7 @@
 #include <assert.h>
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <openssl/sha.h>
 #include <sys/stat.h>
@@ -21,7 +22,7 @@
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
-#include "common/store/fs.h"
+#include "common/run/side_files.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -75,10 +76,11 @@ static void token_flip(uint8_t *token, size_t size, const uint8_t key[RANDOM_SIZ
     }
 }
 
-static const char *link_name(struct span ticket, struct buf *out)
+static const char *link_path(struct tickets *self, struct span ticket, struct buf *out)
 {
     uint8_t hash[TOKEN_HASH_SIZE];
     token_hash(ticket, hash);
+    buf_printf(out, "%s/", buf_text(&self->dir));
     hex_append(out, span_make(hash, sizeof(hash)));
     return buf_text(out);
 }
@@ -96,37 +98,61 @@ static bool link_read(int dir_fd, const char *name, uint8_t ret_key[RANDOM_SIZE]
            hex_read(rest, ret_key, RANDOM_SIZE);
 }
 
-static int link_write(struct tickets *self, struct span ticket, const uint8_t key[RANDOM_SIZE])
+/* @thread that of side_files, like the next two. `text` ends with a NUL. */
+static int link_make(const char *path, struct span text)
 {
-    LOCAL_BUF(path);
-    LOCAL_SECRET(text);
-    buf_printf(&path, "%s/", buf_text(&self->dir));
-    buf_printf(&text, "%" PRIu64 " ", clock_real_us() / 1000 + VALID_MS);
-    hex_append(&text, span_make(key, RANDOM_SIZE));
-    (void) mkdir(buf_text(&self->dir), 0700); /* if it is missing, symlink fails */
-    int result = symlink(buf_text(&text), link_name(ticket, &path)) == 0 ? 0 : errno;
+    LOCAL_BUF(dir);
+    buf_append(&dir, span_make(path, (size_t) (strrchr(path, '/') - path)));
+    (void) mkdir(buf_text(&dir), 0700); /* if it is missing, symlink fails */
+    int result = symlink((const char *) text.data, path) == 0 ? 0 : errno;
     return result == 0 ? 0 : result == ENOSPC ? ERR_STORAGE_FULL : ERR_INTERNAL;
 }
 
-/* Remove the expired tickets of all frontds. */
-static void sweep(struct wheel_timer *timer, void *ud)
+static int link_remove(const char *path, struct span nothing)
 {
-    struct tickets *self = ud;
+    (void) nothing;
+    return unlink(path) == 0 ? 0 : ERR_NOT_FOUND;
+}
+
+/* Remove the expired tickets of all frontds. Returns ERR_AGAIN if others are left. */
+static int links_expire(const char *path, struct span nothing)
+{
     uint8_t key[RANDOM_SIZE];
-    DIR *dir = opendir(buf_text(&self->dir));
-    unused_destroy(self);
-    self->unused = hash64_new();
+    int result = 0;
+    DIR *dir = opendir(path);
+    (void) nothing;
     if (dir == NULL) {
-        return;
+        return 0;
     }
     for (const struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir)) {
         if (link_read(dirfd(dir), entry->d_name, key)) {
-            loop_timer_start(self->loop, timer, VALID_MS);
+            result = ERR_AGAIN;
         } else if (entry->d_name[0] != '.') {
             (void) unlinkat(dirfd(dir), entry->d_name, 0); /* another frontd may be faster */
         }
     }
     (void) closedir(dir);
+    return result;
+}
+
+static int link_write(struct tickets *self, struct span ticket, const uint8_t key[RANDOM_SIZE])
+{
+    LOCAL_BUF(path);
+    LOCAL_SECRET(text);
+    buf_printf(&text, "%" PRIu64 " ", clock_real_us() / 1000 + VALID_MS);
+    hex_append(&text, span_make(key, RANDOM_SIZE));
+    buf_append_byte(&text, '\0');
+    return side_files_run(link_make, link_path(self, ticket, &path), buf_span(&text));
+}
+
+static void sweep(struct wheel_timer *timer, void *ud)
+{
+    struct tickets *self = ud;
+    unused_destroy(self);
+    self->unused = hash64_new();
+    if (side_files_run(links_expire, buf_text(&self->dir), (struct span){0}) != 0) {
+        loop_timer_start(self->loop, timer, VALID_MS);
+    }
 }
 
 static void issue(struct web_call *call)
@@ -169,11 +195,9 @@ static void issue(struct web_call *call)
 static bool use_up(struct tickets *self, struct span ticket, struct buf *token)
 {
     uint8_t key[RANDOM_SIZE];
-    LOCAL_BUF(name);
-    LOCAL_FD(dir_fd, fs_open_dir(buf_text(&self->dir)));
-    bool is_valid = dir_fd >= 0 && link_read(dir_fd, link_name(ticket, &name), key) &&
-                    unlinkat(dir_fd, buf_text(&name), 0) == 0;
-    if (!is_valid) {
+    LOCAL_BUF(path);
+    if (!link_read(AT_FDCWD, link_path(self, ticket, &path), key) ||
+        side_files_run(link_remove, buf_text(&path), (struct span){0}) != 0) {
         return false;
     }
     (void) str_take(&ticket, '.');

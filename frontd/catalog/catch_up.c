@@ -3,9 +3,9 @@
  * the answer to a question from before a stall. */
 #include "frontd/catalog/catch_up.h"
 
-#include "common/base/clock.h"
 #include "common/base/minmax.h"
 #include "common/run/log.h"
+#include "common/run/stall.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 
@@ -31,7 +31,7 @@ struct catch_up {
     unsigned rounds_left; /* for which input may wait; only a calm round renews them */
     uint64_t revision;    /* the leader's; UINT64_MAX: not known yet */
     uint64_t question;    /* 0: none is open */
-    uint64_t awake_ms;    /* of the last round, or the end of the last stall */
+    struct stall stall;
     struct wheel_timer timer;
 };
 
@@ -72,23 +72,20 @@ static void begin(struct catch_up *self)
     ask(self);
 }
 
-/* Returns the time. That of the loop would hide a stall in this turn, and a machine that has slept.
- * A long turn is a stall, too: nothing is read from raftd meanwhile. */
-static uint64_t notice_stall(struct catch_up *self)
+/* A long turn is a stall, too: nothing is read from raftd meanwhile. */
+static void notice_stall(struct catch_up *self, uint64_t gap_ms)
 {
-    uint64_t now_ms = timesource_boot_us(timesource_system()) / 1000;
-    if (self->has_catalog && now_ms >= self->awake_ms + STALL_MS) {
-        self->awake_ms = now_ms;
+    if (self->has_catalog && gap_ms >= STALL_MS) {
+        (void) stall_note_awake(&self->stall); /* so that it is noticed once */
         self->has_stalled = true;
         begin(self);
     }
-    return now_ms;
 }
 
 static bool input_waits(void *ud)
 {
     struct catch_up *self = ud;
-    (void) notice_stall(self);
+    notice_stall(self, stall_gap_ms(&self->stall));
     return self->is_behind && self->rounds_left != 0;
 }
 
@@ -96,7 +93,7 @@ static void on_round(struct wheel_timer *timer, void *ud)
 {
     struct catch_up *self = ud;
     loop_timer_start(self->frontd->loop, timer, ROUND_MS);
-    self->awake_ms = notice_stall(self);
+    notice_stall(self, stall_note_awake(&self->stall));
     if (self->is_behind && self->question == 0) {
         ask(self);
     }

@@ -11,6 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
+#include "common/run/side_files.h"
 #include "common/store/fs.h"
 #include "common/tls/client_ca.h"
 #include "common/tls/company.h"
@@ -168,7 +169,8 @@ static void keep(const struct certificates *self, struct span answer)
     int result = tls_server_write_key(self->tls, &key);
     if (result == 0) {
         pb_append_bytes(&content, CATALOG_SIGN_OK__SECRET, buf_span(&key));
-        result = fs_save(self->frontd->settings->daemon.run_dir, self->file, buf_span(&content));
+        result =
+            side_files_put(self->frontd->settings->daemon.run_dir, self->file, buf_span(&content));
     }
     if (result != 0) {
         log_warn("the certificate cannot be kept",

@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/daemon/freshness.h"
 #include "common/run/log.h"
+#include "common/run/side_files.h"
 #include "common/store/fs.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -32,18 +33,14 @@ static void file_write(const struct frontd *frontd, struct span table)
     bool is_level_3 = catalog_mode(frontd->catalog)->level > CLUSTER_LEVEL_OLDEST;
     LOCAL_BUF(content);
     char name[NAME_SIZE];
-    LOCAL_FD(dir_fd, fs_open_dir(dir));
-    int result = dir_fd < 0 ? dir_fd : 0;
     file_name(frontd, name);
-    if (result == 0 && table.size == 0) {
-        result = fs_unlink(NULL, dir_fd, name);
-    } else if (result == 0) {
+    if (table.size != 0) {
         buf_append(&content, span_make(MARKS[is_level_3], MARK_SIZE));
         bytes_put_u32(buf_reserve(&content, 4), crc32c_extend(0, table));
         buf_advance(&content, 4);
         buf_append(&content, table);
-        result = fs_write_file(NULL, dir_fd, name, buf_span(&content));
     }
+    int result = side_files_put(dir, name, buf_span(&content));
     if (result != 0) {
         log_warn("the users cannot be kept",
                  "file=%s/%s error=%s action=\"a frontd that starts without raftd may know older "

@@ -13,6 +13,7 @@
 #include "common/base/str.h"
 #include "common/bus/nodes.h"
 #include "common/run/log.h"
+#include "common/run/side_files.h"
 #include "common/store/fs.h"
 #include "common/wire/cluster.h"
 
@@ -76,11 +77,8 @@ static void witness_set(struct removal *self, uint32_t node)
     self->witness = node;
     file_put_prefix(self, &text);
     buf_printf(&text, "%" PRIu32 "\n", node);
-    int result = fs_make_dirs(dir);
-    LOCAL_FD(dir_fd, result < 0 ? result : fs_open_dir(dir));
-    result = dir_fd < 0  ? dir_fd
-             : node != 0 ? fs_write_file(NULL, dir_fd, file_name, buf_span(&text))
-                         : fs_unlink(NULL, dir_fd, file_name);
+    side_files_make_dirs(dir);
+    int result = side_files_put(dir, file_name, node != 0 ? buf_span(&text) : (struct span){0});
     if (result < 0) {
         log_warn("cannot note whether this node was removed",
                  "dir=%s error=%s action=\"the next start asks the other nodes again\"", dir,

@@ -4,6 +4,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/minmax.h"
+#include "common/run/stall.h"
 #include "common/wire/log.view.h"
 #include "logd/catalog/client.h"
 #include "logd/stream/body.h"
@@ -28,7 +29,7 @@ struct parking {
     struct list parked; /* requests in order of arrival, and so of deadline */
     uint32_t count;
     struct wheel_timer timer;
-    uint64_t round_ms;    /* when the last round began */
+    struct stall stall;
     unsigned wary_rounds; /* left after a stall */
     uint64_t awaited;     /* the highest revision of a request in those rounds; otherwise 0 */
     struct wheel_timer round_timer;
@@ -69,19 +70,11 @@ uint64_t parking_revision_of(const struct bus_message *message)
     }
 }
 
-/* The loop's time would hide a stall in this turn, and a machine that has slept. */
-static uint64_t boot_ms(void)
-{
-    return timesource_boot_us(timesource_system()) / 1000;
-}
-
 static void parking_on_round(struct wheel_timer *timer, void *ud)
 {
     struct parking *self = ud;
-    uint64_t last_ms = self->round_ms;
-    self->round_ms = boot_ms();
     loop_timer_start(self->logd->loop, timer, ROUND_MS);
-    if (self->round_ms >= last_ms + STALL_MS) {
+    if (stall_note_awake(&self->stall) >= STALL_MS) {
         self->wary_rounds = WARY_ROUNDS;
     } else if (self->wary_rounds != 0 && --self->wary_rounds == 0) {
         self->awaited = 0;
@@ -91,7 +84,7 @@ static void parking_on_round(struct wheel_timer *timer, void *ud)
 
 static bool is_wary(const struct parking *self)
 {
-    return self->wary_rounds != 0 || boot_ms() >= self->round_ms + STALL_MS;
+    return self->wary_rounds != 0 || stall_gap_ms(&self->stall) >= STALL_MS;
 }
 
 /* Then requests without a revision wait, too, so that none overtakes. A logd that is stuck knows
@@ -169,7 +162,7 @@ struct parking *parking_new(struct logd *logd)
     list_init(&self->parked);
     owner_timer(logd->owner, &self->timer, parking_on_timer, self);
     owner_timer(logd->owner, &self->round_timer, parking_on_round, self);
-    self->round_ms = boot_ms();
+    (void) stall_note_awake(&self->stall); /* there were no rounds */
     loop_timer_start(logd->loop, &self->round_timer, ROUND_MS);
     owner_on_end(logd->workers, parking_on_end, self);
     return self;

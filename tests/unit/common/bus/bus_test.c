@@ -727,9 +727,8 @@ TEST(every_socket_has_its_limits_set)
     void *sockets[] = {pair.server.bus->local.router, pair.peer->socket};
     for (unsigned i = 0; i < 2; i++) {
         ck_assert_int_eq(message_max_of(sockets[i]), INT64_C(68) << 20);
-        ck_assert_int_eq(option_of(sockets[i], ZMQ_HEARTBEAT_IVL), 2000);
-        ck_assert_int_eq(option_of(sockets[i], ZMQ_HEARTBEAT_TIMEOUT), 6000);
-        ck_assert_int_eq(option_of(sockets[i], ZMQ_HEARTBEAT_TTL), 6000);
+        /* its timer can abort the process */
+        ck_assert_int_eq(option_of(sockets[i], ZMQ_HEARTBEAT_IVL), 0);
         ck_assert_int_eq(option_of(sockets[i], ZMQ_HANDSHAKE_IVL), 5000);
         ck_assert_int_eq(option_of(sockets[i], ZMQ_LINGER), 1000);
         ck_assert_int_gt(option_of(sockets[i], ZMQ_SNDHWM), 2 * BUS_WINDOW_MESSAGES_MAX);

@@ -522,7 +522,7 @@ TEST(a_suspended_process_on_another_node_is_noticed)
     expect_end_after(SIGSTOP);
 }
 
-/* Heartbeats are rare. So TCP has to notice that a node cannot be reached. */
+/* That is sooner than the missing probes show it. */
 TEST(connections_between_nodes_end_when_nothing_that_was_sent_arrives_for_a_second)
 {
     enum { DESCRIPTORS = 256, ESTABLISHED = 1 };
@@ -545,23 +545,32 @@ TEST(connections_between_nodes_end_when_nothing_that_was_sent_arrives_for_a_seco
     two_close(&two);
 }
 
-TEST(both_ends_of_a_connection_between_nodes_send_a_heartbeat_more_often_than_the_other_expects_one)
+TEST(a_node_whose_threads_run_but_whose_loop_sends_nothing_loses_its_session)
 {
     struct two two = {0};
     two_open(&two, "127.0.0.1");
-    void *sockets[] = {two.server.side.bus->tcp.router, two.peer->socket};
-    for (size_t i = 0; i < 2; i++) {
-        int every_ms = 0;
-        int timeout_ms = 0;
-        int keep_ms = 0;
-        size_t size = sizeof(int);
-        ck_assert_int_eq(zmq_getsockopt(sockets[i], ZMQ_HEARTBEAT_IVL, &every_ms, &size), 0);
-        ck_assert_int_eq(zmq_getsockopt(sockets[i], ZMQ_HEARTBEAT_TIMEOUT, &timeout_ms, &size), 0);
-        ck_assert_int_eq(zmq_getsockopt(sockets[i], ZMQ_HEARTBEAT_TTL, &keep_ms, &size), 0);
-        ck_assert_int_eq(every_ms, 1000);
-        ck_assert_int_eq(timeout_ms, 2000);
-        /* the peer must not give up before the next heartbeat */
-        ck_assert_int_gt(keep_ms, every_ms + timeout_ms);
+    wheel_cancel(loop_wheel(two.loop), &two.server.side.bus->pulse.timer);
+    run_until(two.loop, side_is_down, &two.client.side);
+    ck_assert_uint_eq(two.client.side.bus->stats.silent, 1);
+    two_close(&two);
+}
+
+/* That is all that a slow link with a large message shows, or an earlier release. */
+TEST(bytes_that_the_loop_does_not_see_keep_a_session_between_nodes)
+{
+    struct two two = {0};
+    two_open(&two, "127.0.0.1");
+    wheel_cancel(loop_wheel(two.loop), &two.server.side.bus->pulse.timer);
+    const struct bus_head of_no_session = {.kind = BUS_KIND_PROBE};
+    struct bus *bus = two.client.side.bus;
+    for (unsigned round = 0; round < 20; round++) {
+        ck_assert_int_eq(
+            bus_send_inline(&two.server.side.link->path, &of_no_session, (struct span){0}), 0);
+        while (bus->stats.stale <= round) {
+            loop_turn(two.loop);
+        }
+        bus_pulse_round(bus, 1000);
+        ck_assert_uint_eq(bus->stats.silent, 0);
     }
     two_close(&two);
 }

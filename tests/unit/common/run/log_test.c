@@ -2,8 +2,11 @@
 #include "common/run/log.h"
 
 #include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
@@ -100,28 +103,41 @@ TEST(a_long_line_is_cut_with_dots_and_still_ends)
     mem_free(large);
 }
 
-TEST(a_log_that_nobody_reads_stops_nobody)
+TEST(a_log_that_nobody_reads_stops_nobody_and_its_last_lines_outlive_the_process)
 {
-    log_setup("d", LOG_LEVEL_INFO);
-    capture_start();
-    for (int i = 0; i < 5000; i++) { /* write more than a pipe holds */
-        log_info("a line that is not read yet", "number=%d", i);
+    enum { LINES = 20000 }; /* more than the pipe and the spool hold */
+    int status = 0;
+    ck_assert_int_eq(pipe(pipes), 0);
+    pid_t pid = fork();
+    if (pid == 0) {
+        (void) dup2(pipes[1], STDERR_FILENO);
+        log_setup("d", LOG_LEVEL_INFO);
+        log_start_writer();
+        for (int i = 0; i < LINES; i++) {
+            log_info("a line that is not read yet", "number=%d", i);
+        }
+        (void) raise(SIGSTOP);
+        while (!log_flush()) {
+        }
+        log_info("last", "a=%d", 1);
+        _exit(log_flush() ? 0 : 1);
     }
-    char part[32 << 10];
-    ck_assert_int_eq(read(pipes[0], part, sizeof(part)), sizeof(part));
-    log_info("first", "a=%d", 1);
-    log_info("second", "a=%d", 1);
-    const char *text = capture_end();
-    const char *first = strstr(text, "event=\"first\" a=1 lines_left_out=");
-    ck_assert_ptr_nonnull(first);
-    ck_assert_ptr_nonnull(strstr(first, "event=\"second\" a=1\n"));
-    const char *last = first;
-    while (last > text && strncmp(last, "number=", 7) != 0) {
-        last--;
+    (void) close(pipes[1]);
+    ck_assert_int_eq(waitpid(pid, &status, WUNTRACED), pid);
+    ck_assert_int_eq(kill(pid, SIGCONT), 0);
+    FILE *log = fdopen(pipes[0], "r");
+    char line[200] = "";
+    unsigned long written = 0;
+    unsigned long left_out = 0;
+    for (; fgets(line, sizeof(line), log) != NULL; written++) {
+        const char *count = strstr(line, "lines_left_out=");
+        left_out += count != NULL ? strtoul(count + 15, NULL, 10) : 0;
     }
-    /* the written lines and the omitted ones add up */
-    ck_assert_uint_eq(
-        strtoul(last + 7, NULL, 10) + 1 + strtoul(strstr(first, "left_out=") + 9, NULL, 10), 5000);
+    (void) fclose(log);
+    ck_assert_int_eq(waitpid(pid, &status, 0), pid);
+    ck_assert_ptr_nonnull(strstr(line, "event=\"last\""));
+    ck_assert_uint_gt(left_out, 0);
+    ck_assert_uint_eq(written + left_out, LINES + 1);
 }
 
 TEST(a_terminal_that_shows_nothing_stops_nobody)
@@ -134,6 +150,7 @@ TEST(a_terminal_that_shows_nothing_stops_nobody)
     ck_assert_int_ge(output, 0);
     saved_stderr = dup(STDERR_FILENO);
     ck_assert_int_eq(dup2(output, STDERR_FILENO), STDERR_FILENO);
+    log_start_writer();
     for (int i = 0; i < 5000; i++) {
         log_info("a line that is not shown yet", "number=%d", i);
     }

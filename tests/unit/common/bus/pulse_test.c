@@ -1,0 +1,76 @@
+/* pulse: which silence ends a session. The tests run the rounds themselves. */
+#include "common/bus/private.h"
+
+#include "tests/lib/test.h"
+#include "tests/unit/common/bus/bus_lib.h"
+
+enum { ON_TIME_MS = 1000, NEVER = 100 };
+
+static void pulse_open(struct pair *pair)
+{
+    pair_open(pair, NULL, NULL);
+    wheel_cancel(loop_wheel(pair->loop), &pair->server.bus->pulse.timer);
+    wheel_cancel(loop_wheel(pair->loop), &pair->client.bus->pulse.timer);
+}
+
+/* Run rounds of the client, and wait until the server has its probes. */
+static void client_rounds(struct pair *pair, unsigned count, uint64_t gap_ms)
+{
+    for (unsigned i = 0; i < count; i++) {
+        bus_pulse_round(pair->client.bus, gap_ms);
+        run_through(pair->loop, &pair->client);
+    }
+}
+
+/* Returns in which silent round the server ends the session, and closes the pair. */
+static unsigned rounds_until_end(struct pair *pair, uint64_t gap_ms)
+{
+    unsigned rounds = 0;
+    bus_pulse_round(pair->server.bus, gap_ms);
+    for (; rounds < NEVER && !pair->server.link->dying; rounds++) {
+        bus_pulse_round(pair->server.bus, gap_ms);
+    }
+    pair_close(pair);
+    return rounds;
+}
+
+TEST(probes_alone_keep_a_session)
+{
+    struct pair pair = {0};
+    pulse_open(&pair);
+    for (unsigned i = 0; i < 20; i++) {
+        bus_pulse_round(pair.server.bus, ON_TIME_MS);
+        bus_pulse_round(pair.client.bus, ON_TIME_MS);
+        while (!pair.server.link->pulse.was_heard || !pair.client.link->pulse.was_heard) {
+            loop_turn(pair.loop);
+        }
+    }
+    ck_assert_uint_eq(pair.server.downs, 0);
+    pair_close(&pair);
+}
+
+TEST(a_loop_that_is_late_blames_nobody)
+{
+    struct pair pair = {0};
+    pulse_open(&pair);
+    ck_assert_uint_eq(rounds_until_end(&pair, 60000), NEVER);
+}
+
+TEST(a_loop_that_was_late_gets_more_time_but_not_for_ever)
+{
+    for (unsigned calm_rounds = 29; calm_rounds <= 30; calm_rounds++) {
+        struct pair pair = {0};
+        pulse_open(&pair);
+        client_rounds(&pair, 1, 60000);
+        client_rounds(&pair, calm_rounds, ON_TIME_MS);
+        ck_assert_uint_eq(rounds_until_end(&pair, ON_TIME_MS), calm_rounds < 30 ? 15 : 7);
+    }
+}
+
+TEST(an_earlier_release_on_this_node_owes_no_probes)
+{
+    struct pair pair = {0};
+    pulse_open(&pair);
+    pair.server.link->level = BUS_LEVEL_PULSE - 1;
+    ck_assert_uint_eq(rounds_until_end(&pair, ON_TIME_MS), NEVER);
+}
