@@ -641,6 +641,8 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
         problem = "subjects are bound, but oidc.issuer is not set";
     }
     daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__ISSUER, problem);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__LOGINS,
+                          passwords_lost_logins(self->passwords));
 }
 
 const struct daemon_program frontd_program = {

@@ -232,6 +232,8 @@ void report_write(void *ud, struct span ask, struct buf *out)
                           problems & FITNESS_FULL_DISK);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW,
                           problems & FITNESS_SLOW_DISK);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DISK_LAGS,
+                          fitness_lag_ms(logd->fitness));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG,
                           problems & FITNESS_OLD_CATALOG);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__CLOCK,

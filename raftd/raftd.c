@@ -52,9 +52,8 @@ static void raftd_on_turn_end(void *ud)
     if (!self->is_failed) {
         generation_announce(self->generation);
         resign_turn(self->resign);
-        if (object_store_is_set(claim_store(self->claim))) {
-            resign_store_turn(self->resign, survey_reports(self->survey));
-        }
+        resign_compare(self->resign, survey_reports(self->survey),
+                       object_store_is_set(claim_store(self->claim)));
         if (!quorum_turn(self->quorum)) {
             catalog_release_turn(&self->release, &self->parts,
                                  loop_now_ms(daemon_loop(self->context)));

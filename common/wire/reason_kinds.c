@@ -66,6 +66,9 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_TRANSACTION_HANGS] =
         {"transaction_hangs", false,
          "start a Kafka gateway, or: adminctl stream end-transaction STREAM ID"},
+    [REASON_FREEZE_OPEN] = {"freeze_open", false,
+                            "run adminctl stream freeze STREAMS again: it finishes, or says what "
+                            "it waits for. To open the streams instead, add --undo"},
     [REASON_KEYS_FULL] =
         {"keys_full", false,
          "raise memory.keys of logd on all nodes, remove keys, or free a full disk"},
@@ -88,6 +91,10 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_ISSUER_UNREACHABLE] = {"issuer_unreachable", false,
                                    "check the issuer, and oidc.issuer, oidc.ca_file and oidc.proxy "
                                    "on node #; known keys serve only for oidc.keep"},
+    [REASON_LOGINS_SLOW] = {"logins_slow", false,
+                            "wait if many clients have just connected. Otherwise look for wrong "
+                            "passwords in the gateway's log on node #, give it more processor "
+                            "time, or bind the passwords again without --hashed"},
     [REASON_AUTHORITY_OLD] = {"authority_old", false,
                               "run adminctl cert rotate, give the clients the new pin or "
                               "certificate, and then retire the old authority"},

@@ -20,17 +20,13 @@ struct cluster_table *peers_load_nodes(struct span changes)
 static void learn_machines(struct peers *self, const struct cluster_table *table)
 {
     uint16_t count = 0;
-    unsigned staying[2] = {0};
     self->machine_count = cluster_machines(table, self->machines);
     for (size_t i = 0; i < table->node_count; i++) {
         size_t first = cluster_machine_index(i, self->machines[i]);
         self->machines[i] = first == i ? count++ : self->machines[first];
-        staying[self->machines[i] != 0] += table->nodes[i].drained == 0;
         self->sorted[i] = (struct peer_place){table->nodes[i].node, self->machines[i]};
     }
     SORT_BY(self->sorted, table->node_count, node);
-    /* Of two machines, one needs two nodes that are not drained to keep the catalogue by itself. */
-    self->tie_breaker = count == 2 && staying[0] < 2 && staying[1] >= 2;
 }
 
 /* Write the indexes of the nodes: the first of each machine, then the second, and so on. Otherwise

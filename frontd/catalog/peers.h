@@ -21,7 +21,6 @@ struct peers {
     size_t node_count;                    /* 0: this node is alone */
     size_t machine_count;                 /* of these nodes */
     uint16_t machines[CLUSTER_NODES_MAX]; /* of each node, counted from 0 */
-    uint16_t tie_breaker;                 /* the machine whose half of a split cluster goes on */
     struct peer_place {
         uint32_t node;
         uint16_t machine;

@@ -23,6 +23,9 @@ enum {
     WINDOW_FAILURES_MAX = 100, /* pauses run side by side, so they alone limit no rate */
     FORGIVE_MS = 10000,
     FORGET_AFTER_MS = 1000, /* changes of users often come in bulk */
+    PATIENCE_MS = 1000,     /* a client that leaves sooner has not timed out */
+    LOST_MIN = 3,           /* the first login with a costly hash may well time out */
+    LOST_CALM_MS = 30000,
 };
 static const char KIND[] = "password:";
 
@@ -50,6 +53,9 @@ struct passwords {
     uint64_t *refused;
     uint64_t *turned_away;
     uint64_t *paused;
+    uint64_t *timed_out;
+    uint64_t lost;    /* logins that got no verdict, since the last calm */
+    uint64_t lost_ms; /* the last of them */
     struct failures failures[SLOT_COUNT];
 };
 
@@ -62,6 +68,7 @@ struct attempt {
     struct buf name;  /* with KIND */
     struct buf password;
     struct slow_wait wait; /* its timer also ends the pause */
+    uint64_t began_ms;
     bool has_paused;
     bool is_looked_at;
     struct scram *scram; /* instead of the password */
@@ -147,6 +154,23 @@ static void count_failure(const struct attempt *self)
     failures->count++;
     failures->in_window++;
     failures->last_ms = loop_now_ms(self->of->frontd->loop);
+}
+
+static uint64_t lost_lately(const struct passwords *self)
+{
+    return loop_now_ms(self->frontd->loop) < self->lost_ms + LOST_CALM_MS ? self->lost : 0;
+}
+
+static void count_lost(struct passwords *self, uint64_t *metric)
+{
+    ++*metric;
+    self->lost = lost_lately(self) + 1;
+    self->lost_ms = loop_now_ms(self->frontd->loop);
+}
+
+uint64_t passwords_lost_logins(const struct passwords *self)
+{
+    return lost_lately(self) >= LOST_MIN ? self->lost : 0;
 }
 
 /* For the pause, which this begins, or for the slow check. */
@@ -292,8 +316,11 @@ static int attempt_check(struct proof *proof, struct session *session, struct pr
                                        : check_password(self, binding, proved);
     if (result == ERR_AGAIN) {
         conn_park(session->conn);
+    } else if (result == ERR_AUTH_FAILED) {
+        ++*self->of->refused;
+        count_failure(self);
     } else if (result != 0) {
-        ++*(result == ERR_AUTH_FAILED ? self->of->refused : self->of->turned_away);
+        count_lost(self->of, self->of->turned_away);
         count_failure(self);
     }
     return result;
@@ -309,8 +336,11 @@ static void attempt_wake(struct wheel_timer *timer, void *ud)
 static void attempt_destroy(struct proof *proof)
 {
     struct attempt *self = (struct attempt *) proof;
-    if (self->is_looked_at &&
-        (list_is_linked(&self->wait.link) || wheel_timer_is_running(&self->wait.timer))) {
+    bool waits = list_is_linked(&self->wait.link) || wheel_timer_is_running(&self->wait.timer);
+    if (waits && loop_now_ms(self->of->frontd->loop) >= self->began_ms + PATIENCE_MS) {
+        count_lost(self->of, self->of->timed_out);
+    }
+    if (waits && self->is_looked_at) {
         count_failure(self); /* it may have learnt that this is not the remembered password */
     }
     list_remove(&self->wait.link);
@@ -331,6 +361,7 @@ static struct attempt *attempt_offer(struct session *session)
     self->proof = (struct proof){.check = attempt_check, .destroy = attempt_destroy};
     self->of = session->frontd->passwords;
     self->conn = session->conn;
+    self->began_ms = loop_now_ms(session->frontd->loop);
     self->address = hash_bytes(span_make(address->bytes, sizeof(address->bytes)), self->of->seed);
     buf_append_text(&self->name, KIND);
     list_init(&self->wait.link);
@@ -408,6 +439,9 @@ struct passwords *passwords_new(struct frontd *frontd)
     self->turned_away = metrics_counter(
         metrics, "railgun_passwords_turned_away_total",
         "Connections that were closed because their password could not be checked.");
+    self->timed_out =
+        metrics_counter(metrics, "railgun_passwords_timed_out_total",
+                        "Logins that ended while their password waited for its check.");
     self->paused = metrics_counter(metrics, "railgun_passwords_paused_total",
                                    "Logins that paused because of failures from their address.");
     return self;

@@ -13,6 +13,8 @@ struct passwords *passwords_new(struct frontd *frontd);
 void passwords_catalog_changed(struct passwords *self);
 /* Has any user a binding of this kind? All are looked at only once after a change. */
 bool passwords_kind_is_bound(struct passwords *self, enum binding_kind kind);
+/* How many logins have timed out or were turned away lately; 0 unless that keeps happening. */
+uint64_t passwords_lost_logins(const struct passwords *self);
 
 /* Offer the session a name and a password. Returns false instead if they cannot be that, such as a
  * token: then the password belongs into Hello. */

@@ -14,6 +14,7 @@
 #include "frontd/stream/cut_off.h"
 #include "frontd/stream/ends.h"
 #include "frontd/stream/leaders.h"
+#include "frontd/stream/majority.h"
 #include "frontd/stream/watchers.h"
 #include "frontd/stream/deletions.h"
 #include "frontd/stream/stored.h"
@@ -25,6 +26,7 @@ struct to_logd {
     struct upstream **all; /* the first one is on our own node */
     size_t count;
     struct reach *reach;
+    struct majority *majority;
 };
 
 static struct upstream *to_logd_add(struct to_logd *self)
@@ -50,6 +52,7 @@ struct to_logd *to_logd_new(struct frontd *frontd)
     struct to_logd *self = MEM_NEW(struct to_logd);
     self->frontd = frontd;
     self->reach = reach_new(frontd);
+    self->majority = majority_new(frontd);
     (void) to_logd_add(self); /* becomes all[0] */
     return self;
 }
@@ -197,22 +200,7 @@ bool to_logd_reaches_all(const struct to_logd *self)
 
 bool to_logd_is_cut_off(const struct to_logd *self)
 {
-    const struct peers *peers = self->frontd->peers;
-    int16_t sides[CLUSTER_NODES_MAX] = {0}; /* of each machine. 1: reached; -1: missed */
-    for (size_t i = 0; i < self->count; i++) {
-        const struct upstream *logd = self->all[i];
-        int machine = peers_machine_of(peers, to_logd_node(self->frontd, logd));
-        if (machine >= 0 && upstream_link(logd) != NULL) {
-            sides[machine] = 1;
-        } else if (machine >= 0 && sides[machine] == 0 && !upstream_rests(logd)) {
-            sides[machine] = -1;
-        }
-    }
-    int balance = sides[peers->tie_breaker];
-    for (size_t i = 0; i < peers->machine_count; i++) {
-        balance += 2 * sides[i];
-    }
-    return balance < 0 && peers->node_count > 1;
+    return majority_is_lost(self->majority);
 }
 
 /* On a node that is alone, all streams wait for the same logd: they need no shares. */

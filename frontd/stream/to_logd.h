@@ -46,8 +46,7 @@ bool to_logd_is_linked(const struct to_logd *self);
 bool to_logd_reaches(const struct to_logd *self, const struct catalog_stream *stream);
 /* Is there a session with each logd that does not rest? Always true on a node that is alone. */
 bool to_logd_reaches_all(const struct to_logd *self);
-/* Does this node of a cluster miss most machines? A machine is reached if one of its logds is, so
- * a failed disk does not count. In a tie, the side with peers.tie_breaker wins. */
+/* Does this node of a cluster reach neither most machines nor the catalogue's leader? */
 bool to_logd_is_cut_off(const struct to_logd *self);
 
 /* Can clients send more requests that are not about one stream? If not, take no more until

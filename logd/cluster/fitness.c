@@ -3,15 +3,18 @@
  * answers, because only then it is known how old the reading is. */
 #include "logd/cluster/fitness.h"
 
+#include "common/base/search.h"
 #include "common/bus/nodes.h"
 #include "common/replica/disk_watch.h"
 #include "common/store/steady.h"
+#include "common/wire/cluster.h"
 #include "common/wire/log.view.h"
 #include "logd/base/answer.h"
 #include "logd/base/clocks.h"
 #include "logd/base/core.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/neighbours.h"
+#include "logd/cluster/pace.h"
 #include "logd/cluster/relief.h"
 #include "logd/stream/body.h"
 
@@ -31,6 +34,7 @@ struct peer {
     uint64_t asked_us;     /* steady time of that request */
     uint64_t since_ms;     /* when the session began, or its problems ended */
     unsigned problems;
+    uint64_t sync_us; /* as in struct pace */
     bool rests;
     bool is_old; /* it does not know the request */
 };
@@ -38,6 +42,8 @@ struct peer {
 struct fitness {
     struct logd *logd;
     struct disk_watch disk;
+    struct pace pace;
+    uint64_t pace_due_ms;
     unsigned problems;
     uint64_t rests_until_ms;
     size_t relief_cursor;
@@ -75,7 +81,7 @@ static void peer_tell(struct peer *self)
     }
     logd_cancel_request(self->fitness->logd, &self->request);
     VIEW_WRITE(&meta, log_fitness, WITH(problems, fitness->problems),
-               WITH(rests, fitness_rests(fitness)));
+               WITH(rests, fitness_rests(fitness)), .sync_us = fitness->pace.sync_us);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FITNESS, .meta = buf_span(&meta)};
     self->asked_us = steady_us(fitness->logd->steady);
     /* after an error, the timer tries again */
@@ -103,21 +109,63 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 
 /* --- this logd --- */
 
-void fitness_set(struct fitness *self, unsigned problem, bool has_it)
+static void announce_change(struct fitness *self, bool is_of_disk)
 {
     struct logd *logd = self->logd;
-    unsigned problems = has_it ? self->problems | problem : self->problems & ~problem;
-    if (problems == self->problems) {
-        return;
-    }
-    self->problems = problems;
-    if ((problem & DISK_PROBLEMS) != 0) {
+    if (is_of_disk) {
         self->rests_until_ms = loop_now_ms(logd->loop) + REST_RETURNS * logd->options.return_ms;
     }
     HASH64_EACH (struct peer, peer, self->peers) {
         peer_tell(peer);
     }
     handover_hurry(logd->handover);
+}
+
+void fitness_set(struct fitness *self, unsigned problem, bool has_it)
+{
+    unsigned problems = has_it ? self->problems | problem : self->problems & ~problem;
+    if (problems != self->problems) {
+        self->problems = problems;
+        announce_change(self, (problem & DISK_PROBLEMS) != 0);
+    }
+}
+
+/* The median of the other logds; of two, the quicker one. 0: none has said. */
+static uint64_t others_sync_us(const struct fitness *self)
+{
+    uint64_t known[CLUSTER_NODES_MAX];
+    size_t count = 0;
+    HASH64_EACH (const struct peer, peer, self->peers) {
+        if (peer->link != NULL && peer->sync_us != 0 && count < CLUSTER_NODES_MAX) {
+            known[count++] = peer->sync_us;
+        }
+    }
+    if (count == 0) {
+        return 0;
+    }
+    SORT_NUMBERS(known, count);
+    return known[(count - 1) / 2];
+}
+
+static void look_at_pace(struct fitness *self)
+{
+    const struct logd *logd = self->logd;
+    const struct journal_stats stats = journal_stats_read(logd->journal);
+    bool lagged = self->pace.lags;
+    self->pace_due_ms = loop_now_ms(logd->loop) + PACE_LOOK_MS;
+    pace_look(&self->pace, &stats, others_sync_us(self));
+    if (self->pace.lags == lagged) {
+        return;
+    }
+    if (lagged) {
+        log_info("the disk no longer lags", "dir=%s", logd->options.data_dir);
+    } else {
+        log_warn("the disk lags",
+                 "dir=%s sync_ms=%" PRIu64
+                 " action=\"replicas with quicker disks lead the streams\"",
+                 logd->options.data_dir, fitness_lag_ms(self));
+    }
+    announce_change(self, true);
 }
 
 void fitness_turn(struct fitness *self)
@@ -134,6 +182,19 @@ void fitness_turn(struct fitness *self)
     }
     fitness_set(self, FITNESS_SLOW_DISK, is_slow);
     fitness_set(self, FITNESS_FULL_DISK, journal_is_full(logd->journal));
+    if (loop_now_ms(logd->loop) >= self->pace_due_ms) {
+        look_at_pace(self);
+    }
+}
+
+bool fitness_lags(const struct fitness *self)
+{
+    return self->pace.lags;
+}
+
+uint64_t fitness_lag_ms(const struct fitness *self)
+{
+    return self->pace.lags && self->pace.sync_us != 0 ? self->pace.slow_us / 1000 : 0;
 }
 
 unsigned fitness_problems(const struct fitness *self)
@@ -143,7 +204,7 @@ unsigned fitness_problems(const struct fitness *self)
 
 bool fitness_rests(const struct fitness *self)
 {
-    return loop_now_ms(self->logd->loop) < self->rests_until_ms;
+    return self->pace.lags || loop_now_ms(self->logd->loop) < self->rests_until_ms;
 }
 
 /* --- the others --- */
@@ -180,8 +241,9 @@ void fitness_answer(const struct request *request)
     struct fitness *self = request->logd->fitness;
     const struct log_fitness_view *told = request->fields;
     struct logd *logd = self->logd;
-    peer_take(peer_get(self, bus_link_node(request->link)),
-              (unsigned) (told->problems & PROBLEMS_MASK), told->rests);
+    struct peer *peer = peer_get(self, bus_link_node(request->link));
+    peer->sync_us = told->sync_us;
+    peer_take(peer, (unsigned) (told->problems & PROBLEMS_MASK), told->rests);
     buf_reset(&logd->scratch);
     pb_append_fixed64(&logd->scratch, LOG_FITNESS_OK__REAL_US, timesource_real_us(logd->time));
     answer_ok(logd, request->message->ticket, request->message->type, buf_span(&logd->scratch),

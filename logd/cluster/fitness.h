@@ -23,8 +23,13 @@ void fitness_turn(struct fitness *self);
 /* The problems of this logd, and those of another node's logd. */
 unsigned fitness_problems(const struct fitness *self);
 unsigned fitness_problems_of(const struct fitness *self, uint32_t node);
-/* Has the disk had a problem lately? Then no stream returns to its node. Otherwise a disk that is
- * slow now and then would stop publishers each time. */
+/* Does this disk lag (pace.h)? That is less than a problem: streams leave without haste, and only
+ * for nodes with nothing against them. */
+bool fitness_lags(const struct fitness *self);
+/* How long its syncs take then; 0: it does not lag, or has no work and so holds nobody up. */
+uint64_t fitness_lag_ms(const struct fitness *self);
+/* Has the disk lagged or had a problem lately? Then no stream returns to its node. Otherwise a disk
+ * that is slow now and then would stop publishers each time. */
 bool fitness_rests(const struct fitness *self);
 bool fitness_rests_of(const struct fitness *self, uint32_t node);
 /* Since when the other node has had a session and no problem, in loop time; 0: it has not. */

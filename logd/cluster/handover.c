@@ -35,7 +35,7 @@ enum {
 
 /* What speaks against a node as the leader: bits, of which a higher one is worse. */
 enum {
-    AGAINST_RESTS = 1, /* enough to get no stream, but not to give one up */
+    AGAINST_RESTS = 1, /* it gets no stream, but gives its own up only while the disk lags */
     AGAINST_DRAINED = 2,
     AGAINST_PROBLEM = 4, /* times its problems (fitness.h) */
     AGAINST_ENDING = 1 << 16,
@@ -70,7 +70,7 @@ static bool steps_down(const struct stream *stream)
 static unsigned against_own(const struct handover *self, const struct stream *stream)
 {
     return against(self, replica_id(stream->replica).node, fitness_problems(self->logd->fitness),
-                   false) |
+                   fitness_lags(self->logd->fitness)) |
            (stream_must_leave(stream) || steps_down(stream) ? AGAINST_DRAINED : 0) |
            (self->leaves_since_ms != 0 ? AGAINST_ENDING : 0);
 }

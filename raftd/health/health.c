@@ -15,7 +15,8 @@
 
 #define TEXT(span) (int) (span).size, (span).size != 0 ? (const char *) (span).data : ""
 
-enum { CATALOG = 0, VOTERS = 3 };
+enum { CATALOG = 0, VOTERS = 3, FREEZE_MS = 30000 };
+enum health_wait { HEALTH_WAIT_LEADER, HEALTH_WAIT_FREEZE, HEALTH_WAITS };
 
 static const char BLOCKED_REMEDY[] =
     "wait if a node is catching up; otherwise check the disks of the nodes, and their links, also "
@@ -39,16 +40,23 @@ void health_memory_release(struct health_memory *self)
     hash64_destroy_all(&self->since_ms);
 }
 
-/* Remember that this group has no leader. Returns the state that follows from how long it lasts. */
+/* Remember that something is so for this group. Returns for how long it has been. */
+static uint64_t lasted_ms(struct decision *self, enum health_wait wait, uint64_t group)
+{
+    uint64_t key = group * HEALTH_WAITS + wait;
+    const uint64_t *known =
+        self->before->since_ms != NULL ? hash64_get(self->before->since_ms, key) : NULL;
+    uint64_t since_ms = known != NULL ? *known : self->input->now_ms;
+    /* each key comes once */
+    (void) hash64_put(self->after.since_ms, key, mem_copy(&since_ms, sizeof(since_ms)));
+    return self->input->now_ms - since_ms;
+}
+
+/* This group has no leader. Returns the state that follows from how long that lasts. */
 static enum health_state lacks_leader(struct decision *self, uint64_t group)
 {
-    const uint64_t *known =
-        self->before->since_ms != NULL ? hash64_get(self->before->since_ms, group) : NULL;
-    uint64_t since_ms = known != NULL ? *known : self->input->now_ms;
-    /* each group comes once */
-    (void) hash64_put(self->after.since_ms, group, mem_copy(&since_ms, sizeof(since_ms)));
-    return self->input->now_ms >= since_ms + HEALTH_ELECTION_MS ? HEALTH_NO_QUORUM
-                                                                : HEALTH_DEGRADED;
+    return lasted_ms(self, HEALTH_WAIT_LEADER, group) >= HEALTH_ELECTION_MS ? HEALTH_NO_QUORUM
+                                                                            : HEALTH_DEGRADED;
 }
 
 static struct reason about(enum reason_kind kind, uint32_t node)
@@ -182,6 +190,10 @@ static void check_problems(struct decision *self, uint32_t node,
     } table[] = {
         {RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL, REASON_DISK_FULL, "has a full disk", NULL},
         {RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW, REASON_DISK_SLOW, "has a slow disk", NULL},
+        {RAILGUN__DAEMON_PROBLEM__KIND__DISK_LAGS, REASON_DISK_SLOW,
+         "has a slow disk: a sync takes", "ms"},
+        {RAILGUN__DAEMON_PROBLEM__KIND__LOGINS, REASON_LOGINS_SLOW,
+         "checks passwords too slowly:", "logins have timed out or were turned away"},
         {RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, REASON_OLD_COPY,
          "has stopped replicas, because a data directory is an old copy, or for a repair", NULL},
         {RAILGUN__DAEMON_PROBLEM__KIND__CONFLICT, REASON_DISK_CONFLICT,
@@ -643,6 +655,17 @@ static void check_stream(struct decision *self, const struct catalog_stream *str
     self->leaderless++;
 }
 
+/* adminctl takes the second step of a freeze, and may have given up or lost its terminal. Only a
+ * person can decide whether to go on. */
+static void check_freeze(struct decision *self, const struct catalog_stream *stream)
+{
+    if (stream->spec.numbers[SPEC_STREAM_FROZEN] == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING &&
+        lasted_ms(self, HEALTH_WAIT_FREEZE, stream->log_group) >= FREEZE_MS) {
+        reasons_add_stream(self->reasons, about(REASON_FREEZE_OPEN, 0),
+                           "half frozen: publishers go on, but consumers get nothing", stream->key);
+    }
+}
+
 /* --- the verdict --- */
 
 /* Clients may have saved its certificate on its first day, and that is valid for ten years. */
@@ -695,6 +718,7 @@ static void check_all(struct decision *self)
     WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
         if (stream->deleted_us == 0) {
             check_stream(self, stream);
+            check_freeze(self, stream);
         }
     }
 }

@@ -17,9 +17,9 @@ struct health_input {
     uint64_t authority_days; /* the age of the oldest certificate authority */
 };
 
-/* Since when leaders are missing. Zeroed: none was. */
+/* Since when leaders are missing, and streams are half frozen. Zeroed: none was. */
 struct health_memory {
-    struct hash64 *since_ms; /* uint64_t by log group; 0 stands for the catalogue */
+    struct hash64 *since_ms; /* uint64_t by log group and what it waits for */
 };
 void health_memory_release(struct health_memory *self);
 

@@ -10,7 +10,8 @@
 #include "raftd/health/reports.h"
 
 enum { PAUSE_MS = 1000, PAUSE_MAX_MS = 64000 };
-enum { STORE_WAIT_MS = 5000, STORE_WAIT_MAX_MS = 300000 };
+enum { UNFIT_WAIT_MS = 5000, UNFIT_WAIT_MAX_MS = 300000 };
+enum { FLAW_DISK = 1, FLAW_STORE = 2 }; /* bits, of which a higher one is worse */
 
 struct resign {
     struct loop *loop;
@@ -20,11 +21,11 @@ struct resign {
     unsigned tries; /* since the disk has its problem, and this node leads */
     uint64_t pause_ms;
     uint64_t next_ms;
-    uint64_t store_look_ms;  /* the next look at the reports */
-    uint64_t store_since_ms; /* this node leads, and cannot use the store; 0: not so */
-    uint64_t store_offer_ms; /* the last offer for this reason */
-    uint64_t store_wait_ms;  /* before the next one. It grows, in case all leaders fail alike */
-    unsigned store_tries;
+    uint64_t look_ms;        /* the next look at the reports */
+    uint64_t unfit_since_ms; /* this node leads, and its report has flaws; 0: not so */
+    uint64_t unfit_offer_ms; /* the last offer for this reason */
+    uint64_t unfit_wait_ms;  /* before the next one. It grows, in case all leaders fail alike */
+    unsigned unfit_tries;
 };
 
 static void on_end(void *ud)
@@ -90,17 +91,28 @@ static bool can_use_store(const struct report *node)
            tierd.detail.size == 0;
 }
 
-/* Returns false if no voter can use the store and take the lead. */
-static bool offer_store(struct resign *self, const struct reports *reports)
+static unsigned flaws_of(const struct report *node, bool has_store)
 {
+    struct daemon_report_view logd;
+    bool lags = report_find_daemon(node, span_of("logd-0"), &logd) &&
+                daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_LAGS) != 0;
+    return (lags ? FLAW_DISK : 0U) | (has_store && !can_use_store(node) ? FLAW_STORE : 0U);
+}
+
+/* Returns false if no voter with lesser flaws can take the lead. */
+static bool offer_better(struct resign *self, const struct reports *reports, bool has_store)
+{
+    unsigned flaws = flaws_of(reports_find(reports, reports->own), has_store);
     struct raft_members members;
     (void) replica_members(self->replica, &members); /* they need not be committed */
     for (unsigned i = 0; i < members.count; i++) {
-        struct raft_id id = members.member[self->store_tries++ % members.count].id;
+        struct raft_id id = members.member[self->unfit_tries++ % members.count].id;
         const struct report *node = reports_find(reports, id.node);
-        if (node != NULL && !node->is_drained && can_use_store(node) &&
+        if (node != NULL && node->is_up && !node->is_drained && flaws_of(node, has_store) < flaws &&
             replica_transfer(self->replica, id) == 0) {
-            log_warn("this node leads the catalogue, but cannot use the object store",
+            log_warn(flaws >= FLAW_STORE
+                         ? "this node leads the catalogue, but cannot use the object store"
+                         : "this node leads the catalogue, but its disk lags",
                      "action=\"node %u is asked to lead\"", (unsigned) id.node);
             return true;
         }
@@ -108,26 +120,27 @@ static bool offer_store(struct resign *self, const struct reports *reports)
     return false;
 }
 
-void resign_store_turn(struct resign *self, const struct reports *reports)
+void resign_compare(struct resign *self, const struct reports *reports, bool has_store)
 {
     uint64_t now_ms = loop_now_ms(self->loop);
-    if (now_ms < self->store_look_ms) {
+    if (now_ms < self->look_ms) {
         return;
     }
-    self->store_look_ms = now_ms + PAUSE_MS;
+    self->look_ms = now_ms + PAUSE_MS;
     const struct report *own = reports != NULL ? reports_find(reports, reports->own) : NULL;
-    if (own == NULL || !replica_is_elected(self->replica) || can_use_store(own)) {
-        self->store_since_ms = 0;
+    if (own == NULL || !replica_is_elected(self->replica) || flaws_of(own, has_store) == 0) {
+        self->unfit_since_ms = 0;
         return;
     }
-    if (self->store_wait_ms == 0 || now_ms - self->store_offer_ms > 4ULL * STORE_WAIT_MAX_MS) {
-        self->store_wait_ms = STORE_WAIT_MS;
+    if (self->unfit_wait_ms == 0 || now_ms - self->unfit_offer_ms > 4ULL * UNFIT_WAIT_MAX_MS) {
+        self->unfit_wait_ms = UNFIT_WAIT_MS;
     }
-    self->store_since_ms = self->store_since_ms != 0 ? self->store_since_ms : now_ms;
-    if (now_ms - self->store_since_ms >= self->store_wait_ms && offer_store(self, reports)) {
-        self->store_since_ms = 0;
-        self->store_offer_ms = now_ms;
-        self->store_wait_ms *= self->store_wait_ms < STORE_WAIT_MAX_MS / 2 ? 2 : 1;
+    self->unfit_since_ms = self->unfit_since_ms != 0 ? self->unfit_since_ms : now_ms;
+    if (now_ms - self->unfit_since_ms >= self->unfit_wait_ms &&
+        offer_better(self, reports, has_store)) {
+        self->unfit_since_ms = 0;
+        self->unfit_offer_ms = now_ms;
+        self->unfit_wait_ms *= self->unfit_wait_ms < UNFIT_WAIT_MAX_MS / 2 ? 2 : 1;
     }
 }
 

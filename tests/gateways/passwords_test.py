@@ -6,6 +6,7 @@ import hmac
 import json
 import re
 import socket
+import subprocess
 import time
 from contextlib import closing
 
@@ -182,6 +183,8 @@ def test_many_wrong_passwords_stop_nobody_else(_: Node) -> None:
         assert metric(node, "passwords_paused_total") == paused
         assert Nats(node, "known", "right", "127.0.0.2").answer() == WELCOME
         assert metric(node, "passwords_paused_total") == paused + 1
+        status = subprocess.run(node.command("cluster", "status"), capture_output=True, check=False)
+        assert b"checks passwords too slowly" in status.stdout
 
 
 def test_any_bytes_are_a_password_and_the_log_has_the_whole_name(node: Node) -> None:

@@ -145,6 +145,9 @@ TEST_WITHIN(one_machine_or_either_of_two_can_be_drained, 240)
     cluster_down(c, 2);
     cluster_down(c, 3);
     MUST(c, WAIT_FOR(CLUSTER_CTL(c, 0, "stream", "ensure", "s3") == 0, LONG));
+    expect_health(c, 0, "ready");
+    cluster_crash(c, 1); /* half of the machines, and now without the catalogue */
+    expect_health(c, 0, "does not reach most");
 }
 
 TEST_WITHIN(a_node_of_a_large_cluster_is_cut_off_only_without_most_machines, 240)

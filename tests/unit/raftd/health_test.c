@@ -285,6 +285,8 @@ TEST_WITH(world, each_problem_that_a_daemon_reports_is_a_reason_with_a_remedy)
         const char *words;
     } cases[] = {
         {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW, "degraded disk_slow:4", "disk of node 4"},
+        {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__DISK_LAGS, "degraded disk_slow:4", "takes 90 ms"},
+        {FRONTD, RAILGUN__DAEMON_PROBLEM__KIND__LOGINS, "degraded logins_slow:4", "90 logins"},
         {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__SEAL_BEHIND, "degraded seal_behind:4", "for 90 s"},
         {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__CLOCK, "degraded clock_wrong:4", "is 90 s away"},
         {LOGD, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, "degraded records_damaged:4", "90 damaged"},
@@ -359,6 +361,28 @@ TEST_WITH(world, copies_are_judged_by_the_settings_of_their_mirror)
     ck_assert(MIRROR(LAG, 60001, "mirror_behind"));
     ck_assert(MIRROR(SPLIT, 1, "mirror_split"));
     ck_assert(MIRROR(STOPPED, 1, "mirror_stopped") && says(world, "wrong token"));
+}
+
+static void freeze(struct world *self, Railgun__StreamSpec__Frozen step)
+{
+    LOCAL_BUF(command);
+    struct ensure_view ensure = {.kind = RAILGUN__KIND__KIND_STREAM,
+                                 .name = span_of("orders"),
+                                 .mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
+                                 WITH_MESSAGE(stream, stream_spec, WITH(frozen, step))};
+    VIEW_WRITE(&command, catalog_command, .now_us = 1, .fresh_id = span_of("0123456789abcdef"),
+               WITH_MESSAGE(ensure, catalog_ensure, .ensure_view = &ensure));
+    ck_assert_int_eq(apply(self->catalog, &command), 0);
+}
+
+TEST_WITH(world, a_stream_is_named_if_it_stays_half_frozen)
+{
+    freeze(world, RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING);
+    ck_assert_str_eq(health(world), "ok");
+    world->now_ms += 30000;
+    ck_assert_str_eq(health(world), "degraded freeze_open:0");
+    freeze(world, RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES);
+    ck_assert_str_eq(health(world), "ok");
 }
 
 TEST_WITH(world, a_recovered_cluster_is_degraded_while_it_is_on_hold)

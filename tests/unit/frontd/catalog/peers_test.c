@@ -1,7 +1,6 @@
 /* What a frontd makes of the cluster's machines. */
 #include "frontd/catalog/peers.h"
 
-#include <ctype.h>
 #include <stdio.h>
 
 #include "common/base/mem.h"
@@ -9,8 +8,8 @@
 #include "common/wire/pb.h"
 #include "tests/lib/test.h"
 
-/* A letter for each node: its machine, in upper case if the node is drained. After "-", a node
- * has the number 99: the newest node takes the place of one that was removed. */
+/* A letter for each node: its machine. After "-", a node has the number 99: the newest node
+ * takes the place of one that was removed. */
 static const struct peers *learn(const char *machines, uint32_t own)
 {
     static struct peers peers;
@@ -22,8 +21,7 @@ static const struct peers *learn(const char *machines, uint32_t own)
         struct cluster_node *node = &table->nodes[table->node_count++];
         *node = (struct cluster_node){
             .node = is_newest ? 99 : i + 1, .mesh = i, .host = "h", .port = 7480};
-        node->machine[0] = (char) tolower(machines[i]);
-        node->drained = node->machine[0] != machines[i];
+        node->machine[0] = machines[i];
         (void) snprintf(node->client, sizeof(node->client), "%c:%u", machines[i], i + 1);
     }
     table->next_node = 100;
@@ -49,15 +47,6 @@ TEST(the_addresses_for_clients_are_spread_over_the_machines)
 {
     expect_addresses(learn("aaaaaaaaabbcc", 1), "b:10 c:12 a:2 b:11 c:13 a:3 a:4 a:5");
     expect_addresses(learn("abcd", 2), "a:1 c:3 d:4");
-}
-
-TEST(the_second_of_two_machines_breaks_a_tie_if_only_it_can_keep_the_catalogue)
-{
-    ck_assert_uint_eq(learn("abb", 1)->tie_breaker, 1);
-    ck_assert_uint_eq(learn("AAbb", 1)->tie_breaker, 1);
-    ck_assert_uint_eq(learn("aabbbb", 1)->tie_breaker, 0);
-    ck_assert_uint_eq(learn("Ab", 1)->tie_breaker, 0);
-    ck_assert_uint_eq(learn("Abcd", 1)->tie_breaker, 0);
 }
 
 TEST(each_node_is_found_on_its_machine_after_a_removal)
