@@ -17,6 +17,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/backup/archive.h"
+#include "adminctl/backup/held_back.h"
 #include "adminctl/backup/manifest.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
@@ -43,6 +44,7 @@ struct writing {
     uint64_t run_ts_us;
     struct progress progress;
     uint64_t records;  /* that the stream had at the beginning */
+    uint64_t held_end; /* see held_back_end */
     bool is_file;      /* it can be written again */
     uint64_t next;     /* the offset after the last record that was taken; 0: none was */
     unsigned restarts; /* because records were removed before they were read */
@@ -51,6 +53,7 @@ struct writing {
     off_t earlier_bytes;
     size_t earlier_sums;
     uint64_t earlier_records;
+    uint64_t held_back; /* offsets */
     uint32_t partitions;
     struct hash *groups;
 };
@@ -140,6 +143,7 @@ static int describe(struct writing *self)
     }
     backup->version = stream->version;
     self->records = stream->records;
+    self->held_end = held_back_end(stream);
     backup->first_offset = stream->first_offset;
     backup->next_offset = stream->has_stable_offset ? stream->stable_offset : stream->next_offset;
     backup->spec = stream->spec;
@@ -367,6 +371,7 @@ static void settle(struct writing *self)
     struct backup *backup = &self->backup;
     uint64_t end = self->next != 0 ? self->next : backup->first_offset;
     bool ends_early = end < backup->next_offset;
+    self->held_back += held_back_tell(backup->name, "backup", backup->next_offset, self->held_end);
     if (self->next != 0) {
         backup->next_offset = self->next;
     } else {
@@ -459,6 +464,9 @@ static int show(const struct writing *self, const char *path)
         output_number(out, "next_offset", self->backup.next_offset);
     }
     output_number(out, "groups", hash_count(self->groups));
+    if (self->held_back != 0) {
+        output_number(out, "held_back", self->held_back);
+    }
     return report_end(&out);
 }
 

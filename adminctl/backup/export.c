@@ -6,10 +6,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/backup/held_back.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
 #include "adminctl/base/partitions.h"
@@ -59,12 +61,9 @@ static int find_stop(struct ctl *ctl, const char *stream, const struct rg_start 
 }
 
 /* In such a stream, a key that changes during the export is found only behind the present end. */
-static bool displaces_records(struct ctl *ctl, const char *stream)
+static bool displaces_records(const Railgun__StreamSpec *spec)
 {
-    LOCAL_MESSAGE(Railgun__DescribeOk, ok);
-    return ask_describe(ctl, stream, NULL, NULL, &ok) != 0 ||
-           (ok->stream->spec != NULL &&
-            (ok->stream->spec->table || ok->stream->spec->per_key != 0));
+    return spec != NULL && (spec->table || spec->per_key != 0);
 }
 
 struct export_job {
@@ -88,7 +87,10 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
                                 .partition = partition};
     struct rg_reader *reader = NULL;
     int result = find_stop(ctl, stream, &self->to, &printing.to);
-    if (result == RG_OK && self->to.at == RG_START_DEFAULT && displaces_records(ctl, stream)) {
+    LOCAL_MESSAGE(Railgun__DescribeOk, ok);
+    bool is_known = result == RG_OK && ask_describe(ctl, stream, NULL, NULL, &ok) == 0;
+    uint64_t held_end = is_known ? min_u64(held_back_end(ok->stream), printing.to) : 0;
+    if (self->to.at == RG_START_DEFAULT && (!is_known || displaces_records(ok->stream->spec))) {
         printing.to = UINT64_MAX;
     }
     if (result == RG_OK) {
@@ -107,6 +109,9 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
         message_catch_stop();
         result = printing_run(&printing, ctl, reader);
         result = result == CTL_OK && message_is_stopped() ? CTL_FAILED : result;
+    }
+    if (result == CTL_OK && !printing.is_over) {
+        (void) held_back_tell(stream, "export", printing.next, held_end); /* it prints no counts */
     }
     if (result != CTL_OK && printing.next != 0 && printing.next < printing.to) {
         const char *named =
@@ -218,7 +223,7 @@ static int stream_import(struct ctl *ctl)
                       .source = strcmp(path, "-") != 0 ? path : NULL,
                       .is_json = given_format == FORMAT_JSONL,
                       .once = true,
-                      .may_share = true,
+                      .is_import = true,
                       .skip = given_skip != UINT64_MAX ? given_skip : 0};
     int result = pub_open(path, &lines);
     if (result != 0) {

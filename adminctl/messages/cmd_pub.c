@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/publish/encoded.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -46,7 +47,8 @@ void pub_note_unread(struct pub *self, int error)
 {
     if (error == ERR_TOO_LARGE) {
         const char *detail =
-            STR_FORMAT(64, "it is longer than %d bytes", (int) LINES_LINE_BYTES_MAX);
+            STR_FORMAT(64, "it is longer than %d bytes",
+                       self->is_json ? LINES_TEXT_BYTES_MAX : LINES_LINE_BYTES_MAX);
         self->lines++;
         pub_note_failure(self, self->lines, 1, error, detail);
     } else if (error == ERR_BAD_FORMAT) {
@@ -175,18 +177,33 @@ static int find_end(struct pub *self, struct rg_stream_info *ret_info)
     return result;
 }
 
-/* Store the messages at the offset in *ud, and repeat until they are certainly stored. */
-static int send_once(struct pub *self, void *ud, const struct rg_message *messages, size_t count,
-                     uint64_t line)
+/* The large limits need a further right, so only a record that needs them asks for them. */
+static int try_once(const struct pub *self, const struct pub_lines *some,
+                    const struct rg_expect *expect, struct rg_published *ret_published)
 {
+    struct rg_client *client = self->ctl->client;
+    if (!self->is_import) {
+        return rg_publish_batch(client, self->stream, some->messages, some->count, expect,
+                                ret_published);
+    }
+    int result = publish_encoded(client, self->stream, some->records, false, expect, ret_published);
+    return result == RG_ERR_TOO_LARGE && some->count == 1
+               ? publish_encoded(client, self->stream, some->records, true, expect, ret_published)
+               : result;
+}
+
+/* Store the messages at the offset in *ud, and repeat until they are certainly stored. */
+static int send_once(struct pub *self, void *ud, const struct pub_lines *some)
+{
+    size_t count = some->count;
+    uint64_t line = some->line;
     struct rg_expect *expect = ud;
     struct rg_published published = {0};
     struct rg_stream_info end = {0};
     bool may_be_stored = false; /* by an attempt without an answer */
     uint64_t until = ctl_now_ms() + PUB_RETRY_MS;
     for (;;) {
-        int result =
-            rg_publish_batch(self->ctl->client, self->stream, messages, count, expect, &published);
+        int result = try_once(self, some, expect, &published);
         bool is_wrong = result == RG_ERR_WRONG_OFFSET;
         if (result == RG_OK) {
             break;
@@ -217,7 +234,7 @@ static int send_once(struct pub *self, void *ud, const struct rg_message *messag
                                               .count = (uint32_t) count};
             break;
         }
-        if (is_wrong && (may_be_stored || !self->may_share)) {
+        if (is_wrong && (may_be_stored || !self->is_import)) {
             pub_note_failure(self, line, count,
                              may_be_stored ? RG_ERR_TIMEOUT : RG_ERR_WRONG_OFFSET,
                              "somebody else publishes to the stream");
@@ -241,19 +258,18 @@ static int send_once(struct pub *self, void *ud, const struct rg_message *messag
 }
 
 /* The same for a partition, whose end is not known yet. */
-static int send_once_to_topic(struct pub *self, void *ud, const struct rg_message *messages,
-                              size_t count, uint64_t line)
+static int send_once_to_topic(struct pub *self, void *ud, const struct pub_lines *some)
 {
     struct rg_stream_info end = {0};
     int result = find_end(self, &end);
     (void) ud;
     if (result < 0) {
-        pub_note_failure(self, line, count, result, rg_last_error(self->ctl->client));
+        pub_note_failure(self, some->line, some->count, result, rg_last_error(self->ctl->client));
         return 0;
     }
     struct rg_expect expect = {
         .what = RG_EXPECT_NEXT_OFFSET, .next_offset = end.next_offset, .stream_id = end.stream_id};
-    return send_once(self, &expect, messages, count, line);
+    return send_once(self, &expect, some);
 }
 
 static void pub_once(struct pub *self, struct lines *lines)

@@ -32,11 +32,11 @@ struct pub {
     const char *id;             /* pattern of IDs: see pub_id_append; NULL: no IDs */
     const char *source;         /* what errors call the input; NULL: standard input */
     bool is_one;                /* the input is one record, so errors name no line */
-    bool is_json;               /* each line is a record: see record_json.h; only with `once` */
+    bool is_json;               /* each line is a record: see record_json.h; only in an import */
     bool once;                  /* store each line exactly once */
-    /* With `once`: others may publish at the same time. If the outcome of a batch is unknown and
-     * they did, publishing ends. */
-    bool may_share;
+    /* With `once`: it takes all records that a stream can have. Others may publish at the same time;
+     * if the outcome of a batch is unknown and they did, publishing ends. */
+    bool is_import;
     uint64_t skip; /* number of lines at the beginning to leave out */
     /* the key at the beginning of a line ends with this; empty: lines have no keys */
     struct span key_delimiter;
@@ -87,7 +87,10 @@ struct pub_batch {
     size_t count;
     uint64_t numbers[PUB_BATCH_LINES]; /* of the lines: empty ones in JSON are left out */
     struct buf text;
-    struct record_room *rooms; /* one for each line in JSON */
+    uint32_t partitions[PUB_BATCH_LINES]; /* in a topic */
+    /* An import has these in the place of `messages`: */
+    struct buf records;
+    size_t starts[PUB_BATCH_LINES + 1];
     /* The first line after the batch is no record, and this is why. NULL: no such line. */
     const char *problem;
     char noted[PUB_NOTES_MAX][PUB_NOTE_SIZE]; /* what was said about lines in JSON so far */
@@ -95,10 +98,17 @@ struct pub_batch {
     size_t dropped; /* lines that were read after that one */
 };
 
-/* Publish `count` messages and note the results. `line`: the line number of the first message.
+/* Some lines of a batch. */
+struct pub_lines {
+    const struct rg_message *messages;
+    struct span records; /* in an import */
+    size_t count;
+    uint64_t line; /* the number of the first one */
+};
+
+/* Publish the lines and note the results.
  * Returns 0. On an error the whole batch was refused: nothing is stored or noted. */
-typedef int pub_send_fn(struct pub *self, void *ud, const struct rg_message *messages, size_t count,
-                        uint64_t line);
+typedef int pub_send_fn(struct pub *self, void *ud, const struct pub_lines *some);
 
 /* Publish batch after batch, until the end or the first failure. If a batch is refused as a whole,
  * publish its lines one by one, so that those before the faulty one are stored. */

@@ -119,27 +119,40 @@ static void on_unknown(void *ud, struct span field, bool is_of_header)
     }
 }
 
-/* Make the messages from lines in JSON. They end before the first line that is no record. */
+/* Without a key, it must be the same in each run: only there is its ID known. */
+static uint32_t partition_of(const struct pub *pub, struct rg_bytes key)
+{
+    return pub->topic != NULL && key.size != 0 ? partition_of_key(key, pub->partitions) : 0;
+}
+
+/* Make the records from lines in JSON. They end before the first line that is no record. */
 static void batch_read_json(struct pub_batch *self, const struct pub *pub)
 {
     struct noting noting = {self, pub->source != NULL ? pub->source : "standard input", 0,
                             pub->topic != NULL};
-    if (self->rooms == NULL) {
-        self->rooms = MEM_NEW_ARRAY(PUB_BATCH_LINES, struct record_room);
-    }
+    LOCAL_BUF(room);
+    struct record_json record;
     self->problem = NULL;
-    for (size_t i = 0; i < self->count && self->problem == NULL; i++) {
+    for (size_t i = 0; i < self->count; i++) {
         struct span line = batch_part(self, 2 * i);
         noting.line = self->numbers[i];
         if (!utf8_is_valid(line)) {
             note_once(&noting, "it is not in UTF-8; its bytes are stored as they are");
         }
         self->problem = record_json_read(self->text.data + (line.data - self->text.data), line.size,
-                                         &self->rooms[i], &self->messages[i], on_unknown, &noting);
+                                         &room, &record, on_unknown, &noting);
         if (self->problem != NULL) {
             self->dropped = self->count - i - 1;
             self->count = i;
-        } else if (pub->topic != NULL && self->rooms[i].partition >= pub->partitions) {
+            return;
+        }
+        record_json_encode(&record, &self->records);
+        self->starts[i + 1] = self->records.size;
+        self->partitions[i] =
+            pub->topic != NULL && record.has_partition
+                ? (uint32_t) (record.partition % pub->partitions)
+                : partition_of(pub, (struct rg_bytes){record.key.data, record.key.size});
+        if (pub->topic != NULL && record.partition >= pub->partitions) {
             note_once(&noting, "the topic has fewer partitions, so some of the file's are joined");
         }
     }
@@ -169,6 +182,7 @@ static int batch_fill(struct pub_batch *self, struct pub *pub, struct lines *lin
     int got = 1;
     self->count = 0;
     buf_reset(&self->text);
+    buf_reset(&self->records);
     while (self->count < lines_max && self->count < PUB_BATCH_LINES &&
            self->text.size < PUB_BATCH_BYTES && (self->count == 0 || lines_is_ready(lines)) &&
            (got = lines_next(lines, &line)) == 1) {
@@ -183,18 +197,14 @@ static int batch_fill(struct pub_batch *self, struct pub *pub, struct lines *lin
         struct span id = batch_part(self, 2 * i + 1);
         self->messages[i] = pub_message(pub, batch_part(self, 2 * i));
         self->messages[i].id = (struct rg_bytes){id.data, id.size};
+        self->partitions[i] = partition_of(pub, self->messages[i].key);
+        if (pub->is_import) {
+            record_json_encode(&(struct record_json){.payload = batch_part(self, 2 * i)},
+                               &self->records);
+            self->starts[i + 1] = self->records.size;
+        }
     }
     return got;
-}
-
-/* Without a key, it must be the same in each run: only there is its ID known. */
-static uint32_t partition_of(const struct pub *self, const struct pub_batch *batch, size_t at)
-{
-    struct rg_bytes key = batch->messages[at].key;
-    if (self->is_json && batch->rooms[at].has_partition) {
-        return (uint32_t) (batch->rooms[at].partition % self->partitions);
-    }
-    return key.size != 0 ? partition_of_key(key, self->partitions) : 0;
 }
 
 /* Turn to the partition of the message `first`. Returns how many in a row belong there. */
@@ -202,8 +212,8 @@ static size_t turn_to_first(struct pub *self, const struct pub_batch *batch, siz
                             size_t count)
 {
     size_t same = 1;
-    pub_turn_to(self, partition_of(self, batch, first));
-    while (same < count && partition_of(self, batch, first + same) == self->partition) {
+    pub_turn_to(self, batch->partitions[first]);
+    while (same < count && batch->partitions[first + same] == self->partition) {
         same++;
     }
     return same;
@@ -218,7 +228,12 @@ static void batch_send(struct pub *self, const struct pub_batch *batch, pub_send
         uint64_t line = batch->numbers[sent];
         size_t count = most < batch->count - sent ? most : batch->count - sent;
         count = self->topic != NULL ? turn_to_first(self, batch, sent, count) : count;
-        int error = send(self, ud, &batch->messages[sent], count, line);
+        struct pub_lines some = {.messages = &batch->messages[sent], .count = count, .line = line};
+        if (self->is_import) {
+            some.records = span_make(batch->records.data + batch->starts[sent],
+                                     batch->starts[sent + count] - batch->starts[sent]);
+        }
+        int error = send(self, ud, &some);
         if (error != 0 && count > 1) {
             most = count / 2;
             continue;
@@ -227,6 +242,7 @@ static void batch_send(struct pub *self, const struct pub_batch *batch, pub_send
             pub_note_failure(self, line, 1, error, rg_last_error(self->ctl->client));
         }
         sent += count;
+        most += most == count ? count : 0; /* one large record must not slow down all after it */
         self->stored_line = self->error == 0 ? batch->numbers[sent - 1] : self->stored_line;
     }
     self->untried += batch->count - sent;
@@ -256,7 +272,7 @@ void pub_batches(struct pub *self, struct lines *lines, size_t lines_max, pub_se
         pub_note_unread(self, got);
     }
     buf_release(&batch->text);
-    mem_free(batch->rooms);
+    buf_release(&batch->records);
     mem_free(batch);
 }
 
@@ -272,14 +288,15 @@ static const char *detail_of_record(const char *detail)
     return strcmp(detail, err_text(ERR_TOO_LARGE)) == 0 ? NULL : detail;
 }
 
-static int send_in_order(struct pub *self, void *ud, const struct rg_message *messages,
-                         size_t count, uint64_t line)
+static int send_in_order(struct pub *self, void *ud, const struct pub_lines *some)
 {
+    size_t count = some->count;
+    uint64_t line = some->line;
     struct rg_expect *expect = ud;
     struct rg_published published = {0};
     struct rg_record_result results[PUB_BATCH_LINES];
-    int result = rg_publish_each(self->ctl->client, self->stream, messages, count, expect, results,
-                                 &published);
+    int result = rg_publish_each(self->ctl->client, self->stream, some->messages, count, expect,
+                                 results, &published);
     const char *detail = rg_last_error(self->ctl->client);
     if (result == RG_ERR_TIMEOUT) {
         pub_note_failure(self, line, count, result, detail);

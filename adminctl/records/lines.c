@@ -132,7 +132,7 @@ static int lines_fill(struct lines *self)
         self->scanned -= self->start;
         self->start = 0;
     }
-    if (self->text.size > LINES_LINE_BYTES_MAX) {
+    if (self->text.size > (self->is_text ? LINES_TEXT_BYTES_MAX : LINES_LINE_BYTES_MAX)) {
         buf_consume(&self->text, self->scanned);
         self->scanned = 0;
         bool was_cut = self->is_cut;

@@ -11,8 +11,9 @@
 #include "common/base/span.h"
 #include "common/base/text.h"
 
-/* Above the highest limit that can be configured for a record. */
-enum { LINES_LINE_BYTES_MAX = 64 << 20 };
+/* Above the highest limit that can be configured for a record. With `is_text`, a line may be
+ * longer: JSON needs up to six bytes for one. */
+enum { LINES_LINE_BYTES_MAX = 64 << 20, LINES_TEXT_BYTES_MAX = 256 << 20 };
 
 #define LINES_BROKEN "the input begins as UTF-16 or UTF-32, but this line is not, or is cut off"
 
@@ -48,7 +49,7 @@ void lines_init_text(struct lines *self, struct span text);
 
 /* Get the next line, without its delimiter (the last line may have none). Returns 1 with *ret_line
  * (valid until the next call), 0 at the end, or an error: ERR_IO (see errno); ERR_TOO_LARGE: the
- * line is longer than LINES_LINE_BYTES_MAX, and the next call continues after it; ERR_OVERLOADED:
+ * line is longer than its limit, and the next call continues after it; ERR_OVERLOADED:
  * there is no memory for the line; ERR_BAD_FORMAT: see LINES_BROKEN. */
 int lines_next(struct lines *self, struct span *ret_line);
 /* Count the remaining lines. Returns false if that would mean waiting for input. */

@@ -7,20 +7,11 @@
 
 #include "common/show/record_json.h"
 
-#include "adminctl/records/message.h"
-
-/* What a message points to, apart from its line. */
-struct record_room {
-    struct rg_header headers[RECORD_JSON_HEADERS_MAX + 4]; /* with those of rg_with_... */
-    uint64_t event_ms;
-    uint64_t ttl_ms;
-    bool has_partition; /* the line names one */
-    uint64_t partition;
-};
-
-/* Like record_json_parse, for a message of the library. */
-const char *record_json_read(uint8_t *line, size_t size, struct record_room *room,
-                             struct rg_message *ret_message, record_json_unknown_fn *unknown,
+/* Like record_json_parse, with as many headers as any protocol allows. They are kept in `room`. */
+const char *record_json_read(uint8_t *line, size_t size, struct buf *room,
+                             struct record_json *ret_record, record_json_unknown_fn *unknown,
                              void *ud);
+/* Append the record to a RecordBatch. */
+void record_json_encode(const struct record_json *record, struct buf *batch);
 
 #endif

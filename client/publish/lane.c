@@ -93,7 +93,7 @@ static void pack_number(struct rg_client *client, struct pack *pack)
 /* Would the frame be larger than the server allows now? */
 static bool pack_is_too_large(const struct rg_client *client, const struct pack *pack, size_t more)
 {
-    uint64_t limit = publish_frame_limit(client);
+    uint64_t limit = pack->is_large ? client->limits.frame_bytes_max : publish_frame_limit(client);
     return pack->records.size + more + HEAD_BYTES_MAX > limit;
 }
 

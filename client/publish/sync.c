@@ -3,11 +3,13 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/wire/fields.h"
+#include "common/wire/large.h"
 #include "common/wire/pb.h"
 
 #include "client/base/headers.h"
 #include "client/base/to_wire.h"
 #include "client/conn/call.h"
+#include "client/publish/encoded.h"
 #include "client/publish/publish.h"
 #include "common/wire/client.view.h"
 
@@ -128,21 +130,16 @@ static int pack_each_result(const struct rg_client *client, struct pack *pack,
     return 0;
 }
 
-/* Lock held. */
-static int publish_and_wait(struct rg_client *client, struct span stream,
-                            const struct rg_message *messages, size_t count, struct span extra,
-                            struct rg_record_result *ret_results,
-                            struct rg_published *ret_published)
+/* Takes the pack. `filled`: the result of filling it. Lock held. */
+static int send_and_wait(struct rg_client *client, struct span stream, struct pack *pack,
+                         int filled, struct span extra, struct rg_record_result *ret_results,
+                         struct rg_published *ret_published)
 {
     struct lane *lane = NULL;
     struct waiter waiter;
     int result = client->is_closing ? error_note(ERR_CLOSED, "the client is closed")
                                     : lane_find(client, stream, &lane);
-    if (result < 0) {
-        return result;
-    }
-    struct pack *pack = pack_take(client, PACK_WAITED);
-    result = pack_fill(client, pack, messages, count);
+    result = result == 0 ? filled : result;
     if (result < 0) {
         pack_give(client, pack);
         return result;
@@ -161,6 +158,17 @@ static int publish_and_wait(struct rg_client *client, struct span stream,
                                  : pack_result(client, pack, ret_published);
     pack_give(client, pack);
     return result;
+}
+
+/* Lock held. */
+static int publish_and_wait(struct rg_client *client, struct span stream,
+                            const struct rg_message *messages, size_t count, struct span extra,
+                            struct rg_record_result *ret_results,
+                            struct rg_published *ret_published)
+{
+    struct pack *pack = pack_take(client, PACK_WAITED);
+    int filled = pack_fill(client, pack, messages, count);
+    return send_and_wait(client, stream, pack, filled, extra, ret_results, ret_published);
 }
 
 static int publish_sync(struct rg_client *client, const char *stream,
@@ -216,6 +224,51 @@ int rg_publish(struct rg_client *client, const char *stream, const void *payload
     if (result == 0 && ret_offset != NULL) {
         *ret_offset = published.base_offset;
     }
+    return result;
+}
+
+/* --- encoded records --- */
+
+/* Like pack_fill. */
+static int pack_fill_encoded(const struct rg_client *client, struct pack *pack, struct span batch)
+{
+    struct batch_limits limits = batch_limits_default();
+    struct batch_summary summary;
+    uint32_t wrong;
+    limits.batch_bytes_max = client->limits.batch_bytes_max;
+    limits.record_bytes_max = client->limits.record_bytes_max;
+    limits.records_max = client->limits.batch_records_max;
+    limits = pack->is_large ? large_limits(limits, UINT64_MAX) : limits;
+    int result = batch_check(batch, &limits, &summary, &wrong);
+    if (result == ERR_TOO_LARGE) {
+        return error_note(result, "the record is larger than %llu bytes, or its id than %d",
+                          (unsigned long long) limits.record_bytes_max, ID_BYTES_MAX);
+    }
+    if (result != 0) {
+        return error_note(ERR_BAD_REQUEST, "a header's name is not UTF-8 text");
+    }
+    buf_append(&pack->records, batch);
+    pack->count = summary.records;
+    pack->with_id = summary.with_id;
+    return summary.needs_table && !client->limits.takes_tables ? tables_refuse() : 0;
+}
+
+int publish_encoded(struct rg_client *client, const char *stream, struct span batch, bool is_large,
+                    const struct rg_expect *expect, struct rg_published *ret_published)
+{
+    LOCAL_BUF(extra);
+    int result = expect_encode(&extra, expect);
+    if (result != 0) {
+        return result;
+    }
+    VIEW_WRITE(&extra, publish, .large = is_large);
+    client_lock(client);
+    struct pack *pack = pack_take(client, PACK_WAITED);
+    pack->is_large = is_large;
+    int filled = pack_fill_encoded(client, pack, batch);
+    result =
+        send_and_wait(client, span_of(stream), pack, filled, buf_span(&extra), NULL, ret_published);
+    client_unlock(client);
     return result;
 }
 

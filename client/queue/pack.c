@@ -97,6 +97,7 @@ struct pack *pack_take(struct rg_client *client, enum pack_kind kind)
     pack->with_id = 0;
     pack->is_unsure = false;
     pack->is_numbered = false;
+    pack->is_large = false;
     pack->pin = NULL;
     pack->stream = (struct stream_pin){0};
     pack->deadline_us = client_request_deadline(client, client_now_us());

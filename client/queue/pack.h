@@ -54,6 +54,7 @@ struct pack {
     uint32_t count;
     uint32_t with_id;         /* number of records with an ID */
     bool is_unsure;           /* the pack was sent before, and its outcome is unknown */
+    bool is_large;            /* see Publish.large; alone, it may exceed the window */
     bool is_numbered;         /* the cluster stores the pack once, however often it is sent */
     struct publish_pin *pin;  /* NULL: the pack is never repeated, or has a stream ID itself */
     struct stream_pin stream; /* the stream to which it was first sent */

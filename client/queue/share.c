@@ -20,7 +20,8 @@ static bool pack_fits(const struct rg_client *client, const struct pack *pack)
 {
     uint64_t window = client->limits.publish_window;
     uint64_t used = client->pub.unanswered_bytes;
-    return used <= window && pack->frame_bytes <= window - used &&
+    bool is_within = used <= window && pack->frame_bytes <= window - used;
+    return (is_within || (pack->is_large && used == 0)) &&
            (pack->pin == NULL || !pack->pin->ask.is_open);
 }
 

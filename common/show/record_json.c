@@ -4,6 +4,8 @@
 #include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/wire/fields.h"
+#include "common/wire/pb.h"
 
 #define LITERAL(text) span_make((text), sizeof(text) - 1)
 
@@ -32,6 +34,23 @@ void record_json_begin(struct buf *out, uint64_t offset, uint64_t ts_us)
     buf_append(out, LITERAL(", "));
 }
 
+/* Only Kafka's clients tell an empty key or value from none, and they give a time. */
+static bool is_kept_empty(struct span bytes, const struct batch_record *extras)
+{
+    return bytes.data != NULL && bytes.size == 0 && extras->has_event_ms;
+}
+
+static struct span key_of(struct span raw)
+{
+    struct pb_field field;
+    while (pb_next(&raw, &field) == 1) {
+        if (field.number == RECORD__KEY) {
+            return field.bytes;
+        }
+    }
+    return (struct span){0};
+}
+
 void record_json_end(struct buf *out, struct span key, struct span raw, struct span payload)
 {
     struct span name;
@@ -54,7 +73,7 @@ void record_json_end(struct buf *out, struct span key, struct span raw, struct s
         json_unsigned(out, extras.ttl_ms);
         buf_append(out, LITERAL(", "));
     }
-    if (key.size > 0) {
+    if (key.size > 0 || is_kept_empty(key_of(raw), &extras)) {
         record_json_field(out, "key", key);
         buf_append(out, LITERAL(", "));
     }
@@ -63,7 +82,7 @@ void record_json_end(struct buf *out, struct span key, struct span raw, struct s
         record_json_field(out, "name", name);
         buf_append(out, LITERAL(", "));
         record_json_field(out, "value", value);
-        buf_append_byte(out, '}');
+        buf_append_text(out, is_kept_empty(value, &extras) ? ", \"is_null\": false}" : "}");
         any = true;
     }
     if (any) {
@@ -90,6 +109,7 @@ struct reading {
     struct parser parser;
     record_json_unknown_fn *unknown;
     void *ud;
+    size_t headers_max;
 };
 
 static bool take_null(struct parser *self)
@@ -150,70 +170,6 @@ static void skip_field(struct reading *self, struct text field, bool is_of_heade
     }
 }
 
-static void take_header(struct reading *reading, struct record_json_header *header)
-{
-    struct parser *self = &reading->parser;
-    struct text field;
-    *header = (struct record_json_header){0};
-    bool is_object = parser_take(self, '{');
-    for (bool first = true; is_object && parser_next_field(self, first, &field); first = false) {
-        if (!take_field(self, field, "name", &header->name) &&
-            !take_field(self, field, "key", &header->name) &&
-            !take_field(self, field, "value", &header->value)) {
-            skip_field(reading, field, true);
-        }
-    }
-    if (header->name.data == NULL) {
-        (void) parser_fail(self, "a header has no name: write {\"name\": TEXT, \"value\": TEXT}");
-    }
-}
-
-/* Take the rest of {"NAME": "VALUE"}. Other programs write headers like this. */
-static size_t take_header_fields(struct parser *self, struct record_json_header *headers)
-{
-    struct text name;
-    size_t count = 0;
-    while (parser_next_field(self, count == 0, &name)) {
-        if (count == RECORD_JSON_HEADERS_MAX) {
-            (void) parser_fail(self, "it has too many headers");
-            break;
-        }
-        headers[count] = (struct record_json_header){.name = {name.data, name.size}};
-        (void) take_value(self, false, &headers[count++].value);
-    }
-    return count;
-}
-
-static void take_headers(struct reading *reading, struct record_json_header *headers,
-                         size_t *ret_count)
-{
-    struct parser *self = &reading->parser;
-    size_t count = 0;
-    if (take_null(self)) {
-        return;
-    }
-    if (*ret_count != 0) {
-        (void) parser_fail(self, "it has the field headers twice");
-        return;
-    }
-    if (parser_take(self, '{')) {
-        *ret_count = take_header_fields(self, headers);
-        return;
-    }
-    if (!parser_expect(self, '[') || parser_take(self, ']')) {
-        return;
-    }
-    do {
-        if (count == RECORD_JSON_HEADERS_MAX) {
-            (void) parser_fail(self, "it has too many headers");
-            return;
-        }
-        take_header(reading, &headers[count++]);
-    } while (parser_take(self, ','));
-    (void) parser_expect(self, ']');
-    *ret_count = count;
-}
-
 /* Take the value if the field is event_ms, ttl_ms, is_null or replaces. */
 static bool take_extra(struct parser *self, struct text field, struct batch_record *extras)
 {
@@ -245,10 +201,78 @@ static bool take_extra(struct parser *self, struct text field, struct batch_reco
     return true;
 }
 
-void record_json_take(struct parser *from, struct record_json_header *headers,
-                      struct record_json *ret_record, record_json_unknown_fn *unknown, void *ud)
+static void take_header(struct reading *reading, struct record_json_header *header)
 {
-    struct reading reading = {*from, unknown, ud};
+    struct parser *self = &reading->parser;
+    struct text field;
+    *header = (struct record_json_header){0};
+    bool is_object = parser_take(self, '{');
+    for (bool first = true; is_object && parser_next_field(self, first, &field); first = false) {
+        if (span_is(span_make(field.data, field.size), "is_null")) {
+            struct batch_record extras = {.is_null = true};
+            header->is_not_null = take_extra(self, field, &extras) && !extras.is_null;
+        } else if (!take_field(self, field, "name", &header->name) &&
+                   !take_field(self, field, "key", &header->name) &&
+                   !take_field(self, field, "value", &header->value)) {
+            skip_field(reading, field, true);
+        }
+    }
+    if (header->name.data == NULL) {
+        (void) parser_fail(self, "a header has no name: write {\"name\": TEXT, \"value\": TEXT}");
+    }
+}
+
+/* Take the rest of {"NAME": "VALUE"}. Other programs write headers like this. */
+static size_t take_header_fields(struct reading *reading, struct record_json_header *headers)
+{
+    struct parser *self = &reading->parser;
+    struct text name;
+    size_t count = 0;
+    while (parser_next_field(self, count == 0, &name)) {
+        if (count == reading->headers_max) {
+            (void) parser_fail(self, "it has too many headers");
+            break;
+        }
+        headers[count] = (struct record_json_header){.name = {name.data, name.size}};
+        (void) take_value(self, false, &headers[count++].value);
+    }
+    return count;
+}
+
+static void take_headers(struct reading *reading, struct record_json_header *headers,
+                         size_t *ret_count)
+{
+    struct parser *self = &reading->parser;
+    size_t count = 0;
+    if (take_null(self)) {
+        return;
+    }
+    if (*ret_count != 0) {
+        (void) parser_fail(self, "it has the field headers twice");
+        return;
+    }
+    if (parser_take(self, '{')) {
+        *ret_count = take_header_fields(reading, headers);
+        return;
+    }
+    if (!parser_expect(self, '[') || parser_take(self, ']')) {
+        return;
+    }
+    do {
+        if (count == reading->headers_max) {
+            (void) parser_fail(self, "it has too many headers");
+            return;
+        }
+        take_header(reading, &headers[count++]);
+    } while (parser_take(self, ','));
+    (void) parser_expect(self, ']');
+    *ret_count = count;
+}
+
+static void take_record(struct parser *from, struct record_json_header *headers, size_t headers_max,
+                        struct record_json *ret_record, record_json_unknown_fn *unknown, void *ud)
+{
+    struct reading reading = {*from, unknown, ud, headers_max};
     struct parser *parser = &reading.parser;
     struct record_json record = {.headers = headers};
     struct text field;
@@ -277,9 +301,23 @@ void record_json_take(struct parser *from, struct record_json_header *headers,
     *ret_record = record;
 }
 
+void record_json_take(struct parser *from, struct record_json_header *headers,
+                      struct record_json *ret_record, record_json_unknown_fn *unknown, void *ud)
+{
+    take_record(from, headers, RECORD_JSON_HEADERS_MAX, ret_record, unknown, ud);
+}
+
 const char *record_json_parse(uint8_t *line, size_t size, struct record_json_header *headers,
                               struct record_json *ret_record, record_json_unknown_fn *unknown,
                               void *ud)
+{
+    return record_json_parse_many(line, size, headers, RECORD_JSON_HEADERS_MAX, ret_record, unknown,
+                                  ud);
+}
+
+const char *record_json_parse_many(uint8_t *line, size_t size, struct record_json_header *headers,
+                                   size_t headers_max, struct record_json *ret_record,
+                                   record_json_unknown_fn *unknown, void *ud)
 {
     struct parser whole = {.at = line, .end = line + size};
     struct parser *parser = &whole;
@@ -289,7 +327,7 @@ const char *record_json_parse(uint8_t *line, size_t size, struct record_json_hea
     if (!parser_take(parser, '{') || span_is(text, "{")) {
         (void) parser_fail(parser, RECORD_JSON_NO_OBJECT);
     }
-    record_json_take(parser, headers, ret_record, unknown, ud);
+    take_record(parser, headers, headers_max, ret_record, unknown, ud);
     parser_space(parser);
     if (parser->problem == NULL && parser->at != parser->end) {
         (void) parser_fail(parser, "something follows the JSON object: each needs a line of its "

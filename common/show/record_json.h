@@ -30,6 +30,7 @@ enum { RECORD_JSON_HEADERS_MAX = 32 };
 struct record_json_header {
     struct span name;
     struct span value;
+    bool is_not_null; /* even if it is empty */
 };
 
 struct record_json {
@@ -53,6 +54,10 @@ typedef void record_json_unknown_fn(void *ud, struct span field, bool is_of_head
 const char *record_json_parse(uint8_t *line, size_t size, struct record_json_header *headers,
                               struct record_json *ret_record, record_json_unknown_fn *unknown,
                               void *ud);
+/* The same with room for `headers_max` headers. */
+const char *record_json_parse_many(uint8_t *line, size_t size, struct record_json_header *headers,
+                                   size_t headers_max, struct record_json *ret_record,
+                                   record_json_unknown_fn *unknown, void *ud);
 /* The same for an object inside other JSON, after its `{`. It may lack the payload. */
 void record_json_take(struct parser *from, struct record_json_header *headers,
                       struct record_json *ret_record, record_json_unknown_fn *unknown, void *ud);

@@ -57,7 +57,7 @@ static const char *publish_problem(const struct session *self, const struct publ
         return "transactional: needs `after`";
     }
     if (publish->batch.size > self->frontd->settings->batch_bytes_max &&
-        !self->outlet->checks_limits) {
+        !self->outlet->checks_limits && !publish->large) {
         *ret_error = ERR_TOO_LARGE;
         return "batch";
     }
@@ -116,6 +116,28 @@ static int publish_need_conditions(struct session *self, const struct frame_view
                : 0;
 }
 
+/* Who may restore a stream may also add records that only other protocols could have published.
+ * Returns 0 if the publish may go on. */
+static int publish_admit_large(struct session *self, const struct frame_view *view,
+                               const struct publish_view *publish,
+                               const struct catalog_stream *stream)
+{
+    uint64_t most = stream_spec_view(stream->spec).record_max_bytes;
+    struct rules_wish wish = {ACCESS_MANAGE, RULES_STREAM, publish->stream, {0}};
+    struct span rest = publish->batch;
+    struct batch_record record;
+    while (batch_next(&rest, &record) == 1) {
+        if (most != 0 && record.raw.size > most) {
+            return session_refuse_step(self, view, ERR_TOO_LARGE,
+                                       "the record is larger than the stream's record_max_bytes");
+        }
+        if (record.has_size) { /* logd would trust it */
+            return session_refuse_step(self, view, ERR_BAD_REQUEST, "large: a record has `size`");
+        }
+    }
+    return !auth_allows_wish(self, view, &wish);
+}
+
 int handle_publish(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct frontd *frontd = self->frontd;
@@ -146,6 +168,8 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     result = result == 0 ? publish_need_conditions(self, view, &publish) : result;
     result = result == 0 ? publish_need_tables(self, view, &publish) : result;
     result = result == 0 ? publish_need_level(self, view, &publish) : result;
+    result =
+        result == 0 && publish.large ? publish_admit_large(self, view, &publish, stream) : result;
     result = result == 0 && publish.transactional ? transact_admit(self, view) : result;
     if (result == 0) {
         result = stored_admit(self, view, stream, publish.batch, publish.again);

@@ -258,7 +258,7 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     if (publish->has_after) {
         pb_append_varint(meta, LOG_PUBLISH__AFTER, publish->after);
     }
-    if (request->session != NULL && request->session->outlet->checks_limits &&
+    if (request->session != NULL && (request->session->outlet->checks_limits || publish->large) &&
         catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS) {
         pb_append_varint(meta, LOG_PUBLISH__LARGE, 1);
     }

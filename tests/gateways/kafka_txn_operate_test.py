@@ -45,7 +45,9 @@ def test_the_command_aborts_in_all_streams_and_fences(node: Node) -> None:
     assert (info["stable_offset"], info["transactions"][0]["id"]) == (2, "left")
     assert 'railgun_stream_hidden_records{stream="right"} 2' in metrics(node, "/detailed")
     assert words(node, "stream", "export", "right", "--format", "raw") == "1"
-    node.adminctl("stream", "backup", "right", f"{node.dir}/right.tar")
+    for command, file in ("backup", f"{node.dir}/right.tar"), ("export", "-"):
+        done = attempt(node, "stream", command, "right", file)
+        assert done.returncode == 0 and "lacks the offsets 2 to 3" in done.stderr
     assert "aborted" in node.adminctl("stream", "end-transaction", "right", "left")
     assert words(node, "read", "left") == words(node, "read", "right") == "1 3"
     assert (producer.produce("left", b"4"), producer.end()) == (47, 90)

@@ -46,6 +46,26 @@ TEST_WITHIN(exported_records_come_back_unchanged_and_once, 60)
     ck_assert_int_eq(SHELL("$A stream import nowhere $D/file"), NOT_FOUND);
 }
 
+TEST_WITHIN(an_import_takes_records_that_only_other_protocols_can_publish, 60)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct process said CLOSED_BY(process_release) = {0};
+    ck_assert_int_eq(
+        SHELL(
+            "set -eo pipefail; cd $D; $A stream ensure a; { "
+            "echo '{\"event_ms\": 1, \"key\": \"\", \"headers\": [{\"name\": \"\", \"value\": "
+            "\"\", \"is_null\": false}], \"payload\": \"\"}'; "
+            "printf '{\"payload\": \"%1500000s\"}\\n'; printf '{\"headers\": ['; "
+            "printf '{\"name\": \"%s\", \"value\": \"\"}, ' {1..99}; "
+            "printf '{\"name\": \"h\", \"value\": \"%20000s\"}], \"payload\": \"\"}\\n'; } > odd; "
+            "$A stream import a odd; "
+            "$A stream export a | cut -d ' ' -f 5- | cmp - <(cut -c 2- odd)"),
+        OK);
+    ck_assert_int_ne(SHELL("$A stream ensure b record_max_bytes=1000; $A stream import b $D/odd"),
+                     OK);
+    ck_assert(process_complained(&said, "the stream's record_max_bytes"));
+}
+
 TEST_WITHIN(an_interrupted_export_or_import_says_how_to_continue, 60)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();

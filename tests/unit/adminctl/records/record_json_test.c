@@ -11,9 +11,9 @@
 
 #include "tests/lib/test.h"
 
-static void expect_bytes(struct rg_bytes got, struct span wanted)
+static void expect_bytes(struct span got, struct span wanted)
 {
-    ck_assert(span_equal(span_make(got.data, got.size), wanted));
+    ck_assert(span_equal(got, wanted));
 }
 
 static unsigned unknown_count;
@@ -26,9 +26,9 @@ static void on_unknown(void *ud, struct span field, bool is_of_header)
 }
 
 /* Read a copy that ends where the line ends, so that a sanitizer finds reads behind it. */
-static const char *read_text(struct buf *copy, const char *text, struct rg_message *ret_message)
+static const char *read_text(struct buf *copy, const char *text, struct record_json *ret_message)
 {
-    static struct record_room room;
+    static struct buf room;
     buf_release(copy);
     buf_append_text(copy, text);
     return record_json_read(copy->data, copy->size, &room, ret_message, on_unknown, NULL);
@@ -62,8 +62,8 @@ TEST(every_record_is_read_as_it_was_written)
         struct buf line CLOSED_BY(buf_release) = {0};
         struct buf batch CLOSED_BY(buf_release) = {0};
         struct buf encoded CLOSED_BY(buf_release) = {0};
-        struct record_room room;
-        struct rg_message message;
+        LOCAL_BUF(room);
+        struct record_json message;
         struct batch_record record;
         (void) buf_reserve(&keep, 4096); /* the spans must not move */
         struct span payload = random_part(&prng, &keep);
@@ -92,6 +92,9 @@ TEST(every_record_is_read_as_it_was_written)
         expect_bytes(message.id, id);
         expect_bytes(message.key, key);
         ck_assert_uint_eq(message.header_count, count);
+        buf_reset(&encoded);
+        record_json_encode(&message, &encoded);
+        expect_bytes(buf_span(&encoded), buf_span(&batch));
         for (size_t i = 0; i < count; i++) {
             expect_bytes(message.headers[i].name, span_of("name \""));
             expect_bytes(message.headers[i].value, values[i]);
@@ -102,7 +105,7 @@ TEST(every_record_is_read_as_it_was_written)
 TEST(json_of_other_programs_is_read)
 {
     struct buf copy CLOSED_BY(buf_release) = {0};
-    struct rg_message message;
+    struct record_json message;
     const char *problem = read_text(&copy,
                                     " { \"x\" : [1, {\"payload\": \"no\"}, \"]\"], \"y\":-1.5e3,"
                                     "\"key\":null,\r\n\t\"payload\":\"\\ud83c\\udf4e\\/\\u00E9\"} ",
@@ -126,7 +129,7 @@ TEST(json_of_other_programs_is_read)
 TEST(no_field_is_dropped_in_silence)
 {
     struct buf copy CLOSED_BY(buf_release) = {0};
-    struct rg_message message;
+    struct record_json message;
     unknown_count = 0;
     const char *problem = read_text(
         &copy, "{\"offset\": 1, \"ts_us\": 2, \"headers\": null, \"payload\": \"a\"}", &message);
@@ -169,7 +172,7 @@ TEST(what_is_no_record_is_refused_with_the_reason)
         {"{\"headers\": {\"x\": 1}, \"payload\": \"a\"}", "must be texts"},
     };
     struct buf copy CLOSED_BY(buf_release) = {0};
-    struct rg_message message;
+    struct record_json message;
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         const char *problem = read_text(&copy, wrong[i].line, &message);
         ck_assert_msg(problem != NULL && strstr(problem, wrong[i].problem) != NULL, "%s: %s",
@@ -186,8 +189,8 @@ TEST(damaged_lines_are_read_without_harm)
     for (int round = 0; round < 20000; round++) {
         size_t size = prng_below(&prng, sizeof(line));
         uint8_t *copy = mem_copy(line, size + 1);
-        struct record_room room;
-        struct rg_message message;
+        LOCAL_BUF(room);
+        struct record_json message;
         copy[prng_below(&prng, size + 1)] = (uint8_t) "{}[]\",:\\un0= "[prng_below(&prng, 13)];
         (void) record_json_read(copy, size + 1, &room, &message, on_unknown, NULL);
         mem_free(copy);
