@@ -104,14 +104,28 @@ static void put_stream(const struct stream *stream, struct span ask, struct buf 
     pb_end(out, item);
 }
 
-static uint64_t count_missing(const struct stream *stream)
+/* The kept records with these offsets; NULL: none. */
+static uint64_t count_kept(const struct stream *stream, const struct ranges *offsets)
 {
-    const struct ranges *missing = stream->ship.missing;
     struct range range = {0};
     uint64_t count = 0;
-    while (missing != NULL && !stream_is_gone(stream) &&
-           ranges_find_from(missing, range.last + 1, &range)) {
+    while (offsets != NULL && !stream_is_gone(stream) &&
+           ranges_find_from(offsets, range.last + 1, &range)) {
         count += removal_kept(stream, range.first, range.last + 1);
+    }
+    return count;
+}
+
+static uint64_t count_missing(const struct stream *stream)
+{
+    return count_kept(stream, stream->ship.missing);
+}
+
+static uint64_t count_unmended(const struct logd *logd)
+{
+    uint64_t count = 0;
+    STREAM_EACH (logd, stream) {
+        count += stream_is_removed(stream) ? 0 : count_kept(stream, stream->ship.damaged);
     }
     return count;
 }
@@ -239,6 +253,7 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__CLOCK,
                           clock_s > CLOCKS_TOLERATED_S ? clock_s : 0);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, streams_lost_records(logd));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__UNMENDED, count_unmended(logd));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__SEAL_BEHIND,

@@ -319,10 +319,10 @@ static void logd_turn_end(void *ud)
 static void logd_age_caches(struct logd *self)
 {
     self->idle_seconds++;
+    unpacked_age(self->unpacked);
     if (self->idle_seconds % TAIL_IDLE_SECONDS == 0) {
         tail_shrink(self->tail, self->options.tail_bytes / 8);
         cold_age(self->cold);
-        unpacked_age(self->unpacked);
         (void) malloc_trim(0); /* returns free memory to the system */
     }
 }
@@ -509,6 +509,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Free space on the disk that has the records.");
     metrics_put(out, "railgun_disk_size_bytes", fs_total_bytes(self->options.data_dir),
                 "Size of the disk that has the records.");
+    metrics_put(out, "railgun_unpacked_bytes_total", unpacked_total(self->unpacked),
+                "Bytes of records that were decompressed from packed batches to read them.");
     metrics_put(out, "railgun_journal_rounds_total", journal.rounds, "Syncs of the journal.");
     metrics_put(out, "railgun_journal_frames_total", journal.frames,
                 "Entries written to the journal.");

@@ -191,6 +191,7 @@ static void on_records(void *ud, enum bus_outcome outcome, const struct bus_mess
     self->is_unsure = false;
     self->lost_upto = 0;
     if (log_fetch_ok_view(reply->meta).heads) {
+        self->stream->ship.local_below = 0;
         self->error = fill_take_heads(&self->fill, self->stream, self->records, reply->body.bytes);
         return;
     }
@@ -283,7 +284,8 @@ static int fetch_ask(struct fetch *self, const struct stream *stream)
         ids_place_append(&self->ids, LOG_FETCH__IDS, &meta);
         take = on_ids;
     } else if (self->records != 0) {
-        pb_append_varint(&meta, LOG_FETCH__RECORDS, self->records);
+        VIEW_WRITE(&meta, log_fetch, .records = self->records,
+                   .lacks_room = !filler_has_room(fetcher->filler, &self->fill));
         take = on_records;
     }
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FETCH,
@@ -583,8 +585,9 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
     if (ask->summary_from != 0) {
         summaries_pack(stream, ask->summary_from, out);
     } else if (ask->records != 0) {
-        error = ask->no_heads ? piece_find_evicted(stream, ask->records, &damaged)
-                              : piece_read_heads(stream, ask->records, PIECE_BYTES, out);
+        error = ask->no_heads
+                    ? piece_find_evicted(stream, ask->records, &damaged)
+                    : piece_read_heads(stream, ask->records, ask->lacks_room, PIECE_BYTES, out);
         if (error == 0 && out->size != 0) {
             pb_append_varint(meta, LOG_FETCH_OK__HEADS, 1);
         } else if (error == 0) {

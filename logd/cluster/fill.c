@@ -7,6 +7,7 @@
 #include "logd/chunk/job.h"
 #include "logd/cluster/piece.h"
 #include "logd/stream/body.h"
+#include "logd/stream/disk_room.h"
 #include "logd/stream/trim.h"
 
 enum { FILE_BYTES = 32 << 20 }; /* of records, before compression */
@@ -143,6 +144,13 @@ bool filler_begin(struct filler *self, const struct fill *fill)
         self->writer = fill;
     }
     return true;
+}
+
+bool filler_has_room(const struct filler *self, const struct fill *fill)
+{
+    uint64_t held = chunks_local_bytes(self->logd->chunks, &fill->stream);
+    uint64_t coming = self->job != NULL ? job_bytes(self->job) : 0;
+    return coming < disk_room_for_downloads(self->logd, held);
 }
 
 void filler_pass(struct filler *self, const struct fill *fill)

@@ -45,6 +45,8 @@ struct filler *filler_new(struct logd *logd);
 /* Streams write one after the other. May this one write now? If so, it must go on until it lacks
  * nothing, and then call filler_pass. */
 bool filler_begin(struct filler *self, const struct fill *fill);
+/* Is there room for records that the object store has? A copy cannot evict before it is complete. */
+bool filler_has_room(const struct filler *self, const struct fill *fill);
 void filler_pass(struct filler *self, const struct fill *fill);
 /* Add the records of a LogFetchOk. Returns 0 or ERR_BAD_FORMAT. */
 int filler_add(struct filler *self, struct fill *fill, uint64_t log_group,

@@ -2,6 +2,7 @@
 #include "logd/cluster/piece.h"
 
 #include "common/base/bytes.h"
+#include "common/chunk/writer.h"
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
 
@@ -136,7 +137,17 @@ int piece_find_evicted(const struct stream *stream, uint64_t from, uint64_t *ret
     return ERR_CORRUPT;
 }
 
-int piece_read_heads(const struct stream *stream, uint64_t from, size_t bytes_max, struct buf *out)
+/* Can a replica do without these uploaded records? It needs the last one for its ID. */
+static bool may_stay_in_store(const struct stream *stream, uint64_t first, uint64_t last)
+{
+    struct range missing;
+    return last + 1 < stream->next_offset &&
+           (stream->ship.missing == NULL ||
+            !ranges_find_from(stream->ship.missing, first, &missing) || missing.first > last);
+}
+
+int piece_read_heads(const struct stream *stream, uint64_t from, bool of_uploaded, size_t bytes_max,
+                     struct buf *out)
 {
     const struct chunks *chunks = stream->logd->chunks;
     const struct chunk_place *place;
@@ -145,11 +156,17 @@ int piece_read_heads(const struct stream *stream, uint64_t from, size_t bytes_ma
     while (error == 0 && out->size < bytes_max &&
            (place = chunks_find(chunks, &stream->id, from)) != NULL && place->first <= from &&
            place->last < shipped_lacks(&stream->shipped, from).first &&
-           chunks_is_evicted(chunks, &stream->id, from)) {
-        error = chunks_read(chunks, place, 0, place->head_bytes, out);
+           (chunks_is_evicted(chunks, &stream->id, from) ||
+            (of_uploaded && may_stay_in_store(stream, from, place->last)))) {
+        struct chunk chunk = {0};
+        error = chunks_open_head(chunks, place, &chunk);
+        if (error == 0) { /* the chunk may have later records, which are not uploaded */
+            error = chunk_copy_part(&chunk, &chunk.stream, from, place->last + 1, out);
+        }
+        chunk_close(&chunk);
         from = place->last + 1;
     }
-    return error;
+    return error == ERR_CORRUPT ? 0 : error; /* without a head, the records are sent */
 }
 
 int piece_next(struct slice *piece, uint64_t log_group, struct journal_entry *ret_entry)

@@ -29,8 +29,9 @@ int piece_find_evicted(const struct stream *stream, uint64_t from, uint64_t *ret
 
 /* If it was checked that the object store has the record at `from`, append the heads of its chunk
  * and of the next ones, until `out` has `bytes_max`. Another replica needs no more than these. Else
- * append nothing. */
-int piece_read_heads(const struct stream *stream, uint64_t from, size_t bytes_max, struct buf *out);
+ * append nothing. `of_uploaded`: an upload is enough; the check comes before this copy goes. */
+int piece_read_heads(const struct stream *stream, uint64_t from, bool of_uploaded, size_t bytes_max,
+                     struct buf *out);
 
 /* Read the next entry of a stream's piece, and advance. Its payload is borrowed from the piece.
  * Returns 1 for an entry, 0 at the end, or ERR_BAD_FORMAT. */

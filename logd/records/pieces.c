@@ -6,10 +6,9 @@
 #include "common/base/buf.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
-#include "common/base/minmax.h"
 #include "common/wire/batch.h"
 
-enum { PLAIN_BYTES_MAX = 256 << 10, PIECES_MIN = 4 };
+enum { PLAIN_BYTES_MAX = 32 << 10 };
 
 struct piece {
     struct list link;
@@ -44,17 +43,15 @@ static struct payload *compress_records(struct span records, struct buf *room)
     return payload_copy(span_make(to, (size_t) size));
 }
 
-void pieces_cut(struct pieces *self, const struct stored *plain, uint64_t offset, uint64_t bytes)
+void pieces_cut(struct pieces *self, const struct stored *plain)
 {
-    INVARIANT(self->bytes == 0 && offset >= plain->base);
+    INVARIANT(self->bytes == 0);
     LOCAL_BUF(room);
-    uint64_t each = min_u64(bytes / PIECES_MIN, PLAIN_BYTES_MAX);
-    uint32_t skip = (uint32_t) (offset - plain->base);
+    uint64_t offset = plain->base;
     struct span rest = plain->batch.bytes;
     struct span records;
     uint32_t count;
-    while (self->bytes < bytes &&
-           batch_slice(rest, skip, UINT32_MAX, each, &records, &count) == 0) {
+    while (batch_slice(rest, 0, UINT32_MAX, PLAIN_BYTES_MAX, &records, &count) == 0) {
         struct payload *compressed = compress_records(records, &room);
         if (compressed == NULL) {
             return;
@@ -64,9 +61,8 @@ void pieces_cut(struct pieces *self, const struct stored *plain, uint64_t offset
             .base = offset, .count = count, .plain_bytes = records.size, .compressed = compressed};
         list_push_back(&self->all, &piece->link);
         self->bytes += payload_size(compressed);
-        rest = span_after(rest, (size_t) (records.data - rest.data) + records.size);
+        rest = span_after(rest, records.size);
         offset += count;
-        skip = 0;
     }
 }
 
@@ -85,26 +81,36 @@ void pieces_trim(struct pieces *self, uint64_t offset, uint64_t bytes_max)
     }
 }
 
-static void piece_load(const struct piece *self, struct stored *plain)
+bool pieces_load(struct pieces *self, uint64_t offset, uint32_t records, uint64_t bytes,
+                 struct stored *plain)
 {
-    struct span from = payload_span(self->compressed);
-    struct payload *to = payload_new(self->plain_bytes);
-    if (to == NULL) {
-        return;
-    }
-    int size = LZ4_decompress_safe((const char *) from.data, (char *) payload_data(to),
-                                   (int) from.size, (int) self->plain_bytes);
-    INVARIANT(size == (int) self->plain_bytes);
-    slice_release(&plain->batch);
-    *plain = (struct stored){self->base, self->count, plain->ts_us, {to, payload_span(to)}};
-}
-
-void pieces_load(struct pieces *self, uint64_t offset, struct stored *plain)
-{
+    const struct piece *first = NULL;
+    size_t size = 0;
+    uint32_t count = 0;
     LIST_EACH (struct piece, piece, &self->all, link) {
-        if (offset >= piece->base && offset < piece->base + piece->count) {
-            piece_load(piece, plain);
-            return;
+        first = offset - piece->base < piece->count ? piece : first;
+        if (first != NULL) {
+            size += piece->plain_bytes;
+            count += piece->count;
+            if (first->base + count >= offset + records || size - first->plain_bytes >= bytes) {
+                break;
+            }
         }
     }
+    struct payload *to = first != NULL ? payload_new(size) : NULL;
+    if (to == NULL) {
+        return false;
+    }
+    struct list *node = first->link.previous;
+    for (size_t at = 0; at < size;) {
+        node = node->next;
+        const struct piece *piece = LIST_ENTRY(node, struct piece, link);
+        struct span from = payload_span(piece->compressed);
+        int got = LZ4_decompress_safe((const char *) from.data, (char *) payload_data(to) + at,
+                                      (int) from.size, (int) piece->plain_bytes);
+        INVARIANT(got == (int) piece->plain_bytes);
+        at += piece->plain_bytes;
+    }
+    *plain = (struct stored){first->base, count, plain->ts_us, {to, payload_span(to)}};
+    return true;
 }

@@ -14,13 +14,13 @@ struct pieces {
 void pieces_init(struct pieces *self);
 void pieces_release(struct pieces *self);
 
-/* Make pieces of the records from `offset` on, until they have `bytes`, or memory is short. There
- * must be none yet. */
-void pieces_cut(struct pieces *self, const struct stored *plain, uint64_t offset, uint64_t bytes);
+/* Make pieces of all records, or of the first ones if memory is short. There must be none yet. */
+void pieces_cut(struct pieces *self, const struct stored *plain);
 /* Keep the piece that has the offset, and those after it that fit into `bytes_max`. */
 void pieces_trim(struct pieces *self, uint64_t offset, uint64_t bytes_max);
-/* Replace the records of `plain` by those of the piece that has the offset. Does nothing if there
- * is no such piece, or no memory. */
-void pieces_load(struct pieces *self, uint64_t offset, struct stored *plain);
+/* Give `plain`, which has no bytes, the pieces with so many records or bytes from the offset on, as
+ * far as they are kept. Returns false if no piece has the offset, or there is no memory. */
+bool pieces_load(struct pieces *self, uint64_t offset, uint32_t records, uint64_t bytes,
+                 struct stored *plain);
 
 #endif

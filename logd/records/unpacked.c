@@ -12,7 +12,7 @@
 #include "common/wire/batch.h"
 #include "logd/records/pieces.h"
 
-enum { BEGUN_BYTES_MAX = 48 << 20, PART_BYTES_MIN = 32 << 10, ROOM_KEPT_BYTES = 4 << 20 };
+enum { BEGUN_BYTES_MAX = 48 << 20, ROOM_KEPT_BYTES = 4 << 20 };
 
 struct queue {
     struct list items; /* the one that was used last is at the back */
@@ -30,18 +30,21 @@ struct item {
     struct list link;
     struct queue *queue;
     struct key key;
-    struct stored plain; /* all of the batch, one of the pieces, or nothing */
+    struct stored plain; /* all of the batch; without bytes if it is in pieces */
     struct pieces pieces;
-    uint64_t expected; /* an offset */
-    bool is_used;      /* since the last unpacked_age */
+    uint64_t needed; /* where the last read began; UINT64_MAX: it came to the end */
+    bool was_missed; /* it was unpacked for a read in its middle: reaching its end proves little */
+    unsigned age;
 };
 
 struct unpacked {
     struct hash *items;
     struct queue recent;
-    struct queue begun; /* see unpacked_expect */
+    struct queue begun; /* those that are read in parts */
+    struct stored part; /* what was returned last */
     struct buf room;
     uint64_t *count;
+    uint64_t total;
 };
 
 struct unpacked *unpacked_new(uint64_t bytes_max, uint64_t *count)
@@ -82,33 +85,34 @@ static void item_free(struct unpacked *self, struct item *item)
     mem_free(hash_remove(self->items, key_span(&item->key)));
 }
 
-/* Replace the plain records by pieces of about `part_bytes` in all, from the expected offset on.
- * Returns false if that does not halve the item. */
-static bool item_shrink(struct item *item, uint64_t part_bytes)
+/* The ways in which a begun batch gives room, the cheapest first. */
+enum saving { SAVE_BY_COMPRESSING, SAVE_PASSED, SAVE_ABOVE_SHARE, SAVING_COUNT };
+
+static void item_save(struct item *item, enum saving saving, uint64_t share)
 {
-    uint64_t before = item_bytes(item);
-    if (item->pieces.bytes == 0) {
-        pieces_cut(&item->pieces, &item->plain, item->expected, part_bytes);
+    item->queue->bytes -= item_bytes(item);
+    if (saving != SAVE_BY_COMPRESSING) {
+        pieces_trim(&item->pieces, item->needed, saving == SAVE_PASSED ? UINT64_MAX : share);
+    } else if (item->pieces.bytes == 0) {
+        pieces_cut(&item->pieces, &item->plain);
+        slice_release(&item->plain.batch);
     }
-    pieces_trim(&item->pieces, item->expected, part_bytes);
-    slice_release(&item->plain.batch);
-    item->plain.count = 0;
-    item->queue->bytes = item->queue->bytes - before + item_bytes(item);
-    return item_bytes(item) != 0 && item_bytes(item) <= before / 2;
+    item->queue->bytes += item_bytes(item);
 }
 
-/* Large batches shrink before any part is dropped. Those above an equal share of the room keep half
- * of that share, because each further part costs the unpacking of the whole batch. */
 static void shrink_begun(struct unpacked *self, uint64_t bytes)
 {
-    uint64_t room = self->begun.bytes_max - min_u64(bytes, self->begun.bytes_max);
-    uint64_t part_bytes = max_u64(room / (self->begun.count + 1) / 2, PART_BYTES_MIN);
-    LIST_EACH (struct item, item, &self->begun.items, link) {
-        if (self->begun.bytes + bytes <= self->begun.bytes_max) {
-            return;
-        }
-        if (item_bytes(item) / 2 > part_bytes && !item_shrink(item, part_bytes)) {
-            item_free(self, item);
+    struct queue *begun = &self->begun;
+    uint64_t room = begun->bytes_max - min_u64(bytes, begun->bytes_max);
+    for (enum saving saving = 0; saving < SAVING_COUNT; saving++) {
+        LIST_EACH (struct item, item, &begun->items, link) {
+            if (begun->bytes <= room) {
+                return;
+            }
+            item_save(item, saving, room / begun->count);
+            if (item_bytes(item) == 0) {
+                item_free(self, item);
+            }
         }
     }
 }
@@ -122,9 +126,12 @@ static void make_room(struct unpacked *self, struct queue *queue, uint64_t bytes
 
 static void item_enter(struct unpacked *self, struct item *item, struct queue *queue)
 {
+    if (queue == &self->begun) {
+        shrink_begun(self, item_bytes(item));
+    }
     make_room(self, queue, item_bytes(item));
     item->queue = queue;
-    item->is_used = true;
+    item->age = 0;
     queue->count++;
     queue->bytes += item_bytes(item);
     list_push_back(&queue->items, &item->link);
@@ -141,6 +148,7 @@ static int item_new(struct unpacked *self, struct key key, struct stored stored,
     stored.batch = slice_ref(&stored.batch);
     int error = packed_slice_to_plain(&stored.batch, &self->room);
     ++*self->count;
+    self->total += summary.plain_bytes;
     if (self->room.size > ROOM_KEPT_BYTES) {
         buf_release(&self->room);
     }
@@ -157,64 +165,67 @@ static int item_new(struct unpacked *self, struct key key, struct stored stored,
     return 0;
 }
 
-static bool has_records(const struct stored *plain, uint64_t first, uint32_t count)
+/* Put the records into self->part. Returns false if the item lacks the first one. */
+static bool take_part(struct unpacked *self, struct item *item, struct unpacked_ask ask)
 {
-    return first >= plain->base && first + count <= plain->base + plain->count;
+    struct stored *part = &self->part;
+    slice_release(&part->batch);
+    *part = item->plain;
+    if (item->pieces.bytes == 0) {
+        part->batch = slice_ref(&item->plain.batch);
+    } else if (!pieces_load(&item->pieces, ask.offset, ask.records_max, ask.bytes_max, part)) {
+        return false;
+    }
+    uint32_t skip = (uint32_t) (ask.offset - part->base);
+    if (skip != 0 || part->count > ask.records_max || part->batch.bytes.size > ask.bytes_max) {
+        int error = batch_slice(part->batch.bytes, skip, ask.records_max, ask.bytes_max,
+                                &part->batch.bytes, &part->count);
+        INVARIANT(error == 0); /* unpacking has made and counted the records */
+    }
+    part->base = ask.offset;
+    return true;
 }
 
-/* Try to have these records in `plain`. */
-static bool item_load(struct item *item, uint64_t first, uint32_t count)
+static int get(struct unpacked *self, uint64_t log_group, struct unpacked_ask ask,
+               uint32_t records_min, const struct stored **stored)
 {
-    if (!has_records(&item->plain, first, count)) {
-        item->queue->bytes -= item_bytes(item);
-        pieces_load(&item->pieces, first, &item->plain);
-        item->queue->bytes += item_bytes(item);
-    }
-    return has_records(&item->plain, first, count);
-}
-
-static int get(struct unpacked *self, uint64_t log_group, uint64_t first, uint32_t count,
-               const struct stored **stored)
-{
-    if (!batch_is_packed((*stored)->batch.bytes)) {
-        return 0;
-    }
     const struct key key = {log_group, (*stored)->base};
+    uint64_t end = key.base + (*stored)->count;
     struct item *item = hash_get(self->items, key_span(&key));
-    int error = 0;
-    if (item != NULL && !item_load(item, first, count)) {
-        item_free(self, item);
-        item = NULL;
-    }
-    if (item != NULL) {
+    INVARIANT(key.base <= ask.offset && ask.offset < end);
+    if (item != NULL && take_part(self, item, ask) && self->part.count >= records_min) {
         item_leave(item);
-    } else if ((error = item_new(self, key, **stored, &item)) != 0) {
-        return error;
+    } else {
+        if (item != NULL) {
+            item_free(self, item);
+        }
+        slice_release(&self->part.batch); /* so that memory is used again */
+        int error = item_new(self, key, **stored, &item);
+        if (error != 0) {
+            return error;
+        }
+        item->was_missed = ask.offset != key.base;
+        (void) take_part(self, item, ask); /* it has all records */
     }
-    item_enter(self, item, &self->recent);
-    *stored = &item->plain;
+    bool is_at_end = ask.offset + self->part.count == end;
+    item->needed = is_at_end ? UINT64_MAX : ask.offset;
+    item_enter(self, item, is_at_end && !item->was_missed ? &self->recent : &self->begun);
+    *stored = &self->part;
     return 0;
 }
 
 int unpacked_get(struct unpacked *self, uint64_t log_group, const struct stored **stored)
 {
-    return get(self, log_group, (*stored)->base, (*stored)->count, stored);
+    struct unpacked_ask all = {(*stored)->base, (*stored)->count, UINT64_MAX};
+    return batch_is_packed((*stored)->batch.bytes)
+               ? get(self, log_group, all, all.records_max, stored)
+               : 0;
 }
 
-int unpacked_get_part(struct unpacked *self, uint64_t log_group, uint64_t offset,
-                      const struct stored **stored)
+int unpacked_read(struct unpacked *self, uint64_t log_group, struct unpacked_ask ask,
+                  const struct stored **stored)
 {
-    return get(self, log_group, offset, 1, stored);
-}
-
-void unpacked_expect(struct unpacked *self, uint64_t offset)
-{
-    INVARIANT(!list_is_empty(&self->recent.items));
-    struct item *item = LIST_ENTRY(self->recent.items.previous, struct item, link);
-    item_leave(item);
-    item->expected = offset;
-    shrink_begun(self, item_bytes(item));
-    item_enter(self, item, &self->begun);
+    return get(self, log_group, ask, 1, stored);
 }
 
 bool unpacked_is_crowded(const struct unpacked *self)
@@ -234,19 +245,23 @@ void unpacked_drop(struct unpacked *self, uint64_t log_group)
 void unpacked_age(struct unpacked *self)
 {
     HASH_EACH (struct item, item, self->items) {
-        if (item->is_used) {
-            item->is_used = false;
-        } else {
+        if (++item->age >= UNPACKED_AGE_MAX) {
             item_free(self, item);
         }
     }
     (void) hash_shrink(self->items); /* whether it did is not needed */
     buf_release(&self->room);
+    slice_release(&self->part.batch);
 }
 
 uint64_t unpacked_bytes(const struct unpacked *self)
 {
     return self->recent.bytes + self->begun.bytes;
+}
+
+uint64_t unpacked_total(const struct unpacked *self)
+{
+    return self->total;
 }
 
 void unpacked_destroy(struct unpacked **self)
@@ -259,5 +274,6 @@ void unpacked_destroy(struct unpacked **self)
     }
     hash_destroy(&(*self)->items);
     buf_release(&(*self)->room);
+    slice_release(&(*self)->part.batch);
     MEM_FREE(*self);
 }

@@ -6,6 +6,7 @@
 #include "logd/recovery/seal.h"
 #include "logd/ship/proof.h"
 #include "logd/stream/body.h"
+#include "logd/stream/disk_room.h"
 #include "logd/stream/trim.h"
 
 enum {
@@ -17,19 +18,27 @@ enum {
     FAILED_LOOKS = 5, /* after a failure, wait for so many intervals */
 };
 
+/* Files that are evicted for the same reason. */
+struct rank {
+    chunks_stored_fn *stored_below;
+    uint64_t most;   /* they go if all files have more bytes, */
+    uint64_t target; /* until those have a little less */
+    /* The files up to this one have had their turn. So an object that the store never returns does
+     * not hold up the others. */
+    char after[CHUNKS_NAME_BYTES];
+};
+
 struct evictor {
     struct logd *logd;
     struct store *store;
     struct proof *proof;
-    uint64_t most;   /* bytes that the files may have */
-    uint64_t target; /* a little less */
+    struct rank first;
+    struct rank last;  /* also those of trim_goes_last */
+    struct rank *rank; /* of the batch */
     bool is_crowded;
     uint64_t asked_at; /* the journal's position when the sealer was last asked for room */
     uint64_t pause_until_ms;
     uint64_t rest_until_ms; /* unless the disk needs room */
-    /* The files up to this one have had their turn. So an object that the store never returns does
-     * not hold up the others. */
-    char after[CHUNKS_NAME_BYTES];
     /* the batch; NULL: none */
     struct chunk_part *parts;
     size_t count;
@@ -39,15 +48,11 @@ struct evictor {
     struct hash64 *read; /* struct ranges by log group */
 };
 
-/* How many bytes are missing until the disk has enough room for publishers and for a new journal
- * file. */
-static uint64_t missing_bytes(const struct logd *logd)
+static uint64_t stored_below_of_first(void *ud, const struct uuid *id)
 {
-    const struct journal_options *journal = &logd->options.journal;
-    uint64_t wanted = chunks_reserve(logd->chunks) + journal->disk_free_min + journal->file_bytes;
-    uint64_t free_bytes = 0;
-    int error = fs_free_bytes(logd->dir_fd, &free_bytes);
-    return error == 0 && free_bytes < wanted ? wanted - free_bytes : 0;
+    const struct logd *logd = ud;
+    const struct stream *stream = hash_get(logd->stream_ids, uuid_span(id));
+    return stream != NULL && !trim_goes_last(stream) ? trim_stored_below(ud, id) : 0;
 }
 
 static void end_batch(struct evictor *self)
@@ -62,22 +67,31 @@ static void end_batch(struct evictor *self)
 }
 
 /* Choose the next files. If there are none, begin with the oldest one again next time. */
-static void begin_batch(struct evictor *self)
+static bool choose_files(struct evictor *self, struct rank *rank)
 {
     struct logd *logd = self->logd;
     uint64_t bytes = chunks_disk_bytes(logd->chunks);
-    uint64_t excess = bytes > self->most ? bytes - self->target : 0;
-    end_batch(self);
-    self->count = chunks_find_stored(logd->chunks, trim_stored_below, logd, self->after,
-                                     excess < BATCH_BYTES ? excess : BATCH_BYTES, &self->parts);
+    uint64_t excess = bytes > rank->most ? bytes - rank->target : 0;
+    self->count = chunks_find_stored(logd->chunks, rank->stored_below, logd, rank->after,
+                                     min_u64(excess, BATCH_BYTES), &self->parts);
+    self->rank = rank;
     self->file = 0;
     self->next = 0;
-    if (self->count != 0) {
+    if (self->count == 0) {
+        rank->after[0] = '\0';
+    }
+    return self->count != 0;
+}
+
+static void begin_batch(struct evictor *self)
+{
+    struct logd *logd = self->logd;
+    end_batch(self);
+    if (choose_files(self, &self->first) || choose_files(self, &self->last)) {
         self->read = hash64_new();
         return;
     }
-    self->after[0] = '\0';
-    self->is_crowded = bytes > self->most;
+    self->is_crowded = chunks_disk_bytes(logd->chunks) > self->first.most;
     self->rest_until_ms =
         self->is_crowded ? loop_now_ms(logd->loop) + chunks_files(logd->chunks) / REST_FILES : 0;
     chunks_set_crowded(logd->chunks, self->is_crowded);
@@ -95,14 +109,32 @@ static bool is_in_file(const struct evictor *self, size_t part)
     return part < self->count && strcmp(self->parts[part].file, self->parts[self->file].file) == 0;
 }
 
+static void pass_file(struct evictor *self)
+{
+    memcpy(self->rank->after, self->parts[self->file].file, CHUNKS_NAME_BYTES);
+}
+
+static void evict_file(struct evictor *self)
+{
+    struct logd *logd = self->logd;
+    chunks_evict(logd->chunks, &self->parts[self->file], self->next - self->file);
+    for (size_t i = self->file; i < self->next; i++) {
+        struct stream *stream = hash_get(logd->stream_ids, uuid_span(&self->parts[i].stream));
+        if (stream != NULL) {
+            stream->ship.local_below = min_u64(stream->ship.local_below, self->parts[i].first);
+        }
+    }
+    logd_start_saving(logd); /* this also looks for heads to join */
+}
+
 static void next_file(struct evictor *self)
 {
-    memcpy(self->after, self->parts[self->file].file, sizeof(self->after));
+    pass_file(self);
     while (is_in_file(self, self->next)) {
         self->next++;
     }
     self->file = self->next;
-    if (self->file == self->count || chunks_disk_bytes(self->logd->chunks) <= self->target) {
+    if (self->file == self->count || chunks_disk_bytes(self->logd->chunks) <= self->rank->target) {
         begin_batch(self);
     }
 }
@@ -136,7 +168,7 @@ static void step(struct evictor *self, const struct proof_result *result)
         return;
     }
     if (was_asked && result->has_failed) {
-        memcpy(self->after, part->file, sizeof(self->after));
+        pass_file(self);
         self->pause_until_ms = loop_now_ms(logd->loop) + logd->options.ship_look_ms * FAILED_LOOKS;
         end_batch(self);
         return;
@@ -148,8 +180,7 @@ static void step(struct evictor *self, const struct proof_result *result)
     const struct ranges *read = hash64_get(self->read, stream->log_group);
     if (proof_has_kept(stream, read, first, part->last)) {
         if (!is_in_file(self, ++self->next)) {
-            chunks_evict(logd->chunks, &self->parts[self->file], self->next - self->file);
-            logd_start_saving(logd); /* this also looks for heads to join */
+            evict_file(self);
             next_file(self);
         }
     } else if (was_asked || proof_has_any(stream->ship.missing, first, part->last)) {
@@ -175,12 +206,12 @@ void evictor_look(struct evictor *self)
 {
     struct logd *logd = self->logd;
     uint64_t bytes = chunks_disk_bytes(logd->chunks);
-    uint64_t missing = missing_bytes(logd);
-    uint64_t left = bytes > missing ? bytes - missing : 0;
-    uint64_t most = logd->options.local_bytes;
-    most = most != 0 ? most : fs_total_bytes(logd->options.data_dir) / 2;
-    self->most = most < left ? most : left;
-    self->target = self->most - self->most / MORE_PARTS;
+    uint64_t missing = disk_room_missing(logd);
+    uint64_t left = missing != 0 ? bytes - min_u64(bytes, missing) : UINT64_MAX;
+    self->first.most = min_u64(disk_room_local(logd), left);
+    self->first.target = self->first.most - self->first.most / MORE_PARTS;
+    self->last.most = left;
+    self->last.target = left - min_u64(left / MORE_PARTS, disk_room_wanted(logd));
     logd->needs_room = missing != 0;
     uint64_t due_ms = max_u64(self->pause_until_ms, logd->needs_room ? 0 : self->rest_until_ms);
     if (self->parts == NULL && loop_now_ms(logd->loop) >= due_ms) {
@@ -193,7 +224,7 @@ void evictor_look(struct evictor *self)
 void evictor_forget(struct evictor *self)
 {
     if (self->is_asked) { /* this object may be the reason */
-        memcpy(self->after, self->parts[self->file].file, sizeof(self->after));
+        pass_file(self);
     }
     proof_outdate(self->proof);
     end_batch(self);
@@ -220,6 +251,8 @@ struct evictor *evictor_new(struct logd *logd, struct store *store)
     struct evictor *self = OWNER_NEW(logd->owner, struct evictor);
     self->logd = logd;
     self->store = store;
+    self->first.stored_below = stored_below_of_first;
+    self->last.stored_below = trim_stored_below;
     self->proof = proof_new(logd, store);
     owner_on_end(logd->workers, evictor_on_end, self);
     return self;

@@ -1,5 +1,6 @@
 /* evict: deletes old records of which the store has a copy, if this disk has too many of them, or
- * too little room. Each replica does it for itself, the oldest files first.
+ * too little room. Each replica does it for itself, the oldest files first. Tables and compacted
+ * streams go last, and only for lack of room.
  *
  * Right before a file is evicted, the objects with its records are read from the store. A full disk
  * is no exception. If they are not intact, the file stays until they are uploaded again (audit.h),

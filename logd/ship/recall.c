@@ -5,10 +5,12 @@
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/job.h"
 #include "logd/stream/body.h"
+#include "logd/stream/disk_room.h"
 #include "logd/stream/trim.h"
 
 enum {
     FILE_BYTES = 16 << 20, /* before compression */
+    FILE_BYTES_MIN = 256 << 10,
     TURN_RUNS = 16,
     STUCK_MS = 10000,
     PAUSE_MS = 10000, /* of a stream that has failed */
@@ -19,6 +21,9 @@ struct recaller {
     struct stream *stream; /* NULL: there is nothing to do */
     struct job *job;
     bool is_running; /* the job's thread */
+    bool mends;      /* damaged records; otherwise it takes evicted ones */
+    uint64_t bytes_max;
+    uint64_t first;
     uint64_t offset;
     uint64_t moved_ms;
 };
@@ -39,8 +44,29 @@ struct recaller *recaller_new(struct logd *logd)
 
 static bool is_wanted(const struct stream *stream)
 {
-    return (stream->spec.table || stream->spec.per_key != 0) && !stream->is_restoring &&
-           stream->replica != NULL && !stream_is_gone(stream) && !stream_is_removed(stream);
+    return !stream->is_restoring && stream->replica != NULL && !stream_is_gone(stream) &&
+           !stream_is_removed(stream) && !stream_is_stopped(stream);
+}
+
+/* The first record to mend; 0: there is none. Forgets those that need or allow no mend any more. */
+static uint64_t find_damaged(struct stream *stream)
+{
+    const struct chunks *chunks = stream->logd->chunks;
+    struct range range;
+    while (stream->ship.damaged != NULL && ranges_lowest(stream->ship.damaged, &range)) {
+        if (range.first < stream->first_offset) {
+            range.last = stream->first_offset - 1;
+        } else if (chunks_is_evicted(chunks, &stream->id, range.first)) {
+            range.last = chunks_find(chunks, &stream->id, range.first)->last;
+        } else if (range.first < stream->shipped.end &&
+                   (stream_is_repairing(stream, range.first) ||
+                    !stream_is_corrupt(stream, range.first, &range.last))) {
+            return range.first;
+        }
+        (void) ranges_clear_range(stream->ship.damaged, range.first, range.last); /* any number */
+    }
+    ranges_destroy(&stream->ship.damaged);
+    return 0;
 }
 
 /* The first kept record that is only in the store; 0: there is none. */
@@ -50,7 +76,7 @@ static uint64_t find_evicted(struct stream *stream)
     uint64_t *from = &stream->ship.local_below;
     const struct chunk_place *place;
     *from = max_u64(*from, stream->first_offset);
-    while (*from < stream->shipped.end &&
+    while (trim_goes_last(stream) && *from < stream->shipped.end &&
            (place = chunks_find(chunks, &stream->id, *from)) != NULL) {
         *from = max_u64(*from, place->first);
         if (chunks_is_evicted(chunks, &stream->id, *from) &&
@@ -67,55 +93,91 @@ static uint64_t reserve_of(const struct logd *logd)
     return chunks_reserve(logd->chunks) + logd->options.journal.file_bytes;
 }
 
-static bool has_room(const struct logd *logd)
+static uint64_t room_for_evicted(const struct logd *logd)
 {
-    uint64_t free_bytes = 0;
-    return !logd->needs_room && fs_free_bytes(logd->dir_fd, &free_bytes) == 0 &&
-           free_bytes > reserve_of(logd) + FILE_BYTES;
+    uint64_t held = 0;
+    STREAM_EACH (logd, stream) {
+        held += trim_goes_last(stream) ? chunks_local_bytes(logd->chunks, &stream->id) : 0;
+    }
+    return disk_room_for_downloads(logd, held);
 }
 
-void recaller_look(struct recaller *self)
+/* Of the streams with such records, take the one whose last turn is longest ago. */
+static void begin_file(struct recaller *self, bool mends)
 {
     struct logd *logd = self->logd;
+    uint64_t (*find)(struct stream *) = mends ? find_damaged : find_evicted;
     uint64_t now_ms = loop_now_ms(logd->loop);
-    struct stream *next = NULL; /* the one whose last turn is longest ago */
+    struct stream *next = NULL;
     STREAM_EACH_WHILE (logd, stream, self->stream == NULL && !logd->draining) {
         if (!is_wanted(stream)) {
             stream->ship.local_below = 0;
         } else if (stream->ship.recall_after_ms <=
                        (next != NULL ? next->ship.recall_after_ms : now_ms) &&
-                   find_evicted(stream) != 0) {
+                   find(stream) != 0) {
             next = stream;
         }
     }
-    if (next != NULL && has_room(logd)) {
-        *self = (struct recaller){.logd = logd,
-                                  .stream = next,
-                                  .job = job_new(logd->chunks, reserve_of(logd)),
-                                  .offset = find_evicted(next),
-                                  .moved_ms = now_ms};
-        next->holds++;
-        job_begin_stream(self->job, &next->id, next->spec.table);
-        loop_wake(logd->loop);
+    if (next == NULL) {
+        return;
     }
+    /* A mend takes the place of the damaged file, so it needs room only for a moment. */
+    uint64_t room = mends ? disk_room_above(logd, reserve_of(logd)) / 2 : room_for_evicted(logd);
+    if (room < FILE_BYTES_MIN) {
+        return;
+    }
+    *self = (struct recaller){.logd = logd,
+                              .stream = next,
+                              .job = job_new(logd->chunks, reserve_of(logd)),
+                              .mends = mends,
+                              .bytes_max = min_u64(room, FILE_BYTES),
+                              .moved_ms = now_ms};
+    self->first = self->offset = find(next);
+    next->holds++;
+    job_begin_stream(self->job, &next->id, next->spec.table);
+    loop_wake(logd->loop);
+}
+
+void recaller_look(struct recaller *self)
+{
+    bool mends = !self->mends; /* the two kinds take turns */
+    begin_file(self, mends);
+    begin_file(self, !mends);
+}
+
+/* Where the records end that the file needs next; 0: it needs no more. */
+static uint64_t find_end(const struct recaller *self)
+{
+    const struct stream *stream = self->stream;
+    const struct chunks *chunks = self->logd->chunks;
+    struct range range;
+    if (!is_wanted(stream) || self->offset < stream->first_offset ||
+        self->offset >= stream->shipped.end || job_bytes(self->job) >= self->bytes_max) {
+        return 0;
+    }
+    if (self->mends) {
+        return ranges_find(stream->ship.damaged, self->offset, &range) ? range.last + 1 : 0;
+    }
+    return chunks_is_evicted(chunks, &stream->id, self->offset)
+               ? chunks_find(chunks, &stream->id, self->offset)->last + 1
+               : 0;
 }
 
 /* Copy the next run. Returns 0, ERR_AGAIN while the store sends it, or another error. */
-static int read_run(struct recaller *self)
+static int read_run(struct recaller *self, uint64_t end)
 {
     LOCAL_BUF(plain);
     struct cold_run run;
     uint64_t begin = self->offset;
     uint64_t last;
-    int error = stream_is_corrupt(self->stream, begin, &last)
+    int error = stream_is_repairing(self->stream, begin) ? ERR_AGAIN
+                : stream_is_corrupt(self->stream, begin, &last)
                     ? ERR_CORRUPT
                     : stream_read_run(self->stream, begin, &run);
     for (size_t i = 0; error == 0 && i < run.count && run.items[i].base <= self->offset; i++) {
         const struct stored *item = &run.items[i];
         struct chunk_batch batch = {item->base, item->count, item->ts_us, item->batch.bytes};
-        error = chunk_batch_cut_any(
-            &batch, self->offset,
-            chunks_find(self->logd->chunks, &self->stream->id, begin)->last + 1, &plain);
+        error = chunk_batch_cut_any(&batch, self->offset, end, &plain);
         if (error == 0 && batch.count != 0) {
             job_add(self->job, batch.base, batch.count, batch.ts_us, batch.batch);
             self->offset += batch.count;
@@ -129,14 +191,12 @@ static int read_run(struct recaller *self)
 static bool read_some(struct recaller *self)
 {
     struct logd *logd = self->logd;
-    const struct stream *stream = self->stream;
     for (unsigned i = 0; i < TURN_RUNS; i++) {
-        if (!is_wanted(stream) || self->offset < stream->first_offset ||
-            job_bytes(self->job) >= FILE_BYTES ||
-            !chunks_is_evicted(logd->chunks, &stream->id, self->offset)) {
+        uint64_t end = find_end(self);
+        if (end == 0) {
             return false;
         }
-        int error = read_run(self);
+        int error = read_run(self, end);
         if (error != 0) {
             return error == ERR_AGAIN && loop_now_ms(logd->loop) < self->moved_ms + STUCK_MS;
         }
@@ -150,6 +210,14 @@ static void end_file(struct recaller *self, bool is_stored)
     struct stream *stream = self->stream;
     stream->ship.recall_after_ms = loop_now_ms(self->logd->loop) + (is_stored ? 0 : PAUSE_MS);
     trim_chunks(stream); /* it may have removed the records meanwhile */
+    if (is_stored && self->mends && is_wanted(stream)) {
+        uint64_t count = ranges_clear_range(stream->ship.damaged, self->first, self->offset - 1);
+        log_info("records of a damaged place were stored again",
+                 "log_group=%" PRIu64 " first=%" PRIu64 " count=%" PRIu64, stream->log_group,
+                 self->first, count);
+        trim_extents(stream);
+        self->logd->look_for_unused_files = true;
+    }
     stream->holds--;
     job_destroy(&self->job);
     self->stream = NULL;

@@ -1,6 +1,8 @@
-/* recall: brings the records of tables and compacted streams back from the object store to this
- * disk. Such streams are never evicted, because each new leader scans them. But they may have been
- * restored from the store, or have been ordinary streams before. Each replica fetches its own. */
+/* recall: brings records back from the object store to this disk, as far as it has room
+ * (stream/disk_room.h). Each replica fetches its own:
+ * - those of any stream whose place here is damaged. The damaged file stays until newer ones have
+ *   all its records, because the store may have lost some;
+ * - evicted ones of tables and compacted streams, because each new leader scans them. */
 #ifndef LOGD_SHIP_RECALL_H
 #define LOGD_SHIP_RECALL_H
 

@@ -192,6 +192,36 @@ static int check_blanks(struct stream *self, uint64_t offset, struct cold_run *r
     return 0;
 }
 
+/* This disk should have the uploaded record, but cannot read it. Let all of its place be written
+ * again (ship/recall.h), so that the damaged file can go. */
+static void want_mend(struct stream *self, uint64_t offset)
+{
+    const struct chunks *chunks = self->logd->chunks;
+    const struct chunk_place *place = chunks_find(chunks, &self->id, offset);
+    const struct extent *extent = cold_extent(&self->extents, offset);
+    struct cold_stream places = stream_places(self);
+    uint64_t end = shipped_lacks(&self->shipped, offset).first;
+    uint64_t first = offset;
+    struct range known;
+    if (self->ship.damaged != NULL && ranges_find(self->ship.damaged, offset, &known)) {
+        return;
+    }
+    if (place != NULL && place->first <= offset) {
+        first = place->first;
+        end = min_u64(end, place->last + 1);
+    } else if (extent != NULL) {
+        end = min_u64(end, extent->base + extent->records);
+    } else {
+        end = cold_next(chunks, &places, offset, end);
+    }
+    self->ship.damaged = self->ship.damaged != NULL ? self->ship.damaged : ranges_new();
+    ranges_set(self->ship.damaged, first, max_u64(offset, end - 1), 0);
+    log_error("stored records are damaged",
+              "log_group=%" PRIu64 " offset=%" PRIu64
+              " action=\"they are read from the object store\"",
+              self->log_group, offset);
+}
+
 int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_run)
 {
     struct logd *logd = self->logd;
@@ -205,10 +235,7 @@ int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_r
     }
     if (error == ERR_AGAIN && wants_add(logd, self, offset) &&
         !chunks_is_evicted(logd->chunks, &self->id, offset)) {
-        log_error("stored records are damaged",
-                  "log_group=%" PRIu64 " offset=%" PRIu64
-                  " action=\"they are read from the object store\"",
-                  self->log_group, offset);
+        want_mend(self, offset);
         if (has_others(self) && read_run(self, offset, 0, ret_run) == 0 && ret_run->damaged &&
             run_find(ret_run, offset) == NULL) {
             /* the disk gets them again from another replica */
@@ -320,10 +347,11 @@ static bool stays_packed(const struct stream *self, const struct stream_ask *ask
            offset_set_count(removal_hidden(self), offset, end) == 0;
 }
 
-/* Like unpacked_get_part. It also notes damage, and then may return ERR_AGAIN. */
-static int stream_unpack(struct stream *self, const struct stored **stored, uint64_t offset)
+/* Like unpacked_read. It also notes damage, and then may return ERR_AGAIN. */
+static int stream_unpack(struct stream *self, const struct stored **stored, struct unpacked_ask ask)
 {
-    int error = unpacked_get_part(self->logd->unpacked, self->log_group, offset, stored);
+    uint64_t offset = ask.offset;
+    int error = unpacked_read(self->logd->unpacked, self->log_group, ask, stored);
     logd_start_saving(self->logd); /* which empties the cache later */
     if (error == ERR_CORRUPT) {
         stream_note_corrupt(self, offset, (*stored)->base + (*stored)->count - 1,
@@ -338,15 +366,15 @@ static int page_begin(struct stream *self, struct stream_page *page, struct page
 {
     bool is_packed = stays_packed(self, ask, stored, ask->offset);
     bool must_unpack = !is_packed && batch_is_packed(stored->batch.bytes);
-    uint64_t batch_end = stored->base + stored->count;
-    int error = must_unpack ? stream_unpack(self, &stored, ask->offset) : 0;
+    uint64_t bytes_max = must_unpack && ask->takes_rest ? UINT64_MAX : ask->bytes_max;
+    struct unpacked_ask part = {ask->offset, ask->records_max, bytes_max};
+    int error = must_unpack ? stream_unpack(self, &stored, part) : 0;
     if (error != 0) {
         return error;
     }
     struct span bytes = stored->batch.bytes;
     uint32_t records = stored->count;
     uint32_t skip = (uint32_t) (ask->offset - stored->base);
-    uint64_t bytes_max = must_unpack && ask->takes_rest ? bytes.size : ask->bytes_max;
     if (!is_packed && (skip > 0 || records > ask->records_max || bytes.size > bytes_max)) {
         error = batch_slice(bytes, skip, ask->records_max, bytes_max, &bytes, &records);
         if (error != 0) {
@@ -359,9 +387,6 @@ static int page_begin(struct stream *self, struct stream_page *page, struct page
     bool added = page_add_time(page, 0, stored->ts_us);
     INVARIANT(added);
     page_add(page, parts, stored, bytes, records);
-    if (must_unpack && ask->offset + records < batch_end) {
-        unpacked_expect(self->logd->unpacked, ask->offset + records);
-    }
     return 0;
 }
 
@@ -403,9 +428,10 @@ static void page_go_on(struct stream *self, struct stream_page *page, struct pag
         bool must_unpack = !is_packed && batch_is_packed(stored->batch.bytes);
         uint64_t bytes =
             must_unpack ? batch_plain_bytes(stored->batch.bytes) : stored->batch.bytes.size;
+        struct unpacked_ask rest = {offset, UINT32_MAX, UINT64_MAX};
         if (bytes >= whole_bytes || stored->base + stored->count > end ||
             (is_packed && ask->is_scan) ||
-            (must_unpack && (bytes > room || stream_unpack(self, &stored, offset) != 0))) {
+            (must_unpack && (bytes > room || stream_unpack(self, &stored, rest) != 0))) {
             return;
         }
         struct chunk_batch part = {stored->base, stored->count, stored->ts_us, stored->batch.bytes};

@@ -98,9 +98,10 @@ static bool find_record(const struct rereader *self, const struct stream *stream
 static uint64_t read_record(struct rereader *self, struct stream *stream, uint64_t offset)
 {
     struct cold_run run;
-    uint64_t last = offset;
-    if (stream_is_corrupt(stream, offset, &last)) {
-        self->offset = last + 1;
+    struct range known = {0};
+    if (stream_is_corrupt(stream, offset, &known.last) ||
+        (stream->ship.damaged != NULL && ranges_find(stream->ship.damaged, offset, &known))) {
+        self->offset = known.last + 1;
         return 0;
     }
     cold_drop(self->logd->cold, stream->log_group); /* it may have a good copy from before */

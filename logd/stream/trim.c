@@ -112,12 +112,17 @@ bool trim_ahead(struct stream *stream, uint64_t first_offset)
     return trim_live_bytes(stream) != bytes || extents->count != count;
 }
 
+bool trim_goes_last(const struct stream *stream)
+{
+    return stream->spec.table || stream->spec.per_key != 0;
+}
+
 uint64_t trim_stored_below(void *ud, const struct uuid *id)
 {
     const struct logd *logd = ud;
     const struct stream *stream = hash_get(logd->stream_ids, uuid_span(id));
-    if (stream == NULL || stream->spec.table || stream->spec.per_key != 0) {
-        return 0; /* scans and gets would need the store */
+    if (stream == NULL || (trim_goes_last(stream) && !logd->needs_room)) {
+        return 0;
     }
     /* The last record stays, because publishers may ask for its ID. */
     uint64_t last = stream->next_offset - 1;

@@ -25,6 +25,8 @@ void trim_extents(struct stream *stream);
 bool trim_ahead(struct stream *stream, uint64_t first_offset);
 /* Delete the chunks that have only removed records. */
 void trim_chunks(struct stream *stream);
+/* Are its records evicted only if nothing else makes room on the disk? Scans and gets need them. */
+bool trim_goes_last(const struct stream *stream);
 /* The stream's records below this offset were uploaded, and are not needed here. `ud` is the logd
  * (chunks_find_stored). */
 uint64_t trim_stored_below(void *ud, const struct uuid *id);

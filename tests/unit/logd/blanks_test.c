@@ -333,7 +333,7 @@ TEST(only_uploaded_records_become_blanks)
     (void) check_kept(stream);
 
     ck_assert_uint_eq(trim_stored_below(node->logd, &stream->id), 1000);
-    stream->spec.per_key = 1; /* then nothing may be evicted */
+    stream->spec.per_key = 1; /* then it is evicted only for lack of room */
     ck_assert_uint_eq(trim_stored_below(node->logd, &stream->id), 0);
 }
 

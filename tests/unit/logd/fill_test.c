@@ -684,6 +684,31 @@ TEST_WITHIN(new_replicas_do_not_copy_what_is_in_the_object_store, 60)
     depot_end(&shared.depot);
 }
 
+TEST_WITHIN(a_new_replica_without_room_leaves_uploaded_records_in_the_store, 60)
+{
+    struct shared shared = {0};
+    struct trio *trio = &shared.trio;
+    begin_with_store(&shared, 1 << 30);
+    uint64_t count = publish_and_seal(trio, 0);
+    const struct stream *stream = node_stream(node_of(trio, 0), TRIO_STREAM);
+    while (stream->shipped.end < 20000) {
+        trio_turn(trio);
+    }
+    node_of(trio, 1)->logd->options.local_bytes = 1;
+    trio_place(trio, (const uint32_t[]){1, 2, 3});
+    while (!trio->replicas.is_settled) {
+        trio_turn(trio);
+    }
+    for (unsigned i = 1; i < TRIO; i++) {
+        (void) wait_for_all(trio, i, count);
+        ck_assert(chunks_is_evicted(node_of(trio, i)->logd->chunks, &stream->id, 15000) ==
+                  (i == 1));
+    }
+    depot_close(&shared.depot);
+    trio_end(trio);
+    depot_end(&shared.depot);
+}
+
 /* Somebody has set another store, or a rule of the bucket has deleted objects. */
 TEST_WITHIN(new_replicas_copy_records_that_the_object_store_has_lost, 60)
 {

@@ -186,6 +186,7 @@ TEST_WITH(shipping, a_table_gets_its_evicted_records_back_and_then_needs_no_stor
     struct node *node = &shipping->node;
     uint64_t end = shipping_fill(shipping);
     (void) node_remove(node, NODE_STREAM, 2, 2);
+    node->options.local_bytes = 1 << 30;
     VIEW_WRITE(&spec, stream_spec, .table = true);
     snapshot_begin(&node->changes, ++node->revision, false);
     catalog_stream_append(&node->changes, NODE_STREAM, 2, buf_span(&spec));

@@ -3,6 +3,12 @@
 #include "logd/records/unpacked.h"
 #include "tests/unit/common/packed/sample.h"
 
+static int read_page(struct unpacked *cache, uint64_t stream, uint64_t offset, uint64_t bytes,
+                     const struct stored **stored)
+{
+    return unpacked_read(cache, stream, (struct unpacked_ask){offset, UINT32_MAX, bytes}, stored);
+}
+
 TEST(unpacked_serves_more_readers_than_it_can_keep_whole_batches_for)
 {
     enum { STREAMS = 60, RECORDS = 600, ROUNDS = 5 };
@@ -19,20 +25,20 @@ TEST(unpacked_serves_more_readers_than_it_can_keep_whole_batches_for)
     for (uint32_t i = 0; i < STREAMS * ROUNDS; i++) {
         const struct stored *plain = &packed;
         uint32_t offset = 1 + i / STREAMS;
-        ck_assert_int_eq(unpacked_get_part(cache, i % STREAMS, offset, &plain), 0);
+        ck_assert_int_eq(read_page(cache, i % STREAMS, offset, 1, &plain), 0);
         uint32_t skip = offset - (uint32_t) plain->base;
         ck_assert(batch_slice(buf_span(&sample.plain), offset - 1, 1, 1, &wanted, &count) == 0);
         ck_assert(batch_slice(plain->batch.bytes, skip, 1, 1, &got, &count) == 0);
         ck_assert(span_equal(got, wanted));
-        unpacked_expect(cache, offset + 1);
     }
     ck_assert(unpackings == STREAMS && unpacked_bytes(cache) < STREAMS * sample.plain.size);
 
     const struct stored *whole = &packed;
     ck_assert_int_eq(unpacked_get(cache, 0, &whole), 0);
     ck_assert(span_equal(whole->batch.bytes, buf_span(&sample.plain)));
-    unpacked_age(cache);
-    unpacked_age(cache);
+    for (unsigned i = 0; i < UNPACKED_AGE_MAX; i++) {
+        unpacked_age(cache);
+    }
     ck_assert_uint_eq(unpacked_bytes(cache), 0);
 }
 
@@ -52,13 +58,10 @@ TEST(unpacked_shares_its_room_among_the_readers_of_large_batches)
     for (uint32_t i = 0; i < STREAMS * ROUNDS; i++) {
         const struct stored *plain = &packed;
         uint32_t offset = 1 + done[i % STREAMS];
-        ck_assert_int_eq(unpacked_get_part(cache, i % STREAMS, offset, &plain), 0);
+        ck_assert_int_eq(read_page(cache, i % STREAMS, offset, PAGE_BYTES, &plain), 0);
         uint32_t skip = offset - (uint32_t) plain->base;
         ck_assert(batch_slice(plain->batch.bytes, skip, RECORDS, PAGE_BYTES, &page, &count) == 0);
         done[i % STREAMS] += count;
-        if (done[i % STREAMS] < RECORDS) {
-            unpacked_expect(cache, offset + count);
-        }
     }
     ck_assert_uint_eq(unpackings, STREAMS);
     ck_assert_uint_lt(unpacked_bytes(cache), STREAMS * sample.plain.size);
@@ -108,18 +111,34 @@ TEST(unpacked_unpacks_once_for_many_readers_of_batches_that_compress_well)
             continue;
         }
         const struct stored *plain = &packed;
-        ck_assert_int_eq(unpacked_get_part(cache, i, 1 + done[i], &plain), 0);
+        ck_assert_int_eq(read_page(cache, i, 1 + done[i], PAGE_BYTES, &plain), 0);
         uint32_t skip = 1 + done[i] - (uint32_t) plain->base;
         ck_assert(batch_slice(plain->batch.bytes, skip, RECORDS, PAGE_BYTES, &page, &count) == 0);
         ck_assert(
             batch_slice(buf_span(&sample.plain), done[i], count, PAGE_BYTES, &wanted, &count) == 0);
         ck_assert(span_equal(page, wanted));
         done[i] += count;
-        if (done[i] < RECORDS) {
-            unpacked_expect(cache, 1 + done[i]);
-        } else {
-            ended++;
-        }
+        ended += done[i] == RECORDS;
     }
     ck_assert_uint_eq(unpackings, STREAMS);
+}
+
+TEST(unpacked_unpacks_at_most_twice_for_groups_that_look_ahead_and_go_back)
+{
+    enum { STREAMS = 24, RECORDS = 200, ROUNDS = 6 };
+    uint64_t unpackings = 0;
+    struct sample sample CLOSED_BY(sample_release) = sample_of_zeros(RECORDS);
+    struct payload *bytes CLOSED_BY(payload_unref) = payload_copy(buf_span(&sample.packed));
+    struct unpacked *cache CLOSED_BY(unpacked_destroy) = unpacked_new(1000, &unpackings);
+    const struct stored packed = {1, RECORDS, 1, {bytes, payload_span(bytes)}};
+    for (uint32_t i = 0; i < STREAMS * ROUNDS; i++) {
+        const uint64_t offsets[] = {1 + i / STREAMS, RECORDS / 2, RECORDS};
+        for (size_t j = 0; j < 3; j++) {
+            const struct stored *plain = &packed;
+            ck_assert_int_eq(read_page(cache, i % STREAMS, offsets[j], 1, &plain), 0);
+            ck_assert(plain->base == offsets[j] && plain->count == 1);
+        }
+    }
+    ck_assert_uint_le(unpackings, (uint64_t) 2 * STREAMS);
+    ck_assert_uint_eq(unpacked_total(cache), unpackings * sample.plain.size);
 }
