@@ -53,7 +53,7 @@ bool chunk_may_have_blanks(struct span header)
 struct uuid chunk_disowned_id(const struct uuid *stream)
 {
     struct span word = span_of("RAILDISOWNED");
-    struct uuid id;
+    struct uuid id = {0};
     span_copy(id.bytes, word);
     bytes_put_u32(id.bytes + word.size, bytes_get_u32(stream->bytes + word.size) ^
                                             crc32c_extend(0, span_make(stream->bytes, word.size)) ^

@@ -258,8 +258,10 @@ static int recovery_disown_older(const struct stream *stream)
     for (size_t i = stream->extents.count; i-- > 0;) {
         const struct extent *extent = &stream->extents.items[i];
         if (extent->records != 0 && extent->base + extent->records == end) {
+            /* a leader's first entry has no time */
+            uint64_t first_us = max_u64(extent->first_ts_us, i != 0 ? extent[-1].last_ts_us : 0);
             end = extent->base;
-            from = has_older_chunk(stream, end, extent->first_ts_us) ? end : from;
+            from = has_older_chunk(stream, end, first_us) ? end : from;
         }
     }
     int error = from != 0 ? ERR_AGAIN : 0;
