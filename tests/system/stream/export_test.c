@@ -61,8 +61,7 @@ TEST_WITHIN(an_import_takes_records_that_only_other_protocols_can_publish, 60)
             "$A stream import a odd; "
             "$A stream export a | cut -d ' ' -f 5- | cmp - <(cut -c 2- odd)"),
         OK);
-    ck_assert_int_ne(SHELL("$A stream ensure b record_max_bytes=1000; $A stream import b $D/odd"),
-                     OK);
+    ck_assert_int_ne(SHELL("$A stream ensure b --record-max 1000; $A stream import b $D/odd"), OK);
     ck_assert(process_complained(&said, "the stream's record_max_bytes"));
 }
 
