@@ -71,8 +71,10 @@ def eventually(
 ) -> T:
     """Repeat while it raises NotYet. Call `hurry` ever more rarely, for slow machines.
 
-    At least `calm_s` seconds pass before each such call."""
+    At least `calm_s` seconds pass before each such call. A jump of the clocks also interrupts work,
+    and begins the waits of new leaders again. So a long calm follows the last call."""
     began, hurry_at, hurries_left = time.monotonic(), 1.0 + calm_s, 8 if hurry else 0
+    late_at = PATIENCE
     while True:
         try:
             return attempt()
@@ -80,10 +82,11 @@ def eventually(
             waited = time.monotonic() - began
             if isinstance(reason, Unsure) and not repeatable:
                 raise
-            if waited > PATIENCE and hurries_left <= 0:
+            if waited > late_at and hurries_left <= 0:
                 raise Late(f"{reason} (for {waited:.0f} s)") from None
-        if hurry and waited > hurry_at:
+        if hurry and waited > hurry_at and (waited < PATIENCE or hurries_left > 0):
             hurry()
             hurries_left -= 1
+            late_at = max(late_at, time.monotonic() - began + PATIENCE / 2)
             hurry_at = 1.2 * (time.monotonic() - began) + 1.5 + calm_s
         time.sleep(min(0.02 + waited / 4, 0.5))

@@ -132,7 +132,7 @@ def small_requests(world: World, shape: Settings) -> None:
 def read_a_wide_topic(world: World) -> None:
     """A client that takes turns among many partitions has each batch unpacked only a few times."""
     dice, node = world.dice, world.node
-    partitions, codec = dice.choice([50, 100, 200]), dice.choice(PACKING)
+    partitions, codec = dice.choice([50, 112, 200]), dice.choice(PACKING)
     values = [noise(dice, 100) + "text " * 180 for _ in range(WIDE_BYTES // partitions // 1000)]
     now_ms, count = int(world.machine.now_ms()), partitions * len(values)
     batch = compressed(codec, [Record(now_ms, v[:2].encode(), v.encode()) for v in values])
