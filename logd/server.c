@@ -149,11 +149,25 @@ static void logd_take_no_work(struct logd *self)
     loop_wake(self->loop); /* the end of that turn checks whether everything is answered */
 }
 
+/* A publish whose stream has lost its majority may never be decided. Its client repeats it. */
+static bool logd_has_answered_all(struct logd *self)
+{
+    uint64_t undecided = 0;
+    STREAM_EACH (self, stream) {
+        if (stream->replica != NULL && replica_leader(stream->replica).node == 0) {
+            LIST_FOREACH (&stream->publishes, node) {
+                undecided++;
+            }
+        }
+    }
+    return append_open_count(self->append) == undecided;
+}
+
 static void logd_check_drained(struct logd *self)
 {
     if (self->leaving && !self->draining && handover_has_left(self->handover)) {
         logd_take_no_work(self);
-    } else if (self->draining && !self->drained && append_open_count(self->append) == 0 &&
+    } else if (self->draining && !self->drained && logd_has_answered_all(self) &&
                journal_queued_bytes(self->journal) == 0) {
         self->drained = true;
         if (self->options.on_drained != NULL) {

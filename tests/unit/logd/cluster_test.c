@@ -154,6 +154,25 @@ static void publish_at(struct trio *trio, unsigned number, struct answer *answer
     slice_release(&batch);
 }
 
+static bool has_a_publish(void *ud)
+{
+    return !list_is_empty(&node_stream(ud, TRIO_STREAM)->publishes);
+}
+
+TEST_WITH(trio, the_last_node_stops_although_a_publish_has_no_majority)
+{
+    static struct answer answer;
+    unsigned leader = trio_leader(trio);
+    struct node *node = &trio->nodes[leader].node;
+    publish_at(trio, leader, &answer);
+    node_run_until(node, has_a_publish, node); /* the others do not run */
+    trio_kill(trio, (leader + 1) % TRIO, 0);
+    trio_kill(trio, (leader + 2) % TRIO, 0);
+    logd_drain(node->logd);
+    trio_run_until(trio, node_is_drained, node);
+    ck_assert(!answer.done || answer.outcome != BUS_OK || answer.status != 0);
+}
+
 enum { ROUNDS = 12 };
 
 /* One or several nodes die at any write, with publishes in flight. */
