@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-from kafka_batches import PACKING, Record, compressed, noise
+from kafka_batches import PACKING, Record, compressed
 
 from . import costs, gateways, maintenance
 from .nodes import Node
@@ -133,15 +133,16 @@ def read_a_wide_topic(world: World) -> None:
     """A client that takes turns among many partitions has each batch unpacked only a few times."""
     dice, node = world.dice, world.node
     partitions, codec = dice.choice([50, 112, 200]), dice.choice(PACKING)
-    values = [noise(dice, 100) + "text " * 180 for _ in range(WIDE_BYTES // partitions // 1000)]
-    now_ms, count = int(world.machine.now_ms()), partitions * len(values)
+    records, noise_bytes = WIDE_BYTES // partitions // 1000, dice.choice([15, 30, 60])
+    values = [dice.randbytes(noise_bytes).hex().ljust(1000) for _ in range(records)]
+    now_ms, count = int(world.machine.now_ms()), partitions * records
     batch = compressed(codec, [Record(now_ms, v[:2].encode(), v.encode()) for v in values])
     with world.checking(Law.SMALL, "a wide topic"):
         for key in "JOURNAL_FILE_SIZE", "HISTORY_JOURNAL", "LIMITS_BATCH_SIZE", "MEMORY_TAIL":
             del world.machine.env[f"RAILGUN_LOGD_{key}"]
         maintenance.restart(world)
         node.insist("stream", "ensure", "wide", "--partitions", partitions)
-        world.machine.note(f"# each partition gets {len(values)} records in a batch with {codec}")
+        world.machine.note(f"# each partition gets {records} records in a batch with {codec}")
         for partition in range(partitions):
             eventually(partial(gateways.kafka_send, node, "wide", partition, batch))
         batches = node.metrics()["packed_batches_total"]
