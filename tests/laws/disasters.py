@@ -100,9 +100,6 @@ def resume(world: World, uses_store: bool) -> None:
     """After the catalogue has gone back."""
     repair(world, uses_store, "--all")
     succeed(world.node, "cluster", "resume")
-    if uses_store and world.subjects.keys() - {*maintenance.names(world)}:
-        maintenance.save_key(world)
-        world.node.insist("restore", "--from", f"dir:{world.store}", "--key", "key")
 
 
 # --- the ways back ---

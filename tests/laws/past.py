@@ -216,7 +216,8 @@ def go_back(world: World, moment: Moment) -> None:
 
 def stay_or_go_back(world: World, moment: Moment) -> None:
     """The store has the present. A stream may go back only as a whole, and if it has not grown."""
-    kind = "repair from the store"
+    kind, back = "repair from the store", world.deleted & {*maintenance.names(world)}
+    require(not back, f"the deleted streams {sorted(back)} are back")
     for name in moment.keys() & world.subjects.keys():
         then, now = deepcopy(moment[name]), world.subjects[name]
         with world.checking(Law.MAINTENANCE, kind, name):
