@@ -9,7 +9,9 @@
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 
-enum { BUS_MONITOR_HWM = 100000, BUS_MONITOR_READ_MAX = 64 };
+/* That also limits a daemon whose loop hangs: its peers connect again and again, and ZeroMQ keeps
+ * memory for each connection until the loop runs. ZeroMQ adds 1,000 events to the mark. */
+enum { BUS_MONITOR_HWM = 1000, BUS_MONITOR_READ_MAX = 64 };
 
 static const struct {
     unsigned number; /* the event's number in ZeroMQ */
@@ -131,6 +133,10 @@ void bus_monitor_await_lost(struct bus_monitor *self, unsigned count, uint64_t t
 void bus_monitor_stop(struct bus_monitor **self)
 {
     if (*self != NULL) {
+        /* An I/O thread that is blocked holds a lock that the next call needs. */
+        for (bool any = true; any;) {
+            (void) monitor_receive((*self)->pair, &any);
+        }
         (void) zmq_socket_monitor((*self)->socket, NULL, 0);
         loop_socket_remove(&(*self)->watch);
         (void) zmq_close((*self)->pair); /* fails only if this is not a socket */

@@ -1,6 +1,8 @@
 /* pulse: which silence ends a session. The tests run the rounds themselves. */
 #include "common/bus/private.h"
 
+#include <sys/un.h>
+
 #include "tests/lib/test.h"
 #include "tests/unit/common/bus/bus_lib.h"
 
@@ -73,4 +75,31 @@ TEST(an_earlier_release_on_this_node_owes_no_probes)
     pulse_open(&pair);
     pair.server.link->level = BUS_LEVEL_PULSE - 1;
     ck_assert_uint_eq(rounds_until_end(&pair, ON_TIME_MS), NEVER);
+}
+
+/* Connect and leave until the server, whose loop does not run, accepts no more. */
+static void visit_until_full(const struct pair *pair)
+{
+    const struct timeval patience = {.tv_usec = 200000};
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    (void) snprintf(address.sun_path, sizeof(address.sun_path), "/proc/self/fd/%d/server.sock",
+                    pair->server.bus->dir.fd);
+    int error = 0;
+    for (unsigned count = 0; error == 0 && count < 20000; count++) {
+        int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        (void) setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof(patience));
+        error = connect(fd, (const struct sockaddr *) &address, sizeof(address)) == 0 ? 0 : errno;
+        (void) close(fd);
+    }
+    ck_assert_int_eq(error, EAGAIN);
+}
+
+TEST(a_loop_that_hangs_collects_only_so_many_connections_and_can_go_on_or_end)
+{
+    struct pair pair = {0};
+    pulse_open(&pair);
+    visit_until_full(&pair);
+    run_through(pair.loop, &pair.client);
+    visit_until_full(&pair);
+    pair_close(&pair);
 }
