@@ -102,12 +102,13 @@ static int read_object(void *ud, const char *name, uint64_t begin, size_t size, 
                        char **ret_problem)
 {
     struct answers *self = ud;
+    static const struct answer refusal = {.is_refused = true};
     uint64_t position = begin + out->size;
     if (out->size >= size) {
         return 0;
     }
-    const struct answer *answer = self->only_lists ? &(const struct answer){.is_refused = true}
-                                                   : find(self, &self->objects, name, position);
+    const struct answer *answer =
+        self->only_lists ? &refusal : find(self, &self->objects, name, position);
     if (answer == NULL) {
         return waits(store_get(self->store, name, position,
                                max_u64(size - out->size, READ_BYTES_MIN), on_bytes, self));
