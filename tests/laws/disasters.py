@@ -100,6 +100,8 @@ def resume(world: World, uses_store: bool) -> None:
     """After the catalogue has gone back."""
     repair(world, uses_store, "--all")
     succeed(world.node, "cluster", "resume")
+    if world.setup.has_store:
+        succeed(world.node, "store", "take-over", "--yes")
 
 
 # --- the ways back ---
@@ -123,8 +125,6 @@ def all_snapshots_return(world: World, uses_store: bool) -> None:
         if len(world.nodes) > 1:
             succeed(world.dice.choice(world.nodes), "cluster", "recover", "--accept-loss")
         resume(world, with_store)
-        if world.setup.has_store:
-            succeed(world.node, "store", "take-over", "--yes")
         judge(world, with_store, moment)
 
 
