@@ -88,7 +88,7 @@ def outgrow_the_disks(world: World) -> None:
             hashes |= publish(world, "archive", at)
             publish(world, "other", at)
     with world.checking(Law.MAINTENANCE, "small disks"):
-        text = eventually(lambda: world.node.run("read", "archive", "-f", "%k:%s\n"))
+        text = eventually(lambda: world.node.run("read", "archive", "-f", "%k:%p\n"))
         wrong = hashes ^ {*map(hash, text.splitlines())}
         require(not wrong, f"{len(wrong)} records are lost or wrong")
         world.node.get("streams/archive/keys/0.0")
