@@ -301,14 +301,19 @@ static int add_batch(struct chunk_writer *self, struct chunk_batch new)
     return 0;
 }
 
+static void add_to_sum(struct chunk_writer *self, struct span batch, uint32_t count)
+{
+    self->sum.size += batch_measure(batch).size;
+    self->sum.records += batch.size != 0 ? count : 0;
+}
+
 int chunk_writer_add(struct chunk_writer *self, uint64_t base, uint32_t count, uint64_t ts_us,
                      struct span batch)
 {
     INVARIANT(!chunk_writer_is_full(self));
     struct chunk_batch part = {.base = base, .ts_us = ts_us};
     int error = max_u64(batch.size, batch_plain_bytes(batch)) > BATCH_BYTES_MAX ? ERR_TOO_LARGE : 0;
-    self->sum.size += batch_measure(batch).size;
-    self->sum.records += batch.size != 0 ? count : 0;
+    add_to_sum(self, batch, count);
     while (error == 0 && self->is_for_gets && batch.size > GET_BLOCK_BYTES &&
            batch_slice(batch, 0, count, GET_BLOCK_BYTES, &part.batch, &part.count) == 0 &&
            part.count < count && part.batch.size < batch.size) {
@@ -382,7 +387,8 @@ static int join_block(struct chunk_writer *self, const struct chunk *chunk,
     return error;
 }
 
-/* Add some records of a block: they are compressed again. */
+/* Add a block of a chunk that is cut. The chunk's sum does not fit, so the records are measured. If
+ * the block is cut too, they are compressed again. */
 static int join_part(struct chunk_writer *self, const struct chunk *chunk,
                      const struct chunk_block *block, struct span stored, uint64_t from,
                      uint64_t end)
@@ -391,14 +397,18 @@ static int join_part(struct chunk_writer *self, const struct chunk *chunk,
     LOCAL_BUF(plain);
     struct chunk_records records;
     struct chunk_batch batch;
+    bool is_whole = block->first >= from && block->first + block->records <= end;
     int error = chunk_read_stored(chunk, block, stored, &content, &records);
     int more = error == 0 ? 1 : 0;
     while (error == 0 && (more = chunk_batch_next(&records, &batch)) == 1) {
         error = chunk_batch_cut_any(&batch, from, end, &plain);
-        error = error == 0 && batch.count != 0 ? add_batch(self, batch) : error;
+        if (error == 0 && batch.count != 0) {
+            add_to_sum(self, batch.batch, batch.count);
+            error = is_whole ? 0 : add_batch(self, batch);
+        }
     }
     error = error != 0 ? error : more;
-    return error == 0 ? end_block(self) : error;
+    return error != 0 ? error : is_whole ? join_block(self, chunk, block, stored) : end_block(self);
 }
 
 int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, struct span blocks,
@@ -412,9 +422,12 @@ int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, stru
     if (blocks.size != chunk->bytes || from < self->next || chunk->last < from || from >= end) {
         return ERR_BAD_REQUEST;
     }
-    self->sum.size += chunk->sum.size;
-    /* With one record too many, the sum counts only as an upper bound. */
-    self->sum.records += chunk->sum.records + (chunk->sum.is_encoded ? 1 : 0);
+    bool is_whole = chunk->first >= from && chunk->last < end;
+    if (is_whole) {
+        self->sum.size += chunk->sum.size;
+        /* With one record too many, the sum counts only as an upper bound. */
+        self->sum.records += chunk->sum.records + (chunk->sum.is_encoded ? 1 : 0);
+    }
     int error = end_block(self);
     struct chunk_block block = {0};
     while (error == 0 && chunk_block_next(chunk, &block)) {
@@ -428,7 +441,7 @@ int chunk_writer_join(struct chunk_writer *self, const struct chunk *chunk, stru
             self->last_ts_us = block.first == end ? block.ts_us : self->last_ts_us;
             return 0;
         }
-        if (block.first >= from && block.first + block.records <= end) {
+        if (is_whole) {
             error = join_block(self, chunk, &block, stored);
         } else if (block.first + block.records > from) {
             error = join_part(self, chunk, &block, stored, from, end);

@@ -177,6 +177,7 @@ static void joins(const uint8_t *key, const uint8_t *new_key, uint64_t from)
     ck_assert_uint_eq(chunk.last, end + 7);
     ck_assert_uint_eq(chunk.last_ts_us, 7000);
     ck_assert_uint_eq(read_all(&chunk, &joined, &error), end - chunk.first + 3);
+    ck_assert_uint_eq(chunk.sum.records, end - chunk.first + 3);
     ck_assert_int_eq(error, 0);
 }
 
