@@ -133,8 +133,9 @@ def read_a_wide_topic(world: World) -> None:
     """A client that takes turns among many partitions has each batch unpacked only a few times."""
     dice, node = world.dice, world.node
     partitions, codec = dice.choice([50, 112, 200]), dice.choice(PACKING)
-    records, noise_bytes = WIDE_BYTES // partitions // 1000, dice.choice([15, 30, 60])
-    values = [dice.randbytes(noise_bytes).hex().ljust(1000) for _ in range(records)]
+    noise_bytes, size = dice.choice([15, 30, 60]), dice.choice([1020, 1500, 4000])
+    records = WIDE_BYTES // partitions // size
+    values = [dice.randbytes(noise_bytes).hex().ljust(size) for _ in range(records)]
     now_ms, count = int(world.machine.now_ms()), partitions * records
     batch = compressed(codec, [Record(now_ms, v[:2].encode(), v.encode()) for v in values])
     with world.checking(Law.SMALL, "a wide topic"):
