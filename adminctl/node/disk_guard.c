@@ -33,7 +33,7 @@ static bool has_folder(struct disk_guard *self)
 {
     struct stat now;
     if (stat(self->dir, &now) != 0) {
-        return may_be_there();
+        return errno != ENOENT && errno != ENOTDIR; /* the reader finds out whether others last */
     }
     self->folder = self->folder.st_mode != 0 ? self->folder : now;
     return now.st_dev == self->folder.st_dev && now.st_ino == self->folder.st_ino;
@@ -65,6 +65,7 @@ static bool keeps_mark(struct disk_guard *self)
 /* The thread may outlive the guard, because nobody can wait for it. */
 static struct {
     char dir[NODE_PATH_MAX];
+    atomic_bool has_begun;
     atomic_bool has_failed;
 } reader;
 
@@ -80,6 +81,7 @@ static bool can_read(const char *dir)
 /* Takes no lock and no memory, because the supervisor forks. */
 static void *read_until_failed(void *ud)
 {
+    atomic_store(&reader.has_begun, true);
     for (unsigned failed = 0; failed < FAILED_READS_MAX;) {
         (void) poll(NULL, 0, failed != 0 ? DISK_GUARD_LOOK_MS : READ_MS);
         failed = can_read(reader.dir) ? 0 : failed + 1;
@@ -95,6 +97,9 @@ bool disk_guard_look(struct disk_guard *self)
         (void) snprintf(reader.dir, sizeof(reader.dir), "%s", self->dir);
         self->has_reader = pthread_create(&thread, NULL, read_until_failed, NULL) == 0 &&
                            pthread_detach(thread) == 0;
+        while (self->has_reader && !atomic_load(&reader.has_begun)) {
+            (void) poll(NULL, 0, 1); /* its start may take memory */
+        }
     }
     return !atomic_load(&reader.has_failed) && has_folder(self) && keeps_mark(self);
 }

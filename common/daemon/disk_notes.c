@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
@@ -40,6 +41,19 @@ struct spot {
     uint64_t file_system;
 };
 
+/* For XFS, statfs gives only the number of the device, which the next disk gets too. 0: unknown. */
+static uint64_t xfs_id_at(const char *mount)
+{
+    struct geometry { /* the answer to XFS_IOC_FSGEOMETRY_V1 */
+        uint64_t words[14];
+    } answer = {{0}};
+    enum { UUID_AT = 8 };
+    LOCAL_FD(fd, open(mount, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    return fd >= 0 && ioctl(fd, _IOR('X', 100, struct geometry), &answer) == 0
+               ? answer.words[UUID_AT] ^ answer.words[UUID_AT + 1]
+               : 0;
+}
+
 /* File systems such as /tmp and /run are new after each boot. */
 static uint64_t file_system_at(const char *mount)
 {
@@ -52,7 +66,7 @@ static uint64_t file_system_at(const char *mount)
         return 0;
     }
     memcpy(&id, &info.f_fsid, sizeof(id));
-    return id;
+    return info.f_type == XFS_SUPER_MAGIC ? xfs_id_at(mount) : id;
 }
 
 static void spot_find(const char *folder, struct spot *ret_spot)

@@ -13,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -102,16 +101,6 @@ static int log_put(const char *key, struct span rest)
     return 0;
 }
 
-/* Not even SIGKILL ends a thread that waits for a disk. If it shared the descriptors, the clients of
- * a dead process would stay connected. */
-static int log_leave_descriptors(const char *key, struct span nothing)
-{
-    enum { UNSHARE = 2 }; /* CLOSE_RANGE_UNSHARE */
-    (void) key;
-    (void) nothing;
-    return syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, UNSHARE) == 0 ? 0 : ERR_UNSUPPORTED;
-}
-
 bool log_flush(void)
 {
     return spool_flush(&log_spool);
@@ -125,9 +114,7 @@ static void log_at_exit(void)
 void log_start_writer(void)
 {
     if (spool_start(&log_spool)) {
-        /* the log works without either */
-        (void) spool_run(&log_spool, &(struct spool_order){log_leave_descriptors, .key = ""});
-        (void) atexit(log_at_exit);
+        (void) atexit(log_at_exit); /* the log works without it */
     }
 }
 

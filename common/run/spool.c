@@ -4,6 +4,7 @@
 
 #include <poll.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -12,7 +13,7 @@
 #include "common/base/mem.h"
 #include "common/base/thread.h"
 
-enum { FLUSH_US = 2000000 };
+enum { FLUSH_US = 2000000, UNSHARE = 2 /* CLOSE_RANGE_UNSHARE */ };
 
 struct waiter {
     struct job *job; /* NULL: it has ended */
@@ -42,6 +43,9 @@ static void job_end(struct spool *self, struct job *job, int result)
 static _Noreturn void *spool_work(void *ud)
 {
     struct spool *self = ud;
+    /* Not even SIGKILL ends a thread that waits for a disk. If it shared the descriptors, the
+     * clients of a dead process would stay connected. Old kernels lack the call. */
+    (void) syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, UNSHARE);
     for (;;) {
         (void) pthread_mutex_lock(&self->lock);
         while (list_is_empty(&self->jobs)) {
@@ -56,6 +60,13 @@ static _Noreturn void *spool_work(void *ud)
         (void) pthread_mutex_unlock(&self->lock);
         (void) pthread_cond_broadcast(&self->changed);
     }
+}
+
+static int do_nothing(const char *key, struct span data)
+{
+    (void) key;
+    (void) data;
+    return 0;
 }
 
 bool spool_start(struct spool *self)
@@ -78,6 +89,8 @@ bool spool_start(struct spool *self)
     }
     (void) pthread_detach(thread);
     self->pid = getpid();
+    /* The caller may fork next, and a starting thread can hold a lock of the allocator. */
+    (void) spool_run(self, &(struct spool_order){do_nothing, .key = "", .wait_us = FLUSH_US});
     return true;
 }
 
