@@ -104,6 +104,15 @@ static void on_packed(void *ud)
     (void) ud; /* pack_take waits */
 }
 
+/* A start or a repair waits for this file, so a full disk must not refuse it. */
+static int add_from_reserve(struct chunks *self, struct span content)
+{
+    char name[CHUNKS_NAME_BYTES];
+    chunks_next_name(self, name);
+    int error = chunks_store(self, name, &content, 1, 0);
+    return error == 0 ? chunks_take(self, name) : error;
+}
+
 /* Store the place's records before `end` in a file of their own. */
 static int move_out(struct chunks *self, const struct uuid *stream, const struct chunk_place *place,
                     uint64_t end)
@@ -114,7 +123,7 @@ static int move_out(struct chunks *self, const struct uuid *stream, const struct
         int error = chunks_open_head(self, place, &chunk);
         error = error == 0 ? chunk_copy_part(&chunk, stream, place->first, end, &head) : error;
         chunk_close(&chunk);
-        return error == 0 ? chunks_add(self, buf_span(&head)) : error;
+        return error == 0 ? add_from_reserve(self, buf_span(&head)) : error;
     }
     struct slice content = {0};
     struct chunk_object object;
@@ -123,7 +132,7 @@ static int move_out(struct chunks *self, const struct uuid *stream, const struct
     pack_fill(pack, end, UINT64_MAX);
     int error = pack_start(pack, on_packed, NULL);
     error = error == 0 ? pack_take(pack, &content, &object) : error;
-    error = error == 0 ? chunks_add(self, content.bytes) : error;
+    error = error == 0 ? add_from_reserve(self, content.bytes) : error;
     slice_release(&content);
     pack_destroy(&pack);
     return error;

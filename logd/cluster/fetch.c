@@ -585,9 +585,10 @@ static int read_piece(struct stream *stream, const struct log_fetch_view *ask, s
     if (ask->summary_from != 0) {
         summaries_pack(stream, ask->summary_from, out);
     } else if (ask->records != 0) {
+        bool leaves_in_store = ask->lacks_room && !stream->logd->lacks_store;
         error = ask->no_heads
                     ? piece_find_evicted(stream, ask->records, &damaged)
-                    : piece_read_heads(stream, ask->records, ask->lacks_room, PIECE_BYTES, out);
+                    : piece_read_heads(stream, ask->records, leaves_in_store, PIECE_BYTES, out);
         if (error == 0 && out->size != 0) {
             pb_append_varint(meta, LOG_FETCH_OK__HEADS, 1);
         } else if (error == 0) {

@@ -128,6 +128,13 @@ int handle_undelete(struct raftd *self, struct call *call)
     if (ensure_namespace(call->undelete->namespace_, &namespace_, &problem) != 0) {
         return call_refuse(call, ERR_BAD_REQUEST, problem);
     }
+    const struct catalog *newer = NULL;
+    LOCAL_BUF(unread);
+    if (catch_up_saved(claim_catch_up(raftd_claim(self)), &newer, &unread) == 0 && newer != NULL) {
+        return call_refuse(call, ERR_READ_ONLY,
+                           "the object store has a newer catalogue, which could delete the stream "
+                           "again: first run `adminctl stream repair --all`");
+    }
     LOCAL_BUF(key);
     name_join(&key, span_of(namespace_),
               span_of(what->new_name != NULL ? what->new_name : what->name));

@@ -183,6 +183,7 @@ TEST_WITHIN(a_restored_disk_gets_the_newer_catalogue_of_the_store, 300)
          "ends 4 $A stream repair --all; said \"undone' was deleted\"; "
          "ends 4 $A store take-over --yes; "
          "$ctl --timeout 1s --dir $a stream set s --description x && exit 1; "
+         "$ctl --timeout 1s --dir $a stream undelete back && exit 1; "
          "$A stream repair undone --without-store --accept-loss; "
          "$A stream repair --all --accept-loss; take; $A stream set s --description x; "
          "check() { is '1 2 3 4 5 6' $A read s; is '1 2 3' $A read back; is '1 2' $A read undone; "
