@@ -153,6 +153,7 @@ static int send_and_wait(struct rg_client *client, struct span stream, struct pa
     pack->waiter = &waiter;
     uint64_t corr = pack->pending.corr;
     lead_send_and_wait(client, &waiter, corr);
+    pack->waiter = NULL;
     waiter_release(&waiter);
     result = ret_results != NULL ? pack_each_result(client, pack, ret_results, ret_published)
                                  : pack_result(client, pack, ret_published);
