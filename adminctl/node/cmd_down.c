@@ -28,7 +28,7 @@ static int wait_for_orphans(const char *dir)
                : ctl_refuse(ERR_TIMEOUT, "daemons run in %s without a supervisor: kill them", dir);
 }
 
-/* Such a node stops by itself. The result must not depend on who was faster. */
+/* A node with a dead disk may have stopped by itself already. `down` then succeeds, too. */
 static bool has_dead_disk(const char *dir)
 {
     bool is_dead = node_is_unreadable(dir);

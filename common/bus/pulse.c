@@ -41,8 +41,8 @@ static void link_probe(struct bus_link *link)
 }
 
 /* Has the peer sent bytes that the loop cannot see yet? On a slow link, probes wait behind a large
- * message, and ZeroMQ shows only whole ones. Or ZeroMQ's thread is behind. If the descriptor is that
- * of another connection by now, the session ends anyway. */
+ * message, and ZeroMQ shows only whole ones. Or ZeroMQ's thread is behind. If the descriptor is
+ * that of another connection by now, the session ends anyway. */
 static bool link_is_receiving(const struct bus_link *link)
 {
     struct tcp_info info = {0};

@@ -1,6 +1,6 @@
-/* majority: is this node on the side of a split cluster that goes on? It is if it reaches most machines,
- * or else the catalogue's leader. A machine is reached if one of its logds is, so a failed disk does
- * not count. */
+/* majority: is this node on the side of a split cluster that goes on? It is if it reaches most
+ * machines, or else the catalogue's leader. A machine is reached if one of its logds is, so a
+ * failed disk does not count. */
 #ifndef FRONTD_STREAM_MAJORITY_H
 #define FRONTD_STREAM_MAJORITY_H
 

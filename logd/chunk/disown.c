@@ -1,6 +1,6 @@
-/* disown: takes chunks from their stream for good (chunks_disown). Owns the *leftovers*: chunks with
- * records that are in no list any more, but which a start would find, because their file stays. Must
- * never change a head while a place uses it. */
+/* disown: takes chunks from their stream for good (chunks_disown). Owns the *leftovers*: chunks
+ * with records that are in no list any more, but which a start would find, because their file
+ * stays. Must never change a head while a place uses it. */
 #include <fcntl.h>
 
 #include "common/base/clock.h"

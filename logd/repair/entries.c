@@ -27,7 +27,8 @@ void repair_entries_release(struct repair_entries *self)
     *self = (struct repair_entries){0};
 }
 
-/* `stored` is the configuration of a newer head, or empty. Its records must not meet older limits. */
+/* `stored` is the configuration of a newer head, or empty. Its records must not meet older
+ * limits. */
 static void add_config(struct repair_entries *self, const struct stream *stream, struct span stored,
                        const struct placed_repair *repair)
 {
@@ -128,7 +129,8 @@ static void add_removed(struct repair_entries *self, const struct stream *stream
     }
 }
 
-/* Is the store's state a later one of the replica's own history, or of a repair that kept all of it? */
+/* Is the store's state a later one of the replica's own history, or of a repair that kept all of
+ * it? */
 static bool store_knows_more(const struct stream *stream, const struct stored_stream *stored)
 {
     struct stream_state_view state =
