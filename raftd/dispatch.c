@@ -3,6 +3,7 @@
 #include "raftd/private.h"
 
 #include "common/base/err.h"
+#include "common/wire/client.view.h"
 #include "raftd/base/barrier.h"
 #include "raftd/store/claim.h"
 #include "raftd/cluster/authorities.h"
@@ -103,16 +104,23 @@ static bool raftd_answer_here(struct raftd *self, struct bus_link *link,
     }
 }
 
+static bool only_reads(const struct bus_message *message)
+{
+    return message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION ||
+           (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER &&
+            cluster_view(message->meta).op == RAILGUN__CLUSTER__OP__STATUS);
+}
+
 void raftd_pass_request(void *ud, struct bus_message *message, bool is_confirmed)
 {
     struct raftd *self = (struct raftd *) ud;
-    if (is_confirmed) {
+    if (is_confirmed && (!raftd_hands_over(self) || only_reads(message))) {
         *self->ensures += message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE;
         handle_request(self, message);
     } else if (self->is_draining) {
         handle_refuse(self, message->ticket, ERR_GOING_AWAY, NULL);
     } else {
-        leader_pass(self->leader, message);
+        leader_pass_later(self->leader, message);
     }
 }
 

@@ -46,6 +46,11 @@ bool raftd_leads(const struct raftd *self)
            self->old_copy(self->quorum) == WITNESS_SOUND;
 }
 
+bool raftd_hands_over(const struct raftd *self)
+{
+    return replica_is_transferring(catalog_log_replica(self->parts.log));
+}
+
 struct authorities *raftd_authorities(const struct raftd *self)
 {
     return self->authorities;

@@ -62,6 +62,8 @@ int raftd_propose_own(struct raftd *self, Railgun__CatalogCommand *command);
 
 /* Is this node the leader of the catalogue? */
 bool raftd_leads(const struct raftd *self);
+/* Is this leader asking another node to lead? Meanwhile it can propose nothing. */
+bool raftd_hands_over(const struct raftd *self);
 struct leader *raftd_leader(const struct raftd *self);
 /* The node that leads, as Raft or a supernode says; 0: none is known. */
 uint32_t raftd_leader_node(const struct raftd *self);

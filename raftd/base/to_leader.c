@@ -50,7 +50,7 @@ static void passed_wait(struct passed *self)
 {
     struct leader *leader = self->leader;
     list_move_back(&leader->waiting, &self->link);
-    loop_timer_start(leader->loop, &leader->timer, LEADER_LOOK_MS);
+    loop_timer_ensure(leader->loop, &leader->timer, LEADER_LOOK_MS);
 }
 
 static bool is_repeatable(const struct passed *self)
@@ -243,7 +243,7 @@ void leader_tell(struct leader *self, uint16_t type, struct span meta)
     }
 }
 
-void leader_pass(struct leader *self, const struct bus_message *message)
+static struct passed *passed_new(struct leader *self, const struct bus_message *message)
 {
     struct passed *passed = MEM_NEW(struct passed);
     passed->leader = self;
@@ -253,7 +253,18 @@ void leader_pass(struct leader *self, const struct bus_message *message)
     passed->ticket = message->ticket;
     passed->deadline_ms = loop_now_ms(self->loop) + LEADER_WAIT_MS;
     list_push_back(&self->waiting, &passed->link);
+    return passed;
+}
+
+void leader_pass(struct leader *self, const struct bus_message *message)
+{
+    struct passed *passed = passed_new(self, message);
     if (!passed_try(passed)) {
-        loop_timer_start(self->loop, &self->timer, LEADER_LOOK_MS);
+        passed_wait(passed);
     }
+}
+
+void leader_pass_later(struct leader *self, const struct bus_message *message)
+{
+    passed_wait(passed_new(self, message));
 }

@@ -39,5 +39,7 @@ void leader_tell(struct leader *self, uint16_t type, struct span meta);
 /* Let the leader answer this request. The answer is NO_QUORUM if no leader was found in time, or
  * TIMEOUT if nobody knows whether the request was done. */
 void leader_pass(struct leader *self, const struct bus_message *message);
+/* The same after a moment, because the leader is about to change. */
+void leader_pass_later(struct leader *self, const struct bus_message *message);
 
 #endif

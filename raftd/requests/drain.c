@@ -279,8 +279,8 @@ static void on_reports(void *ud, const struct reports *reports)
         survey_ask(raftd_survey(self), on_reports, asker);
         return;
     }
-    if (reports != NULL && !raftd_leads(self) && !has_older_leader(self)) {
-        leader_pass(raftd_leader(self), &asker->message);
+    if (reports != NULL && (raftd_leads(self) ? raftd_hands_over(self) : !has_older_leader(self))) {
+        leader_pass_later(raftd_leader(self), &asker->message);
     } else if (reports != NULL) {
         error = SCAN_UNPACK(asker->message.meta, railgun__cluster, &request);
         error = error != 0 ? error : decide(self, reports, &asker->message, request, &detail);

@@ -52,6 +52,21 @@ TEST_WITHIN(a_slow_disk_of_the_leader_stops_neither_the_catalogue_nor_a_stream, 
     machine_slow_disk(&cluster, 0, 0);
 }
 
+/* The hand-over lasts until the next leader's disk has its vote. */
+TEST_WITHIN(changes_wait_while_the_catalogue_is_handed_over, 120)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open(&cluster, NODES);
+    if (!machines_open(&cluster)) {
+        return;
+    }
+    start(&cluster);
+    machine_slow_disk(&cluster, 1, 100);
+    machine_slow_disk(&cluster, 2, 100);
+    SHELL(&cluster, 0,
+          "$A node drain 1 & for i in 1 2 3 4 5 6; do $A node undrain 2 || exit; done; wait $!");
+}
+
 /* The request waits for the election, and the new leader answers it. */
 TEST_WITHIN(stream_info_names_the_leader_that_was_elected_while_it_waited, 120)
 {
