@@ -46,13 +46,30 @@ static uint64_t read_progress(const struct stream *stream)
     return progress;
 }
 
+/* At least so much of the stream's chunks here is in the object store. Nodes of release 0.4.0 would
+ * copy it all. */
+static uint64_t uploaded_bytes(const struct stream *stream)
+{
+    const struct logd *logd = stream->logd;
+    const struct chunk_place *place;
+    uint64_t offset = min_u64(stream->shipped.end, stream->next_offset - 1);
+    bool may_leave = !logd->lacks_store && logd_has_level(logd, CLUSTER_LEVEL_AMEND);
+    uint64_t bytes = may_leave ? chunks_local_bytes(logd->chunks, &stream->id) : 0;
+    while (bytes != 0 && (place = chunks_find(logd->chunks, &stream->id, offset)) != NULL) {
+        bytes -= min_u64(bytes, place->raw_bytes);
+        offset = place->last + 1;
+    }
+    return bytes;
+}
+
 /* What the reconciler needs. */
 static void put_load(const struct stream *stream, struct buf *out)
 {
     VIEW_WRITE(out, stream_report,
                WITH(bytes, chunks_local_bytes(stream->logd->chunks, &stream->id) +
                                extents_live_bytes(&stream->extents)),
-               WITH(rate, stream_rate(stream)), WITH(progress, read_progress(stream)));
+               WITH(rate, stream_rate(stream)), WITH(progress, read_progress(stream)),
+               .uploaded_bytes = uploaded_bytes(stream));
 }
 
 static void put_disk(const struct logd *logd, struct buf *out)

@@ -49,8 +49,9 @@ struct reports {
 struct stream_state {
     uint32_t leader; /* 0: none */
     uint64_t term;
-    bool has_size; /* the leader itself has reported the next three, as in StreamReport */
+    bool has_size; /* the leader itself has reported the next four, as in StreamReport */
     uint64_t bytes;
+    uint64_t uploaded_bytes; /* at most `bytes` */
     uint64_t rate;
     uint64_t progress;
     /* Without a leader: the nodes that should have a replica, none of which is caught up. */

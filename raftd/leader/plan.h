@@ -59,6 +59,7 @@ struct plan_node {
 struct plan_stream {
     uint64_t log_group;
     uint64_t bytes;
+    uint64_t uploaded_bytes; /* of these: a target that lacks room leaves them in the store */
     uint64_t rate;
     uint64_t progress;
     uint16_t nodes[CATALOG_REPLICAS_MAX]; /* its placement; the first one is to lead */

@@ -165,6 +165,7 @@ static void read_stream(const struct reading *self, const struct catalog_stream 
     *stream = (struct plan_stream){
         .log_group = known->log_group,
         .bytes = state.bytes,
+        .uploaded_bytes = state.uploaded_bytes,
         .rate = state.rate,
         .progress = state.progress,
         .source = PLAN_NONE,

@@ -14,6 +14,7 @@ struct need target_need(const struct plan_stream *stream, unsigned at, unsigned 
     struct need need = {.avoided = PLAN_NONE,
                         .leader = stream->has_leader ? stream->leader : PLAN_NONE,
                         .bytes = stream->bytes,
+                        .uploaded_bytes = stream->uploaded_bytes,
                         .percent = percent};
     for (unsigned i = 0; i < stream->count; i++) {
         if (i == at) {
@@ -59,9 +60,10 @@ static bool has_room(const struct plan_node *node, uint64_t bytes, unsigned perc
 static bool is_able(const struct plan *self, const struct need *need, uint16_t node)
 {
     const struct plan_node *it = &self->nodes[node];
+    uint64_t bytes = need->bytes - (need->is_urgent ? need->uploaded_bytes : 0);
     return it->is_well && !it->is_drained && !it->is_removing &&
            (it->is_steady || need->is_urgent) && is_free(self, need, node) &&
-           (self->is_old_level || has_room(it, need->bytes, need->percent));
+           (self->is_old_level || has_room(it, bytes, need->percent));
 }
 
 static bool misses_others(const struct plan *self, const struct need *need, uint16_t node)

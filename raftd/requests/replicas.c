@@ -94,7 +94,7 @@ static int check_space(const struct reports *reports, const struct catalog_strea
     }
     reports_stream(reports, stream, &state);
     if (!search_u32(state.voters.nodes, state.voters.count, number) &&
-        reports_lacks_space(reports, number, state.bytes)) {
+        reports_lacks_space(reports, number, state.bytes - state.uploaded_bytes)) {
         buf_printf(detail, "the disk of node %" PRIu32 " is too full for it", number);
         return ERR_NO_QUORUM;
     }

@@ -264,6 +264,18 @@ TEST_WITH(site, a_replacement_may_fill_a_disk_further_than_a_stream_that_grows)
     ck_assert_uint_eq(waiting(site, PLAN_WAIT_NO_TARGET), 2);
 }
 
+TEST_WITH(site, a_replacement_needs_no_room_for_uploaded_records)
+{
+    begin_quiet(site, 4);
+    struct plan_stream *stream = add_streams(site, 1, "012", 400 * GB);
+    site->nodes[1].is_removing = true;
+    site->nodes[3].disk_bytes = 100 * GB;
+    ck_assert_uint_eq(pass(site, MINUTE), 0);
+    stream->uploaded_bytes = 390 * GB;
+    ck_assert_uint_eq(pass(site, MINUTE), 1);
+    ck_assert_str_eq(nodes_of(stream), "032");
+}
+
 TEST_WITH(site, nothing_moves_while_the_cluster_is_on_hold)
 {
     add_nodes(site, 5);
