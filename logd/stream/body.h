@@ -100,6 +100,7 @@ struct stream {
     uint64_t ends_since_ms;
     /* before this time, this replica does not try to let another one lead */
     uint64_t stays_until_ms;
+    uint64_t heir_index;     /* the entry that its heir must store before it votes; 0: none */
     uint64_t ended_term;     /* the catalogue asks the leader of this term to step down */
     uint64_t leads_since_ms; /* loop time when this node became the leader */
     uint32_t first_node;     /* of the stream's placement; 0: not known */
