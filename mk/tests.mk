@@ -223,6 +223,7 @@ store: ## test tierd, drills and restores with a real object store: SeaweedFS (w
 	@$(BUILD_NOW) all $(SYSTEM_BIN) $(B)/tests/unit/tierd/store/test
 	@sh tests/store/run.sh $(B)
 caches: ## test tierd with real caches: redis-server, with and without TLS, and memcached
+	@sh tests/lib/deps.sh caches
 	@$(BUILD_NOW) $(B)/tests/unit/tierd/cache/test
 	@unshare --map-root-user --net sh tests/store/caches.sh $(B)
 fuzz: ## run each fuzz target for FUZZ_SECONDS (60) with libFuzzer

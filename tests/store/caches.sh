@@ -3,9 +3,6 @@
 # Usage: caches.sh BUILD_DIR
 set -eu
 build=$1
-for program in redis-server memcached; do
-    command -v $program > /dev/null || { echo "install $program" >&2; exit 1; }
-done
 ip link set lo up
 folder=$(mktemp -d)
 servers=

@@ -1,11 +1,16 @@
 #!/bin/sh
-# run: test tierd with a real object store: SeaweedFS, which must be installed as `weed`, or the one that S3 names.
+# run: test tierd with a real object store: SeaweedFS, in a network of its own, or the one that S3 names.
 # Usage: run.sh BUILD_DIR
 #   S3=s3://BUCKET/NEW_PREFIX?endpoint=URL  another store; its keys are in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 set -eu
 build=$1
 if [ -z "${S3:-}" ]; then
-    command -v weed > /dev/null || { echo "install SeaweedFS (weed), or name another store in S3" >&2; exit 1; }
+    PATH=$PATH:$PWD/build/seaweedfs/bin
+    command -v weed > /dev/null ||
+        micromamba create -y -q -p "$PWD/build/seaweedfs" --override-channels -c conda-forge seaweedfs=4.18 ||
+        { echo "install SeaweedFS (weed), or name another store in S3" >&2; exit 1; }
+    [ "${2:-}" = inside ] || exec unshare --map-root-user --net sh "$0" "$build" inside
+    ip link set lo up
     folder=$(mktemp -d)
     export AWS_ACCESS_KEY_ID=test-key AWS_SECRET_ACCESS_KEY=test-secret
     cat > "$folder/s3.json" << END
