@@ -1,4 +1,4 @@
-/* lost_changes: see the header. Owns nothing. Must never find a change again after its amendment
+/* lost_changes: see the header. Owns nothing. Must never find a change again after its command
  * was applied. */
 #include "raftd/catalog/lost_changes.h"
 
@@ -6,6 +6,7 @@
 
 #include "common/base/str.h"
 #include "common/wire/catalog.view.h"
+#include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/message.h"
 #include "common/wire/pb.h"
@@ -33,6 +34,7 @@ int lost_changes_read(const struct catalog *own, struct span content, struct cat
     struct catalog_numbers_view lost = catalog_numbers_view(store_copy_view(copy.store_copy).lost);
     saved->lost.log_group = lost.log_group;
     saved->lost.group_id = lost.group_id;
+    saved->saved_us = store_copy_view(copy.store_copy).saved_us;
     int error = catalog_follow(saved, content, &is_snapshot);
     if (error != 0) {
         catalog_destroy(&saved);
@@ -41,13 +43,32 @@ int lost_changes_read(const struct catalog *own, struct span content, struct cat
     return error;
 }
 
+static void tell_command(const struct lost_changes *self, uint64_t log_group, const char *text,
+                         struct span command)
+{
+    self->visit(self->ud, &(struct lost_change){log_group, text, command});
+}
+
 /* `object` is the amendment's field with this number. */
 static void tell(const struct lost_changes *self, uint64_t log_group, const char *text,
                  uint32_t field, const struct buf *object)
 {
-    LOCAL_SECRET(amendment);
-    pb_append_bytes(&amendment, field, buf_span(object));
-    self->visit(self->ud, &(struct lost_change){log_group, text, buf_span(&amendment)});
+    LOCAL_SECRET(command);
+    size_t amendment = pb_begin(&command, CATALOG_COMMAND__AMENDMENT);
+    pb_append_bytes(&command, field, buf_span(object));
+    pb_end(&command, amendment);
+    tell_command(self, log_group, text, buf_span(&command));
+}
+
+static void remark(const struct lost_changes *self, uint64_t log_group, const char *text)
+{
+    tell_command(self, log_group, text, (struct span){0});
+}
+
+/* Has this happened after the copy was made, and so after the loss? */
+static bool is_after_copy(const struct lost_changes *self, uint64_t time_us)
+{
+    return self->saved->saved_us != 0 && time_us > self->saved->saved_us;
 }
 
 static bool is_newer(uint64_t version, const struct spec *spec, uint64_t own_version,
@@ -70,11 +91,11 @@ static void visit_deleted_groups(const struct lost_changes *self, const struct c
         if (group->id < self->own->mode.set_back.next_group_id &&
             hash64_get(self->saved->groups_by_id, group->id) == NULL &&
             !catalog_has_lost_group_id(self->saved, group->id)) {
-            LOCAL_BUF(amendment);
-            VIEW_WRITE(&amendment, catalog_amendment, WITH(group_deleted, group->id));
-            self->visit(self->ud, &(struct lost_change){own->log_group,
-                                                        TEXT("group '%s' was deleted", group->key),
-                                                        buf_span(&amendment)});
+            LOCAL_BUF(command);
+            VIEW_WRITE(&command, catalog_command,
+                       WITH_MESSAGE(amendment, catalog_amendment, WITH(group_deleted, group->id)));
+            tell_command(self, own->log_group, TEXT("group '%s' was deleted", group->key),
+                         buf_span(&command));
         }
     }
 }
@@ -126,6 +147,8 @@ static bool find_fate(const struct lost_changes *self, const struct catalog_stre
     }
     if (saved != NULL) {
         *ret_fate = *saved;
+        ret_fate->deleted_us =
+            is_after_copy(self, own->deleted_us) ? own->deleted_us : saved->deleted_us;
         return uuid_equal(&saved->id, &own->id);
     }
     *ret_fate = *own;
@@ -202,6 +225,11 @@ void lost_changes_visit_stream(const struct lost_changes *self, uint64_t log_gro
     if (saved == NULL || saved->deleted_us != 0) { /* the copy lacks the groups */
         return;
     }
+    if (fate.deleted_us != 0) { /* only the wall clock says that this came later */
+        remark(self, log_group,
+               TEXT("stream '%s' was deleted here since, and stays deleted", fate.key));
+        return;
+    }
     if (own != NULL) {
         visit_deleted_groups(self, own);
     }
@@ -229,10 +257,10 @@ static void visit_if_lacked(const struct lost_changes *self, const struct catalo
         catalog_numbered_name(saved->name, saved->log_group, name);
         buf_printf(&text, ". Another one has its name, so it is entered as '%s'", name);
     }
-    self->visit(self->ud, &(struct lost_change){saved->log_group, buf_text(&text), {0}});
+    remark(self, saved->log_group, buf_text(&text));
 }
 
-/* --- users, quotas and exchanges --- */
+/* --- users, quotas, exchanges and the cluster's settings --- */
 
 static void tell_users(const struct lost_changes *self, const char *text, uint32_t field,
                        struct span object)
@@ -303,6 +331,54 @@ static void visit_exchange(const struct lost_changes *self, const struct catalog
     }
 }
 
+static void visit_if_deleted(const struct lost_changes *self, const struct catalog_exchange *own)
+{
+    if (own->created_us < self->saved->saved_us &&
+        catalog_find_exchange(self->saved, span_of(own->key)) == NULL) {
+        LOCAL_BUF(command);
+        struct delete_view what = {WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
+                                   .name = span_of(own->name)};
+        VIEW_WRITE(&command, catalog_command,
+                   WITH_MESSAGE(delete_, catalog_delete,
+                                .namespace_ = name_path_namespace(span_of(own->key)),
+                                .delete__view = &what));
+        tell_command(self, 0, TEXT("exchange '%s' was deleted", own->key), buf_span(&command));
+    }
+}
+
+/* It has no version. So any value here but the default may be from after the loss. */
+static void visit_setting(const struct lost_changes *self, const char *name, uint32_t field,
+                          uint64_t own, uint64_t saved, uint64_t usual)
+{
+    LOCAL_BUF(settings);
+    LOCAL_BUF(command);
+    if (own != saved && own != usual) {
+        remark(self, 0,
+               TEXT("the cluster's setting '%s' differs. It stays as it was set here", name));
+    } else if (own != saved) {
+        pb_append_varint(&settings, field, saved);
+        VIEW_WRITE(&command, catalog_command,
+                   WITH_MESSAGE(mode, catalog_mode_change, .settings = buf_span(&settings)));
+        tell_command(self, 0, TEXT("the cluster's setting '%s' was changed", name),
+                     buf_span(&command));
+    }
+}
+
+static void visit_settings(const struct lost_changes *self)
+{
+    const struct cluster_settings *own = &self->own->mode.settings;
+    const struct cluster_settings *saved = &self->saved->mode.settings;
+    visit_setting(self, "repair_after", CLUSTER_SETTINGS__REPAIR_AFTER_MS,
+                  cluster_repair_after_ms(own), cluster_repair_after_ms(saved),
+                  CLUSTER_REPAIR_AFTER_MS);
+    visit_setting(self, "balance", CLUSTER_SETTINGS__BALANCE, !own->is_balance_off,
+                  !saved->is_balance_off, true);
+    visit_setting(self, "leaves", CLUSTER_SETTINGS__LEAVES, cluster_leaves(own),
+                  cluster_leaves(saved), CLUSTER_LEAVES);
+    visit_setting(self, "copy_rate", CLUSTER_SETTINGS__COPY_RATE, cluster_copy_rate(own),
+                  cluster_copy_rate(saved), CLUSTER_COPY_RATE);
+}
+
 void lost_changes_visit(const struct lost_changes *self)
 {
     WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->own) {
@@ -314,11 +390,15 @@ void lost_changes_visit(const struct lost_changes *self)
     WALK_EACH (const struct catalog_exchange, exchange, catalog_next_exchange, self->saved) {
         visit_exchange(self, exchange);
     }
+    WALK_EACH (const struct catalog_exchange, exchange, catalog_next_exchange, self->own) {
+        visit_if_deleted(self, exchange);
+    }
+    visit_settings(self);
     if (!self->own->mode.set_back.has_new_users) {
         visit_users(self);
     } else if (users_checksum(self->own->users) != users_checksum(self->saved->users)) {
-        self->visit(self->ud, &(struct lost_change){
-                                  .text = "users or quotas differ. They stay as they are "
-                                          "here, where they were changed last: check them"});
+        remark(self, 0,
+               "users or quotas differ. They stay as they are here, where they were changed last: "
+               "check them");
     }
 }

@@ -2,8 +2,8 @@
  * saved. Pure.
  *
  * Of two settings, the higher version counts, and else the saved one. Objects that were made since
- * the loss stay as they are. So do streams that were repaired without the store: their records are
- * not the store's either. */
+ * the loss stay as they are, and streams that were deleted since stay deleted. The store has no say
+ * about streams that were repaired without it: their records are not the store's either. */
 #ifndef RAFTD_CATALOG_LOST_CHANGES_H
 #define RAFTD_CATALOG_LOST_CHANGES_H
 
@@ -14,9 +14,9 @@
 int lost_changes_read(const struct catalog *own, struct span content, struct catalog **ret_saved);
 
 struct lost_change {
-    uint64_t log_group;    /* 0: it is not about a stream */
-    const char *text;      /* for people */
-    struct span amendment; /* a CatalogAmendment; empty: no such command makes up for it */
+    uint64_t log_group;  /* 0: it is not about a stream */
+    const char *text;    /* for people */
+    struct span command; /* a CatalogCommand; empty: none makes up for it */
 };
 
 struct lost_changes {

@@ -30,6 +30,7 @@ struct catalog {
     uint64_t next_log_group;
     uint64_t next_group_id;
     Railgun__CatalogNumbers lost;
+    uint64_t saved_us;           /* only in the object store's copy: when it was made */
     struct cluster_table *nodes; /* NULL: the cluster was never opened to a second node */
     struct users *users;
     struct rosters rosters;

@@ -127,8 +127,7 @@ static int answer(struct raftd *self, const Railgun__Repair *repair, struct call
     } else if (saved != NULL) {
         if (repair->after == 0) {
             bool is_low = catalog_level(catalog) < CLUSTER_LEVEL_AMEND;
-            struct telling telling = {&meta, is_low ? " (the level must rise to 6 for that)" : "",
-                                      0};
+            struct telling telling = {&meta, is_low ? " (that may need level 6)" : "", 0};
             lost_changes_visit(&(struct lost_changes){catalog, saved, put_change, &telling});
         }
         put_streams(&meta, saved, catalog, repair->after);

@@ -96,21 +96,18 @@ static void propose_change(void *ud, const struct lost_change *change)
 {
     struct proposing *self = ud;
     struct raftd *raftd = self->catch_up->raftd;
-    LOCAL_MESSAGE(Railgun__CatalogAmendment, amendment);
-    int error = self->error;
-    if (error != 0 || change->amendment.size == 0) {
+    LOCAL_MESSAGE(Railgun__CatalogCommand, command);
+    if (self->error != 0 || change->command.size == 0) {
         return;
     }
-    if (!self->has_begun) {
+    int error = SCAN_UNPACK(change->command, railgun__catalog_command, &command);
+    if (error == 0 && command->amendment != NULL && !self->has_begun) {
         self->has_begun = true;
         error = level_need(raftd, CLUSTER_LEVEL_AMEND, "taking the store's newer catalogue",
                            self->detail);
         error = error == 0 ? propose_skip(self->catch_up, self->catch_up->saved, 0) : error;
     }
-    if (error == 0) {
-        error = SCAN_UNPACK(change->amendment, railgun__catalog_amendment, &amendment);
-    }
-    error = error == 0 ? raftd_propose_own(raftd, RAFTD_COMMAND(.amendment = amendment)) : error;
+    error = error == 0 ? raftd_propose_own(raftd, command) : error;
     self->error = error == ERR_AGAIN ? ERR_OVERLOADED : error;
 }
 
@@ -205,6 +202,25 @@ int catch_up_admit(const struct catch_up *self, const struct ensure_request *req
     return ERR_READ_ONLY;
 }
 
+int catch_up_admit_new(struct catch_up *self, struct buf *detail)
+{
+    const struct catalog *own = raftd_catalog(self->raftd);
+    const struct catalog *saved = NULL;
+    bool has_skipped =
+        raftd_incarnation(self->raftd) != 0 || catalog_level(own) >= CLUSTER_LEVEL_AMEND;
+    int error = has_skipped ? 0 : catch_up_saved(self, &saved, detail);
+    if (error != 0) {
+        buf_append_text(detail, ": see `adminctl store status`");
+    } else if (saved != NULL && (catalog_next_log_group(saved) > catalog_next_log_group(own) ||
+                                 catalog_next_group_id(saved) > catalog_next_group_id(own))) {
+        buf_append_text(detail,
+                        "the object store has streams or groups that the restored catalogue "
+                        "lacks: first run `adminctl stream repair --all`");
+        error = ERR_READ_ONLY;
+    }
+    return error;
+}
+
 void catch_up_forget(struct catch_up *self)
 {
     catalog_destroy(&self->saved);
@@ -238,7 +254,7 @@ static void note_restored(struct catch_up *self)
 
 static void count_change(void *ud, const struct lost_change *change)
 {
-    *(size_t *) ud += change->log_group != 0 || change->amendment.size != 0;
+    *(size_t *) ud += change->log_group != 0 || change->command.size != 0;
 }
 
 static void compare(struct catch_up *self)

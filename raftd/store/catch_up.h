@@ -36,6 +36,8 @@ int catch_up_saved(struct catch_up *self, const struct catalog **ret_saved, stru
 /* May this request update its object? A new version of old settings would displace the store's. */
 int catch_up_admit(const struct catch_up *self, const struct ensure_request *request,
                    struct buf *detail);
+/* May a stream or group be created? With the number of a lost group, it would get that position. */
+int catch_up_admit_new(struct catch_up *self, struct buf *detail);
 /* Propose the lost changes of a stream; 0: all. If the catalogue lacks the stream, call it before
  * and after the command that enters it is proposed. */
 int catch_up_propose(struct catch_up *self, uint64_t log_group, struct buf *detail);

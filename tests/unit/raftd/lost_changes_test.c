@@ -2,13 +2,14 @@
 #include "tests/lib/test.h"
 
 #include "common/wire/catalog.view.h"
-#include "common/wire/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/pb.h"
 #include "raftd/catalog/lost_changes.h"
 #include "raftd/catalog/new_generation.h"
 #include "tests/unit/raftd/catalog_lib.h"
 
 enum { ROUNDS = 100, COMMANDS = 40 };
+#define SAVED_US (UINT64_C(1) << 60)
 
 static void put_object(void *ud, uint32_t field, struct span object)
 {
@@ -23,7 +24,7 @@ static struct catalog *read_copy(const struct catalog *own, const struct catalog
                                         .group_id = catalog_next_group_id(other)};
     catalog_pack_all(other, put_object, &copy);
     VIEW_WRITE(&copy, catalog_changes, .revision = catalog_revision(other),
-               WITH_MESSAGE(store_copy, store_copy, .next_view = &next));
+               WITH_MESSAGE(store_copy, store_copy, .next_view = &next, .saved_us = SAVED_US));
     ck_assert_int_eq(lost_changes_read(own, buf_span(&copy), &saved), 0);
     return saved;
 }
@@ -44,8 +45,8 @@ static struct catalog *set_back(const struct catalog *catalog)
 
 static void collect(void *ud, const struct lost_change *change)
 {
-    if (change->amendment.size != 0) {
-        pb_append_bytes(ud, 1, change->amendment);
+    if (change->command.size != 0) {
+        pb_append_bytes(ud, 1, change->command);
     }
 }
 
@@ -58,7 +59,7 @@ static unsigned amend(struct catalog *own, const struct catalog *saved)
     lost_changes_visit(&(struct lost_changes){own, saved, collect, &all});
     struct span rest = buf_span(&all);
     for (struct pb_field field; pb_next(&rest, &field) == 1; count++) {
-        pb_append_bytes(&command, CATALOG_COMMAND__AMENDMENT, field.bytes);
+        buf_append(&command, field.bytes);
         ck_assert_int_eq(apply_and_reset(own, &command), 0);
     }
     return count;
@@ -88,6 +89,9 @@ TEST(amendments_give_each_stream_its_later_state_and_remove_none)
         (void) amend(own, saved); /* there may be none */
         ck_assert_uint_eq(amend(own, saved), 0);
         ck_assert_uint_eq(catalog_stream_count(own) + catalog_deleted_count(own), streams);
+        WALK_EACH (const struct catalog_exchange, exchange, catalog_next_exchange, own) {
+            ck_assert_ptr_nonnull(catalog_find_exchange(later, span_of(exchange->key)));
+        }
         WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, own) {
             const struct catalog_stream *wanted = catalog_find_log_group(later, stream->log_group);
             bool lives = wanted != NULL && wanted->deleted_us == 0;
@@ -99,6 +103,33 @@ TEST(amendments_give_each_stream_its_later_state_and_remove_none)
             }
         }
     }
+}
+
+static void set_settings(struct catalog *catalog, struct cluster_settings_view settings)
+{
+    LOCAL_BUF(command);
+    VIEW_WRITE(&command, catalog_command,
+               WITH_MESSAGE(mode, catalog_mode_change, .settings_view = &settings));
+    ck_assert_int_eq(apply_and_reset(catalog, &command), 0);
+}
+
+TEST(deletions_and_settings_since_the_loss_stay)
+{
+    LOCAL_BUF(command);
+    struct catalog *later CLOSED_BY(catalog_destroy) = catalog_bootstrapped();
+    command_ensure_stream(&command, "s", 1, "", 1);
+    ck_assert_int_eq(apply_and_reset(later, &command), 0);
+    struct catalog *own CLOSED_BY(catalog_destroy) = set_back(later);
+    set_settings(later, (struct cluster_settings_view){.leaves = 4, WITH(balance, false)});
+    set_settings(own, (struct cluster_settings_view){.leaves = 6});
+    command_delete_stream_at(&command, "s", SAVED_US + 1);
+    ck_assert_int_eq(apply_and_reset(own, &command), 0);
+    struct catalog *saved CLOSED_BY(catalog_destroy) = read_copy(own, later);
+    ck_assert_uint_eq(amend(own, saved), 1);
+    ck_assert_uint_eq(amend(own, saved), 0);
+    ck_assert_ptr_null(find_stream(own, "s"));
+    ck_assert_uint_eq(catalog_mode(own)->settings.leaves, 6);
+    ck_assert(catalog_mode(own)->settings.is_balance_off);
 }
 
 TEST(a_stream_that_was_made_since_the_loss_keeps_its_name)
