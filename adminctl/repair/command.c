@@ -446,10 +446,9 @@ const struct command repair_commands[] = {
          "offset `lost_from` on are lost, and their offsets are used again. So the stream gets a "
          "new ID, and readers get STREAM_CHANGED. Groups keep their positions. The stream then "
          "gets its other replicas again.\nAfter `cluster recover` or `node restored`, it also "
-         "enters what "
-         "the catalogue has lost, from the replicas and the store.\nExit code 4: streams need a "
-         "repair, but "
-         "--accept-loss was not given. The command can be interrupted and repeated.",
+         "enters what the catalogue has lost, from the replicas and the store.\nExit code 4: "
+         "streams need a repair, but --accept-loss was not given. The command can be interrupted "
+         "and repeated.",
      OPTIONS(stream_repair_specs),
      PARTITIONS(.runs_once = true, .question_of = repair_question),
      .run = stream_repair},

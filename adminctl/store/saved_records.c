@@ -89,7 +89,7 @@ static int add_stored(struct sending *self, const struct lost_stream *stream,
 
 /* Send those records of the piece that are copied, from *next on. */
 static int copy_newest(struct sending *self, const struct lost_stream *stream,
-                       const struct saved_piece *piece, const struct uuid *id, uint64_t *next)
+                       struct saved_piece *piece, const struct uuid *id, uint64_t *next)
 {
     struct saved_copy copy;
     int result = saved_copy_read(self->objects, piece, *next, &stream->removed.newest, &copy);

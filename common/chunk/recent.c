@@ -53,19 +53,23 @@ bool recent_parse_name(struct span name, const char *ending, struct uuid *ret_id
 
 /* --- states --- */
 
+uint64_t recent_history(struct span config)
+{
+    struct span sender = entry_config_view(config).sender_id;
+    return sender.size == sizeof(struct uuid) ? bytes_get_u64(sender.data + RELATIVES_BYTES) : 0;
+}
+
 int recent_state_read(struct span content, struct recent_state *ret_state)
 {
     struct stream_state_view stream;
     struct state_content_view all;
     int error = state_content_view_read(content, &all);
     int inner = stream_state_view_read(all.stream, &stream);
-    struct span sender = entry_config_view(stream.config).sender_id;
     *ret_state = (struct recent_state){
         .first = max_u64(shipped_view(stream.shipped).end, stream.first_offset),
         .end = stream.next_offset,
         .repairs = entry_config_view(stream.config).repairs,
-        .history =
-            sender.size == sizeof(struct uuid) ? bytes_get_u64(sender.data + RELATIVES_BYTES) : 0,
+        .history = recent_history(stream.config),
         .last_ts_us = stream.last_ts_us,
         .applied_index = stream.applied_index,
         .saved_us = all.saved_us};

@@ -44,6 +44,8 @@ struct recent_state {
     uint64_t end;
 };
 
+/* The `history` of an encoded EntryConfig. */
+uint64_t recent_history(struct span config);
 /* From an encoded StateContent. Returns 0 or ERR_BAD_FORMAT. */
 int recent_state_read(struct span content, struct recent_state *ret_state);
 /* Does no repair lie between them? Their numbers of repairs do not tell: an old copy of the disks

@@ -435,16 +435,45 @@ static bool find_copied(const struct saved_objects *self, const struct saved_pie
     return false;
 }
 
-/* Append the object's bytes from this block on, as far as the store gives them. */
-static int read_rest(const struct saved_objects *self, const struct saved_piece *piece,
-                     const struct chunk_block *block, struct buf *out)
+/* Append so many of the object's bytes from this block on, as far as the store gives them. */
+static int read_blocks(const struct saved_objects *self, const struct saved_piece *piece,
+                       const struct chunk_block *block, size_t size, struct buf *out)
 {
     char name[CHUNK_OBJECT_NAME_BYTES];
     char *problem = NULL;
-    size_t size = (size_t) piece->chunk.data + piece->chunk.bytes - block->position;
     chunk_object_name(&piece->object, name);
     int result = self->reader.read(self->reader.ud, name, block->position, size, out, &problem);
     mem_free(problem);
+    return result;
+}
+
+/* The block begins at `at` in `stored`. Returns false if it is cut off or damaged. */
+static bool open_block(const struct chunk *chunk, const struct chunk_block *block,
+                       const struct buf *stored, size_t at, struct buf *content,
+                       struct chunk_records *ret_records)
+{
+    return stored->size >= at + block->bytes &&
+           chunk_read_stored(chunk, block, span_make(stored->data + at, block->bytes), content,
+                             ret_records) == 0;
+}
+
+int saved_block_read(struct saved_objects *self, uint64_t offset, struct saved_batches *out)
+{
+    struct saved_piece piece;
+    struct chunk_block block;
+    struct chunk_records records;
+    LOCAL_BUF(stored);
+    LOCAL_BUF(content);
+    int result = saved_find(self, offset, &piece);
+    bool is_found = piece.chunk.blocks != 0 && piece.from == offset &&
+                    chunk_find_offset(&piece.chunk, offset, &block);
+    result = is_found ? read_blocks(self, &piece, &block, block.bytes, &stored) : result;
+    bool is_open =
+        is_found && result == 0 && open_block(&piece.chunk, &block, &stored, 0, &content, &records);
+    for (struct chunk_batch batch; is_open && chunk_batch_next(&records, &batch) == 1;) {
+        saved_batches_add(out, &batch);
+    }
+    saved_piece_close(&piece);
     return result;
 }
 
@@ -464,19 +493,30 @@ static bool may_copy(const struct chunk_batch *batch, const struct offset_set *r
     return error == 0 && record.raw.size <= COPIED_BLOCK_BYTES;
 }
 
-int saved_copy_read(const struct saved_objects *self, const struct saved_piece *piece,
-                    uint64_t from, const struct offset_set *removed, struct saved_copy *ret_copy)
+static void subtract(struct chunk_sum *sum, const struct chunk_batch *batch)
 {
+    sum->size -= min_u64(sum->size, batch_measure(batch->batch).size);
+    sum->records -= min_u64(sum->records, batch->batch.size != 0 ? batch->count : 0);
+}
+
+int saved_copy_read(const struct saved_objects *self, struct saved_piece *piece, uint64_t from,
+                    const struct offset_set *removed, struct saved_copy *ret_copy)
+{
+    struct chunk *chunk = &piece->chunk;
     struct chunk_block block;
-    struct chunk_sum *sum = &ret_copy->before.chunk.sum;
     *ret_copy = (struct saved_copy){0};
-    if (piece->chunk.blocks == 0 || from >= piece->end || !find_copied(self, piece, from, &block)) {
+    if (chunk->blocks == 0 || from >= piece->end) {
+        return 0;
+    }
+    bool copies = find_copied(self, piece, from, &block);
+    if (!copies && !chunk_find_offset(chunk, piece->end, &block)) {
         return 0;
     }
     LOCAL_BUF(stored);
     uint32_t begin = block.position;
-    uint64_t next = max_u64(from, block.first);
-    int result = read_rest(self, piece, &block, &stored);
+    uint64_t next = copies ? max_u64(from, block.first) : piece->end;
+    int result =
+        read_blocks(self, piece, &block, (size_t) chunk->data + chunk->bytes - begin, &stored);
     ret_copy->before = *piece;
     ret_copy->before.end = block.first;
     ret_copy->before.object.last_ts_us = block.ts_us;
@@ -484,23 +524,24 @@ int saved_copy_read(const struct saved_objects *self, const struct saved_piece *
         LOCAL_BUF(content);
         LOCAL_BUF(plain);
         struct chunk_records records;
-        size_t at = block.position - begin;
-        if (result != 0 || stored.size < at + block.bytes ||
-            chunk_read_stored(&piece->chunk, &block, span_make(stored.data + at, block.bytes),
-                              &content, &records) != 0) {
-            ret_copy->unreadable = block.first < piece->end ? max_u64(next, block.first) : 0;
+        if (result != 0 ||
+            !open_block(chunk, &block, &stored, block.position - begin, &content, &records)) {
+            next = max_u64(next, block.first);
+            ret_copy->unreadable = next < piece->end ? next : 0;
             return result;
         }
         for (struct chunk_batch batch; chunk_batch_next(&records, &batch) == 1;) {
-            sum->size -= min_u64(sum->size, batch_measure(batch.batch).size);
-            sum->records -= min_u64(sum->records, batch.batch.size != 0 ? batch.count : 0);
-            if (block.raw_bytes <= COPIED_BLOCK_BYTES && batch.base <= next &&
-                chunk_batch_cut_any(&batch, next, piece->end, &plain) == 0 && batch.count != 0 &&
-                batch.batch.size <= COPIED_BLOCK_BYTES && may_copy(&batch, removed)) {
+            subtract(&ret_copy->before.chunk.sum, &batch);
+            if (batch.base >= piece->end) {
+                subtract(&chunk->sum, &batch);
+            } else if (block.raw_bytes <= COPIED_BLOCK_BYTES && batch.base <= next &&
+                       chunk_batch_cut_any(&batch, next, piece->end, &plain) == 0 &&
+                       batch.count != 0 && batch.batch.size <= COPIED_BLOCK_BYTES &&
+                       may_copy(&batch, removed)) {
                 saved_batches_add(&ret_copy->batches, &batch);
                 next += batch.count;
             }
         }
-    } while (chunk_block_next(&piece->chunk, &block));
+    } while (chunk_block_next(chunk, &block));
     return 0;
 }

@@ -93,6 +93,8 @@ struct saved_batches {
 void saved_batches_add(struct saved_batches *self, const struct chunk_batch *batch);
 struct chunk_batch saved_batches_at(const struct saved_batches *self, size_t index);
 void saved_batches_release(struct saved_batches *self);
+/* Add the batches of the block with this record, if it can be read. */
+int saved_block_read(struct saved_objects *self, uint64_t offset, struct saved_batches *out);
 
 /* The newest records of a stream are copied into its log. So it knows their message IDs, and also
  * the one of the last record, which publishers may ask for. Zeroed is empty. */
@@ -103,8 +105,9 @@ struct saved_copy {
     struct saved_batches batches; /* consecutive; they may end before the piece */
     uint64_t unreadable;          /* they end at this offset because of that; 0: no */
 };
-/* Read those of a piece, from `from` on. Release the batches in any case. */
-int saved_copy_read(const struct saved_objects *self, const struct saved_piece *piece,
-                    uint64_t from, const struct offset_set *removed, struct saved_copy *ret_copy);
+/* Read those of a piece, from `from` on. Release the batches in any case. If the object ends
+ * after the piece, this also takes its further records out of the piece's sum. */
+int saved_copy_read(const struct saved_objects *self, struct saved_piece *piece, uint64_t from,
+                    const struct offset_set *removed, struct saved_copy *ret_copy);
 
 #endif

@@ -123,6 +123,11 @@ struct saved_reader answers_reader(struct answers *self)
     return (struct saved_reader){list_folder, read_object, self};
 }
 
+void answers_only_list(struct answers *self)
+{
+    self->only_lists = true;
+}
+
 static void free_all(struct list *list)
 {
     LIST_POP_EACH (struct answer, each, list, link) {
@@ -136,11 +141,10 @@ void answers_forget(struct answers *self)
     free_all(&self->objects);
 }
 
-struct answers *answers_new(struct store *store, bool only_lists, void (*done)(void *ud, int error),
-                            void *ud)
+struct answers *answers_new(struct store *store, void (*done)(void *ud, int error), void *ud)
 {
     struct answers *self = MEM_NEW(struct answers);
-    *self = (struct answers){.store = store, .only_lists = only_lists, .done = done, .ud = ud};
+    *self = (struct answers){.store = store, .done = done, .ud = ud};
     list_init(&self->folders);
     list_init(&self->objects);
     return self;

@@ -9,14 +9,14 @@
 struct answers;
 struct store;
 
-/* `done` is never called inside a call of the reader. With `only_lists`, no object is read: each
- * has a problem. */
-struct answers *answers_new(struct store *store, bool only_lists, void (*done)(void *ud, int error),
-                            void *ud);
+/* `done` is never called inside a call of the reader. */
+struct answers *answers_new(struct store *store, void (*done)(void *ud, int error), void *ud);
 /* Not while a request is open, unless the bus is closed. Accepts NULL. */
 void answers_destroy(struct answers **self);
 
 struct saved_reader answers_reader(struct answers *self);
+/* From now on, no object is read: each has a problem. */
+void answers_only_list(struct answers *self);
 /* Free what was read of objects. Lists stay. */
 void answers_forget(struct answers *self);
 

@@ -133,8 +133,7 @@ static void add_removed(struct repair_entries *self, const struct stream *stream
  * it? */
 static bool store_knows_more(const struct stream *stream, const struct stored_stream *stored)
 {
-    struct stream_state_view state =
-        stream_state_view(state_content_view(buf_span(&stored->state)).stream);
+    struct stream_state_view state = stored_state(stored);
     struct entry_config_view config = entry_config_view(state.config);
     return span_equal(config.sender_id, entry_config_view(buf_span(&stream->config)).sender_id)
                ? state.applied_index > stream->applied_index
@@ -347,7 +346,8 @@ int repair_entries_make(struct repair_entries *self, struct stream *stream,
     int error = 0;
     bool knows_more = stored != NULL && store_knows_more(stream, stored);
     struct grouping grouping = {self, {0}, is_newer, knows_more, stream->next_offset - 1, NULL};
-    add_config(self, stream, is_newer ? stored_config(stored) : (struct span){0}, &placed->repair);
+    add_config(self, stream, is_newer ? stored_state(stored).config : (struct span){0},
+               &placed->repair);
     if (stored != NULL) {
         error = add_records(self, stream, stored, &ts_us);
         add_removed(self, stream, &stored->removed, &placed->repair, knows_more);

@@ -339,7 +339,7 @@ static void answer_store(struct logd *logd, const struct question *question)
                             WITH(first_offset, stored->first_offset),
                             WITH(next_offset, stored->next_offset),
                             WITH(recent_end, stored->recent_end),
-                            .repairs = entry_config_view(stored_config(stored)).repairs,
+                            .repairs = entry_config_view(stored_state(stored).config).repairs,
                             .may_lack_keys = stored->removed.may_lack_keys));
     pb_append_varint(&ok, REPAIR_OK__IS_LOST, stored->has_damage);
     size_t report = pb_begin(&ok, REPAIR_OK__REPLICAS);

@@ -26,6 +26,7 @@ static void stored_free(struct stored_stream *self)
         piece_release(&self->pieces[i]);
     }
     saved_batches_release(&self->recent);
+    saved_batches_release(&self->seam);
     saved_objects_close(&self->objects);
     saved_uploads_release(&self->uploads);
     answers_destroy(&self->answers);
@@ -70,6 +71,31 @@ static bool next_name(struct stored_stream *self, struct view_list *rest)
         }
     }
     return false;
+}
+
+/* --- histories --- */
+
+/* The replica's history is only known to have lasted until its last record. */
+static struct recent_state history_of_replica(const struct stream *stream)
+{
+    return (struct recent_state){.repairs = stream->repairs,
+                                 .history = recent_history(buf_span(&stream->config)),
+                                 .last_ts_us = stream->last_ts_us,
+                                 .saved_us = stream->last_ts_us};
+}
+
+static struct recent_state history_of_store(const struct stored_stream *self)
+{
+    struct recent_state state;
+    (void) recent_state_read(buf_span(&self->state), &state); /* what it lacks is 0 */
+    return state;
+}
+
+/* Does a repair lie between the two? Then the replica may have other records at any offset. */
+static bool has_other_history(const struct stored_stream *self)
+{
+    struct recent_state saved = history_of_store(self);
+    return !recent_is_same_history(&self->own, &saved);
 }
 
 /* --- removed records --- */
@@ -131,6 +157,9 @@ static void read_recent(struct stored_stream *self)
     }
     const struct saved_piece *last = self->count != 0 ? &self->pieces[self->count - 1].saved : NULL;
     walk.ts_us = last != NULL && last->end == last->object.last + 1 ? last->object.last_ts_us : 0;
+    if (self->own_end > walk.next && has_other_history(self)) {
+        recents_walk(recents, &self->id, &walk);
+    }
     if (self->own_end > walk.next) {
         walk.next = self->own_end - 1;
         recents_walk(recents, &self->id, &walk);
@@ -153,10 +182,18 @@ static int list_objects(struct stored_stream *self)
     int error = saved_objects_open(answers_reader(self->answers), &self->uploads, &self->objects);
     saved_objects_unlock(self->objects, store_master_keys(shipper_store(self->logd->shipper)),
                          &self->shipped.key_id, self->shipped.key);
+    if (error == 0 && self->own_end > self->offset && has_other_history(self)) {
+        error = saved_block_read(self->objects, self->own_end - 1, &self->seam);
+    }
     if (error != 0) {
         saved_objects_close(&self->objects);
+        return error;
     }
-    return error;
+    answers_forget(self->answers);
+    if (self->only_compares) {
+        answers_only_list(self->answers);
+    }
+    return 0;
 }
 
 /* Returns ERR_NOT_FOUND after the last one. Offsets that were certainly uploaded are not used
@@ -205,14 +242,9 @@ static void read_objects(void *ud, int error)
 
 /* --- the head --- */
 
-static struct span head_state(const struct stored_stream *self)
+struct stream_state_view stored_state(const struct stored_stream *self)
 {
-    return state_content_view(buf_span(&self->state)).stream;
-}
-
-struct span stored_config(const struct stored_stream *self)
-{
-    return stream_state_view(head_state(self)).config;
+    return stream_state_view(state_content_view(buf_span(&self->state)).stream);
 }
 
 static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
@@ -228,7 +260,7 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
     if (error == 0) {
         /* of two histories, a restore takes the same one */
         (void) recents_take_state(recents, &self->id, masters, reply->body.bytes, &self->state);
-        error = shipped_read(&self->shipped, stream_state_view(head_state(self)).shipped);
+        error = shipped_read(&self->shipped, stored_state(self).shipped);
         error = error == 0 ? saved_set_read(&self->removed, buf_span(&self->state)) : error;
     }
     if (error == 0) {
@@ -284,10 +316,12 @@ struct stored_stream *stored_read(struct logd *logd, struct list *all, const str
     self->error = ERR_AGAIN;
     self->logd = logd;
     self->id = *id;
-    self->answers = answers_new(shipper_store(logd->shipper), only_compares, read_objects, self);
+    self->answers = answers_new(shipper_store(logd->shipper), read_objects, self);
+    self->only_compares = only_compares;
     if (stream != NULL && stream->replica != NULL) {
         self->offset = stream->shipped.end;
         self->own_end = stream->next_offset;
+        self->own = history_of_replica(stream);
     }
     self->wait.done = on_gathered;
     list_init(&self->wait.link);
@@ -358,20 +392,33 @@ uint64_t stored_own_time_us(struct stream *stream, uint64_t offset)
     return 0;
 }
 
+enum likeness { LIKENESS_UNKNOWN, LIKENESS_SAME, LIKENESS_OTHER };
+
+/* Compare the times of the last record below `end` that both have. */
+static enum likeness compare_batches(const struct saved_batches *batches, struct stream *stream,
+                                     uint64_t end)
+{
+    for (size_t i = batches->count; i-- > 0;) {
+        const struct saved_batch *batch = &batches->items[i];
+        uint64_t last = min_u64(batch->base + batch->count, end) - 1;
+        uint64_t ts_us =
+            batch->base < end && batch->records.size != 0 ? stored_own_time_us(stream, last) : 0;
+        if (ts_us != 0) {
+            return ts_us == batch->ts_us ? LIKENESS_SAME : LIKENESS_OTHER;
+        }
+    }
+    return LIKENESS_UNKNOWN;
+}
+
 /* A name tells the time of the object's last record, in microseconds. Another record at that offset
  * has another time. Compares the last recent record below `end`, or the last object that ends
  * there. A removed record may be a blank, whose time is unknown or too low: then an earlier record
  * decides. Uncommitted ones always decide, or they could take the place of uploaded records. */
 static bool has_other_record(const struct stored_stream *self, struct stream *stream, uint64_t end)
 {
-    for (size_t i = self->recent.count; i-- > 0;) {
-        const struct saved_batch *batch = &self->recent.items[i];
-        uint64_t last = min_u64(batch->base + batch->count, end) - 1;
-        uint64_t ts_us =
-            batch->base < end && batch->records.size != 0 ? stored_own_time_us(stream, last) : 0;
-        if (ts_us != 0) {
-            return ts_us != batch->ts_us;
-        }
+    enum likeness recent = compare_batches(&self->recent, stream, end);
+    if (recent != LIKENESS_UNKNOWN) {
+        return recent == LIKENESS_OTHER;
     }
     for (size_t i = self->count; i-- > 0;) {
         const struct saved_piece *piece = &self->pieces[i].saved;
@@ -401,18 +448,18 @@ static bool has_other_mark(const struct stored_stream *self, const struct stream
     return ours != NULL && theirs != NULL && ours->mark != theirs->mark;
 }
 
-/* The time of the newest record that the store knows of. */
-static uint64_t newest_us(const struct stored_stream *self)
+/* Is the store's state from before an earlier repair of the replica, which has got records since?
+ * That repair has given up the store's further records. */
+static bool is_outdated(const struct stored_stream *self)
 {
-    /* after an error, the objects decide */
-    uint64_t ts_us = stream_state_view(head_state(self)).last_ts_us;
+    struct recent_state saved = history_of_store(self);
     uint64_t last_us = self->count != 0 ? self->pieces[self->count - 1].saved.object.last_ts_us : 0;
-    return ts_us > last_us ? ts_us : last_us;
+    return has_other_history(self) && recent_is_newer(&self->own, &saved) &&
+           self->own.last_ts_us > max_u64(saved.last_ts_us, last_us);
 }
 
 Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, struct stream *stream)
 {
-    struct span config = stored_config(self);
     if (self->state.size == 0) {
         return RAILGUN__STORE_VERDICT__KIND__NOTHING;
     }
@@ -421,14 +468,11 @@ Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, str
     }
     bool has_other_key = !uuid_is_nil(&stream->shipped.key_id) &&
                          !uuid_equal(&stream->shipped.key_id, &self->shipped.key_id);
-    /* The head is from before an earlier repair, and the stream has got records since. That repair
-     * has given up the head's further records. */
-    bool is_outdated =
-        entry_config_view(config).repairs < stream->repairs && stream->last_ts_us > newest_us(self);
-    if (is_outdated || (has_other_key && self->shipped.count == 0)) {
+    if (is_outdated(self) || (has_other_key && self->shipped.count == 0)) {
         return RAILGUN__STORE_VERDICT__KIND__NOTHING;
     }
     if (has_other_key || has_other_mark(self, stream) ||
+        compare_batches(&self->seam, stream, stream->next_offset) == LIKENESS_OTHER ||
         has_other_record(self, stream, stream->next_offset)) {
         return RAILGUN__STORE_VERDICT__KIND__DIFFERENT;
     }

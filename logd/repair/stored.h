@@ -5,7 +5,9 @@
 #define LOGD_REPAIR_STORED_H
 
 #include "common/base/list.h"
+#include "common/chunk/recent.h"
 #include "common/chunk/saved_objects.h"
+#include "common/wire/log.view.h"
 #include "common/wire/repair.pb-c.h"
 #include "logd/chunk/shipped.h"
 #include "logd/repair/gather.h"
@@ -30,7 +32,7 @@ struct stored_stream {
     struct stored_piece *pieces; /* without gaps */
     size_t count;
     /* The recent records that follow the pieces or the replica's own, up to next_offset. They begin
-     * with the replica's last one, if they have it. */
+     * with the replica's last one, if they have it; in another history, with their first. */
     struct saved_batches recent;
     uint64_t recent_end; /* as in StoreVerdict */
     bool has_damage;     /* some recent changes cannot be read, maybe of other streams */
@@ -42,6 +44,10 @@ struct stored_stream {
     struct logd *logd;
     struct gather_wait wait;
     bool is_dropped;
+    bool only_compares;
+    struct recent_state own; /* the replica's history */
+    /* If the store has another history: the records of its objects around the replica's last one. */
+    struct saved_batches seam;
     struct uuid id;
     struct answers *answers;
     struct saved_uploads uploads;
@@ -59,8 +65,8 @@ void stored_drop(struct stored_stream **self); /* accepts NULL */
 /* Free what is left. Call it when the bus is closed. */
 void stored_destroy_all(struct list *all);
 
-/* The EntryConfig of the store's newest state. */
-struct span stored_config(const struct stored_stream *self);
+/* The store's newest state. */
+struct stream_state_view stored_state(const struct stored_stream *self);
 
 /* Compare with a replica, also with its entries that may not be committed. `stream` may be NULL. */
 Railgun__StoreVerdict__Kind stored_compare(const struct stored_stream *self, struct stream *stream);

@@ -67,9 +67,8 @@ static int read_store(struct survivor *self)
     if (verdict == RAILGUN__STORE_VERDICT__KIND__DIFFERENT) {
         return ERR_DIFFERS; /* the store has changed since this replica was chosen */
     }
-    struct span state = state_content_view(buf_span(&self->stored->state)).stream;
     self->is_behind = verdict == RAILGUN__STORE_VERDICT__KIND__AHEAD;
-    self->has_newer_head = self->is_behind || stream_state_view(state).applied_index > end.index;
+    self->has_newer_head = self->is_behind || stored_state(self->stored).applied_index > end.index;
     if (verdict == RAILGUN__STORE_VERDICT__KIND__NOTHING) {
         self->has_newer_head = false;
         stored_drop(&self->stored);

@@ -19,7 +19,8 @@
  * and read back before the log says that the store has it; only then may its records leave the
  * disks. A head follows the first object with a new mark, because a restore finds objects by mark.
  * A head also precedes the first object with records of Kafka's transactions, and follows each such
- * object: a restore keeps only what a state shows as committed.
+ * object: a restore keeps only what a state shows as committed. One also follows each object of a
+ * repaired stream: without it, a restore cannot tell the object from one that was given up.
  *
  * The store's callbacks end LOOKING, PUTTING_HEAD and UPLOADING. `go_on` ends the other stages, at
  * the end of a turn. It gives up if the node no longer leads, or the mark has changed.
@@ -466,9 +467,10 @@ static bool go_on(struct uploader *self)
         const struct shipped *shipped = &stream->shipped;
         bool has_new_mark = self->stage == COMMITTING && shipped->count != 0 &&
                             shipped->marks[shipped->count - 1].from == self->from;
-        bool has_txns = self->stage == COMMITTING && stream->txns.first_index != 0;
+        bool needs_state =
+            self->stage == COMMITTING && (stream->txns.first_index != 0 || stream->repairs != 0);
         end(self, 0);
-        if (has_new_mark || has_txns) { /* without it, `adminctl restore` lacks records */
+        if (has_new_mark || needs_state) { /* without it, `adminctl restore` lacks records */
             put_head(self, stream, stream->shipped.key);
         }
         return true;

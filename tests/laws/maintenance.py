@@ -367,7 +367,7 @@ def check_ids(world: World, subject: Subject, free: Set[str]) -> None:
 
 def check_size(world: World, subject: Subject, old: View) -> None:
     """The same records have the same size. It is an estimate only if a part of an object counts."""
-    is_whole = len(old.records) == old.next_offset - 1 and not subject.has_gone_back
+    is_whole = len(old.records) == old.next_offset - 1
 
     def check() -> None:
         if subject.view.size != old.size:

@@ -204,7 +204,6 @@ def go_back(world: World, moment: Moment) -> None:
     world.subjects = {name: deepcopy(moment[name]) for name in moment if name in known}
     world.deleted.clear()
     for then in world.subjects.values():
-        then.has_gone_back = True
         then.dice.seed(world.dice.random())  # or the same offsets would get the same records
     maintenance.judge_after(world, "repair")
     for name in given_up.keys() & world.subjects.keys():

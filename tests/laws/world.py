@@ -40,7 +40,6 @@ class Subject:
     dice: Random
     free: set[str] = field(default_factory=set)  # what else the step may have changed
     makes_letters: bool = False  # dead letters may come at any time
-    has_gone_back: bool = False  # so an object may have both kept and discarded records
     excuses: set[str] = field(default_factory=set)  # all exceptions that have applied to it
     passing: set[int] = field(default_factory=set)  # records whose removal may have begun
     ids: dict[str, Record] = field(default_factory=dict)

@@ -55,7 +55,9 @@ static void play(const char *settings, const char *story)
     home_open(&homes[1]);
     buf_printf(&script, "ctl=%s; a=%s; b=%s; %s\n%s%s", program_path("bin/adminctl", program),
                homes[0].dir, homes[1].dir, settings, FUNCTIONS, story);
-    run((const char *const[]){"/bin/bash", "-c", buf_text(&script), NULL}, homes, LONG);
+    /* so that a story that hangs shows its last steps */
+    run((const char *const[]){"/usr/bin/timeout", "250", "bash", "-c", buf_text(&script), NULL},
+        homes, LONG);
     buf_release(&script);
 }
 
@@ -164,9 +166,10 @@ TEST_WITHIN(a_repair_from_objects_keeps_the_size_and_the_newest_ids, 300)
                  "$A pub s 1 --id 1; is '1 2' $A read s; $A stream verify --all");
 }
 
+/* `snapshot NAME` copies the disk; `put_back NAME` starts the node with that copy. */
 #define SNAPSHOTS                                                                                  \
-    "snapshot() { ship; $A down; cp -a $a/data $b/copy; up $A; take; }; "                          \
-    "put_back() { ship; $A down; rm -r $a/data; cp -a $b/copy $a/data; $ctl node restored $a; "    \
+    "snapshot() { $A down; cp -a $a/data $b/$1; }; "                                               \
+    "put_back() { $A down || :; rm -r $a/data; cp -a $b/$1 $a/data; $ctl node restored $a; "       \
     "up $A || :; }; "
 
 TEST_WITHIN(a_restored_disk_gets_the_newer_catalogue_of_the_store, 300)
@@ -174,12 +177,13 @@ TEST_WITHIN(a_restored_disk_gets_the_newer_catalogue_of_the_store, 300)
     play("", SNAPSHOTS
          "$A stream ensure s --max-records 3; $A group ensure s g; $A group ensure s old; "
          "for s in s back twice undone; do $A stream ensure $s; seq 2 | $A pub $s; done; "
-         "$A consume s -g g -n 2; $A stream delete back --yes back; snapshot; "
+         "$A consume s -g g -n 2; $A stream delete back --yes back; "
+         "ship; snapshot old; up $A; take; "
          "$A stream set s --max-records 0; seq 3 6 | $A pub s; $A group seek s g --to 2 --yes g; "
          "$A group delete s old --yes old; $A stream undelete back; $A pub back 3; "
          "for s in twice undone; do $A stream delete $s --yes $s; done; "
          "$A stream ensure twice; $A group ensure twice g; seq 7 9 | $A pub twice; "
-         "$A consume twice -g g -n 1; $A user add late --role operator; put_back; "
+         "$A consume twice -g g -n 1; $A user add late --role operator; ship; put_back old; "
          "ends 4 $A stream repair --all; said \"undone' was deleted\"; "
          "ends 4 $A store take-over --yes; "
          "$ctl --timeout 1s --dir $a stream set s --description x && exit 1; "
@@ -190,6 +194,30 @@ TEST_WITHIN(a_restored_disk_gets_the_newer_catalogue_of_the_store, 300)
          "is '7 8 9' $A read twice; ends 3 $A group info s old; $A user ls | grep late; }; "
          "check; is 2 $A consume s -g g -n 1; is 8 $A consume twice -g g -n 1; "
          "ship; lose; restore; check");
+}
+
+TEST_WITHIN(a_new_group_gets_no_position_of_a_lost_one_at_an_old_level, 300)
+{
+    play("tar --no-same-owner -mxJf tests/compat/80771a3/data.tar.xz -C $a", SNAPSHOTS
+         "$A stream ensure s; $A pub s 1; ship; snapshot old; up $A; take; "
+         "$A group ensure s lost; $A pub s 2; $A consume s -g lost -n 1; ship; put_back old; "
+         "$ctl --timeout 1s --dir $a group ensure s new && exit 1; "
+         "$A stream repair --all --accept-loss; $A group ensure s new; "
+         "is 1 $A consume s -g new -n 1; is 2 $A consume s -g lost -n 1");
+}
+
+TEST_WITHIN(a_repair_keeps_the_later_of_two_histories_and_never_joins_them, 300)
+{
+    play(SHORT_LAG, SNAPSHOTS
+         "back() { put_back $1; ends 0 $A stream repair --all --accept-loss $2; }; "
+         "for s in long short; do $A stream ensure $s; $A pub $s 1; done; ship; snapshot first; "
+         "back first --without-store; $A pub short old; seq 5 | $A pub long; snapshot second; "
+         "back first --without-store; take; seq 2 4 | $A pub short; ship; "
+         "$A pub long 2; uploaded $a; back second; said 'has other records'; "
+         "is '1 2 3 4' $A read short; is '1 2' $A read long; take; ship; "
+         /* now the store has the earlier one, with more repairs */
+         "back first --without-store; $A pub long new; snapshot third; back third; "
+         "is '1 new' $A read long");
 }
 
 TEST_WITHIN(a_repair_names_recent_records_that_the_store_has_lost, 300)

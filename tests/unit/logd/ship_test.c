@@ -720,31 +720,32 @@ static void add_group(struct node *node, uint64_t group_id, const char *name)
     }
 }
 
+/* Wait for the next object, and for a head that has it. */
+static void expect_head_after_object(struct shipping *self)
+{
+    const struct stream *stream = node_stream(&self->node, NODE_STREAM);
+    for (uint64_t before = stream->shipped.end; stream->shipped.end == before;) {
+        loop_turn(self->node.loop);
+    }
+    for (uint64_t end = stream->shipped.end, saved = 0; saved != end;) {
+        LOCAL_BUF(state);
+        ck_assert_uint_eq(stream->shipped.end, end); /* no other object comes first */
+        loop_turn(self->node.loop);
+        ck_assert(read_newest_head(&self->depot, span_make(SHIPPING_KEY, CHUNK_KEY_BYTES), &state));
+        saved = shipped_view(stream_state_view(state_content_view(buf_span(&state)).stream).shipped)
+                    .end;
+    }
+}
+
 /* `adminctl restore` looks only for objects with the last mark in the newest state. */
 TEST_WITH(shipping, the_state_is_uploaded_after_the_first_object_with_a_new_mark)
 {
-    struct node *node = &shipping->node;
-    struct buf state CLOSED_BY(buf_release) = {0};
-    const struct stream *stream = node_stream(node, NODE_STREAM);
-    struct span key = span_make(SHIPPING_KEY, CHUNK_KEY_BYTES);
+    shipping->depot.refuses_puts = true;
     (void) shipping_publish(shipping, 20000);
-    while (stream->shipped.end == 0) {
-        loop_turn(node->loop);
-    }
-    uint64_t end = stream->shipped.end;
-    for (bool is_in_state = false; !is_in_state; buf_reset(&state)) {
-        ck_assert_uint_eq(stream->shipped.end, end); /* no other object comes first */
-        loop_turn(node->loop);
-        is_in_state =
-            read_newest_head(&shipping->depot, key, &state) &&
-            pb_find_bytes(pb_find_bytes(buf_span(&state), STATE_CONTENT__STREAM),
-                          STREAM_STATE__SHIPPED)
-                    .size != 0 &&
-            pb_find_bytes(pb_find_bytes(pb_find_bytes(buf_span(&state), STATE_CONTENT__STREAM),
-                                        STREAM_STATE__SHIPPED),
-                          SHIPPED__MARKS)
-                    .size != 0;
-    }
+    shipping->depot.refuses_puts = false;
+    expect_head_after_object(shipping);
+    node_stream(&shipping->node, NODE_STREAM)->repairs = 1; /* then it follows each object */
+    expect_head_after_object(shipping);
 }
 
 /* No entry of the stream's log tells about these groups. */
