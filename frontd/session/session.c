@@ -187,6 +187,9 @@ void session_pass_reply(struct request *request, enum bus_outcome outcome,
     }
     if (outcome != BUS_OK) {
         session_send_no_answer(request, outcome);
+    } else if (reply->status == ERR_STREAM_DELETED && freshness_is_stuck(self->frontd->freshness)) {
+        /* a new stream may have its name */
+        session_send_error(self, request->channel, request->corr, ERR_NO_QUORUM, OUTDATED);
     } else if (reply->status != 0 && reply->meta.size == 0) {
         session_send_error(self, request->channel, request->corr, reply->status, NULL);
     } else if (reply->status != 0) {
