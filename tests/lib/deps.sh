@@ -1,5 +1,5 @@
 #!/bin/sh
-# deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|check-all|lint|deb|packages|pods|caches|java|bench   (each includes the ones before)
+# deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|check-all|lint|deb|packages|pods|caches|java|bench
 # Root or sudo is needed only where a package is missing.
 set -eu
 packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libcjose-dev libjansson-dev libcrypt-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev libpcre2-dev zlib1g-dev"

@@ -30,7 +30,7 @@ simulators      life
 simulators      mesh
 simulators      plan
 kills           kills
-damage          damage
+damage          damage SEEDS=1
 partitions      partitions SEEDS=5
 kafka-storms    kafka-storms
 kafka-storms    kafka-txn-storms

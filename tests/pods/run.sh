@@ -19,7 +19,8 @@ if [ "${1:-}" != inside ]; then
     fi
     base=localhost/railgun/debian # made from packages: no image registry is needed
     podman image exists $base || {
-        mmdebstrap --variant=minbase bookworm - 2> /dev/null |
+        own=/usr/local/share/ca-certificates # behind a company's proxy, pip needs them
+        mmdebstrap --variant=minbase --customize-hook="[ ! -d $own ] || cp -r $own \"\$1$own\"" bookworm - 2> /dev/null |
             podman import -q --change 'ENV PATH=/usr/sbin:/usr/bin:/sbin:/bin' - $base > /dev/null
     } || skip "no Debian image"
     work=$(mktemp -d)
