@@ -27,8 +27,12 @@ int nodes_read_identity(const char *dir, struct cluster_identity *ret_identity)
 int nodes_write_identity(const char *dir, const struct cluster_identity *identity)
 {
     LOCAL_BUF(content);
+    LOCAL_BUF(saved);
     cluster_identity_write(identity, &content);
-    return small_file_save(dir, IDENTITY_FILE, buf_span(&content));
+    bool is_same = small_file_load(dir, IDENTITY_FILE, &saved) == 0 &&
+                   span_equal(buf_span(&saved), buf_span(&content));
+    int error = small_file_save(dir, IDENTITY_FILE, buf_span(&content));
+    return error == ERR_STORAGE_FULL && is_same ? 0 : error; /* a node starts on a full disk */
 }
 
 int nodes_begin(struct bus *bus, const struct cluster_identity *identity)

@@ -406,6 +406,21 @@ static int recovery_continue(struct recovery *self, const struct identity *ident
     return recovery_replay(self);
 }
 
+/* Writes only what is missing, so that a node can start on a full disk. */
+static int recovery_keep_identity(struct recovery *self, const struct identity *found)
+{
+    if (found->has_cluster && found->has_node) {
+        return 0;
+    }
+    int error =
+        identity_write(self->data_dir, catalog_cluster(self->catalog), catalog_node(self->catalog));
+    if (error != 0) {
+        log_error("cluster-id and node-id cannot be written", "dir=\"%s\" error=%s reason=\"%s\"",
+                  self->data_dir, err_name(error), err_reason(error));
+    }
+    return error;
+}
+
 static int recovery_join_parts(struct recovery *self, const struct identity *identity)
 {
     struct recovery_owner owner;
@@ -427,16 +442,7 @@ static int recovery_join_parts(struct recovery *self, const struct identity *ide
         log_error("the first entry of the log cannot be read", "error=%s remedy=\"%s\"",
                   err_name(error), "restore the data directory from a copy");
     }
-    if (error != 0 || (identity->has_cluster && identity->has_node)) {
-        return error;
-    }
-    error =
-        identity_write(self->data_dir, catalog_cluster(self->catalog), catalog_node(self->catalog));
-    if (error != 0) {
-        log_error("cluster-id and node-id cannot be written", "dir=\"%s\" error=%s reason=\"%s\"",
-                  self->data_dir, err_name(error), err_reason(error));
-    }
-    return error;
+    return error != 0 ? error : recovery_keep_identity(self, identity);
 }
 
 /* Recover the catalogue of a node that has joined a cluster. Such a node first gets a copy of the
@@ -457,7 +463,7 @@ static int recovery_follow(struct recovery *self, const struct identity *identit
     }
     error = error != 0 ? error : recovery_replay(self); /* a complete log has the identity, too */
     catalog_become_follower(self->catalog, cluster, node);
-    return error != 0 ? error : identity_write(self->data_dir, cluster, node);
+    return error != 0 ? error : recovery_keep_identity(self, identity);
 }
 
 static int recovery_use_log(struct recovery *self, const struct identity *identity)

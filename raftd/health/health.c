@@ -121,6 +121,13 @@ static void add_no_catalog_leader(struct decision *self)
 {
     const struct reports *reports = self->reports;
     struct reason reason = {.kind = REASON_NO_CATALOG_LEADER, .state = lacks_leader(self, CATALOG)};
+    if (reports->voters.count == 0) {
+        reasons_add(self->reasons, reason,
+                    "node %" PRIu32 " reaches no leader of the catalogue, and knows none of its "
+                    "voters yet: the catalogue cannot be changed from here",
+                    reports->own);
+        return;
+    }
     if (has_majority(reports)) {
         reason.remedy = "wait for the election. If it lasts, mend the other reasons, and ask the "
                         "other nodes, too: this one may be cut off from the leader";

@@ -79,13 +79,13 @@ int enter_check_new(const char *data_dir, const char *run_dir, const char *remin
     buf_append(&parent, span_make(data_dir, slash != NULL ? (size_t) (slash - data_dir) : 0));
     add_sign(&signs, run_dir, "node-key", "node-key");
     add_sign(&signs, reminder_dir, REMINDER_FILE, REMINDER_FILE);
-    add_sign(&signs, buf_text(&parent), "logd/starts-seen", "logd");
+    add_sign(&signs, buf_text(&parent), "logd/cluster-id", "logd");
     int error = signs.size != 0 ? ERR_WRONG_CLUSTER : 0;
     if (error != 0) {
         log_error("the data directory is empty, but this node was in a cluster",
                   "dir=\"%s\" remedy=\"mount its disk. If the data are lost: adminctl node remove "
-                  "on another node, then join with an empty folder. To found a new cluster "
-                  "instead, move away %s\"",
+                  "on another node, then join with an empty folder. A single node needs a backup. "
+                  "To found a new cluster instead, move away %s\"",
                   data_dir, buf_text(&signs));
     }
     return error;

@@ -1,6 +1,7 @@
 /* Nodes join a cluster with a token and use the same catalogue and streams. Others are refused. */
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster.h"
+#include "tests/system/lib/machine.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -187,6 +188,35 @@ TEST_WITHIN(a_node_with_an_empty_disk_founds_no_cluster_after_a_reboot, 120)
     ck_assert_int_eq(cluster_shell(&cluster, 0, "rm -r $D/data; %s", up), FAILED);
     ck_assert_msg(complained(&cluster, "cache/in-a-cluster"), "%s", buf_text(&cluster.said.err));
     ck_assert_int_eq(cluster_shell(&cluster, 0, "rm $D/cache/in-a-cluster; %s", up), 0);
+}
+
+TEST_WITHIN(a_single_node_founds_no_cluster_beside_its_records, 120)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open(&cluster, 1);
+    ck_assert_int_eq(cluster_up(&cluster, 0, NULL), OK);
+    ck_assert_int_eq(cluster_shell(&cluster, 0, "$A stream ensure s && $A pub s x"), 0);
+    cluster_down(&cluster, 0);
+    ck_assert_int_eq(cluster_shell(&cluster, 0, "rm -r $D/run/* $D/data/raftd"), 0);
+    ck_assert_int_eq(cluster_up(&cluster, 0, NULL), FAILED);
+    ck_assert_msg(complained(&cluster, "needs a backup"), "%s", buf_text(&cluster.said.err));
+}
+
+TEST_WITHIN(a_node_that_has_joined_starts_on_a_full_disk, 120)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open(&cluster, 2);
+    if (!machines_open(&cluster)) {
+        return;
+    }
+    cluster_start(&cluster);
+    cluster_wait_ok(&cluster, 0);
+    cluster_down(&cluster, 1);
+    ck_assert_int_eq(cluster_shell(&cluster, 1, "rm -f $D/data/raftd/journal/spare-*"), 0);
+    machine_fill_disk(&cluster, 1, true);
+    ck_assert_msg(cluster_up(&cluster, 1, NULL) == OK, "%s", buf_text(&cluster.said.err));
+    machine_fill_disk(&cluster, 1, false);
+    cluster_wait_ok(&cluster, 1);
 }
 
 TEST_WITHIN(a_node_starts_without_the_founder_and_says_that_there_is_no_quorum, 120)
