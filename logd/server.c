@@ -752,7 +752,7 @@ int logd_open(const struct logd_options *options, struct logd **ret_logd)
     }
     self->recovered = true;
     summaries_open(self);
-    self->rereader = rereader_new(self);
+    self->rereader = rereader_new(self, database_suspects(self->database));
     release_note(self->release);
     metrics_source(options->metrics, put_metrics, self);
     (void) metrics_histogram(options->metrics, "railgun_journal_sync_seconds",

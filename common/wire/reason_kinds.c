@@ -42,8 +42,9 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
          "and uploads lag. Look for errors in its log; then give it more cores and workers, let "
          "Kafka producers compress, or add nodes"},
     [REASON_RECORDS_DAMAGED] = {"records_damaged", false,
-                                "find them: adminctl stream verify --all; then restore the stream "
-                                "from a backup, or remove these records"},
+                                "find them: adminctl stream verify --all. Those that the object "
+                                "store has come back when it works. For the others, restore the "
+                                "stream from a backup, or remove these records"},
     [REASON_STORE_LOST] = {"store_lost", false,
                            "upload what a disk still has, and list the rest: adminctl store check; "
                            "put those objects back from a copy of the store, or purge these "

@@ -52,11 +52,11 @@ int chunks_store(const struct chunks *self, const char *name, const struct span 
     return error;
 }
 
-int chunks_add(struct chunks *self, struct span content)
+int chunks_add(struct chunks *self, struct span content, uint64_t reserve)
 {
     char name[CHUNKS_NAME_BYTES];
     chunks_next_name(self, name);
-    int error = chunks_store(self, name, &content, 1, self->reserve);
+    int error = chunks_store(self, name, &content, 1, reserve);
     return error == 0 ? chunks_take(self, name) : error;
 }
 

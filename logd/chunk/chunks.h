@@ -24,16 +24,16 @@ void chunks_close(struct chunks **self); /* accepts NULL */
 int chunks_set_workers(struct chunks *self, struct loop *loop, unsigned count);
 
 /* Store a file with one or more chunks (chunk_join). After 0, the chunks are on stable storage, and
- * can be found. After an error, add them again. */
-int chunks_add(struct chunks *self, struct span content);
+ * can be found. After an error, add them again. Leaves `reserve` bytes free on the disk. */
+int chunks_add(struct chunks *self, struct span content, uint64_t reserve);
 /* The same in three steps, so that another thread can do the second one. */
 enum { CHUNKS_NAME_BYTES = 40 };
 void chunks_next_name(struct chunks *self, char ret_name[CHUNKS_NAME_BYTES]);
-/* Leaves `reserve` bytes free on the disk. @thread any */
+/* @thread any */
 int chunks_store(const struct chunks *self, const char *name, const struct span *parts,
                  size_t count, uint64_t reserve);
 int chunks_take(struct chunks *self, const char *name);
-/* How many bytes chunks_add leaves free on the disk, for publishers. */
+/* What a file that can wait leaves free on the disk, for publishers. */
 uint64_t chunks_reserve(const struct chunks *self);
 
 /* What waste.h knows about a place. */

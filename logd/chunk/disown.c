@@ -104,16 +104,8 @@ static void on_packed(void *ud)
     (void) ud; /* pack_take waits */
 }
 
-/* A start or a repair waits for this file, so a full disk must not refuse it. */
-static int add_from_reserve(struct chunks *self, struct span content)
-{
-    char name[CHUNKS_NAME_BYTES];
-    chunks_next_name(self, name);
-    int error = chunks_store(self, name, &content, 1, 0);
-    return error == 0 ? chunks_take(self, name) : error;
-}
-
-/* Store the place's records before `end` in a file of their own. */
+/* Store the place's records before `end` in a file of their own. A start or a repair waits for
+ * it, so it may take the reserve. */
 static int move_out(struct chunks *self, const struct uuid *stream, const struct chunk_place *place,
                     uint64_t end)
 {
@@ -123,7 +115,7 @@ static int move_out(struct chunks *self, const struct uuid *stream, const struct
         int error = chunks_open_head(self, place, &chunk);
         error = error == 0 ? chunk_copy_part(&chunk, stream, place->first, end, &head) : error;
         chunk_close(&chunk);
-        return error == 0 ? add_from_reserve(self, buf_span(&head)) : error;
+        return error == 0 ? chunks_add(self, buf_span(&head), 0) : error;
     }
     struct slice content = {0};
     struct chunk_object object;
@@ -132,7 +124,7 @@ static int move_out(struct chunks *self, const struct uuid *stream, const struct
     pack_fill(pack, end, UINT64_MAX);
     int error = pack_start(pack, on_packed, NULL);
     error = error == 0 ? pack_take(pack, &content, &object) : error;
-    error = error == 0 ? add_from_reserve(self, content.bytes) : error;
+    error = error == 0 ? chunks_add(self, content.bytes, 0) : error;
     slice_release(&content);
     pack_destroy(&pack);
     return error;

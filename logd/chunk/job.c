@@ -178,6 +178,7 @@ static size_t add_source(struct job *self, struct span bytes)
 
 static void add_item(struct job *self, struct press_item item)
 {
+    INVARIANT(self->part_count == 0); /* it has not started */
     item.stream = self->stream_count - 1;
     MEM_GROW(self->input.items, self->item_count, self->item_capacity, 256);
     self->input.items[self->item_count++] = item;

@@ -91,7 +91,7 @@ int fill_take_heads(const struct fill *self, const struct stream *stream, uint64
     }
     error = error == 0 && count == 0 ? ERR_BAD_FORMAT : error;
     error = error == 0 ? chunk_join(parts, count, &file) : error;
-    error = error == 0 ? chunks_add(chunks, buf_span(&file)) : error;
+    error = error == 0 ? chunks_add(chunks, buf_span(&file), chunks_reserve(chunks)) : error;
     for (size_t i = 0; i < count; i++) {
         buf_release(&parts[i]);
     }
@@ -129,9 +129,20 @@ struct filler *filler_new(struct logd *logd)
     return self;
 }
 
+/* A running job takes no records, and a full one runs before the next ones could arrive. */
+static bool is_closed(const struct filler *self)
+{
+    return self->is_running || (self->job != NULL && job_bytes(self->job) >= FILE_BYTES);
+}
+
+static bool has_failed(const struct filler *self, const struct fill *fill)
+{
+    return fill->file != 0 && fill->file <= self->failed;
+}
+
 bool filler_begin(struct filler *self, const struct fill *fill)
 {
-    if (self->is_running || (self->writer != NULL && self->writer != fill)) {
+    if (is_closed(self) || (self->writer != NULL && self->writer != fill)) {
         self->is_wanted = true;
         return false;
     }
@@ -148,9 +159,8 @@ bool filler_begin(struct filler *self, const struct fill *fill)
 
 bool filler_has_room(const struct filler *self, const struct fill *fill)
 {
-    uint64_t held = chunks_local_bytes(self->logd->chunks, &fill->stream);
     uint64_t coming = self->job != NULL ? job_bytes(self->job) : 0;
-    return coming < disk_room_for_downloads(self->logd, held);
+    return coming < disk_room_for_downloads(self->logd, &fill->stream);
 }
 
 void filler_pass(struct filler *self, const struct fill *fill)
@@ -165,6 +175,10 @@ int filler_add(struct filler *self, struct fill *fill, uint64_t log_group,
     struct journal_entry entry;
     struct stream *stream = streams_find(self->logd, log_group);
     int more;
+    INVARIANT(self->writer == fill && !self->is_running);
+    if (has_failed(self, fill)) {
+        return self->error; /* a later file must not hide it */
+    }
     if (stream == NULL) {
         return ERR_NOT_FOUND; /* it has ended meanwhile */
     }
@@ -189,7 +203,7 @@ int filler_add(struct filler *self, struct fill *fill, uint64_t log_group,
 
 int filler_result(const struct filler *self, const struct fill *fill)
 {
-    if (fill->file != 0 && fill->file == self->failed) {
+    if (has_failed(self, fill)) {
         return self->error;
     }
     return fill->file < self->number ? 0 : ERR_AGAIN;

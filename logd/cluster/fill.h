@@ -42,13 +42,13 @@ int fill_take_heads(const struct fill *self, const struct stream *stream, uint64
 struct filler; /* makes the chunk files; one for all streams */
 struct filler *filler_new(struct logd *logd);
 
-/* Streams write one after the other. May this one write now? If so, it must go on until it lacks
- * nothing, and then call filler_pass. */
+/* Streams write one after the other. May this one ask for its next piece now? If so, it must go on
+ * until it lacks nothing, and then call filler_pass. */
 bool filler_begin(struct filler *self, const struct fill *fill);
 /* Is there room for records that the object store has? A copy cannot evict before it is complete. */
 bool filler_has_room(const struct filler *self, const struct fill *fill);
 void filler_pass(struct filler *self, const struct fill *fill);
-/* Add the records of a LogFetchOk. Returns 0 or ERR_BAD_FORMAT. */
+/* Add the records of a LogFetchOk. Returns 0, ERR_BAD_FORMAT, or the error of an earlier file. */
 int filler_add(struct filler *self, struct fill *fill, uint64_t log_group,
                const struct slice *records);
 /* Returns 0 if all records of `fill` are on stable storage, ERR_AGAIN if some are still being

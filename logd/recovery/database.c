@@ -13,6 +13,7 @@
 #include "logd/ids/import.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/peaks.h"
+#include "logd/stream/rereader.h"
 #include "logd/recovery/release.h"
 
 enum {
@@ -149,6 +150,21 @@ uint64_t database_revision(const struct database *self)
 void database_set_revision(struct database *self, uint64_t revision)
 {
     self->revision = revision;
+}
+
+struct span database_suspects(struct database *self)
+{
+    int error = bdb_get(self->applied, NULL, span_of("suspects"), &self->value);
+    return error == 0 ? buf_span(&self->value) : (struct span){0}; /* they are only hints */
+}
+
+static int database_put_suspects(struct database *self, struct bdb_txn *txn)
+{
+    LOCAL_BUF(suspects);
+    rereader_save(self->logd->rereader, &suspects);
+    return suspects.size != 0
+               ? bdb_put(self->applied, txn, span_of("suspects"), buf_span(&suspects))
+               : bdb_delete(self->applied, txn, span_of("suspects"));
 }
 
 /* --- loading --- */
@@ -512,6 +528,9 @@ static int database_end_sweep(struct database *self)
     int error = bdb_begin(self->bdb, &txn);
     if (error == 0) {
         error = database_put_number(self, txn, "position", position);
+    }
+    if (error == 0 && self->logd->rereader != NULL) {
+        error = database_put_suspects(self, txn);
     }
     if (error == 0) {
         error = database_put_number(self, txn, "revision", self->revision);

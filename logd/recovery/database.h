@@ -52,5 +52,7 @@ bool database_is_dirty(const struct database *self);
 int database_save(struct database *self, uint64_t now_ms);
 /* Save everything and checkpoint. */
 int database_save_all(struct database *self);
+/* What rereader_save gave at the last checkpoint. Valid until the database is used again. */
+struct span database_suspects(struct database *self);
 
 #endif

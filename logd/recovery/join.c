@@ -131,7 +131,7 @@ static void store_heads(struct step *step, struct chunks *chunks)
 {
     LOCAL_BUF(file);
     if (step->head_count != 0 && chunk_join(step->heads, step->head_count, &file) == 0 &&
-        chunks_add(chunks, buf_span(&file)) == 0) {
+        chunks_add(chunks, buf_span(&file), chunks_reserve(chunks)) == 0) {
         step->rows += step->head_count;
     }
     for (size_t i = 0; i < step->head_count; i++) {

@@ -202,17 +202,25 @@ void evictor_turn(struct evictor *self)
     }
 }
 
-void evictor_look(struct evictor *self)
+/* How large all files may be so that `wanted` bytes are free; UINT64_MAX: these are free. */
+static uint64_t most_with_free(const struct logd *logd, uint64_t wanted)
+{
+    uint64_t bytes = chunks_disk_bytes(logd->chunks);
+    uint64_t missing = disk_room_missing(logd, wanted);
+    return missing != 0 ? bytes - min_u64(bytes, missing) : UINT64_MAX;
+}
+
+void evictor_look(struct evictor *self, bool download_waits)
 {
     struct logd *logd = self->logd;
-    uint64_t bytes = chunks_disk_bytes(logd->chunks);
-    uint64_t missing = disk_room_missing(logd);
-    uint64_t left = missing != 0 ? bytes - min_u64(bytes, missing) : UINT64_MAX;
-    self->first.most = min_u64(disk_room_local(logd), left);
+    uint64_t wanted = disk_room_wanted(logd);
+    uint64_t most = most_with_free(logd, wanted);
+    self->last.most = most;
+    self->last.target = most - min_u64(most / MORE_PARTS, wanted);
+    logd->needs_room = most != UINT64_MAX;
+    most = download_waits ? most_with_free(logd, 3 * wanted) : most; /* it leaves 2 * wanted */
+    self->first.most = min_u64(disk_room_local(logd), most);
     self->first.target = self->first.most - self->first.most / MORE_PARTS;
-    self->last.most = left;
-    self->last.target = left - min_u64(left / MORE_PARTS, disk_room_wanted(logd));
-    logd->needs_room = missing != 0;
     uint64_t due_ms = max_u64(self->pause_until_ms, logd->needs_room ? 0 : self->rest_until_ms);
     if (self->parts == NULL && loop_now_ms(logd->loop) >= due_ms) {
         begin_batch(self);

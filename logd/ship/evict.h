@@ -14,8 +14,9 @@ struct evictor;
 
 struct evictor *evictor_new(struct logd *logd, struct store *store);
 
-/* Look whether the disk needs room, and begin to make some. */
-void evictor_look(struct evictor *self);
+/* Look whether the disk needs room, and begin to make some. If a download waits (recall.h), the
+ * streams that go first make room for it, too. */
+void evictor_look(struct evictor *self, bool download_waits);
 /* Go on with it. Call it at the end of each turn. */
 void evictor_turn(struct evictor *self);
 /* The store or its state has changed: what was read there does not count any more. */

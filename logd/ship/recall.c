@@ -22,6 +22,7 @@ struct recaller {
     struct job *job;
     bool is_running; /* the job's thread */
     bool mends;      /* damaged records; otherwise it takes evicted ones */
+    bool lacks_room; /* at the last look */
     uint64_t bytes_max;
     uint64_t first;
     uint64_t offset;
@@ -88,18 +89,11 @@ static uint64_t find_evicted(struct stream *stream)
     return 0;
 }
 
+/* Enough for publishers, but less than eviction keeps free. */
 static uint64_t reserve_of(const struct logd *logd)
 {
-    return chunks_reserve(logd->chunks) + logd->options.journal.file_bytes;
-}
-
-static uint64_t room_for_evicted(const struct logd *logd)
-{
-    uint64_t held = 0;
-    STREAM_EACH (logd, stream) {
-        held += trim_goes_last(stream) ? chunks_local_bytes(logd->chunks, &stream->id) : 0;
-    }
-    return disk_room_for_downloads(logd, held);
+    const struct journal_options *journal = &logd->options.journal;
+    return max_u64(chunks_reserve(logd->chunks), journal->disk_free_min) + journal->file_bytes;
 }
 
 /* Of the streams with such records, take the one whose last turn is longest ago. */
@@ -122,8 +116,10 @@ static void begin_file(struct recaller *self, bool mends)
         return;
     }
     /* A mend takes the place of the damaged file, so it needs room only for a moment. */
-    uint64_t room = mends ? disk_room_above(logd, reserve_of(logd)) / 2 : room_for_evicted(logd);
+    uint64_t room =
+        mends ? disk_room_above(logd, reserve_of(logd)) / 2 : disk_room_for_downloads(logd, NULL);
     if (room < FILE_BYTES_MIN) {
+        self->lacks_room = true;
         return;
     }
     *self = (struct recaller){.logd = logd,
@@ -141,8 +137,14 @@ static void begin_file(struct recaller *self, bool mends)
 void recaller_look(struct recaller *self)
 {
     bool mends = !self->mends; /* the two kinds take turns */
+    self->lacks_room = false;
     begin_file(self, mends);
     begin_file(self, !mends);
+}
+
+bool recaller_lacks_room(const struct recaller *self)
+{
+    return self->lacks_room;
 }
 
 /* Where the records end that the file needs next; 0: it needs no more. */

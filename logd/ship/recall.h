@@ -6,12 +6,16 @@
 #ifndef LOGD_SHIP_RECALL_H
 #define LOGD_SHIP_RECALL_H
 
+#include <stdbool.h>
+
 struct logd;
 struct recaller;
 
 struct recaller *recaller_new(struct logd *logd);
 /* Look for such records. Call it about once a second. */
 void recaller_look(struct recaller *self);
+/* Do records wait for room on the disk? */
+bool recaller_lacks_room(const struct recaller *self);
 /* Do a little, at the end of the loop's turn. */
 void recaller_turn(struct recaller *self);
 

@@ -113,7 +113,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     if (logd->ready && store_is_usable(self->store)) { /* before that, it may be an old copy */
         look_at_round(self);
         cleaner_look(self->cleaner);
-        evictor_look(self->evictor);
+        evictor_look(self->evictor, recaller_lacks_room(self->recaller));
         self->due.is_crowded = evictor_is_crowded(self->evictor);
         due_look(&self->due);
     }
@@ -129,7 +129,7 @@ void shipper_turn(struct shipper *self)
 {
     auditor_turn(self->auditor); /* it may want a head */
     if (uploader_turn(self->uploader) && self->logd->needs_room) {
-        evictor_look(self->evictor);
+        evictor_look(self->evictor, recaller_lacks_room(self->recaller));
     }
     evictor_turn(self->evictor);
     leaver_turn(self->leaver);

@@ -3,6 +3,7 @@
 
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
+#include "logd/stream/trim.h"
 
 static uint64_t above(uint64_t amount, uint64_t limit)
 {
@@ -21,10 +22,10 @@ uint64_t disk_room_wanted(const struct logd *logd)
     return chunks_reserve(logd->chunks) + journal->disk_free_min + journal->file_bytes;
 }
 
-uint64_t disk_room_missing(const struct logd *logd)
+uint64_t disk_room_missing(const struct logd *logd, uint64_t wanted)
 {
     uint64_t bytes = 0;
-    return fs_free_bytes(logd->dir_fd, &bytes) == 0 ? above(disk_room_wanted(logd), bytes) : 0;
+    return fs_free_bytes(logd->dir_fd, &bytes) == 0 ? above(wanted, bytes) : 0;
 }
 
 uint64_t disk_room_above(const struct logd *logd, uint64_t reserve)
@@ -33,8 +34,14 @@ uint64_t disk_room_above(const struct logd *logd, uint64_t reserve)
     return fs_free_bytes(logd->dir_fd, &bytes) == 0 ? above(bytes, reserve) : 0;
 }
 
-uint64_t disk_room_for_downloads(const struct logd *logd, uint64_t held)
+uint64_t disk_room_for_downloads(const struct logd *logd, const struct uuid *copied)
 {
+    uint64_t held = 0;
+    STREAM_EACH (logd, stream) {
+        if (trim_goes_last(stream) || (copied != NULL && uuid_equal(&stream->id, copied))) {
+            held += chunks_local_bytes(logd->chunks, &stream->id);
+        }
+    }
     return min_u64(above(disk_room_local(logd), held),
                    disk_room_above(logd, 2 * disk_room_wanted(logd)));
 }

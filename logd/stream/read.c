@@ -216,6 +216,7 @@ static void want_mend(struct stream *self, uint64_t offset)
     }
     self->ship.damaged = self->ship.damaged != NULL ? self->ship.damaged : ranges_new();
     ranges_set(self->ship.damaged, first, max_u64(offset, end - 1), 0);
+    stream_mark_unsaved(self, STREAM_UNSAVED_OFFSETS); /* see rereader_save */
     log_error("stored records are damaged",
               "log_group=%" PRIu64 " offset=%" PRIu64
               " action=\"they are read from the object store\"",
@@ -233,11 +234,11 @@ int stream_read_run(struct stream *self, uint64_t offset, struct cold_run *ret_r
             cold_blank(logd->cold, offset, is_stored ? min_u64(kept, self->shipped.end) : kept);
         return 0;
     }
-    if (error == ERR_AGAIN && wants_add(logd, self, offset) &&
-        !chunks_is_evicted(logd->chunks, &self->id, offset)) {
+    bool is_new = error == ERR_AGAIN && wants_add(logd, self, offset);
+    if (error == ERR_AGAIN && !chunks_is_evicted(logd->chunks, &self->id, offset)) {
         want_mend(self, offset);
-        if (has_others(self) && read_run(self, offset, 0, ret_run) == 0 && ret_run->damaged &&
-            run_find(ret_run, offset) == NULL) {
+        if (is_new && has_others(self) && read_run(self, offset, 0, ret_run) == 0 &&
+            ret_run->damaged && run_find(ret_run, offset) == NULL) {
             /* the disk gets them again from another replica */
             stream_note_corrupt(self, offset, damage_end(ret_run, offset, self->shipped.end) - 1,
                                 place_of_damage(self, ret_run));

@@ -3,6 +3,7 @@
  * so that others are served in between. */
 #include "logd/stream/rereader.h"
 
+#include "common/base/bytes.h"
 #include "common/base/search.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/reread.h"
@@ -17,7 +18,9 @@ enum {
     AGAIN_MS = 5000,     /* if the disk cannot read a record: it may be able to later */
     LONGEST_MS = 3600000,
     DAY_MS = 86400000,
-    PARTS = 4320, /* a process waits for this part of a round before it begins: 10 minutes */
+    PARTS = 4320,        /* a process waits for this part of a round before it begins: 10 minutes */
+    SUSPECT_BYTES = 24,  /* log group, first and last offset */
+    SUSPECTS_MAX = 4096, /* a round finds the others */
 };
 
 struct rereader {
@@ -30,6 +33,8 @@ struct rereader {
     size_t cursor;
     uint64_t log_group; /* 0: the next stream */
     uint64_t offset;
+    struct buf suspects; /* the last one is being read */
+    struct wheel_timer suspect_timer;
 };
 
 /* --- a damaged file --- */
@@ -74,8 +79,7 @@ static bool find_in_chunks(const struct rereader *self, const struct stream *str
     const struct chunk_place *place;
     uint64_t offset = self->offset;
     while ((place = chunks_find(chunks, &stream->id, offset)) != NULL) {
-        if (strcmp(chunks_file_name(place), name) == 0 &&
-            !chunks_is_evicted(chunks, &stream->id, place->last)) {
+        if (strcmp(chunks_file_name(place), name) == 0) {
             *ret_offset = max_u64(place->first, offset);
             return true;
         }
@@ -84,33 +88,41 @@ static bool find_in_chunks(const struct rereader *self, const struct stream *str
     return false;
 }
 
+static bool is_usable(const struct stream *stream)
+{
+    return stream != NULL && stream->replica != NULL && !stream_is_deleted(stream);
+}
+
 static bool find_record(const struct rereader *self, const struct stream *stream,
                         uint64_t *ret_offset)
 {
-    bool is_usable = stream->replica != NULL && !stream_is_deleted(stream);
     bool has_found =
-        is_usable && (self->reread.upto != 0 ? find_in_journal(self, stream, ret_offset)
-                                             : find_in_chunks(self, stream, ret_offset));
+        is_usable(stream) && (self->reread.upto != 0 ? find_in_journal(self, stream, ret_offset)
+                                                     : find_in_chunks(self, stream, ret_offset));
     return has_found && *ret_offset < stream->next_offset;
 }
 
 /* Read one run of records. Returns in how many milliseconds to go on. */
-static uint64_t read_record(struct rereader *self, struct stream *stream, uint64_t offset)
+static uint64_t read_record(struct stream *stream, uint64_t offset, uint64_t *ret_next)
 {
     struct cold_run run;
     struct range known = {0};
     if (stream_is_corrupt(stream, offset, &known.last) ||
         (stream->ship.damaged != NULL && ranges_find(stream->ship.damaged, offset, &known))) {
-        self->offset = known.last + 1;
+        *ret_next = known.last + 1;
         return 0;
     }
-    cold_drop(self->logd->cold, stream->log_group); /* it may have a good copy from before */
+    if (chunks_is_evicted(stream->logd->chunks, &stream->id, offset)) {
+        *ret_next = chunks_find(stream->logd->chunks, &stream->id, offset)->last + 1;
+        return 0;
+    }
+    cold_drop(stream->logd->cold, stream->log_group); /* it may have a good copy from before */
     int error = stream_read_run(stream, offset, &run);
     if (error == ERR_IO || error == ERR_NO_MEMORY) {
-        self->offset = offset;
+        *ret_next = offset;
         return AGAIN_MS;
     }
-    self->offset = max_u64(offset + 1, error == 0 ? run.end : 0);
+    *ret_next = max_u64(offset + 1, error == 0 ? run.end : 0);
     return STEP_MS;
 }
 
@@ -120,8 +132,8 @@ static uint64_t look(struct rereader *self)
     uint64_t offset = 0;
     struct stream *stream = streams_find(self->logd, self->log_group);
     for (unsigned i = 0; i < STEP_STREAMS; i++) {
-        if (stream != NULL && find_record(self, stream, &offset)) {
-            return read_record(self, stream, offset);
+        if (find_record(self, stream, &offset)) {
+            return read_record(stream, offset, &self->offset);
         }
         stream = hash64_resume(self->logd->streams, &self->cursor);
         if (stream == NULL) {
@@ -132,6 +144,91 @@ static uint64_t look(struct rereader *self)
         self->offset = stream->first_offset;
     }
     return STEP_MS;
+}
+
+/* --- suspects --- */
+
+static void put_suspect(struct buf *out, const struct stream *stream, uint64_t first, uint64_t last)
+{
+    if (out->size / SUSPECT_BYTES < SUSPECTS_MAX) {
+        uint8_t *suspect = buf_reserve(out, SUSPECT_BYTES);
+        bytes_put_u64(suspect, stream->log_group);
+        bytes_put_u64(suspect + 8, first);
+        bytes_put_u64(suspect + 16, last);
+        buf_advance(out, SUSPECT_BYTES);
+    }
+}
+
+static void put_ranges(struct buf *out, const struct stream *stream, const struct ranges *ranges)
+{
+    struct range range = {0};
+    while (ranges != NULL && ranges_find_from(ranges, range.last + 1, &range)) {
+        put_suspect(out, stream, range.first, range.last);
+    }
+}
+
+/* Recovery has noted the holes that are not uploaded. A member may have trimmed its first records
+ * without knowing it yet. */
+static void put_holes(struct buf *out, const struct stream *stream)
+{
+    const struct chunks *chunks = stream->logd->chunks;
+    struct cold_stream places = stream_places(stream);
+    uint64_t end = stream->shipped.end;
+    uint64_t next = stream->first_offset;
+    if (next < end && replica_is_member(stream->replica)) {
+        next = cold_next(chunks, &places, next, end);
+    }
+    while (next < end && (next = cold_covered(chunks, &places, next, end)) < end) {
+        uint64_t first = next;
+        next = cold_next(chunks, &places, first + 1, end);
+        put_suspect(out, stream, first, next - 1);
+    }
+}
+
+void rereader_save(const struct rereader *self, struct buf *out)
+{
+    buf_append(out, buf_span(&self->suspects));
+    STREAM_EACH (self->logd, stream) {
+        put_ranges(out, stream, stream->corrupt);
+        put_ranges(out, stream, stream->ship.damaged);
+    }
+}
+
+static void on_suspect_timer(struct wheel_timer *timer, void *ud)
+{
+    struct rereader *self = ud;
+    if (self->suspects.size < SUSPECT_BYTES || self->logd->failed || self->logd->draining) {
+        return;
+    }
+    uint8_t *suspect = self->suspects.data + self->suspects.size - SUSPECT_BYTES;
+    struct stream *stream = streams_find(self->logd, bytes_get_u64(suspect));
+    uint64_t offset = bytes_get_u64(suspect + 8);
+    uint64_t end = 0;
+    uint64_t in_ms = 0;
+    if (is_usable(stream)) {
+        offset = offset_set_skip(&stream->removal.removed, max_u64(offset, stream->first_offset));
+        end = min_u64(bytes_get_u64(suspect + 16) + 1, stream->next_offset);
+    }
+    if (offset < end) {
+        in_ms = read_record(stream, offset, &offset);
+        bytes_put_u64(suspect + 8, offset);
+    } else {
+        self->suspects.size -= SUSPECT_BYTES;
+    }
+    loop_timer_start(self->logd->loop, timer, in_ms);
+}
+
+static void begin_suspects(struct rereader *self, struct span saved)
+{
+    struct logd *logd = self->logd;
+    buf_append(&self->suspects, saved);
+    STREAM_EACH (logd, stream) {
+        if (is_usable(stream)) {
+            put_holes(&self->suspects, stream);
+        }
+    }
+    owner_timer(logd->owner, &self->suspect_timer, on_suspect_timer, self);
+    loop_timer_start(logd->loop, &self->suspect_timer, 0);
 }
 
 /* --- the rounds --- */
@@ -202,9 +299,10 @@ static void rereader_on_end(void *ud)
     atomic_store(&self->reread.is_stopped, true);
     (void) task_end(&self->task);
     reread_release(&self->reread);
+    buf_release(&self->suspects);
 }
 
-struct rereader *rereader_new(struct logd *logd)
+struct rereader *rereader_new(struct logd *logd, struct span saved)
 {
     struct rereader *self = OWNER_NEW(logd->owner, struct rereader);
     self->logd = logd;
@@ -214,6 +312,7 @@ struct rereader *rereader_new(struct logd *logd)
     self->ended_us = self->reread.ended_us;
     owner_timer(logd->owner, &self->timer, on_timer, self);
     loop_timer_start(logd->loop, &self->timer, logd->options.reread_ms / PARTS);
+    begin_suspects(self, saved);
     owner_on_end(logd->workers, rereader_on_end, self);
     return self;
 }

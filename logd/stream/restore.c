@@ -381,9 +381,9 @@ int restore_apply(struct stream *stream, const struct journal_entry *entry)
     if (error != 0 || view.head.size == 0 || stream_is_deleted(stream)) {
         return error;
     }
-    /* After a restart, the entry may be applied again. */
+    /* After a restart, the entry may be applied again. It cannot wait for room. */
     if (chunks_covered(chunks, &stream->id, view.end - 1) < view.end &&
-        chunks_add(chunks, view.head) != 0) {
+        chunks_add(chunks, view.head, 0) != 0) {
         logd_fail(stream->logd, "the list of records in the object store cannot be saved",
                   "make room on the disk, then start logd again");
     }

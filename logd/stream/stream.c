@@ -651,6 +651,9 @@ void stream_note_corrupt(struct stream *self, uint64_t first, uint64_t last, con
         return;
     }
     stream_mark_corrupt(self, first, last);
+    if (self->logd->recovered) { /* see rereader_save */
+        stream_mark_unsaved(self, STREAM_UNSAVED_OFFSETS);
+    }
     (*self->logd->count.corrupt_ranges)++;
     log_error(
         "stored records are damaged",

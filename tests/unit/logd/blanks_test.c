@@ -17,6 +17,7 @@
 #include "logd/recovery/seal.h"
 #include "logd/repair/entries.h"
 #include "logd/stream/pick.h"
+#include "logd/stream/restore.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/trim.h"
 #include "tests/lib/test.h"
@@ -252,6 +253,25 @@ TEST(removed_records_leave_a_disk_that_is_almost_full)
     atomic_store(&pretended_free_bytes, 0);
 }
 
+TEST(a_restore_goes_on_when_only_the_reserve_for_publishers_is_free)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    struct chunk_writer *writer CLOSED_BY(chunk_writer_destroy) =
+        chunk_writer_new(&(struct chunk_options){.stream = stream->id});
+    struct slice batch CLOSED_BY(slice_release) = batch_make("r", 1, 4, 20);
+    LOCAL_BUF(chunk);
+    LOCAL_BUF(entry);
+    ck_assert_int_eq(chunk_writer_add(writer, 1, 4, 1, batch.bytes), 0);
+    ck_assert_int_eq(chunk_writer_finish(writer, &chunk), 0);
+    VIEW_WRITE(&entry, entry_shipped, .end = 5, .head = buf_span(&chunk));
+    atomic_store(&pretended_free_bytes, chunks_reserve(node.logd->chunks));
+    int error = restore_apply(stream, &(struct journal_entry){.payload.bytes = buf_span(&entry)});
+    atomic_store(&pretended_free_bytes, 0);
+    ck_assert(error == 0 && !node.logd->failed);
+    ck_assert_uint_eq(chunks_end(node.logd->chunks, &stream->id), 5);
+}
+
 static bool has_few_files(void *ud)
 {
     return chunks_files(ud) < 4;
@@ -349,7 +369,7 @@ TEST(a_blank_in_the_place_of_kept_records_is_damage)
         chunk_writer_new(&(struct chunk_options){.stream = stream->id});
     ck_assert_int_eq(chunk_writer_add(writer, 10, 10, 0, (struct span){0}), 0);
     ck_assert_int_eq(chunk_writer_finish(writer, &file), 0);
-    ck_assert_int_eq(chunks_add(node.logd->chunks, buf_span(&file)), 0);
+    ck_assert_int_eq(chunks_add(node.logd->chunks, buf_span(&file), 0), 0);
     (void) node_remove(&node, NODE_STREAM, 18, 19);
     ck_assert_int_eq(read_one(stream, 10, &last), ERR_CORRUPT);
     ck_assert_uint_eq(last, 17);

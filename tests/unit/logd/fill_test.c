@@ -591,7 +591,7 @@ TEST_WITHIN(a_replica_that_comes_back_takes_no_chunks_of_the_removed_one, 60)
     LOCAL_BUF(file);
     ck_assert_int_eq(chunk_writer_add(writer, 5, 4, 1, batch.bytes), 0);
     ck_assert_int_eq(chunk_writer_finish(writer, &file), 0);
-    ck_assert_int_eq(chunks_add(node_of(&trio, 2)->logd->chunks, buf_span(&file)), 0);
+    ck_assert_int_eq(chunks_add(node_of(&trio, 2)->logd->chunks, buf_span(&file), 0), 0);
     for (uint32_t incarnation = 0; incarnation <= 2; incarnation += 2) {
         trio_place(&trio, (uint32_t[TRIO]){1, 1, incarnation});
         trio_settle(&trio);

@@ -171,7 +171,7 @@ static void add_chunk(struct node *node, const struct uuid *id)
         chunk_writer_new(&(struct chunk_options){.stream = *id});
     ck_assert_int_eq(chunk_writer_add(writer, 1, 1, 1, batch.bytes), 0);
     ck_assert_int_eq(chunk_writer_finish(writer, &content), 0);
-    ck_assert_int_eq(chunks_add(node->logd->chunks, buf_span(&content)), 0);
+    ck_assert_int_eq(chunks_add(node->logd->chunks, buf_span(&content), 0), 0);
 }
 
 TEST_WITHIN(chunks_without_a_stream_go_only_if_a_trusted_catalogue_lacks_it, 60)

@@ -5,6 +5,7 @@
 #include "common/base/str.h"
 #include "logd/chunk/chunks.h"
 #include "logd/readers/verify.h"
+#include "logd/stream/disk_room.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/shipping.h"
 
@@ -23,6 +24,11 @@ static bool is_back(void *ud)
 static bool is_uploaded(void *ud)
 {
     return stream_of(ud)->shipped.end > OLD && stream_of(ud)->extents.first_offset > OLD;
+}
+
+static bool is_damaged(void *ud)
+{
+    return stream_of(ud)->ship.damaged != NULL;
 }
 
 static bool is_mended(void *ud)
@@ -49,6 +55,39 @@ TEST_WITH(shipping, a_compacted_stream_leaves_a_full_disk_and_comes_back_when_th
     node_check_records(&shipping->node, NODE_STREAM, 1, next, 0);
 }
 
+static bool has_other(void *ud)
+{
+    return streams_find(ud, NODE_STREAM + 1) != NULL;
+}
+
+static bool is_evicted(void *ud)
+{
+    const struct stream *stream = ud;
+    return chunks_is_evicted(stream->logd->chunks, &stream->id, 3000);
+}
+
+TEST_WITH(shipping, other_streams_give_way_to_a_compacted_one_that_waits_for_room)
+{
+    struct node *node = &shipping->node;
+    struct logd *logd = node->logd;
+    LOCAL_BUF(changes);
+    (void) shipping_fill(shipping);
+    logd->options.local_bytes = 1 << 30;
+    snapshot_begin(&changes, ++node->revision, false);
+    catalog_stream_append(&changes, NODE_STREAM, 1, (struct span){0});
+    catalog_stream_append(&changes, NODE_STREAM + 1, 1, (struct span){0});
+    node_send_changes(node, &changes);
+    node_run_until(node, has_other, logd);
+    for (uint64_t first = 1; first < 10000; first += 100) {
+        (void) node_publish(node, NODE_STREAM + 1, first, 100, 1000);
+    }
+    ck_assert(!is_evicted(node_stream(node, NODE_STREAM + 1)));
+    /* enough for publishers, but not for downloads */
+    logd->options.journal.disk_free_min = disk_room_above(logd, 0) / 4 * 3;
+    stream_of(shipping)->spec.per_key = 1;
+    node_run_until(node, is_evicted, node_stream(node, NODE_STREAM + 1));
+}
+
 /* Returns how many parts of the old records the disk cannot read, and reads them as a client. */
 static unsigned find_damage(struct stream *stream)
 {
@@ -73,8 +112,11 @@ TEST_WITH(shipping, a_lone_node_mends_damaged_and_deleted_chunks_from_the_store)
             chunks_find(node->logd->chunks, &stream_of(shipping)->id, 1);
         const char *path = STR_FORMAT(700, "%s/chunks/%s", node->data_dir, chunks_file_name(place));
         ck_assert_int_eq(deletes ? unlink(path) : truncate(path, place->head_bytes + 100), 0);
+        ck_assert(deletes || find_damage(stream_of(shipping)) != 0);
+        shipping->depot.is_down = true;
         shipping_restart(shipping);
-        (void) find_damage(stream_of(shipping)); /* or the start has found it */
+        node_run_until(node, is_damaged, shipping); /* although nobody reads */
+        shipping->depot.is_down = false;
         node_run_until(node, is_mended, shipping);
         ck_assert_uint_eq(find_damage(stream_of(shipping)), 0);
         ck_assert_int_ne(access(path, F_OK), 0);

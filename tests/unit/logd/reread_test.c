@@ -98,3 +98,17 @@ TEST(a_round_continues_after_a_restart)
     node_start(&node);
     ck_assert_uint_ne(rereader_ended_us(node.logd->rereader), 0);
 }
+
+TEST(lost_records_are_still_reported_after_a_restart)
+{
+    struct node node CLOSED_BY(node_end);
+    uint64_t position = 0;
+    begin(&node, true, &position);
+    node_damage_chunks(&node);
+    node_start(&node);
+    node_run_until(&node, has_damage, &node);
+    node_stop(&node);
+    node.options.reread_ms = LOGD_REREAD_MS;
+    node_start(&node);
+    node_run_until(&node, has_damage, &node);
+}

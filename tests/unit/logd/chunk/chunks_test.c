@@ -77,14 +77,14 @@ static void add_two(struct node *self, uint64_t a_first, uint64_t a_end, uint64_
     ck_assert_int_eq(chunk_join(chunks, 2, &bytes), 0);
     buf_release(&chunks[0]);
     buf_release(&chunks[1]);
-    ck_assert_int_eq(chunks_add(self->chunks, buf_span(&bytes)), 0);
+    ck_assert_int_eq(chunks_add(self->chunks, buf_span(&bytes), 0), 0);
 }
 
 static void add_one(struct node *self, const struct uuid *stream, uint64_t first, uint64_t end)
 {
     struct buf bytes CLOSED_BY(buf_release) = {0};
     make(&bytes, stream, first, end);
-    ck_assert_int_eq(chunks_add(self->chunks, buf_span(&bytes)), 0);
+    ck_assert_int_eq(chunks_add(self->chunks, buf_span(&bytes), 0), 0);
 }
 
 static unsigned count_files(const struct node *self)
@@ -219,7 +219,7 @@ TEST(a_chunk_does_not_count_for_records_that_it_lacks)
     put(writer, 1, 10);
     put(writer, 15, 20);
     ck_assert_int_eq(chunk_writer_finish(writer, &bytes), 0);
-    ck_assert_int_eq(chunks_add(node.chunks, buf_span(&bytes)), 0);
+    ck_assert_int_eq(chunks_add(node.chunks, buf_span(&bytes), 0), 0);
     ck_assert_uint_eq(chunks_covered(node.chunks, &A, 1), 10);
     ck_assert_uint_eq(chunks_covered(node.chunks, &A, 15), 20);
 }

@@ -33,7 +33,7 @@ static void add(struct chunks *chunks, uint64_t first, uint64_t end)
             0);
     }
     ck_assert_int_eq(chunk_writer_finish(writer, &bytes), 0);
-    ck_assert_int_eq(chunks_add(chunks, buf_span(&bytes)), 0);
+    ck_assert_int_eq(chunks_add(chunks, buf_span(&bytes), 0), 0);
 }
 
 static void ignore(void *ud)
