@@ -184,6 +184,41 @@ static int ask_saved(struct census *self, Railgun__Repair *request, Railgun__Rep
                          "cannot use the object store");
 }
 
+uint64_t census_ask_time(struct census *self, uint32_t node, uint64_t log_group, uint64_t *offset)
+{
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    Railgun__Repair request = {
+        MESSAGE(repair),       .step = RAILGUN__REPAIR__STEP__REPORT,
+        .node = node,          .log_group = log_group,
+        WITH(offset, *offset),
+    };
+    bool has_report = census_ask(self, &request, &answer, &refusal) == 0 && answer->n_replicas == 1;
+    if (has_report && answer->replicas[0]->next_kept > *offset) {
+        *offset = answer->replicas[0]->next_kept;
+    }
+    return has_report ? answer->replicas[0]->ts_us : 0;
+}
+
+int census_ask_mode(struct census *self)
+{
+    LOCAL_MESSAGE(Railgun__RepairOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    Railgun__Repair request = {
+        MESSAGE(repair),
+        .step = RAILGUN__REPAIR__STEP__IS_LOST, /* each answer of raftd tells of the hold */
+    };
+    int error = census_ask(self, &request, &answer, &refusal);
+    /* A cluster that does not know repairs was never recovered. */
+    if (error != 0 && error != ERR_UNSUPPORTED && error != ERR_BAD_REQUEST) {
+        return ask_explain(self->ctl, error, refusal, "ask the catalogue");
+    }
+    self->is_on_hold = error == 0 && answer->on_hold;
+    self->is_set_back = error == 0 && answer->set_back;
+    self->revision = error == 0 ? answer->revision : 0;
+    return 0;
+}
+
 int census_end_set_back(struct census *self, Railgun__Repair__Step step)
 {
     LOCAL_MESSAGE(Railgun__RepairOk, answer);

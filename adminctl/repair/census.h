@@ -19,7 +19,8 @@ struct census_stream {
 struct census {
     struct ctl *ctl;
     bool accepts_loss;
-    bool with_store; /* also ask for the streams that only its catalogue has */
+    bool with_store;     /* also ask for the streams that only its catalogue has */
+    bool gives_store_up; /* --without-store */
     bool is_on_hold;
     bool is_set_back;              /* the store may have changes that the catalogue has lost */
     const Railgun__RepairOk *lost; /* has the first of these; NULL: not asked */
@@ -46,6 +47,11 @@ int census_ask(struct census *self, Railgun__Repair *step, Railgun__RepairOk **r
  * has exactly one report. */
 Railgun__RepairOk *census_ask_replica(struct census *self, Railgun__Repair__Step step,
                                       uint32_t node, uint64_t log_group);
+/* The time of a replica's record; 0: not known. If it is removed, *offset moves past it. */
+uint64_t census_ask_time(struct census *self, uint32_t node, uint64_t log_group, uint64_t *offset);
+/* Ask only whether the catalogue is on hold or set back. The revision stays 0 if the cluster knows
+ * no repairs. Returns an exit code. */
+int census_ask_mode(struct census *self);
 /* Send CATCH_UP or GIVE_UP, if the catalogue is set back. Returns an exit code. */
 int census_end_set_back(struct census *self, Railgun__Repair__Step step);
 /* Let logds wait for the catalogue's present revision. Returns an exit code. */

@@ -276,7 +276,8 @@ static int look_again(struct repairing *self)
 {
     struct census next = {.ctl = self->census.ctl,
                           .accepts_loss = self->census.accepts_loss,
-                          .with_store = self->census.with_store};
+                          .with_store = self->census.with_store,
+                          .gives_store_up = self->census.gives_store_up};
     int result = census_take(&next);
     for (size_t i = 0; result == 0 && i < self->count; i++) {
         struct repair *repair = &self->repairs[i];
@@ -295,10 +296,10 @@ static int look_again(struct repairing *self)
     return result;
 }
 
-static int run(struct repairing *self, bool without_store)
+static int run(struct repairing *self)
 {
     struct census *census = &self->census;
-    int result = without_store ? 0 : has_store(census->ctl, &census->with_store);
+    int result = census->gives_store_up ? 0 : has_store(census->ctl, &census->with_store);
     result = result == 0 ? census_take(census) : result;
     result = result == 0 ? select_streams(self) : result;
     if (result != 0) {
@@ -315,20 +316,19 @@ static int run(struct repairing *self, bool without_store)
     if (result != 0 || printed != 0 || self->name != NULL || !census->accepts_loss) {
         return result != 0 ? result : printed;
     }
-    return census_end_set_back(census, without_store ? RAILGUN__REPAIR__STEP__GIVE_UP
-                                                     : RAILGUN__REPAIR__STEP__CATCH_UP);
+    return census_end_set_back(census, census->gives_store_up ? RAILGUN__REPAIR__STEP__GIVE_UP
+                                                              : RAILGUN__REPAIR__STEP__CATCH_UP);
 }
 
 static bool given_all;
 static struct repairing repairing;
 static uint64_t given_from = UINT64_MAX;
-static bool given_without_store;
 static const struct option_spec stream_repair_specs[] = {
     {"all", 0, OPTION_FLAG, &given_all, NULL, "all streams of all namespaces that need it"},
     {"accept-loss", 0, OPTION_FLAG, &repairing.census.accepts_loss, NULL,
      "repair; without it, only show what would be kept"},
     {"from", 0, OPTION_NUMBER, &given_from, "NODE", "continue with the replica on this node"},
-    {"without-store", 0, OPTION_FLAG, &given_without_store, NULL,
+    {"without-store", 0, OPTION_FLAG, &repairing.census.gives_store_up, NULL,
      "do not ask the object store for newer records, settings and deletions"},
 };
 
@@ -350,7 +350,7 @@ static int stream_repair(struct ctl *ctl)
     repairing.name = given_all ? NULL : ctl->arguments[0];
     repairing.options.from = given_from != UINT64_MAX ? (uint32_t) given_from : 0;
     int result = ctl_connect(ctl);
-    result = result == 0 ? run(&repairing, given_without_store) : result;
+    result = result == 0 ? run(&repairing) : result;
     for (size_t i = 0; i < repairing.count; i++) {
         buf_release(&repairing.repairs[i].replicas);
     }
@@ -361,29 +361,10 @@ static int stream_repair(struct ctl *ctl)
 
 /* --- before the hold ends --- */
 
-/* Returns an exit code. */
-static int ask_hold(struct census *census)
-{
-    LOCAL_MESSAGE(Railgun__RepairOk, answer);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    Railgun__Repair request = {
-        MESSAGE(repair),
-        .step = RAILGUN__REPAIR__STEP__IS_LOST, /* each answer of raftd tells of the hold */
-    };
-    int error = census_ask(census, &request, &answer, &refusal);
-    /* A cluster that does not know repairs was never recovered. */
-    if (error != 0 && error != ERR_UNSUPPORTED && error != ERR_BAD_REQUEST) {
-        return ask_explain(census->ctl, error, refusal, "ask the catalogue");
-    }
-    census->is_on_hold = error == 0 && answer->on_hold;
-    census->is_set_back = error == 0 && answer->set_back;
-    return 0;
-}
-
 int stream_repair_check_hold(struct ctl *ctl)
 {
     struct repairing self = {.census = {.ctl = ctl}, .only_checks = true};
-    int result = ask_hold(&self.census);
+    int result = census_ask_mode(&self.census);
     if (result == 0 && self.census.is_on_hold) {
         result = census_take(&self.census);
         result = result == 0 ? select_streams(&self) : result;
@@ -415,7 +396,7 @@ int stream_repair_catch_up(struct ctl *ctl, bool may_wait)
                              .only_checks = true};
     struct census *census = &self.census;
     bool is_needed = false;
-    int result = ask_hold(census);
+    int result = census_ask_mode(census);
     result = result == 0 && census->is_set_back ? census_take(census) : result;
     if (result == 0 && census->lost != NULL && census->lost->n_changes != 0) {
         result = select_streams(&self);

@@ -170,19 +170,7 @@ struct probe {
 static uint64_t ask_time(void *ud, uint32_t node, uint64_t *offset)
 {
     const struct probe *probe = ud;
-    LOCAL_MESSAGE(Railgun__RepairOk, answer);
-    LOCAL_MESSAGE(Railgun__Error, refusal);
-    Railgun__Repair request = {
-        MESSAGE(repair),       .step = RAILGUN__REPAIR__STEP__REPORT,
-        .node = node,          .log_group = probe->log_group,
-        WITH(offset, *offset),
-    };
-    bool has_report =
-        census_ask(probe->census, &request, &answer, &refusal) == 0 && answer->n_replicas == 1;
-    if (has_report && answer->replicas[0]->next_kept > *offset) {
-        *offset = answer->replicas[0]->next_kept;
-    }
-    return has_report ? answer->replicas[0]->ts_us : 0;
+    return census_ask_time(probe->census, node, probe->log_group, offset);
 }
 
 /* The lowest offset at which this node may have a record that the repair does not keep. */
@@ -394,6 +382,7 @@ static void choose(struct repair *self, struct census *census,
         /* the same copy of the disks may have been repaired before */
         WITH(count, (uint32_t) max_u64(choice->count, store != NULL ? store->repairs + 1 : 0)),
         WITH(with_store, store != NULL),
+        .has_revision = store == NULL && !census->gives_store_up, /* no store is set */
         WITH(fresh, choice->report == NULL ||
                         (store != NULL && store->kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT)),
     };

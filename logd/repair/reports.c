@@ -311,6 +311,30 @@ static int ask_store(struct reports *self, const Railgun__Repair *request, uint6
     return ERR_OVERLOADED;
 }
 
+static void explain(const struct stored_stream *stored, struct buf *out)
+{
+    switch (stored->error) {
+    case ERR_STORAGE_FULL:
+        buf_append_text(out, "logd's disk has no room for the store's recent changes");
+        break;
+    case ERR_TIER_UNAVAILABLE:
+        buf_append_text(out, "the object store does not answer");
+        break;
+    case ERR_NOT_FOUND:
+        buf_append_text(out, "the object store has no streams at all. Is it mounted?");
+        break;
+    case ERR_STREAM_CHANGED:
+        buf_append_text(out, "it was restored from the store, and has uploaded nothing since. Run "
+                             "`adminctl restore` again, in an empty cluster");
+        break;
+    default:
+        buf_printf(out,
+                   "the stream's newest state, %s, is damaged, or needs another master key. If it "
+                   "can never be read again, delete it: then the state before it is used",
+                   stored->after);
+    }
+}
+
 static void answer_store(struct logd *logd, const struct question *question)
 {
     const struct stored_stream *stored = question->stored;
@@ -320,17 +344,9 @@ static void answer_store(struct logd *logd, const struct question *question)
         return;
     }
     if (stored->error != 0) {
-        LOCAL_BUF(useless);
-        buf_printf(&useless,
-                   "the stream's newest state, %s, is damaged, or needs another master key. If it "
-                   "can never be read again, delete it: then the state before it is used",
-                   stored->after);
-        const char *detail = stored->error == ERR_STORAGE_FULL
-                                 ? "logd's disk has no room for the store's recent changes"
-                             : stored->error == ERR_TIER_UNAVAILABLE
-                                 ? "the object store does not answer"
-                                 : buf_text(&useless);
-        answer_detail(logd, question->ticket, ERR_TIER_UNAVAILABLE, detail);
+        LOCAL_BUF(why);
+        explain(stored, &why);
+        answer_detail(logd, question->ticket, ERR_TIER_UNAVAILABLE, buf_text(&why));
         return;
     }
     VIEW_WRITE(&ok, repair_ok,

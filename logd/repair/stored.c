@@ -2,6 +2,7 @@
 #include "logd/repair/stored.h"
 
 #include "common/base/str.h"
+#include "common/chunk/relatives.h"
 #include "common/chunk/stream_head.h"
 #include "common/replica/stop.h"
 #include "common/wire/tier.view.h"
@@ -279,6 +280,43 @@ static void on_head(void *ud, enum bus_outcome outcome, const struct bus_message
     read_objects(self, 0);
 }
 
+static void ask_next_head(struct stored_stream *self, const char *after, bus_done_fn *done)
+{
+    if (store_list(shipper_store(self->logd->shipper), "h/", after, 1, done, self) != 0) {
+        self->error = ERR_TIER_UNAVAILABLE;
+    }
+}
+
+/* The records of a restored stream are under the ID of its origin. */
+static void on_relative(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct stored_stream *self = ud;
+    struct uuid id;
+    if (goes_on(self, request_error(outcome, reply))) {
+        struct view_list names = tier_list_ok_view(reply->meta).objects;
+        bool has_relative = next_name(self, &names) &&
+                            relatives_stream_of(span_of(self->after), &id) &&
+                            relatives_are(&id, &self->id);
+        self->error = has_relative && self->own_end <= 1 ? ERR_STREAM_CHANGED : 0;
+    }
+}
+
+/* An empty store proves nothing: it may not be mounted. */
+static void on_any_head(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
+{
+    struct stored_stream *self = ud;
+    struct uuid first = relatives_first(&self->id);
+    if (!goes_on(self, request_error(outcome, reply))) {
+        return;
+    }
+    if (tier_list_ok_view(reply->meta).objects.count == 0) {
+        self->error = ERR_NOT_FOUND;
+    } else {
+        relatives_behind(&first, 'h', self->after);
+        ask_next_head(self, self->after, on_relative);
+    }
+}
+
 static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
 {
     struct stored_stream *self = ud;
@@ -292,7 +330,7 @@ static void on_heads(void *ud, enum bus_outcome outcome, const struct bus_messag
     if (listed.more) {
         list(self, on_heads);
     } else if (self->after[strlen(self->after) - 1] == '/') {
-        self->error = 0; /* only the folder: there is no head */
+        ask_next_head(self, "h/", on_any_head); /* only the folder: the stream has none */
     } else if (store_get(shipper_store(self->logd->shipper), self->after, 0, 0, on_head, self) !=
                0) {
         self->error = ERR_TIER_UNAVAILABLE;

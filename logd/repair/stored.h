@@ -21,8 +21,8 @@ struct stored_piece {
 };
 
 struct stored_stream {
-    /* ERR_AGAIN: it is still being read; ERR_TIER_UNAVAILABLE; ERR_STORAGE_FULL; or why a head is
-     * useless */
+    /* ERR_AGAIN: it is still being read; ERR_TIER_UNAVAILABLE; ERR_STORAGE_FULL; ERR_NOT_FOUND: no
+     * stream has a head; ERR_STREAM_CHANGED: only a relative has one; or why a head is useless */
     int error;
     struct buf state; /* the newest StateContent; empty: there is no head */
     struct shipped shipped;

@@ -100,11 +100,15 @@ static void visit_deleted_groups(const struct lost_changes *self, const struct c
     }
 }
 
+static bool is_lost_group(const struct catalog *own, const struct catalog_group *saved)
+{
+    return saved->id >= own->next_group_id || catalog_has_lost_group_id(own, saved->id);
+}
+
 static void visit_group(const struct lost_changes *self, const struct catalog_group *saved)
 {
     const struct catalog_group *own = hash64_get(self->own->groups_by_id, saved->id);
-    bool is_lost =
-        saved->id >= self->own->next_group_id || catalog_has_lost_group_id(self->own, saved->id);
+    bool is_lost = is_lost_group(self->own, saved);
     bool is_changed = own != NULL && own->stream->log_group == saved->stream->log_group &&
                       strcmp(own->name, saved->name) == 0 &&
                       (is_newer(saved->version, &saved->spec, own->version, &own->spec) ||
@@ -157,14 +161,26 @@ static bool find_fate(const struct lost_changes *self, const struct catalog_stre
            !catalog_has_lost_stream(self->saved, own->log_group);
 }
 
-bool lost_changes_has_settings(const struct catalog *own, const struct catalog *saved,
-                               struct span key)
+bool lost_changes_concern(const struct catalog *own, const struct catalog *saved,
+                          const struct ensure_request *request)
 {
-    const struct catalog_stream *stream = catalog_find_stream(own, key);
+    const struct catalog_stream *stream =
+        catalog_stream_of(own, request->namespace_, request->name);
+    const struct catalog_stream *later =
+        catalog_stream_of(saved, request->namespace_, request->name);
     struct catalog_stream fate;
-    return stream != NULL &&
-           find_fate(&(struct lost_changes){.own = own, .saved = saved}, stream, &fate) &&
-           fate.version > stream->version;
+    if (stream == NULL) {
+        return later != NULL && lost_changes_has_stream(own, later);
+    }
+    if (!find_fate(&(struct lost_changes){.own = own, .saved = saved}, stream, &fate)) {
+        return false;
+    }
+    if (request->kind == SPEC_STREAM) {
+        return fate.version > stream->version;
+    }
+    const struct catalog_group *group =
+        later != NULL ? catalog_group_of(saved, later, request->group) : NULL;
+    return group != NULL && is_lost_group(own, group);
 }
 
 /* Does another stream have the name, and keep it? *ret_fate is of one that gives it up; else its
@@ -189,7 +205,7 @@ static const char *event_of(const struct catalog_stream *own, const struct catal
         return fate->spec.numbers[SPEC_STREAM_DELETE_GRACE] == 0
                    ? "deleted, and has no grace period"
                    : "deleted. Its grace period begins again, so `adminctl stream undelete` can "
-                     "keep it";
+                     "keep it. Then repair it once more, for its newer groups";
     }
     if (fate->deleted_us == 0 && own->deleted_us != 0) {
         return "undeleted";

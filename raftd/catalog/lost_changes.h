@@ -33,8 +33,8 @@ void lost_changes_visit_stream(const struct lost_changes *self, uint64_t log_gro
 
 /* Is this stream of the saved catalogue one that a repair has to enter? */
 bool lost_changes_has_stream(const struct catalog *own, const struct catalog_stream *saved);
-/* Are newer settings of this stream of `own` still to be taken? */
-bool lost_changes_has_settings(const struct catalog *own, const struct catalog *saved,
-                               struct span key);
+/* Is the stream or group of this request still to be entered, or the stream's newer settings? */
+bool lost_changes_concern(const struct catalog *own, const struct catalog *saved,
+                          const struct ensure_request *request);
 
 #endif

@@ -216,11 +216,9 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
             : request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(decision));
     int error =
         spec_is_push(&request->wanted) ? need(self, CLUSTER_LEVEL_GROUPS, "a push", problem) : 0;
-    if (error == 0 && decision->action == ENSURE_DO_UPDATE) {
-        error = catch_up_admit(claim_catch_up(raftd_claim(self)), request, problem);
-    }
-    if (error == 0 && decision->action == ENSURE_DO_CREATE && request->kind != SPEC_EXCHANGE) {
-        error = catch_up_admit_new(claim_catch_up(raftd_claim(self)), problem);
+    bool creates = decision->action == ENSURE_DO_CREATE;
+    if (error == 0 && (creates || decision->action == ENSURE_DO_UPDATE)) {
+        error = catch_up_admit(claim_catch_up(raftd_claim(self)), request, creates, problem);
     }
     if (error == 0 && spec_push_has_headers(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_JOBS, "a push with headers", problem);

@@ -13,6 +13,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "common/wire/tier.view.h"
+#include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
 #include "raftd/store/master_keys.h"
 #include "raftd/store/object_store.h"
@@ -27,6 +28,7 @@ struct check {
     uint64_t ticket;
     Railgun__StoreAddress *address; /* to be stored if the test succeeds; NULL: only a test */
     bool takes_over;                /* also from another cluster */
+    bool only_prepares;             /* for that: the store is read first */
     bool is_waiting;                /* for the store that is in use now */
     struct buf master_keys;         /* to be stored with it, the newest first; empty: none */
     struct uuid owner;              /* the cluster that uses the store; nil: none */
@@ -88,11 +90,13 @@ static void save(const struct check *check, bool has_no_owner)
 {
     struct claim *claim = raftd_claim(check->raftd);
     int error = object_store_set(claim_store(claim), check->address, buf_span(&check->master_keys));
-    if (error == 0 && check->takes_over) {
+    bool takes_over = check->takes_over && !check->only_prepares;
+    if (error == 0 && takes_over) {
         error = note_owner(check, claim_store(claim));
         error = error == 0 ? object_store_renew_mark(claim_store(claim), false) : error;
     }
-    claim_begin(claim, check->takes_over || has_no_owner);
+    claim_begin(claim, takes_over || has_no_owner);
+    catch_up_trust(claim_catch_up(claim));
     answer_set(check->raftd, check->ticket, error);
 }
 
@@ -223,6 +227,7 @@ static int begin_check(struct raftd *self, struct call *call, const Railgun__Sto
     check->raftd = self;
     check->ticket = call->ticket;
     check->takes_over = request->take_over;
+    check->only_prepares = request->has_accept_loss && !request->accept_loss;
     buf_append(&check->master_keys, span_make(request->master_key.data, request->master_key.len));
     if (address != NULL) { /* a copy, because the request is about to be freed */
         scan_pack(&meta, &address->base);

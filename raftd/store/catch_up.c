@@ -23,7 +23,11 @@ static const char NO_KEY[] =
     "its copy of the catalogue needs a newer master key than the restored one: `adminctl store "
     "take-over --key FILE --yes`, then `adminctl stream repair --all`";
 static const char NO_COPY[] =
-    "its copy of the catalogue may be newer than the restored one, and cannot be read";
+    "its copy of the catalogue may be newer than the restored one, and cannot be read. If it is "
+    "gone for good: `adminctl stream repair --all --without-store`";
+static const char IS_MISSING[] =
+    "its copy of the catalogue is missing or damaged. Is it mounted? If it is the right store: "
+    "`adminctl store take-over --yes`, then `adminctl stream repair --all`";
 
 struct catch_up {
     struct raftd *raftd;
@@ -34,6 +38,7 @@ struct catch_up {
     struct wheel_timer timer;
     bool is_restored;    /* this lone node was, and its log does not say so yet */
     uint64_t skipped_to; /* the next log group, once it does; 0: nothing is proposed */
+    bool is_trusted;
     /* of the last reading; ERR_AGAIN: there was none */
     int error;
     struct catalog *saved; /* NULL: the store has no newer one */
@@ -62,7 +67,9 @@ const char *catch_up_problem(const struct catch_up *self)
         return "";
     }
     if (self->error != 0) {
-        return self->error == ERR_DENIED ? NO_KEY : NO_COPY;
+        return self->error == ERR_DENIED      ? NO_KEY
+               : self->error == ERR_NOT_FOUND ? IS_MISSING
+                                              : NO_COPY;
     }
     return self->compared != 0 ? IS_NEWER : "";
 }
@@ -162,7 +169,7 @@ static void on_read(void *ud, enum bus_outcome outcome, const struct bus_message
     } else if (++self->name < STREAM_HEAD_COPIES) {
         read_name(self);
     } else {
-        end_reading(self, 0);
+        end_reading(self, self->content.size != 0 || self->is_trusted ? 0 : ERR_NOT_FOUND);
     }
 }
 
@@ -182,43 +189,42 @@ int catch_up_saved(struct catch_up *self, const struct catalog **ret_saved, stru
     if (!is_due || self->error == 0) {
         return 0;
     }
-    buf_append_text(detail, self->error == ERR_AGAIN ? NO_COPY : catch_up_problem(self));
+    buf_append_text(detail, self->error == ERR_AGAIN ? "its copy of the catalogue is being read"
+                                                     : catch_up_problem(self));
     return self->error == ERR_AGAIN ? ERR_OVERLOADED : ERR_TIER_UNAVAILABLE;
 }
 
-int catch_up_admit(const struct catch_up *self, const struct ensure_request *request,
-                   struct buf *detail)
+/* At an old level, a lone node cannot skip the numbers that it may have lost. */
+static bool repeats_numbers(const struct catalog *own, const struct catalog *saved)
 {
-    LOCAL_BUF(key);
-    if (request->kind != SPEC_STREAM || self->saved == NULL || !catch_up_is_due(self)) {
-        return 0;
-    }
-    name_join(&key, request->namespace_, request->name);
-    if (!lost_changes_has_settings(raftd_catalog(self->raftd), self->saved, buf_span(&key))) {
-        return 0;
-    }
-    buf_append_text(detail, "the object store has newer settings of the stream than the restored "
-                            "catalogue: first run `adminctl stream repair --all`");
-    return ERR_READ_ONLY;
+    const struct cluster_set_back *loss = &catalog_mode(own)->set_back;
+    return catalog_next_log_group(own) - loss->next_log_group < CATALOG_GENERATION_MARGIN &&
+           (catalog_next_log_group(saved) > catalog_next_log_group(own) ||
+            catalog_next_group_id(saved) > catalog_next_group_id(own));
 }
 
-int catch_up_admit_new(struct catch_up *self, struct buf *detail)
+int catch_up_admit(struct catch_up *self, const struct ensure_request *request, bool creates,
+                   struct buf *detail)
 {
     const struct catalog *own = raftd_catalog(self->raftd);
     const struct catalog *saved = NULL;
-    bool has_skipped =
-        raftd_incarnation(self->raftd) != 0 || catalog_level(own) >= CLUSTER_LEVEL_AMEND;
-    int error = has_skipped ? 0 : catch_up_saved(self, &saved, detail);
+    LOCAL_BUF(why);
+    bool matters = request->kind == SPEC_STREAM || (request->kind == SPEC_GROUP && creates);
+    int error = matters ? catch_up_saved(self, &saved, &why) : 0;
     if (error != 0) {
-        buf_append_text(detail, ": see `adminctl store status`");
-    } else if (saved != NULL && (catalog_next_log_group(saved) > catalog_next_log_group(own) ||
-                                 catalog_next_group_id(saved) > catalog_next_group_id(own))) {
-        buf_append_text(detail,
-                        "the object store has streams or groups that the restored catalogue "
-                        "lacks: first run `adminctl stream repair --all`");
+        buf_printf(detail, "the object store: %s", buf_text(&why));
+    } else if (saved != NULL && (lost_changes_concern(own, saved, request) ||
+                                 (creates && repeats_numbers(own, saved)))) {
+        buf_append_text(detail, "the object store has newer streams, groups or settings than the "
+                                "restored catalogue: first run `adminctl stream repair --all`");
         error = ERR_READ_ONLY;
     }
     return error;
+}
+
+void catch_up_trust(struct catch_up *self)
+{
+    self->is_trusted = true;
 }
 
 void catch_up_forget(struct catch_up *self)

@@ -22,6 +22,8 @@ struct catch_up *catch_up_new(struct owner *owner, struct raftd *raftd, struct o
 void catch_up_begin(struct catch_up *self);
 /* The store or its keys were changed. */
 void catch_up_forget(struct catch_up *self);
+/* The operator has named the store. So it is the right one, even without a readable copy. */
+void catch_up_trust(struct catch_up *self);
 
 /* While this is true, nothing may be changed in the store, and no grace period may end. */
 bool catch_up_is_due(const struct catch_up *self);
@@ -33,11 +35,10 @@ const char *catch_up_problem(const struct catch_up *self);
 /* Borrow the store's catalogue for this turn; NULL: it is not newer. ERR_OVERLOADED: it is being
  * read. */
 int catch_up_saved(struct catch_up *self, const struct catalog **ret_saved, struct buf *detail);
-/* May this request update its object? A new version of old settings would displace the store's. */
-int catch_up_admit(const struct catch_up *self, const struct ensure_request *request,
+/* May this request create or update its object? A new one could take the name or number of a lost
+ * one. A new version of old settings would displace the store's. */
+int catch_up_admit(struct catch_up *self, const struct ensure_request *request, bool creates,
                    struct buf *detail);
-/* May a stream or group be created? With the number of a lost group, it would get that position. */
-int catch_up_admit_new(struct catch_up *self, struct buf *detail);
 /* Propose the lost changes of a stream; 0: all. If the catalogue lacks the stream, call it before
  * and after the command that enters it is proposed. */
 int catch_up_propose(struct catch_up *self, uint64_t log_group, struct buf *detail);

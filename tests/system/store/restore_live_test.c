@@ -21,7 +21,7 @@ static const char FUNCTIONS[] =
     "field() { awk -v key=$1 '$1 == key { print $2 }'; }; "
     "id() { ${C:-$A} stream info $1 | field stream_id; }; "
     "copy() { echo $S/catalogue/$(${C:-$A} status | field cluster); }; "
-    "take() { ${C:-$A} store take-over --yes; until [ -f $(copy).2 ] && "
+    "take() { ${C:-$A} store take-over --yes $1; until [ -f $(copy).2 ] && "
     "${C:-$A} store status | grep -q '^state *works'; do sleep 0.1; done; }; "
     "is() { [ \"$(\"${@:2}\" | xargs)\" = \"$1\" ]; }; "
     "ends() { local code=0; \"${@:2}\" > $a/out 2>&1 || code=$?; cat $a/out >&2; [ $code = $1 ]; "
@@ -104,7 +104,8 @@ TEST_WITHIN(a_drill_with_a_copy_of_the_disk_does_not_change_what_is_restored, 30
 {
     play("", "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
              "up $B; C=$B take; $B pub s drill; C=$B ship; $B down; rm -rf $S/r; "
-             "newest() { ls $S/h/*/*.rgh | tail -1; }; theirs=$(newest); up $A; take; "
+             "newest() { ls $S/h/*/*.rgh | tail -1; }; theirs=$(newest); up $A; "
+             "ends 4 $A store take-over --yes; take --accept-loss; "
              "for i in $(seq 300); do [ $(newest) = $theirs ] || break; sleep 0.2; done; "
              "lose; restore; is real $A read s");
 }
@@ -115,7 +116,7 @@ TEST_WITHIN(a_restore_names_recent_changes_that_may_be_of_a_copy_of_the_disk, 30
 {
     play(SHORT_LAG, "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
                     "up $B; C=$B take; $B pub s drill; uploaded $b; $B down; "
-                    "up $A; take; ship; lose; "
+                    "up $A; take --accept-loss; ship; lose; "
                     "if restore 2> $a/out; then is real $A read s; "
                     "else said 'of a copy of the cluster'; fi");
 }
@@ -218,6 +219,36 @@ TEST_WITHIN(a_repair_keeps_the_later_of_two_histories_and_never_joins_them, 300)
          /* now the store has the earlier one, with more repairs */
          "back first --without-store; $A pub long new; snapshot third; back third; "
          "is '1 new' $A read long");
+}
+
+TEST_WITHIN(an_empty_store_proves_nothing, 300)
+{
+    play("", SNAPSHOTS REPAIRS
+         "away() { $A down; mv $S $S.real; mkdir $S; }; mount() { mv $S $b/$1; mv $S.real $S; }; "
+         "$A stream ensure s; ship; snapshot old; up $A; take; $A stream ensure late; $A pub late "
+         "1; "
+         "ship; away; put_back old; until $A store status | grep -q mounted; do sleep 0.1; done; "
+         "mount 1; until ends 4 $A stream repair --all; do sleep 0.1; done; "
+         "$ctl --timeout 1s --dir $a stream ensure late && exit 1; "
+         "$A stream repair --all --accept-loss; is 1 $A read late; "
+         "away; rm -r $a/data/logd; up $A || :; "
+         "until ends 5 $A stream repair late && said mounted; do sleep 0.1; done; "
+         "lose; mount 2; restore; wipe; "
+         "until ends 5 $A stream repair late && said 'was restored'; do sleep 0.1; done");
+}
+
+TEST_WITHIN(a_take_over_hides_no_records_that_only_the_store_has, 300)
+{
+    play("", SNAPSHOTS
+         "back() { put_back $1; $A stream repair --all --accept-loss; }; "
+         "$A store unset; $A stream ensure s; $A pub s 1; snapshot old; up $A; take dir:$S; "
+         "$A pub s 2; ship; back old; ends 4 $A store take-over dir:$S --yes; "
+         "ends 4 $A store take-over --yes; snapshot again; back again; take; is '1 2' $A read s; "
+         /* other records at the same offsets */
+         "ship; snapshot two; up $A; take; $A pub s 3; ship; $A down; rm -r $a/data; "
+         "cp -a $b/two $a/data; up $A; $A pub s other; ends 4 $A store take-over --yes; "
+         "lose; restore; take; $A pub s 4; ship; lose; "
+         "back two; ends 4 $A store take-over --yes; said 'was restored'");
 }
 
 TEST_WITHIN(a_repair_names_recent_records_that_the_store_has_lost, 300)

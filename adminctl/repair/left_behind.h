@@ -1,0 +1,12 @@
+/* left_behind: finds records that the object store has of this cluster's streams, and that these
+ * lack. After a take-over, the streams' uploads would hide them. */
+#ifndef ADMINCTL_REPAIR_LEFT_BEHIND_H
+#define ADMINCTL_REPAIR_LEFT_BEHIND_H
+
+struct ctl;
+
+/* Returns 0 if there are none, or if a repair will take them or has given them up. Else returns an
+ * exit code after printing what to do. */
+int left_behind_check(struct ctl *ctl);
+
+#endif
