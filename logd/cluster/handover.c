@@ -5,6 +5,7 @@
 
 #include "common/wire/catalog.view.h"
 #include "logd/cluster/fitness.h"
+#include "logd/cluster/heir.h"
 #include "logd/consumers/groups.h"
 #include "logd/stream/body.h"
 
@@ -105,7 +106,7 @@ static const struct raft_member *in_order(struct stream *stream, const struct ra
     return &members->member[(first + i) % members->count];
 }
 
-/* This replica should not lead. Choose the voter with the least against it, if that is less than
+/* This replica should not lead. Choose the one with the least against it, if that is less than
  * against this one. So a stream never goes back and forth between nodes with problems. */
 static struct raft_id choose_better(struct handover *self, struct stream *stream,
                                     const struct raft_members *members, unsigned least)
@@ -115,7 +116,8 @@ static struct raft_id choose_better(struct handover *self, struct stream *stream
     for (unsigned i = 0; i < members->count; i++) {
         const struct raft_member *member = in_order(stream, members, i);
         unsigned other = against_other(self, member->id.node);
-        if ((member->set & RAFT_VOTER) != 0 && !raft_id_equal(member->id, own) && other < least &&
+        bool may_lead = (member->set & RAFT_VOTER) != 0 || heir_exists(stream);
+        if (may_lead && !raft_id_equal(member->id, own) && other < least &&
             replica_keeps_up(stream->replica, member->id)) {
             best = member->id;
             least = other;
@@ -183,12 +185,16 @@ static bool step(struct handover *self, struct stream *stream)
     if (replica_is_transferring(stream->replica)) {
         return true; /* deliver nothing until the transfer has ended */
     }
+    if (heir_take_vote(stream) && stream->ends_since_ms != 0) { /* the transfer has failed */
+        stream->stays_until_ms = now_ms + DRAIN_AGAIN_MS;
+    }
     unsigned least = against_own(self, stream);
     struct raft_id own = replica_id(stream->replica);
     struct raft_id next = choose(self, stream, least);
     bool is_leaving = self->leaves_since_ms != 0;
     bool has_problem = fitness_problems(self->logd->fitness) != 0;
-    bool is_urgent = is_leaving || has_problem; /* then it does not give up */
+    /* Then it does not give up. But each attempt with an heir is a risk. */
+    bool is_urgent = (is_leaving || has_problem) && !heir_exists(stream);
     bool must_end = least != 0;
     uint64_t acks_ms = has_problem                       ? ACKS_PROBLEM_MS
                        : is_leaving                      ? ACKS_LEAVE_MS
@@ -204,6 +210,7 @@ static bool step(struct handover *self, struct stream *stream)
             return true;
         }
         stream->ends_since_ms = now_ms;
+        stream->heir_index = 0;
     }
     uint64_t waited_ms = now_ms - stream->ends_since_ms;
     if (!is_urgent && waited_ms >= acks_ms + (must_end ? TRANSFER_MS : 0)) {
@@ -212,7 +219,9 @@ static bool step(struct handover *self, struct stream *stream)
         stay(stream);
         return false;
     }
-    if (stream->groups == NULL || groups_settle(stream->groups) || waited_ms >= acks_ms) {
+    if (stream->groups != NULL && !groups_settle(stream->groups) && waited_ms < acks_ms) {
+        stream->heir_index = 0;
+    } else if (!heir_exists(stream) || heir_give_vote(stream)) {
         (void) replica_transfer(stream->replica, next); /* if it fails, it is tried again */
     }
     return true;

@@ -248,7 +248,7 @@ static struct raft_id predecessor(const struct change *self, const struct replic
 }
 
 /* Beside a single voter, all begin to vote together: two voters would need each other. A learner on
- * the voter's machine waits for the others. If there are none, it must vote in order to lead. */
+ * the voter's machine waits for the others. If there are none, it votes at once. */
 static void promote_all(const struct regroup *self, struct replica *replica,
                         const struct raft_members *now)
 {
@@ -318,10 +318,11 @@ static void set_members(struct change *self, struct stream *stream, const struct
     /* A recovered catalogue may put the leader's successor on the leader's own disk. */
     bool blocks = is_last_to_leave && is_blocked(replica, now, replica_id(replica).node) &&
                   raft_members_voters(now) + 1 == now->count;
+    bool has_heir = is_last_to_leave && wanted->count == 1; /* see heir.h */
     bool must_leave = false;
     if (next.count != now->count) {
         (void) replica_set_members(replica, &next);
-    } else if (!all_vote && !blocks) {
+    } else if (!all_vote && !blocks && !has_heir) {
         must_leave = promote(self, replica, now);
     } else {
         must_leave = is_last_to_leave;
@@ -337,6 +338,9 @@ static void change_members(struct change *self, struct stream *stream)
     const struct placed *placed = &self->placed;
     const struct replica *replica = stream->replica;
     struct raft_members now;
+    if (raft_members_find(&placed->wanted, replica_id(replica)) != NULL) {
+        stream_mark_must_leave(stream, false); /* or a vote that is reported could be taken back */
+    }
     if (!replica_members(replica, &now) || raft_members_is_joint(&now)) {
         return; /* a step is under way */
     }

@@ -9,6 +9,7 @@
 #include "common/wire/cluster.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "logd/cluster/heir.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/lead.h"
 #include "tests/lib/test.h"
@@ -140,6 +141,45 @@ TEST_WITH(trio, a_drained_node_hands_over_when_its_consumers_hold_nothing)
     while (info(next, GROUP_INFO__IN_FLIGHT) != 5) {
     }
     ck_assert_uint_eq(trio_publish(trio, 16, 5), 16);
+}
+
+static bool waits_for_consumers(void *ud)
+{
+    const struct stream *stream = ud;
+    return stream->ends_since_ms != 0;
+}
+
+TEST_WITHIN(an_only_replica_goes_on_if_its_heir_is_lost_while_consumers_finish, 60)
+{
+    struct trio trio CLOSED_BY(trio_end);
+    struct node *node = &trio.nodes[0].node;
+    trio_init(&trio);
+    trio.is_single = true;
+    trio_open(&trio);
+    (void) trio_publish(&trio, 1, 10);
+    trio_kill(&trio, 1, 0);
+    trio_place(&trio, (const uint32_t[]){0, 2, 0});
+    struct stream *stream = node_stream(node, TRIO_STREAM);
+    while (!heir_exists(stream)) {
+        trio_turn(&trio);
+    }
+    attach(node); /* only now, because a change of the catalogue would delete its group */
+    while (info(node, GROUP_INFO__IN_FLIGHT) != 10) {
+    }
+    trio_start(&trio, 1);
+    trio_run_until(&trio, waits_for_consumers, stream);
+    ck_assert(!heir_give_vote(stream) && !heir_give_vote(stream)); /* it has had no turn */
+    trio_kill(&trio, 1, 0);
+    node_ack_later(node, 1, 10);
+    while (info(node, GROUP_INFO__FLOOR) != 10) {
+    }
+    ck_assert_uint_eq(trio_publish(&trio, 11, 5), 11);
+    while (info(node, GROUP_INFO__IN_FLIGHT) != 5) {
+    }
+    node_ack_later(node, 11, 15);
+    trio_start(&trio, 1);
+    trio_settle(&trio);
+    trio_check_records(&trio, 16);
 }
 
 /* The dead letters that the drained node could not store are left to the next leader. */
