@@ -52,6 +52,9 @@ uint64_t copy_report_write(const struct logd *logd, struct buf *out)
         if (stream->is_copy && info.problem.size != 0) { /* the mirror's own one comes first */
             keep(all, stream, &info, KIND(STOPPED), 1U + stream->spec.has_mirror);
         }
+        if (stream->is_copy && info.frozen != 0 && !info.orphaned && !stream->spec.has_mirror) {
+            keep(all, stream, &info, KIND(FROZEN), 1);
+        }
         if (stream->is_copy) {
             keep(all, stream, &info, KIND(LAG), info.lag_ms);
         } else if (info.has_fork && info.source_end > info.fork) {

@@ -89,7 +89,8 @@ static void add_hung(struct doctor *doctor, const struct place *place, const cha
 {
     LOCAL_BUF(pids);
     place_put_pids(place, name, &pids);
-    doctor_add(doctor, "daemon", "read its log; if it hangs, kill -9 makes it start again",
+    doctor_add(doctor, "daemon",
+               "read its log, and check its disk; if it hangs, kill -9 makes it start again",
                "%s runs, but does not answer%s", name, buf_text(&pids));
 }
 

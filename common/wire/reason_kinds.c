@@ -14,8 +14,8 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
                           "start it, and check the network; if it is lost for good: adminctl node "
                           "remove #"},
     [REASON_DAEMON_DOWN] = {"daemon_down", true,
-                            "read its log on node #, and start it; if it hangs, end its process: "
-                            "adminctl doctor on that node shows the pid"},
+                            "read its log on node #, and start it; if it hangs, check the disk, "
+                            "then end its process: adminctl doctor on that node shows the pid"},
     [REASON_DAEMON_NOT_READY] = {"daemon_not_ready", true,
                                  "wait; if it lasts, read its log on node #"},
     [REASON_LINK_CUT] = {"link_cut", true,
@@ -70,6 +70,13 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_FREEZE_OPEN] = {"freeze_open", false,
                             "run adminctl stream freeze STREAMS again: it finishes, or says what "
                             "it waits for. To open the streams instead, add --undo"},
+    [REASON_PROMOTE_OPEN] = {"promote_open", false,
+                             "if this site is to take over, run adminctl mirror promote MIRROR "
+                             "STREAMS to its end. Undo a freeze at the source only for streams "
+                             "that no site has promoted: see adminctl mirror info"},
+    [REASON_RESTORE_OPEN] = {"restore_open", false,
+                             "repeat adminctl stream restore, or adminctl restore: it continues. "
+                             "To give up, delete these streams"},
     [REASON_KEYS_FULL] =
         {"keys_full", false,
          "raise memory.keys of logd on all nodes, remove keys, or free a full disk"},

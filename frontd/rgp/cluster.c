@@ -143,8 +143,9 @@ static void put_without_raftd(const struct frontd *frontd, struct buf *out)
         .state = span_of("no quorum"),
         WITH(node, (uint32_t) frontd->node),
         .text = buf_span(&text),
-        .remedy = span_of("read its log, and start it; if it hangs, end its process: adminctl "
-                          "status shows the pid. Ask another node for the state of the others"),
+        .remedy = span_of("read its log, and start it; if it hangs, check the disk, then end its "
+                          "process: adminctl status shows the pid. Ask another node for the state "
+                          "of the others"),
         .may_pass = true,
     };
     put_known_nodes(frontd, out);

@@ -8,15 +8,23 @@
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 #include "raftd/health/reasons.h"
+#include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
 
 #define TEXT(span) (int) (span).size, (span).size != 0 ? (const char *) (span).data : ""
 
-enum { CATALOG = 0, VOTERS = 3, FREEZE_MS = 30000 };
-enum health_wait { HEALTH_WAIT_LEADER, HEALTH_WAIT_FREEZE, HEALTH_WAITS };
+enum { CATALOG = 0, VOTERS = 3, HALF_DONE_MS = 30000 };
+enum health_wait {
+    HEALTH_WAIT_LEADER,
+    HEALTH_WAIT_FREEZE,
+    HEALTH_WAIT_PROMOTE,
+    HEALTH_WAIT_RESTORE,
+    HEALTH_WAITS
+};
 
 static const char BLOCKED_REMEDY[] =
     "wait if a node is catching up; otherwise check the disks of the nodes, and their links, also "
@@ -47,8 +55,9 @@ static uint64_t lasted_ms(struct decision *self, enum health_wait wait, uint64_t
     const uint64_t *known =
         self->before->since_ms != NULL ? hash64_get(self->before->since_ms, key) : NULL;
     uint64_t since_ms = known != NULL ? *known : self->input->now_ms;
-    /* each key comes once */
-    (void) hash64_put(self->after.since_ms, key, mem_copy(&since_ms, sizeof(since_ms)));
+    if (hash64_get(self->after.since_ms, key) == NULL) { /* so it cannot fail */
+        (void) hash64_put(self->after.since_ms, key, mem_copy(&since_ms, sizeof(since_ms)));
+    }
     return self->input->now_ms - since_ms;
 }
 
@@ -268,6 +277,20 @@ static void add_push_lost(struct decision *self, const struct catalog_stream *st
     }
 }
 
+/* A source of Kafka or NATS counts as frozen whenever it is idle. */
+static void check_frozen_source(struct decision *self, const struct catalog_stream *mirror,
+                                const struct catalog_stream *copy)
+{
+    struct span from = span_of(spec_text(&mirror->spec, SPEC_STREAM_MIRROR_FROM));
+    if (span_begins_with(from, span_of("railgun://")) &&
+        lasted_ms(self, HEALTH_WAIT_PROMOTE, mirror->log_group) >= HALF_DONE_MS) {
+        reasons_add(self->reasons, about(REASON_PROMOTE_OPEN, 0),
+                    "copies such as %s are not promoted, and their source is frozen: neither site "
+                    "takes records",
+                    copy->key);
+    }
+}
+
 static void check_mirror(struct decision *self, uint32_t node, const struct catalog_stream *stream,
                          const struct daemon_problem_view *problem)
 {
@@ -287,6 +310,8 @@ static void check_mirror(struct decision *self, uint32_t node, const struct cata
     } else if (mirror == NULL || problem->kind == RAILGUN__DAEMON_PROBLEM__KIND__MIRROR_STOPPED) {
         reasons_add(self->reasons, about(REASON_MIRROR_STOPPED, 0),
                     "mirror '%.*s' has stopped (%s): %.*s", TEXT(name), stream->key, TEXT(why));
+    } else if (problem->kind == RAILGUN__DAEMON_PROBLEM__KIND__MIRROR_FROZEN) {
+        check_frozen_source(self, mirror, stream);
     } else if (problem->number > mirror->spec.numbers[SPEC_STREAM_MIRROR_MAX_LAG]) {
         reasons_add(self->reasons, about(REASON_MIRROR_BEHIND, node),
                     "mirror '%.*s' is %" PRIu64 " s behind (%s)", TEXT(name),
@@ -417,6 +442,16 @@ static void check_silent_node(struct decision *self, const struct report *report
     uint32_t node = report->node;
     if (!report->is_up && reports_reach(reports, node, span_of("raftd-0"))) {
         add_cut(self, reports->own, node);
+    } else if (!report->is_up && report->logd == REPORT_LOGD_DOWN &&
+               reports_reach(reports, node, span_of("frontd-0"))) {
+        struct reason reason = about(REASON_NODE_DOWN, node);
+        reason.remedy = "check the disk of node #: dmesg, and adminctl doctor there. If the disk "
+                        "works, read the logs of these daemons, and start them";
+        reasons_add(self->reasons, reason,
+                    "the disk of node %" PRIu32 " may hang: its frontd answers, but not raftd and "
+                    "logd, which need the disk",
+                    node);
+        return;
     } else if (!report->is_up && report->logd == REPORT_LOGD_DOWN) {
         struct reason reason = about(REASON_NODE_DOWN, node);
         /* without a leader of the catalogue, no node can be removed */
@@ -628,6 +663,11 @@ static const char *leaderless_remedy(const struct reports *reports,
     if (2 * known <= voters->count) {
         return "too few of their nodes are left: adminctl stream repair --all";
     }
+    if (voters->count == 2 && up == 1) {
+        return "they were moving, and need both nodes: bring back the one that does not answer. If "
+               "it is lost for good: adminctl node remove NODE --accept-loss; then go on with the "
+               "other's records: adminctl stream repair --all";
+    }
     return up < known ? NULL
                       : "their nodes run: wait for the election. If it lasts, mend the other "
                         "reasons, and check that logd has its disk mounted there; if most "
@@ -664,14 +704,62 @@ static void check_stream(struct decision *self, const struct catalog_stream *str
     self->leaderless++;
 }
 
-/* adminctl takes the second step of a freeze, and may have given up or lost its terminal. Only a
- * person can decide whether to go on. */
+/* --- commands that are left half done --- */
+
+/* adminctl takes their steps, and may have given up or lost its terminal. Only a person can decide
+ * whether to go on. */
 static void check_freeze(struct decision *self, const struct catalog_stream *stream)
 {
     if (stream->spec.numbers[SPEC_STREAM_FROZEN] == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING &&
-        lasted_ms(self, HEALTH_WAIT_FREEZE, stream->log_group) >= FREEZE_MS) {
+        lasted_ms(self, HEALTH_WAIT_FREEZE, stream->log_group) >= HALF_DONE_MS) {
         reasons_add_stream(self->reasons, about(REASON_FREEZE_OPEN, 0),
                            "half frozen: publishers go on, but consumers get nothing", stream->key);
+    }
+}
+
+/* Streams may be promoted one by one, but the partitions of a topic belong together. Frozen ones
+ * are on their way back to being copies. */
+static void check_promotion(struct decision *self, const struct catalog_stream *stream)
+{
+    struct span topic;
+    const struct catalog_stream *first = kafka_partition_of(span_of(stream->key), &topic) != 0
+                                             ? catalog_find_stream(self->input->catalog, topic)
+                                             : NULL;
+    if (first != NULL && first->deleted_us == 0 &&
+        spec_is_copied(&first->spec) != spec_is_copied(&stream->spec) &&
+        !spec_is_frozen(&first->spec) && !spec_is_frozen(&stream->spec) &&
+        lasted_ms(self, HEALTH_WAIT_PROMOTE, first->log_group) >= HALF_DONE_MS) {
+        reasons_add(self->reasons, about(REASON_PROMOTE_OPEN, 0),
+                    "only some partitions of %s are promoted: the others take no records",
+                    first->key);
+    }
+}
+
+static bool is_restoring(const struct catalog_stream *stream)
+{
+    return stream->deleted_us == 0 && stream->spec.numbers[SPEC_STREAM_RESTORING] != 0;
+}
+
+/* A restore fills one stream after the other, so it goes on while any of them changes. */
+static void check_restores(struct decision *self)
+{
+    uint64_t sum = 0;
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
+        if (is_restoring(stream)) {
+            struct stream_state state;
+            reports_stream(self->reports, stream, &state);
+            const uint64_t sizes[] = {state.bytes, state.uploaded_bytes, stream->group_count};
+            sum += hash_bytes(span_make(sizes, sizeof(sizes)), stream->log_group);
+        }
+    }
+    if (sum == 0 || lasted_ms(self, HEALTH_WAIT_RESTORE, sum) < HALF_DONE_MS) {
+        return;
+    }
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
+        if (is_restoring(stream)) {
+            reasons_add_stream(self->reasons, about(REASON_RESTORE_OPEN, 0),
+                               "closed by a restore that does not go on", stream->key);
+        }
     }
 }
 
@@ -728,8 +816,10 @@ static void check_all(struct decision *self)
         if (stream->deleted_us == 0) {
             check_stream(self, stream);
             check_freeze(self, stream);
+            check_promotion(self, stream);
         }
     }
+    check_restores(self);
 }
 
 void health_decide(const struct health_input *input, struct health_memory *memory, struct buf *out)

@@ -17,7 +17,7 @@ struct health_input {
     uint64_t authority_days; /* the age of the oldest certificate authority */
 };
 
-/* Since when leaders are missing, and streams are half frozen. Zeroed: none was. */
+/* Since when leaders are missing, and commands are left half done. Zeroed: none was. */
 struct health_memory {
     struct hash64 *since_ms; /* uint64_t by log group and what it waits for */
 };

@@ -173,8 +173,11 @@ bool report_lacks_logd(const struct report *self)
 bool reports_can_take_replicas(const struct reports *self, uint32_t node)
 {
     struct daemon_report_view logd;
-    return reports_logd_is_up(self, node) &&
-           (!report_find_daemon(reports_find(self, node), span_of(LOGD), &logd) ||
+    const struct report *report = reports_find(self, node);
+    /* If its disk hangs, its sessions outlive its answers by some seconds. */
+    return report != NULL && report->logd != REPORT_LOGD_DOWN &&
+           (report->is_up || !report->has_session) &&
+           (!report_find_daemon(report, span_of(LOGD), &logd) ||
             (daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_FULL) == 0 &&
              daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__DISK_SLOW) == 0 &&
              daemon_report_has(&logd, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG) == 0));

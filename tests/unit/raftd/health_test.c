@@ -37,9 +37,11 @@ struct world {
         const char *states[DAEMONS]; /* NULL: ready */
         struct buf more[DAEMONS];    /* further fields of the DaemonReport */
     } nodes[NODES + 1];
+    uint64_t group;    /* of the stream that is reported */
     uint32_t reporter; /* the node that reports the stream; 0: none */
     uint32_t leader;   /* the leader that it names; 0: itself */
     uint32_t caught_up;
+    uint64_t bytes;
     struct buf text;
     struct buf words; /* the texts and remedies of the last verdict */
 };
@@ -81,8 +83,11 @@ static void add_members(struct catalog *catalog)
 static void world_begin(struct world *self)
 {
     struct buf command CLOSED_BY(buf_release) = {0};
-    *self = (struct world){
-        .catalog = catalog_new(NULL, NULL), .catalog_leader = 1, .reporter = 2, .caught_up = ALL};
+    *self = (struct world){.catalog = catalog_new(NULL, NULL),
+                           .catalog_leader = 1,
+                           .group = GROUP,
+                           .reporter = 2,
+                           .caught_up = ALL};
     command_bootstrap(&command, 1);
     ck_assert_int_eq(apply(self->catalog, &command), 0);
     buf_reset(&command);
@@ -112,11 +117,12 @@ static void put_stream(const struct world *self, struct buf *out)
 {
     size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
     size_t stream = pb_begin(out, STREAM_REPORTS__STREAMS);
-    pb_append_varint(out, STREAM_REPORT__LOG_GROUP, GROUP);
+    pb_append_varint(out, STREAM_REPORT__LOG_GROUP, self->group);
     for (uint32_t node = 1; node <= 3; node++) {
         pb_append_varint(out, STREAM_REPORT__VOTERS, node);
     }
     pb_append_varint(out, STREAM_REPORT__CAUGHT_UP, self->caught_up);
+    VIEW_WRITE(out, stream_report, .bytes = self->bytes);
     if (self->leader != 0) {
         pb_append_varint(out, STREAM_REPORT__LEADER, self->leader);
     }
@@ -199,7 +205,8 @@ static const char *health(struct world *self)
     for (size_t i = 0; i < message->n_reasons; i++) {
         const Railgun__HealthReason *reason = message->reasons[i];
         ck_assert(reason->text[0] != '\0' && reason->remedy[0] != '\0');
-        ck_assert(reason->n_streams == 0 || strcmp(reason->streams[0], "default/orders") == 0 ||
+        ck_assert(reason->n_streams == 0 ||
+                  strstr(reason->streams[0], "default/orders") == reason->streams[0] ||
                   strcmp(reason->streams[0], "default/_mirror.east") == 0);
         buf_printf(&self->text, " %s:%u", reason->kind, reason->node);
         buf_printf(&self->words, "%s => %s\n", reason->text, reason->remedy);
@@ -235,6 +242,26 @@ TEST_WITH(world, a_hung_logd_counts_as_down_whatever_the_leader_says)
     ck_assert(says(world, "bring back logd of node 3") && !says(world, "cluster token"));
     ck_assert(!reports_can_take_replicas(world->reports, 3));
     ck_assert(reports_can_take_replicas(world->reports, 4));
+}
+
+TEST_WITH(world, a_node_that_is_connected_but_does_not_answer_gets_no_new_stream)
+{
+    world->nodes[4].is_down = true;
+    collect(world);
+    world->reports->nodes[3].has_session = true;
+    ck_assert(reports_logd_is_up(world->reports, 4));
+    ck_assert(!reports_can_take_replicas(world->reports, 4));
+}
+
+TEST_WITH(world, the_disk_is_named_if_only_the_daemons_that_need_it_are_silent)
+{
+    lose(world, 4, RAFTD);
+    lose(world, 4, LOGD);
+    ck_assert_str_eq(health(world), "degraded node_down:4");
+    ck_assert(says(world, "the disk of node 4 may hang"));
+    lose(world, 4, FRONTD);
+    ck_assert_str_eq(health(world), "degraded node_down:4");
+    ck_assert(!says(world, "disk"));
 }
 
 TEST_WITH(world, a_stream_without_a_leader_means_no_quorum_only_after_the_time_of_an_election)
@@ -343,24 +370,53 @@ static const char *mirror_health(struct world *world, uint32_t kind, uint64_t nu
     (strstr(mirror_health(world, RAILGUN__DAEMON_PROBLEM__KIND__MIRROR_##kind, number), reason) != \
      NULL)
 
-TEST_WITH(world, copies_are_judged_by_the_settings_of_their_mirror)
+static void add_stream(struct world *self, const char *name, const struct stream_spec_view *spec)
 {
     LOCAL_BUF(command);
+    struct uuid id = uuid_random();
+    struct ensure_view ensure = {.kind = RAILGUN__KIND__KIND_STREAM,
+                                 .name = span_of(name),
+                                 .version = 1,
+                                 .stream_view = spec};
+    VIEW_WRITE(&command, catalog_command, .now_us = 1, .fresh_id = span_make(&id, sizeof(id)),
+               WITH_MESSAGE(ensure, catalog_ensure, .ensure_view = &ensure));
+    ck_assert_int_eq(apply(self->catalog, &command), 0);
+}
+
+TEST_WITH(world, copies_are_judged_by_the_settings_of_their_mirror)
+{
     ck_assert(MIRROR(LAG, 1, "mirror_stopped") && says(world, "no such mirror"));
     ck_assert(!MIRROR(SPLIT, 1, "mirror_"));
     struct stream_spec_view spec = {
         WITH_MESSAGE(mirror, mirror_spec, .from = span_of("railgun://east"))};
-    struct ensure_view ensure = {.kind = RAILGUN__KIND__KIND_STREAM,
-                                 .name = span_of("_mirror.east"),
-                                 .version = 1,
-                                 .stream_view = &spec};
-    VIEW_WRITE(&command, catalog_command, .now_us = 1, .fresh_id = span_of("0123456789abcdef"),
-               WITH_MESSAGE(ensure, catalog_ensure, .ensure_view = &ensure));
-    ck_assert_int_eq(apply(world->catalog, &command), 0);
+    add_stream(world, "_mirror.east", &spec);
     ck_assert(!MIRROR(LAG, 60000, "mirror_"));
     ck_assert(MIRROR(LAG, 60001, "mirror_behind"));
     ck_assert(MIRROR(SPLIT, 1, "mirror_split"));
     ck_assert(MIRROR(STOPPED, 1, "mirror_stopped") && says(world, "wrong token"));
+    ck_assert(!MIRROR(FROZEN, 1, "promote_open"));
+    world->now_ms += 30000;
+    ck_assert(MIRROR(FROZEN, 1, "promote_open") && says(world, "neither site"));
+}
+
+TEST_WITH(world, a_topic_is_named_if_it_stays_half_promoted)
+{
+    add_stream(world, "orders._p1", &(struct stream_spec_view){.copy_of = span_of("east")});
+    ck_assert_ptr_null(strstr(health(world), "promote_open"));
+    world->now_ms += 30000;
+    ck_assert_ptr_nonnull(strstr(health(world), "promote_open"));
+}
+
+TEST_WITH(world, a_restore_is_named_when_none_of_its_streams_grows)
+{
+    add_stream(world, "orders2", &(struct stream_spec_view){.restoring = true});
+    add_stream(world, "orders3", &(struct stream_spec_view){.restoring = true});
+    world->group = GROUP + 1;
+    for (unsigned i = 0; i < 3; i++, world->now_ms += 30000) {
+        world->bytes++;
+        ck_assert_ptr_null(strstr(health(world), "restore_open"));
+    }
+    ck_assert(strstr(health(world), "restore_open") != NULL && says(world, "2 streams closed"));
 }
 
 static void freeze(struct world *self, Railgun__StreamSpec__Frozen step)
