@@ -221,7 +221,8 @@ void child_last_error(const struct child *self, const struct child_place *place,
         pread(fd, text, LOG_TAIL_BYTES, size > LOG_TAIL_BYTES ? size - LOG_TAIL_BYTES : 0);
     text[got > 0 ? got : 0] = 0;
     char *rest = NULL;
-    for (const char *line = strtok_r(text, "\n", &rest); line != NULL;
+    char *whole = size > LOG_TAIL_BYTES ? strchrnul(text, '\n') : text; /* the first line is cut */
+    for (const char *line = strtok_r(whole, "\n", &rest); line != NULL;
          line = strtok_r(NULL, "\n", &rest)) {
         /* A daemon that rejects its configuration prints the error before it has a log. */
         if (strstr(line, "level=error") != NULL || strstr(line, " level=") == NULL) {

@@ -5,6 +5,7 @@
 #include <signal.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 
 #include "adminctl/base/scale.h"
 #include "adminctl/node/locate.h"
@@ -37,6 +38,14 @@ struct awaited {
     uint64_t tell_at_ms;
 };
 
+/* A daemon gives up its lock before it waits for its threads. */
+static bool has_process(const struct place *place, const char *daemon)
+{
+    uint64_t pid = 0;
+    const char *lock = STR_FORMAT(NODE_PATH_MAX + 64, "%s/%s-0.lock", place->run, daemon);
+    return node_read_number(lock, &pid) == 0 && pid != 0 && kill((pid_t) pid, 0) == 0;
+}
+
 /* Name a daemon that takes long to stop. The supervisor stops the last daemon first. */
 static void tell_wait(const char *dir, const char *remark, struct awaited *awaited)
 {
@@ -45,7 +54,8 @@ static void tell_wait(const char *dir, const char *remark, struct awaited *await
     const char *daemon = "the supervisor";
     (void) place_find(&(struct ctl){.dir = dir}, &place); /* else no daemon is named */
     for (size_t i = 0; i < NODE_DAEMONS; i++) {
-        daemon = place.is_running[i] ? node_daemons[i] : daemon;
+        bool runs = place.is_running[i] || has_process(&place, node_daemons[i]);
+        daemon = runs ? node_daemons[i] : daemon;
     }
     if (daemon != awaited->daemon) {
         *awaited = (struct awaited){daemon, ctl_now_ms() + TELL_MS};

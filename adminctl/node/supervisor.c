@@ -19,6 +19,7 @@
 #include "common/base/backoff.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/bus/dir.h"
 #include "common/bus/presence.h"
 #include "common/run/log.h"
 #include "common/run/side_files.h"
@@ -48,6 +49,7 @@ struct supervisor {
     struct child_place place;
     bool lacks_tierd; /* the program is missing */
     bool lacks_pushd;
+    bool has_old_tierd; /* that of an earlier supervisor still hangs in the store */
     struct scale scale;
     struct child children[CHILDREN]; /* in the order of node_daemons */
     /* port of all frontds, set when the first one listens; "" before */
@@ -239,9 +241,10 @@ static void want(struct supervisor *self, const struct scale *scale)
         bool was_wanted = child->is_wanted;
         unsigned count = is_frontd(child)                        ? scale->frontd
                          : strcmp(child->daemon, "routerd") == 0 ? scale->routerd
-                         : strcmp(child->daemon, "tierd") == 0   ? !self->lacks_tierd
-                         : strcmp(child->daemon, "pushd") == 0   ? !self->lacks_pushd
-                                                                 : 1;
+                         : strcmp(child->daemon, "tierd") == 0
+                             ? !self->lacks_tierd && !self->has_old_tierd
+                         : strcmp(child->daemon, "pushd") == 0 ? !self->lacks_pushd
+                                                               : 1;
         child->is_wanted = child->instance < count || is_gateway(self, child);
         if (child->is_wanted != was_wanted) { /* forget earlier failures */
             child->is_failing = false;
@@ -250,6 +253,17 @@ static void want(struct supervisor *self, const struct scale *scale)
             child->delay_ms = 0;
             child->restart_at_ms = 0;
         }
+    }
+}
+
+static void look_for_old_tierd(struct supervisor *self)
+{
+    struct bus_dir dir;
+    const char *run = STR_FORMAT(NODE_PATH_MAX, "%s/run", self->options->dir);
+    self->has_old_tierd = false;
+    if (access(run, F_OK) == 0 && bus_dir_open(&dir, run) == 0) {
+        self->has_old_tierd = bus_dir_is_locked(&dir, "tierd-0", false);
+        bus_dir_close(&dir);
     }
 }
 
@@ -491,10 +505,13 @@ static bool turn(struct supervisor *self, int timeout_ms)
     return stop_asked;
 }
 
-static bool runs_any(const struct supervisor *self, const char *daemon)
+/* A killed tierd ends only when the store's file system answers, and has none of the node's data. */
+static bool awaits_any(const struct supervisor *self, const char *daemon)
 {
     for (size_t i = 0; i < CHILDREN; i++) {
-        if (self->children[i].pid != 0 && strcmp(self->children[i].daemon, daemon) == 0) {
+        const struct child *child = &self->children[i];
+        bool is_left = strcmp(daemon, "tierd") == 0 && child->is_stopping && child->stop_ms == 0;
+        if (child->pid != 0 && strcmp(child->daemon, daemon) == 0 && !is_left) {
             return true;
         }
     }
@@ -514,7 +531,7 @@ static void stop_all(struct supervisor *self)
                 stop(child);
             }
         }
-        while (runs_any(self, daemon)) {
+        while (awaits_any(self, daemon)) {
             (void) turn(self, 100);
             for (size_t i = 0; i < CHILDREN; i++) {
                 struct child *child = &self->children[i];
@@ -561,6 +578,11 @@ static int prepare(struct supervisor *self)
     int error = fs_program_dir(self->programs);
     self->lacks_tierd = is_missing(self, "tierd", "no object store can be used");
     self->lacks_pushd = is_missing(self, "pushd", "this node serves no push");
+    look_for_old_tierd(self);
+    if (self->has_old_tierd) {
+        log_warn("an earlier tierd has not ended",
+                 "action=\"the node runs without tierd until then\" remedy=\"check the store\"");
+    }
     want(self, &self->options->scale);
     self->signal_fd = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
     return self->signal_fd < 0 ? err_from_errno(errno) : error;
@@ -581,6 +603,10 @@ int supervisor_run(const struct supervisor_options *options)
     bool stop_asked = false;
     while (!self.stopping && !stop_asked && has_disk(&self)) {
         disk_guard_tend(&self.guard);
+        if (self.has_old_tierd) {
+            look_for_old_tierd(&self);
+            want(&self, &self.scale);
+        }
         int timeout_ms = tend(&self);
         tell(&self);
         stop_asked = turn(&self, timeout_ms);

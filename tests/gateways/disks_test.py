@@ -397,6 +397,17 @@ def test_the_only_disk_is_missed_and_replaced_and_its_node_stops_when_it_dies(_:
         m.says(4, "already", "up", "--detach")
 
 
+def test_a_node_starts_beside_an_old_tierd_and_gets_its_own_later(_: Node) -> None:
+    with machine() as m:
+        m.ask("up", "--detach")
+        m.ask("down")
+        with (m.a / "run/tierd-0.lock").open("w") as lock:
+            fcntl.lockf(lock, fcntl.LOCK_EX)
+            m.ask("up", "--detach")
+            m.ask("stream", "ensure", "orders")
+        wait_for(lambda: 'tierd-0 = "ready"' in (m.a / "state").read_text())
+
+
 def test_down_names_a_frontd_that_hangs_and_a_fresh_status_has_no_complaint(_: Node) -> None:
     with machine() as m:
         m.ask("up", "--detach")
