@@ -28,6 +28,7 @@
 
 #include "adminctl/base/node_conf.h"
 #include "adminctl/node/bounded.h"
+#include "adminctl/node/state_folder.h"
 
 enum { LIST_SIZE_MAX = 128 << 10 };
 
@@ -56,17 +57,11 @@ void disks_mount_point(const char *path, char ret_mount[DISK_PATH_SIZE])
 
 const char *disks_memory(const char *path, char out[NODE_PATH_MAX])
 {
-    const char *state = or_empty(getenv("XDG_STATE_HOME"));
-    const char *home = or_empty(getenv("HOME"));
-    const struct passwd *user = home[0] != '/' ? getpwuid(geteuid()) : NULL;
-    home = user != NULL ? user->pw_dir : home;
-    if (state[0] != '/' && home[0] != '/') {
-        return "";
-    }
-    return str_format(out, NODE_PATH_MAX, "%s%s/railgun%s", state[0] == '/' ? state : home,
-                      state[0] == '/' ? "" : "/.local/state",
-                      path != NULL ? STR_FORMAT(16, "/disk-%08x", crc32c_extend(0, span_of(path)))
-                                   : "");
+    char folder[NODE_PATH_MAX];
+    return state_folder_find(folder)[0] == '\0'
+               ? ""
+               : str_format(out, NODE_PATH_MAX, "%s/disk-%08x", folder,
+                            crc32c_extend(0, span_of(path)));
 }
 
 const char *disks_run_dir(const struct disks *self, const struct disk *disk,
@@ -190,7 +185,7 @@ int disks_remember(const struct disks *self)
     if (error != 0) {
         ctl_note("warning: cannot note the disks in '%s', so an unmounted %s may be noticed only "
                  "with --disk. Set XDG_STATE_HOME to a folder on the system's disk",
-                 disks_memory(NULL, file), self->items[0].path);
+                 state_folder_find(file), self->items[0].path);
     }
     return 0;
 }
@@ -284,7 +279,7 @@ bool disks_have_ports(unsigned first)
     char folder[NODE_PATH_MAX];
     struct disks other;
     bool is_taken = false;
-    const char *memory = disks_memory(NULL, folder);
+    const char *memory = state_folder_find(folder);
     struct fs_list files = fs_list_open(AT_FDCWD, memory);
     while (!is_taken && fs_list_next(&files)) {
         const char *file = STR_FORMAT(NODE_PATH_MAX, "%s/%s", memory, files.name);

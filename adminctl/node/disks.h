@@ -2,7 +2,7 @@
  *
  * Each folder has the list in etc/disks; the newest one counts. The *memory* is a copy
  * outside all these disks, so that a folder is known while its disk is not mounted. It is in the
- * user's ~/.local/state/railgun, or /etc/railgun/disks for the services of systemd.
+ * state folder (state_folder.h), or /etc/railgun/disks for the services of systemd.
  *
  * Unless it says otherwise, no function here waits for ever for a disk that hangs. */
 #ifndef ADMINCTL_NODE_DISKS_H
@@ -91,7 +91,7 @@ bool disks_become_owner(const struct disks *self);
 /* Make a path absolute and free of links; it need not exist. Returns false if it is too long. */
 bool disks_resolve(const char *given, char ret_path[DISK_PATH_SIZE]);
 void disks_mount_point(const char *path, char ret_mount[DISK_PATH_SIZE]);
-/* The file that remembers a folder; NULL: the folder of these files. "" without a home. */
+/* The file that remembers a folder; "" without a home. */
 const char *disks_memory(const char *path, char out[NODE_PATH_MAX]);
 
 #endif

@@ -23,6 +23,7 @@
 #include "adminctl/node/services.h"
 #include "adminctl/node/shared_conf.h"
 #include "adminctl/node/siblings.h"
+#include "adminctl/node/state_folder.h"
 
 enum { LOOK_MS = 20, REPORT_MS = 2000 /* for a starter to report its own timeout */ };
 
@@ -121,8 +122,8 @@ static int check(struct machine *self, const char *dir, const struct disks_wish 
 static int lock_lists(void)
 {
     char path[NODE_PATH_MAX];
-    const char *memory = disks_memory(NULL, path);
-    int fd = fs_make_dirs(memory) == 0
+    const char *memory = state_folder_make(path);
+    int fd = memory[0] != '\0'
                  ? fs_open_file(NULL, AT_FDCWD, STR_FORMAT(NODE_PATH_MAX, "%s/lock", memory),
                                 O_RDWR | O_CREAT)
                  : -1;

@@ -8,6 +8,7 @@
 
 #include "adminctl/base/node_conf.h"
 #include "adminctl/node/disks.h"
+#include "adminctl/node/state_folder.h"
 
 enum part { PART_FOLDER, PART_RAFTD, PART_LOGD, PARTS };
 
@@ -58,7 +59,7 @@ static int check(const char *notes, const char *folder, enum disk_start start, c
 int own_disk_check(const char *dir, enum disk_start start, bool is_only)
 {
     char memory[NODE_PATH_MAX];
-    const char *notes = disks_memory(NULL, memory);
+    const char *notes = state_folder_find(memory);
     int result = 0;
     for (enum part part = 0; result == 0 && part < PARTS; part++) {
         LOCAL_BUF(path);
@@ -75,11 +76,13 @@ int own_disk_check_services(void)
 void own_disk_note(const char *dir)
 {
     char memory[NODE_PATH_MAX];
-    const char *notes = disks_memory(NULL, memory);
+    const char *notes = state_folder_find(memory);
     bool is_noted = true;
     for (enum part part = 0; is_noted && part < PARTS; part++) {
         LOCAL_BUF(path);
-        is_noted = disk_notes_write(notes, path_of(dir, part, &path));
+        const char *folder = path_of(dir, part, &path);
+        notes = disk_notes_is_needed(notes, folder) ? state_folder_make(memory) : notes;
+        is_noted = disk_notes_write(notes, folder);
     }
     if (!is_noted) {
         ctl_note("warning: cannot note the disk of %s in '%s', so only /etc/fstab can show that it "

@@ -2,18 +2,18 @@
  * never looks at the disk of another one, which may hang.
  *
  * A line has tabs between its fields, and the newest is first. 1 is its version:
- *     1 FILE_SYSTEM MOUNT_POINT FOLDER */
+ *     1 disk|memory FILE_SYSTEM MOUNT_POINT FOLDER */
 #include "common/daemon/disk_notes.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <linux/magic.h>
+#include <mntent.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
-#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -27,8 +27,13 @@
 
 enum { NOTES_SIZE_MAX = 64 << 10 };
 
+struct file_system {
+    uint64_t id; /* 0: any */
+    bool is_memory;
+};
+
 struct note {
-    uint64_t file_system; /* 0: any */
+    struct file_system file_system;
     struct span mount;
     struct span folder;
 };
@@ -38,7 +43,7 @@ struct spot {
     const char *given;
     char path[PATH_MAX];
     struct span mount; /* empty: unknown */
-    uint64_t file_system;
+    struct file_system file_system;
 };
 
 /* For XFS, statfs gives only the number of the device, which the next disk gets too. 0: unknown. */
@@ -54,19 +59,33 @@ static uint64_t xfs_id_at(const char *mount)
                : 0;
 }
 
-/* File systems such as /tmp and /run are new after each boot. */
-static uint64_t file_system_at(const char *mount)
+static struct file_system file_system_at(const char *mount)
 {
     struct statfs info;
-    struct stat root;
     uint64_t id = 0;
-    if (statfs(mount, &info) != 0 || stat(mount, &root) != 0 ||
-        (info.f_type == TMPFS_MAGIC &&
-         ((root.st_mode & S_ISVTX) != 0 || mounts_is_within(mount, span_of("/run"))))) {
-        return 0;
+    if (statfs(mount, &info) != 0) {
+        return (struct file_system){0};
     }
     memcpy(&id, &info.f_fsid, sizeof(id));
-    return info.f_type == XFS_SUPER_MAGIC ? xfs_id_at(mount) : id;
+    return (struct file_system){info.f_type == XFS_SUPER_MAGIC ? xfs_id_at(mount) : id,
+                                info.f_type == TMPFS_MAGIC || info.f_type == RAMFS_MAGIC};
+}
+
+/* A disk may come back. Files in memory end with their last mount, as at a reboot. */
+static bool file_system_has_ended(struct file_system self)
+{
+    bool has_ended = true;
+    FILE *table = self.is_memory ? setmntent("/proc/self/mounts", "re") : NULL;
+    if (table == NULL) {
+        return false;
+    }
+    for (const struct mntent *entry; has_ended && (entry = getmntent(table)) != NULL;) {
+        bool is_memory =
+            strcmp(entry->mnt_type, "tmpfs") == 0 || strcmp(entry->mnt_type, "ramfs") == 0;
+        has_ended = !is_memory || file_system_at(entry->mnt_dir).id != self.id;
+    }
+    (void) endmntent(table);
+    return has_ended;
 }
 
 static void spot_find(const char *folder, struct spot *ret_spot)
@@ -84,8 +103,9 @@ static bool note_next(struct span *rest, struct note *ret_note)
 {
     while (rest->size != 0) {
         struct span line = str_take(rest, '\n');
-        if (span_is(str_take(&line, '\t'), "1") &&
-            str_to_u64(str_take(&line, '\t'), &ret_note->file_system) == 0) {
+        bool is_known = span_is(str_take(&line, '\t'), "1");
+        ret_note->file_system.is_memory = span_is(str_take(&line, '\t'), "memory");
+        if (is_known && str_to_u64(str_take(&line, '\t'), &ret_note->file_system.id) == 0) {
             ret_note->mount = str_take(&line, '\t');
             ret_note->folder = line;
             return true;
@@ -97,6 +117,13 @@ static bool note_next(struct span *rest, struct note *ret_note)
 static bool note_is_about(const struct note *self, const struct spot *spot)
 {
     return span_is(self->folder, spot->path) || span_is(self->folder, spot->given);
+}
+
+/* May the noted files be on another file system than that of `spot`? */
+static bool note_is_elsewhere(const struct note *self, const struct spot *spot)
+{
+    return self->file_system.id != 0 && self->file_system.id != spot->file_system.id &&
+           !file_system_has_ended(self->file_system);
 }
 
 static void load(const char *notes, struct buf *out)
@@ -121,8 +148,7 @@ int disk_notes_check(const char *notes, const char *folder, enum disk_start star
             continue; /* a link may lead elsewhere now */
         }
         bool is_missing = note.mount.size > now.mount.size;
-        if (is_missing || (start == DISK_START_FOUNDING && note.file_system != 0 &&
-                           note.file_system != now.file_system)) {
+        if (is_missing || (start == DISK_START_FOUNDING && note_is_elsewhere(&note, &now))) {
             buf_printf(why, "the disk of %s is not mounted at %.*s%s (noted in %s/" NOTES_FILE ")",
                        folder, (int) note.mount.size, note.mount.data,
                        is_missing ? "" : ": another one is there", notes);
@@ -141,16 +167,25 @@ int disk_notes_check(const char *notes, const char *folder, enum disk_start star
 
 static void note_put(const struct note *self, struct buf *out)
 {
-    buf_printf(out, "1\t%" PRIu64 "\t%.*s\t%.*s\n", self->file_system, (int) self->mount.size,
-               self->mount.data, (int) self->folder.size, self->folder.data);
+    buf_printf(out, "1\t%s\t%" PRIu64 "\t%.*s\t%.*s\n",
+               self->file_system.is_memory ? "memory" : "disk", self->file_system.id,
+               (int) self->mount.size, self->mount.data, (int) self->folder.size,
+               self->folder.data);
 }
 
-/* Only a folder on the file system of `spot` can be known to be deleted. */
+static bool is_absent(struct span path)
+{
+    return access(STR_FORMAT(PATH_MAX, "%.*s", (int) path.size, path.data), F_OK) != 0 &&
+           errno == ENOENT;
+}
+
+/* Of other mount points than that of `spot`, only those of memory are judged: some systems delete
+ * the mount point of a disk that is away. */
 static bool note_is_deleted(const struct note *self, const struct spot *spot)
 {
-    const char *folder = STR_FORMAT(PATH_MAX, "%.*s", (int) self->folder.size, self->folder.data);
-    return span_equal(self->mount, spot->mount) && self->file_system == spot->file_system &&
-           access(folder, F_OK) != 0 && errno == ENOENT;
+    return span_equal(self->mount, spot->mount)
+               ? !note_is_elsewhere(self, spot) && is_absent(self->folder)
+               : file_system_has_ended(self->file_system) && is_absent(self->mount);
 }
 
 static void put_spot(const struct spot *spot, struct buf *out)
@@ -163,19 +198,26 @@ static void put_spot(const struct spot *spot, struct buf *out)
     }
 }
 
+bool disk_notes_is_needed(const char *notes, const char *folder)
+{
+    struct spot now;
+    struct spot home;
+    spot_find(folder, &now);
+    spot_find(notes[0] != '\0' ? notes : "/", &home);
+    return now.mount.size > 1 && !span_equal(now.mount, home.mount);
+}
+
 bool disk_notes_write(const char *notes, const char *folder)
 {
     LOCAL_BUF(old);
     LOCAL_BUF(text);
     struct spot now;
-    struct spot home;
     struct note note;
     spot_find(folder, &now);
-    spot_find(notes[0] != '\0' ? notes : "/", &home);
     if (now.mount.size == 0) {
         return true;
     }
-    if (now.mount.size > 1 && !span_equal(now.mount, home.mount)) {
+    if (disk_notes_is_needed(notes, folder)) {
         put_spot(&now, &text);
         (void) fs_make_dirs(notes); /* else it cannot be opened */
     }

@@ -2,7 +2,7 @@
  * file system a folder was. The notes are in a folder `notes` on another disk; "": nowhere.
  *
  * A folder that is empty on the file system where it was has been deleted, and may get a new node.
- * A folder on the system's disk, or on that of the notes, needs no note. */
+ * So may one that was on a tmpfs which no longer exists. */
 #ifndef COMMON_DAEMON_DISK_NOTES_H
 #define COMMON_DAEMON_DISK_NOTES_H
 
@@ -27,6 +27,8 @@ static inline enum disk_start disk_start_of(bool is_empty, bool joins)
 /* May a node start in this folder? Returns 0, ERR_IO if no disk is mounted, or ERR_DIFFERS if
  * another is. Appends the reason to `why`. Writes nothing. */
 int disk_notes_check(const char *notes, const char *folder, enum disk_start start, struct buf *why);
+/* A folder on the system's disk, or on that of the notes, needs no note. */
+bool disk_notes_is_needed(const char *notes, const char *folder);
 /* Note where the folder is now, durably. Returns false if it needs a note and has none. */
 bool disk_notes_write(const char *notes, const char *folder);
 

@@ -84,9 +84,13 @@ class Queue:
         """Return the folder for the sanitizers' reports of all processes of a job."""
         return self.log_of(job).with_suffix(".reports").resolve()
 
+    def state_of(self, job: Job) -> Path:
+        """Return the folder in which `adminctl up` notes the disks of a job."""
+        return self.log_of(job).with_suffix(".state").resolve()
+
     def environment_of(self, job: Job) -> dict[str, str]:
         """Return the environment of a job."""
-        found = dict(os.environ) | job.environment
+        found = dict(os.environ) | {"XDG_STATE_HOME": str(self.state_of(job))} | job.environment
         found["PATH"] += ":/usr/sbin:/sbin"  # users lack them, but are root in their namespaces
         for name, usual in ("ASAN_OPTIONS", ASAN_OPTIONS), ("TSAN_OPTIONS", ""):
             found[name] = f"{usual}:{found.get(name, '')}:log_path='{self.reports_of(job)}/report'"
@@ -105,6 +109,7 @@ class Queue:
         prefix = [] if job.is_online else self.prefix
         command = [*prefix, *REAPER, *job.command, *(f"={test}" for test in job.tests)]
         shutil.rmtree(self.reports_of(job), ignore_errors=True)
+        shutil.rmtree(self.state_of(job), ignore_errors=True)
         self.reports_of(job).mkdir()
         with self.log_of(job).open("w") as log:
             process = subprocess.Popen(

@@ -159,6 +159,7 @@ static bool run_one(const struct test_entry *entry)
         perror("mkdtemp");
         return false;
     }
+    (void) setenv("XDG_STATE_HOME", test_root, 1); /* for the notes of `adminctl up` */
     *findings = (struct findings){0};
     TCase *tcase = tcase_create(name);
     /* Allow twice the given time, because a busy machine may be several times slower than ours. The

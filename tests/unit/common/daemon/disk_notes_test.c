@@ -80,11 +80,26 @@ TEST(a_deleted_folder_gets_a_new_node_and_leaves_no_note)
     ck_assert_int_eq(check(NODE, DISK_START_FOUNDING), 0);
     ck_assert(disk_notes_write(NOTES, DISK) && fs_load(NOTES, "mounts", 1000, &text) == 0);
     ck_assert_ptr_null(strstr(buf_text(&text), NODE));
-    for (int boot = 0; boot < 2; boot++) {
-        mount_disk("/mnt/tmp", "mode=1777");
-        ck_assert_int_eq(check("/mnt/tmp/run", DISK_START_FOUNDING), 0);
-        ck_assert(disk_notes_write(NOTES, "/mnt/tmp/run"));
+}
+
+TEST(a_tmpfs_is_missed_only_while_it_exists_and_a_disk_for_ever)
+{
+    LOCAL_BUF(text);
+    if (!begin()) {
+        return;
     }
+    ck_assert(fs_make_dirs(NOTES) == 0 && fs_make_dirs("/mnt/b") == 0);
+    ck_assert_int_eq(fs_save(NOTES, "mounts", span_of("1\tdisk\t7\t" DISK "\t" DISK "/old\n")), 0);
+    ck_assert(disk_notes_write(NOTES, NODE) && mount(DISK, "/mnt/b", NULL, MS_MOVE, NULL) == 0);
+    mount_disk(DISK, "mode=700");
+    ck_assert_int_eq(check(NODE, DISK_START_FOUNDING), ERR_DIFFERS);
+    ck_assert_int_eq(umount("/mnt/b"), 0);
+    ck_assert_int_eq(check(NODE, DISK_START_FOUNDING), 0);
+    ck_assert_int_eq(check(DISK "/old", DISK_START_FOUNDING), ERR_DIFFERS);
+
+    ck_assert(umount(DISK) == 0 && rmdir(DISK) == 0);
+    ck_assert(disk_notes_write(NOTES, "/mnt/run") && fs_load(NOTES, "mounts", 1000, &text) == 0);
+    ck_assert(strstr(buf_text(&text), NODE) == NULL && strstr(buf_text(&text), "/old") != NULL);
 }
 
 TEST(without_notes_fstab_keeps_a_new_node_from_an_empty_mount_point)
