@@ -5,6 +5,7 @@
 #include "common/base/uuid.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
+#include "common/store/fs.h"
 
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
@@ -92,6 +93,14 @@ static int compare_names(const void *a, const void *b)
                   (*other)->daemon != NULL ? (*other)->daemon : "");
 }
 
+/* Is it no child of the node's supervisor, like a tierd that an earlier one has left behind? */
+static bool is_stray(const char *dir, const char *daemon)
+{
+    LOCAL_BUF(state);
+    return dir != NULL && fs_load(dir, "state", 64 << 10, &state) == 0 &&
+           strstr(buf_text(&state), daemon) == NULL;
+}
+
 bool ctl_node_is_up(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
@@ -100,8 +109,9 @@ bool ctl_node_is_up(struct ctl *ctl)
     bool is_up = ask_describe(ctl, NULL, NULL, NULL, &answer) == 0;
     ctl->is_quiet = false;
     for (size_t i = 0; is_up && i < answer->node->n_daemons; i++) {
-        const char *state = answer->node->daemons[i]->state;
-        is_up = state != NULL && strcmp(state, "ready") == 0;
+        const Railgun__DaemonInfo *daemon = answer->node->daemons[i];
+        is_up = strcmp(or_empty(daemon->state), "ready") == 0 ||
+                is_stray(ctl->dir, or_empty(daemon->daemon));
     }
     return is_up;
 }
