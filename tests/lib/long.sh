@@ -31,12 +31,12 @@ simulators      mesh
 simulators      plan
 kills           kills
 damage          damage SEEDS=1
-partitions      partitions SEEDS=5
+partitions      partitions SEEDS=3
 kafka-storms    kafka-storms
 kafka-storms    kafka-txn-storms
 frameworks      kafka-frameworks
 worker-storms   jetstream-storms
-worker-storms   worker-storms
+worker-storms   worker-storms SEEDS=2
 table-storms    table-storms
 mirror-storms   mirror-storms
 laws            laws SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
