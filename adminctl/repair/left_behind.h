@@ -6,7 +6,7 @@
 struct ctl;
 
 /* Returns 0 if there are none, or if a repair will take them or has given them up. Else returns an
- * exit code after printing what to do. */
+ * exit code after printing what to do. A script gets a warning instead. */
 int left_behind_check(struct ctl *ctl);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
+#include "adminctl/base/typed.h"
 #include "adminctl/repair/command.h"
 #include "adminctl/repair/left_behind.h"
 #include "adminctl/store/key_file.h"
@@ -25,7 +26,8 @@ static int look_first(struct ctl *ctl, const char *url, Railgun__Cluster request
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     request.has_accept_loss = true;
     int result = store_use(ctl, url, &request, &answer);
-    return result == 0 ? left_behind_check(ctl) : result;
+    int checked = result == 0 ? left_behind_check(ctl) : 0;
+    return checked != 0 && typed_by_person(ctl) ? checked : result;
 }
 
 static int store_take_over(struct ctl *ctl)
@@ -55,7 +57,8 @@ const struct command take_over_commands[] = {
              "copy of this one. The other one then stores and deletes nothing there any more. "
              "Without a URL, it is the store in use.\nIf this cluster has lost its master key, "
              "give it back with --key.\nExit code 4: the disks were restored, and `adminctl stream "
-             "repair --all` must come first; or the store has records that the streams lack.",
+             "repair --all` must come first; or the store has records that the streams lack "
+             "(a script only gets a warning).",
      OPTIONS(store_take_over_specs),
      .run = store_take_over},
     {0},

@@ -17,7 +17,8 @@
 
 static const char OTHER[] =
     "another cluster uses it, or a copy of this one: nothing is stored or deleted there. If only "
-    "this cluster shall use it: `adminctl store take-over --yes`";
+    "this cluster shall use it: `adminctl store take-over --yes`. After a snapshot, first "
+    "`adminctl node restored`";
 static const char ELSEWHERE[] =
     "at this address, this node sees another store than the node that leads the catalogue: it "
     "stores and deletes nothing there. If it is a folder, mount the same file system on all nodes";

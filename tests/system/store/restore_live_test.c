@@ -105,7 +105,7 @@ TEST_WITHIN(a_drill_with_a_copy_of_the_disk_does_not_change_what_is_restored, 30
     play("", "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
              "up $B; C=$B take; $B pub s drill; C=$B ship; $B down; rm -rf $S/r; "
              "newest() { ls $S/h/*/*.rgh | tail -1; }; theirs=$(newest); up $A; "
-             "ends 4 $A store take-over --yes; take --accept-loss; "
+             "ends 0 take; said 'warning: the store has records'; "
              "for i in $(seq 300); do [ $(newest) = $theirs ] || break; sleep 0.2; done; "
              "lose; restore; is real $A read s");
 }
@@ -116,7 +116,7 @@ TEST_WITHIN(a_restore_names_recent_changes_that_may_be_of_a_copy_of_the_disk, 30
 {
     play(SHORT_LAG, "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
                     "up $B; C=$B take; $B pub s drill; uploaded $b; $B down; "
-                    "up $A; take --accept-loss; ship; lose; "
+                    "up $A; take; ship; lose; "
                     "if restore 2> $a/out; then is real $A read s; "
                     "else said 'of a copy of the cluster'; fi");
 }
@@ -240,15 +240,19 @@ TEST_WITHIN(an_empty_store_proves_nothing, 300)
 TEST_WITHIN(a_take_over_hides_no_records_that_only_the_store_has, 300)
 {
     play("", SNAPSHOTS
+         "typed() { python3 -c 'import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) >> 8)' "
+         "bash -c 'set -m; \"$@\"; exit $?' - \"$@\" < /dev/null; }; "
          "back() { put_back $1; $A stream repair --all --accept-loss; }; "
          "$A store unset; $A stream ensure s; $A pub s 1; snapshot old; up $A; take dir:$S; "
-         "$A pub s 2; ship; back old; ends 4 $A store take-over dir:$S --yes; "
-         "ends 4 $A store take-over --yes; snapshot again; back again; take; is '1 2' $A read s; "
+         "$A pub s 2; ship; back old; ends 4 typed $A store take-over dir:$S --yes; "
+         "ends 4 typed $A store take-over --yes; snapshot again; back again; take; is '1 2' $A "
+         "read s; "
          /* other records at the same offsets */
          "ship; snapshot two; up $A; take; $A pub s 3; ship; $A down; rm -r $a/data; "
-         "cp -a $b/two $a/data; up $A; $A pub s other; ends 4 $A store take-over --yes; "
+         "cp -a $b/two $a/data; up $A; $A pub s other; ends 4 typed $A store take-over --yes; "
          "lose; restore; take; $A pub s 4; ship; lose; "
-         "back two; ends 4 $A store take-over --yes; said 'was restored'");
+         "back two; ends 4 typed $A store take-over --yes; said 'was restored'; "
+         "typed $A store take-over --yes --accept-loss");
 }
 
 TEST_WITHIN(a_repair_names_recent_records_that_the_store_has_lost, 300)
