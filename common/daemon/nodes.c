@@ -102,8 +102,8 @@ void nodes_learn(struct bus *bus, struct span changes)
     error = nodes_begin(bus, &identity);
     if (error != 0) {
         log_error("other nodes cannot reach this daemon",
-                  "error=%s cluster_port=%u remedy=\"free the ports from there on, or start the "
-                  "node with another --cluster-port\"",
+                  "error=%s cluster_port=%u remedy=\"free the ports from there on, or choose "
+                  "another --cluster-port; then restart the node\"",
                   err_name(error), identity.self.port);
     }
     nodes_tell(bus, &identity, table);
