@@ -100,7 +100,12 @@ static int node_propose(struct membership *self, struct span node)
 
 void membership_set_disk(struct membership *self, const struct uuid *disk)
 {
-    self->identity.self.disk = *disk;
+    struct uuid *own = &self->identity.self.disk;
+    bool is_replaced = !uuid_is_nil(own) && !uuid_equal(own, disk);
+    *own = *disk;
+    if (is_replaced && self->identity.self.node != 0) {
+        (void) identity_save(self); /* if this fails, the next start goes by the catalogue */
+    }
     membership_announce(self);
 }
 
@@ -391,6 +396,18 @@ const struct cluster_identity *membership_identity(const struct membership *self
 
 /* --- start and stop --- */
 
+/* The saved identity may name a disk that was replaced. If the cluster heard of it, it would give
+ * up all replicas of the present one. So name none until logd has connected. */
+static void identity_doubt_disk(struct membership *self)
+{
+    struct cluster_node *node = &self->identity.self;
+    const struct cluster_node *known =
+        cluster_table_find(catalog_nodes(catalog_of(self)), node->node);
+    if (known != NULL && !uuid_equal(&known->disk, &node->disk)) {
+        node->disk = (struct uuid){0};
+    }
+}
+
 static int membership_resume(struct membership *self)
 {
     const struct cluster_node *contact = &self->identity.contact;
@@ -401,6 +418,7 @@ static int membership_resume(struct membership *self)
         log_error("the identity of this node cannot be saved", "error=%s", err_name(error));
         return error;
     }
+    identity_doubt_disk(self);
     error = nodes_begin(bus, &self->identity);
     if (error != 0) {
         log_error("the cluster port cannot be used",

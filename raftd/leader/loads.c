@@ -78,7 +78,7 @@ unsigned plan_incoming(const struct plan *self, const struct plan_stream *stream
         bool lags = node != PLAN_GONE && self->nodes[node].is_up && !(stream->caught_up >> i & 1);
         bits |= (unsigned) (node != PLAN_GONE && (lags || !(stream->voting >> i & 1))) << i;
     }
-    return bits;
+    return bits & ~(unsigned) stream->lost; /* nothing is copied to a disk that is gone */
 }
 
 unsigned plan_cut_off(const struct plan *self, const struct plan_stream *stream)

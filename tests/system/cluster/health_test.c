@@ -1,4 +1,5 @@
 /* What a cluster says about its health, and when it lets a node be drained or removed. */
+#include <signal.h>
 #include <string.h>
 
 #include "tests/lib/test.h"
@@ -208,6 +209,34 @@ TEST_WITHIN(a_drain_waits_until_a_replaced_disk_has_its_replicas_again, 180)
     cluster_down(c, 1);
     EXPECT(c, cluster_shell(c, 0, "$A --namespace shop read orders | wc -l") == 0);
     ck_assert_str_eq(buf_text(&c->said.out), "123\n");
+}
+
+static unsigned count_replacements(const struct cluster *cluster)
+{
+    unsigned count = 0;
+    for (int i = 0; i < cluster->count; i++) {
+        count += cluster_count_logged(cluster, i, "raftd", "why=replace");
+    }
+    return count;
+}
+
+TEST_WITHIN(the_founder_does_not_name_its_replaced_disk_after_a_restart, 180)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    struct cluster *c = &cluster;
+    cluster_open(c, 3);
+    start_with_stream(c);
+    cluster_down(c, 0);
+    cluster_wipe_disk(c, 0, "data/logd");
+    ck_assert_int_eq(cluster_up(c, 0, NULL), 0);
+    ck_assert(WAIT_FOR(count_replacements(c) != 0, LONG));
+    cluster_wait_ok(c, 1);
+    unsigned before = count_replacements(c);
+    cluster_hang(c, 0, "logd-0"); /* so raftd knows only what it has saved */
+    ck_assert_int_eq(kill(cluster_pid(c, 0, "raftd-0"), SIGKILL), 0);
+    ck_assert(!WAIT_FOR(count_replacements(c) != before, 6));
+    cluster_resume(c, 0, "logd-0");
+    cluster_wait_ok(c, 1);
 }
 
 TEST_WITHIN(a_node_is_not_ready_until_it_has_caught_up_once, 180)

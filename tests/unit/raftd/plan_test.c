@@ -62,6 +62,18 @@ TEST_WITH(site, a_lost_disk_gets_its_replicas_again_at_once)
     ck_assert_uint_eq(site->results[1].copies, 1);
 }
 
+TEST_WITH(site, a_disk_that_is_lost_during_its_copies_does_not_hold_up_the_next_one)
+{
+    begin_quiet(site, 3);
+    struct plan_stream *streams = add_streams(site, PLAN_COPIES_MAX, "012", GB);
+    for (int disk = 0; disk < 2; disk++) {
+        for (size_t i = 0; i < PLAN_COPIES_MAX; i++) {
+            streams[i].lost = 2;
+        }
+        ck_assert_uint_eq(pass(site, MINUTE), PLAN_COPIES_MAX);
+    }
+}
+
 TEST_WITH(site, no_node_is_replaced_while_many_are_down_unless_it_is_removed)
 {
     begin_quiet(site, 8);
