@@ -19,9 +19,9 @@ struct need {
     uint16_t leader;  /* it sends the copy */
     uint64_t bytes;
     uint64_t uploaded_bytes; /* of these: an urgent copy needs no room for them */
-    unsigned percent; /* of its disk that the target may fill */
-    bool is_urgent;   /* a node that has just come up is better than none */
-    bool keeps_pair;  /* the machine of `avoided` may keep its number of replicas */
+    unsigned percent;        /* of its disk that the target may fill */
+    bool is_urgent;          /* a node that has just come up is better than none */
+    bool keeps_pair;         /* the machine of `avoided` may keep its number of replicas */
 };
 
 /* The first node on this node's machine. */

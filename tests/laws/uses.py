@@ -122,6 +122,8 @@ def create(world: World, name: str, settings: Settings) -> None:
         put(f"streams/{name}._p{partition}", {})
     put(f"streams/{name}", stream)
     put(f"streams/{name}/groups/drawn", {p: v for p, v in group.items() if "push." not in p})
+    if group.get("start.at") == "offset":  # a first consumer is refused once that record is gone
+        world.node.http("POST", f"streams/{name}/groups/drawn/fetch?limit=1&wait=100ms")
     put(f"streams/{name}/groups/plain", {"dlq.stream": f"{name}-letters"})
     if "push.url" in group:
         put(f"streams/{name}/groups/push", group | {"mode": "exclusive", "order": "strict"})
