@@ -797,13 +797,6 @@ void logd_close(struct logd **self)
     }
     loop_fd_remove(&logd->journal_watch);
     if (logd->recovered && !logd->failed) {
-        /* An entry of a new leader that is not applied yet sets the stream's clock. At the next
-         * start, that would lose the time in between. */
-        STREAM_EACH (logd, stream) {
-            if (stream->replica != NULL && !replica_leads(stream->replica)) {
-                stream_recover_clock(stream, false);
-            }
-        }
         int error = database_save_all(logd->database);
         if (error != 0) {
             log_error("the database cannot be saved",
