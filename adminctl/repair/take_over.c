@@ -16,18 +16,20 @@ static const char *given_file;
 static const struct option_spec store_take_over_specs[] = {
     {"yes", 'y', OPTION_FLAG, &given_sure, NULL, "the other cluster does not need the store"},
     {"key", 0, OPTION_TEXT, &given_file, "FILE", "what `adminctl store key` has printed"},
-    {"accept-loss", 0, OPTION_FLAG, &given_loss, NULL,
-     "give up records of the streams that only the store has"},
+    {"accept-loss", 0, OPTION_FLAG, &given_loss, NULL, "give up records that only the store has"},
 };
 
 /* Set the address and the key, without changing the store. A repair may need them. */
 static int look_first(struct ctl *ctl, const char *url, Railgun__Cluster request)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    request.has_accept_loss = true;
+    request.has_accept_loss = true; /* with an explicit false, raftd does not take over yet */
     int result = store_use(ctl, url, &request, &answer);
-    int checked = result == 0 ? left_behind_check(ctl) : 0;
-    return checked != 0 && typed_by_person(ctl) ? checked : result;
+    if (result != 0) {
+        return result;
+    }
+    result = left_behind_check(ctl);
+    return typed_by_person(ctl) ? result : 0; /* a script goes on even if the check fails */
 }
 
 static int store_take_over(struct ctl *ctl)
