@@ -505,7 +505,7 @@ static bool turn(struct supervisor *self, int timeout_ms)
     return stop_asked;
 }
 
-/* A killed tierd ends only when the store's file system answers, and has none of the node's data. */
+/* A killed tierd is not awaited: it may hang in the store, and has none of the node's data. */
 static bool awaits_any(const struct supervisor *self, const char *daemon)
 {
     for (size_t i = 0; i < CHILDREN; i++) {

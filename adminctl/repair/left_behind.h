@@ -1,5 +1,5 @@
-/* left_behind: finds records that the object store has of this cluster's streams, and that these
- * lack. After a take-over, the streams' uploads would hide them. */
+/* left_behind: finds records of this cluster's streams that are only in the object store, and that
+ * the streams do not know. After a take-over, their uploads would hide these records. */
 #ifndef ADMINCTL_REPAIR_LEFT_BEHIND_H
 #define ADMINCTL_REPAIR_LEFT_BEHIND_H
 

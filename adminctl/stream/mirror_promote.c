@@ -179,7 +179,7 @@ int mirror_promote(struct ctl *ctl, bool accepts_loss, uint64_t timeout_ms)
     if (result == 0 && accepts_loss) {
         ctl_note("promoted. The source's records from lost_from on are not here");
     }
-    /* Nothing was missing. For a moment, the copier may take a stream that opens for a new one. */
+    /* For a moment, the copier may report a stream that was just promoted as missing. */
     buf_reset(&survey.remarks);
     return result != 0 || accepts_loss ? result : mirror_show_copies(&survey, "fork");
 }

@@ -1,5 +1,5 @@
-/* job: see the header. Owns the list of records and all buffers. While the workers run, the list does
- * not change, and each part belongs to the worker that has drawn its number. Must never report
+/* job: see the header. Owns the list of records and all buffers. While the workers run, the list
+ * does not change, and each part belongs to the worker that has drawn its number. Must never report
  * success before the file is on stable storage. */
 #include "logd/chunk/job.h"
 

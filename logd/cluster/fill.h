@@ -45,7 +45,7 @@ struct filler *filler_new(struct logd *logd);
 /* Streams write one after the other. May this one ask for its next piece now? If so, it must go on
  * until it lacks nothing, and then call filler_pass. */
 bool filler_begin(struct filler *self, const struct fill *fill);
-/* Is there room for records that the object store has? A copy cannot evict before it is complete. */
+/* Is there room for records that the object store has? A copy cannot evict until it is complete. */
 bool filler_has_room(const struct filler *self, const struct fill *fill);
 void filler_pass(struct filler *self, const struct fill *fill);
 /* Add the records of a LogFetchOk. Returns 0, ERR_BAD_FORMAT, or the error of an earlier file. */

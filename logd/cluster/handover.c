@@ -193,7 +193,7 @@ static bool step(struct handover *self, struct stream *stream)
     struct raft_id next = choose(self, stream, least);
     bool is_leaving = self->leaves_since_ms != 0;
     bool has_problem = fitness_problems(self->logd->fitness) != 0;
-    /* Then it does not give up. But each attempt with an heir is a risk. */
+    /* An urgent hand-over never pauses. With an heir it must: each attempt needs both nodes. */
     bool is_urgent = (is_leaving || has_problem) && !heir_exists(stream);
     bool must_end = least != 0;
     uint64_t acks_ms = has_problem                       ? ACKS_PROBLEM_MS

@@ -46,7 +46,7 @@ struct stored_stream {
     bool is_dropped;
     bool only_compares;
     struct recent_state own; /* the replica's history */
-    /* If the store has another history: the records of its objects around the replica's last one. */
+    /* If the store has another history: its objects' records around the replica's last one. */
     struct saved_batches seam;
     struct uuid id;
     struct answers *answers;

@@ -1,6 +1,6 @@
 /* disk_room: how much of this disk is for records that the object store has, too. Eviction makes
- * room when less than disk_room_wanted is free. Downloads stop at twice that, so that neither undoes
- * the other. */
+ * room when less than disk_room_wanted is free. Downloads stop at twice that, so that neither
+ * undoes the other. */
 #ifndef LOGD_STREAM_DISK_ROOM_H
 #define LOGD_STREAM_DISK_ROOM_H
 

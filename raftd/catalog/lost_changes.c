@@ -15,7 +15,7 @@
 
 #define TEXT(...) STR_FORMAT(1200, __VA_ARGS__)
 
-/* A copy from after an earlier loss may have a lower revision. But that loss has skipped numbers. */
+/* A copy from after an earlier loss may have a lower revision, but that loss skipped numbers. */
 int lost_changes_read(const struct catalog *own, struct span content, struct catalog **ret_saved)
 {
     struct catalog_changes_view copy = catalog_changes_view(content);

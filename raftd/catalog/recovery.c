@@ -406,7 +406,7 @@ static int recovery_continue(struct recovery *self, const struct identity *ident
     return recovery_replay(self);
 }
 
-/* Writes only what is missing, so that a node can start on a full disk. */
+/* Writes only if a file is missing, so that a node can start on a full disk. */
 static int recovery_keep_identity(struct recovery *self, const struct identity *found)
 {
     if (found->has_cluster && found->has_node) {

@@ -28,7 +28,7 @@ struct check {
     uint64_t ticket;
     Railgun__StoreAddress *address; /* to be stored if the test succeeds; NULL: only a test */
     bool takes_over;                /* also from another cluster */
-    bool only_prepares;             /* for that: the store is read first */
+    bool only_prepares;             /* only set address and keys: adminctl reads the store first */
     bool is_waiting;                /* for the store that is in use now */
     struct buf master_keys;         /* to be stored with it, the newest first; empty: none */
     struct uuid owner;              /* the cluster that uses the store; nil: none */

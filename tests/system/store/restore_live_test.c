@@ -225,8 +225,8 @@ TEST_WITHIN(an_empty_store_proves_nothing, 300)
 {
     play("", SNAPSHOTS REPAIRS
          "away() { $A down; mv $S $S.real; mkdir $S; }; mount() { mv $S $b/$1; mv $S.real $S; }; "
-         "$A stream ensure s; ship; snapshot old; up $A; take; $A stream ensure late; $A pub late "
-         "1; "
+         "$A stream ensure s; ship; snapshot old; up $A; take; $A stream ensure late; "
+         "$A pub late 1; "
          "ship; away; put_back old; until $A store status | grep -q mounted; do sleep 0.1; done; "
          "mount 1; until ends 4 $A stream repair --all; do sleep 0.1; done; "
          "$ctl --timeout 1s --dir $a stream ensure late && exit 1; "
@@ -245,8 +245,8 @@ TEST_WITHIN(a_take_over_hides_no_records_that_only_the_store_has, 300)
          "back() { put_back $1; $A stream repair --all --accept-loss; }; "
          "$A store unset; $A stream ensure s; $A pub s 1; snapshot old; up $A; take dir:$S; "
          "$A pub s 2; ship; back old; ends 4 typed $A store take-over dir:$S --yes; "
-         "ends 4 typed $A store take-over --yes; snapshot again; back again; take; is '1 2' $A "
-         "read s; "
+         "ends 4 typed $A store take-over --yes; snapshot again; back again; take; "
+         "is '1 2' $A read s; "
          /* other records at the same offsets */
          "ship; snapshot two; up $A; take; $A pub s 3; ship; $A down; rm -r $a/data; "
          "cp -a $b/two $a/data; up $A; $A pub s other; ends 4 typed $A store take-over --yes; "
