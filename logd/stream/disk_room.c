@@ -36,9 +36,9 @@ uint64_t disk_room_above(const struct logd *logd, uint64_t reserve)
 
 uint64_t disk_room_for_downloads(const struct logd *logd, const struct uuid *copied)
 {
-    uint64_t held = 0;
+    uint64_t held = copied != NULL ? chunks_local_bytes(logd->chunks, copied) : 0;
     STREAM_EACH (logd, stream) {
-        if (trim_goes_last(stream) || (copied != NULL && uuid_equal(&stream->id, copied))) {
+        if (trim_goes_last(stream) && (copied == NULL || !uuid_equal(&stream->id, copied))) {
             held += chunks_local_bytes(logd->chunks, &stream->id);
         }
     }
