@@ -142,7 +142,7 @@ def changed_job(old: Job, new: Job, now_ms: float, free: Set[str]) -> Iterator[s
         yield f"has failed {new.failed} times instead of {old.failed}"
     if old.due_ms is not None and "delays" not in free:
         was, left = (max((job.due_ms or 0) - now_ms, 0) for job in (old, new))
-        if abs(left - was) > SLACK_MS:
+        if was - left > SLACK_MS or (left - was > SLACK_MS and "end of delays" not in free):
             yield f"is due in {left / HOUR_MS:.0f} h instead of {was / HOUR_MS:.0f} h"
 
 

@@ -365,15 +365,19 @@ def check_ids(world: World, subject: Subject, free: Set[str]) -> None:
         )
 
 
-def check_size(world: World, subject: Subject, old: View) -> None:
-    """The same records have the same size. It is an estimate only if a part of an object counts."""
+def check_size(world: World, subject: Subject, old: View, was_in_store: bool) -> None:
+    """The same records have the same size. It is an estimate only if a part of an object counts.
+
+    That happens after a removal, or when a stream that was evicted is counted again.
+    """
     is_whole = len(old.records) == old.next_offset - 1
+    slack = old.size // 4 if was_in_store else 0
 
     def check() -> None:
         if subject.view.size != old.size:
             world.judge(subject)
         new = subject.view
-        is_right = new.size == old.size or new.records.keys() != old.records.keys()
+        is_right = abs(new.size - old.size) <= slack or new.records.keys() != old.records.keys()
         expect(is_right, f"the size is {new.size} instead of {old.size}")
 
     if is_whole or not subject.is_in_store:
@@ -399,9 +403,9 @@ def judge_after(world: World, kind: str) -> None:
     free = EXCEPTIONS.get(kind, set())
     for name, subject in list(world.subjects.items()):
         with world.checking(Law.MAINTENANCE, kind, name), world.quietly():
-            old = subject.view
+            old, was_in_store = subject.view, subject.is_in_store
             world.judge(subject, free)
-            check_size(world, subject, old)
+            check_size(world, subject, old, was_in_store)
             check_ids(world, subject, free)
             uses.look_up_keys(uses.Turn(world, subject, subject.view, world.node, Random(0)))
             if "secrets of pushes" in free and "push" in subject.view.groups:
