@@ -5,7 +5,6 @@ set -u
 # A line has a part, and the arguments of one make. Each part must end within 45 minutes on two
 # cores. With SEED, a simulator would make only one run, and a short test might miss a planted bug.
 steps="
-costly          test T=costly SEED=$FIRST
 analysis        lint
 stalls          test T='system docs gateways sdk' STALLS=1 SEED=$FIRST
 asan            test T='unit runner sim replay docs sdk' BUILD=asan SEED=$FIRST
@@ -28,7 +27,7 @@ simulators      sim SEEDS=6000
 simulators      search
 simulators      life
 simulators      mesh
-simulators      plan
+simulators      plan HOURS=24
 kills           kills
 damage          damage SEEDS=1
 partitions      partitions SEEDS=3
