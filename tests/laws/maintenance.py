@@ -10,7 +10,7 @@ from pathlib import Path
 from random import Random
 
 from . import traffic, uses
-from .compare import EXCEPTIONS, is_older
+from .compare import EXCEPTIONS, is_older, size_of
 from .nodes import DAEMONS, Node
 from .verdict import Law, NotYet, Refused, eventually, expect, require, tolerating
 from .views import View
@@ -365,13 +365,14 @@ def check_ids(world: World, subject: Subject, free: Set[str]) -> None:
         )
 
 
-def check_size(world: World, subject: Subject, old: View, was_in_store: bool) -> None:
+def check_size(world: World, subject: Subject, old: View, is_evicted: bool) -> None:
     """The same records have the same size. It is an estimate only if a part of an object counts.
 
-    That happens after a removal, or when a stream that was evicted is counted again.
+    That happens after a removal. It also happens when an evicted stream is counted again, because
+    its last records stay on the disk. The others in their object are taken to be of average size.
     """
     is_whole = len(old.records) == old.next_offset - 1
-    slack = old.size // 4 if was_in_store else 0
+    slack = max([old.size // 4, *map(size_of, old.records.values())]) if is_evicted else 0
 
     def check() -> None:
         if subject.view.size != old.size:
@@ -403,9 +404,9 @@ def judge_after(world: World, kind: str) -> None:
     free = EXCEPTIONS.get(kind, set())
     for name, subject in list(world.subjects.items()):
         with world.checking(Law.MAINTENANCE, kind, name), world.quietly():
-            old, was_in_store = subject.view, subject.is_in_store
+            old, is_evicted = subject.view, subject.is_in_store or kind == "eviction"
             world.judge(subject, free)
-            check_size(world, subject, old, was_in_store)
+            check_size(world, subject, old, is_evicted)
             check_ids(world, subject, free)
             uses.look_up_keys(uses.Turn(world, subject, subject.view, world.node, Random(0)))
             if "secrets of pushes" in free and "push" in subject.view.groups:
