@@ -38,6 +38,7 @@ struct catch_up {
     struct wheel_timer timer;
     bool is_restored;    /* this lone node was, and its log does not say so yet */
     uint64_t skipped_to; /* the next log group, once it does; 0: nothing is proposed */
+    uint64_t proposed;   /* the catalogue's revision when that was proposed */
     bool is_trusted;
     /* of the last reading; ERR_AGAIN: there was none */
     int error;
@@ -251,9 +252,11 @@ static void note_restored(struct catch_up *self)
         if (propose_mode(self, true) == 0 &&
             (margin == 0 || propose_skip(self, catalog, margin) == 0)) {
             self->skipped_to = catalog_next_log_group(catalog) + margin;
+            self->proposed = catalog_revision(catalog);
         }
-    } else if (is_set_back(self) && catalog_next_log_group(catalog) >= self->skipped_to) {
-        self->is_restored = false;
+    } else if (catalog_revision(catalog) > self->proposed &&
+               catalog_next_log_group(catalog) >= self->skipped_to) {
+        self->is_restored = false; /* a quick repair may have ended the set-back already */
         (void) witness_end_restored(raftd_data_dir(self->raftd)); /* or the next start does it */
     }
 }

@@ -221,6 +221,14 @@ TEST_WITHIN(a_repair_keeps_the_later_of_two_histories_and_never_joins_them, 300)
          "is '1 new' $A read long");
 }
 
+TEST_WITHIN(uploads_begin_after_a_repair_in_the_first_moment_of_a_restored_node, 300)
+{
+    play(SHORT_LAG,
+         SNAPSHOTS "$A stream ensure s; ship; snapshot old; for i in 1 2 3; do put_back old; "
+                   "$A stream repair --all --accept-loss --without-store; "
+                   "timeout 60 $A store take-over --yes; ship; done");
+}
+
 TEST_WITHIN(an_empty_store_proves_nothing, 300)
 {
     play("", SNAPSHOTS REPAIRS
