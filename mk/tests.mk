@@ -119,7 +119,7 @@ done      = || exit 1; done
 # Without root, a user namespace lets the storms cut links and mount disks.
 AS_ROOT = $(shell [ "$$(id -u)" = 0 ] || ! unshare -r true 2> /dev/null || echo unshare -r)
 # Cluster ports are open on all addresses, so give them a network that has only loopback.
-APART = PATH=$$PATH:/usr/sbin $(AS_ROOT) unshare --net sh -c 'ip link set lo up && exec "$$@"' sh
+APART = PATH="$$PATH:/usr/sbin" $(AS_ROOT) unshare --net sh -c 'ip link set lo up && exec "$$@"' sh
 check: ## install what is missing, build, run the unit tests and real daemons for each subject
 	@sh tests/lib/deps.sh check
 	@targets=$$($(CHOOSE) targets $(B) check) && $(BUILD_NOW) $$targets
@@ -189,7 +189,8 @@ kills: ## kill the leader of a stream with three replicas KILLS (1000) times whi
 	    print NR " kills; pause in ms: p50 " ms[int((NR + 1) / 2)] ", p99 " ms[int(NR * .99 + .99)] ", longest " ms[NR] }'
 damage: ## flip a bit in each file of a node, cut it short, zero its end and delete it, alone and on one node of three: SEEDS (2) times
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
-	@$(call for_seeds,2) DAMAGE_COUNT=0 CK_TIMEOUT_MULTIPLIER=20 $(APART) $(SYSTEM_BIN) any_damaged_file $(done)
+	@$(call for_seeds,2) seq 0 3 | xargs -P 4 -I % env DAMAGE_KIND=% DAMAGE_COUNT=0 CK_TIMEOUT_MULTIPLIER=7 \
+	        $(APART) $(SYSTEM_BIN) any_damaged_file $(done)
 partitions: ## let links, daemons, disks and clocks of three nodes fail while programs and an operator use them: SEEDS (20) times four storms
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@$(call for_seeds,20) PARTITION_FAULTS=16 PARTITION_LONG_FAULTS=5 CK_TIMEOUT_MULTIPLIER=10 \

@@ -4,8 +4,8 @@
  * are covered, too.
  *
  * The seed chooses the bytes, the node, and whether it was stopped or killed. DAMAGE_COUNT says
- * how many damages are tried; 0: all. DAMAGE_FILE leaves only the files whose names contain it.
- * `make damage` tries all. */
+ * how many damages are tried; 0: each file gets the one with the number DAMAGE_KIND. DAMAGE_FILE
+ * leaves only the files whose names contain it. `make damage` tries all. */
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/damage.h"
@@ -237,10 +237,12 @@ static void damage_files(int nodes, uint64_t usual_count)
     ck_assert_uint_ne(count, 0);
 
     uint64_t rounds = setting("DAMAGE_COUNT", usual_count);
+    uint64_t given_kind = setting("DAMAGE_KIND", DAMAGE_FLIP) % DAMAGE_KINDS;
     prng_init(&prng, seed);
-    for (uint64_t i = 0; i < (rounds != 0 ? rounds : count * DAMAGE_KINDS); i++) {
+    for (uint64_t i = 0; i < (rounds != 0 ? rounds : count); i++) {
         char path[PATH_BYTES];
-        uint64_t turn = rounds != 0 ? prng_below(&prng, count * DAMAGE_KINDS) : i;
+        uint64_t turn =
+            rounds != 0 ? prng_below(&prng, count * DAMAGE_KINDS) : i * DAMAGE_KINDS + given_kind;
         enum damage_kind kind = (enum damage_kind)(turn % DAMAGE_KINDS);
         self->file = files[turn / DAMAGE_KINDS];
         copy_all(self, false);
