@@ -158,7 +158,6 @@ static const char *expect_work_to_go_on(struct trial *self)
 /* A single node has no other copy of its records. */
 static const char *expect_known_loss(struct trial *self)
 {
-    EXPECT(self->fsck_code == 1, "fsck has not found the damage");
     EXPECT(WAIT_FOR(SHELL("$A -o json cluster status | grep records_damaged") == 0, LONG),
            "the health does not name the loss");
     EXPECT(SHELL("for s in long short; do $A read $s > $D/read || continue\n"
@@ -171,12 +170,13 @@ static const char *expect_known_loss(struct trial *self)
     return "the loss is reported";
 }
 
+/* The health also names damage that the store can mend, until that is done. */
 static bool is_settled(struct trial *self, bool *ret_is_whole)
 {
     bool has_loss =
         self->cluster.count == 1 && SHELL("$A -o json cluster status | grep records_damaged") == 0;
     *ret_is_whole = !has_loss && has_everything(self);
-    return has_loss || *ret_is_whole;
+    return (has_loss && self->fsck_code == 1) || *ret_is_whole;
 }
 
 static const char *try_damage(struct trial *self)
@@ -197,7 +197,8 @@ static const char *try_damage(struct trial *self)
         EXPECT(has_logged_file(self), "the log does not name the file and a remedy");
         return "the node says why it does not start";
     }
-    EXPECT(WAIT_FOR(is_settled(self, &is_whole), LONG), "something is missing");
+    EXPECT(WAIT_FOR(is_settled(self, &is_whole), LONG),
+           "something is missing, and fsck or the health does not say so");
     EXPECT(!has_logged_file(self) || strstr(buf_text(&self->fsck), self->file) != NULL,
            "the start has named the file, but fsck has not");
     return is_whole ? expect_work_to_go_on(self) : expect_known_loss(self);
