@@ -24,7 +24,7 @@ void jet_channel_close(struct jet_member *self, bool is_open)
     (void) hash64_remove(self->jet->channels, self->channel);
     self->state = MEMBER_CLOSED;
     self->channel = 0;
-    self->may_hold = false;
+    self->held_upto = 0;
     self->queued_pulls = 0;
     self->turn = TURN_UNKNOWN;
     self->pull_corr = 0;

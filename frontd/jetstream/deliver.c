@@ -14,7 +14,10 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/mem.h"
+#include "common/wire/bus.pb-c.h"
 #include "common/wire/offset_set.h"
+
+#include "frontd/stream/channel.h"
 
 enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10 };
 static const unsigned tag_bits[NUMBER_COUNT] = {
@@ -88,6 +91,22 @@ static void give_back(struct jet_member *self, uint64_t offset)
     VIEW_WRITE(&self->returns, nack, .no_count = true, .unseen = self->is_numbered);
     pb_end(&self->returns, begin);
     self->is_giving_back = true; /* also the rest, to keep the order */
+}
+
+/* The session handles no more frames, so this goes directly to logd. */
+void jet_returns_end(struct jet_member *self)
+{
+    struct channel *channel = session_find_channel(self->jet->session, self->channel);
+    if (self->pull_corr == 0 || self->policy == ACK_NONE || channel == NULL ||
+        channel->sm.state != CHANNEL_OPEN || channel->logd == NULL) {
+        return;
+    }
+    size_t begin = pb_begin(&self->returns, ACK__NACKS);
+    range_append(&self->returns, NACK__RANGE, self->held_upto + 1, UINT64_MAX);
+    VIEW_WRITE(&self->returns, nack, .no_count = true, .unseen = true);
+    pb_end(&self->returns, begin);
+    channel_send(channel, RAILGUN__BUS_TYPE__BUS_LOG_ACK_ONEWAY, buf_span(&self->returns));
+    buf_reset(&self->returns);
 }
 
 /* They go back together, and when the Pull has no credit left. So they keep their order. */
@@ -337,7 +356,7 @@ static void note_sent(struct jet_member *self, const struct jet_walk *walk, uint
     if (self->policy == ACK_NONE) {
         acknowledge(self, walk->offset);
     } else {
-        self->may_hold = true;
+        self->held_upto = max_u64(self->held_upto, walk->offset);
         self->since_us = min_u64(self->since_us, walk->ts_us);
         jet_sample_begin(self, walk->offset);
     }
@@ -421,7 +440,7 @@ static void extend(struct jet_member *self, uint64_t offset, struct span reply)
 {
     LOCAL_BUF(body);
     jet_acks_flush(self);
-    self->may_hold = true;
+    self->held_upto = max_u64(self->held_upto, offset);
     range_append(&body, EXTEND__RANGES, offset, offset);
     pb_append_varint(&body, EXTEND__LATE, 1);
     if (reply.size != 0) {

@@ -275,6 +275,7 @@ void jet_destroy(struct jet **self)
     }
     jet_store_end(jet);
     HASH_EACH (struct jet_member, member, jet->members) {
+        jet_returns_end(member);
         jet_member_end(member, NULL);
     }
     HASH64_EACH (const struct gateway_frame, open, jet->client->asked) {

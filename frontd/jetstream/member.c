@@ -269,7 +269,7 @@ static uint64_t idle_until_ms(const struct jet_member *self)
     if (self->ack_by_ms != 0) { /* a new member would let the connection wait again */
         return self->used_ms + ATTACHING_MS;
     }
-    if (!self->may_hold || self->state == MEMBER_CLOSED) {
+    if (self->held_upto == 0 || self->state == MEMBER_CLOSED) {
         return self->used_ms + IDLE_MS;
     }
     return wait_ms != 0 ? self->used_ms + wait_ms + IDLE_MS : UINT64_MAX;

@@ -75,7 +75,6 @@ struct jet_member {
     bool is_unnamed;   /* in memory, because a freeze has closed its stored group */
     bool is_successor; /* of a lost ordered consumer; until its first pull request */
     bool is_pushing;   /* the channel was opened for a subscription */
-    bool may_hold;     /* it may have messages that are not acknowledged */
     bool takes_turns;  /* with the other subscribers: see copies.c */
     bool copies;       /* its messages for them */
     enum { TURN_UNKNOWN, TURN_ASKED, TURN_OURS } turn;
@@ -126,6 +125,7 @@ struct jet_member {
     uint64_t queued_pulls;   /* as the group knows them */
     uint64_t sequence;
     uint64_t last_offset;
+    uint64_t held_upto;   /* the client may have unacknowledged messages up to here; 0: none */
     uint64_t attached_at; /* the offset at which the last channel began */
     uint64_t flow_bytes;  /* sent since the last flow control request */
     uint64_t flow_number; /* of the request that has no answer; 0: none */
@@ -221,6 +221,8 @@ void jet_give_up(struct jet_member *self, uint64_t offset, uint64_t deliveries);
 void jet_pulls_report(struct jet_member *self);
 /* Give back the messages that nobody has taken. */
 void jet_returns_flush(struct jet_member *self);
+/* The connection has ended: give them back at once, with what may be on its way from logd. */
+void jet_returns_end(struct jet_member *self);
 void jet_acks_flush(struct jet_member *self);
 /* Send a flow control request if one is due. */
 void jet_flow_check(struct jet_member *self);

@@ -78,6 +78,10 @@ static void nack_handle(struct groups *self, struct member *member, const struct
     group_blame(member->hosted->group, said->reason, span_of(member->name));
     if (said->reject) {
         reject_range(self, member, range, is_request);
+    } else if (member->share.is_jetstream && said->no_count) { /* the gateway may only guess */
+        for (struct range held; held_next(member, &range.first, range.last, &held);) {
+            nack_range(self, member, &nack, held);
+        }
     } else {
         nack_range(self, member, &nack, range);
     }

@@ -151,6 +151,28 @@ def test_a_first_acknowledgement_fails_while_the_leader_is_silent(node: Node) ->
     assert worker.take(1)[0].seq == 1
 
 
+def test_a_message_that_never_reached_a_client_uses_no_delivery(node: Node) -> None:
+    worker, other = Worker(node, "late").create("a", max_deliver=1), Worker(node, "late")
+    other.take(1)
+    worker.ask("small", batch=2, max_bytes=200)
+    wait_for(lambda: other.info()["num_waiting"] == 1)
+    group = "-o", "json", "group", "info", "late", "c"
+    supervisor = int((node.dir / "lock").read_text())
+    os.kill(supervisor, signal.SIGSTOP)
+    try:
+        node.kill("frontd-15", signal.SIGSTOP)
+        node.adminctl("pub", "late", "x" * 180, "--key", "late.a")
+        wait_for(lambda: json.loads(node.adminctl(*group))["in_flight"] == 2)
+        node.kill("logd", signal.SIGSTOP)
+        node.kill("frontd-15", signal.SIGCONT)
+        assert worker.receive("small").status == "409"
+        worker.close()
+    finally:
+        for pid in node.pid("frontd-15"), node.pid("logd"), supervisor:
+            os.kill(pid, signal.SIGCONT)
+    assert other.take(1)[0].seq == 2
+
+
 def test_pulls_and_ordered_consumers_belong_to_their_connection(node: Node) -> None:
     one, other = Worker(node, "own").create("a", max_waiting=1), Worker(node, "own")
     one.take(1)
