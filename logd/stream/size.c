@@ -102,6 +102,21 @@ static const struct chunk_place *find_summed(const struct stream *stream, uint64
     return is_good ? place : NULL;
 }
 
+/* An eviction moves the last records to a chunk of their own, but the old head still counts them.
+ * Only their number shows that, so the result stays an estimate. */
+static struct chunk_sum sum_without_tail(const struct stream *stream,
+                                         const struct chunk_place *place)
+{
+    struct chunk_sum sum = place->sum;
+    const struct chunk_place *tail = find_summed(stream, place->last + 1);
+    if (tail != NULL && sum.records == tail->last + 1 - place->first &&
+        tail->sum.records == tail->last - place->last && tail->sum.size < sum.size) {
+        sum.records -= tail->sum.records;
+        sum.size -= tail->sum.size;
+    }
+    return sum;
+}
+
 struct counting {
     struct sum part;
     struct sums *sums;
@@ -151,10 +166,12 @@ static bool count_step(struct stream *stream, struct sum run, bool is_paced, uin
     if (kept == 0) {
         sums_put(&stream->size.sums, part);
     } else if (place != NULL && (kept == place->sum.records || run.state == SUM_UNKNOWN)) {
-        part.records = place->sum.records;
-        part.size = place->sum.size;
+        bool is_exact = kept == place->sum.records;
+        struct chunk_sum sum = is_exact ? place->sum : sum_without_tail(stream, place);
+        part.records = sum.records;
+        part.size = sum.size;
         part.work = place->raw_bytes + kept * RECORD_WORK;
-        part.state = kept == part.records ? SUM_EXACT : SUM_STALE;
+        part.state = is_exact ? SUM_EXACT : SUM_STALE;
         sums_put(&stream->size.sums, part);
     } else if (may_read(stream, run.first)) {
         return count_by_reading(stream, part.first, part.end, is_paced);
