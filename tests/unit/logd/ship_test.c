@@ -596,6 +596,19 @@ TEST_WITH(shipping, only_the_newest_record_of_an_idle_stream_stays_on_the_disk)
     node_check_records(node, NODE_STREAM, 1, wanted.end, 0);
 }
 
+TEST_WITH(shipping, the_record_that_stays_on_the_disk_counts_once_for_the_size)
+{
+    struct node *node = &shipping->node;
+    struct stream *stream = node_stream(node, NODE_STREAM);
+    uint64_t last = shipping_publish(shipping, 3000);
+    ck_assert_uint_eq(node_publish(node, NODE_STREAM, last, 1, 5000), last);
+    struct wanted wanted = {shipping, last + 1};
+    shipper_ship(node->logd->shipper, stream);
+    node_run_until(node, has_only_newest, &wanted);
+    size_load(stream, span_of(""));
+    ck_assert_uint_eq(size_shown(stream), (last - 1) * 1000 + 5000);
+}
+
 /* Let raftd say whether logd may change the store. */
 static void allow(struct shipping *self, struct buf *settings, bool may_change)
 {
