@@ -365,20 +365,21 @@ def check_ids(world: World, subject: Subject, free: Set[str]) -> None:
         )
 
 
-def check_size(world: World, subject: Subject, old: View, is_evicted: bool) -> None:
+def check_size(world: World, subject: Subject, old: View, is_restored: bool) -> None:
     """The same records have the same size. It is an estimate only if a part of an object counts.
 
-    That happens after a removal. It also happens when an evicted stream is counted again, because
-    its last records stay on the disk. The others in their object are taken to be of average size.
+    Removals, evictions and repairs leave such parts. Their records count as average ones.
     """
     is_whole = len(old.records) == old.next_offset - 1
-    slack = max([old.size // 4, *map(size_of, old.records.values())]) if is_evicted else 0
+    is_exact = is_restored or not subject.is_in_store
+    most = len(old.records) * max([1, *map(size_of, old.records.values())])
 
     def check() -> None:
         if subject.view.size != old.size:
             world.judge(subject)
         new = subject.view
-        is_right = abs(new.size - old.size) <= slack or new.records.keys() != old.records.keys()
+        is_right = new.size == old.size or new.records.keys() != old.records.keys()
+        is_right |= not is_exact and 0 < new.size <= max(most, old.size)
         expect(is_right, f"the size is {new.size} instead of {old.size}")
 
     if is_whole or not subject.is_in_store:
@@ -404,9 +405,10 @@ def judge_after(world: World, kind: str) -> None:
     free = EXCEPTIONS.get(kind, set())
     for name, subject in list(world.subjects.items()):
         with world.checking(Law.MAINTENANCE, kind, name), world.quietly():
-            old, is_evicted = subject.view, subject.is_in_store or kind == "eviction"
+            old = subject.view
+            is_restored = kind == "restore from the store" and not subject.is_in_store
             world.judge(subject, free)
-            check_size(world, subject, old, is_evicted)
+            check_size(world, subject, old, is_restored)
             check_ids(world, subject, free)
             uses.look_up_keys(uses.Turn(world, subject, subject.view, world.node, Random(0)))
             if "secrets of pushes" in free and "push" in subject.view.groups:
