@@ -451,8 +451,8 @@ static struct nack_item nack_item_of(uint64_t first, uint64_t last, const struct
     };
 }
 
-int rg_nack_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,
-                 const struct rg_nack *nack)
+int consumer_nack_and_return(struct rg_consumer *consumer, uint64_t first, uint64_t last,
+                             const struct rg_nack *nack, uint64_t returned_last)
 {
     int result = nack_check(consumer, first, last, nack, "rg_nack");
     if (result == 0 && nack == NULL) {
@@ -462,8 +462,20 @@ int rg_nack_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,
         return result;
     }
     struct nack_item item = nack_item_of(first, last, nack);
-    consumer_nack(consumer, &item);
+    lock_take(&consumer->acks.lock);
+    nack_put(consumer, &item);
+    if (returned_last > last) {
+        nack_put(consumer,
+                 &(struct nack_item){.first = last + 1, .last = returned_last, .has_delay = true});
+    }
+    acks_noted(consumer);
     return 0;
+}
+
+int rg_nack_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,
+                 const struct rg_nack *nack)
+{
+    return consumer_nack_and_return(consumer, first, last, nack, 0);
 }
 
 int rg_nack(struct rg_consumer *consumer, uint64_t first, uint64_t last, uint64_t delay_ms,

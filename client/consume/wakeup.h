@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 struct rg_consumer;
+struct rg_nack;
 
 /* `wake` is called whenever rg_consumer_next may have a new message. It runs on any thread, with
  * the client's lock held: it must not call the library. `consumer` may be NULL. */
@@ -33,6 +34,11 @@ bool consumer_is_cumulative(const struct rg_consumer *consumer);
  * a message that is stale: that would hit its newer delivery. */
 uint64_t consumer_stamp(const struct rg_consumer *consumer);
 bool consumer_is_stale(struct rg_consumer *consumer, uint64_t offset, uint64_t stamp);
+
+/* Like rg_nack_with, but also give back the later messages up to `returned_last`, without a failure.
+ * In strict order, a second call could hit their next delivery. */
+int consumer_nack_and_return(struct rg_consumer *consumer, uint64_t first, uint64_t last,
+                             const struct rg_nack *nack, uint64_t returned_last);
 
 /* What has made the group leave out offsets, other than its filter and its dead letters. It is
  * current for every message that was taken before the call, although events may still be queued. */

@@ -9,20 +9,30 @@
 enum { DELAY_SECONDS_MAX = 7 * 24 * 3600 };
 
 /* Strict order: the messages from `offset` on come again. librailgun knows only offsets, so an ack
- * of an old one would cover new deliveries. Returns the highest unsettled offset of these, or 0. */
-static uint64_t messages_return(struct source_object *consumer, uint64_t offset)
+ * of an old one would cover new deliveries. */
+static void messages_return(struct source_object *consumer, uint64_t offset)
 {
-    uint64_t highest = 0;
     while (!list_is_empty(&consumer->taken)) {
         struct record *last = LIST_ENTRY(consumer->taken.previous, struct record, of_taken);
         if (last->offset < offset) {
             break;
         }
-        highest = highest != 0 || last->is_settled ? highest : last->offset;
         last->is_settled = last->is_returned = true;
         list_remove(&last->of_taken);
     }
-    return highest;
+}
+
+/* The highest offset that was taken in strict order and is not settled; 0: none. */
+static uint64_t messages_last_open(struct source_object *consumer)
+{
+    for (struct list *node = consumer->taken.previous; node != &consumer->taken;
+         node = node->previous) {
+        const struct record *each = LIST_ENTRY(node, struct record, of_taken);
+        if (!each->is_settled) {
+            return each->offset;
+        }
+    }
+    return 0;
 }
 
 PyObject *record_new(const struct rg_record *record, struct source_object *consumer)
@@ -51,7 +61,7 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     struct rg_consumer *member = consumer != NULL ? source_consumer(consumer) : NULL;
     self->stamp = member != NULL ? consumer_stamp(member) : 0;
     if (member != NULL && consumer_is_cumulative(member)) {
-        (void) messages_return(consumer, self->offset); /* the server has taken them back */
+        messages_return(consumer, self->offset); /* the server has taken them back */
         list_push_back(&consumer->taken, &self->of_taken);
     }
     if ((self->payload = bytes_to(record->payload)) == NULL ||
@@ -126,13 +136,14 @@ PyObject *message_settle(PyObject *object, const struct rg_nack *nack)
     if (consumer == NULL || consumer_is_stale(consumer, self->offset, self->stamp)) {
         return consumer == NULL ? NULL : Py_NewRef(Py_None);
     }
-    int result = nack != NULL ? rg_nack_with(consumer, self->offset, self->offset, nack)
+    /* name the later ones, in case the server ignores the first nack */
+    int result = nack != NULL ? consumer_nack_and_return(consumer, self->offset, self->offset, nack,
+                                                         messages_last_open(self->source))
                               : rg_ack(consumer, self->offset, self->offset);
     self->is_settled = result == 0;
     self->is_returned = result == 0 && nack != NULL;
-    uint64_t last = self->is_returned ? messages_return(self->source, self->offset) : 0;
-    if (last != 0) { /* name the later ones, in case the server ignores the first nack */
-        result = rg_nack(consumer, self->offset + 1, last, 0, false);
+    if (self->is_returned) {
+        messages_return(self->source, self->offset);
     }
     return result == 0 ? Py_NewRef(Py_None) : fail(result);
 }
