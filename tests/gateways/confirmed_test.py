@@ -105,7 +105,7 @@ def password(node: Node, name: str) -> Steps:
     nats = Nats(node, name, "word")
     yield ""
     assert finish(client, last_message(name, "word", client.receive().sasl_auth_bytes))[0] == 0
-    assert nats.answer() == WELCOME
+    assert (said := nats.answer()) == WELCOME, said
 
 
 def nats_withdrawn(node: Node, name: str) -> Steps:
