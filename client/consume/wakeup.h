@@ -35,7 +35,7 @@ bool consumer_is_cumulative(const struct rg_consumer *consumer);
 uint64_t consumer_stamp(const struct rg_consumer *consumer);
 bool consumer_is_stale(struct rg_consumer *consumer, uint64_t offset, uint64_t stamp);
 
-/* Like rg_nack_with, but also give back the later messages up to `returned_last`, without a failure.
+/* Like rg_nack_with, but also give back later messages up to `returned_last`, without a failure.
  * In strict order, a second call could hit their next delivery. */
 int consumer_nack_and_return(struct rg_consumer *consumer, uint64_t first, uint64_t last,
                              const struct rg_nack *nack, uint64_t returned_last);
