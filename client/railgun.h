@@ -420,8 +420,8 @@ struct rg_consume_options {
     const char *consumer;       /* name, for people */
     struct rg_start start;      /* where a new group begins */
     enum rg_on_gap on_gap;      /* RG_GAP_ERROR: rg_consume returns RG_ERR_OUT_OF_RANGE */
-    uint32_t prefetch_messages; /* messages delivered ahead: 4,096 */
-    uint64_t prefetch_bytes;    /* 4 MiB */
+    uint32_t prefetch_messages; /* delivered ahead: about a second of work; if exclusive, 4,096 */
+    uint64_t prefetch_bytes;    /* 8 MiB; with prefetch_messages, 4 MiB */
     enum rg_group_mode mode;
     bool strict;       /* RG_ERR_DIFFERS if an existing group has another mode than the given one */
     uint32_t priority; /* exclusive: the highest becomes active; on a tie, the longest waiting */
@@ -498,12 +498,17 @@ int rg_extend(struct rg_consumer *consumer, uint64_t first, uint64_t last);
 /* Limit how long you may hold a message; 0, the default: no limit. After that, the library nacks
  * it with the group's back-off, and RG_EVENT_DEADLINE comes. Do not acknowledge it any more. */
 int rg_consumer_limit_work(struct rg_consumer *consumer, uint32_t limit_ms);
+/* If you run several jobs at once, call these before and after each one, on any thread. After a
+ * crash, the group then does not blame them together as a batch, and a drain waits for them. */
+void rg_job_begin(struct rg_consumer *consumer);
+void rg_job_end(struct rg_consumer *consumer);
 /* The group's name, also if the server chose it. Valid as long as the consumer. */
 const char *rg_consumer_group(const struct rg_consumer *consumer);
 /* Start to leave the group, and return at once. Messages that you have not taken go to other
  * members. Those that you have taken can still be acknowledged for timeout_ms (0: the group's
- * drain_timeout_ms, by default 30 s). When all are acknowledged or the time is over,
- * RG_EVENT_CLOSED comes and rg_consumer_next returns RG_ERR_CLOSED: call it until then. */
+ * drain_timeout_ms; by default, until you have only waited for 30 s). When all are acknowledged or
+ * the time is over, RG_EVENT_CLOSED comes and rg_consumer_next returns RG_ERR_CLOSED: call it until
+ * then. */
 int rg_consumer_drain(struct rg_consumer *consumer, uint32_t timeout_ms);
 /* Leave at once, which is no failure; others get what you hold. Does nothing inside a callback. */
 void rg_consumer_close(struct rg_consumer **consumer);

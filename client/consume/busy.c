@@ -299,6 +299,20 @@ int rg_consumer_limit_work(struct rg_consumer *consumer, uint32_t limit_ms)
     return result;
 }
 
+void rg_job_begin(struct rg_consumer *consumer)
+{
+    if (consumer != NULL) {
+        atomic_fetch_add(&consumer->busy.jobs, 1);
+    }
+}
+
+void rg_job_end(struct rg_consumer *consumer)
+{
+    if (consumer != NULL) {
+        atomic_fetch_sub(&consumer->busy.jobs, 1);
+    }
+}
+
 void consumer_count_close_as_loss(struct rg_consumer *consumer)
 {
     if (consumer != NULL && !consumer->client->is_forked) {

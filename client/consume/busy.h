@@ -18,6 +18,7 @@ struct busy {
     _Atomic uint64_t untaken;
     struct hot_delivery current; /* offsets and flags; `skips` points into the next field */
     struct buf skips;
+    _Atomic uint64_t jobs; /* between rg_job_begin and rg_job_end */
     uint64_t asks;       /* grows when the program asks for a message with the lock held */
     bool is_told;        /* the server knows that the program is busy */
     bool is_guarded;     /* the program takes no record of the current delivery without the lock */
