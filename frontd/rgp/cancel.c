@@ -17,8 +17,6 @@
 #include "frontd/base/upstream.h"
 #include "frontd/stream/watchers.h"
 
-enum { DRAIN_MAX_MS = 600000 };
-
 static deferred_fn cancel_consumer;
 
 static void cancel_done(struct request *request, enum bus_outcome outcome,
@@ -122,13 +120,13 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
             is_drain && conn_state(self->conn) == CONN_DRAINING && channel->consume.returns,
         .drain = is_drain,
         .has_drain_ms = is_drain && cancel->has_drain_ms,
-        .drain_ms = is_drain ? min_u64(cancel->drain_ms, DRAIN_MAX_MS) : 0,
+        .drain_ms = is_drain ? min_u64(cancel->drain_ms, UINT32_MAX) : 0,
         .lease = is_lease,
         .has_lease_ms = is_lease,
         .lease_ms = is_lease ? cancel->lease_ms : 0,
     };
     channel_ask(channel, request, RAILGUN__BUS_TYPE__BUS_LOG_DETACH,
-                log_detach_view_write(&meta, &detach), is_drain ? DRAIN_MAX_MS : 0);
+                log_detach_view_write(&meta, &detach), is_drain ? UINT32_MAX : 0);
     return 0;
 }
 

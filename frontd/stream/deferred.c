@@ -92,12 +92,20 @@ bool deferred_is_needed(const struct channel *channel)
            (channel->comeback.is_keeping || !list_is_empty(&channel->deferred.frames));
 }
 
+/* Does the client need an answer within the request timeout? */
+static bool is_urgent(const struct session *session, const struct frame_view *view)
+{
+    return view->corr != 0 &&
+           (view->field != RAILGUN__FRAME__BODY_CANCEL ||
+            cancel_view(view->body).drain_ms <= session->frontd->settings->request_timeout_ms);
+}
+
 int deferred_add(struct channel *channel, const struct frame_view *view, deferred_fn *handle)
 {
     struct session *session = channel->session;
     struct payload *owner =
         session->deferred_bytes < SESSION_BYTES_MAX ? payload_copy(view->body) : NULL;
-    if (owner == NULL || view->corr != 0 || !channel->comeback.is_keeping) {
+    if (owner == NULL || is_urgent(session, view) || !channel->comeback.is_keeping) {
         loop_timer_ensure(session->frontd->loop, &channel->deferred.timer, 0);
     }
     if (owner == NULL) {
