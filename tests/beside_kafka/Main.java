@@ -21,6 +21,7 @@ final class Main {
     static final ExecutorService THREADS = Executors.newCachedThreadPool();
     private static final int ROUNDS = 2;
     private static final int MINUTES_MAX = 15;
+    private static final int PEER_IS_LATE = 75; // see beside.sh
 
     public static void main(String[] arguments) {
         try {
@@ -36,11 +37,23 @@ final class Main {
             });
             System.out.printf("SEED=%s: %s operations, %d differences%n", arguments[1], Judge.COUNT,
                 Judge.FOUND.size());
-            Runtime.getRuntime().halt(Judge.FOUND.isEmpty() && Judge.COUNT.get() > 0 ? 0 : 1);
+            Runtime.getRuntime().halt(exitCode());
         } catch (Throwable error) {
             error.printStackTrace();
             Runtime.getRuntime().halt(2);
         }
+    }
+
+    private static int exitCode() {
+        if (Judge.FOUND.isEmpty()) {
+            return Judge.COUNT.get() > 0 ? 0 : 1;
+        }
+        return Judge.FOUND.stream().allMatch(Main::isKafkaLate) ? PEER_IS_LATE : 1;
+    }
+
+    private static boolean isKafkaLate(String fault) {
+        return fault.endsWith(": Kafka TimeoutException, Railgun nothing") ||
+            fault.contains("KafkaCluster waits for");
     }
 
     /** Starting and stopping a broker have no time limits of their own. */

@@ -12,12 +12,24 @@ namespaces=(setpriv --pdeathsig KILL unshare --map-root-user --net --mount-proc 
 "${namespaces[@]}" true 2> /dev/null || namespaces=()
 apart() { "${namespaces[@]}" "$@"; }
 
+play_anew() { # SEED LOGS
+    rm -rf "$2" "${folder:?}"/* && mkdir -p "$2"
+    play "$1" "$folder" "$2"
+}
+
+# Exit code 75 means that only the other server has timed out. If Railgun should have waited, too,
+# that happens again.
+play_patiently() {
+    play_anew "$@" && return
+    [ $? -eq 75 ] && echo "late: the other server has timed out, so seed $1 is played again" &&
+        play_anew "$@"
+}
+
 play_seeds() { # TARGET SEED MINUTES
     local seed=$2 until=$((SECONDS + 60 * $3)) passed=0 failed=() logs
     while true; do
         logs=build/$1/$seed
-        rm -rf "$logs" "${folder:?}"/* && mkdir -p "$logs"
-        if play "$seed" "$folder" "$logs"; then
+        if play_patiently "$seed" "$logs"; then
             passed=$((passed + 1))
             rm -r "$logs"
         else
