@@ -180,6 +180,16 @@ bool acks_find_held(struct ack_book *self, uint64_t from, struct range *ret_held
     return is_found;
 }
 
+uint64_t acks_count_open(struct ack_book *self)
+{
+    lock_take(&self->lock);
+    uint64_t unsent = ranges_total(self->acked) + self->nack_count +
+                      (self->has_tail ? self->tail.last - self->tail.first + 1 : 0);
+    uint64_t delivered = ranges_total(self->delivered);
+    lock_give(&self->lock);
+    return delivered - min_u64(unsent, delivered);
+}
+
 void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us)
 {
     struct range range;

@@ -1,6 +1,5 @@
-/* busy: see the header. Must never give back as unseen what the program has taken. The program
- * takes most records without the lock, so another thread first makes it use the lock, and reads its
- * position only at the next check. */
+/* busy: see the header. The program takes most records without the lock. So another thread first
+ * makes it use the lock, and reads its position only at the next check. */
 #include "client/consume/busy.h"
 
 #include "common/base/err.h"
@@ -17,7 +16,8 @@ enum {
     CHECKS_IN_WAIT = 4,
     CHECK_US_MIN = 2000,
     TURN_CHECK_US = 10000,
-    ALONE_WAITS = 15, /* other threads wait so many times isolate_ms for a suspect */
+    LOOK_US = 250000,
+    TAKER_WAITS = 15, /* so many times isolate_ms: a batch may be collected by changing threads */
     WRITE_US = 100,   /* an announcement waits so long for the I/O thread, and so often: */
     WRITE_TRIES = 200,
 };
@@ -35,36 +35,40 @@ void busy_open(struct rg_consumer *self, const struct hot_delivery *delivery)
     atomic_store_explicit(&busy->untaken, delivery->base_offset, memory_order_relaxed);
 }
 
-/* `body` has the ranges of the Extend, and is released. */
-static void busy_tell(struct rg_consumer *self, bool is_busy, struct buf *body)
+/* Threads that share a consumer are handlers, too. One that collects a batch asks again itself. */
+static bool is_in_handler(const struct busy *busy)
 {
-    self->busy.is_told = is_busy;
-    self->busy.alone_us = 0;
-    pb_append_varint(body, EXTEND__BUSY, is_busy);
-    pb_append_varint(body, EXTEND__AMONG_OTHERS, turn_is_among_others(self));
+    return atomic_load(&busy->jobs) != 0 ||
+           (busy->has_other_takers && busy->turn_us != 0 && client_now_us() < busy->taker_us);
+}
+
+/* `body` has the other fields of the Extend, and is released. */
+static void handler_tell(struct rg_consumer *self, struct buf *body)
+{
+    self->busy.told_in_handler = is_in_handler(&self->busy);
+    pb_append_varint(body, EXTEND__IN_HANDLER, self->busy.told_in_handler);
     channel_send(&self->channel, RAILGUN__FRAME__BODY_EXTEND, buf_span(body));
     buf_release(body);
 }
 
-/* A thread that collects a batch asks for more itself. If only others ask, the suspect is at work,
- * and the server must not take the program for a batch worker. */
-static bool waits_for_suspect(struct rg_consumer *self)
+static void busy_tell(struct rg_consumer *self, bool is_busy, struct buf *body)
 {
-    const struct busy *busy = &self->busy;
-    return !pthread_equal(busy->taker, pthread_self()) && client_now_us() < busy->alone_us &&
-           turn_check(self) == TURN_OWN;
+    self->busy.is_told = is_busy;
+    pb_append_varint(body, EXTEND__BUSY, is_busy);
+    pb_append_varint(body, EXTEND__AMONG_OTHERS, turn_is_among_others(self));
+    handler_tell(self, body);
 }
 
 void busy_end(struct rg_consumer *self)
 {
-    self->busy.asks++;
-    self->busy.is_overdue = false;
-    if (self->busy.is_told) {
+    struct busy *busy = &self->busy;
+    busy->asks++;
+    busy->is_overdue = false;
+    busy->has_other_takers = busy->taker_us != 0 && !pthread_equal(busy->taker, pthread_self());
+    busy->taker_us = busy->has_other_takers ? busy->taker_us : 0;
+    if (busy->is_told) {
         acks_send(self); /* the next message may wait for them */
-        self->busy.has_waiters = waits_for_suspect(self);
-        if (!self->busy.has_waiters) {
-            busy_tell(self, false, &(struct buf){0});
-        }
+        busy_tell(self, false, &(struct buf){0});
         conn_write_soon(self->client);
     }
 }
@@ -80,10 +84,11 @@ void busy_announce(struct rg_consumer *self, uint64_t offset)
     acks_send(self);
     acks_append_range(&body, EXTEND__RANGES, offset, offset);
     busy_tell(self, true, &body);
-    if ((self->flags & RG_CONSUME_ON_DEMAND) == 0) { /* any thread may pull for the taker */
+    /* On demand, any thread may pull for the taker. */
+    if ((self->flags & RG_CONSUME_ON_DEMAND) == 0 && self->busy.current.isolate_ms != 0) {
         self->busy.taker = pthread_self();
-        self->busy.alone_us =
-            client_now_us() + (uint64_t) self->busy.current.isolate_ms * 1000 * ALONE_WAITS;
+        self->busy.taker_us =
+            client_now_us() + (uint64_t) self->busy.current.isolate_ms * 1000 * TAKER_WAITS;
     }
     conn_write_soon(client);
     for (unsigned i = 0; i < WRITE_TRIES && client->state == CLIENT_UP && conn_has_output(client) &&
@@ -99,7 +104,6 @@ void busy_announce(struct rg_consumer *self, uint64_t offset)
 static void try_again(struct rg_consumer *self)
 {
     self->busy.awaits_turn = false;
-    self->busy.has_waiters = false;
     consumer_wake(self);
     consumer_schedule(self);
     client_wake(self->client);
@@ -108,6 +112,8 @@ static void try_again(struct rg_consumer *self)
 void busy_reset(struct rg_consumer *self)
 {
     self->busy.is_told = false;
+    self->busy.told_in_handler = false;
+    self->busy.give_back_us = 0;
     self->busy.awaits_turn = false;
     self->busy.current.count = 0;
     turn_end(self);
@@ -140,7 +146,11 @@ static uint64_t turn_watch(struct rg_consumer *self, uint64_t now_us)
             conn_write_soon(self->client);
             turn_end(self);
         }
-        if (busy->awaits_turn || (busy->has_waiters && !waits_for_suspect(self))) {
+        if (state == TURN_OWN && self->channel.state == CHANNEL_UP &&
+            busy->told_in_handler != is_in_handler(busy)) {
+            handler_tell(self, &(struct buf){0});
+        }
+        if (busy->awaits_turn) {
             try_again(self);
         }
         busy->turn_us = state != TURN_NONE ? now_us + TURN_CHECK_US : 0;
@@ -150,58 +160,68 @@ static uint64_t turn_watch(struct rg_consumer *self, uint64_t now_us)
 
 /* --- giving back --- */
 
-static bool has_untaken(const struct rg_consumer *self)
+/* From now on, the program takes the lock for each record of the current delivery. */
+static void guard(struct rg_consumer *self)
 {
-    bool has_some = atomic_load(&self->busy.untaken) != UINT64_MAX && self->busy.current.count != 0;
-    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
-        has_some = has_some || delivery->limit != 0;
-    }
-    return has_some;
-}
-
-/* Move the untaken records of the current delivery from the book into `untaken`. */
-static void current_drop(struct rg_consumer *self, struct ranges *untaken)
-{
-    struct hot_runs runs = hot_runs_of(&self->busy.current);
-    uint64_t from = atomic_load(&self->busy.untaken);
-    struct hot_range run;
-    struct hot_range held;
-    while (hot_runs_next(&runs, &run)) {
-        for (run.first = max_u64(run.first, from);
-             acks_take_held(&self->acks, &run.first, run.last, &held);) {
-            ranges_set(untaken, held.first, held.last, 0);
-        }
-    }
-    consumer_skip(self, from, UINT64_MAX - 1);
-    self->busy.current.count = 0;
+    self->busy.is_guarded = true;
+    atomic_store(&self->walk_skipped_last, UINT64_MAX);
 }
 
 void busy_give_back(struct rg_consumer *self)
 {
-    struct ranges *untaken = ranges_new();
-    LOCAL_BUF(body);
-    struct hot_range run;
-    struct range range;
-    acks_send(self);
-    current_drop(self, untaken);
-    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
-        struct hot_runs runs = hot_runs_of(&delivery->head);
-        while (hot_runs_next(&runs, &run) && run.first < delivery->limit) {
-            ranges_set(untaken, run.first, min_u64(run.last, delivery->limit - 1), 0);
-        }
-        delivery->limit = 0; /* its credit is granted again when the program gets to it */
-    }
-    if (acks_find_held(&self->acks, 0, &range)) {
-        acks_append_range(&body, EXTEND__RANGES, range.first, range.last);
+    struct ranges *untaken = untaken_drop(self);
+    struct buf body = {0};
+    struct range held;
+    if (acks_find_held(&self->acks, 0, &held)) {
+        acks_append_range(&body, EXTEND__RANGES, held.first, held.last);
     }
     busy_tell(self, true, &body); /* first, or the messages would come straight back */
-    for (uint64_t at = 0; ranges_find_from(untaken, at, &range); at = range.last + 1) {
-        const struct nack_item unseen = {.has_delay = true, .is_unseen = true};
-        acks_append_nack(&body, &unseen, range.first, range.last);
-        acks_queue_if_long(self, &body);
+    untaken_give_back(self, untaken);
+}
+
+void busy_plan_give_back(struct rg_consumer *self)
+{
+    if (self->busy.give_back_us == 0 && untaken_count(self) != 0) {
+        guard(self);
+        self->busy.give_back_us = client_now_us() + CHECK_US_MIN;
+        (void) pthread_cond_signal(&self->client->second_sender.changed);
     }
-    acks_queue_frame(self, &body);
-    ranges_destroy(&untaken);
+}
+
+void busy_give_back_planned(struct rg_consumer *self)
+{
+    if (self->busy.give_back_us == 0) {
+        return;
+    }
+    self->busy.give_back_us = 0;
+    if (self->is_exclusive || (self->flags & RG_CONSUME_ON_DEMAND) != 0 ||
+        atomic_load(&self->is_draining)) {
+        struct ranges *untaken = untaken_drop(self);
+        if (atomic_load(&self->is_strict) && ranges_count(untaken) != 0) {
+            atomic_store(&self->is_rewinding, true); /* later ones may be on their way */
+        }
+        untaken_give_back(self, untaken);
+    } else {
+        busy_give_back(self);
+        window_revoke(self);
+    }
+    conn_write_soon(self->client);
+    try_again(self);
+}
+
+/* Returns when to call it again. All consumers get the same times, which saves wakeups. */
+static uint64_t surplus_check(struct rg_consumer *self, uint64_t now_us)
+{
+    if (now_us >= self->busy.give_back_us) {
+        busy_give_back_planned(self);
+    }
+    uint64_t most = window_adapts(self) ? window_check(self, now_us) : UINT64_MAX;
+    if (most != UINT64_MAX && !self->busy.awaits_turn && untaken_count(self) > most) {
+        busy_plan_give_back(self);
+    }
+    return self->busy.give_back_us != 0 ? self->busy.give_back_us
+           : window_adapts(self)        ? now_us - now_us % LOOK_US + LOOK_US
+                                        : UINT64_MAX;
 }
 
 /* --- the regular check --- */
@@ -247,7 +267,7 @@ static uint64_t progress_check(struct rg_consumer *self, uint64_t now_us)
 {
     struct busy *busy = &self->busy;
     uint64_t stall_ms = self->ack_wait_ms != 0 ? self->ack_wait_ms : STALL_MS_DEFAULT;
-    if (self->channel.state != CHANNEL_UP || atomic_load(&self->is_draining) ||
+    if (self->channel.state != CHANNEL_UP ||
         (self->is_exclusive && busy->work_ms == 0)) { /* nobody else could get the messages */
         return UINT64_MAX;
     }
@@ -263,11 +283,11 @@ static uint64_t progress_check(struct rg_consumer *self, uint64_t now_us)
         overdue_nack(self, now_us);
     }
     busy->is_overdue &= !has_asked;
-    if (has_asked || (!has_untaken(self) && !busy->is_overdue)) {
+    if (has_asked || atomic_load(&self->is_draining) ||
+        (untaken_count(self) == 0 && !busy->is_overdue)) {
         busy->still_us = now_us;
     } else if (!busy->is_guarded) {
-        busy->is_guarded = true;
-        atomic_store(&self->walk_skipped_last, UINT64_MAX);
+        guard(self);
     } else if (busy->is_overdue ||
                (!self->is_exclusive && now_us >= busy->still_us + stall_ms * 1000)) {
         busy->is_overdue = false;
@@ -280,8 +300,9 @@ static uint64_t progress_check(struct rg_consumer *self, uint64_t now_us)
 
 uint64_t busy_check(struct rg_consumer *self, uint64_t now_us)
 {
-    uint64_t turn_us = turn_watch(self, now_us);
-    return min_u64(turn_us, progress_check(self, now_us));
+    uint64_t next_us = turn_watch(self, now_us);
+    next_us = min_u64(next_us, surplus_check(self, now_us));
+    return min_u64(next_us, progress_check(self, now_us));
 }
 
 int rg_consumer_limit_work(struct rg_consumer *consumer, uint32_t limit_ms)
@@ -311,6 +332,15 @@ void rg_job_end(struct rg_consumer *consumer)
     if (consumer != NULL) {
         atomic_fetch_sub(&consumer->busy.jobs, 1);
     }
+}
+
+void consumer_give_back_ahead(struct rg_consumer *consumer)
+{
+    client_lock(consumer->client);
+    if (window_adapts(consumer)) {
+        busy_plan_give_back(consumer);
+    }
+    client_unlock(consumer->client);
 }
 
 void consumer_count_close_as_loss(struct rg_consumer *consumer)

@@ -12,16 +12,17 @@
 
 struct rg_consumer;
 
-/* Part of struct rg_consumer. The client's lock guards all but `untaken`. */
+/* Part of struct rg_consumer. The client's lock guards all that is not atomic. */
 struct busy {
     /* The next offset of the current delivery; UINT64_MAX: the program has taken all of it. */
     _Atomic uint64_t untaken;
     struct hot_delivery current; /* offsets and flags; `skips` points into the next field */
     struct buf skips;
     _Atomic uint64_t jobs; /* between rg_job_begin and rg_job_end */
-    uint64_t asks;       /* grows when the program asks for a message with the lock held */
-    bool is_told;        /* the server knows that the program is busy */
-    bool is_guarded;     /* the program takes no record of the current delivery without the lock */
+    uint64_t asks;         /* grows when the program asks for a message with the lock held */
+    bool is_told;          /* the server knows that the program is busy */
+    atomic_bool
+        is_guarded;      /* the program takes no record of the current delivery without the lock */
     bool is_overdue;     /* a message has passed work_ms since the program last asked */
     bool awaits_turn;    /* see busy_may_begin */
     bool closes_as_loss; /* see consumer_count_close_as_loss */
@@ -31,9 +32,11 @@ struct busy {
     uint64_t batch_us;   /* messages taken until then were in a batch that passed work_ms */
     uint64_t check_us;   /* when to check again */
     uint64_t turn_us;    /* the same, while it has or awaits the turn; otherwise 0 */
-    pthread_t taker;     /* of the message that was announced last */
-    uint64_t alone_us; /* that is a suspect, and other threads wait for it until then; 0: not so */
-    bool has_waiters;  /* such a thread has asked for a message */
+    uint64_t give_back_us; /* see busy_plan_give_back; 0: that is not planned */
+    bool told_in_handler;  /* the last Extend.in_handler */
+    pthread_t taker;       /* of the last suspect */
+    uint64_t taker_us;     /* that thread counts as a handler until then, unless it asks again */
+    bool has_other_takers; /* another thread has asked meanwhile */
 };
 
 /* All functions need the client's lock. */
@@ -52,6 +55,11 @@ bool busy_may_begin(struct rg_consumer *self);
 void busy_announce(struct rg_consumer *self, uint64_t offset);
 /* Give back all that the program has not taken. It must not be taking a record without the lock. */
 void busy_give_back(struct rg_consumer *self);
+/* The same at any time: it happens in a moment, and before the program's next message. An active
+ * member stays active. */
+void busy_plan_give_back(struct rg_consumer *self);
+/* For the thread that pulls or pushes: do it now, if it is planned. */
+void busy_give_back_planned(struct rg_consumer *self);
 /* Check whether the program has stalled, or has held a message for too long. Returns when to call
  * it again. */
 uint64_t busy_check(struct rg_consumer *self, uint64_t now_us);

@@ -15,7 +15,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/scan.h"
 
-enum { PREFETCH_MESSAGES = 4096, PREFETCH_BYTES = 4 << 20 };
+enum { PREFETCH_BYTES = 4 << 20, PREFETCH_BYTES_WITH_PACE = 8 << 20 };
 enum { PUSH_US_MAX = 10 * 1000 };
 
 /* --- events --- */
@@ -68,10 +68,11 @@ int consumer_deliver(struct rg_client *client, uint32_t channel, struct span bod
     if (!delivery_is_sound(&head)) {
         return ERR_PROTOCOL;
     }
-    if (head.count > self->granted_messages) {
+    if (head.count > self->window.granted) {
         return ERR_CREDIT_VIOLATION;
     }
-    self->granted_messages -= head.count;
+    self->window.granted -= head.count;
+    self->window.expects_until_us = 0;
     self->has_gaps = self->has_gaps || head.skips.size != 0;
     self->is_starved = false;
     struct delivery *delivery = MEM_NEW(struct delivery);
@@ -90,6 +91,10 @@ int consumer_deliver(struct rg_client *client, uint32_t channel, struct span bod
         consumer_give_back_queue(self);
         client_wake(client);
         return 0;
+    }
+    if (self->window.revoke.is_open) { /* it would overtake those that were given back */
+        untaken_give_back(self, untaken_drop(self));
+        client_wake(client);
     }
     if (self->options.on_message != NULL) {
         consumer_schedule(self);
@@ -139,6 +144,8 @@ void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *event)
         consumer_void_from(self, 0);
     } else if (type == EVENT(DEADLINE) && event->range != NULL) {
         consumer_expired(self, first, event->range->last);
+    } else if (type == EVENT(PAUSED) || type == EVENT(BREAKER) || event->is_withdrawn) {
+        busy_plan_give_back(self);
     }
     if (type < sizeof(told) / sizeof(told[0]) && told[type] != 0) {
         consumer_tell(self,
@@ -164,7 +171,8 @@ static void consumer_ended(struct channel *channel, bool was_attached)
     bool is_closed = channel->state == CHANNEL_CLOSED;
     bool is_lost = channel->code == ERR_EPHEMERAL_LOST;
     call_cancel(self->client, &self->drain);
-    self->granted_messages = 0;
+    call_cancel(self->client, &self->window.revoke);
+    self->window.granted = 0;
     consumer_drop_deliveries(self);
     list_remove(&self->of_acks);
     if (was_attached && !is_closed) {
@@ -227,6 +235,7 @@ static void consumer_attached(struct channel *channel, struct span answer)
         channel_close(channel, ERR_UNSUPPORTED, "the server is too old for transactions");
         return;
     }
+    window_attached(self);
     if (self->leaves_by_us != 0) {
         consumer_drain_rest(self);
     } else if (!is_unnoticed) {
@@ -238,11 +247,9 @@ static void consumer_attached(struct channel *channel, struct span answer)
 static void consumer_encode(struct channel *channel, struct buf *out)
 {
     struct rg_consumer *self = consumer_of(channel);
-    bool prefetches = (self->flags & RG_CONSUME_ON_DEMAND) == 0 && self->leaves_by_us == 0;
-    self->granted_messages = prefetches ? self->options.prefetch_messages : 0;
     Railgun__Start start = start_of(self->options.start);
     Railgun__GroupSpec spec = {MESSAGE(group_spec), .filter = self->filter};
-    Railgun__Credit credit = {MESSAGE(credit), WITH(messages, self->granted_messages),
+    Railgun__Credit credit = {MESSAGE(credit), WITH(messages, window_open(self)),
                               WITH(bytes, self->options.prefetch_bytes)};
     Railgun__Consume consume = {
         MESSAGE(consume),
@@ -274,7 +281,7 @@ static void consumer_encode(struct channel *channel, struct buf *out)
     if (self->options.mode != RG_MODE_DEFAULT || self->filter != NULL) {
         mode_fill(&spec, self->options.mode);
         consume.spec = &spec;
-        consume.has_strict = consume.strict = self->options.strict;
+        consume.has_strict = consume.strict = self->options.strict && !channel->was_up;
     }
     scan_pack(out, &consume.base);
     if (channel->was_up) {
@@ -327,6 +334,7 @@ static void consumer_free(struct rg_consumer *self)
     ranges_destroy(&self->stale);
     ranges_destroy(&self->remembered);
     call_release(&self->drain);
+    call_release(&self->window.revoke);
     buf_release(&self->busy.skips);
     acks_release(&self->acks);
     away_release(&self->away);
@@ -345,11 +353,9 @@ static struct rg_consumer *consumer_new(struct rg_client *client, const char *st
     channel_init(&self->channel, client, &consumer_kind);
     self->client = client;
     self->options = options != NULL ? *options : (struct rg_consume_options){0};
-    if (self->options.prefetch_messages == 0) {
-        self->options.prefetch_messages = PREFETCH_MESSAGES;
-    }
     if (self->options.prefetch_bytes == 0) {
-        self->options.prefetch_bytes = PREFETCH_BYTES;
+        self->options.prefetch_bytes =
+            self->options.prefetch_messages != 0 ? PREFETCH_BYTES : PREFETCH_BYTES_WITH_PACE;
     }
     self->channel.is_pulled = self->options.on_message == NULL;
     self->stream = mem_strdup(stream);
@@ -521,7 +527,7 @@ void consumers_call_back(struct rg_client *client)
             }
         }
         if (self->options.on_message != NULL && !consumer_can_push(self)) {
-            busy_end(self);
+            consumer_waits(self);
         }
         self->channel.in_callback = false;
         (void) pthread_cond_broadcast(&self->channel.changed);

@@ -13,10 +13,12 @@
 #include "client/consume/busy.h"
 #include "client/consume/commit.h"
 #include "client/consume/turn.h"
+#include "client/consume/window.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
 enum { EXTENDS_IN_WAIT = 3 }; /* how often deadlines are extended during each ack_wait */
+enum { DRAIN_MS_DEFAULT = 30000 };
 
 /* A Deliver frame that waits to be taken. */
 struct delivery {
@@ -84,7 +86,7 @@ struct rg_consumer {
 
     atomic_uint generation; /* number of the attachment; deliveries of earlier ones are invalid */
 
-    uint64_t granted_messages; /* messages that the server may still send */
+    struct window window;
     struct list deliveries;
     struct list events;
     void (*wake)(void *ud); /* consumer_set_wakeup */
@@ -93,8 +95,6 @@ struct rg_consumer {
     /* Used by the thread that pulls, or by the I/O thread when pushing: */
     struct walk walk;
     unsigned walk_generation;
-    uint64_t taken_messages; /* messages taken since credit was last granted */
-    uint64_t taken_bytes;
 
     uint64_t ack_wait_ms; /* ack_wait of the group; 0: none */
     uint64_t extend_us;   /* when to extend the deadlines next */
@@ -140,9 +140,15 @@ struct rg_consumer {
 
     struct call drain;
     atomic_bool is_draining;
-    bool is_moving;        /* drains because its server ends, then attaches to another server */
-    uint64_t leaves_by_us; /* the end of the program's own drain; 0: it has asked for none */
-    uint64_t group_drain_ms;
+    bool is_moving;          /* drains because its server ends, then attaches to another server */
+    uint64_t leaves_by_us;   /* the end of the program's own drain; 0: it has asked for none */
+    uint64_t group_drain_ms; /* 0: the group has the default */
+    /* A drain without a limit: how long the program has only waited, with so many messages. */
+    bool drains_until_idle;
+    uint64_t idle_us;
+    uint64_t idle_count;
+    uint64_t waited_us; /* when it last did */
+    uint64_t idle_check_us;
 };
 
 /* Lock held. */
@@ -217,6 +223,16 @@ void consumer_skip_returned(struct rg_consumer *self, struct span ack);
 void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct span answer,
                            uint64_t resume);
 
+/* --- untaken.c; lock held --- */
+
+/* Count the messages that wait for the program: all, or those of the current delivery. */
+uint64_t untaken_count(const struct rg_consumer *self);
+uint64_t untaken_in_current(const struct rg_consumer *self);
+/* Drop them, and return their offsets. The program must not be taking one without the lock. */
+struct ranges *untaken_drop(struct rg_consumer *self);
+/* Takes over that result. */
+void untaken_give_back(struct rg_consumer *self, struct ranges *untaken);
+
 /* --- drain.c --- */
 
 /* The server ends: let all consumers finish what the program has taken, within `drain_ms`. They
@@ -224,6 +240,10 @@ void consumer_skip_settled(struct rg_consumer *self, struct span ack, struct spa
 void consumers_move(struct rg_client *client, uint64_t drain_ms);
 /* Go on with the program's drain. Lock held; the consumer is attached again. */
 void consumer_drain_rest(struct rg_consumer *self);
+/* The program waits for the end of its drain, which may end here. Lock held. */
+void consumer_drain_waits(struct rg_consumer *self);
+/* Returns when to call it again. Lock held. */
+uint64_t consumer_drain_check(struct rg_consumer *self, uint64_t now_us);
 /* The client closes: wait until the groups have what the consumers have reported. Lock held. */
 void consumers_flush(struct rg_client *client, uint64_t deadline_us);
 
@@ -238,6 +258,8 @@ void consumer_give_back_walk(struct rg_consumer *self);
 /* The next record. Returns 1, 0 if there is none, ERR_AGAIN (busy_may_begin) or ERR_PROTOCOL.
  * Called by the thread that pulls or pushes, without the lock. */
 int consumer_take(struct rg_consumer *self, struct rg_record *ret_record);
+/* That thread has no record for the program, which is ready for one. Lock held. */
+void consumer_waits(struct rg_consumer *self);
 
 /* --- ack.c --- */
 
@@ -273,6 +295,8 @@ bool acks_take_held(struct ack_book *self, uint64_t *first, uint64_t last,
                     struct hot_range *ret_held);
 /* Find the first range from `from` on that the program holds. */
 bool acks_find_held(struct ack_book *self, uint64_t from, struct range *ret_held);
+/* Count the messages of opened deliveries that the program has not settled. */
+uint64_t acks_count_open(struct ack_book *self);
 /* Note the time for what the program holds and has no time yet, except for `untaken`. */
 void acks_note_time(struct ack_book *self, struct range untaken, uint64_t now_us);
 /* Count the messages whose time is `time_us` or earlier. */

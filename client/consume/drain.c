@@ -12,11 +12,11 @@
 #include "client/conn/call.h"
 #include "client/consume/consume.h"
 
-enum { LOOK_US = 10000 };
+enum { LOOK_US = 10000, IDLE_CHECK_US = 500000, IDLE_GAP_US = 2000000 };
 
 void consumer_give_back_queue(struct rg_consumer *self)
 {
-    const struct nack_item at_once = {.has_delay = true}; /* not counted as failures */
+    const struct nack_item at_once = {.has_delay = true, .is_unseen = true};
     while (!list_is_empty(&self->deliveries)) {
         struct delivery *delivery = LIST_ENTRY(self->deliveries.next, struct delivery, of_queue);
         struct hot_runs runs = hot_runs_of(&delivery->head);
@@ -41,7 +41,8 @@ void consumer_give_back_walk(struct rg_consumer *self)
         return;
     }
     while (hot_runs_next(&runs, &run)) {
-        struct nack_item nack = {.first = run.first, .last = run.last, .has_delay = true};
+        struct nack_item nack = {
+            .first = run.first, .last = run.last, .has_delay = true, .is_unseen = true};
         consumer_nack(self, &nack); /* invalid records are left out */
     }
     walk_close(&self->walk);
@@ -68,6 +69,7 @@ static void drain_begin(struct rg_consumer *self, uint64_t drain_ms, uint64_t de
     struct rg_client *client = self->client;
     atomic_store(&self->is_draining, true);
     consumer_give_back_queue(self);
+    busy_plan_give_back(self); /* the program may not ask again for a long time */
     buf_reset(&self->drain.body);
     scan_pack(&self->drain.body, &cancel.base);
     self->drain.field = RAILGUN__FRAME__BODY_CANCEL;
@@ -99,9 +101,46 @@ void consumer_drain_rest(struct rg_consumer *self)
                 client_request_deadline(self->client, until_us));
 }
 
-/* Lock held. */
+/* A program may never settle some message. It must not wait for itself for ever. */
+void consumer_drain_waits(struct rg_consumer *self)
+{
+    if (!self->drains_until_idle || self->channel.state != CHANNEL_UP) {
+        return;
+    }
+    uint64_t count = acks_count_open(&self->acks);
+    uint64_t now_us = client_now_us();
+    bool is_idle = count == self->idle_count && atomic_load(&self->busy.jobs) == 0;
+    /* Between two distant calls, it has probably worked. */
+    self->idle_us = is_idle ? self->idle_us + min_u64(now_us - self->waited_us, IDLE_GAP_US) : 0;
+    self->idle_count = count;
+    self->waited_us = now_us;
+    if (self->idle_us >= (uint64_t) DRAIN_MS_DEFAULT * 1000) {
+        channel_cancel(&self->channel);
+        channel_close(&self->channel, 0, "drained");
+        client_wake(self->client);
+    }
+}
+
+uint64_t consumer_drain_check(struct rg_consumer *self, uint64_t now_us)
+{
+    if (!self->drains_until_idle || self->channel.state != CHANNEL_UP) {
+        return UINT64_MAX;
+    }
+    if (now_us >= self->idle_check_us) { /* only the program can show that it still waits */
+        self->idle_check_us = now_us + IDLE_CHECK_US;
+        consumer_wake(self);
+        consumer_schedule(self);
+        client_wake(self->client);
+    }
+    return self->idle_check_us;
+}
+
+/* Lock held. `drain_ms` 0: no limit. */
 static void drain_ask(struct rg_consumer *self, uint64_t drain_ms)
 {
+    self->drains_until_idle = drain_ms == 0;
+    drain_ms = drain_ms != 0 ? drain_ms : UINT32_MAX;
+    (void) pthread_cond_signal(&self->client->second_sender.changed);
     self->leaves_by_us = client_now_us() + drain_ms * 1000;
     atomic_store(&self->is_draining, true);
     if (self->is_moving || consumer_is_away(self)) {

@@ -1,12 +1,10 @@
-/* pull: takes delivered records one by one, and grants credit again. Runs on the thread
- * that pulls, or on the I/O thread when messages are pushed. Takes the client's lock for each
- * delivery, not for each record. */
+/* pull: takes delivered records one by one. Runs on the thread that pulls, or on the I/O thread
+ * when messages are pushed. Takes the client's lock for each delivery, not for each record. */
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
 
 #include "client/conn/call.h"
 #include "client/conn/conn.h"
@@ -15,50 +13,32 @@
 
 static bool consumer_owes_credit(const struct rg_consumer *self)
 {
-    return self->taken_messages >= (self->options.prefetch_messages + 1) / 2 ||
-           self->taken_bytes >= self->options.prefetch_bytes / 2;
+    return self->window.used_messages >= self->window.renew_at ||
+           self->window.used_bytes >= self->options.prefetch_bytes / 2;
 }
 
-/* Renew the credit that was used since the last call, if it is half of all. Lock held. */
-static void consumer_give_credit(struct rg_consumer *self)
-{
-    struct rg_client *client = self->client;
-    uint8_t bytes[2 * (PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX)];
-    if (self->taken_messages == 0 || !consumer_owes_credit(self)) {
-        return;
-    }
-    if (self->channel.state == CHANNEL_UP && client->conn.fd != -1 &&
-        (self->flags & RG_CONSUME_ON_DEMAND) == 0 &&
-        self->walk_generation == atomic_load(&self->generation)) {
-        uint8_t *at =
-            pb_put_varint(pb_put_tag(bytes, CREDIT__MESSAGES, PB_VARINT), self->taken_messages);
-        at = pb_put_varint(pb_put_tag(at, CREDIT__BYTES, PB_VARINT), self->taken_bytes);
-        channel_send(&self->channel, RAILGUN__FRAME__BODY_CREDIT,
-                     span_make(bytes, (size_t) (at - bytes)));
-        self->granted_messages += self->taken_messages;
-        client_push_out(client);
-    }
-    self->taken_messages = 0;
-    self->taken_bytes = 0;
-}
-
-/* Open the next delivery. Lock held. Returns false if there is none. */
-static bool consumer_open_next(struct rg_consumer *self)
+/* Lock held. */
+static void consumer_close_current(struct rg_consumer *self)
 {
     unsigned generation = atomic_load(&self->generation);
     walk_close(&self->walk);
     if (self->walk_generation != generation) {
         self->walk_generation = generation;
-        self->taken_messages = 0; /* each attachment begins with its full credit */
-        self->taken_bytes = 0;
+        self->window.used_messages = 0; /* each attachment begins with its full credit */
+        self->window.used_bytes = 0;
     }
-    consumer_give_credit(self);
+}
+
+/* Open the next delivery. Lock held. Returns false if there is none. */
+static bool consumer_open_next(struct rg_consumer *self)
+{
+    consumer_close_current(self);
     struct delivery *delivery = NULL;
     const struct hot_delivery *head = NULL;
     for (;;) {
         struct list *node = list_pop_front(&self->deliveries);
         if (node == NULL) {
-            consumer_give_credit(self);
+            window_ran_dry(self);
             acks_hurry(self);
             commits_hurry(self);
             return false;
@@ -68,10 +48,12 @@ static bool consumer_open_next(struct rg_consumer *self)
         if (head->base_offset < delivery->limit) {
             break;
         }
-        self->taken_messages += head->count; /* the delivery is invalid: grant its credit again */
-        self->taken_bytes += head->batch.size;
+        /* the delivery is invalid: grant its credit again */
+        self->window.used_messages += head->count;
+        self->window.used_bytes += head->batch.size;
         delivery_free(delivery);
     }
+    window_renew(self); /* not for its first record: a window of 1 holds nothing beside a job */
     consumer_note_copies(self, head);
     self->walk_stamp = atomic_load(&self->stamp);
     acks_taken(self, hot_runs_of(head), delivery->limit);
@@ -94,8 +76,8 @@ static int consumer_walk(struct rg_consumer *self, struct rg_record *ret_record)
     /* the record is invalid: grant its credit again */
     if (self->walk.offset >= atomic_load(&self->walk_limit)) {
         acks_untaken(&self->acks, walk_runs(&self->walk));
-        self->taken_messages += self->walk.left;
-        self->taken_bytes += self->walk.rest.size;
+        self->window.used_messages += self->walk.left;
+        self->window.used_bytes += self->walk.rest.size;
         walk_close(&self->walk);
         atomic_store_explicit(&self->busy.untaken, UINT64_MAX, memory_order_relaxed);
         return 0;
@@ -103,8 +85,8 @@ static int consumer_walk(struct rg_consumer *self, struct rg_record *ret_record)
     size_t before = self->walk.rest.size;
     int result = walk_next(&self->walk, ret_record);
     if (result == 1) {
-        self->taken_messages++;
-        self->taken_bytes += before - self->walk.rest.size;
+        self->window.used_messages++;
+        self->window.used_bytes += before - self->walk.rest.size;
         atomic_store_explicit(&self->busy.untaken,
                               self->walk.left != 0 ? self->walk.offset : UINT64_MAX,
                               memory_order_relaxed);
@@ -142,19 +124,22 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
     if (atomic_load(&self->is_rewinding)) {
         return 0;
     }
-    bool needs_lock = self->busy.current.announce || turn_is_taken();
+    bool needs_lock = self->busy.current.announce || turn_is_taken() ||
+                      atomic_load_explicit(&self->busy.is_guarded, memory_order_relaxed);
     int result = needs_lock ? 0 : consumer_walk(self, ret_record);
     if (result == 1 && !consumer_owes_credit(self) &&
         ret_record->offset > atomic_load(&self->walk_skipped_last)) {
+        window_count_take(&self->window);
         return 1;
     }
     client_lock(self->client);
+    busy_give_back_planned(self);
     busy_end(self);
     if (needs_lock) {
         result = consumer_walk_in_turn(self, ret_record);
     }
     if (result == 1) {
-        consumer_give_credit(self);
+        window_renew(self);
     }
     result = consumer_pass_skipped(self, result, ret_record);
     /* Older servers do not ask for announcements, but expect one for what comes again alone. */
@@ -162,8 +147,22 @@ int consumer_take(struct rg_consumer *self, struct rg_record *ret_record)
     if (result == 1 && (self->busy.current.announce || (ret_record->attempt > 1 && is_alone))) {
         busy_announce(self, ret_record->offset);
     }
+    if (result == 1) {
+        window_take(self);
+    }
     client_unlock(self->client);
     return result;
+}
+
+void consumer_waits(struct rg_consumer *self)
+{
+    busy_end(self);
+    if (atomic_load(&self->is_draining)) {
+        consumer_drain_waits(self);
+    } else if (self->walk.left == 0 && list_is_empty(&self->deliveries)) {
+        consumer_close_current(self);
+        window_ran_dry(self);
+    }
 }
 
 /* Wait for a delivery. Lock held. Returns 0, ERR_AGAIN or ERR_CLOSED. */
@@ -174,7 +173,10 @@ static int consumer_wait(struct rg_consumer *self, uint64_t until_us)
         lead_wait_for_delivery(self->client, until_us);
     }
     while (result == 0 && (list_is_empty(&self->deliveries) || atomic_load(&self->is_rewinding))) {
-        busy_end(self);
+        consumer_waits(self);
+        if (self->wake == NULL) {
+            until_us = max_u64(until_us, self->window.expects_until_us);
+        }
         result = channel_wait(&self->channel, until_us);
     }
     return result;
@@ -230,12 +232,12 @@ static int consumer_ask(struct rg_consumer *self, uint32_t count, uint64_t until
         WITH(wait_ms, (uint32_t) (until_us > now_us ? (until_us - now_us + 999) / 1000 : 0)));
     busy_end(self);
     acks_send(self); /* they may make room for the next messages */
-    self->granted_messages += count;
+    self->window.granted += count;
     int result = call_wait(self->client, &call, client_request_deadline(self->client, until_us));
     if (generation != atomic_load(&self->generation)) {
         result = 0;
     } else if (result == 0) {
-        self->granted_messages = 0;
+        self->window.granted = 0;
     } else {
         result = call.ret_field == RAILGUN__FRAME__BODY_ERROR
                      ? error_note_body(result, call.ret_body.bytes)

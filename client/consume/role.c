@@ -7,8 +7,6 @@
 
 #include "client/consume/consume.h"
 
-enum { DRAIN_MS_DEFAULT = 30000 };
-
 void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok)
 {
     struct group_spec_view spec = group_spec_view(ok->spec);
@@ -17,7 +15,7 @@ void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok
                  self->is_exclusive && spec.order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT);
     self->is_keyed = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
     self->has_gaps = self->is_keyed || spec.filter.size != 0;
-    self->group_drain_ms = spec.drain_timeout_ms != 0 ? spec.drain_timeout_ms : DRAIN_MS_DEFAULT;
+    self->group_drain_ms = spec.drain_timeout_ms != DRAIN_MS_DEFAULT ? spec.drain_timeout_ms : 0;
     consumer_set_ack_wait(self, spec.ack_wait_ms);
     self->is_active = self->is_active && ok->kept;
     self->epoch = self->is_active ? self->epoch : 0;

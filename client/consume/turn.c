@@ -99,7 +99,8 @@ bool turn_allows(struct rg_consumer *self, uint64_t offset, uint32_t isolate_ms)
     lock_take(&turn_lock);
     if (owner != NULL && owner != self) {
         is_allowed = isolate_ms == 0 && client_now_us() >= trial.alone_until_us;
-        trial.is_overdue |= isolate_ms != 0 && client_now_us() >= trial.ends_us;
+        trial.is_overdue |= is_allowed ? atomic_load(&owner->busy.jobs) != 0
+                                       : isolate_ms != 0 && client_now_us() >= trial.ends_us;
     } else if (isolate_ms != 0 && (owner == NULL || trial.first == 0)) {
         is_allowed = trial_begin(self, offset, (uint64_t) isolate_ms * 1000);
     } else if (isolate_ms != 0) {

@@ -3,7 +3,8 @@
  *
  * A consumer needs the turn to begin a suspect. It first waits until the others have finished what
  * they work on, and they begin nothing until the suspect is done. Each of these waits ends after
- * Deliver.isolate_ms. After twice that time, another suspect may take the turn away. */
+ * Deliver.isolate_ms. A handler loses the turn when they begin again. A batch needs longer, and
+ * loses it only to another suspect, after twice that time. */
 #ifndef CLIENT_CONSUME_TURN_H
 #define CLIENT_CONSUME_TURN_H
 

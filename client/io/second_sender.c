@@ -82,6 +82,7 @@ static uint64_t second_sender_turn(struct rg_client *client, uint64_t now_us)
         struct rg_consumer *consumer = consumer_of(channel);
         if (consumer != NULL) {
             next_us = min_u64(next_us, busy_check(consumer, now_us));
+            next_us = min_u64(next_us, consumer_drain_check(consumer, now_us));
             next_us = min_u64(next_us, extend_if_due(consumer, now_us));
         }
     }

@@ -33,7 +33,7 @@ static struct rg_consumer *holding_two(struct fake *fake, struct rg_client *clie
     struct rg_consumer *consumer = NULL;
     struct rg_record record;
     fake_handle(fake, BODY(CONSUME), keep);
-    ck_assert_int_eq(rg_consume(client, "s", "g", NULL, &consumer), 0);
+    ck_assert_int_eq(rg_consume(client, "s", "g", FAKE_PREFETCH, &consumer), 0);
     fake_deliver(fake, 1, 2);
     ck_assert_int_eq(rg_consumer_next(consumer, 30000, &record), 0);
     ck_assert_int_eq(rg_consumer_next(consumer, 30000, &record), 0);

@@ -19,7 +19,11 @@
 static struct rg_consumer *join(struct rg_client *client, const struct rg_consume_options *options)
 {
     struct rg_consumer *consumer = NULL;
-    int result = rg_consume(client, "s", "g", options, &consumer);
+    struct rg_consume_options fixed = *(options != NULL ? options : FAKE_PREFETCH);
+    if (fixed.prefetch_messages == 0) {
+        fixed.prefetch_messages = FAKE_PREFETCH->prefetch_messages;
+    }
+    int result = rg_consume(client, "s", "g", &fixed, &consumer);
     ck_assert_msg(result == 0, "rg_consume: %d %s", result, rg_last_error(client));
     return consumer;
 }
@@ -700,13 +704,22 @@ static void *ask_in_vain(void *consumer)
     return NULL;
 }
 
+static bool is_in_handler;
+
+static bool note_in_handler(struct fake *fake, const struct frame_view *view)
+{
+    (void) fake;
+    is_in_handler = extend_view(view->body).in_handler;
+    return true;
+}
+
 CLIENT_TEST(only_the_thread_that_has_a_suspect_asks_for_a_batch)
 {
     struct rg_consumer *consumer = join(client, NULL);
     pthread_t other;
     LOCAL_BUF(batch);
     LOCAL_BUF(body);
-    fake_handle(fake, BODY(EXTEND), fake_say_nothing);
+    fake_handle(fake, BODY(EXTEND), note_in_handler);
     batch_append(&batch, span_of("m1"), (struct span){0}, (struct span){0}, (struct span){0});
     fake_send(fake, FAKE_CHANNEL, 0, BODY(DELIVER),
               VIEW_WRITE(&body, deliver, .base_offset = 1, .count = 1, .announce = true,
@@ -714,9 +727,12 @@ CLIENT_TEST(only_the_thread_that_has_a_suspect_asks_for_a_batch)
     expect_message(consumer, 1);
     ck_assert_int_eq(pthread_create(&other, NULL, ask_in_vain, consumer), 0);
     ck_assert_int_eq(pthread_join(other, NULL), 0);
-    fake_ping(client);
-    ck_assert_uint_eq(fake_frames(fake, BODY(EXTEND)), 1);
+    AWAIT(fake, is_in_handler, "another thread has asked for a batch");
     (void) ask_in_vain(consumer);
-    fake_await_frames(fake, BODY(EXTEND), 2);
+    AWAIT(fake, !is_in_handler, "the same thread has not asked for a batch");
+    rg_job_begin(consumer);
+    AWAIT(fake, is_in_handler, "a job is a batch");
+    rg_job_end(consumer);
+    AWAIT(fake, !is_in_handler, "the job has not ended");
     rg_consumer_close(&consumer);
 }

@@ -31,7 +31,7 @@ static void tell(struct fake *fake, uint64_t type, uint64_t first, uint64_t last
 static struct rg_consumer *take_one_too_long(struct fake *fake, struct rg_client *client)
 {
     struct rg_consumer *consumer = NULL;
-    ck_assert_int_eq(rg_consume(client, "s", "g", NULL, &consumer), 0);
+    ck_assert_int_eq(rg_consume(client, "s", "g", FAKE_PREFETCH, &consumer), 0);
     fake_deliver(fake, 1, 3);
     expect_message(consumer, 1);
     tell(fake, EVENT(DEADLINE), 1, 3);
@@ -84,7 +84,7 @@ static bool deliver_then_answer(struct fake *fake, const struct frame_view *view
 CLIENT_TEST(a_copy_that_overtakes_the_answer_to_a_reject_is_dropped)
 {
     struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
-    ck_assert_int_eq(rg_consume(client, "s", "g", NULL, &consumer), 0);
+    ck_assert_int_eq(rg_consume(client, "s", "g", FAKE_PREFETCH, &consumer), 0);
     fake_deliver(fake, 1, 1);
     expect_message(consumer, 1);
     fake_handle(fake, BODY(ACK), deliver_then_answer);
@@ -108,7 +108,7 @@ static bool deliver_then_refuse(struct fake *fake, const struct frame_view *view
 CLIENT_TEST(a_stale_acknowledgement_drops_nothing)
 {
     struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
-    ck_assert_int_eq(rg_consume(client, "s", "g", NULL, &consumer), 0);
+    ck_assert_int_eq(rg_consume(client, "s", "g", FAKE_PREFETCH, &consumer), 0);
     fake_deliver(fake, 1, 1);
     expect_message(consumer, 1);
     fake_handle(fake, BODY(ACK), deliver_then_refuse);
@@ -119,7 +119,7 @@ CLIENT_TEST(a_stale_acknowledgement_drops_nothing)
 CLIENT_TEST(old_copies_may_be_acknowledged_while_the_new_ones_are_taken)
 {
     struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
-    ck_assert_int_eq(rg_consume(client, "s", "g", NULL, &consumer), 0);
+    ck_assert_int_eq(rg_consume(client, "s", "g", FAKE_PREFETCH, &consumer), 0);
     fake_deliver(fake, 1, 3);
     for (uint64_t offset = 1; offset <= 3; offset++) {
         expect_message(consumer, offset);
@@ -137,7 +137,7 @@ CLIENT_TEST(old_copies_may_be_acknowledged_while_the_new_ones_are_taken)
 CLIENT_TEST(a_message_that_is_taken_back_from_the_middle_of_a_delivery_is_not_shown)
 {
     struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
-    ck_assert_int_eq(rg_consume(client, "s", "g", NULL, &consumer), 0);
+    ck_assert_int_eq(rg_consume(client, "s", "g", FAKE_PREFETCH, &consumer), 0);
     fake_deliver(fake, 1, 3);
     tell(fake, EVENT(DEADLINE), 2, 2);
     fake_ping(client);
@@ -149,7 +149,7 @@ CLIENT_TEST(an_in_memory_group_that_is_created_again_repeats_nothing_that_was_se
 {
     struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
     struct buf cancel CLOSED_BY(buf_release) = {0};
-    ck_assert_int_eq(rg_consume(client, "s", NULL, NULL, &consumer), 0);
+    ck_assert_int_eq(rg_consume(client, "s", NULL, FAKE_PREFETCH, &consumer), 0);
     fake_deliver(fake, 1, 2);
     expect_message(consumer, 1);
     expect_message(consumer, 2);

@@ -93,7 +93,9 @@ void fake_send_raw(struct fake *fake, struct span bytes);
 void fake_send_error(struct fake *fake, uint32_t channel, uint64_t corr, int code,
                      const char *detail);
 void fake_send_publish_ok(struct fake *fake, uint64_t corr, uint64_t base, uint32_t count);
-/* Deliver `count` records "m<offset>" to the last consumer. */
+/* Deliver `count` records "m<offset>" to the last consumer. That does not wait for credit, so the
+ * consumer needs options such as these. */
+#define FAKE_PREFETCH (&(const struct rg_consume_options){.prefetch_messages = 4096})
 void fake_deliver(struct fake *fake, uint64_t base, uint32_t count);
 void fake_hang_up(struct fake *fake);
 uint32_t fake_count(struct span publish_body);

@@ -215,7 +215,7 @@ TEST(acknowledgements_go_out_between_slow_messages_of_one_delivery)
     struct slices slices = {.fake = fake};
     struct rg_client *client = fake_client(fake, NULL);
     struct rg_consume_options options = {
-        .on_message = work_a_while, .auto_ack = true, .ud = &slices};
+        .prefetch_messages = 8, .on_message = work_a_while, .auto_ack = true, .ud = &slices};
     struct rg_consumer *consumer = NULL;
     ck_assert_int_eq(rg_consume(client, "s", "g", &options, &consumer), 0);
     fake_deliver(fake, 1, 3);

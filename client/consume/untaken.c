@@ -1,0 +1,63 @@
+/* untaken: counts and gives back the messages that have arrived, but that the program has not
+ * taken. Must never give back as unseen what the program has taken. */
+#include "common/base/minmax.h"
+
+#include "client/consume/consume.h"
+
+uint64_t untaken_in_current(const struct rg_consumer *self)
+{
+    struct hot_runs runs = hot_runs_of(&self->busy.current);
+    uint64_t from = atomic_load(&self->busy.untaken);
+    uint64_t count = 0;
+    for (struct hot_range run; from != UINT64_MAX && hot_runs_next(&runs, &run);) {
+        count += run.last >= from ? run.last - max_u64(run.first, from) + 1 : 0;
+    }
+    return count;
+}
+
+uint64_t untaken_count(const struct rg_consumer *self)
+{
+    uint64_t count = untaken_in_current(self);
+    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
+        count += delivery->head.base_offset < delivery->limit ? delivery->head.count : 0;
+    }
+    return count;
+}
+
+struct ranges *untaken_drop(struct rg_consumer *self)
+{
+    struct ranges *untaken = ranges_new();
+    struct hot_runs runs = hot_runs_of(&self->busy.current);
+    uint64_t from = atomic_load(&self->busy.untaken);
+    struct hot_range run;
+    struct hot_range held;
+    acks_send(self);
+    while (hot_runs_next(&runs, &run)) {
+        for (run.first = max_u64(run.first, from);
+             acks_take_held(&self->acks, &run.first, run.last, &held);) {
+            ranges_set(untaken, held.first, held.last, 0);
+        }
+    }
+    consumer_skip(self, from, UINT64_MAX - 1);
+    self->busy.current.count = 0;
+    LIST_EACH (struct delivery, delivery, &self->deliveries, of_queue) {
+        runs = hot_runs_of(&delivery->head);
+        while (hot_runs_next(&runs, &run) && run.first < delivery->limit) {
+            ranges_set(untaken, run.first, min_u64(run.last, delivery->limit - 1), 0);
+        }
+        delivery->limit = 0; /* its credit is granted again when the program gets to it */
+    }
+    return untaken;
+}
+
+void untaken_give_back(struct rg_consumer *self, struct ranges *untaken)
+{
+    const struct nack_item unseen = {.has_delay = true, .is_unseen = true};
+    LOCAL_BUF(body);
+    RANGE_EACH (range, untaken) {
+        acks_append_nack(&body, &unseen, range.first, range.last);
+        acks_queue_if_long(self, &body);
+    }
+    acks_queue_frame(self, &body);
+    ranges_destroy(&untaken);
+}
