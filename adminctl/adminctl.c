@@ -10,6 +10,7 @@
 #include "adminctl/base/ctl.h"
 #include "adminctl/manual.h"
 #include "adminctl/base/options.h"
+#include "adminctl/records/guard.h"
 
 static void print_help(const struct option_spec *specs, size_t spec_count)
 {
@@ -78,8 +79,11 @@ int main(int argc, char **argv)
         {"namespace", 'N', OPTION_TEXT, &ctl.namespace_, "NAME",
          "namespace of all names: streams, groups, topics (default \"default\")"},
         {"timeout", 0, OPTION_DURATION, &ctl.timeout_ms, "TIME",
-         "how long to wait for an answer (default 10s)"},
+         "how long to wait for a server's answer (default 10s)"},
     };
+    if (argc == 1 && strcmp(argv[0], GUARD_NAME) == 0) {
+        return guard_main();
+    }
     descriptors_fill_standard();
     /* A write to a closed pipe must return an error, which is reported, and not end the program. */
     (void) signal(SIGPIPE, SIG_IGN);

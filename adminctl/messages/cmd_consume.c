@@ -1,16 +1,16 @@
 /* consume: joins a group, prints its messages or runs a command for each of them, and acknowledges
  * those that succeeded. */
-#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/base/buf.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/progress.h"
-#include "adminctl/messages/member.h"
+#include "adminctl/messages/jobs.h"
 #include "adminctl/records/format.h"
 #include "adminctl/records/message.h"
 
@@ -24,6 +24,7 @@ enum {
 struct consuming {
     struct member member;
     const char *format;
+    uint64_t concurrency;
     uint64_t nack_every;
     bool rejects_all;
     struct rg_nack nack;
@@ -58,75 +59,48 @@ static int mark_done(struct consuming *self, uint64_t offset)
 {
     int result = 0;
     if (self->unacked_first != 0 &&
-        (offset != self->unacked_last + 1 || self->unacked_by != self->member.consumer)) {
+        (offset != self->unacked_last + 1 || self->unacked_by != self->member.current->consumer)) {
         result = flush(self);
     }
     self->unacked_first = self->unacked_first == 0 ? offset : self->unacked_first;
     self->unacked_last = offset;
-    self->unacked_by = self->member.consumer;
+    self->unacked_by = self->member.current->consumer;
     self->acked++;
     return result;
 }
 
-static int give_back(struct consuming *self, const struct rg_record *record)
+/* Is this message nacked unseen, because of --reject or --nack-every? */
+static bool is_refused(const void *ud, const struct rg_record *record)
 {
-    struct rg_nack nack = self->nack;
-    self->nacked++;
-    /* Ctrl-C ends the command, too: do not count that as a failure */
-    if (self->failures > 0 && message_is_stopped()) {
-        nack = (struct rg_nack){.uncounted = true};
-        return rg_nack_with(self->member.consumer, record->offset, record->offset, &nack);
-    }
-    if (self->failures > 0 && nack.reason == NULL) {
-        nack.reason = "the command failed";
-    }
-    if (nack.delay_ms == RETRY_USUAL) {
-        nack.delay_ms = member_retry_ms(&self->member, record);
-    }
-    if (self->failures == 1 && self->member.is_ordered && !nack.reject) {
-        ctl_note("the command failed on offset %llu. This group has strict order, so later "
-                 "messages wait until it succeeds. To get past it, use --reject or configure a "
-                 "dead-letter stream",
-                 (unsigned long long) record->offset);
-    }
-    if (self->failures > 0 && nack.delay_ms == 0) {
-        /* the message is delivered again at once: avoid a busy loop if the command always fails */
-        uint64_t pause_ms = self->failures * PAUSE_STEP_MS;
-        (void) poll(NULL, 0, (int) (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS));
-    }
-    return rg_nack_with(self->member.consumer, record->offset, record->offset, &nack);
+    const struct consuming *self = ud;
+    return self->rejects_all ||
+           (self->nack_every > 0 && record->attempt <= 1 && record->offset % self->nack_every == 0);
 }
 
 static int take(struct consuming *self, const struct rg_record *record)
 {
+    const struct ctl *ctl = self->member.ctl;
+    const struct member_lane *lane = self->member.current;
     self->received++;
     self->redelivered += record->attempt > 1;
-    bool nack = self->rejects_all || (self->nack_every > 0 && record->attempt <= 1 &&
-                                      record->offset % self->nack_every == 0);
-    if (!nack && self->member.command != NULL) {
-        nack = !member_exec(&self->member, record, NULL, 0);
-        self->failures = nack ? self->failures + 1 : 0;
+    if (is_refused(self, record)) {
+        self->nacked++;
+        return rg_nack_with(lane->consumer, record->offset, record->offset, &self->nack);
     }
-    if (nack) {
-        return give_back(self, record);
-    }
-    if (self->member.command == NULL) {
-        format_record_in(&self->out, self->member.ctl->format == OUTPUT_JSON ? NULL : self->format,
-                         record,
-                         self->member.ctl->partitions->count > 1 ? &self->member.partition : NULL);
-    }
+    format_record_in(&self->out, ctl->format == OUTPUT_JSON ? NULL : self->format, record,
+                     ctl->partitions->count > 1 ? &lane->partition : NULL);
     return mark_done(self, record->offset);
 }
 
-static int consume_all(struct consuming *self, uint64_t count, uint64_t idle_ms, uint64_t rate)
+static int print_all(struct consuming *self, uint64_t count, uint64_t idle_ms, uint64_t rate)
 {
     struct progress progress;
     uint64_t last_ms = ctl_now_ms();
     uint64_t flushed_ms = 0;
     int result = 0;
     progress_start(&progress, "consumed", 0, rate);
-    /* the line would get between the messages, or into what the command prints */
-    progress.on_terminal &= self->member.command == NULL && isatty(STDOUT_FILENO) == 0;
+    /* the line would get between the messages */
+    progress.on_terminal &= isatty(STDOUT_FILENO) == 0;
     while (result == 0 && !message_is_stopped() &&
            self->acked + (self->rejects_all ? self->nacked : 0) < count) {
         struct rg_record record;
@@ -148,8 +122,7 @@ static int consume_all(struct consuming *self, uint64_t count, uint64_t idle_ms,
         if (result == 0) {
             last_ms = ctl_now_ms();
             result = take(self, &record);
-            if (result == 0 && (self->member.command != NULL || self->out.size >= 64 << 10 ||
-                                last_ms - flushed_ms >= FLUSH_MS)) {
+            if (result == 0 && (self->out.size >= 64 << 10 || last_ms - flushed_ms >= FLUSH_MS)) {
                 result = flush(self);
                 flushed_ms = last_ms;
             }
@@ -159,6 +132,71 @@ static int consume_all(struct consuming *self, uint64_t count, uint64_t idle_ms,
     int flushed = flush(self);
     (void) progress_stop(&progress);
     return result < 0 ? result : flushed;
+}
+
+static struct rg_nack nack_of(struct consuming *self, struct jobs *jobs, const struct job *job)
+{
+    struct rg_nack nack = self->nack;
+    if (job->outcome == JOB_INTERRUPTED) {
+        return (struct rg_nack){.uncounted = true};
+    }
+    if (nack.delay_ms == RETRY_USUAL) {
+        nack.delay_ms = member_retry_ms(&self->member, &job->record);
+    }
+    if (job->outcome == JOB_SKIPPED) {
+        return nack;
+    }
+    nack.reason = nack.reason != NULL ? nack.reason : job->reason;
+    if (++self->failures == 1 && self->member.is_ordered && !nack.reject) {
+        ctl_note("the command failed on offset %llu. This group has strict order, so later "
+                 "messages wait until it succeeds. To get past it, use --reject or configure a "
+                 "dead-letter stream",
+                 (unsigned long long) job->record.offset);
+    }
+    if (nack.delay_ms == 0) {
+        /* the message is delivered again at once: avoid a busy loop if the command always fails */
+        jobs_pause(jobs, min_u64(self->failures * PAUSE_STEP_MS, PAUSE_MAX_MS));
+    }
+    return nack;
+}
+
+static int settle(struct consuming *self, struct jobs *jobs, const struct job *job)
+{
+    uint64_t offset = job->record.offset;
+    self->received++;
+    self->redelivered += job->record.attempt > 1;
+    if (job->outcome == JOB_DONE) {
+        self->acked++;
+        self->failures = 0;
+        return job->is_stale ? 0 : rg_ack(job->lane->consumer, offset, offset);
+    }
+    const struct rg_nack nack = nack_of(self, jobs, job);
+    self->nacked++;
+    return job->is_stale ? 0 : rg_nack_with(job->lane->consumer, offset, offset, &nack);
+}
+
+static int run_all(struct consuming *self)
+{
+    struct member *member = &self->member;
+    const struct jobs_options options = {
+        .places = self->concurrency, .skips = is_refused, .ud = self};
+    struct jobs *jobs = jobs_new(member, options);
+    int result = 0;
+    if (member->is_ordered && self->concurrency > member->lane_count) {
+        ctl_note("this group has strict order, so its commands run one at a time%s",
+                 member->lane_count > 1 ? " in each partition" : "");
+    }
+    while (result == 0 && self->acked < member->count && !jobs_are_idle(jobs) &&
+           (!message_is_stopped() || jobs_are_running(jobs))) {
+        const struct job *job = NULL;
+        result = jobs_next(jobs, member->count - self->acked, &job);
+        if (result == 0) {
+            result = settle(self, jobs, job);
+        }
+        result = result == RG_ERR_AGAIN ? 0 : result;
+    }
+    jobs_destroy(&jobs);
+    return result;
 }
 
 /* Join, consume, leave. Returns an exit code. */
@@ -180,7 +218,9 @@ static int run(struct consuming *self, const char *stream)
                  "delivered again. To set one: adminctl group set %s %s dlq.stream=NAME",
                  member->group, stream, member->group);
     }
-    result = consume_all(self, member->count, member->idle_ms, member->rate);
+    result = member->command != NULL
+                 ? run_all(self)
+                 : print_all(self, member->count, member->idle_ms, member->rate);
     member_leave(member, result);
     buf_release(&self->out);
     ctl_note("received %llu, acknowledged %llu, nacked %llu, redelivered %llu",
@@ -203,6 +243,12 @@ static int check(struct consuming *self, const char *nack_delay)
         return ctl_usage("consume: --format: %s", format_check(self->format));
     }
     bool has_command = self->member.command != NULL;
+    if (self->concurrency == 0 || self->concurrency > JOBS_PLACES_MAX) {
+        return ctl_usage("consume: --concurrency is between 1 and %d", JOBS_PLACES_MAX);
+    }
+    if (self->concurrency > 1 && !has_command) {
+        return ctl_usage("consume: --concurrency needs --exec");
+    }
     self->rejects_all = self->nack.reject && !has_command && self->nack_every == 0;
     if (nack_delay == NULL) {
         self->nack.delay_ms = has_command ? RETRY_USUAL : 0;
@@ -214,14 +260,16 @@ static int check(struct consuming *self, const char *nack_delay)
     return 0;
 }
 
-static struct consuming consuming = {.member = {.verb = "consume", .count = UINT64_MAX},
-                                     .format = "%p\\n"};
+static struct consuming consuming = {
+    .member = {.verb = "consume", .count = UINT64_MAX}, .concurrency = 1, .format = "%p\\n"};
 static const char *given_nack_delay;
 static const struct option_spec consume_specs[] = {
     MEMBER_OPTIONS(&consuming.member),
     {"exec", 'e', OPTION_TEXT, &consuming.member.command, "CMD",
      "run CMD for each message (payload on its input): exit code 0 acknowledges it, any other "
      "returns it to the group"},
+    {"concurrency", 0, OPTION_NUMBER, &consuming.concurrency, "N",
+     "with --exec: run up to N commands at once (default 1)"},
     {"ephemeral", 0, OPTION_FLAG, &consuming.member.options.ephemeral, NULL,
      "join an in-memory group, deleted 5 s after its last consumer left; -g is optional"},
     {"nack-every", 0, OPTION_NUMBER, &consuming.nack_every, "N",
@@ -233,7 +281,8 @@ static const struct option_spec consume_specs[] = {
     {"reject", 0, OPTION_FLAG, &consuming.nack.reject, NULL,
      "make nacked messages dead letters at once; without --exec and --nack-every: all "
      "messages"},
-    {"reason", 0, OPTION_TEXT, &consuming.nack.reason, "TEXT", "reason of the nacks, for people"},
+    {"reason", 0, OPTION_TEXT, &consuming.nack.reason, "TEXT",
+     "reason of the nacks, for people (default: how the command has failed)"},
     {"format", 'f', OPTION_TEXT, &consuming.format, "TEXT",
      "as for `read`, and %a attempt %e epoch; default '%p\\n'"},
 };
@@ -255,8 +304,10 @@ const struct command consume_commands[] = {
      .help =
          "Join a group and print its messages, or run a command for each. Messages are "
          "acknowledged when they are printed, or when the command ends with exit code 0. Runs "
-         "until Ctrl-C.\nIf the command fails, the message is delivered again later. Other "
-         "messages are delivered in the meantime, except in an exclusive group with strict order.",
+         "until Ctrl-C or SIGTERM, and then waits for the running commands; a second signal "
+         "kills them.\nIf the command fails, the message is delivered again later. Other "
+         "messages are delivered in the meantime, except in an exclusive group with strict order.\n"
+         "A command's time limit is --max-work; --timeout is the wait for a server's answer.",
      OPTIONS(consume_specs),
      PARTITIONS(.runs_once = true, .positions = "from"),
      .run = cmd_consume},

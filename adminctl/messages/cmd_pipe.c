@@ -13,7 +13,7 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/base/request.h"
-#include "adminctl/messages/member.h"
+#include "adminctl/messages/jobs.h"
 #include "adminctl/records/message.h"
 
 enum { OUTPUT_BYTES_MAX = 4 << 20, WAIT_MS = 100, NOTE_PAUSE_MS = 10000 };
@@ -26,7 +26,6 @@ struct stage {
     const char *first_target;            /* the stream of partition 0 */
     char target_name[NAME_SIZE_MAX + 1]; /* of one of them */
     bool by_lines;
-    struct buf printed;  /* what the command has printed */
     struct buf headers;  /* struct rg_header */
     uint64_t event_ms;   /* of the current input */
     struct buf messages; /* struct rg_message */
@@ -112,11 +111,12 @@ static const char *target_of(struct stage *self, const struct rg_record *record)
     }
     return partitions_name(self->target,
                            record->key.size != 0 ? partition_of_key(record->key, count)
-                                                 : self->member.partition % count,
+                                                 : self->member.current->partition % count,
                            self->target_name);
 }
 
-static struct rg_output outputs_of(struct stage *self, const struct rg_record *record)
+static struct rg_output outputs_of(struct stage *self, const struct rg_record *record,
+                                   struct span printed)
 {
     struct rg_header header;
     buf_reset(&self->headers);
@@ -138,9 +138,9 @@ static struct rg_output outputs_of(struct stage *self, const struct rg_record *r
     if (self->member.command == NULL) {
         add_output(self, model, record->payload.data, record->payload.size);
     }
-    for (size_t at = 0; at < self->printed.size;) {
-        const uint8_t *begin = self->printed.data + at;
-        size_t size = self->printed.size - at;
+    for (size_t at = 0; at < printed.size;) {
+        const uint8_t *begin = printed.data + at;
+        size_t size = printed.size - at;
         const uint8_t *end = self->by_lines ? memchr(begin, '\n', size) : NULL;
         size = end != NULL ? (size_t) (end - begin) : size;
         add_output(self, model, begin, size);
@@ -150,14 +150,32 @@ static struct rg_output outputs_of(struct stage *self, const struct rg_record *r
                               self->messages.size / sizeof(model)};
 }
 
-static int give_back(struct stage *self, const struct rg_record *record)
+/* `record` is the member's last one. `printed`: the output of its command. */
+static void commit(struct stage *self, const struct rg_record *record, struct span printed)
 {
-    bool is_too_long = self->printed.size > OUTPUT_BYTES_MAX;
-    struct rg_nack nack = {.uncounted = true}; /* Ctrl-C ends the command, too */
-    if (!message_is_stopped()) {
+    const struct rg_output output = outputs_of(self, record, printed);
+    const struct rg_txn txn = {&record->offset, 1, &output, output.count > 0 ? 1 : 0};
+    self->begun++;
+    int result = rg_commit_async(self->member.current->consumer, &txn, on_committed, self);
+    if (result != 0) {
+        on_committed(self, result);
+    }
+}
+
+static int settle(struct stage *self, const struct job *job)
+{
+    const struct rg_record *record = &job->record;
+    struct rg_nack nack = {.uncounted = true};
+    if (job->is_stale) {
+        return 0;
+    }
+    if (job->outcome == JOB_DONE) {
+        commit(self, record, buf_span(&job->output));
+        return 0;
+    }
+    if (job->outcome == JOB_FAILED) {
         nack = (struct rg_nack){.delay_ms = member_retry_ms(&self->member, record),
-                                .reason = is_too_long ? "the command printed more than 4 MiB"
-                                                      : "the command failed"};
+                                .reason = job->reason};
         self->failed_commands++;
         if (record->attempt <= 1 || self->failed_commands == 1) {
             ctl_note("offset %llu: %s; the message comes again%s",
@@ -165,27 +183,43 @@ static int give_back(struct stage *self, const struct rg_record *record)
                      self->member.is_ordered ? ", and later ones wait for it" : "");
         }
     }
-    return rg_nack_with(self->member.consumer, record->offset, record->offset, &nack);
+    return rg_nack_with(job->lane->consumer, record->offset, record->offset, &nack);
 }
 
-static int process(struct stage *self, const struct rg_record *record)
+static bool is_over(const struct stage *self)
 {
-    bool has_command = self->member.command != NULL;
-    buf_reset(&self->printed);
-    if (has_command && !member_exec(&self->member, record, &self->printed, OUTPUT_BYTES_MAX)) {
-        return give_back(self, record);
-    }
-    const struct rg_output output = outputs_of(self, record);
-    const struct rg_txn txn = {&record->offset, 1, &output, output.count > 0 ? 1 : 0};
-    self->begun++;
-    int result = rg_commit_async(self->member.consumer, &txn, on_committed, self);
-    if (result != 0) {
-        on_committed(self, result);
-    }
-    return 0;
+    return self->error != 0 || message_is_stopped() || self->committed >= self->member.count;
 }
 
-static int process_all(struct stage *self)
+/* The open commits may be enough for --count. */
+static bool wants_more(const struct stage *self)
+{
+    return self->member.count == UINT64_MAX ||
+           self->begun - self->refused - self->unknown < self->member.count;
+}
+
+/* One command runs at a time, so that the outputs keep the order of their messages. */
+static int run_all(struct stage *self)
+{
+    const struct jobs_options options = {.places = 1, .output_max = OUTPUT_BYTES_MAX};
+    struct jobs *jobs = jobs_new(&self->member, options);
+    int result = 0;
+    while (result == 0 && !jobs_are_idle(jobs) && (!is_over(self) || jobs_are_running(jobs))) {
+        const struct job *job = NULL;
+        result = jobs_next(jobs, wants_more(self) ? 1 : 0, &job);
+        if (result == 0) {
+            result = settle(self, job);
+        }
+        if (open_commits(self) > 0) { /* their messages may come again */
+            jobs_pause(jobs, 0);
+        }
+        result = result == RG_ERR_AGAIN ? 0 : result;
+    }
+    jobs_destroy(&jobs);
+    return result;
+}
+
+static int copy_all(struct stage *self)
 {
     struct member *member = &self->member;
     struct progress progress;
@@ -193,20 +227,17 @@ static int process_all(struct stage *self)
     uint64_t busy_ms = now_ms;
     int result = 0;
     progress_start(&progress, "processed", 0, member->rate);
-    progress.on_terminal &= member->command == NULL; /* its errors go to the same terminal */
-    while (result == 0 && self->error == 0 && !message_is_stopped() &&
-           self->committed < member->count) {
+    while (result == 0 && !is_over(self)) {
         struct rg_record record;
         result = RG_ERR_AGAIN;
-        if (member->count == UINT64_MAX ||
-            self->begun - self->refused - self->unknown < member->count) {
+        if (wants_more(self)) {
             result = member_next(member, WAIT_MS, &record);
         } else {
-            (void) poll(NULL, 0, 1); /* the open commits may be enough */
+            (void) poll(NULL, 0, 1);
         }
         bool has_record = result == 0;
         if (has_record) {
-            result = process(self, &record);
+            commit(self, &record, (struct span){0});
             progress_step(&progress, 1);
         }
         now_ms = ctl_now_ms();
@@ -279,7 +310,7 @@ static int run(struct stage *self)
     if (member->command != NULL) {
         member_describe(member, self->source);
     }
-    result = process_all(self);
+    result = member->command != NULL ? run_all(self) : copy_all(self);
     while (open_commits(self) > 0) { /* each has a deadline */
         (void) poll(NULL, 0, 1);
     }
@@ -320,7 +351,6 @@ static int cmd_pipe(struct ctl *ctl)
         return ctl_usage("pipe: --lines needs --exec");
     }
     int code = member_check(&stage.member) != 0 ? CTL_USAGE : run(&stage);
-    buf_release(&stage.printed);
     buf_release(&stage.headers);
     buf_release(&stage.messages);
     return code;
@@ -333,7 +363,8 @@ const struct command pipe_commands[] = {
              "them. A message is acknowledged together with its outputs, so they are stored "
              "exactly once, even if this program or a server is killed. Outputs have the key and "
              "the headers of their message. Runs until Ctrl-C.\nThe command may run more than once "
-             "for a message. If it fails, the message is delivered again later.",
+             "for a message. If it fails or takes longer than --max-work, the message is delivered "
+             "again later.",
      OPTIONS(pipe_specs),
      PARTITIONS(.runs_once = true, .positions = "from"),
      .run = cmd_pipe},

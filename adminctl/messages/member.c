@@ -1,7 +1,9 @@
 /* member: a consumer of a group for `consume` and `pipe`. Owns the consumer; never acknowledges. */
 #include "adminctl/messages/member.h"
 
-#include <time.h>
+#include <errno.h>
+#include <poll.h>
+#include <sys/eventfd.h>
 
 #include "client/consume/wakeup.h"
 #include "common/base/backoff.h"
@@ -9,18 +11,17 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/store/fs.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/message.h"
 
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
-#include "adminctl/records/exec.h"
 #include "adminctl/records/message.h"
 #include "adminctl/spec/spread.h"
 #include "adminctl/spec/warnings.h"
 
-enum { RETRY_FIRST_MS = 100, RETRY_MAX_MS = 60000, USUAL_PREFETCH = 4096 };
-enum { COMMAND_DRAIN_MS = 600 * 1000 }; /* the longest that a server allows */
+enum { RETRY_FIRST_MS = 100, RETRY_MAX_MS = 60000 };
 enum { TURN_MESSAGES = 256, TOPIC_PREFETCH_BYTES = 16 << 20 };
 
 /* What happens to all partitions is said once. */
@@ -130,19 +131,18 @@ int member_check(struct member *self)
     options->on_gap = (enum rg_on_gap) self->on_gap;
     options->priority = (uint32_t) self->priority;
     options->strict |= self->filter != NULL; /* a filter must never be ignored */
-    if (self->prefetch > 0) {
-        options->prefetch_messages = (uint32_t) self->prefetch;
-    } else if (self->command != NULL) {
-        options->prefetch_messages = 1;
-    } else if (self->rate > 0 && self->rate < USUAL_PREFETCH) {
-        options->prefetch_messages = (uint32_t) self->rate / 10 + 1;
+    options->prefetch_messages = (uint32_t) self->prefetch;
+    if (self->command != NULL && self->max_work_ms == 0 && options_has(span_of("timeout"))) {
+        ctl_note(
+            "--timeout is the wait for a server's answer. To limit the command, use --max-work");
     }
     return 0;
 }
 
 static void on_arrival(void *ud)
 {
-    (void) sem_post(ud); /* it fails only if the semaphore is far above 0 */
+    const struct member *self = ud;
+    (void) eventfd_write(self->wakeup, 1); /* it fails only far above 0 */
 }
 
 static int join_lane(struct member_lane *lane, const char *stream, unsigned flags)
@@ -153,7 +153,7 @@ static int join_lane(struct member_lane *lane, const char *stream, unsigned flag
     self->options.ud = lane;
     int result = rg_consume_with(client, stream, self->group, &self->options, self->filter, flags,
                                  &lane->consumer);
-    if (result == RG_OK) {
+    if (result == RG_OK && self->command == NULL) { /* jobs.c limits commands */
         result = rg_consumer_limit_work(lane->consumer, (uint32_t) self->max_work_ms);
     }
     if (result == RG_ERR_DIFFERS && self->group != NULL) {
@@ -166,8 +166,8 @@ static int join_lane(struct member_lane *lane, const char *stream, unsigned flag
         return ctl_fail(self->ctl, result, rg_last_error(client),
                         "cannot join group '%s' of stream '%s'", or_empty(self->group), stream);
     }
-    if (self->lane_count > 1) {
-        consumer_set_wakeup(lane->consumer, on_arrival, &self->arrivals);
+    if (self->lane_count > 1 || self->command != NULL) {
+        consumer_set_wakeup(lane->consumer, on_arrival, self);
     }
     return 0;
 }
@@ -186,10 +186,27 @@ static int check_new_filter(const struct member *self, const char *stream)
                                                            : 0;
 }
 
+/* The library's default suits all but commands in an exclusive group, where each nack or takeover
+ * would cost thousands of messages an attempt. Partitions share what is fetched ahead. */
+static void choose_prefetch(struct member *self, const char *stream)
+{
+    struct rg_consume_options *options = &self->options;
+    if (options->prefetch_messages != 0) {
+        options->prefetch_messages = (uint32_t) max_u64(self->prefetch / self->lane_count, 1);
+    } else if (self->command != NULL) {
+        self->is_exclusive = strcmp(or_empty(self->mode), "exclusive") == 0; /* if it is new */
+        member_describe(self, stream);
+        options->prefetch_messages = self->is_exclusive ? 1 : 0;
+    }
+    if (self->lane_count > 1) {
+        options->prefetch_bytes = TOPIC_PREFETCH_BYTES / max_u64(self->lane_count, 4);
+    }
+}
+
 int member_join(struct member *self, const char *stream, unsigned flags)
 {
     const struct partitions *chosen = self->ctl->partitions;
-    struct rg_consume_options *options = &self->options;
+    const struct rg_consume_options *options = &self->options;
     int refused = check_new_filter(self, stream);
     if (refused != 0) {
         return refused;
@@ -201,15 +218,13 @@ int member_join(struct member *self, const char *stream, unsigned flags)
             return result;
         }
     }
+    self->wakeup = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (self->wakeup < 0) {
+        return ctl_refuse(RG_ERR_IO, "cannot wait for messages: %s", strerror(errno));
+    }
     self->lane_count = chosen->is_whole ? chosen->count : 1;
     self->lanes = MEM_NEW_ARRAY(self->lane_count, struct member_lane);
-    (void) sem_init(&self->arrivals, 0, 0); /* cannot fail */
-    if (chosen->is_whole) {                 /* the partitions share what is fetched ahead */
-        uint32_t total =
-            options->prefetch_messages != 0 ? options->prefetch_messages : 4 * USUAL_PREFETCH;
-        options->prefetch_messages = (uint32_t) max_u64(total / chosen->count, 1);
-        options->prefetch_bytes = TOPIC_PREFETCH_BYTES / max_u64(chosen->count, 4);
-    }
+    choose_prefetch(self, stream);
     for (uint32_t i = 0; i < self->lane_count; i++) {
         self->lanes[i] = (struct member_lane){.member = self, .partition = chosen->current + i};
         int result =
@@ -227,9 +242,10 @@ static int take_next(struct member *self, uint32_t timeout_ms, struct rg_record 
 {
     int result = RG_ERR_AGAIN;
     for (uint32_t i = 0; i < self->lane_count && result == RG_ERR_AGAIN; i++) {
-        self->consumer = self->lanes[self->lane].consumer;
-        self->partition = self->lanes[self->lane].partition;
-        result = rg_consumer_next(self->consumer, timeout_ms, ret_record);
+        self->current = &self->lanes[self->lane];
+        if (!self->current->is_held) {
+            result = rg_consumer_next(self->current->consumer, timeout_ms, ret_record);
+        }
         if (result != 0 || self->command != NULL || ++self->taken == TURN_MESSAGES) {
             self->lane = (self->lane + 1) % self->lane_count;
             self->taken = 0;
@@ -240,21 +256,16 @@ static int take_next(struct member *self, uint32_t timeout_ms, struct rg_record 
 
 int member_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record)
 {
-    struct timespec until;
-    if (self->lane_count == 1) {
+    struct pollfd arrival = {.fd = self->wakeup, .events = POLLIN};
+    eventfd_t wakeups = 0;
+    if (self->lane_count == 1 || timeout_ms == 0) {
         return take_next(self, timeout_ms, ret_record);
     }
-    while (sem_trywait(&self->arrivals) == 0) {
-    }
+    (void) eventfd_read(self->wakeup, &wakeups); /* there may be none */
     int result = take_next(self, 0, ret_record);
-    if (result != RG_ERR_AGAIN || timeout_ms == 0) {
-        return result;
-    }
-    uint64_t until_ms = ctl_now_ms() + timeout_ms;
-    until = (struct timespec){(time_t) (until_ms / 1000), (long) (until_ms % 1000 * 1000000)};
-    return sem_clockwait(&self->arrivals, CLOCK_MONOTONIC, &until) == 0
+    return result == RG_ERR_AGAIN && poll(&arrival, 1, (int) timeout_ms) > 0
                ? take_next(self, 0, ret_record)
-               : RG_ERR_AGAIN;
+               : result;
 }
 
 void member_describe(struct member *self, const char *stream)
@@ -266,44 +277,13 @@ void member_describe(struct member *self, const char *stream)
     }
     const Railgun__GroupSpec *spec = answer->group->spec;
     if (spec != NULL) {
-        self->is_ordered = spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE &&
-                           spec->order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT;
+        self->is_exclusive = spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
+        self->is_ordered =
+            self->is_exclusive && spec->order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT;
         self->has_backoff = spec->n_backoff_ms > 0;
         self->lacks_dead_letters =
             spec->dlq == NULL || spec->dlq->stream == NULL || spec->dlq->stream[0] == 0;
     }
-}
-
-/* If we are killed before the command ends, the group must know that this was no crash. */
-static void drain_if_stopped(void *ud)
-{
-    const struct member_lane *lanes = ud;
-    for (uint32_t i = 0; message_is_stopped() && i < lanes->member->lane_count; i++) {
-        /* member_leave gets the result */
-        (void) rg_consumer_drain(lanes[i].consumer, COMMAND_DRAIN_MS);
-    }
-}
-
-bool member_exec(const struct member *self, const struct rg_record *record, struct buf *output,
-                 size_t output_max)
-{
-    LOCAL_BUF(key);
-    const char *offset = STR_FORMAT(32, "%llu", (unsigned long long) record->offset);
-    const char *attempt = STR_FORMAT(32, "%u", record->attempt);
-    const char *epoch = STR_FORMAT(32, "%llu", (unsigned long long) record->epoch);
-    buf_append(&key, (struct span){record->key.data, record->key.size});
-    const struct exec_variable variables[] = {
-        {"RAILGUN_OFFSET", offset},
-        {"RAILGUN_PARTITION", STR_FORMAT(32, "%u", (unsigned) self->partition)},
-        {"RAILGUN_ATTEMPT", attempt},
-        {"RAILGUN_EPOCH", epoch},
-        {"RAILGUN_NULL", rg_record_is_null(record) ? "true" : ""},
-        {"RAILGUN_KEY", buf_text(&key)}};
-    exec_on_signal(drain_if_stopped, self->lanes);
-    bool is_done = exec_run(self->command, record->payload, variables, OPTIONS_COUNT(variables),
-                            output, output_max);
-    exec_on_signal(NULL, NULL);
-    return is_done;
 }
 
 uint64_t member_retry_ms(const struct member *self, const struct rg_record *record)
@@ -330,9 +310,9 @@ void member_leave(struct member *self, int result)
         }
         rg_consumer_close(&self->lanes[i].consumer);
     }
-    (void) sem_destroy(&self->arrivals); /* cannot fail */
+    fs_close(self->wakeup);
     MEM_FREE(self->lanes);
-    self->consumer = NULL;
+    self->current = NULL;
 }
 
 int member_report(struct member *self, int result)

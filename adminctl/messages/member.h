@@ -1,9 +1,8 @@
 /* member: what `consume` and `pipe` share. Their options for a group, joining and leaving it, and
- * running the user's command for a message. */
+ * taking its messages. */
 #ifndef ADMINCTL_MESSAGES_MEMBER_H
 #define ADMINCTL_MESSAGES_MEMBER_H
 
-#include <semaphore.h>
 #include <stdatomic.h>
 
 #include "common/base/buf.h"
@@ -37,18 +36,19 @@ struct member {
         struct member *member;
         struct rg_consumer *consumer;
         uint32_t partition;
-    } * lanes; /* one for each chosen partition */
+        bool is_held; /* member_next passes it over */
+    } * lanes;        /* one for each chosen partition */
     uint32_t lane_count;
     uint32_t lane;  /* whose turn it is */
     uint32_t taken; /* in this turn */
-    sem_t arrivals;
-    uint64_t last_event;          /* a hash of its text; only for the library's thread */
-    struct rg_consumer *consumer; /* of the last message, like `partition` */
-    uint32_t partition;
+    int wakeup;     /* an eventfd: a message may have come. Only with a command or several lanes */
+    uint64_t last_event;         /* a hash of its text; only for the library's thread */
+    struct member_lane *current; /* of the last message */
     _Atomic int closed_code; /* why the server ended the consumer; set by the library's thread */
 
     /* set by member_describe */
     bool is_ordered; /* the group has strict order, so a message that fails holds up the others */
+    bool is_exclusive;
     bool has_backoff;
     bool lacks_dead_letters;
 };
@@ -67,10 +67,12 @@ struct member {
     {"count", 'n', OPTION_NUMBER, &(self)->count, "N", "end after N acknowledged messages"},       \
     {"idle", 0, OPTION_DURATION, &(self)->idle_ms, "TIME", "end after TIME without a message"},    \
     {"max-work", 0, OPTION_DURATION, &(self)->max_work_ms, "TIME",                                 \
-     "give a message back as failed if it takes longer (default: no limit)"},                      \
+     "time limit for one message: it fails, and its command is killed with all its children "      \
+     "(default: none)"},                                                                           \
     {"rate", 'r', OPTION_NUMBER, &(self)->rate, "N", "at most N messages a second"},               \
     {"prefetch", 0, OPTION_NUMBER, &(self)->prefetch, "N",                                         \
-     "messages to fetch ahead (default 4096; 1 with --exec)"},                                     \
+     "messages to fetch ahead (default: about a second of work; in an exclusive group 4096, "      \
+     "or 1 with --exec)"},                                                                         \
     {"mode", 0, OPTION_TEXT, &(self)->mode, "MODE",                                                \
      "mode of a new group: shared (default), exclusive or keyed"},                                 \
     {"order", 0, OPTION_TEXT, &(self)->order, "ORDER",                                             \
@@ -93,9 +95,6 @@ int member_join(struct member *self, const char *stream, unsigned flags);
 int member_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record);
 /* Read the group's configuration, and warn if it has another mode. Errors are ignored. */
 void member_describe(struct member *self, const char *stream);
-/* Run the user's command for a message, as exec_run does. */
-bool member_exec(const struct member *self, const struct rg_record *record, struct buf *output,
-                 size_t output_max);
 /* When to deliver a message again after its command has failed, unless the user says so: the
  * group's back-off, or else a delay that doubles with each attempt. */
 uint64_t member_retry_ms(const struct member *self, const struct rg_record *record);
