@@ -61,12 +61,17 @@ export class Clock {
    * received. Such loops await this: every few milliseconds it is a promise.
    */
   breath(): Promise<void> | undefined {
-    const real = performance.now();
-    if (this.#sliceBegan === 0) {
-      this.#sliceBegan = real;
-      this.later(this.#endSlice);
-    }
-    return real - this.#sliceBegan > SLICE_MS ? new Promise(this.#soon) : undefined;
+    this.beginSlice();
+    if (performance.now() - this.#sliceBegan <= SLICE_MS) return undefined;
+    // Twice, because the first may come before timers, sockets and signals have had their turn.
+    return new Promise((resolve) => this.#soon(() => this.#soon(resolve)));
+  }
+
+  /** From now on, the program's time counts for `breath`. */
+  beginSlice(): void {
+    if (this.#sliceBegan !== 0) return;
+    this.#sliceBegan = performance.now();
+    this.later(this.#endSlice);
   }
 
   readonly #endSlice = (): void => {

@@ -1,106 +1,59 @@
-// A member of a group. Must never show a message that the server has taken back, or acknowledge
-// one: it may belong to another consumer by now.
+// A member of a group: its channel, its queue, and how it leaves. Must never show a message that
+// the server has taken back: it may belong to another consumer by now.
+import { Busy } from "./busy.js";
 import { Channel } from "./channel.js";
 import { TICK_MS } from "./clock.js";
 import { Committer, type Output, refuse } from "./commit.js";
+import { Deadlines } from "./deadlines.js";
 import {
   Code, RailgunError, checkHandler, checkName, errorOf, notify, positive, usage,
 } from "./errors.js";
 import type * as wire from "./generated/wire.js";
+import { type ConsumeOptions, type WorkOptions, wireMode } from "./group.js";
+import { ALL, Hand, RANGES_IN_FRAME } from "./hand.js";
+import { Activity, awaiters } from "./idle.js";
+import { Jobs } from "./jobs.js";
 import type { Link } from "./link.js";
-import { Message, type NackOptions, addOffset, outside, rangesOf } from "./message.js";
-import { type Start, decodeBatch, wireStart } from "./records.js";
-import type { Abortable, Session } from "./session.js";
-import type { RunOptions } from "./source.js";
-import { Turn } from "./turn.js";
+import { Message, type NackOptions, byOffset } from "./message.js";
+import { decodeBatch, wireStart } from "./records.js";
+import type { Session } from "./session.js";
+import type { NextOptions } from "./source.js";
+import { type Amount, WINDOW_MAX, Window } from "./window.js";
 
-/**
- * - shared: the messages are divided among the members.
- * - exclusive: one member is active. An ack includes all earlier messages, and a nack brings back
- *   all later ones.
- * - relaxed: one member is active, and each message is acknowledged by itself.
- * - keyed: like shared, but a message comes only when the earlier ones with its key are done.
- */
-export type GroupMode = "shared" | "exclusive" | "relaxed" | "keyed";
-
-export function wireMode(mode: GroupMode | undefined): wire.GroupSpec {
-  if (mode != null && !["shared", "exclusive", "relaxed", "keyed"].includes(mode)) {
-    throw usage("mode must be one of: shared, exclusive, relaxed, keyed");
-  }
-  if (mode === "exclusive") return { mode, order: "strict" };
-  return mode === "relaxed" ? { mode: "exclusive", order: mode } : { mode };
-}
-
-export interface ConsumerEvent {
-  /**
-   * "up": it is attached. "down": it is not, and its messages come again.
-   * "differs": the group has another mode or filter than you have asked for.
-   * The others: docs/reference/protocol.md.
-   */
-  type: "up" | "down" | "differs" | Exclude<wire.GroupEvent["type"], undefined>;
-  range?: wire.OffsetRange;
-  epoch?: bigint;
-  detail?: string;
-}
-
-export interface ConsumeOptions extends Abortable {
-  /** It is created if it does not exist. Without a name, the group exists only in memory. */
-  group?: string;
-  /**
-   * These three are only for a new group. If the group has another mode or filter, you get the
-   * event "differs", or a warning if there is no `onEvent`. With `strict`, it is an error.
-   */
-  mode?: GroupMode;
-  filter?: string;
-  start?: Start;
-  strict?: boolean;
-  /** If `start` is before the first record. Default: the error OUT_OF_RANGE. */
-  onGap?: "error" | "first" | "latest";
-  /** The name of this consumer, for people. */
-  name?: string;
-  /** How many messages are delivered ahead. Default: 4,096, with at most 4 MiB. */
-  prefetch?: number;
-  prefetchBytes?: number;
-  /** In an exclusive group, the member with the highest one becomes active next. */
-  priority?: number;
-  /** Keep a new group only in memory, until 5 s after its last member has left. */
-  ephemeral?: boolean;
-  /** Allows `commit`. Then an ack never includes earlier messages. */
-  transactional?: boolean;
-  /** Nothing is delivered ahead: it gets messages only by `pull`. */
-  onDemand?: boolean;
-  /**
-   * A message that you have not settled after this time is nacked, and you get the event
-   * "deadline". Your handler is not stopped. Default: no limit.
-   */
-  maxWorkMs?: number;
-  onEvent?: (event: ConsumerEvent) => void;
-}
-
-const RANGES_IN_FRAME = 1024;
 /** A pull waits at least so long for its turn, since the one before it may end at once. */
 const TURN_MS = 250;
 /** In a group without `ackWaitMs`, messages wait so long for a program that takes none. */
 const STALL_MS = 30000;
 /** How long a consumer tries to return to its messages. */
 const AWAY_MS = 15000;
-/** Other handlers wait so many times `isolateMs` for a suspect. */
-const ALONE_WAITS = 15;
-const ALL = 1n << 64n;
-const byOffset = (a: Message, b: Message) => Number(a.offset - b.offset);
+/** The default of `drainTimeoutMs`. With it, only the time counts in which the program is idle. */
+const DRAIN_MS = 30000;
 
 /**
  * Deadlines (`ackWaitMs`) of the messages that it holds are extended by the library. `close` gives
- * back what is not acknowledged. If you leave a loop, close outside of one, or close the client,
- * with a message that you have begun, the group treats that like a crash, unless a signal has asked
- * the program to stop: it may have been an exception.
+ * back what is not acknowledged. If you close or leave a loop with a message in hand, and have not
+ * drained, the group treats that like a crash.
  */
 export class Consumer extends Channel<Message> {
   /** @internal */
-  protected readonly prefetch: { messages: number; bytes: number };
+  readonly hand: Hand;
+  /** @internal The most that may be queued. */
+  protected readonly prefetch: Amount;
   readonly #stream: string;
   readonly #options: ConsumeOptions;
   readonly #committer: Committer;
+  readonly #deadlines: Deadlines;
+  readonly #window: Window;
+  readonly #activity = new Activity();
+  /** The calls of `run` that are under way. */
+  #runs: Jobs[] = [];
+  readonly #busy = new Busy({
+    isAtWork: () => this.hand.held.size > 0,
+    wake: () => this.changed(),
+    send: (extend) => this.#extend(extend),
+    written: () => this.link?.written(),
+    hasHandlers: () => this.#runs.length > 0,
+  });
   #group: string | undefined;
   #streamId: Uint8Array | undefined;
   #spec: wire.GroupSpec = {};
@@ -111,51 +64,19 @@ export class Consumer extends Channel<Message> {
   #token: bigint | undefined;
   /** It is not attached, but may keep what the program has taken. "down" is not told yet. */
   #away: { until: number; detail: string } | undefined;
-  /** The latest acknowledgements that were sent. They may be lost with the server. */
-  #done: Required<wire.OffsetRange>[] = [];
-  /** Taken by the program, in this order, and not acknowledged yet; with the time of taking. */
-  readonly #held = new Map<Message, number>();
-  readonly #workMs: number;
   #takenAt = 0;
-  /** The server knows that the program asks for no messages. */
-  #hasToldBusy = false;
-  /** Messages that must be announced, with their `isolateMs`. */
-  #watched: WeakMap<Message, number> | undefined;
-  readonly #turn = new Turn({
-    isAtWork: () => this.#held.size > 0,
-    wake: () => this.changed(),
-    displaced: () => {
-      this.link?.send({ channel: this.number, extend: { amongOthers: true } });
-      void this.link?.written();
-    },
-  });
   #identity: bigint | undefined;
   /** If the event loop is blocked until then, the server may rightly take the program for hung. */
   #hungAt = Infinity;
-  /** The message that was announced last. */
-  #announced: Message | undefined;
-  /** If that is a suspect, the other handlers wait for it until then. */
-  #aloneUntil = 0;
-  /** The announced message, until the program reads it. */
-  #unread: Message | undefined;
   /** Since then, the program has left messages waiting. */
   #stillSince = 0;
-  /** What the program has taken until then has passed `maxWorkMs` together with others. */
-  #batchAt = -Infinity;
-  /** `run` has given each message to a handler of its own, so none waits for another. */
-  #hasHandlers = false;
-  /** A loop would have ended after an exception, so `close` has another cause. */
-  #isInLoop = false;
-  /** Not sent yet. */
-  #acks: Required<wire.OffsetRange>[] = [];
-  #nacks: (wire.Nack & { range: Required<wire.OffsetRange> })[] = [];
-  /** Strict order: a nack is sent, and its "rewound" has not come yet. */
-  #isRewinding = false;
-  #draining: Promise<void> | undefined;
+  /** When the server was asked to end the credit; 0: it has answered. Until then, all goes back. */
+  #revokedAt = 0;
+  /** The server is asked to drain this channel. */
+  #isDraining = false;
   /** The program has asked for a drain. */
   #isLeaving = false;
   #isMoving = false;
-  #extendedAt = -Infinity;
   #seeks = 0;
   #losses = 0;
   /** When the pull began that has its turn. The server takes one at a time. */
@@ -164,9 +85,6 @@ export class Consumer extends Channel<Message> {
   #highest = 0n;
   /** The queue may have a copy of a message that the program has. */
   #hasCopies = false;
-  /** Where a lost in-memory group continues, and the acknowledged ranges above, by their first. */
-  #resume = 0n;
-  readonly #above = new Map<bigint, bigint>();
 
   /** @internal */
   constructor(session: Session, stream: string, options: ConsumeOptions) {
@@ -174,13 +92,20 @@ export class Consumer extends Channel<Message> {
     this.#stream = stream;
     this.#group = options.group === undefined ? undefined : checkName("group", options.group);
     this.#options = { ...options, ephemeral: options.ephemeral || !this.#group };
-    this.prefetch = {
-      messages: positive("prefetch", options.prefetch, 4096),
-      bytes: positive("prefetchBytes", options.prefetchBytes, 4 << 20),
+    const adapts = options.prefetch === undefined && !options.onDemand;
+    const { messages, bytes } = this.prefetch = {
+      messages: positive("prefetch", options.prefetch, adapts ? WINDOW_MAX : 4096),
+      bytes: positive("prefetchBytes", options.prefetchBytes, adapts ? 8 << 20 : 4 << 20),
     };
-    this.#workMs = positive("maxWorkMs", options.maxWorkMs, Infinity);
-    this.grantsCredit = !options.onDemand;
-    session.platform.ending?.();
+    this.#window = new Window(adapts ? undefined : options.onDemand ? 0 : messages, bytes,
+      (credit) => this.#grant(credit));
+    this.hand = new Hand(session.clock, { isStrict: () => this.#isStrict, flush: this.#flush },
+      Boolean(options.transactional));
+    this.#deadlines = new Deadlines(session.clock, this.hand, {
+      queued: () => this.queue.slice(this.queue.length - this.queued),
+      send: (extend) => this.#extend(extend),
+      tell: (event) => notify(options.onEvent, event),
+    }, positive("maxWorkMs", options.maxWorkMs, Infinity));
     this.#committer = new Committer(session, {
       route: () => {
         this.#flush();
@@ -189,9 +114,9 @@ export class Consumer extends Channel<Message> {
       isStrict: () => this.#isStrict,
       isAway: () => this.#away !== undefined,
       changed: () => this.changed(),
-      giveBack: (messages, nack) => this.#nack(messages, nack),
+      giveBack: (messages, nack) => this.hand.nackAll(messages, nack),
       done: (messages) => {
-        for (const message of messages) this.#settle(message, "acked");
+        for (const message of messages) this.hand.settle(message, "acked");
       },
     });
   }
@@ -205,29 +130,53 @@ export class Consumer extends Channel<Message> {
     return this.#spec.mode === "exclusive" && this.#spec.order !== "relaxed";
   }
 
+  // --- taking messages ---
+
   /**
    * Calls the handler for each message. Acknowledges it when the handler returns, and nacks
    * it if the handler throws; the client's `onError` gets the exception. Ends when the consumer
    * does, after the handlers. In an exclusive group with strict order, one handler runs at a time.
+   * SIGTERM drains the consumer and then ends the process, unless the program listens for it.
    */
-  async run(handler: (message: Message) => unknown, options: RunOptions = {}): Promise<void> {
+  async run(handler: (message: Message) => unknown, options: WorkOptions = {}): Promise<void> {
     checkHandler(handler);
-    this.#isInLoop = this.#hasHandlers = true;
-    return this.work(async (message) => {
-      try {
-        await handler(message);
-        message.ack();
-      } catch (error) {
-        message.nack({ reason: error instanceof Error ? error.message : undefined });
-        this.session.report(error);
-      }
-    }, this.#isStrict ? {} : options);
+    if ((options as { timeout?: unknown }).timeout !== undefined) {
+      throw usage('the option "timeout" is called timeoutMs, and is in milliseconds');
+    }
+    const places = this.#isStrict ? 1 : positive("concurrency", options.concurrency, 1);
+    const timeoutMs = positive("timeoutMs", options.timeoutMs, Infinity);
+    const jobs = new Jobs({
+      next: () => super.next(),
+      freed: () => this.changed(),
+      report: (error) => this.session.report(error),
+      overdue: (message) => {
+        this.#deadlines.fail([message], false);
+        if (timeoutMs < Infinity) queueMicrotask(() => this.session.report(message.signal.reason));
+        if (this.#isActive && this.hand.held.size === 0) this.#recall(); // a standby may do better
+      },
+    }, handler, places, Math.min(timeoutMs, this.#deadlines.workMs));
+    let working: Promise<void> | undefined;
+    const work = () => {
+      this.#runs.push(jobs);
+      return working = jobs.run().finally(async () => {
+        this.#runs = this.#runs.filter((it) => it !== jobs);
+        if (this.#runs.length === 0) await this.close();
+      });
+    };
+    return this.session.platform.drainOnSigterm?.(work, () => {
+      const limitMs = this.#drainLimitMs;
+      if (limitMs < Infinity) void this.session.clock.sleep(limitMs).then(() => jobs.abandon());
+      return Promise.allSettled([this.drain(), working]);
+    }) ?? work();
+  }
+
+  override next(options?: NextOptions): Promise<Message | undefined> {
+    return this.#activity.watch(super.next(options));
   }
 
   override [Symbol.asyncIterator](): AsyncIterator<Message, undefined> {
-    const loop = super[Symbol.asyncIterator]();
-    this.#isInLoop = true;
-    return { ...loop, return: () => (this.#isInLoop = false, loop.return!()) };
+    this.#activity.isLoop = true;
+    return super[Symbol.asyncIterator]();
   }
 
   /**
@@ -235,7 +184,7 @@ export class Consumer extends Channel<Message> {
    * that wait at once are served in the order of the calls.
    */
   async pull(count: number, { waitMs = 0 }: { waitMs?: number } = {}): Promise<Message[]> {
-    if (this.grantsCredit) throw usage("pull needs the option onDemand");
+    if (!this.#options.onDemand) throw usage("pull needs the option onDemand");
     if (!(count >= 1 && count <= this.prefetch.messages)) throw usage("count is 1 to `prefetch`");
     if (!(waitMs >= 0)) throw usage("waitMs must be a number, and not negative");
     const called = performance.now();
@@ -247,16 +196,17 @@ export class Consumer extends Channel<Message> {
     }
     this.#pullBegan = performance.now();
     try {
-      return await this.#pull(count, leftMs());
+      return await this.#activity.watch(this.#pull(count, leftMs()));
     } finally {
       this.#pullBegan = undefined;
+      this.#window.ended();
       this.changed();
     }
   }
 
   async #pull(count: number, waitMs: number): Promise<Message[]> {
     const { session, number: channel } = this;
-    const link = this.end || this.#draining ? undefined : this.link;
+    const link = this.end || this.#isDraining ? undefined : this.link;
     this.#asks();
     this.#flush();
     if (link && this.queued < count) {
@@ -270,46 +220,172 @@ export class Consumer extends Channel<Message> {
     const messages: Message[] = [];
     // While it is not attached, a loop of pulls must not spin.
     for (let timeoutMs = link ? 0 : Math.min(waitMs, 250); messages.length < count; timeoutMs = 0) {
-      const message = await this.next({ timeoutMs });
+      const message = await super.next({ timeoutMs });
       if (!message) break;
       messages.push(message);
     }
+    this.#activity.current = messages.at(-1);
     return messages;
   }
 
-  /**
-   * Acknowledges messages and publishes outputs in one step: both happen exactly once, or neither.
-   * Never repeat it: if it has not happened, the messages come again.
-   */
-  async commit(messages: Message | Iterable<Message>, outputs: Iterable<Output> = []) {
-    const inputs = [...new Set(messages instanceof Message ? [messages] : messages)];
-    try {
-      if (!this.#options.transactional) throw usage("commit needs the option transactional");
-      if (inputs.length === 0 || inputs.some((input) => input?.consumer !== this)) {
-        throw usage("commit needs at least one message, and only messages of this consumer");
-      }
-      this.session.checkOpen();
-      return this.#committer.commit(inputs.sort(byOffset), outputs);
-    } catch (error) {
-      refuse(inputs.filter((input) => input instanceof Message).sort(byOffset), error);
-      throw error;
+  /** @internal */
+  protected poll(): Message | Promise<Message> | undefined {
+    this.#activity.current = undefined;
+    if (this.end || this.#isRevoking) return undefined;
+    this.#asks();
+    if (this.hand.holdsBack || this.#committer.holdsBack) return undefined;
+    if (this.queued === 0) return void this.#miss();
+    const message = this.queue[this.queue.length - this.queued];
+    if (!this.#busy.allows(message)) return undefined;
+    this.shift();
+    this.hand.held.set(message, this.#takenAt = this.session.clock.now);
+    this.#window.taken(message.size);
+    if (this.#runs.length === 0) this.#activity.current = message;
+    const mustAnnounce = this.#busy.mustAnnounce(message, this.queued === 0);
+    if (mustAnnounce) this.#busy.tell(true, message); // it may end the process
+    const mustWrite = this.#prepareForBlocking() || mustAnnounce;
+    return mustWrite && this.link ? this.link.written().then(() => message) : message;
+  }
+
+  #asks(): void {
+    this.#stillSince = this.session.clock.now;
+    this.#busy.asks();
+  }
+
+  // --- what is ahead of the program ---
+
+  #miss(): void {
+    const free = this.#runs.reduce((sum, jobs) => sum + jobs.free, 0);
+    const wanted = Math.max(free, this.#options.onDemand ? 0 : 1);
+    this.#window.missed(Math.min(wanted, this.prefetch.messages), this.hand.held.size > 0);
+  }
+
+  #grant(credit: Amount): boolean {
+    if (!this.link || this.end || this.#isRevoking) return false;
+    this.link.send({ channel: this.number, credit });
+    return true;
+  }
+
+  /** @internal */
+  protected override get expectsUntil(): number {
+    return this.#isRevoking ? this.#revokedAt + TURN_MS : this.#window.expectsUntil;
+  }
+
+  /** @internal */
+  protected override use(messages: number, bytes: number): void {
+    if (this.link && this.#spec.mode === "exclusive") this.#window.becomeExclusive();
+    this.#window.left(messages, bytes);
+    this.changed();
+  }
+
+  #dropQueued(isDropped: (message: Message) => boolean): void {
+    for (const message of this.takeAll()) {
+      if (isDropped(message)) this.use(1, message.size);
+      else this.queue.push(message);
     }
+  }
+
+  #returnQueue(): void {
+    const unseen = this.takeAll();
+    this.hand.giveBack(unseen, true);
+    this.#flush();
+    this.use(unseen.length, unseen.reduce((sum, { size }) => sum + size, 0));
+  }
+
+  /** Gives back what is not begun. Nothing more comes until the program asks. */
+  #recall(atWork?: Message): void {
+    const { link, number: channel } = this;
+    this.#busy.tell(true, atWork); // first, or the messages would come straight back
+    if (link && this.#window.adapts && !this.#isRevoking && !this.end) {
+      this.#revokedAt = performance.now();
+      // Only the answer shows whether the credit has ended, so there is no deadline.
+      link.ask({ channel, pull: {} }, Infinity, (answer) => {
+        if (this.number !== channel) return;
+        if (!(answer instanceof RailgunError)) this.#window.ended();
+        this.#revokedAt = 0;
+        this.changed();
+      });
+    }
+    this.#returnQueue();
+  }
+
+  get #isRevoking(): boolean {
+    return this.#revokedAt > 0;
+  }
+
+  // --- time limits ---
+
+  /** Nacks what has taken too long, and gives back what the program does not get to. */
+  #checkProgress(): void {
+    const { now } = this.session.clock;
+    let isStuck = this.#runs.length === 0 && this.#deadlines.failOverdue();
+    if (this.queued === 0) this.#stillSince = now;
+    isStuck ||= this.#spec.mode !== "exclusive" // there, nobody else could get the messages
+      && now - this.#stillSince >= (this.#spec.ackWaitMs || STALL_MS) + TICK_MS;
+    const isTooFull = this.#window.isTooFull(this.queued, this.hand.held.size > 0);
+    if (this.end || this.#isDraining || super.isBusy() || this.#pullBegan !== undefined) return;
+    if (isStuck) this.#recall(this.hand.held.keys().next().value);
+    else if (isTooFull) this.#recall();
+  }
+
+  /** A handler may block the event loop for all of `ackWaitMs`. Returns whether frames wait. */
+  #prepareForBlocking(): boolean {
+    const waitMs = this.#spec.ackWaitMs;
+    if (!waitMs || !this.link) return false;
+    const hasExtended = this.#deadlines.extendAfter(Math.max(waitMs / 100, TICK_MS));
+    return this.link.expectSilence(this, waitMs) || hasExtended;
+  }
+
+  /** @internal */
+  override pump(): void {
+    const waitMs = this.#spec.ackWaitMs ?? 0;
+    const now = performance.now();
+    if (now > this.#hungAt) this.#identity = undefined;
+    this.#hungAt = now + waitMs + 2 * (this.link?.hello.heartbeatMs ?? Infinity);
+    this.#checkAway();
+    super.pump();
+    this.#busy.turn.tick();
+    this.#committer.pump();
+    if (this.link) this.#checkProgress();
+    if (waitMs && this.link) this.#deadlines.extendAfter(waitMs / 4);
+    if (this.hand.held.size === 0 && this.session.clock.now > this.#takenAt) {
+      this.link?.expectSilence(this, 0);
+    }
+  }
+
+  /** @internal */
+  override isBusy(): boolean {
+    return super.isBusy() || this.#committer.isBusy;
+  }
+
+  // --- leaving ---
+
+  get #drainLimitMs(): number {
+    const { drainTimeoutMs } = this.#spec;
+    return drainTimeoutMs && drainTimeoutMs !== DRAIN_MS ? drainTimeoutMs : Infinity;
   }
 
   /**
    * Leaves the group gently: loops end, and messages that you have taken can still be acknowledged.
-   * Resolves when they are, or after `timeoutMs` (default: the group's, 30 s).
+   * Resolves when they are, or after `timeoutMs` (default: the group's, if it has set one). Without
+   * a limit, it gives up when for 30 s no handler or loop body has run, and nothing was settled.
    */
   async drain(timeoutMs?: number): Promise<void> {
-    const drainMs = positive("timeoutMs", timeoutMs, this.#spec.drainTimeoutMs || 30000);
-    const until = performance.now() + drainMs;
-    const leftMs = () => Math.max(Math.ceil(until - performance.now()), 1);
+    const until = performance.now() + positive("timeoutMs", timeoutMs, this.#drainLimitMs);
+    const last = { workedAt: performance.now(), held: this.hand.held.size };
+    const leftMs = () => (until < Infinity ? until : last.workedAt + DRAIN_MS) - performance.now();
     this.#endLoops({});
-    await this.#beginDrain(drainMs);
-    while (this.#away) {
-      await this.#awaitReturn(leftMs());
-      await this.#beginDrain(leftMs());
+    while (this.outlastsEnd && (this.link || this.#away) && leftMs() > 0) {
+      this.#beginDrain(Math.min(Math.max(Math.ceil(until - performance.now()), 1), 2 ** 32 - 1));
+      await this.change(Math.min(leftMs(), TICK_MS));
+      this.#activity.drains.set(last, awaiters());
+      const handlers = this.#runs.reduce((sum, jobs) => sum + jobs.running, 0);
+      if (this.#activity.isWorking(handlers) || this.hand.held.size !== last.held) {
+        Object.assign(last, { workedAt: performance.now(), held: this.hand.held.size });
+      }
     }
+    this.#activity.drains.delete(last);
+    await this.#awaitReturn(0);
     await this.close();
   }
 
@@ -319,8 +395,7 @@ export class Consumer extends Channel<Message> {
   }
 
   override async close(): Promise<void> {
-    const hasReports = this.#acks.length + this.#nacks.length > 0 || this.#committer.isBusy;
-    if (this.#away && hasReports) await this.#awaitReturn();
+    if (this.#away && (this.hand.hasReports || this.#committer.isBusy)) await this.#awaitReturn();
     this.outlastsEnd = false;
     return super.close();
   }
@@ -333,132 +408,34 @@ export class Consumer extends Channel<Message> {
 
   /** @internal */
   protected override exhausted(): void {
-    if (!this.#draining && !this.outlastsEnd) super.exhausted();
+    if (!this.#isDraining && !this.outlastsEnd) super.exhausted();
   }
 
   /** @internal */
   leave(drainMs: number): void {
     this.#isMoving = this.link !== undefined;
-    void this.#beginDrain(drainMs);
+    this.#beginDrain(drainMs);
   }
 
-  #beginDrain(drainMs: number): Promise<void> | undefined {
-    if (!this.link || this.#draining) return this.#draining;
-    this.#draining = this.cancel({ drain: true, drainMs: Math.min(drainMs, 600000) }, drainMs);
+  #beginDrain(drainMs: number): void {
+    if (!this.link || this.#isDraining) return;
+    this.#isDraining = true;
+    void this.cancel({ drain: true, drainMs }, drainMs);
     this.#returnQueue();
-    return this.#draining;
-  }
-
-  #giveBack(messages: Message[], unseen?: true): void {
-    for (const range of rangesOf(messages)) {
-      this.#nacks.push({ range, delayMs: 0, noCount: true, unseen });
-    }
-  }
-
-  #returnQueue(): void {
-    this.#giveBack(this.takeAll());
-    this.#flush();
-  }
-
-  /** @internal A `catch` clause may do that while a loop runs. Only Node.js can tell. */
-  clientCloses(): void {
-    if (this.session.platform.ending) this.#isInLoop = false;
   }
 
   /** @internal */
   protected async release(): Promise<void> {
-    const ending = this.session.platform.ending?.();
-    const isInOrder = ending === "stop" || this.#isLeaving || this.#draining !== undefined
-      || (this.#isInLoop && ending !== "error");
+    const hasDrained = this.#isLeaving || this.#isDraining;
     this.#checkAway();
     await this.#committer.flush();
-    this.#isRewinding = false;
+    this.hand.isRewinding = false;
     this.#flush();
-    // `for await` does not say whether `break` or an exception has ended it. But a message that was
-    // not read has caused no exception. Older servers would count a failure for all messages.
-    const begun = [...this.#held.keys()].filter((it) => ending === "error" || it !== this.#unread);
-    const atWork = ending === "error" ? begun[0] : begun.find((it) => it === this.#announced);
-    const countFailed = !isInOrder && begun.length > 0
-      && !/ 0\.[0-2]\./.test(this.link?.hello.server ?? "");
-    if (countFailed && this.#spec.mode !== "exclusive") this.#returnUnseen(atWork);
-    await this.cancel({ countFailed });
-    this.#turn.leave();
-  }
-
-  // --- counting failures: see logd/group/suspects.h ---
-
-  #tellBusy(busy: boolean, atWork?: Message): void {
-    this.#flush(); // the next message may wait for these acknowledgements
-    this.#hasToldBusy = busy;
-    if (busy) this.#announced = atWork;
-    const ranges = atWork && rangesOf([atWork]);
-    const amongOthers = this.#turn.isAmongOthers;
-    this.link?.send({ channel: this.number, extend: { busy, ranges, amongOthers } });
-  }
-
-  #asks(): void {
-    this.#stillSince = this.session.clock.now;
-    if (this.#hasToldBusy && !this.#waitsForSuspect()) this.#tellBusy(false);
-  }
-
-  /** Idle handlers must not make the server take the program for a batch worker. */
-  #waitsForSuspect(): boolean {
-    return this.#hasHandlers && this.#announced?.state === "held"
-      && performance.now() < this.#aloneUntil;
-  }
-
-  /** This message may end the process, so the server must know. */
-  async #announce(message: Message): Promise<Message> {
-    this.#tellBusy(true, message);
-    this.#aloneUntil = performance.now() + ALONE_WAITS * (this.#watched?.get(message) ?? 0);
-    await this.link?.written();
-    this.#unread = message;
-    message.watch(() => {
-      if (this.#unread === message) this.#unread = undefined;
-    });
-    return message;
-  }
-
-  #returnUnseen(atWork: Message | undefined): void {
-    this.#tellBusy(true, atWork); // first, or the messages would come straight back
-    const unseen = this.takeAll();
-    this.#giveBack(unseen, true);
-    this.#flush();
-    for (const message of unseen) this.use(1, message.size);
-  }
-
-  /** The messages that the program has held since this time, or longer. */
-  #takenUntil(time: number): Message[] {
-    const messages = [];
-    for (const [message, takenAt] of this.#held) {
-      if (takenAt > time) break;
-      if (message.state === "held") messages.push(message);
-    }
-    return messages;
-  }
-
-  /** Nacks what has taken too long, and gives back what the program does not get to. */
-  #checkProgress(): void {
-    const { now } = this.session.clock;
-    const overdue = this.#takenUntil(now - this.#workMs - TICK_MS).sort(byOffset);
-    let isStuck = overdue.length > 0;
-    if (isStuck) {
-      // If others were held at least half as long, the group must find out which is the cause.
-      const halfAt = now - this.#workMs / 2;
-      if (!this.#hasHandlers && this.#takenUntil(halfAt).length > 1) this.#batchAt = halfAt;
-      const detail = "the handler took too long";
-      this.#nack(overdue, { reason: detail, unseen: this.#takenUntil(this.#batchAt).length > 0 });
-      for (const range of rangesOf(overdue)) {
-        notify(this.#options.onEvent, { type: "deadline", range, detail });
-      }
-    }
-    if (this.queued === 0) this.#stillSince = now;
-    isStuck ||= this.#spec.mode !== "exclusive" // there, nobody else could get the messages
-      && now - this.#stillSince >= (this.#spec.ackWaitMs || STALL_MS) + TICK_MS;
-    if (isStuck && !super.isBusy() && this.#pullBegan === undefined) {
-      this.#stillSince = now;
-      this.#returnUnseen(this.#held.keys().next().value);
-    }
+    // Older servers would count a failure for all messages.
+    const isOld = / 0\.[0-2]\./.test(this.link?.hello.server ?? "");
+    if (!isOld && this.queued > 0 && this.#spec.mode !== "exclusive") this.#recall();
+    await this.cancel({ countFailed: !isOld && !hasDrained && this.hand.held.size > 0 });
+    this.#busy.turn.leave();
   }
 
   // --- the channel ---
@@ -472,15 +449,17 @@ export class Consumer extends Channel<Message> {
   protected request(): wire.Frame {
     const { mode, filter, strict, priority, ephemeral, transactional, ...options } = this.#options;
     const hasSpec = mode !== undefined || filter !== undefined;
+    const comeback = { ...this.#comeback, token: this.#token, ...this.hand.claim() };
     return { consume: {
       stream: this.#stream, streamId: this.#streamId, group: this.#group,
       consumer: options.name ?? this.session.options.name,
-      start: wireStart(this.#resume || options.start),
-      onGap: this.#resume ? "first" : options.onGap,
-      spec: hasSpec ? { ...wireMode(mode), filter } : undefined, strict: hasSpec && strict,
-      comeback: this.wasAttached ? { ...this.#comeback, ...this.#claim() } : undefined,
+      start: wireStart(this.hand.resume || options.start),
+      onGap: this.hand.resume ? "first" : options.onGap,
+      spec: hasSpec ? { ...wireMode(mode), filter } : undefined,
+      strict: hasSpec && strict && !this.wasAttached,
+      comeback: this.wasAttached ? comeback : undefined,
       identity: this.#identity ??= this.session.platform.random() | 1n,
-      credit: this.grantsCredit && !this.end ? this.prefetch : undefined,
+      credit: options.onDemand || this.end ? undefined : this.#window.open(),
       takesSkips: true, tellsBusy: true, returns: true, priority, ephemeral, transactional,
     } };
   }
@@ -492,12 +471,12 @@ export class Consumer extends Channel<Message> {
       throw new RailgunError(Code.UNSUPPORTED, "filters and transactions need a newer server");
     }
     this.#spec = ok.spec ?? {};
-    this.#turn.join();
+    this.#busy.attached();
     this.#streamId ??= ok.streamId?.slice();
     this.#group ??= ok.group;
     this.#resumeAfter(ok.floor ?? 0n);
     this.#token = ok.token;
-    if (!ok.kept) this.#done = [];
+    if (!ok.kept) this.hand.forgetDone();
     if (this.#away && ok.kept) {
       this.#away = undefined;
       this.session.clock.later(this.#flush);
@@ -522,13 +501,17 @@ export class Consumer extends Channel<Message> {
       this.#comeback = { epoch: this.#isActive ? this.#epoch : 0n, planned: this.#isMoving };
     }
     if (cancel?.drain && !this.#isMoving) this.outlastsEnd = false; // its own drain is over
-    this.#draining = undefined;
-    this.#isMoving = this.#hasToldBusy = false;
-    const count = this.#claim().held.length;
-    if (this.#token && this.#mayReturn && !this.#isRewinding && error.code !== Code.STALE_DELIVERY
-      && count > 0 && count <= 2 * RANGES_IN_FRAME) {
-      this.#dropQueued(() => true);
-      this.#away = { until: this.session.clock.deadline(AWAY_MS), detail: error.cause };
+    // A node that was stopped may take long to start. But a standby elsewhere does not wait.
+    const mayBeReplaced = this.#spec.mode === "exclusive" && this.session.addresses.length > 1;
+    const awayMs = this.#isMoving && !mayBeReplaced ? Infinity : AWAY_MS;
+    this.#isMoving = this.#isDraining = false;
+    this.#revokedAt = 0;
+    this.takeAll();
+    this.#window.ended();
+    const count = this.hand.claim().held.length;
+    if (this.#token && this.#mayReturn && !this.hand.isRewinding
+      && error.code !== Code.STALE_DELIVERY && count > 0 && count <= 2 * RANGES_IN_FRAME) {
+      this.#away = { until: this.session.clock.deadline(awayMs), detail: error.cause };
     } else {
       this.#loseAll(error.cause);
     }
@@ -538,19 +521,10 @@ export class Consumer extends Channel<Message> {
     return !this.end || this.outlastsEnd;
   }
 
-  /** What it says when it returns to its member: see logd/consumers/away.h. */
-  #claim() {
-    const unsent = [...this.#acks, ...this.#nacks.map(({ range }) => range)];
-    const held = [...rangesOf([...this.#held.keys()]), ...unsent];
-    return { token: this.#token, held, done: this.#done };
-  }
-
   #loseAll(detail: string): void {
-    const done = this.#done;
-    this.#takenBack(0n, ALL);
-    this.#done = done;
+    this.hand.loseAll();
     this.#epoch = this.#away = undefined;
-    this.#isActive = this.#isRewinding = this.outlastsEnd = false;
+    this.#isActive = this.outlastsEnd = false;
     this.changed();
     if (!this.end) notify(this.#options.onEvent, { type: "down", detail });
   }
@@ -585,8 +559,10 @@ export class Consumer extends Channel<Message> {
     this.#hasCopies &&= this.queued > 0;
     if (messages[0]?.offset <= this.#highest) { // a new leader delivers again, without an event
       const offsets = new Set(messages.map(({ offset }) => offset));
-      this.#forget(({ offset }) => this.#isStrict ? offset >= messages[0].offset
-        : offsets.has(offset));
+      const isLost = ({ offset }: Message) =>
+        this.#isStrict ? offset >= messages[0].offset : offsets.has(offset);
+      this.#dropQueued(isLost);
+      this.hand.forget(isLost);
     }
     for (const message of messages) {
       while (again.length > 0 && again[again.length - 1].last! < message.offset) again.pop();
@@ -595,200 +571,84 @@ export class Consumer extends Channel<Message> {
         message.attempt = range.attempt ?? 1;
         message.failed = range.failed ?? 0;
       }
-      if (deliver.announce) (this.#watched ??= new WeakMap()).set(message, deliver.isolateMs ?? 0);
+      if (deliver.announce) this.#busy.watch(message, deliver.isolateMs ?? 0);
       if (message.offset > this.#highest) this.#highest = message.offset;
       else this.#hasCopies = true;
       this.queue.push(message);
     }
-    if (this.#draining) this.#returnQueue();
+    this.#window.delivered(this.queued);
+    if (this.#isDraining || this.#isRevoking) this.#returnQueue();
     this.changed();
   }
 
-  #event({ type, range, epoch, count, detail, token }: wire.GroupEvent): void {
+  #event({ type, range, epoch, count, detail, token, isWithdrawn }: wire.GroupEvent): void {
     this.#token = token ?? this.#token;
     if (type === "active") this.#epoch = epoch;
-    if (type === "active" || type === "standby") this.#isActive = type === "active";
+    if (type === "active" || type === "standby") {
+      this.#isActive = type === "active";
+      this.#window.becomeExclusive(); // the mode may have been changed
+    }
     if (type === "seek") this.#seeks++;
     if (type === "ack_wait") {
       this.#spec.ackWaitMs = count;
-      this.#extendedAt = -Infinity;
+      this.#deadlines.extendSoon();
+    } else if (type === "paused" || type === "breaker" || isWithdrawn) {
+      this.#returnQueue();
     } else if (type === "deadline" && range) {
       this.#losses++;
       this.#takenBack(range.first ?? 0n, range.last ?? 0n);
     } else if (type === "rewound" || type === "standby" || type === "seek"
-      || (type === "active" && this.#isRewinding)) { // the leader was lost before it answered
+      || (type === "active" && this.hand.isRewinding)) { // the leader was lost before it answered
       this.#takenBack(type === "rewound" ? range?.first ?? 0n : 0n, ALL);
-      this.#isRewinding = false;
+      this.hand.isRewinding = false;
       this.#flush();
       this.changed();
     }
     if (type) notify(this.#options.onEvent, { type, range, epoch, detail });
   }
 
-  #dropQueued(isDropped: (message: Message) => boolean): void {
-    for (const message of this.takeAll()) {
-      if (isDropped(message)) this.use(1, message.size);
-      else this.queue.push(message);
-    }
-  }
-
-  #forget(isLost: (message: Message) => boolean): void {
-    this.#dropQueued(isLost);
-    for (const message of this.#held.keys()) if (isLost(message)) this.#settle(message, "lost");
-  }
-
-  /** What is not sent yet would now settle the next delivery. */
   #takenBack(first: bigint, last: bigint): void {
-    this.#forget(({ offset }) => offset >= first && offset <= last);
-    this.#done = this.#done.flatMap((range) => outside(range, first, last));
-    this.#acks = this.#acks.flatMap((range) => outside(range, first, last));
-    this.#nacks = this.#nacks.flatMap((nack) =>
-      outside(nack.range, first, last).map((range) => ({ ...nack, range })));
-  }
-
-  /** @internal */
-  protected poll(): Message | Promise<Message> | undefined {
-    if (this.end) return undefined;
-    this.#asks();
-    if (this.#isRewinding || this.#committer.holdsBack) return undefined;
-    if (this.queued === 0 || (this.#nacks.length > 0 && this.#isStrict)) return undefined;
-    const message = this.queue[this.queue.length - this.queued];
-    const isolateMs = this.#watched?.get(message);
-    if (!this.#turn.allows(message, isolateMs ?? 0)) return undefined;
-    this.shift();
-    this.#held.set(message, this.#takenAt = this.session.clock.now);
-    this.use(1, message.size);
-    const mustWrite = this.#prepareForBlocking();
-    // Older servers do not ask for announcements, but expect one for what comes again alone.
-    if (isolateMs !== undefined || (message.attempt > 1 && this.queued === 0)) {
-      return this.#announce(message);
-    }
-    return mustWrite ? this.link!.written().then(() => message) : message;
-  }
-
-  /** A handler may block the event loop for all of `ackWaitMs`. Returns whether frames wait. */
-  #prepareForBlocking(): boolean {
-    const waitMs = this.#spec.ackWaitMs;
-    if (!waitMs || !this.link) return false;
-    const hasExtended = this.#extendAfter(Math.max(waitMs / 100, TICK_MS));
-    return this.link.expectSilence(this, waitMs) || hasExtended;
-  }
-
-  /** @internal */
-  override pump(): void {
-    const waitMs = this.#spec.ackWaitMs ?? 0;
-    const now = performance.now();
-    if (now > this.#hungAt) this.#identity = undefined;
-    this.#hungAt = now + waitMs + 2 * (this.link?.hello.heartbeatMs ?? Infinity);
-    this.#checkAway();
-    super.pump();
-    this.#turn.tick();
-    if (this.#hasToldBusy && this.#hasHandlers) this.changed(); // their wait may be over
-    this.#committer.pump();
-    if (this.link && !this.end && !this.#draining) this.#checkProgress();
-    if (waitMs) this.#extendAfter(waitMs / 4);
-    if (this.#held.size === 0 && this.session.clock.now > this.#takenAt) {
-      this.link?.expectSilence(this, 0);
-    }
-  }
-
-  /** Extends all deadlines, if that was last done so long ago. */
-  #extendAfter(ms: number): boolean {
-    if (!this.link || performance.now() < this.#extendedAt + ms) return false;
-    this.#extendedAt = performance.now();
-    this.#flush();
-    const waiting = this.queue.slice(this.queue.length - this.queued);
-    const ranges = rangesOf([...this.#held.keys(), ...waiting]);
-    while (ranges.length > 0) {
-      const extend = { ranges: ranges.splice(0, RANGES_IN_FRAME) };
-      this.link.send({ channel: this.number, extend });
-    }
-    return true;
-  }
-
-  /** @internal */
-  override isBusy(): boolean {
-    return super.isBusy() || this.#committer.isBusy;
+    this.#dropQueued(({ offset }) => offset >= first && offset <= last);
+    this.hand.takenBack(first, last);
   }
 
   // --- acknowledging ---
 
-  #settle(message: Message, state: Message["state"]): void {
-    message.state = state;
-    this.#held.delete(message);
-  }
-
-  /** @internal */
-  ack(message: Message): void {
-    if (message.state !== "held") return;
-    if (this.#isStrict && !this.#options.transactional) {
-      for (const earlier of this.#held.keys()) {
-        if (earlier === message) break;
-        this.#settle(earlier, "acked");
-        addOffset(this.#acks, earlier.offset);
+  /**
+   * Acknowledges messages and publishes outputs in one step: both happen exactly once, or neither.
+   * Never repeat it: if it has not happened, the messages come again.
+   */
+  async commit(messages: Message | Iterable<Message>, outputs: Iterable<Output> = []) {
+    const inputs = [...new Set(messages instanceof Message ? [messages] : messages)];
+    try {
+      if (!this.#options.transactional) throw usage("commit needs the option transactional");
+      if (inputs.length === 0 || inputs.some((input) => input?.consumer !== this)) {
+        throw usage("commit needs at least one message, and only messages of this consumer");
       }
+      this.session.checkOpen();
+      return this.#committer.commit(inputs.sort(byOffset), outputs);
+    } catch (error) {
+      refuse(inputs.filter((input) => input instanceof Message).sort(byOffset), error);
+      throw error;
     }
-    if (this.#acks.length === 0 || this.#isStrict) this.session.clock.later(this.#flush);
-    this.#settle(message, "acked");
-    addOffset(this.#acks, message.offset);
-  }
-
-  /** @internal */
-  nack(message: Message, options: NackOptions): void {
-    const { delayMs, reject, uncounted, reason } = options;
-    if (delayMs !== undefined && !(delayMs >= 0 && delayMs <= Number.MAX_SAFE_INTEGER)) {
-      throw usage("delayMs must be a number, and not negative");
-    }
-    if (message.state !== "held") return;
-    this.#nack([message], {
-      delayMs: delayMs && Math.ceil(delayMs), reject: Boolean(reject), noCount: Boolean(uncounted),
-      reason: reason && String(reason).slice(0, 256).replaceAll("\0", " "),
-    });
-  }
-
-  /** `messages` are sorted. */
-  #nack(messages: Message[], nack: wire.Nack): void {
-    const own = messages.filter(({ state }) => state === "held" || state === "committing");
-    if (own.length === 0) return;
-    const { offset } = own[0];
-    for (const message of own) this.#settle(message, "nacked");
-    for (const range of rangesOf(own)) this.#nacks.push({ ...nack, range });
-    if (this.#isStrict) {
-      // To acknowledge a later one would include this one. Name them, in case this nack is refused.
-      const later = [...this.#held.keys()]
-        .filter((it) => it.offset > offset && it.state === "held");
-      for (const each of later) this.#settle(each, "lost");
-      this.#giveBack(later);
-    }
-    this.session.clock.later(this.#flush);
   }
 
   readonly #flush = (): void => {
     const { link, number: channel } = this;
-    if (!link || (this.#isRewinding && !this.#draining)) return;
-    const send = (ack: wire.Ack) => {
+    if (!link || (this.hand.isRewinding && !this.#isDraining)) return;
+    for (const ack of this.hand.takeReports()) {
       link.send({ channel, ack: { ...ack, epoch: this.#epoch } });
       link.unconfirmed = true;
-    };
-    if (this.#resume) for (const { first, last } of this.#acks) this.#noteAcked(first, last);
-    for (const range of this.#acks) this.#done.push(range);
-    if (this.#done.length > RANGES_IN_FRAME) this.#done = this.#done.slice(-RANGES_IN_FRAME / 2);
-    while (this.#acks.length > 0) send({ ranges: this.#acks.splice(0, RANGES_IN_FRAME) });
-    this.#isRewinding ||= this.#isStrict && this.#nacks.length > 0;
-    while (this.#nacks.length > 0) send({ nacks: this.#nacks.splice(0, RANGES_IN_FRAME) });
+    }
   };
 
-  #resumeAfter(offset: bigint): void {
-    if (this.#options.ephemeral && offset >= this.#resume) this.#resume = offset + 1n;
+  #extend(extend: wire.Extend): void {
+    this.#flush();
+    this.link?.send({ channel: this.number, extend });
   }
 
-  #noteAcked(first: bigint, last: bigint): void {
-    this.#above.set(first, last);
-    for (let end; (end = this.#above.get(this.#resume));) {
-      this.#above.delete(this.#resume);
-      this.#resume = end + 1n;
-    }
-    if (this.#above.size > RANGES_IN_FRAME) this.#above.delete(this.#above.keys().next().value!);
+  #resumeAfter(offset: bigint): void {
+    if (this.#options.ephemeral && offset >= this.hand.resume) this.hand.resume = offset + 1n;
   }
 
   /** @internal Acknowledges, or nacks if there are options, and waits until that is durable. */
@@ -798,7 +658,7 @@ export class Consumer extends Channel<Message> {
     const { offset, state } = message;
     const seeks = this.#seeks, losses = this.#losses;
     const isAckedHere = state === "acked" && message.channel === channel
-      && ![...this.#held.keys(), ...this.queue].some((newer) => newer?.offset === offset);
+      && ![...this.hand.held.keys(), ...this.queue].some((newer) => newer?.offset === offset);
     if (!link || (state !== "held" && (options || !isAckedHere))) {
       const isFenced = link && this.#spec.mode === "exclusive" && !this.#isActive;
       throw new RailgunError(isFenced ? Code.FENCED : Code.NOT_DELIVERED,
@@ -806,15 +666,13 @@ export class Consumer extends Channel<Message> {
     }
     const ack: wire.Ack = { sync: true, epoch: this.#epoch };
     if (options) {
-      const before = this.#nacks.length;
-      this.nack(message, options);
-      ack.nacks = this.#nacks.splice(before, RANGES_IN_FRAME);
+      ack.nacks = this.hand.takeNack(message, options);
     } else {
-      this.ack(message);
+      this.hand.ack(message);
       ack.ranges = [{ first: offset, last: offset }];
     }
     this.#flush();
-    this.#isRewinding ||= this.#isStrict && options !== undefined;
+    this.hand.isRewinding ||= this.#isStrict && options !== undefined;
     await new Promise<void>((resolve, reject) => {
       link.ask({ channel, ack }, session.clock.deadline(session.timeoutMs), (answer) => {
         if (answer instanceof RailgunError) return reject(answer);
@@ -824,9 +682,9 @@ export class Consumer extends Channel<Message> {
         if (isSame && options && code && code !== Code.STALE_DELIVERY) { // it was not given back
           if (this.#losses === losses) { // else it may have come again since
             message.state = "held";
-            this.#held.set(message, session.clock.now);
+            this.hand.held.set(message, session.clock.now);
           }
-          this.#isRewinding = false;
+          this.hand.isRewinding = false;
           this.changed();
         } else if (isSame && !code && (!options || options.reject) && this.#hasCopies) {
           this.#dropQueued((copy) => copy.offset === offset);

@@ -2,9 +2,10 @@
 export type { Client } from "./client.js";
 export type { Data } from "./codec.js";
 export type { Output } from "./commit.js";
-export type { ConsumeOptions, Consumer, ConsumerEvent, GroupMode } from "./consumer.js";
+export type { Consumer } from "./consumer.js";
 export { Code, RailgunError } from "./errors.js";
 export type { EnsureOk, GroupInfo, StreamInfo } from "./generated/wire.js";
+export type { ConsumeOptions, ConsumerEvent, GroupMode, WorkOptions } from "./group.js";
 export type { Message, NackOptions } from "./message.js";
 export type { Conditions, Published } from "./publisher.js";
 export type { ReadOptions, Reader } from "./reader.js";

@@ -22,9 +22,6 @@ export interface TransportEvents {
   close: (error: RailgunError) => void;
 }
 
-/** The program handles an uncaught error, or was asked to stop. */
-export type Ending = "error" | "stop";
-
 /** What differs between Node.js and browsers. */
 export interface Platform {
   /** Called before each round of attempts, because a file may have a new token. */
@@ -33,7 +30,7 @@ export interface Platform {
   dial(address: Address, login: Login, events: TransportEvents): Transport;
   soon: (task: () => void) => void;
   random(): bigint;
-  ending?: () => Ending | undefined;
+  drainOnSigterm?: (work: () => Promise<void>, drain: () => Promise<unknown>) => Promise<void>;
 }
 
 /** Gets the answer, or why there is none. An Error frame comes as an error. */

@@ -25,6 +25,8 @@ export class Message extends StoredRecord {
   /** @internal */
   readonly channel: number;
   readonly #consumer: Consumer;
+  #controller: AbortController | undefined;
+  #aborted: [text: string, name: string] | undefined;
 
   /** @internal */
   constructor(consumer: Consumer, channel: number, epoch: bigint | undefined) {
@@ -39,16 +41,28 @@ export class Message extends StoredRecord {
     return this.#consumer;
   }
 
-  /** @internal Calls `read` when one of its fields is first used. */
-  watch(read: () => void): void {
-    const fields = Object.getOwnPropertyDescriptors(this);
-    const restored = () => (read(), Object.defineProperties(this, fields));
-    for (const name of Object.keys(fields)) {
-      Object.defineProperty(this, name, {
-        get: () => Reflect.get(restored(), name) as unknown,
-        set: (value) => Reflect.set(restored(), name, value),
-      });
+  /**
+   * Aborts when the job has taken too long, or the group has taken the message back. Pass it to
+   * `fetch` and the like, so that the job does not go on beside its next attempt.
+   */
+  get signal(): AbortSignal {
+    if (!this.#controller) {
+      this.#controller = new AbortController();
+      if (this.#aborted) this.#controller.abort(new DOMException(...this.#aborted));
     }
+    return this.#controller.signal;
+  }
+
+  /** @internal The program's listeners are called later, and never within the library. */
+  abort(name: "TimeoutError" | "AbortError", text: string): void {
+    const why = this.#aborted ??= [text, name];
+    if (this.#controller) queueMicrotask(() => this.#controller!.abort(new DOMException(...why)));
+  }
+
+  /** @internal Has the signal caused this exception? */
+  isAbortedWith(error: unknown): boolean {
+    return this.#aborted !== undefined
+      && [error, (error as Error | undefined)?.cause].includes(this.signal.reason);
   }
 
   /** It is done. This is sent in the background; if it is lost, the message comes again. */
@@ -56,7 +70,7 @@ export class Message extends StoredRecord {
   /** Resolves when the acknowledgement is durable. Then the message never comes again. */
   ack(options: { sync: true }): Promise<void>;
   ack(options?: { sync: true }): Promise<void> | void {
-    return options?.sync ? this.#consumer.confirm(this) : this.#consumer.ack(this);
+    return options?.sync ? this.#consumer.confirm(this) : this.#consumer.hand.ack(this);
   }
 
   /** Resolves when the nack is durable. After DELAY_FULL or BAD_CONFIG you keep the message. */
@@ -65,9 +79,11 @@ export class Message extends StoredRecord {
   nack(options?: NackOptions): void;
   nack(options: NackOptions & { sync?: true } = {}): Promise<void> | void {
     const consumer = this.#consumer;
-    return options.sync ? consumer.confirm(this, options) : consumer.nack(this, options);
+    return options.sync ? consumer.confirm(this, options) : consumer.hand.nack(this, options);
   }
 }
+
+export const byOffset = (a: Message, b: Message) => Number(a.offset - b.offset);
 
 export function addOffset(ranges: Required<OffsetRange>[], offset: bigint): void {
   const range = ranges.at(-1);

@@ -4,11 +4,11 @@ import { readFileSync } from "node:fs";
 import net from "node:net";
 import tls from "node:tls";
 import { Client } from "./client.js";
-import { ending } from "./ending.js";
 import { Code, RailgunError, usage } from "./errors.js";
 import type { Platform } from "./link.js";
 import { type Login, parseLogin } from "./login.js";
 import type { ConnectOptions } from "./session.js";
+import { drainOnSigterm } from "./sigterm.js";
 
 export * from "./index.js";
 
@@ -23,7 +23,7 @@ export async function connect(server?: string, options: ConnectOptions = {}): Pr
   return Client.connect({
     login: () => parseLogin(text.startsWith("file:") ? readLoginFile(text.slice(5)) : text.trim()),
     dial,
-    ending,
+    drainOnSigterm,
     soon: (task) => void setImmediate(task),
     random: () => randomBytes(8).readBigUInt64LE(),
   }, options);

@@ -46,8 +46,6 @@ export interface Part {
   streams?(): Iterable<string>;
   /** The client closes. */
   close(): Promise<void>;
-  /** Called before that. */
-  clientCloses?(): void;
 }
 
 interface Waiter {
@@ -386,7 +384,6 @@ export class Session {
 
   close(): Promise<void> {
     return this.#closing ??= (async () => {
-      for (const part of this.parts) part.clientCloses?.();
       await Promise.all([...this.parts].map((part) => part.close()));
       const deadline = this.clock.deadline(this.timeoutMs);
       // The Pong shows that all before it has arrived.

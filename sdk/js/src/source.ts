@@ -86,6 +86,11 @@ export abstract class Source<T> implements AsyncIterable<T>, AsyncDisposable {
     return this.queue.length - this.#head;
   }
 
+  /** @internal Items may be on their way, so `next` waits at least until then. */
+  protected get expectsUntil(): number {
+    return 0;
+  }
+
   /** @internal */
   protected shift(): T | undefined {
     if (this.#head === this.queue.length) return undefined;
@@ -129,10 +134,13 @@ export abstract class Source<T> implements AsyncIterable<T>, AsyncDisposable {
     for (;;) {
       signal?.throwIfAborted();
       const item = this.poll();
-      if (item !== undefined) return item;
+      if (item !== undefined) {
+        this.session.clock.beginSlice(); // also after a wait
+        return item;
+      }
       if (this.end) this.exhausted();
       if (this.end && "error" in this.end) throw this.end.error;
-      const leftMs = until - performance.now();
+      const leftMs = Math.max(until, this.expectsUntil) - performance.now();
       if (this.end || leftMs <= 0) return undefined;
       await this.change(leftMs, signal);
     }

@@ -1,8 +1,10 @@
 // All that a program does with one stream.
 import type { Data } from "./codec.js";
-import { type ConsumeOptions, Consumer, type GroupMode, wireMode } from "./consumer.js";
+import { Consumer } from "./consumer.js";
 import { Code, RailgunError, abortable, checkName, checkOptions, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
+import { type ConsumeOptions, type GroupMode, wireMode } from "./group.js";
+import { Message } from "./message.js";
 import type { Conditions, Published, Publisher } from "./publisher.js";
 import { type ReadOptions, Reader, isEmpty, readPage } from "./reader.js";
 import {
@@ -60,6 +62,9 @@ export function ensure<T extends EnsureOptions>(
     { signal });
 }
 
+/** A message that is given as the options passes on its key, ID and headers, but not its signal. */
+const signalOf = (options?: Abortable) => options instanceof Message ? undefined : options?.signal;
+
 const BATCH_OPTIONS = { expect: 1, fence: 1, streamId: 1, signal: 1 } as const;
 const PUBLISH_OPTIONS = {
   key: 1, id: 1, headers: 1, eventMs: 1, isNull: 1, ttlMs: 1, replaces: 1, ...BATCH_OPTIONS,
@@ -99,8 +104,9 @@ export class Stream {
   }
 
   #publish(data: Data, options: PublishOptions | undefined): Promise<bigint> {
+    const signal = signalOf(options);
     if (options) {
-      const { expect, fence, streamId, signal } = options;
+      const { expect, fence, streamId } = options;
       if (signal?.aborted) return Promise.reject(signal.reason);
       if (expect !== undefined || fence !== undefined || streamId !== undefined) {
         return this.publishBatch([{ ...options, payload: data }],
@@ -108,7 +114,7 @@ export class Stream {
       }
     }
     return abortable(this.#publisher.publish(this.name, this.ensured?.streamId, data, options),
-      options?.signal);
+      signal);
   }
 
   /** Stores all records, at contiguous offsets, or none. At most 65,536 records and 4 MiB. */
@@ -192,7 +198,7 @@ export class Stream {
 
   async #put(key: Data, value: Data, options: PutOptions, isNull: boolean): Promise<bigint> {
     if (isEmpty(key ?? null)) throw usage("the key is empty");
-    const { ifOffset, ttlMs, id, headers, signal } = options;
+    const { ifOffset, ttlMs, id, headers } = options, signal = signalOf(options);
     const expect = ifOffset === undefined ? undefined : { keyOffset: ifOffset };
     const record = { key, id, headers, isNull, ttlMs, replaces: Boolean(ttlMs), expect, signal };
     const until = performance.now() + this.#session.timeoutMs;

@@ -4,9 +4,11 @@ import type { Message } from "./message.js";
 
 export interface Worker {
   isAtWork(): boolean;
+  /** Each message goes to a handler of `run`, so the program never collects a batch. */
+  hasHandlers(): boolean;
   /** It may ask again. */
   wake(): void;
-  /** Another suspect takes the turn away, so a crash must not count for this worker. */
+  /** Other work takes the turn away, so a crash must not count for this worker. */
   displaced(): void;
 }
 
@@ -60,8 +62,8 @@ export class Turn {
     const now = performance.now();
     endTrialIfDone();
     if (trial && trial.owner !== this) {
-      if (!isolateMs) return now >= trial.aloneUntil;
-      if (now < trial.ends) return false;
+      if (now < (isolateMs ? trial.ends : trial.aloneUntil)) return false;
+      if (!isolateMs && !trial.owner.worker.hasHandlers()) return true; // a batch needs longer
       trial.owner.worker.displaced();
       trial = undefined;
     }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import net from "node:net";
 import { test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { Writer } from "../dist/codec.js";
 import { Code } from "../dist/node.js";
 import { encodeRecord } from "../dist/records.js";
@@ -12,6 +13,7 @@ import { clientFor, program, scriptedServer, startNode, until } from "./helpers.
 /** @typedef {import("./helpers.js").Frame} Frame */
 /** @typedef {import("../dist/node.js").Stream} Stream */
 /** @typedef {import("../dist/node.js").Message} Message */
+/** @typedef {import("../dist/node.js").Consumer} Consumer */
 
 const node = startNode();
 let streams = 0;
@@ -41,7 +43,7 @@ async function queueOf(t, jobs, spec) {
   return { client, stream, dead };
 }
 
-/** @param {import("../dist/node.js").Consumer} consumer */
+/** @param {Consumer} consumer */
 const take = async (consumer) => /** @type {Message} */ (await consumer.next());
 
 function oneJob() {
@@ -77,7 +79,7 @@ async function scripted(t, server, spec) {
   };
   const settled = () => frames.flatMap(({ ack }) =>
     [...ack?.ranges ?? [], ...ack?.nacks?.map(({ range }) => range) ?? []]);
-  return { consumer, frames, deliver, settled };
+  return { consumer, frames, deliver, settled, send };
 }
 
 test("a job that kills its worker at once becomes the only dead letter, with TLS", async (t) => {
@@ -174,11 +176,11 @@ for (const [name, failure] of Object.entries({
   });
 }
 
-test("closing after a signal is no failure, and the next signal ends the process", async (t) => {
+test("a program that listens for SIGTERM decides itself, and the next one ends it", async (t) => {
   const { stream } = await queueOf(t, ["1"], { onCrash: "count", dlq: undefined });
   const worker = program(t, node.address, `
     const stop = () => process.kill(process.pid, "SIGTERM");
-    process.once("SIGTERM", () => client.close().then(stop));
+    process.once("SIGTERM", () => consumer.drain(1).then(stop));
     const consumer = await client.stream("${stream.name}").consume({ group: "g" });
     setInterval(() => {}, 1000);
     await consumer.run(() => new Promise(stop));`);
@@ -229,14 +231,13 @@ test("a handler may block for many heartbeats within ackWaitMs", async (t) => {
   await worker.succeeds();
 });
 
-test("workers that leave in order never blame the job at work", async (t) => {
+test("workers that drain never blame the job at work", async (t) => {
   const { stream } = await queueOf(t, ["1"]);
   for (let round = 0; round < 3; round++) {
-    for await (const unread of stream.consume({ group: "g" })) if (unread) break;
     const looping = await stream.consume({ group: "g" });
-    for await (const { text } of looping) if (text) await looping.close();
+    for await (const { text } of looping) if (text) await looping.drain(1);
     const running = await stream.consume({ group: "g" });
-    await running.run(({ text }) => text && running.close());
+    await running.run(({ text }) => text && running.drain(1));
     const draining = await stream.consume({ group: "g" });
     check(await take(draining));
     await draining.drain(1);
@@ -248,7 +249,7 @@ test("workers that leave in order never blame the job at work", async (t) => {
 
 test("a handler that hangs keeps only its own message, and gets more afterwards", async (t) => {
   const { stream } = await queueOf(t, ["1", "2", "3"], { ackWaitMs: 1000, dlq: undefined });
-  const hung = await stream.consume({ group: "g" });
+  const hung = await stream.consume({ group: "g", prefetch: 3 });
   const own = await take(hung);
   const other = await stream.consume({ group: "g" });
   for (let count = 0; count < 2; count++) {
@@ -373,21 +374,171 @@ for (const how of ["drain, loss", "loss, drain", "loss, abort"]) {
   });
 }
 
-test("idle handlers ask for nothing while a suspect is at work", async (t) => {
+test("a free place beside a suspect asks for more, but collects no batch", async (t) => {
   /** @type {unknown[]} */
   const told = [];
   const { address } = await scriptedServer(t, () => ({}), (frame, send) => {
     const { corr, channel } = frame;
-    if (frame.extend) told.push(frame.extend.busy ? "busy" : "asks");
+    if (frame.extend?.inHandler) told.push(frame.extend.busy ? "busy" : "asks");
     if (frame.ack) told.push("done");
     if (!frame.consume) return;
     send({ corr, channel, consumeOk: {} });
     send({ channel, deliver: { ...oneJob(), announce: true, isolateMs: 20000 } });
   });
   const consumer = await (await clientFor(t, address)).stream("s").consume({ group: "g" });
-  void consumer.run(() => until(() => told.length > 0), { concurrency: 2 });
-  await until(() => told.length === 3);
-  assert.deepEqual(told, ["busy", "done", "asks"]);
+  void consumer.run(() => until(() => told.length === 3), { concurrency: 2 });
+  await until(() => told.length === 4);
+  assert.deepEqual(told, ["asks", "busy", "asks", "done"]);
+});
+
+for (const options of [{}, { onDemand: true }, { transactional: true }]) {
+  const [kind = "plain"] = Object.keys(options);
+  test(`a timeout frees the place, and the late job has no say: ${kind}`, async (t) => {
+    const { stream } = await queueOf(t, ["1"], { dlq: undefined, backoffMs: [1] });
+    /** @type {unknown[]} */
+    const seen = [];
+    const client = await clientFor(t, node.address, { onError: (it) => seen.push(String(it)) });
+    const consumer = await client.stream(stream.name).consume({ group: "g", ...options });
+    /** @type {Message} */
+    let late;
+    await consumer.run((message) => {
+      seen.push(message.failed);
+      if (message.failed === 2) return void consumer.drain();
+      late?.ack();
+      if (late) consumer.commit(late).catch(() => {});
+      late = message;
+      return message.failed ? pause(1e6, 0, { signal: message.signal }) : new Promise(() => {});
+    }, { timeoutMs: 20 });
+    const tooLong = "TimeoutError: the handler took too long: offset 1";
+    assert.deepEqual(seen, [0, tooLong, 1, tooLong, 2]);
+    assert.equal((await stream.groupInfo("g")).floor, 1n);
+  });
+}
+
+test("whatever a handler throws keeps its text", async (t) => {
+  const { consumer, frames, deliver, settled } = await scripted(t, "");
+  t.mock.method(console, "error", () => {});
+  const thrown = ["text", 7, { message: "inner" }, { code: 1 }, new RangeError(), null];
+  deliver(1, thrown.length);
+  void consumer.run(() => Promise.reject(thrown.shift()));
+  await until(() => settled().length === 6);
+  assert.deepEqual(frames.flatMap(({ ack }) => ack?.nacks ?? []).map(({ reason }) => reason),
+    ["text", "7", "inner", '{"code":1}', "RangeError", "null"]);
+});
+
+for (const [name, code, status] of [
+  ["run returns", "await work(); await client.close();", 0],
+  ["a loop around run ends", "for (;;) await work();", "SIGTERM"],
+  ["a program with other work ends", "setInterval(() => {}, 1000); await work();", "SIGTERM"],
+]) {
+  test(`SIGTERM lets the jobs finish, and then ${name}`, async (t) => {
+    const { stream } = await queueOf(t, ["1", "2"]);
+    const worker = program(t, node.address, `const stream = client.stream("${stream.name}");
+      const work = async () => (await stream.consume({ group: "g" })).run(async () => {
+        process.kill(process.pid, "SIGTERM");
+        do await stream.info(); while (process.listenerCount("SIGTERM") > 0);
+      });
+      ${code}`);
+    assert.deepEqual(await worker.ended, { status, errors: "" });
+    const { text, attempt } = await take(await stream.consume({ group: "g" }));
+    assert.deepEqual([text, attempt], ["2", 1]);
+  });
+}
+
+test("after a job that blocks, SIGTERM comes before the next job", async (t) => {
+  const { stream } = await queueOf(t, ["1", "2", "3"]);
+  await program(t, node.address, `
+    const consumer = await client.stream("${stream.name}").consume({ group: "g", prefetch: 3 });
+    await consumer.run(() => {
+      process.kill(process.pid, "SIGTERM");
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+    });`).succeeds();
+  assert.equal((await stream.groupInfo("g")).floor, 1n);
+});
+
+for (const [name, spec, kill] of /** @type {const} */ ([
+  ["a second SIGTERM", {}, "setInterval"],
+  ["the group's limit", { drainTimeoutMs: 50 }, "setTimeout"],
+])) {
+  test(`${name} ends the drain of a job that hangs`, async (t) => {
+    const { stream } = await queueOf(t, ["1"], spec);
+    const worker = program(t, node.address, `setInterval(() => {}, 1000);
+      const consumer = await client.stream("${stream.name}").consume({ group: "g" });
+      await consumer.run(() => new Promise(() => ${kill}(() => process.kill(process.pid), 20)));
+      process.exit(0);`);
+    assert.equal((await worker.ended).status, kill === "setInterval" ? "SIGTERM" : 0);
+  });
+}
+
+/** @type {Record<string, (from: Consumer, job: () => Promise<void>) => Promise<void>>} */
+const SHAPES = {
+  "a handler": (from, job) => from.run(async () => job()),
+  "a loop": async (from, job) => {
+    for await (const message of from) await job().then(() => message.ack());
+  },
+  "a program that calls next": async (from, job) => {
+    for (let message; (message = await take(from)); message.ack()) await job();
+  },
+};
+for (const [name, work] of Object.entries(SHAPES)) {
+  test(`a drain waits for ${name}, unless that waits for the drain`, async (t) => {
+    const { stream } = await queueOf(t, ["1"]);
+    const now = performance.now.bind(performance);
+    let hours = 0, hasBegun = false;
+    const time = setInterval(() => hours++, 100);
+    performance.now = () => now() + hours * 3600000;
+    t.after(() => (clearInterval(time), Reflect.deleteProperty(performance, "now")));
+    const waiting = await stream.consume({ group: "g" });
+    await work(waiting, () => stream.info().then(() => waiting.drain()));
+    const working = await stream.consume({ group: "g" });
+    const done = work(working, async () => {
+      const end = hours + 4;
+      hasBegun = true;
+      await until(() => hours >= end);
+    });
+    await until(() => hasBegun);
+    await Promise.all([working.drain(), done]);
+    assert.equal((await stream.groupInfo("g")).floor, 1n);
+  });
+}
+
+for (const groupEvent of /** @type {const} */ ([
+  { type: "paused" }, { type: "breaker" }, { type: "gap", isWithdrawn: true },
+])) {
+  test(`what is not begun goes back: ${groupEvent.type}`, async (t) => {
+    const { consumer, deliver, settled, send } = await scripted(t, "");
+    deliver(1, 3);
+    await take(consumer);
+    send({ groupEvent });
+    await until(() => settled().length > 0);
+    assert.deepEqual(settled(), [{ first: 2n, last: 3n }]);
+    assert.equal(await consumer.next({ timeoutMs: 0 }), undefined);
+  });
+}
+
+test("a long job gives back what is ahead, and that comes again in order", async (t) => {
+  const jobs = Array.from({ length: 200 }, (_, i) => String(i));
+  const { stream } = await queueOf(t, jobs);
+  const consumer = await stream.consume({ group: "g" });
+  for (const job of jobs) {
+    const message = await take(consumer);
+    assert.deepEqual([message.text, message.attempt], [job, 1]);
+    if (job === "50") await until(async () => (await stream.groupInfo("g")).inFlight === 1);
+    message.ack();
+  }
+});
+
+test("mode and filter must fit only when a consumer opens", async (t) => {
+  /** @type {unknown[]} */
+  const strict = [];
+  const server = await scriptedServer(t, () => ({}), ({ corr, channel, consume }, send) => {
+    if (consume && strict.push(Boolean(consume.strict))) send({ corr, channel, consumeOk: {} });
+  });
+  const client = await clientFor(t, server.address);
+  await client.stream("s").consume({ group: "g", mode: "shared", strict: true });
+  server.cut();
+  await until(() => strict.length === 2);
+  assert.deepEqual(strict, [true, false]);
 });
 
 test("a worker finds the partitions of a Kafka topic", async (t) => {

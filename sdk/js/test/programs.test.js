@@ -207,7 +207,7 @@ test("a loop that computes all the time does not starve the event loop", async (
   const { stream } = await filled(t, 40);
   const direct = await clientFor(t, node.address);
   let isAnswered = false;
-  for await (const message of stream.consume({ group: "g" })) {
+  for await (const message of stream.consume({ group: "g", prefetch: 40 })) {
     if (message.text === "1") void direct.stream(stream.name).info().then(() => isAnswered = true);
     if (isAnswered) return;
     assert.notEqual(message.text, "40");
@@ -380,6 +380,7 @@ test("misspelt options and wrong handlers are refused before they have an effect
     () => client.subscribe("t", wrong(() => 0)),
     () => client.respond("t", wrong({})),
     () => consumer.run(wrong({})),
+    () => consumer.run(() => {}, wrong({ timeout: 60 })),
     () => clientFor(t, node.address, wrong({ timeout: 1 })),
   ]) await assert.rejects(call, { code: Code.USAGE });
   await consumer.close();

@@ -1,0 +1,78 @@
+// What a program says when it joins a group, and the events that it gets.
+import { usage } from "./errors.js";
+import type * as wire from "./generated/wire.js";
+import type { Start } from "./records.js";
+import type { Abortable } from "./session.js";
+import type { RunOptions } from "./source.js";
+
+/**
+ * - shared: the messages are divided among the members.
+ * - exclusive: one member is active. An ack includes all earlier messages, and a nack brings back
+ *   all later ones.
+ * - relaxed: one member is active, and each message is acknowledged by itself.
+ * - keyed: like shared, but a message comes only when the earlier ones with its key are done.
+ */
+export type GroupMode = "shared" | "exclusive" | "relaxed" | "keyed";
+
+export function wireMode(mode: GroupMode | undefined): wire.GroupSpec {
+  if (mode != null && !["shared", "exclusive", "relaxed", "keyed"].includes(mode)) {
+    throw usage("mode must be one of: shared, exclusive, relaxed, keyed");
+  }
+  if (mode === "exclusive") return { mode, order: "strict" };
+  return mode === "relaxed" ? { mode: "exclusive", order: mode } : { mode };
+}
+
+export interface ConsumerEvent {
+  /**
+   * "up": it is attached. "down": it is not, and its messages come again.
+   * "differs": the group has another mode or filter than you have asked for.
+   * The others: docs/reference/protocol.md.
+   */
+  type: "up" | "down" | "differs" | Exclude<wire.GroupEvent["type"], undefined>;
+  range?: wire.OffsetRange;
+  epoch?: bigint;
+  detail?: string;
+}
+
+export interface ConsumeOptions extends Abortable {
+  /** It is created if it does not exist. Without a name, the group exists only in memory. */
+  group?: string;
+  /**
+   * These three are only for a new group. If the group has another mode or filter, you get the
+   * event "differs", or a warning if there is no `onEvent`. With `strict`, it is an error.
+   */
+  mode?: GroupMode;
+  filter?: string;
+  start?: Start;
+  strict?: boolean;
+  /** If `start` is before the first record. Default: the error OUT_OF_RANGE. */
+  onGap?: "error" | "first" | "latest";
+  /** The name of this consumer, for people. */
+  name?: string;
+  /** How many messages are delivered ahead. Default: about a second of work; exclusive: 4,096. */
+  prefetch?: number;
+  /** Default: 8 MiB; with `prefetch` or `onDemand`, 4 MiB. */
+  prefetchBytes?: number;
+  /** In an exclusive group, the member with the highest one becomes active next. */
+  priority?: number;
+  /** Keep a new group only in memory, until 5 s after its last member has left. */
+  ephemeral?: boolean;
+  /** Allows `commit`. Then an ack never includes earlier messages. */
+  transactional?: boolean;
+  /** Nothing is delivered ahead: it gets messages only by `pull` or `run`. */
+  onDemand?: boolean;
+  /**
+   * A message that you have not settled after this time is nacked, and you get the event
+   * "deadline". Under `run`, it works like `timeoutMs`. Default: no limit.
+   */
+  maxWorkMs?: number;
+  onEvent?: (event: ConsumerEvent) => void;
+}
+
+export interface WorkOptions extends RunOptions {
+  /**
+   * A job that takes longer has failed: `message.signal` aborts, and the next job gets its place.
+   * Default: no limit.
+   */
+  timeoutMs?: number;
+}
