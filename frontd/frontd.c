@@ -1,12 +1,6 @@
 /* frontd: accepts client connections and passes their requests to the other daemons. This file is
- * main: it creates the parts, forwards bus events to them, and drains. Client connections survive
- * restarts of logd and raftd.
- *
- * Draining:
- * 1. Accept no new connections, but let those in progress finish; send GoAway to every client.
- * 2. For drain_grace everything works as before, so that clients can finish and leave.
- * 3. Then detach consumers (which does not count as a failed delivery), close idle connections, and
- *    close the others as soon as their open requests have an outcome. */
+ * main: it creates the parts, and forwards bus events to them. Client connections survive
+ * restarts of logd and raftd. */
 #include "frontd/base/frontd.h"
 
 #include <inttypes.h>
@@ -49,12 +43,12 @@
 #include "frontd/stream/deliver.h"
 #include "frontd/stream/ends.h"
 #include "frontd/stream/leaders.h"
+#include "frontd/drain.h"
 #include "frontd/topics.h"
 #include "frontd/routes/exchange.h"
 #include "frontd/switch/inlet.h"
 #include "frontd/conn/limits.h"
 #include "frontd/conn/listener.h"
-#include "frontd/responses/asked.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/rgp/rights_changed.h"
 #include "frontd/session/audit.h"
@@ -84,11 +78,7 @@
 #include "frontd/api/records.h"
 #include "frontd/api/streams.h"
 
-enum {
-    HOUR_MS = 3600 * 1000,
-    DRAIN_LOOK_MS = 20,
-    HANDSHAKE_MS = 100, /* time for TCP handshakes that are in progress when draining begins */
-};
+enum { HOUR_MS = 3600 * 1000 };
 
 /* The routes of HTTP on the client port. */
 static const struct web_part *const web_parts[] = {
@@ -283,65 +273,6 @@ static void warn_insecure(struct wheel_timer *timer, void *ud)
     loop_timer_start(self->loop, timer, HOUR_MS);
 }
 
-/* --- draining --- */
-
-static void drain_begin_visit(void *ud, struct conn *conn)
-{
-    const struct frontd *self = ud;
-    session_drain(conn_ud(conn), self->settings->drain_grace_ms);
-}
-
-/* After the grace period: detach consumers and close connections that have nothing open. */
-static void drain_end_visit(void *ud, struct conn *conn)
-{
-    struct session *session = conn_ud(conn);
-    (void) ud;
-    channels_close_session(session, false);
-    asked_session_drained(session);
-    if (session_is_idle(session)) {
-        conn_finish(conn);
-    }
-}
-
-static void drain_begin(struct frontd *self)
-{
-    self->is_draining = true;
-    self->drain_since_ms = loop_now_ms(self->loop);
-    listener_take_waiting(self->listener);
-    listener_take_waiting(self->socket);
-    ports_close(self->ports, true);
-    listener_close(&self->listener);
-    listener_close(&self->socket);
-    conn_set_each(self->conns, drain_begin_visit, self);
-}
-
-static void drain_look(struct wheel_timer *timer, void *ud)
-{
-    struct frontd *self = ud;
-    if (!self->is_draining) {
-        drain_begin(self);
-    }
-    uint64_t waited_ms = loop_now_ms(self->loop) - self->drain_since_ms;
-    if (waited_ms >= self->settings->drain_grace_ms) {
-        self->is_grace_over = true;
-        conn_set_each(self->conns, drain_end_visit, self);
-    }
-    if (conn_set_count(self->conns) == 0 && channels_detaching_count(self->channels) == 0) {
-        daemon_drained(self->context);
-        return;
-    }
-    loop_timer_start(self->loop, timer, DRAIN_LOOK_MS);
-}
-
-static void frontd_drain(void *ud)
-{
-    struct frontd *self = ud;
-    /* Stop accepting before GoAway is sent: otherwise clients could reconnect to this frontd. */
-    listener_ignore_new(self->listener);
-    ports_ignore_new(self->ports);
-    loop_timer_start(self->loop, &self->drain_timer, HANDSHAKE_MS);
-}
-
 /* --- start and stop --- */
 
 /* Each connection needs a file descriptor: warn if there are too few for limits.connections. */
@@ -459,7 +390,6 @@ static void frontd_build(struct frontd *self)
     topics_build(self);
     owner_timer(self->owner, &self->catalog_timer, catalog_late, self);
     owner_timer(self->owner, &self->hourly_timer, warn_insecure, self);
-    owner_timer(self->owner, &self->drain_timer, drain_look, self);
 }
 
 static int frontd_start(struct daemon_context *context, void **ret_self)
@@ -508,6 +438,11 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
     side_files_start();
     daemon_not_ready(context, "waiting for the catalogue from raftd-0");
     return 0;
+}
+
+static void frontd_drain(void *ud)
+{
+    drain_start(ud);
 }
 
 static void frontd_stop(void *ud)

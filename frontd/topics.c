@@ -182,6 +182,8 @@ bool topics_on_message(struct frontd *frontd, struct bus_link *link, struct bus_
         switch_on_forward(frontd, (unsigned) neighbour, message);
     } else if (message->type == TYPE(ES_LOAD)) {
         switch_on_load(frontd, (unsigned) neighbour, message);
+    } else if (message->type == TYPE(RS_LOST) && message->meta.size == 0) {
+        neighbours_on_stop(frontd->neighbours, link);
     } else if (message->type == TYPE(RS_LOST)) {
         responses_on_lost(frontd->responses, (unsigned) neighbour, message);
     } else if (message->is_request && message->type == TYPE(RS_REPLY)) {

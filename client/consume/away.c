@@ -43,6 +43,16 @@ static void encode(struct buf *out, uint32_t number, const struct ranges *ranges
     }
 }
 
+/* After a planned stop, the next server decides, however late: a node may be down for long. But the
+ * active member of an exclusive group must learn that another node may have replaced it. */
+static uint64_t away_until_us(const struct rg_consumer *self)
+{
+    const struct rg_client *client = self->client;
+    bool is_planned = client->drain_deadline_us != 0;
+    bool may_be_replaced = self->is_active && client->addresses.count > 1;
+    return is_planned && !may_be_replaced ? UINT64_MAX : client_now_us() + AWAY_US;
+}
+
 void away_begin(struct rg_consumer *self)
 {
     struct away *away = &self->away;
@@ -57,7 +67,7 @@ void away_begin(struct rg_consumer *self)
     size_t count = ranges_count(book->delivered);
     if (count != 0 && count <= HELD_RANGES_MAX && !atomic_load(&self->is_rewinding)) {
         encode(&away->held, COMEBACK__HELD, book->delivered);
-        away->until_us = client_now_us() + AWAY_US;
+        away->until_us = away_until_us(self);
         away->code = self->channel.code;
         buf_set(&away->detail, span_of(self->channel.detail));
         self->client->has_away = true;

@@ -64,7 +64,10 @@ static uint64_t io_next_us(const struct rg_client *self, uint64_t now_us, uint64
         break;
     case CLIENT_DRAINING:
         /* The last write or timeout ends the drain without waking this thread. */
-        at_us = min_u64(at_us, min_u64(self->drain_deadline_us, now_us + IO_DRAIN_LOOK_US));
+        at_us = min_u64(at_us, now_us + IO_DRAIN_LOOK_US);
+        if (self->drain_deadline_us > now_us) {
+            at_us = min_u64(at_us, self->drain_deadline_us);
+        }
         /* fallthrough */
     case CLIENT_UP:
         at_us = min_u64(at_us, self->conn.sent_us + self->heartbeat_us);

@@ -67,6 +67,11 @@ void fork_watch(struct rg_client *client);
 /* Unregister a client before it is freed. Lock not held. */
 void fork_unwatch(struct rg_client *client);
 
+/* --- stand_in.c; lock held --- */
+
+/* Returns when to call it again. */
+uint64_t stand_in_turn(struct rg_client *client, uint64_t now_us);
+
 /* --- second_sender.c; lock held --- */
 
 /* Start the thread, unless it runs. */

@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "common/base/err.h"
-#include "common/base/invariant.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -39,7 +38,9 @@ static void reconnect_later(struct rg_client *self)
 
 static void reconnect_report(struct rg_client *self, bool up, int reason)
 {
-    INVARIANT(self->report_count < CLIENT_STATE_REPORTS_MAX);
+    if (self->report_count == CLIENT_STATE_REPORTS_MAX) {
+        self->report_count -= 2; /* one callback has outlasted several connections: leave one out */
+    }
     self->reports[self->report_count++] = (struct state_report){up, reason};
 }
 
@@ -244,6 +245,7 @@ void reconnect_writable(struct rg_client *self)
 void reconnect_up(struct rg_client *self)
 {
     self->state = CLIENT_UP;
+    self->drain_deadline_us = 0;
     self->up_since_us = client_now_us();
     self->greeting_us = self->up_since_us - self->attempt_us;
     self->silence = (struct silence){.look_us = 0};

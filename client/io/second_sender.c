@@ -2,7 +2,7 @@
  * sends heartbeats, so that the server does not close the connection, and everything that callbacks
  * and other threads want to send. For groups with ack_wait it extends the deadlines of messages,
  * three times during each ack_wait. It also watches the programs of all consumers (busy.h). The
- * thread starts with the first callback or consumer. Never reads. */
+ * thread starts with the first callback or consumer. Reads only in stand_in.c. */
 #include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
@@ -101,7 +101,8 @@ static void *second_sender_main(void *ud)
     client_lock(client);
     while (!self->is_stopping) {
         uint64_t now_us = client_now_us();
-        uint64_t next_us = second_sender_turn(client, now_us);
+        uint64_t next_us = stand_in_turn(client, now_us);
+        next_us = min_u64(next_us, second_sender_turn(client, now_us));
         uint64_t least_us = now_us + PAUSE_US_MIN;
         self->is_watching = now_us < self->hurried_us + WATCH_US;
         if (self->is_watching && next_us > now_us + PATIENCE_US) {

@@ -294,10 +294,20 @@ int session_take_frames(struct rg_client *client)
     return result;
 }
 
+/* Replies can come only on this connection, and a server that stops waits for them. But other work,
+ * which needs the next connection, must not run out of time. */
+static bool session_stays_for_replies(const struct rg_client *client, uint64_t now_us)
+{
+    uint64_t until_us =
+        client->drain_deadline_us + client->options.request_timeout_ms * UINT64_C(500);
+    return asks_are_sent(client) && !client->scout.is_moving &&
+           (now_us < until_us || (list_is_empty(&client->calls) && publish_is_idle(client)));
+}
+
 static bool session_is_drained(const struct rg_client *client, uint64_t now_us)
 {
     if (now_us >= client->drain_deadline_us) {
-        return true;
+        return !session_stays_for_replies(client, now_us);
     }
     LIST_FOREACH (&client->calls, node) {
         if (LIST_ENTRY(node, struct call, of_calls)->is_sent) {

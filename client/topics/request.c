@@ -11,6 +11,7 @@
 #include "common/wire/pb.h"
 
 #include "client/base/to_wire.h"
+#include "client/conn/conn.h"
 #include "client/conn/outbox.h"
 #include "client/topics/arrival.h"
 #include "client/topics/publish.h"
@@ -222,7 +223,14 @@ int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *pay
     }
     client_lock(client);
     result = outbox_wait_room(client);
-    if (result == 0) {
+    if (result == 0 && client->state == CLIENT_DRAINING && asks_are_sent(client)) {
+        /* The outbox waits for the next connection, and that may wait for this reply. */
+        LOCAL_BUF(reply);
+        buf_append(&reply, reply_head(client, reply_to));
+        buf_append(&reply, buf_span(&body));
+        conn_queue_frame(client, 0, 0, RAILGUN__FRAME__BODY_REPLY, buf_span(&reply));
+        client_wake(client);
+    } else if (result == 0) {
         outbox_append(client, RAILGUN__FRAME__BODY_REPLY, reply_head(client, reply_to),
                       buf_span(&body));
     }

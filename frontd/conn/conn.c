@@ -3,6 +3,7 @@
  * output queue and one timer. Must never allocate memory for a length that a peer only announced,
  * nor do unbounded work in one turn. */
 #include "frontd/conn/private.h"
+#include "frontd/conn/silence.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -465,10 +466,14 @@ static bool conn_machine_answers(const struct conn *self)
            info.tcpi_last_ack_recv < self->heartbeat_ms * SILENT_INTERVALS;
 }
 
-static uint64_t conn_silence_ms_max(const struct conn *self)
+uint64_t conn_announced_silence_ms(const struct conn *self)
 {
-    bool is_patient = self->patience_ms != 0 && conn_machine_answers(self);
-    return self->heartbeat_ms * SILENT_INTERVALS + (is_patient ? self->patience_ms : 0);
+    return self->patience_ms != 0 && conn_machine_answers(self) ? self->patience_ms : 0;
+}
+
+uint64_t conn_silence_ms_max(const struct conn *self)
+{
+    return self->heartbeat_ms * SILENT_INTERVALS + conn_announced_silence_ms(self);
 }
 
 static void conn_timer_fire(struct wheel_timer *timer, void *ud)

@@ -22,6 +22,7 @@ enum {
     NAME_SIZE = 24,
     /* how often to look for a neighbour that is in a route but was not seen yet */
     LOOK_EVERY_MS = 10,
+    MOVE_MS = 3000, /* for the last clients of a stopped frontd to subscribe elsewhere */
 };
 
 /* A message that waits for credit. */
@@ -39,7 +40,9 @@ struct neighbour {
     uint32_t node; /* 0: the node of this frontd */
     struct upstream *upstream;
     bool is_up;
-    bool is_waited_for; /* neighbours_has_room returned false */
+    uint64_t epoch;      /* of its process, in our last session to it */
+    uint64_t stop_epoch; /* of its last process that has announced a stop; 0: none */
+    bool is_waited_for;  /* neighbours_has_room returned false */
     /* of the last session that it has opened to us: */
     uint64_t sender_epoch;
     bool was_relayed;
@@ -55,6 +58,8 @@ struct neighbours {
     struct presence *presence;
     int own; /* the instance of this frontd */
     unsigned up_count;
+    bool has_told_stop;
+    uint64_t moved_by_ms; /* see MOVE_MS */
     /* runs while publishers wait for a neighbour without a session */
     struct wheel_timer away_timer;
     uint64_t looked_ms;
@@ -414,7 +419,7 @@ bool neighbours_forward(struct neighbours *self, unsigned frontd, const uint64_t
                         uint32_t id_count, const struct es_block_view *block)
 {
     struct neighbour *neighbour = neighbour_at(self, frontd);
-    if (neighbour == NULL) {
+    if (neighbour == NULL || (block->request != 0 && neighbours_is_stopping(self, frontd))) {
         return false;
     }
     size_t before = neighbour->gathered.size;
@@ -458,13 +463,55 @@ void neighbours_ask(struct neighbours *self, unsigned frontd, struct request *re
     upstream_ask(neighbour->upstream, request, &out, timeout_ms);
 }
 
-/* --- bus events --- */
+/* --- planned stops --- */
 
 static struct neighbour *neighbour_of(const struct neighbours *self, const struct bus_link *link)
 {
     int number = neighbours_of_link(self, link);
     return number >= 0 ? self->all[number] : NULL;
 }
+
+static void tell_stop(struct neighbours *self, unsigned frontd)
+{
+    /* without a session, it is told when there is one */
+    (void) neighbours_tell(self, frontd, RAILGUN__BUS_TYPE__BUS_RS_LOST, (struct span){0});
+}
+
+void neighbours_tell_stop(struct neighbours *self)
+{
+    self->has_told_stop = true;
+    for (unsigned i = 0; i < numbers_end(&self->frontd->frontds); i++) {
+        tell_stop(self, i);
+    }
+}
+
+void neighbours_on_stop(struct neighbours *self, const struct bus_link *link)
+{
+    struct neighbour *neighbour = neighbour_of(self, link);
+    if (neighbour != NULL) {
+        neighbour->stop_epoch = bus_link_epoch(link);
+    }
+}
+
+bool neighbours_is_stopping(const struct neighbours *self, unsigned frontd)
+{
+    const struct neighbour *neighbour = frontd < NUMBERS_MAX ? self->all[frontd] : NULL;
+    return neighbour != NULL && neighbour->stop_epoch != 0 &&
+           neighbour->stop_epoch == neighbour->epoch;
+}
+
+bool neighbours_expect_subscribers(const struct neighbours *self)
+{
+    for (unsigned i = 0; i < numbers_end(&self->frontd->frontds); i++) {
+        /* one of the two stops, and the other stays */
+        if (neighbours_is_up(self, i) && neighbours_is_stopping(self, i) != self->has_told_stop) {
+            return true;
+        }
+    }
+    return !self->frontd->is_draining && loop_now_ms(self->frontd->loop) < self->moved_by_ms;
+}
+
+/* --- bus events --- */
 
 /* The neighbour has opened a session to us. If its process had one before, messages may have been
  * lost. Direct sessions to a node break together, so frontd/routers notices that by itself. A
@@ -494,10 +541,14 @@ bool neighbours_on_up(struct neighbours *self, struct bus_link *link)
         return true;
     }
     neighbour->is_up = true;
+    neighbour->epoch = bus_link_epoch(link);
     self->up_count++;
     self->away_since_ms[neighbour->instance] = 0;
     log_info("another frontd is connected", "name=%s node=%" PRIu32, neighbour->name,
              neighbour->node);
+    if (self->has_told_stop) {
+        tell_stop(self, neighbour->instance);
+    }
     self->events.on_up(self->events.ud, neighbour->instance);
     upstream_ready(neighbour->upstream);
     self->events.on_room(self->events.ud);
@@ -513,6 +564,9 @@ bool neighbours_on_down(struct neighbours *self, struct bus_link *link)
     neighbour->is_up = false;
     neighbour->is_waited_for = false;
     self->up_count--;
+    if (neighbours_is_stopping(self, neighbour->instance)) {
+        self->moved_by_ms = loop_now_ms(self->frontd->loop) + MOVE_MS;
+    }
     neighbour_forget(neighbour);
     upstream_down(neighbour->upstream);
     log_info("another frontd is gone", "name=%s node=%" PRIu32, neighbour->name, neighbour->node);

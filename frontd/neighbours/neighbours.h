@@ -41,7 +41,7 @@ bool neighbours_has_room(struct neighbours *self, unsigned frontd);
 unsigned neighbours_count(const struct neighbours *self); /* neighbours with a session */
 
 /* Forward a run of messages to subscriptions on another frontd. Copies the bytes; they are sent at
- * the end of the turn. Returns false if there is no session. */
+ * the end of the turn. Returns false without a session, and for a request if the frontd stops. */
 bool neighbours_forward(struct neighbours *self, unsigned frontd, const uint64_t *ids,
                         uint32_t id_count, const struct es_block_view *block);
 /* Send a one-way message after the messages forwarded so far. Returns false if there is no
@@ -52,6 +52,15 @@ void neighbours_ask(struct neighbours *self, unsigned frontd, struct request *re
                     uint16_t type, struct span meta, const struct slice *body, uint64_t timeout_ms);
 /* Iterate over the neighbours with a session: start with *cursor = 0; returns -1 at the end. */
 int neighbours_next(const struct neighbours *self, unsigned *cursor);
+
+/* A frontd with subscribers announces its stop by an empty RsLost, which older ones ignore. It then
+ * gets no more requests. Its clients answer those that they have, there or at their next frontd. */
+void neighbours_tell_stop(struct neighbours *self);
+void neighbours_on_stop(struct neighbours *self, const struct bus_link *link);
+/* Has it announced that? Also valid during on_lost. */
+bool neighbours_is_stopping(const struct neighbours *self, unsigned frontd);
+/* May subscribers be on their way from a frontd that stops, also this one, to another? */
+bool neighbours_expect_subscribers(const struct neighbours *self);
 
 /* Handle bus events. Return true if the event was about one of these sessions. */
 bool neighbours_on_up(struct neighbours *self, struct bus_link *link);

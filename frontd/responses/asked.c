@@ -10,13 +10,17 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 
+#include "frontd/neighbours/neighbours.h"
 #include "frontd/switch/inlet.h"
+#include "frontd/switch/messages.h"
 #include "frontd/responses/given.h"
 #include "frontd/switch/open_requests.h"
 #include "frontd/switch/switch.h"
 
 enum {
     SPARE_MAX = 4096,
+    AGAIN_MS = 50,
+    KEPT_BYTES_MAX = 64 << 20,
     SECRETS = 256, /* how many secrets are read from the system at once */
 };
 
@@ -33,12 +37,15 @@ struct asked_set {
     struct list spare;
     size_t spare_count;
     uint64_t last_number;
+    uint64_t kept_bytes; /* of all `message`s */
     struct responses_counts counts;
     /* separate from frontd->scratch, which may be in use while queued messages are dropped */
     struct buf scratch;
     uint64_t secrets[SECRETS];
     unsigned secret_count; /* how many prepared secrets are unused */
 };
+
+static void asked_send_again(struct asked *self);
 
 static void asked_free(struct asked *self)
 {
@@ -148,6 +155,13 @@ static void asked_give(struct asked *self)
     set->spare_count++;
 }
 
+static void asked_forget_members(struct asked *self)
+{
+    while (self->member_count != 0) {
+        open_requests_remove(self->set->frontd->open_requests, self->members[--self->member_count]);
+    }
+}
+
 /* The request has ended: free its correlation number, and remove it from all tables. */
 static void asked_unlink(struct asked *self)
 {
@@ -156,8 +170,11 @@ static void asked_unlink(struct asked *self)
     sm_move(&self->sm, ASKED_ENDED);
     (void) hash64_remove(set->by_number, self->number);
     given_forget_all(&self->given);
-    while (self->member_count != 0) {
-        open_requests_remove(frontd->open_requests, self->members[--self->member_count]);
+    asked_forget_members(self);
+    if (self->message != NULL) {
+        set->kept_bytes -= payload_size(self->message);
+        payload_unref(&self->message);
+        exchanges_unref(frontd->exchanges, &self->exchange);
     }
     wheel_cancel(loop_wheel(frontd->loop), &self->timer);
     if (self->claim != NULL) {
@@ -194,10 +211,14 @@ void asked_end(struct asked *self, int error, const char *detail)
     asked_ended(self, error);
 }
 
-static void asked_late(struct wheel_timer *timer, void *ud)
+static void asked_on_timer(struct wheel_timer *timer, void *ud)
 {
     struct asked *self = ud;
     (void) timer;
+    if (loop_now_ms(self->set->frontd->loop) < self->due_ms) {
+        asked_send_again(self);
+        return;
+    }
     for (size_t i = 0; self->replies == 0 && i < self->member_count; i++) {
         open_requests_expired(self->set->frontd->open_requests, self->members[i]);
     }
@@ -220,7 +241,7 @@ static struct asked *asked_take(struct asked_set *self)
     list_init(&asked->of_session);
     list_init(&asked->given);
     sm_init(&asked->sm, "request", asked_states, ASKED_UNSENT);
-    wheel_timer_init(&asked->timer, asked_late, asked);
+    wheel_timer_init(&asked->timer, asked_on_timer, asked);
     return asked;
 }
 
@@ -368,23 +389,77 @@ struct asked *asked_find_named(const struct asked_set *self, struct span namespa
 
 static void asked_end_if_alone(struct asked *self)
 {
-    if (!self->is_sending && self->local_left + self->remote_left == 0) {
+    const struct frontd *frontd = self->set->frontd;
+    if (self->is_sending || self->local_left + self->remote_left != 0) {
+        return;
+    }
+    if (!self->is_any_lost && self->replies == 0 && self->message != NULL &&
+        loop_now_ms(frontd->loop) + AGAIN_MS < self->due_ms &&
+        neighbours_expect_subscribers(frontd->neighbours)) {
+        asked_forget_members(self);
+        loop_timer_start(frontd->loop, &self->timer, AGAIN_MS);
+    } else {
         asked_end(self, self->is_any_lost ? ERR_RESPONDER_LOST : ERR_NO_RESPONDERS, NULL);
     }
 }
 
-void asked_sending(struct asked *self)
+static struct switch_result asked_switch(struct asked *self, struct exchange *exchange,
+                                         const struct route *route, struct payload *message)
+{
+    struct frontd *frontd = self->set->frontd;
+    struct switch_result result = {0};
+    uint64_t now_ms = loop_now_ms(frontd->loop);
+    struct run run = {
+        .messages = payload_span(message),
+        .count = 1,
+        .owner = message,
+        .request = self->number,
+        .origin = ROUTE_LOCAL,
+        .publisher = self->session,
+        /* at least 1, because the request may be due already */
+        .timeout_ms = self->due_ms > now_ms ? (uint32_t) (self->due_ms - now_ms) : 1,
+    };
+    self->early = 0;
+    self->is_sending = true;
+    if (route->entities != 0) {
+        switch_run(frontd, exchange, route, &run, &result);
+    }
+    self->is_sending = false;
+    run_release(&run);
+    uint64_t elsewhere_or_over = self->remote_left + self->early;
+    self->local_left =
+        result.receivers > elsewhere_or_over ? result.receivers - elsewhere_or_over : 0;
+    return result;
+}
+
+uint32_t asked_send(struct asked *self, struct exchange *exchange, const struct route *route,
+                    struct payload *message)
 {
     sm_move(&self->sm, ASKED_SENT);
     list_move_back(&self->session->asked, &self->of_session);
-    self->is_sending = true;
+    if (self->set->kept_bytes < KEPT_BYTES_MAX) {
+        self->set->kept_bytes += payload_size(message);
+        self->message = payload_ref(message);
+        self->exchange = exchange;
+        exchange->references++;
+    }
+    uint32_t outputs = asked_switch(self, exchange, route, message).outputs;
+    asked_end_if_alone(self);
+    return outputs;
 }
 
-void asked_sent(struct asked *self, uint32_t receivers)
+static void asked_send_again(struct asked *self)
 {
-    uint64_t elsewhere_or_over = self->remote_left + self->early;
-    self->is_sending = false;
-    self->local_left = receivers > elsewhere_or_over ? receivers - elsewhere_or_over : 0;
+    struct frontd *frontd = self->set->frontd;
+    struct exchange_counts counts = self->exchange->counts;
+    struct span topic = messages_topic(payload_span(self->message));
+    const struct route *route = NULL;
+    wheel_add(loop_wheel(frontd->loop), &self->timer, self->due_ms);
+    if (routes_find(frontd->routes, self->exchange, topic, &route) == ROUTES_FOUND &&
+        switch_has_room(frontd, route) &&
+        asked_switch(self, self->exchange, route, self->message).receivers == 0) {
+        self->exchange->counts = counts; /* it counts as dropped only once */
+    }
     asked_end_if_alone(self);
 }
 

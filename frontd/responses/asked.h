@@ -3,7 +3,8 @@
  *   UNSENT ──► SENT ──► ENDED
  *      └─────────────────▲
  * UNSENT  waits in the inlet for earlier frames, its name or its route
- * SENT    on its way to responders, or with them
+ * SENT    on its way to responders, or with them. If it has reached nobody while a frontd stops,
+ *         it is sent again until the responders have moved
  * ENDED   the final Result was sent; freed at once, or when the inlet reaches its frame
  *
  * Many of these functions may end a request. Do not use the request after calling them. */
@@ -35,6 +36,8 @@ enum {
 enum asked_state { ASKED_UNSENT, ASKED_SENT, ASKED_ENDED, ASKED_STATE_COUNT };
 
 struct asked_set;
+struct exchange;
+struct route;
 
 struct asked {
     struct asked_set *set;
@@ -50,6 +53,9 @@ struct asked {
     uint32_t replies;
     uint64_t due_ms;
     struct wheel_timer timer;
+    /* For sending it again; both are NULL if too much is kept. */
+    struct payload *message;
+    struct exchange *exchange;
     /* Receivers that may still reply. */
     uint64_t local_left;
     uint64_t remote_left;         /* the sum of those in `remotes` */
@@ -87,10 +93,10 @@ void asked_forget(struct asked *self);
 /* Claim the request's name. Returns true when the name is claimed; false while the claim is in
  * progress, or if the request has ended with RS_IN_USE. */
 bool asked_claim(struct asked *self, struct span name);
-/* Call these before and after sending the request's message. `receivers` counts local and remote
- * ones. The request ends when no receiver is left. */
-void asked_sending(struct asked *self);
-void asked_sent(struct asked *self, uint32_t receivers);
+/* Send the request's message, a run of one, which is borrowed. The request ends when no receiver is
+ * left. Returns the number of copies. */
+uint32_t asked_send(struct asked *self, struct exchange *exchange, const struct route *route,
+                    struct payload *message);
 /* The client sent RequestCancel. */
 void asked_cancel(struct session *session, uint64_t corr);
 void asked_session_closed(struct session *session);

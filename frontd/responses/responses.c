@@ -9,6 +9,7 @@
 #include "common/bus/presence.h"
 #include "common/wire/bus.pb-c.h"
 
+#include "frontd/neighbours/neighbours.h"
 #include "frontd/responses/private.h"
 #include "frontd/switch/messages.h"
 #include "frontd/switch/reroute.h"
@@ -189,6 +190,11 @@ static void given_lose_local(struct responses *self, struct session *session)
 void responses_session_closed(struct responses *self, struct session *session)
 {
     asked_session_closed(session);
+    if (self->frontd->is_draining && session->leaves_by_ms != 0) {
+        LIST_EACH (struct given, given, &session->awaiting, of_session) {
+            given_forget(given); /* the client can reply at its next frontd */
+        }
+    }
     if (list_is_empty(&session->awaiting)) {
         return;
     }
@@ -202,7 +208,9 @@ void responses_session_closed(struct responses *self, struct session *session)
 void responses_neighbour_lost(struct responses *self, unsigned neighbour)
 {
     given_neighbour_lost(self->given, neighbour);
-    asked_neighbour_lost(self->asked, neighbour);
+    if (!neighbours_is_stopping(self->frontd->neighbours, neighbour)) {
+        asked_neighbour_lost(self->asked, neighbour);
+    }
 }
 
 /* --- the bus --- */

@@ -125,6 +125,7 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
         .has_lease_ms = is_lease,
         .lease_ms = is_lease ? cancel->lease_ms : 0,
     };
+    detach.return_ms = detach.goes_away ? comeback_return_ms(channel) : 0;
     channel_ask(channel, request, RAILGUN__BUS_TYPE__BUS_LOG_DETACH,
                 log_detach_view_write(&meta, &detach), is_drain ? UINT32_MAX : 0);
     return 0;

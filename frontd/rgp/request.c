@@ -90,36 +90,19 @@ static struct payload *request_message(struct frontd *frontd, const struct asked
 static int request_send(struct asked *asked, struct exchange *exchange, const struct route *route,
                         struct span raw)
 {
-    struct frontd *frontd = asked->session->frontd;
-    struct switch_result result = {0};
-    struct payload *payload = request_message(frontd, asked, raw);
+    struct session *session = asked->session;
+    struct payload *payload = request_message(session->frontd, asked, raw);
     if (payload == NULL) {
         return ERR_OVERLOADED;
     }
-    uint64_t now_ms = loop_now_ms(frontd->loop);
-    struct run run = {
-        .messages = payload_span(payload),
-        .count = 1,
-        .owner = payload,
-        .request = asked->number,
-        .origin = ROUTE_LOCAL,
-        .publisher = asked->session,
-        /* at least 1, because the request may be due already */
-        .timeout_ms = asked->due_ms > now_ms ? (uint32_t) (asked->due_ms - now_ms) : 1,
-    };
     exchange->counts.published++;
     exchange->counts.requests++;
     if (route->entities == 0) {
         exchange->counts.unmatched++;
     }
-    asked_sending(asked);
-    if (route->entities != 0) {
-        switch_run(frontd, exchange, route, &run, &result);
-    }
-    inlet_charge(asked->session, run.messages.size * (1 + (uint64_t) result.outputs));
-    run_release(&run);
+    uint64_t outputs = asked_send(asked, exchange, route, payload);
+    inlet_charge(session, payload_size(payload) * (1 + outputs));
     payload_unref(&payload);
-    asked_sent(asked, result.receivers);
     return 0;
 }
 

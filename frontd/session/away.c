@@ -63,7 +63,6 @@ static void send_away(void *ud, struct conn *conn)
     const struct frontd *frontd = sending->away->frontd;
     struct session *session = conn_ud(conn);
     if (conn_state(conn) == CONN_READY && concerns(sending->cause, session)) {
-        session->leaves_by_ms = loop_now_ms(frontd->loop) + frontd->settings->drain_grace_ms;
         session_go_away(session, frontd->settings->drain_grace_ms,
                         sending->away->reasons[sending->cause]);
     }

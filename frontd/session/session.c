@@ -34,6 +34,7 @@ void session_go_away(struct session *self, uint64_t deadline_ms, const char *rea
         return; /* before Hello: GoAway is sent after the answer to Hello */
     }
     LOCAL_BUF(body);
+    self->leaves_by_ms = loop_now_ms(self->frontd->loop) + deadline_ms;
     VIEW_WRITE(&body, go_away, WITH(deadline_ms, (uint32_t) deadline_ms),
                WITH(reason, span_of(reason)));
     session_send(self, 0, 0, BODY(GO_AWAY), buf_span(&body));

@@ -386,10 +386,10 @@ void channels_close_session(struct session *session, bool count_failed)
         if (channel->sm.state != CHANNEL_ENSURING && channel->sm.state != CHANNEL_LOST) {
             bool is_lost = count_failed && channel->sm.state != CHANNEL_DRAINING;
             bool is_sent_away = session->frontd->is_draining || session->leaves_by_ms != 0;
-            detach_send(
-                session->frontd, channel->logd, channel->consumer,
-                &(struct log_detach_view){WITH(count_failed, is_lost),
-                                          .goes_away = is_sent_away && channel->consume.returns});
+            struct log_detach_view detach = {WITH(count_failed, is_lost),
+                                             .goes_away = is_sent_away && channel->consume.returns};
+            detach.return_ms = detach.goes_away ? comeback_return_ms(channel) : 0;
+            detach_send(session->frontd, channel->logd, channel->consumer, &detach);
         }
         channel_remove(channel);
     }

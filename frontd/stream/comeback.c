@@ -10,6 +10,7 @@
 #include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 
+#include "frontd/conn/silence.h"
 #include "frontd/stream/attach.h"
 #include "frontd/stream/channel.h"
 
@@ -62,6 +63,21 @@ void comeback_append(const struct channel *channel, struct span group_spec, stru
         ledger_append(&self->ledger, attach);
         pb_end(attach, claim);
     }
+}
+
+uint32_t comeback_return_ms(const struct channel *channel)
+{
+    const struct session *session = channel->session;
+    if (session->is_dead) {
+        return RETURN_MS; /* the client is on its way, or dead */
+    }
+    /* A client that has not reacted to GoAway may be blocked for as long as it may be silent. */
+    uint64_t late_ms = channel->sm.state == CHANNEL_OPEN ? conn_silence_ms_max(session->conn)
+                                                         : conn_announced_silence_ms(session->conn);
+    if (!list_is_empty(&session->asked)) { /* it stays for the replies */
+        late_ms += session->frontd->settings->daemon.drain_timeout_ms;
+    }
+    return (uint32_t) min_u64(RETURN_MS + late_ms, UINT32_MAX);
 }
 
 /* --- the messages --- */

@@ -43,6 +43,8 @@ void comeback_init(struct comeback *self, struct span consume);
 void comeback_on_event(struct comeback *self, struct span event);
 /* Append the claim to a LogAttach. */
 void comeback_append(const struct channel *channel, struct span group_spec, struct buf *attach);
+/* How long the member may be away, now that this frontd sends its client away. */
+uint32_t comeback_return_ms(const struct channel *channel);
 
 /* The channel has lost its member. Each of these three may cancel and remove the channel. */
 void comeback_begin(struct channel *channel);

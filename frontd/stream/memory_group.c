@@ -19,7 +19,7 @@ bool memory_group_opened(struct buf *out, struct channel *channel, struct span m
     struct span wanted = channel->consume.spec;
     LOCAL_BUF(diffs);
     if (attach_differs(&diffs, CONSUME_OK__DIFFERS, wanted, ok.spec) != 0 &&
-        channel->consume.strict) {
+        channel->consume.strict && !channel->consume.has_comeback) {
         answer_error_body(out, ERR_DIFFERS, NULL);
         (void) attach_differs(out, ERROR__DIFF, wanted, ok.spec);
         return false;

@@ -233,13 +233,19 @@ static bool is_out_of_reach(struct frontd *frontd, const struct switch_pick *pic
                      name_node(numbers_name(&frontd->frontds, pick->frontd))));
 }
 
-/* Lower is better. In this order: the member answers, does not lag, and has few open requests.
- * A small lag does not count, because other frontds do not report it. */
+static bool is_moving(const struct frontd *frontd, const struct switch_pick *pick)
+{
+    return pick->local != NULL ? frontd->is_draining
+                               : neighbours_is_stopping(frontd->neighbours, pick->frontd);
+}
+
+/* Lower is better. In this order: the member answers and stays, does not lag, and has few open
+ * requests. A small lag does not count, because other frontds do not report it. */
 static uint64_t rank_of(struct frontd *frontd, const struct switch_pick *pick,
                         const struct run *run)
 {
     uint64_t rank = 0;
-    if (pick->state == MEMBER_SILENT || is_out_of_reach(frontd, pick)) {
+    if (pick->state == MEMBER_SILENT || is_out_of_reach(frontd, pick) || is_moving(frontd, pick)) {
         rank += UINT64_C(1) << RANK_SILENT_SHIFT;
     }
     for (uint64_t lag = pick->queued; lag > frontd->settings->es_outbound_bytes / 2; lag /= 2) {

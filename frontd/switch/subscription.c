@@ -347,6 +347,15 @@ static bool is_unwanted_echo(const struct subscription *self, const struct run *
     return run->publisher == self->session && (self->no_echo || self->session->refuses_echo);
 }
 
+/* While this frontd stops, its responders take no more requests. Its own requesters are leaving,
+ * too, and may have nobody else. So they are served as long as the responder is sure to stay. */
+static bool is_late_request(const struct subscription *self, const struct run *run)
+{
+    const struct session *session = self->session;
+    return run->request != 0 && session->frontd->is_draining && run->publisher != session &&
+           (run->origin != ROUTE_LOCAL || session->leaves_by_ms != 0);
+}
+
 static bool is_checked(const struct subscription *self)
 {
     return self->is_screened || subscription_sieve(self) != NULL;
@@ -392,7 +401,7 @@ static __attribute__((noinline)) uint32_t offer_checked(struct subscription *sel
 
 uint32_t subscription_offer(struct subscription *self, struct run *run)
 {
-    if (is_unwanted_echo(self, run)) {
+    if (is_unwanted_echo(self, run) || is_late_request(self, run)) {
         return 0;
     }
     if (is_checked(self)) {
@@ -443,7 +452,8 @@ static uint32_t take_allowed(struct subscription *self, struct run *run)
 {
     uint32_t put = 0;
     size_t size = 0;
-    if (!subscription_is_receiving(self) || is_unwanted_echo(self, run)) {
+    if (!subscription_is_receiving(self) || is_unwanted_echo(self, run) ||
+        is_late_request(self, run)) {
         return 0;
     }
     health_watch(self);

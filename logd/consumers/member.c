@@ -221,6 +221,10 @@ void member_handle_detach(struct member *member, struct bus_message *message)
 {
     struct log_detach_view detach = log_detach_view(message->meta);
     struct groups *self = member->groups;
+    if (detach.return_ms != 0 && detach.return_ms != member->away.return_ms && member->token != 0) {
+        member->away.return_ms = detach.return_ms;
+        away_note(member); /* this logd may be the next to stop */
+    }
     if (message->is_request && member->hosted != NULL && detach.drain) {
         member->comes_back = detach.comes_back;
         member->away.follows_drain = detach.goes_away;

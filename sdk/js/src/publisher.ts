@@ -324,6 +324,10 @@ export class Publisher implements Part {
     await Promise.all(lanes.map(async (it) => it && this.#until(it, () => it.oldest > last)));
   }
 
+  get hasUnsent(): boolean {
+    return this.isBusy();
+  }
+
   isBusy(): boolean {
     return this.#lanes.size > 0;
   }

@@ -43,9 +43,19 @@ export interface Part {
   lost?(error: RailgunError): void;
   /** Must the process stay alive for it? */
   isBusy(): boolean;
+  /** It has sent a request to responders. */
+  readonly awaitsReply?: boolean;
+  /** It has records for the next connection. */
+  readonly hasUnsent?: boolean;
   streams?(): Iterable<string>;
   /** The client closes. */
   close(): Promise<void>;
+}
+
+interface Leaving {
+  link: Link;
+  deadline: number;
+  reason: RailgunError;
 }
 
 interface Waiter {
@@ -68,6 +78,8 @@ export class Session {
   /** Who gets the frames of each channel of this connection. */
   readonly channels = new Map<number, (frame: Frame, size: number) => void>();
   lastChannel = 0;
+  /** The requests that handlers have begun, and not answered yet, with their subscriptions. */
+  readonly unanswered = new Map<object, Part>();
   /** The connection, while new work may be started on it. */
   link: Link | undefined;
   addresses: Address[];
@@ -85,7 +97,7 @@ export class Session {
   readonly #links = new Set<Link>();
   readonly #waiters = new Set<Waiter>();
   readonly #scout = new Scout(this);
-  #leaving: { link: Link; deadline: number; reason: RailgunError } | undefined;
+  #leaving: Leaving | undefined;
   #cluster = "";
   #upAt = 0;
   #failures = 0;
@@ -291,10 +303,21 @@ export class Session {
     for (const part of this.parts) part.pump?.();
     const leaving = this.#leaving;
     if (leaving) this.#confirm(leaving.link);
-    if (leaving && (!leaving.link.isWaiting || this.clock.now >= leaving.deadline)) {
+    if (leaving && (!leaving.link.isWaiting || this.clock.now >= this.#staysUntil(leaving))) {
       leaving.link.close(leaving.reason);
     }
   };
+
+  /**
+   * Replies can come only on this connection, and a node that stops waits for them. But other work,
+   * which needs the next connection, must not run out of time.
+   */
+  #staysUntil({ deadline, reason }: Leaving): number {
+    const parts = [...this.parts];
+    if (reason.code !== Code.GOING_AWAY || !parts.some((it) => it.awaitsReply)) return deadline;
+    const hasWork = this.#waiters.size > 0 || parts.some((it) => it.hasUnsent);
+    return hasWork ? deadline + this.timeoutMs / 2 : Infinity;
+  }
 
   /** The connection must stay until acknowledgements and topics' messages have arrived. */
   #confirm(link: Link): void {
@@ -385,6 +408,10 @@ export class Session {
   close(): Promise<void> {
     return this.#closing ??= (async () => {
       await Promise.all([...this.parts].map((part) => part.close()));
+      const until = this.clock.deadline(this.timeoutMs);
+      while (this.unanswered.size > 0 && this.clock.now < until) {
+        await new Promise((resolve) => setTimeout(resolve, 10));
+      }
       const deadline = this.clock.deadline(this.timeoutMs);
       // The Pong shows that all before it has arrived.
       await new Promise<unknown>((resolve) => {

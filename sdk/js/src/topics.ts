@@ -173,6 +173,7 @@ export class TopicMessage extends Content {
   async reply(data: Data, options: { headers?: HeadersInput } = {}): Promise<void> {
     const { replyTo } = this.#message;
     if (!this.isRequest) throw usage("this message is no request");
+    this.#session.unanswered.delete(this);
     await post(this.#session,
       (link) => ({ reply: { replyTo, message: wireMessage(link, "", data, options) } }),
       this.#session.lastLink);
@@ -210,12 +211,14 @@ export class Subscription extends Channel<TopicMessage> {
     checkHandler(handler);
     this.#runs++;
     return this.work(async (message) => {
+      if (message.isRequest) this.session.unanswered.set(message, this);
       try {
         const reply = await handler(message);
         if (reply !== undefined && message.isRequest) await message.reply(reply);
       } catch (error) {
         this.session.report(error);
       }
+      this.session.unanswered.delete(message);
     }, options).finally(() => {
       this.#runs--;
       this.changed();
@@ -234,6 +237,8 @@ export class Subscription extends Channel<TopicMessage> {
     while (this.#runs > 0 && performance.now() < until) {
       await this.change(until - performance.now());
     }
+    const { unanswered } = this.session; // their time is over, also for closing the client
+    for (const [request, part] of unanswered) if (part === this) unanswered.delete(request);
     if (this.#runs > 0 || this.queued === 0) await this.close();
   }
 
@@ -312,6 +317,8 @@ export type Responder = (message: TopicMessage) => Data | void | Promise<Data | 
 
 /** The replies to one request. They end after the last one, or when the time is over. */
 export class Replies extends Source<TopicMessage> {
+  /** @internal */
+  awaitsReply = false;
   #cancel = ignore;
 
   /** @internal Resolves when the request is sent. */
@@ -334,6 +341,7 @@ export class Replies extends Source<TopicMessage> {
           link.send({ requestCancel: { request: corr } });
           link.forget(corr);
         };
+        this.awaitsReply = true;
         resolve();
       }, reject);
     });

@@ -331,7 +331,7 @@ static void check_drain(struct node *node, struct rg_client *publisher, struct e
 
 TEST_WITHIN(a_frontd_that_drains_ends_requests_and_hands_over, 60)
 {
-    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    struct node *node CLOSED_BY(node_down) = NODE_UP("frontd timeouts.drain_grace=300ms");
     node_run(node, NODE_FRONTD_1);
     struct rg_client *client CLOSED_BY(rg_close) = client_at(node_address(node));
     struct rg_client *other CLOSED_BY(rg_close) = client_at(node_address_of(node, NODE_FRONTD_1));

@@ -101,6 +101,29 @@ CLIENT_TEST(a_drain_that_a_stopping_server_ends_early_goes_on_at_the_next_one)
     expect_end(&consumer);
 }
 
+static int outlast_connections(void *ud, struct rg_consumer *consumer,
+                               const struct rg_record *record)
+{
+    (void) consumer;
+    (void) record;
+    for (unsigned count = 2; count <= 4; count++) {
+        fake_hang_up(ud);
+        fake_await_frames(ud, BODY(CONSUME), count);
+    }
+    return 0;
+}
+
+CLIENT_TEST(a_consumer_returns_while_its_callback_runs)
+{
+    struct rg_consume_options options = {
+        .on_message = outlast_connections, .ud = fake, .auto_ack = true};
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
+    fake_handle(fake, BODY(CONSUME), keep);
+    ck_assert_int_eq(rg_consume(client, "s", "g", &options, &consumer), 0);
+    fake_deliver(fake, 1, 1);
+    fake_await_acks(fake, "1-1 ");
+}
+
 CLIENT_TEST(a_drain_ends_although_no_server_answers)
 {
     struct rg_consumer *consumer = holding_two(fake, client);

@@ -1,4 +1,6 @@
 /* A consumer is attached again: its old messages are taken back before new ones come. */
+#include <signal.h>
+
 #include "common/base/err.h"
 #include "common/wire/fields.h"
 #include "common/wire/frame.h"
@@ -71,4 +73,63 @@ TEST_WITH(client, an_older_library_loses_its_channel_if_a_sync_acknowledgement_w
     Railgun__Frame *frame = client_expect(client, BODY(CANCEL), 0);
     ck_assert_uint_eq(frame->cancel->code, -ERR_NO_QUORUM);
     SCAN_FREE(&frame);
+}
+
+enum { DAY_MS = 86400000 };
+
+TEST_WITH(client, a_drain_may_be_long_and_a_second_cancel_ends_it)
+{
+    struct front *front = client->front;
+    Railgun__Cancel drain = {MESSAGE(cancel), WITH(drain, true), WITH(drain_ms, DAY_MS)};
+    consume_four(client);
+    client_send(client, 3, 2, BODY(CANCEL), &drain);
+    FRONT_UNTIL(front, front->seen.detaches == 1);
+    ck_assert_uint_eq(front->seen.detach_drain_ms, DAY_MS);
+    client_send(client, 3, 3, BODY(CANCEL), NULL);
+    expect(client, BODY(CANCEL_OK), 3);
+}
+
+static void consume_strictly(struct client *client, uint32_t number, char *group, bool is_back)
+{
+    Railgun__Comeback comeback = {MESSAGE(comeback)};
+    Railgun__GroupSpec spec = {MESSAGE(group_spec), .filter = (char[]){"other"}};
+    Railgun__Consume consume = {MESSAGE(consume), .stream = (char[]){"orders"}, .spec = &spec,
+                                WITH(strict, true), WITH(returns, true)};
+    consume.group = group;
+    consume.comeback = is_back ? &comeback : NULL;
+    client_send(client, number, number, BODY(CONSUME), &consume);
+}
+
+TEST_WITH(client, a_consumer_that_returns_neither_compares_its_group_nor_creates_it)
+{
+    consume_strictly(client, 1, (char[]){"billing"}, false);
+    client_expect_error(client, 1, -ERR_DIFFERS);
+    consume_strictly(client, 2, (char[]){"billing"}, true);
+    expect(client, BODY(CONSUME_OK), 2);
+    consume_strictly(client, 3, (char[]){"deleted"}, true);
+    client_expect_error(client, 3, -ERR_NOT_FOUND);
+}
+
+TEST(at_a_stop_a_member_may_be_away_for_its_announced_silence_unless_it_has_died)
+{
+    struct front front CLOSED_BY(front_close);
+    struct client clients[2];
+    Railgun__Ping ping = {MESSAGE(ping), WITH(patience_ms, DAY_MS)};
+    front_open_node(&front, NULL);
+    for (size_t i = 0; i < 2; i++) {
+        client_open(&clients[i], &front);
+        client_send(&clients[i], 0, 1, BODY(PING), &ping);
+        expect(&clients[i], BODY(PONG), 1);
+        consume_strictly(&clients[i], 2, (char[]){"billing"}, true);
+        expect(&clients[i], BODY(CONSUME_OK), 2);
+    }
+    ck_assert_int_eq(kill(front.pid, SIGTERM), 0);
+    expect(&clients[0], BODY(GO_AWAY), 0);
+    client_close(&clients[0]);
+    FRONT_UNTIL(&front, front.seen.detaches >= 1);
+    ck_assert_uint_lt(front.seen.detach_return_ms, DAY_MS);
+    FRONT_UNTIL(&front, front.seen.detaches == 2);
+    ck_assert_uint_gt(front.seen.detach_return_ms, DAY_MS);
+    client_close(&clients[1]);
+    ck_assert_int_eq(front_wait_exit(&front), 0);
 }

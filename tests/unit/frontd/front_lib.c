@@ -527,6 +527,7 @@ static void logd_message(struct front *front, const struct bus_message *message)
         seen->detach_count_failed = pb_find_varint(message->meta, 1) != 0;
         seen->detach_drain = pb_find_varint(message->meta, 2) != 0;
         seen->detach_drain_ms = pb_find_varint(message->meta, 3);
+        seen->detach_return_ms = pb_find_varint(message->meta, LOG_DETACH__RETURN_MS);
         if (seen->detach_drain) {
             seen->detach_ticket = message->ticket;
         } else {

@@ -47,6 +47,7 @@ struct logd_seen {
     unsigned detaches;
     bool detach_drain;
     uint64_t detach_drain_ms;
+    uint64_t detach_return_ms;
     uint64_t detach_ticket; /* the open Detach of a consumer that drains */
     bool detach_count_failed;
     unsigned acks;

@@ -61,6 +61,7 @@ struct fake {
     bool inlet_is_full;
     int exchange_error;
     bool neighbour_is_full;
+    bool is_stopping[NODES];
     uint64_t outbound_bytes; /* per connection */
     uint64_t progress;       /* how often inlets_progress was called */
     uint64_t lost_events;    /* BUS_RS_LOST messages sent */

@@ -36,6 +36,17 @@ bool neighbours_is_up(const struct neighbours *self, unsigned frontd)
     return frontd < NODES && frontd != self->node && world.nodes[frontd].is_up;
 }
 
+bool neighbours_is_stopping(const struct neighbours *self, unsigned frontd)
+{
+    return frontd != self->node && fake.is_stopping[frontd];
+}
+
+bool neighbours_expect_subscribers(const struct neighbours *self)
+{
+    (void) self;
+    return memchr(fake.is_stopping, true, NODES) != NULL;
+}
+
 bool neighbours_has_room(struct neighbours *self, unsigned frontd)
 {
     return !fake.neighbour_is_full || !neighbours_is_up(self, frontd);

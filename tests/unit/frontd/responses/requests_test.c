@@ -346,3 +346,49 @@ TEST(the_oldest_given_requests_are_forgotten_beyond_the_limit)
     fake_advance(5000);
     expect_end(askers[0], 1, ERR_RS_TIMEOUT, 0);
 }
+
+TEST(a_request_waits_for_a_responder_that_moves)
+{
+    struct client *asker = client_open(0);
+    fake.is_stopping[1] = true;
+    (void) client_request(asker, 7, NULL);
+    fake_pass(200);
+    expect_nothing(asker);
+    struct client *responder = responder_open(0);
+    fake_pass(200);
+    ck_assert_uint_eq(client_given(responder), 1);
+    (void) client_reply(responder, 0, client_address(responder), "here");
+    expect_reply(asker, 7, "here", false, 1);
+}
+
+TEST(a_request_that_waits_in_vain_has_no_responders)
+{
+    struct client *asker = client_open(0);
+    fake.is_stopping[1] = true;
+    (void) client_request(asker, 7, &(struct request_options){.timeout_ms = 200});
+    (void) client_request(asker, 8, NULL);
+    fake_pass(200);
+    expect_end(asker, 7, ERR_NO_RESPONDERS, 0);
+    expect_nothing(asker);
+    fake.is_stopping[1] = false;
+    fake_pass(200);
+    expect_end(asker, 8, ERR_NO_RESPONDERS, 0);
+}
+
+TEST(a_responder_that_was_sent_away_replies_at_its_next_frontd)
+{
+    struct client *asker = client_open(0);
+    struct client *responder = responder_open(1);
+    LOCAL_BUF(address);
+    (void) client_request(asker, 7, NULL);
+    fake_settle();
+    buf_append(&address, client_address(responder));
+    fake.is_stopping[1] = fake_frontd(1)->is_draining = true;
+    responder->session.leaves_by_ms = 1;
+    client_close(responder);
+    fake_settle();
+    fake_kill(1, false);
+    (void) client_reply(client_open(2), 0, buf_span(&address), "late");
+    fake_settle();
+    expect_reply(asker, 7, "late", false, 1);
+}

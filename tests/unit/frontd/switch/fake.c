@@ -257,6 +257,11 @@ bool neighbours_is_up(const struct neighbours *self, unsigned frontd)
     return frontd < FAKE_NEIGHBOURS && fake.neighbours[frontd].is_up;
 }
 
+bool neighbours_is_stopping(const struct neighbours *self, unsigned frontd)
+{
+    return neighbours_is_up(self, frontd) && fake.neighbours[frontd].is_stopping;
+}
+
 bool neighbours_has_room(struct neighbours *self, unsigned frontd)
 {
     return !neighbours_is_up(self, frontd) || !fake.neighbours[frontd].is_full;

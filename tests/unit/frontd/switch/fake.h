@@ -56,6 +56,7 @@ struct fake_route {
 
 /* The EsForward messages that a neighbour has received. */
 struct fake_neighbour {
+    bool is_stopping;
     bool is_up;
     bool is_full;
     struct buf forwards;
