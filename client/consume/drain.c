@@ -104,7 +104,7 @@ void consumer_drain_rest(struct rg_consumer *self)
 /* A program may never settle some message. It must not wait for itself for ever. */
 void consumer_drain_waits(struct rg_consumer *self)
 {
-    if (!self->drains_until_idle || self->channel.state != CHANNEL_UP) {
+    if (!self->drains_until_idle || self->channel.state == CHANNEL_CLOSED) {
         return;
     }
     uint64_t count = acks_count_open(&self->acks);
@@ -114,7 +114,10 @@ void consumer_drain_waits(struct rg_consumer *self)
     self->idle_us = is_idle ? self->idle_us + min_u64(now_us - self->waited_us, IDLE_GAP_US) : 0;
     self->idle_count = count;
     self->waited_us = now_us;
-    if (self->idle_us >= (uint64_t) DRAIN_MS_DEFAULT * 1000) {
+    bool is_over = self->idle_us >= (uint64_t) DRAIN_MS_DEFAULT * 1000;
+    if (is_over && consumer_is_away(self)) {
+        self->away.until_us = now_us;
+    } else if (is_over) {
         channel_cancel(&self->channel);
         channel_close(&self->channel, 0, "drained");
         client_wake(self->client);
@@ -123,7 +126,7 @@ void consumer_drain_waits(struct rg_consumer *self)
 
 uint64_t consumer_drain_check(struct rg_consumer *self, uint64_t now_us)
 {
-    if (!self->drains_until_idle || self->channel.state != CHANNEL_UP) {
+    if (!self->drains_until_idle || self->channel.state == CHANNEL_CLOSED) {
         return UINT64_MAX;
     }
     if (now_us >= self->idle_check_us) { /* only the program can show that it still waits */

@@ -68,6 +68,11 @@ static uint64_t second_sender_turn(struct rg_client *client, uint64_t now_us)
     struct second_sender *self = &client->second_sender;
     uint64_t next_us = now_us + client->heartbeat_us;
     if (client->state != CLIENT_UP && client->state != CLIENT_DRAINING) {
+        LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
+            if (consumer_of(channel) != NULL) { /* a drain must end, also if no server returns */
+                next_us = min_u64(next_us, consumer_drain_check(consumer_of(channel), now_us));
+            }
+        }
         return next_us;
     }
     if (self->is_hurried && now_us < self->hurried_us + PATIENCE_US) {
