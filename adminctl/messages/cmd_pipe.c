@@ -103,7 +103,8 @@ static void add_output(struct stage *self, struct rg_message message, const void
 }
 
 /* Records without a key keep the order that they have in their partition. */
-static const char *target_of(struct stage *self, const struct rg_record *record)
+static const char *target_of(struct stage *self, const struct member_lane *lane,
+                             const struct rg_record *record)
 {
     uint32_t count = self->target_count;
     if (count <= 1) {
@@ -111,12 +112,12 @@ static const char *target_of(struct stage *self, const struct rg_record *record)
     }
     return partitions_name(self->target,
                            record->key.size != 0 ? partition_of_key(record->key, count)
-                                                 : self->member.current->partition % count,
+                                                 : lane->partition % count,
                            self->target_name);
 }
 
-static struct rg_output outputs_of(struct stage *self, const struct rg_record *record,
-                                   struct span printed)
+static struct rg_output outputs_of(struct stage *self, const struct member_lane *lane,
+                                   const struct rg_record *record, struct span printed)
 {
     struct rg_header header;
     buf_reset(&self->headers);
@@ -146,17 +147,18 @@ static struct rg_output outputs_of(struct stage *self, const struct rg_record *r
         add_output(self, model, begin, size);
         at += size + 1;
     }
-    return (struct rg_output){target_of(self, record), (const void *) self->messages.data,
+    return (struct rg_output){target_of(self, lane, record), (const void *) self->messages.data,
                               self->messages.size / sizeof(model)};
 }
 
-/* `record` is the member's last one. `printed`: the output of its command. */
-static void commit(struct stage *self, const struct rg_record *record, struct span printed)
+/* `printed`: the output of the record's command. */
+static void commit(struct stage *self, const struct member_lane *lane,
+                   const struct rg_record *record, struct span printed)
 {
-    const struct rg_output output = outputs_of(self, record, printed);
+    const struct rg_output output = outputs_of(self, lane, record, printed);
     const struct rg_txn txn = {&record->offset, 1, &output, output.count > 0 ? 1 : 0};
     self->begun++;
-    int result = rg_commit_async(self->member.current->consumer, &txn, on_committed, self);
+    int result = rg_commit_async(lane->consumer, &txn, on_committed, self);
     if (result != 0) {
         on_committed(self, result);
     }
@@ -170,7 +172,7 @@ static int settle(struct stage *self, const struct job *job)
         return 0;
     }
     if (job->outcome == JOB_DONE) {
-        commit(self, record, buf_span(&job->output));
+        commit(self, job->lane, record, buf_span(&job->output));
         return 0;
     }
     if (job->outcome == JOB_FAILED) {
@@ -237,7 +239,7 @@ static int copy_all(struct stage *self)
         }
         bool has_record = result == 0;
         if (has_record) {
-            commit(self, &record, (struct span){0});
+            commit(self, member->current, &record, (struct span){0});
             progress_step(&progress, 1);
         }
         now_ms = ctl_now_ms();

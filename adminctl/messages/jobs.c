@@ -20,11 +20,19 @@
 #include "adminctl/records/guard.h"
 #include "adminctl/records/message.h"
 
-enum { LOOK_MS = 100, START_AGAIN_MS = 1000 };
+enum { LOOK_MS = 100, START_AGAIN_MS = 1000, AHEAD_MS = 1000 };
+
+/* One for each lane of the member. */
+struct supply {
+    uint64_t asked_ms;
+    bool is_held;        /* strict order, and a job runs */
+    bool has_given_back; /* since its last turn */
+};
 
 struct place {
     struct job job;
     struct list of_jobs;
+    struct supply *supply;
     struct exec exec; /* pid 0: it is reaped */
     int status;       /* from waitpid */
     uint64_t stamp;
@@ -42,6 +50,8 @@ struct jobs {
     uint64_t place_count;
     struct place *returned; /* the caller has its job; not in the list */
     struct pollfd *waits;
+    struct supply *supplies;
+    uint32_t turn; /* the lane that is asked first */
     uint64_t begun;
     uint64_t started_ms;
     uint64_t paused_until_ms;
@@ -67,6 +77,7 @@ struct jobs *jobs_new(struct member *member, struct jobs_options options)
     self->member = member;
     self->options = options;
     self->waits = MEM_NEW_ARRAY(1 + options.places * EXEC_PIPES, struct pollfd);
+    self->supplies = MEM_NEW_ARRAY(member->lane_count, struct supply);
     list_init(&self->places);
     wakeup_of_signal = member->wakeup;
     (void) sigaction(SIGCHLD, &action, NULL); /* cannot fail */
@@ -74,6 +85,9 @@ struct jobs *jobs_new(struct member *member, struct jobs_options options)
         ctl_note("warning: cannot start " GUARD_NAME ", so commands run on if adminctl is killed");
     }
     self->started_ms = self->busy_ms = ctl_now_ms();
+    for (uint32_t i = 0; i < member->lane_count; i++) {
+        self->supplies[i].asked_ms = self->started_ms;
+    }
     return self;
 }
 
@@ -189,7 +203,7 @@ static void place_free(struct place *place)
     if (place != NULL) {
         end(place, JOB_INTERRUPTED, "");
         rg_job_end(place->job.lane->consumer);
-        place->job.lane->is_held = false;
+        place->supply->is_held = false;
         buf_release(&place->job.output);
         buf_release(&place->payload);
         buf_release(&place->key);
@@ -209,6 +223,7 @@ void jobs_destroy(struct jobs **self)
         (void) signal(SIGCHLD, SIG_DFL); /* cannot fail */
         guard_stop();
         mem_free((*self)->waits);
+        mem_free((*self)->supplies);
         MEM_FREE(*self);
     }
 }
@@ -247,17 +262,56 @@ static void start_command(struct jobs *self, struct place *place)
     }
 }
 
-/* Returns whether a job has begun. */
-static bool begin(struct jobs *self)
+/* Each lane fetches ahead, although the places may be filled from others. */
+static void give_back_unasked(struct jobs *self, uint64_t now_ms)
 {
-    struct member *member = self->member;
+    for (uint32_t i = 0; i < self->member->lane_count; i++) {
+        if (now_ms >= self->supplies[i].asked_ms + AHEAD_MS) {
+            consumer_give_back_ahead(self->member->lanes[i].consumer);
+            self->supplies[i].has_given_back = true;
+        }
+    }
+}
+
+/* Ask the lanes in turn. Returns the one that has a message, or NULL. */
+static const struct member_lane *take(struct jobs *self, uint64_t now_ms,
+                                      struct rg_record *ret_record)
+{
+    uint32_t count = self->member->lane_count;
+    bool has_waited = false;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct member_lane *lane = &self->member->lanes[self->turn];
+        struct supply *supply = &self->supplies[self->turn];
+        int result =
+            supply->is_held ? RG_ERR_AGAIN : rg_consumer_next(lane->consumer, 0, ret_record);
+        /* It keeps its turn until the answer is due, or the nearest leader would always win. */
+        bool keeps_turn = result == RG_ERR_AGAIN && supply->has_given_back && !has_waited &&
+                          consumer_expects_us(lane->consumer) != 0;
+        has_waited |= supply->has_given_back && now_ms < supply->asked_ms + AHEAD_MS;
+        supply->asked_ms = now_ms;
+        if (keeps_turn) {
+            self->busy_ms = now_ms;
+            return NULL;
+        }
+        supply->has_given_back = false;
+        self->turn = (self->turn + 1) % count;
+        if (result != RG_ERR_AGAIN) {
+            self->error = result;
+            return result == 0 ? lane : NULL;
+        }
+    }
+    return NULL;
+}
+
+/* Returns whether a job has begun. */
+static bool begin(struct jobs *self, uint64_t now_ms)
+{
+    const struct member *member = self->member;
     struct rg_record record;
-    int result = member_next(member, 0, &record);
-    if (result != 0) {
-        self->error = result != RG_ERR_AGAIN ? result : 0;
+    const struct member_lane *lane = take(self, now_ms, &record);
+    if (lane == NULL) {
         return false;
     }
-    struct member_lane *lane = member->current;
     struct place *place = MEM_NEW(struct place);
     rg_job_begin(lane->consumer);
     interrupt(self, lane, record.offset, record.offset, "its message has come again");
@@ -267,7 +321,8 @@ static bool begin(struct jobs *self)
     record.id = (struct rg_bytes){0};
     place->job = (struct job){.record = record, .lane = lane};
     place->stamp = consumer_stamp(lane->consumer);
-    lane->is_held = consumer_is_cumulative(lane->consumer);
+    place->supply = &self->supplies[lane - member->lanes];
+    place->supply->is_held = consumer_is_cumulative(lane->consumer);
     list_push_back(&self->places, &place->of_jobs);
     self->place_count++;
     INVARIANT(self->place_count <= self->options.places);
@@ -309,7 +364,8 @@ int jobs_next(struct jobs *self, uint64_t wanted, const struct job **ret_job)
     uint64_t now_ms = ctl_now_ms();
     bool may_begin = self->error == 0 && now_ms >= self->paused_until_ms &&
                      self->place_count < min_u64(wanted, self->options.places);
-    bool has_begun = place == NULL && may_begin && begin(self);
+    bool has_begun = place == NULL && may_begin && begin(self, now_ms);
+    give_back_unasked(self, now_ms);
     self->asked_ms = now_ms;
     if (!may_begin || self->place_count != 0) {
         self->busy_ms = now_ms;

@@ -25,7 +25,7 @@ enum job_outcome {
 
 struct job {
     struct rg_record record; /* without its id */
-    struct member_lane *lane;
+    const struct member_lane *lane;
     enum job_outcome outcome;
     bool is_stale;      /* the message was taken back: settling it could hit its next delivery */
     const char *reason; /* of JOB_FAILED */

@@ -243,10 +243,8 @@ static int take_next(struct member *self, uint32_t timeout_ms, struct rg_record 
     int result = RG_ERR_AGAIN;
     for (uint32_t i = 0; i < self->lane_count && result == RG_ERR_AGAIN; i++) {
         self->current = &self->lanes[self->lane];
-        if (!self->current->is_held) {
-            result = rg_consumer_next(self->current->consumer, timeout_ms, ret_record);
-        }
-        if (result != 0 || self->command != NULL || ++self->taken == TURN_MESSAGES) {
+        result = rg_consumer_next(self->current->consumer, timeout_ms, ret_record);
+        if (result != 0 || ++self->taken == TURN_MESSAGES) {
             self->lane = (self->lane + 1) % self->lane_count;
             self->taken = 0;
         }

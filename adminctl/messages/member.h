@@ -36,8 +36,7 @@ struct member {
         struct member *member;
         struct rg_consumer *consumer;
         uint32_t partition;
-        bool is_held; /* member_next passes it over */
-    } * lanes;        /* one for each chosen partition */
+    } * lanes; /* one for each chosen partition */
     uint32_t lane_count;
     uint32_t lane;  /* whose turn it is */
     uint32_t taken; /* in this turn */
@@ -91,7 +90,7 @@ int member_check(struct member *self);
 /* Join the group; the client must be connected. `flags`: as for rg_consume_with. Returns 0, or
  * another exit code after printing the error. */
 int member_join(struct member *self, const char *stream, unsigned flags);
-/* Like rg_consumer_next, for all partitions in turn. */
+/* Like rg_consumer_next, for all partitions in turn. For commands, see jobs.h. */
 int member_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record);
 /* Read the group's configuration, and warn if it has another mode. Errors are ignored. */
 void member_describe(struct member *self, const char *stream);

@@ -42,6 +42,16 @@ TEST_WITHIN(strict_order_runs_one_command_in_each_partition, 60)
           "[ $(cat p0 p1) = 1.2.3.1.2.3. ]");
 }
 
+TEST_WITHIN(a_busy_worker_leaves_the_jobs_of_all_partitions_to_others, 60)
+{
+    struct node *node CLOSED_BY(node_down) = NODE_UP();
+    HOLDS("$A stream ensure t --partitions 3; $A group ensure t g --all-partitions --ack-wait 1h;"
+          "for p in 0 1 2; do seq 2 | $A pub t --partition $p; done;"
+          "$A consume t --all-partitions -g g -n 1 --exec"
+          "  'touch begun; until [ -e go ]; do sleep 0.05; done' &"
+          "await '[ -e begun ]'; $A consume t --all-partitions -g g -n 5; touch go; wait $!");
+}
+
 TEST_WITHIN(the_time_limit_kills_a_command_with_its_children_and_frees_its_place, 60)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();

@@ -648,7 +648,7 @@ TEST_WITHIN(adminctl_rejects_messages_on_request, 90)
                               "[ $RAILGUN_OFFSET = 3 ]", "--idle", "2s"),
                      0);
     wait_dead(node, 3);
-    expect_letter(client, 3, 4, "REJECTED", 0, 2, "the command failed with exit code 1", "");
+    expect_letter(client, 3, 4, "REJECTED", 0, 1, "the command failed with exit code 1", "");
     ck_assert_uint_eq(group_number(node, "floor"), 4);
     static const char *const slips[] = {
         "1--5", "1-", "-1", "+1", " 1", "0", "0-3", "3-1", "1-99999999999999999999"};
