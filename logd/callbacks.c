@@ -42,6 +42,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_before_trim = groups_before_trim,
     .groups_tell_outdated = groups_tell_outdated,
     .groups_trim = groups_trim,
+    .groups_tell_withdrawn = groups_tell_withdrawn,
     .groups_lose_tombstone = groups_lose_tombstone,
     .groups_cancel = groups_cancel,
     .groups_usable_again = groups_usable_again,

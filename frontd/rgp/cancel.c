@@ -112,7 +112,6 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
     LOCAL_BUF(meta);
     struct log_detach_view detach = {
         WITH(count_failed, cancel->count_failed),
-        .is_reported = cancel->count_failed,
         /* After GoAway, the library leaves only to attach at another node. */
         .comes_back =
             is_drain && conn_state(self->conn) == CONN_DRAINING && self->frontd->peers->count != 0,

@@ -222,7 +222,9 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     member->hosted->acked_total += member->share.acked - acked;
     groups_touched(self, member->hosted);
     if (!message->is_request) {
-        bool has_removed = removal_hidden(self->stream)->total != 0; /* that settles them, too */
+        /* Removal settles messages, too, and a library gives back what a purge has settled. */
+        bool has_removed = removal_hidden(self->stream)->total != 0 ||
+                           (ack.nacks.count != 0 && stream_first_offset(self->stream) > 1);
         for (size_t i = 0; i < self->results.count; i++) {
             *self->count->bad_acks += !has_removed || self->results.items[i].error != ERR_ALREADY;
         }
@@ -247,6 +249,9 @@ static void extend_note_busy(struct groups *self, struct member *member, struct 
     }
     if (view.has_among_others) {
         member->share.suspicion.is_among_others = view.among_others;
+    }
+    if (view.has_in_handler) {
+        group_set_in_handler(member->hosted->group, &member->share, view.in_handler);
     }
     if (view.has_busy) {
         /* a broken range is refused later */

@@ -48,7 +48,10 @@ void groups_before_trim(struct groups *self);
 /* A limit is about to trim the records below `first_offset`: announce the unacknowledged ones. */
 void groups_tell_outdated(struct groups *self, uint64_t first_offset);
 /* The records below `first_offset` were trimmed: skip what was pending there. */
-void groups_trim(struct groups *self, uint64_t first_offset);
+void groups_trim(struct groups *self, uint64_t first_offset, bool is_purge);
+/* A user has removed these records: tell the members that hold any of them. */
+struct offset_set;
+void groups_tell_withdrawn(struct groups *self, const struct offset_set *offsets);
 /* A table has removed this tombstone. It is a gap for the groups that may have its key's value. */
 void groups_lose_tombstone(struct groups *self, uint64_t offset);
 

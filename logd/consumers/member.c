@@ -237,7 +237,6 @@ void member_handle_detach(struct member *member, struct bus_message *message)
         }
         return;
     }
-    member->share.suspicion.is_reported = detach.is_reported;
     if (detach.goes_away) {
         away_begin(member);
     } else {

@@ -21,6 +21,7 @@ struct told {
     uint64_t count;
     uint64_t epoch;
     uint64_t token;
+    bool is_withdrawn;
 };
 enum { MEMBER_OWED_MAX = 64 };
 

@@ -13,22 +13,50 @@ static int told_send(struct groups *self, const struct member *member, const str
         range_append(&self->meta, GROUP_EVENT__RANGE, told->first, told->last);
     }
     VIEW_WRITE(&self->meta, group_event, .count = told->count, .epoch = told->epoch,
-               .token = told->token);
+               .token = told->token, .is_withdrawn = told->is_withdrawn);
     return member_tell(member, RAILGUN__BUS_TYPE__BUS_LOG_EVENT, buf_span(&self->meta));
+}
+
+/* Pauses and withdrawals make a member stop, so each of the two has a place beyond the limit. */
+enum { OWED_PLACES = MEMBER_OWED_MAX + 2 };
+
+static bool is_about_pause(const struct told *told)
+{
+    return told->type == RAILGUN__GROUP_EVENT__TYPE__EVENT_PAUSED ||
+           told->type == RAILGUN__GROUP_EVENT__TYPE__EVENT_BREAKER ||
+           told->type == RAILGUN__GROUP_EVENT__TYPE__EVENT_RESUMED;
+}
+
+/* Returns whether `kept` now stands for both events. */
+static bool told_join(struct told *kept, const struct told *told)
+{
+    if (is_about_pause(kept) && is_about_pause(told)) {
+        *kept = *told;
+        return true;
+    }
+    if (kept->type != told->type || told->first == 0 || kept->first == 0) {
+        return false;
+    }
+    kept->first = min_u64(kept->first, told->first);
+    kept->last = max_u64(kept->last, told->last);
+    kept->count += told->count;
+    kept->is_withdrawn |= told->is_withdrawn;
+    return true;
 }
 
 static void told_keep(struct member *member, const struct told *told)
 {
-    struct told *last = member->owed_count > 0 ? &member->owed[member->owed_count - 1] : NULL;
-    if (member->owed_count < MEMBER_OWED_MAX) {
+    for (unsigned end = member->owed_count; end >= MEMBER_OWED_MAX; end--) {
+        if (told_join(&member->owed[end - 1], told)) {
+            return;
+        }
+    }
+    if (member->owed_count < MEMBER_OWED_MAX || is_about_pause(told) || told->is_withdrawn) {
+        INVARIANT(member->owed_count < OWED_PLACES);
         if (member->owed == NULL) {
-            member->owed = mem_new(MEMBER_OWED_MAX * sizeof *member->owed);
+            member->owed = mem_new(OWED_PLACES * sizeof *member->owed);
         }
         member->owed[member->owed_count++] = *told;
-    } else if (last->type == told->type && told->first != 0 && last->first != 0) {
-        last->first = told->first < last->first ? told->first : last->first;
-        last->last = told->last > last->last ? told->last : last->last;
-        last->count += told->count;
     }
 }
 

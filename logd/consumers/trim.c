@@ -12,6 +12,7 @@
 
 enum { MATCH_PAGES_MAX = 64, MATCH_TRIES_MAX = 1000000 }; /* in one call */
 enum { LEFT_OUT_RANGES_MAX = 100000, READERS_PERIOD_MS = 2000 };
+enum { WITHDRAWN_EVENTS_MAX = 16 }; /* for one removal and member; the last one spans the rest */
 
 /* Mark a group as unsaved, unless it exists only in memory. */
 static void hosted_note_unsaved(struct groups *self, struct hosted *hosted)
@@ -21,7 +22,8 @@ static void hosted_note_unsaved(struct groups *self, struct hosted *hosted)
     }
 }
 
-void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_offset)
+static void trim_one(struct groups *self, struct hosted *hosted, uint64_t first_offset,
+                     bool is_purge)
 {
     uint64_t floor = group_state_floor(group_replicated(hosted->group));
     if (floor + 1 >= first_offset) {
@@ -36,7 +38,8 @@ void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_
         const struct told told = {.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_GAP,
                                   .first = floor + 1,
                                   .last = first_offset - 1,
-                                  .count = gap};
+                                  .count = gap,
+                                  .is_withdrawn = is_purge};
         if (events_are_own(logd_events(stream_logd(self->stream)), self->stream)) {
             *self->count->gap_records += gap;
         }
@@ -50,16 +53,53 @@ void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_
     groups_touched(self, hosted);
 }
 
-void groups_trim(struct groups *self, uint64_t first_offset)
+void groups_trim_one(struct groups *self, struct hosted *hosted, uint64_t first_offset)
+{
+    trim_one(self, hosted, first_offset, false);
+}
+
+void groups_trim(struct groups *self, uint64_t first_offset, bool is_purge)
 {
     bool leads = stream_leads(self->stream) && /* and does not replay its log */
                  events_are_own(logd_events(stream_logd(self->stream)), self->stream);
     HASH64_EACH (struct hosted, hosted, self->hosted) {
         bool has_note = leads && group_note(hosted->group).size != 0;
         uint64_t settled = has_note ? groups_settled(hosted) : 0;
-        groups_trim_one(self, hosted, first_offset);
+        trim_one(self, hosted, first_offset, is_purge);
         if (has_note && groups_settled(hosted) != settled) {
             groups_carry_commit(self, hosted, settled);
+        }
+    }
+}
+
+static void tell_holder(struct groups *self, struct member *member,
+                        const struct offset_set *offsets)
+{
+    struct told told = {.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_GAP, .is_withdrawn = true};
+    unsigned events = 0;
+    RANGE_EACH (held, member->share.held) {
+        for (struct range run;
+             offset_set_find_from(offsets, held.first, &run) && run.first <= held.last;
+             held.first = told.last + 1) {
+            if (told.count != 0 && run.first != told.last + 1 && ++events < WITHDRAWN_EVENTS_MAX) {
+                groups_tell_member(self, member, &told);
+                told.count = 0;
+            }
+            told.first = told.count == 0 ? run.first : told.first;
+            told.last = min_u64(run.last, held.last);
+            told.count += told.last - run.first + 1;
+        }
+    }
+    if (told.count != 0) {
+        groups_tell_member(self, member, &told);
+    }
+}
+
+void groups_tell_withdrawn(struct groups *self, const struct offset_set *offsets)
+{
+    LIST_EACH (struct hosted, hosted, &self->active, active) {
+        MEMBER_EACH (hosted->group, share) {
+            tell_holder(self, member_of(share), offsets);
         }
     }
 }

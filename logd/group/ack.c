@@ -99,11 +99,12 @@ void group_count_try(struct group *self, uint64_t first, uint64_t last, int atte
 void group_make_ready(struct group *self, uint64_t first, uint64_t last, uint64_t due_ms,
                       uint64_t avoid)
 {
-    const uint64_t due_max = UINT64_MAX >> GROUP_AVOID_BITS;
+    const uint64_t due_max = (GROUP_IN_LINE >> GROUP_AVOID_BITS) - 1;
     uint64_t value = min_u64(due_ms, due_max) << GROUP_AVOID_BITS | (avoid & GROUP_AVOID_MASK);
     ranges_set(self->ready, first, last, value);
     counts_judge_later(self, first, last);
     group_dues_note(&self->ready_dues, self->ready, first);
+    lineup_sort(self, first, last);
     group_head_moved(self);
 }
 
@@ -214,7 +215,10 @@ static void group_do(struct group *self, struct group_member *member, const stru
         break;
     case GROUP_UNSEEN:
         group_count_try(self, first, last, -1, 0);
-        group_give_back(self, member, first, last, false, member->number);
+        group_let_go(self, member, first, last);
+        /* What a library has fetched ahead was in front of all that is ready, and stays there. */
+        group_make_ready(self, first, last, member->tells_busy ? 0 : self->clock_ms,
+                         member->number);
         break;
     case GROUP_EXPIRE:
         suspects_expire(self, member, first, last);

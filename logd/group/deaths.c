@@ -168,6 +168,10 @@ static bool next_far(const struct group *self, uint64_t at, uint64_t last, struc
         if (is_free) {
             is_free = !group_is_reopened(self, at, until, &until);
         }
+        if (is_free && suspects_are_isolated(self) && group_limits_failures(self)) {
+            /* The group itself lets others pass a suspect, so only failures judge it. */
+            is_free = group_value_at(self->suspects.ranks, at, &until) < RANK_SUSPECT;
+        }
         if (is_free) {
             *ret_run = (struct range){.first = at, .last = until};
             return true;

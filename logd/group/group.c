@@ -146,6 +146,7 @@ void group_start(struct group *self)
     self->deadline_ms = UINT64_MAX;
     group_start_ready(self);
     suspects_forget(self, 0, self->floor); /* they may have been trimmed meanwhile */
+    lineup_sort(self, 1, GROUP_OFFSET_MAX);
     deaths_start(self);
     if (self->state.limits.is_keyed) {
         keys_start(self);
@@ -167,7 +168,7 @@ static bool member_is_able(const struct group *self, const struct group_member *
 {
     uint64_t held = ranges_total(member->held);
     if (member->is_blocked || member->is_draining || member->is_stale || member->is_busy ||
-        member->suspicion.alone_until_ms != 0 || !exclusive_is_able(self, member) ||
+        suspects_hold_up(self, member) || !exclusive_is_able(self, member) ||
         member->credit_messages == 0 || member->credit_bytes <= 0 ||
         group_member_in_flight(member) >= self->state.limits.member_in_flight_max) {
         return false;
@@ -177,9 +178,7 @@ static bool member_is_able(const struct group *self, const struct group_member *
 
 void group_member_changed(struct group *self, struct group_member *member)
 {
-    if (ranges_count(member->held) == 0) {
-        suspects_member_is_empty(self, member);
-    }
+    suspects_member_changed(self, member);
     bool is_able = member_is_able(self, member);
     if (is_able && !list_is_linked(&member->ready)) {
         list_push_back(&self->ready_members, &member->ready);
@@ -263,6 +262,7 @@ void group_reconfigured(struct group *self, uint64_t ack_wait_ms_before)
 {
     self->deaths.expects_stream &= !self->state.limits.dlq.is_on; /* it has come */
     exclusive_reconfigured(self);
+    lineup_sort(self, 1, GROUP_OFFSET_MAX);
     counts_judge_later(self, 1, GROUP_OFFSET_MAX);
     group_deadlines_changed(self, ack_wait_ms_before);
     MEMBER_EACH (self, member) {
@@ -310,22 +310,54 @@ static bool group_may_begin_new(struct group *self)
     return !self->is_full && !group_holds_up_new(self) && group_room(self) != 0;
 }
 
-/* Find the next range to be delivered again. *ret_waits: in strict order, a delayed message holds
- * up everything after it. */
-static bool group_next_ready(struct group *self, struct range *ret_again, bool *ret_waits)
+/* Without strict order: find the next range to be delivered again that is no suspect. */
+static bool group_next_ready(struct group *self, struct range *ret_again)
 {
-    *ret_waits = exclusive_waits(self);
-    if (exclusive_is_strict(self)) {
-        return !*ret_waits && ranges_lowest(self->ready, ret_again);
-    }
-    if (!group_dues_next(&self->ready_dues, self->ready, ret_again)) {
+    if (!group_dues_next(&self->ready_dues, self->ready, ret_again) ||
+        ret_again->value == GROUP_IN_LINE) {
         return false;
     }
     /* To a JetStream client, a message that the gateway returned is new. Older ones go first. */
-    struct range unseen;
-    bool is_new =
-        group_is_counting(self) && ranges_find(self->counting.unseen, ret_again->first, &unseen);
-    return !is_new || ranges_lowest(self->ready, ret_again);
+    struct range other;
+    if (group_is_counting(self) && ranges_find(self->counting.unseen, ret_again->first, &other) &&
+        ranges_lowest(self->ready, &other) && other.value != GROUP_IN_LINE) {
+        *ret_again = other;
+    }
+    return true;
+}
+
+static bool group_has_new(struct group *self, uint64_t end)
+{
+    return self->keys == NULL && self->cursor < end && group_may_begin_new(self);
+}
+
+/* Returns who gets the next page, or NULL. Sets *again, unless the page has new messages. */
+static struct group_member *group_pick(struct group *self, uint64_t end, struct range *again)
+{
+    struct range ready;
+    struct range suspect;
+    if (exclusive_waits(self)) {
+        return NULL;
+    }
+    if (exclusive_is_strict(self) && ranges_lowest(self->ready, &ready)) {
+        *again = ready;
+        return ready.value == GROUP_IN_LINE ? suspects_choose(self, ready, false)
+                                            : group_choose(self, 0);
+    }
+    bool has_ready = group_next_ready(self, &ready);
+    bool has_others = has_ready || group_has_new(self, end);
+    if (lineup_next(self, &suspect)) {
+        struct group_member *member = suspects_choose(
+            self, suspect, has_others || (self->keys != NULL && keys_want_scan(self, end)));
+        if (member != NULL) {
+            *again = suspect;
+            return member;
+        }
+    }
+    if (has_ready) {
+        *again = ready;
+    }
+    return has_others ? group_choose(self, has_ready ? ready.value & GROUP_AVOID_MASK : 0) : NULL;
 }
 
 bool group_may_deliver(const struct group *self)
@@ -340,28 +372,24 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
     if (!group_may_deliver(self) || (self->keys != NULL && ranges_count(self->keys->unread) > 0)) {
         return false;
     }
-    struct group_page page = {.last = UINT64_MAX};
-    struct range again;
+    struct range again = {0};
+    struct group_page page = {.member = group_pick(self, end, &again), .last = UINT64_MAX};
     uint64_t backlog;
     uint64_t count;
-    bool waits;
-    if (group_next_ready(self, &again, &waits)) {
+    if (page.member == NULL) {
+        return false;
+    }
+    if (again.first != 0) {
         page.is_again = true;
-        page.member = group_choose(self, again.value & GROUP_AVOID_MASK);
         page.first = again.first;
         backlog = ranges_total(self->ready);
         count = group_has_gaps(self) ? backlog : range_length(again.first, again.last);
-        if (!suspects_plan(self, &page, &count)) {
-            return false;
-        }
+        suspects_plan(self, &page, &count);
         count = min_u64(count - 1, page.last - page.first) + 1;
-    } else if (!waits && self->keys == NULL && self->cursor < end && group_may_begin_new(self)) {
-        page.member = group_choose(self, 0);
+    } else {
         page.first = self->cursor;
         backlog = end - self->cursor;
         count = min_u64(backlog, group_room(self));
-    } else {
-        return false;
     }
     const struct group_member *member = page.member;
     /* Split a short backlog among all members that can take something. With a long one, give each
@@ -476,11 +504,11 @@ uint64_t group_delivered(struct group *self, const struct group_page *page, uint
         group_dues_clear_range(&self->ready_dues, self->ready, page->first, last);
         group_count_try(self, page->first, last, 1, 0);
         self->redelivered_total += again;
-        suspects_delivered(self, page, last);
     } else {
         INVARIANT(page->first == self->cursor);
         self->cursor = last + 1;
     }
+    suspects_delivered(self, page, last);
     group_hold(self, member, page->first, last);
     self->held += count;
     member->delivered += count;

@@ -9,7 +9,8 @@
  *
  *   acked    acknowledged, perhaps not yet proposed or applied
  *   held     delivered to one member, not acknowledged
- *   ready    returned or due: delivered again before any new message, by (due time, offset)
+ *   ready    returned or due: delivered again before any new message, by (due time, offset);
+ *            but see suspects.h
  *   delayed  returned, and waits until it is due
  *   skipped  the stored data is damaged: never delivered, never acknowledged
  *   waiting  only in keyed groups: an earlier message of its key is unfinished (keys.h)
@@ -155,11 +156,11 @@ struct group_page {
     bool is_again;          /* true: messages that are ready; false: new ones */
     uint64_t last;          /* it must not go beyond this offset */
     enum suspect_rank rank; /* of its first message */
-    bool is_alone;          /* the member gets nothing else until it has finished this page */
+    bool is_trial;          /* the member gets these suspects in its turn */
 };
 
 /* Find the next page to deliver. `end`: the stream's next offset. Returns false if there is nothing
- * to deliver, or if no member can take it. Changes nothing: call group_delivered, group_skip or
+ * to deliver, or if no member can take it. Changes no message: call group_delivered, group_skip or
  * group_page_fits next. */
 bool group_next(struct group *self, uint64_t end, struct group_page *ret_page);
 /* Does the page fit the member's credit, now that its real size is known (`count` records of

@@ -222,9 +222,8 @@ bool group_return(struct group *self, struct group_member *member, const struct 
     member->is_away = false;
     member->is_draining = false;
     member->is_blocked = false;
-    member->is_busy = false;
     member->is_stale = false;
-    group_member_changed(self, member);
+    group_set_busy(self, member, false, 0);
     INVARIANT_SLOW(group_invariant(self));
     return is_in_order(self, member, said->held);
 }

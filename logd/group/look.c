@@ -182,14 +182,13 @@ bool group_is_standing_still(const struct group *self, uint64_t end)
                                         : self->cursor < end && !self->is_full &&
                                               !group_holds_up_new(self) && group_room(self) != 0);
     if (!has_some || exclusive_waits(self) || self->paused != 0 || deaths_hold_up(self) ||
-        group_in_flight(self) >= self->state.limits.in_flight_max ||
-        self->suspects.waits_until_ms > self->now_ms ||
+        group_in_flight(self) >= self->state.limits.in_flight_max || !lineup_is_empty(self) ||
         (self->keys != NULL && keys_are_backed_up(self))) {
         return false;
     }
     MEMBER_EACH (self, member) {
         if (member->credit_messages > 0 && member->credit_bytes > 0 && !member->is_draining &&
-            !member->is_busy && member->suspicion.alone_until_ms == 0 &&
+            !member->is_busy && !suspects_hold_up(self, member) &&
             group_member_in_flight(member) < self->state.limits.member_in_flight_max &&
             (ranges_total(member->held) == 0 ||
              member->need_bytes <= (uint64_t) member->credit_bytes) &&
@@ -236,7 +235,7 @@ bool group_invariant(const struct group *self)
             FULL_CHECK_MAX) {
         return group_check(self); /* each message is a range here, so this is called too often */
     }
-    if (!group_state_invariant(&self->state) || !group_check(self) ||
+    if (!group_state_invariant(&self->state) || !group_check(self) || !suspects_invariant(self) ||
         (self->keys != NULL && !keys_invariant(self))) {
         return false;
     }

@@ -27,6 +27,7 @@ struct scene {
     bool is_lease; /* its time is over, and its program never says what it does */
     bool held_one;
     bool began_one;
+    bool tried_one;
     bool has_blamed;
 };
 
@@ -63,7 +64,11 @@ void suspects_release(struct group *self)
     }
     INVARIANT(self->suspects.loss_count == 0);
     ranges_destroy(&self->suspects.ranks);
-    self->suspects.waits_until_ms = 0;
+    ranges_destroy(&self->suspects.lasted);
+    ranges_destroy(&self->suspects.line);
+    group_dues_release(&self->suspects.line_dues);
+    suspects_end_wait(self);
+    self->suspects.first_until_ms = 0;
     self->suspects.last_tries_ms = 0;
 }
 
@@ -71,6 +76,8 @@ void suspects_forget(struct group *self, uint64_t first, uint64_t last)
 {
     if (self->suspects.ranks != NULL) {
         ranges_clear_range(self->suspects.ranks, first, last);
+        ranges_clear_range(self->suspects.lasted, first, last);
+        lineup_remove(self, first, last);
         if (ranges_count(self->suspects.ranks) == 0) {
             suspects_release(self);
         }
@@ -78,17 +85,6 @@ void suspects_forget(struct group *self, uint64_t first, uint64_t last)
 }
 
 /* --- judging --- */
-
-/* The value of `at`, or 0 if it has none. Lowers *last to where that changes. */
-static uint64_t value_at(const struct ranges *map, uint64_t at, uint64_t *last)
-{
-    struct range next;
-    if (map == NULL || !ranges_find_from(map, at, &next)) {
-        return 0;
-    }
-    *last = min_u64(*last, next.first <= at ? next.last : next.first - 1);
-    return next.first <= at ? next.value : 0;
-}
 
 static struct verdict no_failure(enum suspect_rank rank, enum suspect_rank least)
 {
@@ -103,8 +99,11 @@ static struct verdict verdict_of(const struct scene *scene, enum suspect_rank ra
     if (member->identity == 0 && scene->held_one) {
         return (struct verdict){RANK_PRIME, may_fail || !member->tells_busy};
     }
-    if (may_fail && scene->held_one && (rank >= RANK_SUSPECT || suspicion->is_reported)) {
+    if (may_fail && scene->held_one && rank >= RANK_SUSPECT) {
         return (struct verdict){RANK_PRIME, true};
+    }
+    if (is_begun && rank >= RANK_SUSPECT && suspicion->is_in_handler && !suspicion->is_collecting) {
+        return (struct verdict){RANK_PRIME, false};
     }
     if (may_fail && rank == RANK_BATCH) {
         return (struct verdict){RANK_BATCH, true};
@@ -116,6 +115,9 @@ static struct verdict verdict_of(const struct scene *scene, enum suspect_rank ra
     }
     if (rank == RANK_CLEAR || (member->identity != 0 && !is_begun)) {
         return no_failure(rank, RANK_LOST);
+    }
+    if (rank >= RANK_SUSPECT && scene->tried_one) {
+        return no_failure(rank, RANK_PRIME);
     }
     bool is_likely = member->identity == 0 || scene->began_one || rank == RANK_BEGUN;
     return no_failure(rank, is_likely ? RANK_SUSPECT : RANK_BEGUN);
@@ -139,13 +141,21 @@ static uint64_t turn_plan(struct group *self, const struct group_member *member,
     return wait_ms;
 }
 
+static void note_lasted(struct group *self, const struct group_trial *trial)
+{
+    uint64_t last = trial->first;
+    uint64_t before_ms = group_value_at(self->suspects.lasted, trial->first, &last);
+    ranges_set(self->suspects.lasted, trial->first, last,
+               max_u64(before_ms, self->now_ms - trial->since_ms));
+}
+
 /* Judge the messages from `first` on that are alike, at most up to `last`. */
 static void judge_alike(struct group *self, struct scene *scene, uint64_t first, uint64_t last)
 {
     const struct group_limits *limits = &self->state.limits;
     struct group_member *member = scene->member;
-    enum suspect_rank rank = (enum suspect_rank) value_at(self->suspects.ranks, first, &last);
-    bool is_begun = value_at(member->suspicion.begun, first, &last) != 0;
+    enum suspect_rank rank = (enum suspect_rank) group_value_at(self->suspects.ranks, first, &last);
+    bool is_begun = group_value_at(member->suspicion.begun, first, &last) != 0;
     bool dies;
     last = deaths_part(self, first, is_begun && !scene->has_blamed ? first : last, 1, &dies);
     struct verdict verdict = limits->on_crash == GROUP_CRASH_COUNT
@@ -156,7 +166,13 @@ static void judge_alike(struct group *self, struct scene *scene, uint64_t first,
     if (scene->loss != NULL) {
         ranges_set(scene->loss->before, first, last, rank + (verdict.has_failed ? HAS_FAILED : 0U));
     }
-    bool never_dies = !limits->dlq.is_on || limits->dlq.max_failed == 0;
+    if (verdict.rank == RANK_PRIME && first == member->suspicion.trial.first) {
+        note_lasted(self, &member->suspicion.trial);
+    }
+    if (verdict.rank >= RANK_SUSPECT && verdict.rank != rank && !verdict.has_failed) {
+        self->suspects.first_until_ms = 0; /* its worker is empty when it has started again */
+    }
+    bool never_dies = !group_limits_failures(self);
     uint64_t wait_ms = 0;
     if (verdict.has_failed && dies) {
         wait_ms = scene->loss != NULL ? RETURN_MS : 0;
@@ -185,15 +201,19 @@ void losses_judge(struct group *self, struct group_member *member, uint64_t firs
         .is_lease = !is_gone && !member->tells_busy,
         .held_one = ranges_total(member->held) == 1 && !suspicion->had_others,
         .began_one = suspicion->begun != NULL && ranges_total(suspicion->begun) == 1,
+        .tried_one = suspicion->trial.first != 0 && suspicion->trial.first == suspicion->trial.last,
     };
     struct range held;
     while (ranges_find_from(member->held, first, &held) && held.first <= last) {
         if (suspects->ranks == NULL) { /* also after a dead letter, if it had the last rank */
             INVARIANT(scene.loss == NULL);
             suspects->ranks = ranges_new();
+            suspects->lasted = ranges_new();
+            suspects->line = ranges_new();
+            suspects->line_dues.shift = GROUP_AVOID_BITS;
             list_init(&suspects->losses);
         }
-        if (scene.loss == NULL && is_gone && member->identity != 0 && !suspicion->is_reported) {
+        if (scene.loss == NULL && is_gone && member->identity != 0) {
             scene.loss = loss_new(suspects, member->identity);
         }
         judge_alike(self, &scene, max_u64(held.first, first), min_u64(held.last, last));
@@ -223,6 +243,7 @@ static void undo(struct group *self, struct range before)
         uint64_t last = min_u64(now.last, before.last);
         at = max_u64(now.first, at);
         ranges_set(self->suspects.ranks, at, last, min_u64(now.value, before.value % HAS_FAILED));
+        lineup_sort(self, at, last);
         for (; before.value >= HAS_FAILED && at <= last; at++) {
             undo_failure(self, at);
         }

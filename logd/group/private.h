@@ -13,6 +13,8 @@
  * member that should not get the message again, if possible. */
 enum { GROUP_AVOID_BITS = 22, GROUP_RIPEN_MAX = 512 };
 #define GROUP_AVOID_MASK ((UINT64_C(1) << GROUP_AVOID_BITS) - 1)
+/* The value of a suspect, which has its due time elsewhere (lineup.c). */
+#define GROUP_IN_LINE (~GROUP_AVOID_MASK)
 
 /* See counts.h. The maps are NULL unless the group is started and counts. */
 struct group_counting {
@@ -183,6 +185,23 @@ static inline bool group_holds_up_new(const struct group *self)
 {
     return ranges_total(self->delayed) >= self->state.limits.delayed_max ||
            self->state.dead.dying.count >= self->state.limits.dying_max;
+}
+
+/* The value of `at`, or 0 if it has none. Lowers *last to where that changes. */
+static inline uint64_t group_value_at(const struct ranges *map, uint64_t at, uint64_t *last)
+{
+    struct range next;
+    if (map == NULL || !ranges_find_from(map, at, &next)) {
+        return 0;
+    }
+    *last = min_u64(*last, next.first <= at ? next.last : next.first - 1);
+    return next.first <= at ? next.value : 0;
+}
+
+/* Do enough failures make a message a dead letter? */
+static inline bool group_limits_failures(const struct group *self)
+{
+    return self->state.limits.dlq.is_on && self->state.limits.dlq.max_failed != 0;
 }
 
 static inline uint64_t range_length(uint64_t first, uint64_t last)

@@ -281,6 +281,7 @@ void remove_requests_applied(struct stream *stream, uint64_t index, uint64_t cou
     answer_ok(stream->logd, self->ticket, RAILGUN__BUS_TYPE__BUS_LOG_REMOVE, buf_span(&meta), NULL);
     if (count != 0) {
         note_event(self, stream, count);
+        stream->logd->listeners->groups_tell_withdrawn(stream->groups, &self->found);
     }
     request_free(self);
 }

@@ -8,6 +8,7 @@
 #include "common/wire/batch.h"
 
 struct groups;
+struct offset_set;
 struct stored;
 struct stream;
 
@@ -46,7 +47,8 @@ struct stream_listeners {
     int (*groups_apply)(struct groups *self, uint8_t kind, uint64_t index, struct span payload);
     void (*groups_before_trim)(struct groups *self);
     void (*groups_tell_outdated)(struct groups *self, uint64_t first_offset);
-    void (*groups_trim)(struct groups *self, uint64_t first_offset);
+    void (*groups_trim)(struct groups *self, uint64_t first_offset, bool is_purge);
+    void (*groups_tell_withdrawn)(struct groups *self, const struct offset_set *offsets);
     void (*groups_lose_tombstone)(struct groups *self, uint64_t offset);
     void (*groups_cancel)(struct groups *self, int error);
     void (*groups_usable_again)(struct groups *self);

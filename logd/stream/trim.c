@@ -157,7 +157,7 @@ uint64_t trim_journal_bytes(const struct stream *stream, uint64_t below)
 }
 
 /* Forget everything below the stream's first offset. */
-static void trim_forget(struct stream *stream)
+static void trim_forget(struct stream *stream, bool is_purge)
 {
     struct logd *logd = stream->logd;
     uint64_t last = stream->first_offset - 1;
@@ -172,7 +172,7 @@ static void trim_forget(struct stream *stream)
     shipped_trim(&stream->shipped, stream->first_offset);
     tail_trim(logd->tail, &stream->tail, stream->first_offset);
     cold_trim(logd->cold, stream->log_group, stream->first_offset);
-    stream->logd->listeners->groups_trim(stream->groups, stream->first_offset);
+    stream->logd->listeners->groups_trim(stream->groups, stream->first_offset, is_purge);
     removal_trim(stream);
     if (stream->replica != NULL) { /* NULL during recovery, which needs all extents */
         trim_chunks(stream);
@@ -241,7 +241,7 @@ int trim_apply(struct stream *stream, const struct journal_entry *entry)
         }
         trim_keep_last_id(stream, &trim);
         stream->first_offset = trim.first_offset;
-        trim_forget(stream);
+        trim_forget(stream, trim.purge);
         STREAM_TELL(stream->logd, removed, stream, entry->index, count);
         ends_note(stream);
     }

@@ -115,7 +115,7 @@ TEST(removed_records_that_nobody_wanted_are_no_gap)
     groups_before_trim(fake.stream.groups);
     fake_restart(fake.log_count);
     fake.stream.first = fake.stream.next;
-    groups_trim(fake.stream.groups, fake.stream.first);
+    groups_trim(fake.stream.groups, fake.stream.first, false);
     ck_assert_uint_eq(fake.events[RAILGUN__EVENT__TYPE__GAP], 0);
 }
 
@@ -129,6 +129,6 @@ TEST(records_that_were_acknowledged_just_before_their_removal_are_no_gap)
     groups_before_trim(fake.stream.groups);
     fake_restart(fake.log_count);
     fake.stream.first = fake.stream.next;
-    groups_trim(fake.stream.groups, fake.stream.first);
+    groups_trim(fake.stream.groups, fake.stream.first, false);
     ck_assert_uint_eq(fake.events[RAILGUN__EVENT__TYPE__GAP], 0);
 }

@@ -8,6 +8,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 #include "logd/base/kinds.h"
+#include "logd/consumers/body.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/consumers/talk.h"
 
@@ -302,12 +303,30 @@ TEST(a_group_releases_its_memory_after_its_changes_were_trimmed)
     fake_settle();
     talk_ack(&talk_front, 5, 1, 10, false); /* this ack waits to be sent together with others */
     fake.stream.first = 101;
-    groups_trim(fake.stream.groups, 101);
+    groups_trim(fake.stream.groups, 101, false);
     talk_detach(&talk_front, 5, false);
     fake_settle();
     while (fake_next() != NULL) {
     }
     ck_assert_uint_eq(talk_info(5), 100);
+}
+
+TEST(a_member_whose_link_is_full_of_other_events_still_learns_of_a_pause_and_a_purge)
+{
+    talk_begin(10);
+    struct member *member = talk_member(&talk_front, 5);
+    talk_front.is_full = true;
+    for (uint32_t i = 0; i < 2 * MEMBER_OWED_MAX; i++) {
+        groups_tell_member(member->groups, member,
+                           &(struct told){.type = RAILGUN__GROUP_EVENT__TYPE__EVENT_FULL});
+    }
+    for (uint32_t i = 1; i <= 5; i++) {
+        ck_assert(groups_pause(member->groups, member->hosted, i % 2));
+        groups_trim(member->groups, ++fake.stream.first, true);
+    }
+    const struct told *last = &member->owed[member->owed_count - 1];
+    ck_assert(last->is_withdrawn && last->first == 1 && last->last == 5);
+    ck_assert_int_eq(last[-1].type, RAILGUN__GROUP_EVENT__TYPE__EVENT_PAUSED);
 }
 
 TEST(a_full_link_blocks_only_its_own_consumers)

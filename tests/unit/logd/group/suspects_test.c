@@ -1,325 +1,6 @@
-/* Who has failed. A model of workers that crash on bad jobs, and restart, runs against the real
- * group: every good job must be done, and exactly the bad ones must be dead letters. A failure
- * prints the seed. */
-#include "logd/group/group.h"
-
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/base/rand.h"
-#include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
+/* The single rules for suspects and failures. crashes_test.c tries them together. */
 #include "logd/group/counts.h"
-#include "logd/group/keys.h"
-#include "tests/lib/test.h"
-
-enum { JOBS = 48, MEMBERS = 4, STEP_MS = 50, STEPS_MAX = 200000, ISOLATE_MS = 20000 };
-
-#define HOLDS(condition, what)                                                                     \
-    do {                                                                                           \
-        if (!(condition)) {                                                                        \
-            ck_abort_msg("seed %llu: %s", (unsigned long long) self->seed, what);                  \
-        }                                                                                          \
-    } while (0)
-
-struct spec {
-    Railgun__GroupSpec__Mode mode;
-    uint32_t max_failed;
-    uint32_t max_delayed;
-    uint64_t ack_wait_ms;
-    Railgun__GroupSpec__OnCrash on_crash;
-};
-
-static struct group *group_make(struct spec wanted)
-{
-    struct buf spec CLOSED_BY(buf_release) = {0};
-    struct group_state state;
-    pb_append_varint(&spec, GROUP_SPEC__MODE, wanted.mode);
-    pb_append_varint(&spec, GROUP_SPEC__ON_CRASH, wanted.on_crash);
-    pb_append_varint(&spec, GROUP_SPEC__ACK_WAIT_MS, wanted.ack_wait_ms);
-    pb_append_varint(&spec, GROUP_SPEC__MAX_DELAYED, wanted.max_delayed);
-    if (wanted.max_failed != 0) {
-        size_t dlq = pb_begin(&spec, GROUP_SPEC__DLQ);
-        pb_append_bytes(&spec, DLQ_SPEC__STREAM, span_of("dead"));
-        pb_append_varint(&spec, DLQ_SPEC__MAX_FAILED, wanted.max_failed);
-        pb_end(&spec, dlq);
-    }
-    group_state_init(&state, 1);
-    ck_assert_int_eq(group_state_configure(&state, span_of("g"), buf_span(&spec)), 0);
-    struct group *group = group_new(&state);
-    group_tick(group, 1000, 1000);
-    return group;
-}
-
-static void commit(struct group *group)
-{
-    struct group_changes changes;
-    while (group_has_changes(group)) {
-        struct buf bytes CLOSED_BY(buf_release) = {0};
-        group_changes_encode(group, &bytes, 1 << 20, &changes);
-        group_changes_proposed(group, &changes);
-        group_state_apply_acks(group_replicated(group), buf_span(&bytes));
-        group_changes_applied(group);
-    }
-    group_rest(group);
-}
-
-static void group_end(struct group **group)
-{
-    struct group_member *member;
-    while ((member = group_member_next(*group, NULL)) != NULL) {
-        group_leave(*group, member, false);
-    }
-    group_destroy(group);
-}
-
-static void report(struct group *group, struct group_member *member, enum group_verb verb,
-                   uint64_t first, uint64_t last)
-{
-    struct ack_results results CLOSED_BY(ack_results_release) = {0};
-    group_handle_range(group, member, verb, first, last, &results);
-}
-
-static struct group_tries tries_of(const struct group *group, uint64_t offset)
-{
-    struct group_again again = {0};
-    uint64_t last;
-    (void) group_tries_of(group, offset, offset, &again, 1, &last);
-    return again.tries;
-}
-
-static bool is_dead(struct group *group, uint64_t offset)
-{
-    return dead_list_find(&group_replicated(group)->dead.dying, offset) != NULL;
-}
-
-/* --- the model --- */
-
-struct worker {
-    struct group_member member; /* must be first */
-    bool is_here;
-    bool is_busy;
-    uint64_t start_ms;
-    uint64_t queue[JOBS];
-    size_t queued;
-    uint64_t begun[JOBS];
-    uint64_t ends_ms[JOBS];
-    size_t at_work;
-    uint64_t unsent[JOBS]; /* acknowledgements; a crash loses them */
-    size_t unsent_count;
-};
-
-struct world {
-    uint64_t seed;
-    struct prng prng;
-    struct group *group;
-    uint64_t now_ms;
-    uint64_t joined;
-    size_t members;
-    size_t members_of_process;
-    size_t threads; /* of each member */
-    uint64_t prefetch;
-    uint64_t restart_ms;
-    bool tells_busy;
-    bool has_identity;
-    bool is_watched[JOBS + 1]; /* these two: as its last Deliver has said */
-    bool is_suspect[JOBS + 1];
-    bool is_bad[JOBS + 1];
-    bool is_done[JOBS + 1];
-    uint64_t takes_ms[JOBS + 1];
-    unsigned crashes;
-    struct worker workers[MEMBERS];
-};
-
-static uint64_t below(struct world *self, uint64_t bound)
-{
-    return prng_below(&self->prng, bound);
-}
-
-static void deliver_all(struct world *self)
-{
-    struct group_page page;
-    struct group_scan scan;
-    struct range run;
-    if (group_scan_begin(self->group, JOBS + 1, &scan)) {
-        while (group_scan_add(self->group, &scan, 100 + scan.at % 20)) {
-        }
-        group_scan_end(self->group, &scan);
-    }
-    while (group_next(self->group, JOBS + 1, &page)) {
-        struct worker *worker = (struct worker *) page.member;
-        struct group_page part = page;
-        for (uint32_t i = 0; i < page.records_max; i++, part.first++) {
-            if (page.is_again && !group_ready_from(self->group, &page, part.first, &run)) {
-                break;
-            }
-            part.first = page.is_again ? run.first : part.first;
-            worker->queue[worker->queued++] = part.first;
-            self->is_watched[part.first] = group_page_is_watched(self->group, &page);
-            self->is_suspect[part.first] = group_page_isolate_ms(self->group, &page) != 0;
-            (void) group_delivered(self->group, &part, 1, 1);
-        }
-    }
-}
-
-static void crash(struct world *self, size_t index)
-{
-    size_t first = index - index % self->members_of_process;
-    self->crashes++;
-    for (size_t i = first; i < first + self->members_of_process && i < self->members; i++) {
-        struct worker *worker = &self->workers[i];
-        if (worker->is_here) {
-            group_leave(self->group, &worker->member, true);
-        }
-        *worker = (struct worker){.start_ms = self->now_ms + self->restart_ms};
-    }
-}
-
-static void acks_send(struct world *self, struct worker *worker)
-{
-    for (size_t i = 0; i < worker->unsent_count; i++) {
-        report(self->group, &worker->member, GROUP_ACK, worker->unsent[i], worker->unsent[i]);
-    }
-    worker->unsent_count = 0;
-}
-
-/* The two members of a process take turns if one has a suspect. */
-static bool has_turn(struct world *self, const struct worker *worker)
-{
-    struct worker *other = &self->workers[(worker - self->workers) ^ 1];
-    if (self->members_of_process == 1) {
-        return true;
-    }
-    acks_send(self, other);
-    if (self->is_suspect[worker->queue[0]]) {
-        return other->at_work == 0;
-    }
-    bool is_free = other->queued == 0 || !self->is_suspect[other->queue[0]];
-    for (size_t i = 0; i < other->at_work; i++) {
-        is_free = is_free && !self->is_suspect[other->begun[i]];
-    }
-    return is_free;
-}
-
-/* The program asks for a message, as the libraries do it. */
-static bool take(struct world *self, struct worker *worker)
-{
-    if (worker->is_busy) {
-        acks_send(self, worker);
-        worker->is_busy = false;
-        group_set_busy(self->group, &worker->member, false, 0);
-    }
-    if (worker->queued == 0 || !has_turn(self, worker)) {
-        return false;
-    }
-    uint64_t job = worker->queue[0];
-    memmove(worker->queue, worker->queue + 1, --worker->queued * sizeof job);
-    group_grant(self->group, &worker->member, 1, 1);
-    if (self->is_watched[job] ||
-        (self->tells_busy && worker->queued == 0 && tries_of(self->group, job).attempt > 1)) {
-        acks_send(self, worker);
-        worker->is_busy = true;
-        group_set_busy(self->group, &worker->member, true, job);
-    }
-    worker->begun[worker->at_work] = job;
-    worker->ends_ms[worker->at_work++] = self->now_ms + self->takes_ms[job];
-    return true;
-}
-
-static void work(struct world *self, size_t index)
-{
-    struct worker *worker = &self->workers[index];
-    acks_send(self, worker);
-    do {
-        for (size_t i = worker->at_work; i-- > 0;) {
-            uint64_t job = worker->begun[i];
-            if (worker->ends_ms[i] <= self->now_ms && self->is_bad[job]) {
-                crash(self, index);
-                return;
-            }
-            if (worker->ends_ms[i] <= self->now_ms) {
-                self->is_done[job] = true;
-                worker->unsent[worker->unsent_count++] = job;
-                worker->begun[i] = worker->begun[--worker->at_work];
-                worker->ends_ms[i] = worker->ends_ms[worker->at_work];
-            }
-        }
-    } while (worker->at_work < self->threads && take(self, worker));
-}
-
-static void step(struct world *self)
-{
-    self->now_ms += STEP_MS;
-    group_tick(self->group, self->now_ms, self->now_ms);
-    for (size_t i = 0; i < self->members; i++) {
-        struct worker *worker = &self->workers[i];
-        if (!worker->is_here && worker->start_ms <= self->now_ms) {
-            worker->is_here = true;
-            group_join(self->group, &worker->member, ++self->joined);
-            worker->member.tells_busy = self->tells_busy;
-            group_identify(self->group, &worker->member, self->has_identity ? self->joined : 0);
-            group_grant(self->group, &worker->member, self->prefetch, 1 << 20);
-        }
-    }
-    (void) group_choose_active(self->group);
-    commit(self->group);
-    deliver_all(self);
-    for (size_t i = 0; i < self->members; i++) {
-        if (self->workers[i].is_here) {
-            work(self, i);
-        }
-    }
-    commit(self->group);
-}
-
-static void world_run(struct world *self, uint64_t seed)
-{
-    static const uint64_t times_ms[] = {0, 0, 100, 3000};
-    *self = (struct world){.seed = seed, .now_ms = 1000};
-    prng_init(&self->prng, seed);
-    struct spec spec = {.mode = (Railgun__GroupSpec__Mode[]){
-                            RAILGUN__GROUP_SPEC__MODE__MODE_SHARED,
-                            RAILGUN__GROUP_SPEC__MODE__MODE_KEYED,
-                            RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE}[below(self, 3)]};
-    bool is_strict = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
-    self->tells_busy = below(self, 4) != 0;
-    self->members = 1 + below(self, MEMBERS);
-    self->has_identity = self->tells_busy && below(self, 4) != 0;
-    self->members_of_process = self->has_identity && below(self, 3) == 0 ? 2 : 1;
-    self->threads = is_strict || below(self, 2) == 0 ? 1 : 4;
-    self->prefetch = below(self, 3) == 0 ? 1 : JOBS;
-    self->restart_ms = below(self, 2) * 1500;
-    spec.max_failed = (uint32_t) (1 + below(self, 3));
-    uint64_t longest_ms = times_ms[below(self, 4)];
-    unsigned bad = 0;
-    for (uint64_t job = 1; job <= JOBS; job++) {
-        self->is_bad[job] = below(self, 16) == 0;
-        self->takes_ms[job] = below(self, longest_ms + 1);
-        bad += self->is_bad[job];
-    }
-    self->group = group_make(spec);
-    for (unsigned i = 0; group_floor(self->group) < JOBS; i++) {
-        HOLDS(i < STEPS_MAX, "it never ends");
-        step(self);
-        HOLDS(self->crashes <= bad * (spec.max_failed + 10), "the search takes too many crashes");
-    }
-    for (uint64_t job = 1; job <= JOBS; job++) {
-        HOLDS(self->is_bad[job] || !is_dead(self->group, job), "a good job is a dead letter");
-        HOLDS(self->is_bad[job] ? is_dead(self->group, job) : self->is_done[job], "a job is lost");
-    }
-    group_end(&self->group);
-}
-
-TEST_WITHIN(every_good_job_is_done_and_only_bad_ones_are_dead_letters, 120)
-{
-    static struct world world;
-    for (uint64_t seed = test_seed(); seed < test_seed() + 300; seed++) {
-        world_run(&world, seed);
-    }
-}
-
-/* --- single rules --- */
+#include "tests/unit/logd/group/queue.h"
 
 /* Returns how many messages the member has got. */
 static uint64_t deliver(struct group *group, uint64_t end)
@@ -505,6 +186,136 @@ TEST(a_program_that_returns_has_not_crashed_even_with_a_suspect)
     group_leave(group, &members[0], true);
     ck_assert_uint_eq(tries_of(group, 1).failed, 0);
 }
+
+/* --- handlers --- */
+
+static void join_with_handlers(struct group *group, struct group_member *member)
+{
+    join(group, member, true);
+    group_identify(group, member, member->number);
+    group_set_in_handler(group, member, true);
+    group_grant(group, member, 1 << 20, 1 << 20);
+}
+
+static void begin(struct group *group, struct group_member *member, uint64_t offset)
+{
+    group_set_busy(group, member, true, offset);
+    group_set_busy(group, member, false, 0);
+}
+
+/* A group whose suspects are the odd offsets below `end`. The others there are done. */
+static struct group *group_with_suspects(uint64_t end)
+{
+    struct group *group = group_make((struct spec){.max_failed = 2});
+    group_replicated(group)->limits.in_flight_max = 1 << 20;
+    group_replicated(group)->limits.member_in_flight_max = 1 << 20;
+    for (unsigned i = 0; i < 3; i++) {
+        struct group_member member;
+        join_with_handlers(group, &member);
+        (void) deliver(group, end);
+        for (uint64_t offset = 1; offset < end; offset += 2) {
+            begin(group, &member, offset);
+            report(group, &member, GROUP_ACK, offset + 1, offset + 1);
+        }
+        group_leave(group, &member, true);
+        commit(group);
+    }
+    ck_assert_uint_eq(group_suspect_count(group), end / 2);
+    return group;
+}
+
+static void tick(struct group *group, uint64_t isolates)
+{
+    group_tick(group, 1000 + isolates * ISOLATE_MS, 1000 + isolates * ISOLATE_MS);
+}
+
+TEST(a_suspect_that_crashes_with_company_has_not_failed_and_then_stays_alone_for_longer)
+{
+    struct group *group CLOSED_BY(group_end) = group_with_suspects(5);
+    static struct group_member member;
+    join_with_handlers(group, &member);
+    ck_assert_uint_eq(deliver(group, 8), 1);
+    begin(group, &member, 1);
+    tick(group, 1);
+    ck_assert_uint_eq(deliver(group, 8), 3);
+    tick(group, 3);
+    group_leave(group, &member, true);
+    ck_assert_uint_eq(tries_of(group, 1).failed, 0);
+
+    join_with_handlers(group, &member);
+    ck_assert_uint_eq(deliver(group, 8), 1);
+    begin(group, &member, 1);
+    tick(group, 8);
+    ck_assert_uint_eq(deliver(group, 8), 0);
+    tick(group, 9);
+    ck_assert_uint_eq(deliver(group, 8), 3);
+}
+
+TEST(a_lone_member_alternates_between_suspects_and_others_and_is_kept_free_only_once)
+{
+    struct group *group CLOSED_BY(group_end) = group_with_suspects(9);
+    static struct group_member member;
+    join_with_handlers(group, &member);
+    ck_assert_uint_eq(deliver(group, 12), 1);
+    report(group, &member, GROUP_ACK, 1, 1);
+    tick(group, 1);
+    ck_assert_uint_eq(deliver(group, 12), 3);
+    ck_assert_uint_eq(deliver(group, 22), 0); /* it is kept free, but its jobs take long */
+    ck_assert_uint_eq(group_next_ms(group), 1000 + 2 * ISOLATE_MS);
+    tick(group, 2);
+    ck_assert_uint_eq(deliver(group, 22), 11);
+    report(group, &member, GROUP_ACK, 3, 3);
+    ck_assert_uint_eq(deliver(group, 32), 11);
+}
+
+TEST(a_prime_suspect_comes_in_the_end_even_if_no_member_is_ever_empty)
+{
+    struct group *group CLOSED_BY(group_end) = group_with_suspects(5);
+    static struct group_member members[2];
+    join_with_handlers(group, &members[0]);
+    join_with_handlers(group, &members[1]);
+    ck_assert_uint_eq(deliver(group, 6), 2);
+    begin(group, &members[0], 1);
+    group_leave(group, &members[0], true);
+    uint64_t waits = 0;
+    while (deliver(group, 6) == 0 && waits < 100) {
+        tick(group, ++waits);
+    }
+    ck_assert_uint_eq(waits, 9);
+}
+
+/* Were the cost quadratic, the test would not end in time. Slow invariants are quadratic. */
+TEST(messages_pass_many_suspects_which_die_of_no_distance)
+{
+#ifdef RAILGUN_SLOW_CHECKS
+    const uint64_t end = 101;
+#else
+    const uint64_t end = 20001;
+#endif
+    struct group *group CLOSED_BY(group_end) = group_with_suspects(end);
+    static struct group_member members[2];
+    uint64_t passed = 0;
+    uint64_t tried = 0;
+    group_replicated(group)->limits.dlq.max_distance = 10;
+    group_replicated(group)->limits.holes_max = end;
+    join_with_handlers(group, &members[0]);
+    join_with_handlers(group, &members[1]);
+    ck_assert_uint_eq(deliver(group, end), 1);
+    for (uint64_t offset = end; offset < 6 * end; offset++) {
+        passed += deliver(group, offset + 1);
+        report(group, &members[1], GROUP_ACK, offset, offset);
+        group_check_distance(group);
+    }
+    ck_assert_uint_eq(passed, 5 * end);
+    do {
+        group_ack_up_to(group, &members[0], end);
+        group_ack_up_to(group, &members[1], end);
+        tried++;
+    } while (deliver(group, 6 * end) == 1);
+    ck_assert_uint_eq(tried, end / 2);
+}
+
+/* --- other rules --- */
 
 TEST(a_group_that_does_not_isolate_counts_all_or_nothing)
 {

@@ -481,7 +481,7 @@ TEST(copied_group_takes_a_floor_but_a_local_one_does_not)
     ends(talk_attach(0, CONSUMER, 71, span_of("")), 0);
     ck_assert_int_eq(
         copy_group((struct source_group_view){.name = span_of("group-71"), .floor = 2}), ERR_AGAIN);
-    groups_trim(led()->groups, 5);
+    groups_trim(led()->groups, 5, false);
     ck_assert(group()->floor == 4 && group()->gap_records == 0);
 }
 

@@ -8,8 +8,10 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
+#include "logd/consumers/groups.h"
 #include "logd/keys/summaries.h"
 #include "logd/stream/retention.h"
+#include "logd/stream/trim.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"
 
@@ -238,6 +240,8 @@ TEST(limits_and_purges_do_not_count_removed_records)
 
 /* --- groups --- */
 
+static bool tells_busy; /* of the next consumer */
+
 static void attach_with(unsigned kind, struct group_spec_view spec, uint64_t max_distance)
 {
     LOCAL_BUF(bytes);
@@ -249,7 +253,8 @@ static void attach_with(unsigned kind, struct group_spec_view spec, uint64_t max
                             .max_distance = max_distance));
     (void) await(POST(ATTACH, log_attach, .consumer = CONSUMER, .group_id = TALK_GROUP,
                       .group = span_of("g"), .spec = buf_span(&bytes), .credit_messages = 1 << 20,
-                      .credit_bytes = 1 << 30, .takes_skips = kind != WITHOUT_SKIPS),
+                      .credit_bytes = 1 << 30, .takes_skips = kind != WITHOUT_SKIPS,
+                      .tells_busy = tells_busy),
                  0);
 }
 
@@ -308,6 +313,81 @@ TEST(a_held_message_blocks_its_key_although_it_is_removed)
     ck_assert_uint_eq(group_info().lag, 7); /* the removed one does not count */
     (void) talk_ack(0, CONSUMER, 1, 1);
     expect_delivered("9");
+}
+
+#define TELL(type, view, ...)                                                                      \
+    __extension__({                                                                                \
+        LOCAL_BUF(told);                                                                           \
+        VIEW_WRITE(&told, view, __VA_ARGS__);                                                      \
+        rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_##type, CONSUMER, buf_span(&told), NULL);     \
+    })
+
+/* As a library that is at work on the first message. */
+static void return_unseen(uint64_t last, uint64_t credit)
+{
+    (void) await(TELL(EXTEND, extend, RANGE(1, 1), .busy = true), 0);
+    (void) await(TELL(END_CREDIT, credit, .messages = 0), 0);
+    LOCAL_BUF(range);
+    VIEW_WRITE(&range, offset_range, .first = 2, .last = last);
+    (void) await(TELL(ACK, ack,
+                      WITH_MESSAGE(nacks, nack, .range = buf_span(&range), .no_count = true,
+                                   .unseen = true)),
+                 0);
+    (void) await(TELL(EXTEND, extend, WITH(busy, false)), 0);
+    rig_wait_ms(10);
+    expect_delivered("");
+    struct member *member =
+        members_find(logd_members(stream()->logd), &rig.link[leader()], CONSUMER);
+    LOCAL_BUF(more);
+    VIEW_WRITE(&more, credit, .messages = credit, .bytes = 1 << 20);
+    member_handle_credit(member, &(struct bus_message){.meta = buf_span(&more)});
+}
+
+static void give_back_and_withdraw(unsigned kind)
+{
+    publish(4);
+    tells_busy = true;
+    attach(kind);
+    expect_delivered("1 2 3 4");
+    (void) await(talk_control(0, TALK_GROUP, RAILGUN__GROUP_CONTROL__OP__PAUSE, 0), 0);
+    return_unseen(4, 1);
+    (void) await(talk_control(0, TALK_GROUP, RAILGUN__GROUP_CONTROL__OP__RESUME, 0), 0);
+    expect_delivered("2");
+    return_unseen(2, 3);
+    expect_delivered("2 3 4");
+    (void) remove_range(3, 3);
+    ck_assert_uint_eq(rig.withdrawn, 1);
+    return_unseen(4, 3);
+    expect_delivered("2 4");
+    ck_assert_uint_eq(group_info().redelivered_total + group_info().check_errors + rig.cancelled,
+                      0);
+
+    ck_assert_int_eq(
+        trim_propose(stream(), &(struct entry_trim_view){.first_offset = 2}, &(uint64_t){0}), 0);
+    rig_settle();
+    ck_assert_uint_eq(rig.withdrawn, 1); /* that was retention */
+    (void) await(talk_purge(0, 5), 0);
+    ck_assert_uint_eq(rig.withdrawn, 3);
+}
+
+TEST(a_shared_group_takes_unseen_messages_back_in_order_and_tells_of_withdrawn_ones)
+{
+    give_back_and_withdraw(SHARED);
+}
+
+TEST(a_strict_group_takes_unseen_messages_back_in_order_and_tells_of_withdrawn_ones)
+{
+    give_back_and_withdraw(STRICT);
+}
+
+TEST(a_keyed_group_takes_unseen_messages_back_in_order_and_tells_of_withdrawn_ones)
+{
+    give_back_and_withdraw(KEYED);
+}
+
+TEST(a_filtered_group_takes_unseen_messages_back_in_order_and_tells_of_withdrawn_ones)
+{
+    give_back_and_withdraw(FILTERED);
 }
 
 TEST(removed_records_are_no_gap_when_they_are_trimmed)

@@ -359,6 +359,9 @@ int bus_event(struct bus_link *link, const struct bus_outgoing *out)
             rig.deliveries[rig.delivery_count++] = (struct rig_delivery){
                 (unsigned) (link - rig.link), out->subject, run.first, run.last};
         }
+    } else if (out->type == RAILGUN__BUS_TYPE__BUS_LOG_EVENT &&
+               group_event_view(out->meta).is_withdrawn) {
+        rig.withdrawn += group_event_view(out->meta).count;
     } else if (out->type == RAILGUN__BUS_TYPE__BUS_LOG_CANCEL) {
         rig.cancelled++;
         rig.cancel_error = -(int) pb_find_varint(out->meta, CANCEL__CODE);

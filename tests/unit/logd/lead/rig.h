@@ -84,6 +84,7 @@ struct rig {
     struct rig_delivery deliveries[RIG_DELIVERIES]; /* deliveries that the test has not taken */
     size_t delivery_count;
     size_t frames_with_skips; /* each run of such a Deliver is one delivery */
+    uint64_t withdrawn;       /* the sum of the counts of events with is_withdrawn */
     uint64_t cancelled;       /* the number of cancelled consumers */
     int cancel_error;         /* the reason for the last cancelled consumer */
     bool is_full;             /* the logs refuse records */
