@@ -153,7 +153,7 @@ TEST_WITHIN(every_result_of_a_request_is_reported, 60)
 
     uint64_t began = now_ms();
     ck_assert_int_eq(ask_and_wait(client, "nobody", NULL, &replies), RG_ERR_NO_RESPONDERS);
-    ck_assert_uint_lt(now_ms() - began, 4000); /* the result came before the timeout of 5 s */
+    ck_assert(test_in_time(now_ms() - began < 4000)); /* before the timeout of 5 s */
     ck_assert_uint_eq(replies, 0);
     ck_assert_int_eq(
         ask_and_wait(client, "silent", &(struct rg_request_options){.timeout_ms = 200}, &replies),

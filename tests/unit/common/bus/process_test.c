@@ -64,7 +64,7 @@ static void run_until_down(struct side *side)
 {
     uint64_t start_ms = loop_now_ms(side->loop);
     run_until(side->loop, side_is_down, side);
-    ck_assert_uint_lt(loop_now_ms(side->loop) - start_ms, 2000);
+    ck_assert(test_in_time(loop_now_ms(side->loop) - start_ms < 2000));
 }
 
 static void ask_open(struct side *side, unsigned count)
