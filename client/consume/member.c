@@ -28,6 +28,11 @@ void delivery_free(struct delivery *delivery)
     mem_free(delivery);
 }
 
+bool consumer_is_strict(const struct rg_consumer *consumer)
+{
+    return atomic_load(&consumer->is_strict);
+}
+
 bool consumer_is_cumulative(const struct rg_consumer *consumer)
 {
     return atomic_load(&consumer->is_strict) && (consumer->flags & RG_CONSUME_TRANSACTIONAL) == 0;

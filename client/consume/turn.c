@@ -5,6 +5,7 @@
 #include "common/base/minmax.h"
 
 #include "client/consume/consume.h"
+#include "client/consume/wakeup.h"
 
 enum { ASK_US = 250 * 1000 }; /* a program that has not asked for so long does not wait any more */
 
@@ -65,6 +66,19 @@ static bool is_at_work(struct rg_consumer *consumer)
     return acks_find_held(&consumer->acks, 0, &held) &&
            (held.first < atomic_load(&consumer->busy.untaken) ||
             acks_find_held(&consumer->acks, atomic_load(&consumer->walk_last) + 1, &held));
+}
+
+bool consumer_has_in_hand(struct rg_consumer *consumer)
+{
+    if (consumer == NULL) {
+        return false;
+    }
+    client_lock(consumer->client);
+    acks_send(consumer); /* until then, the book has them */
+    client_wake(consumer->client);
+    bool has_some = is_at_work(consumer);
+    client_unlock(consumer->client);
+    return has_some;
 }
 
 static bool others_are_at_work(const struct rg_consumer *self)

@@ -34,6 +34,11 @@ int consumer_nack_unseen(struct rg_consumer *consumer, uint64_t first, uint64_t 
  * rg_consumer_next. */
 void consumer_free_taken(struct rg_consumer *consumer);
 
+/* Has the program taken a message, and not settled it? `consumer` may be NULL. */
+bool consumer_has_in_hand(struct rg_consumer *consumer);
+
+/* Is the group's order strict? */
+bool consumer_is_strict(const struct rg_consumer *consumer);
 /* Does an acknowledgement include all earlier messages? */
 bool consumer_is_cumulative(const struct rg_consumer *consumer);
 

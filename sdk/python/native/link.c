@@ -236,12 +236,6 @@ static PyObject *link_close(PyObject *object, PyObject *Py_UNUSED(nothing))
     Py_RETURN_NONE;
 }
 
-static PyObject *link_fail(PyObject *object, PyObject *Py_UNUSED(nothing))
-{
-    sources_fail((struct link *) object);
-    Py_RETURN_NONE;
-}
-
 static PyObject *link_take_losses(PyObject *object, PyObject *Py_UNUSED(nothing))
 {
     struct link *self = (struct link *) object;
@@ -296,7 +290,6 @@ PyMethodDef link_functions[] = {{"connect", link_connect, METH_VARARGS, NULL}, {
 static PyMethodDef methods[] = {
     {"flush", link_flush, METH_NOARGS, NULL},
     {"close", link_close, METH_NOARGS, NULL},
-    {"fail", link_fail, METH_NOARGS, NULL},
     {"take_losses", link_take_losses, METH_NOARGS, NULL},
     {"take_raised", link_take_raised, METH_NOARGS, NULL},
     {"fileno", link_fileno, METH_NOARGS, NULL},

@@ -54,20 +54,17 @@ static void loop_dealloc(PyObject *object)
 {
     struct loop *self = (struct loop *) object;
     PyObject *type, *error, *traceback;
-    if (self->last != NULL) {
-        PyErr_Fetch(&type, &error, &traceback);
-        PyErr_NormalizeException(&type, &error, &traceback);
-        if (traceback != NULL) {
-            (void) PyException_SetTraceback(error, traceback); /* it is of the right type */
-        }
-        Py_XDECREF(PyObject_CallFunctionObjArgs(self->on_end, error != NULL ? error : Py_None,
-                                                self->is_batch ? Py_None : (PyObject *) self->last,
-                                                NULL));
-        if (PyErr_Occurred()) {
-            PyErr_WriteUnraisable(self->on_end);
-        }
-        PyErr_Restore(type, error, traceback);
+    bool has_taken = self->last != NULL;
+    PyErr_Fetch(&type, &error, &traceback);
+    PyErr_NormalizeException(&type, &error, &traceback);
+    Py_XDECREF(PyObject_CallFunctionObjArgs(self->on_end, error != NULL ? error : Py_None,
+                                            has_taken && !self->is_batch ? (PyObject *) self->last
+                                                                         : Py_None,
+                                            has_taken ? Py_True : Py_False, NULL));
+    if (PyErr_Occurred()) {
+        PyErr_WriteUnraisable(self->on_end);
     }
+    PyErr_Restore(type, error, traceback);
     Py_XDECREF((PyObject *) self->last);
     Py_DECREF(self->on_end);
     Py_DECREF(self->take);

@@ -74,6 +74,7 @@ struct source_object {
     PyObject ob_base;
     struct link *link;
     PyObject *owner; /* keeps the client open */
+    PyObject *weak_references;
     struct source *source;
     struct list taken; /* struct record, by offset; only if an ack includes earlier messages */
 };
@@ -89,13 +90,16 @@ struct record {
     PyObject *raw;                /* NULL: it has no headers */
     struct source_object *source; /* only in a Message */
     struct list of_taken;
+    bool is_job;     /* between rg_job_begin and rg_job_end */
+    bool is_syncing; /* in ack_sync */
     bool is_settled;
     bool is_returned; /* given back or taken back: its offset may stand for a new delivery now */
 };
 
 extern PyTypeObject *link_type, *source_type, *receipt_type, *record_type, *message_type;
 extern PyType_Spec link_spec, source_spec, receipt_spec, record_spec, message_spec, loop_spec;
-extern PyMethodDef link_functions[], source_functions[], publish_functions[], admin_functions[];
+extern PyMethodDef link_functions[], source_functions[], publish_functions[], admin_functions[],
+    sigterm_functions[];
 
 /* --- module.c --- */
 
@@ -179,8 +183,9 @@ bool message_is_stale(const struct record *self);
 PyObject *message_settle(PyObject *object, const struct rg_nack *nack);
 /* Returns NULL and sets an exception if it is closed. */
 struct rg_consumer *source_consumer(const struct source_object *self);
+/* The same without an exception. */
+struct rg_consumer *source_consumer_if_open(const struct source_object *self);
 void sources_wake(struct link *link);
-void sources_fail(struct link *link);  /* closing them counts as a crash */
 void sources_close(struct link *link); /* without the GIL */
 void sources_free(struct link *link);
 /* Count the failures in hub->failed as losses. Lock held. */

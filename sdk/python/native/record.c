@@ -73,9 +73,18 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     return (PyObject *) self;
 }
 
+static void job_end(struct record *self)
+{
+    if (self->is_job) {
+        self->is_job = false;
+        rg_job_end(source_consumer_if_open(self->source));
+    }
+}
+
 static void record_dealloc(PyObject *object)
 {
     struct record *self = (struct record *) object;
+    job_end(self);
     list_remove(&self->of_taken);
     Py_XDECREF(self->payload);
     Py_XDECREF(self->key);
@@ -136,6 +145,8 @@ PyObject *message_settle(PyObject *object, const struct rg_nack *nack)
     if (consumer == NULL || consumer_is_stale(consumer, self->offset, self->stamp)) {
         return consumer == NULL ? NULL : Py_NewRef(Py_None);
     }
+    const struct rg_nack uncounted = {.uncounted = true};
+    nack = self->is_returned ? &uncounted : nack; /* see keep_for_exit */
     /* name the later ones, in case the server ignores the first nack */
     int result = nack != NULL ? consumer_nack_and_return(consumer, self->offset, self->offset, nack,
                                                          messages_last_open(self->source))
@@ -183,7 +194,18 @@ static PyObject *message_nack(PyObject *object, PyObject *arguments, PyObject *k
 
 static PyObject *message_enter(PyObject *object, PyObject *Py_UNUSED(nothing))
 {
+    struct record *self = (struct record *) object;
+    if (!self->is_job && !self->is_settled) {
+        self->is_job = true;
+        rg_job_begin(source_consumer_if_open(self->source));
+    }
     return Py_NewRef(object);
+}
+
+static PyObject *message_is_settled(PyObject *object, void *Py_UNUSED(closure))
+{
+    const struct record *self = (struct record *) object;
+    return PyBool_FromLong(self->is_settled || self->is_syncing);
 }
 
 static PyObject *message_exit(PyObject *object, PyObject *arguments)
@@ -195,15 +217,27 @@ static PyObject *message_exit(PyObject *object, PyObject *arguments)
     if (!PyArg_ParseTuple(arguments, "OOO", &type, &error, &traceback)) {
         return NULL;
     }
+    struct record *self = (struct record *) object;
+    job_end(self);
     if (type == Py_None) {
         return message_settle(object, NULL);
+    }
+    if (PyErr_GivenExceptionMatches(type, PyExc_SystemExit) ||
+        PyErr_GivenExceptionMatches(type, PyExc_KeyboardInterrupt)) {
+        self->is_returned |= !self->is_settled; /* but the group learns that later */
+        PyObject *sources = PyImport_ImportModule("railgun._sources");
+        Py_XDECREF(sources != NULL ? PyObject_CallMethod(sources, "keep_for_exit", "O", object)
+                                   : NULL);
+        Py_XDECREF(sources);
+        PyErr_Clear(); /* the interpreter is ending */
+        Py_RETURN_NONE;
     }
     PyObject *text = PyUnicode_FromFormat("%.200R", error);
     const char *utf8 = text != NULL ? PyUnicode_AsUTF8AndSize(text, NULL) : NULL;
     (void) snprintf(reason, sizeof(reason), "%s", utf8 != NULL ? utf8 : ""); /* fits */
     Py_XDECREF(text);
     PyErr_Clear();
-    /* Ctrl-C and a cancelled task are not the fault of the message. */
+    /* A cancelled task is not the fault of the message. */
     bool is_failure = PyErr_GivenExceptionMatches(type, PyExc_Exception);
     Py_XDECREF(message_settle(
         object,
@@ -262,7 +296,10 @@ static PyMethodDef message_methods[] = {
     {"__exit__", message_exit, METH_VARARGS, "Acknowledge it, or nack it after an exception."},
     {0},
 };
+static PyGetSetDef message_properties[] = {{"_is_settled", message_is_settled, NULL, NULL, NULL},
+                                           {0}};
 static PyType_Slot message_slots[] = {
+    {Py_tp_getset, message_properties},
     {Py_tp_dealloc, record_dealloc},
     {Py_tp_members, message_members},
     {Py_tp_methods, message_methods},

@@ -2,6 +2,8 @@
  * so that threads may share them. Must never keep messages: librailgun limits what waits. */
 #include "sdk/python/native/native.h"
 
+#include <structmember.h>
+
 #include "client/base/event_loop.h"
 #include "client/consume/wakeup.h"
 
@@ -33,7 +35,9 @@ struct source {
     struct rg_consumer *consumer;
     struct rg_reader *reader;
     struct rg_subscription *subscription;
-    _Atomic bool has_failed; /* closing counts as a crash */
+    _Atomic bool has_failed; /* closing with a message in hand counts as a crash, unless: */
+    _Atomic bool is_excused; /* the program itself has asked for the drain */
+    _Atomic bool has_ended;  /* RG_EVENT_CLOSED has come */
     /* guarded by the GIL: */
     bool is_closed, is_member, has_credit, is_draining;
     size_t credit, recent_size;
@@ -77,6 +81,7 @@ static void on_group_event(void *ud, struct rg_consumer *Py_UNUSED(consumer),
                            const struct rg_event *event)
 {
     uint64_t count = event->last != 0 ? event->last - event->first + 1 : 0;
+    ((struct source *) ud)->has_ended |= event->type == RG_EVENT_CLOSED;
     event_push(ud,
                (struct event){{0}, event->type, event->code, event->first, event->last, count, ""},
                event->detail);
@@ -96,7 +101,7 @@ static void on_topic_event(void *ud, struct rg_subscription *Py_UNUSED(subscript
 static void source_shut(struct source *self)
 {
     (void) pthread_rwlock_wrlock(&self->use);
-    if (self->has_failed) {
+    if (self->has_failed && !self->is_excused && consumer_has_in_hand(self->consumer)) {
         consumer_count_close_as_loss(self->consumer);
     }
     rg_consumer_close(&self->consumer);
@@ -129,17 +134,12 @@ void sources_wake(struct link *link)
     }
 }
 
-void sources_fail(struct link *link)
-{
-    LIST_FOREACH (&link->sources, node) {
-        LIST_ENTRY(node, struct source, of_link)->has_failed = true;
-    }
-}
-
 void sources_close(struct link *link)
 {
     LIST_FOREACH (&link->sources, node) {
-        source_shut(LIST_ENTRY(node, struct source, of_link));
+        struct source *each = LIST_ENTRY(node, struct source, of_link);
+        each->has_failed = true;
+        source_shut(each);
     }
 }
 
@@ -156,6 +156,7 @@ static void source_dealloc(PyObject *object)
     struct source_object *self = (struct source_object *) object;
     struct source *source = self->source;
     pthread_t thread;
+    PyObject_ClearWeakRefs(object);
     if (self->link->process == forks && !self->link->is_closed) {
         list_remove(&source->of_link);
         hub_count_busy(source->hub, 1);
@@ -344,6 +345,13 @@ struct rg_consumer *source_consumer(const struct source_object *self)
     return PyErr_Occurred() ? NULL : self->source->consumer;
 }
 
+struct rg_consumer *source_consumer_if_open(const struct source_object *self)
+{
+    bool is_open =
+        self->link->process == forks && !self->link->is_closed && !self->source->is_closed;
+    return is_open ? self->source->consumer : NULL;
+}
+
 static void credit_renew(struct source *self, size_t size)
 {
     size_t faded = self->recent_size - self->recent_size / CREDIT_MAX;
@@ -460,18 +468,45 @@ static PyObject *source_group(PyObject *object, PyObject *Py_UNUSED(nothing))
     return consumer != NULL ? text_to(rg_consumer_group(consumer)) : NULL;
 }
 
-static PyObject *source_drain(PyObject *object, PyObject *Py_UNUSED(nothing))
+static PyObject *source_drain(PyObject *object, PyObject *is_asked)
 {
     struct source_object *self = (struct source_object *) object;
     struct rg_record record;
-    if (self->link->process == forks && !self->link->is_closed && !self->source->is_closed) {
+    if (source_consumer_if_open(self) != NULL) {
+        self->source->is_excused |= is_asked == Py_True;
         /* Neither can fail in a way that matters. The second gives back the current delivery. */
         (void) rg_consumer_drain(self->source->consumer, 0);
         (void) rg_consumer_next(self->source->consumer, 0, &record);
+    }
+    if (self->link->process == forks) {
         self->source->is_draining = true;
         source_wake(self->source);
     }
     Py_RETURN_NONE;
+}
+
+static PyObject *source_is_strict(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    const struct rg_consumer *consumer = source_consumer_if_open((struct source_object *) object);
+    return PyBool_FromLong(consumer != NULL && consumer_is_strict(consumer));
+}
+
+static PyObject *source_has_in_hand(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    return PyBool_FromLong(
+        consumer_has_in_hand(source_consumer_if_open((struct source_object *) object)));
+}
+
+static PyObject *source_expects(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    struct rg_consumer *consumer = source_consumer_if_open((struct source_object *) object);
+    return PyFloat_FromDouble(consumer != NULL ? (double) consumer_expects_us(consumer) / 1e6 : 0);
+}
+
+static PyObject *source_has_ended(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    const struct source_object *self = (struct source_object *) object;
+    return PyBool_FromLong(source_consumer_if_open(self) == NULL || self->source->has_ended);
 }
 
 static PyObject *source_set_failed(PyObject *object, PyObject *value)
@@ -492,6 +527,7 @@ static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
     }
     /* librailgun says why a stale one is refused, if it gets an offset that it never had */
     uint64_t offset = message_is_stale(message) ? UINT64_MAX - 1 : message->offset;
+    message->is_syncing = true;
     (void) link_enter(message->source->link); /* cannot fail: it is open */
     struct source *source = message->source->source;
     (void) pthread_rwlock_rdlock(&source->use);
@@ -499,6 +535,7 @@ static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
     int result = is_open ? rg_ack_sync(source->consumer, offset, offset) : 0;
     (void) pthread_rwlock_unlock(&source->use);
     link_leave();
+    message->is_syncing = false;
     if (!is_open) {
         return fail_with(RG_ERR_CLOSED, "the consumer is closed", 0);
     }
@@ -542,11 +579,21 @@ static PyMethodDef methods[] = {
     {"position", source_position, METH_NOARGS, NULL},
     {"caught_up", source_caught_up, METH_NOARGS, NULL},
     {"group", source_group, METH_NOARGS, NULL},
-    {"drain", source_drain, METH_NOARGS, NULL},
+    {"drain", source_drain, METH_O, NULL},
+    {"is_strict", source_is_strict, METH_NOARGS, NULL},
+    {"has_in_hand", source_has_in_hand, METH_NOARGS, NULL},
+    {"expects", source_expects, METH_NOARGS, NULL},
+    {"has_ended", source_has_ended, METH_NOARGS, NULL},
     {"set_failed", source_set_failed, METH_O, NULL},
     {"close", source_close, METH_NOARGS, NULL},
     {0},
 };
-static PyType_Slot slots[] = {{Py_tp_dealloc, source_dealloc}, {Py_tp_methods, methods}, {0}};
+static PyMemberDef members[] = {
+    {"__weaklistoffset__", T_PYSSIZET, offsetof(struct source_object, weak_references), READONLY,
+     NULL},
+    {0},
+};
+static PyType_Slot slots[] = {
+    {Py_tp_dealloc, source_dealloc}, {Py_tp_methods, methods}, {Py_tp_members, members}, {0}};
 PyType_Spec source_spec = {"railgun._native.Source", sizeof(struct source_object), 0,
                            Py_TPFLAGS_DISALLOW_INSTANTIATION, slots};

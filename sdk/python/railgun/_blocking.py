@@ -146,11 +146,18 @@ class Consumer(Source[Message]):
         committed, and `close` waits for that. Does not wait, so a signal handler may call it."""
         self._inner.drain()
 
-    def run(self, handler: Callable[[Message], object]) -> None:
+    def run(self, handler: Callable[[Message], object], concurrency: int = 1,
+            timeout: Seconds | None = None) -> None:
         """Calls the handler for each message, and acknowledges it. If the handler raises an
-        exception, logs it and goes on; the message comes again after the group's back-off."""
+        exception, logs it and goes on; the message comes again after the group's back-off.
+
+        `concurrency`: so many jobs run at once; in strict order only one.
+        `timeout`: a job that takes longer has failed, and the next one begins. Its thread goes on.
+        With either, jobs run in other threads; under gevent in greenlets, which a timeout kills.
+        Unless the program handles SIGTERM, that signal drains: this returns when the jobs are
+        done, and the program has 5 s more to end."""
         try:
-            run(self._inner.run(plain(handler)))
+            run(self._inner.run(plain(handler), concurrency, timeout))
         except BaseException as interrupt:
             clear_frames(interrupt)
             del self

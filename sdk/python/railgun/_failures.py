@@ -1,72 +1,48 @@
-"""Decides whether an exception counts against messages. Only the message that a loop works on alone
-is nacked. Otherwise the consumer closes as if it had crashed, and the server finds the cause."""
+"""What an exception means for the messages in hand. Only the one that a loop works on alone is
+nacked. Otherwise the consumer closes as if it had crashed, and the server finds the cause."""
 import asyncio
-import collections
 import contextlib
-import itertools
 import os
 import sys
 import threading
-import traceback
 import weakref
 from collections.abc import Callable
 from typing import Any
 
 from . import _gevent
 
-JUDGED = "_railgun_judged"  # marks an exception that a consumer has dealt with
+EXITS = (SystemExit, KeyboardInterrupt)
 
-# What follows from failures. It waits a moment: an `except` clause may still settle the messages.
-verdicts: collections.deque[Callable[[], object]] = collections.deque()
+# What follows from an exception waits a moment: an `except` clause may still settle the messages,
+# or the program may end. For each: is it also due if the program closes?
+verdicts: dict[Callable[[], object], bool] = {}
 os.register_at_fork(after_in_child=verdicts.clear)
 
 
-def carry_out() -> None:
-    while verdicts:
-        with contextlib.suppress(Exception):  # another thread was faster, or the consumer is closed
-            verdicts.popleft()()
+def carry_out_one(verdict: Callable[[], object]) -> None:
+    with contextlib.suppress(Exception):  # another thread was faster, or the consumer is closed
+        del verdicts[verdict]
+        verdict()
 
 
-def is_from_signal(error: BaseException) -> bool:
-    """A signal handler is known by its argument: the frame that it has interrupted."""
-    frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
-    return any(value is caller or type(value) is tuple and value[-1:] == (caller,)
-               for caller, frame in itertools.pairwise(frames) for value in frame.f_locals.values())
+def carry_out(*, is_closing: bool = False) -> None:
+    for verdict, is_always_due in verdicts.copy().items() if verdicts else ():
+        if is_always_due or not is_closing:
+            carry_out_one(verdict)
 
 
-def asks_to_stop(error: BaseException) -> bool:
-    if isinstance(error, SystemExit):  # codes above 128 name a signal
-        return (not error.code or isinstance(error.code, int) and error.code > 128
-                or is_from_signal(error))
-    return isinstance(error, KeyboardInterrupt)
+def is_failure(error: BaseException | None) -> bool:
+    return (isinstance(error, Exception) and not isinstance(error.__context__, EXITS)
+            and not is_end_of_loop(error))
 
 
-def is_failure(error: BaseException | None, *, is_new: bool = True) -> bool:
-    """False for a request to stop, and for what follows from it. With `is_new`, also for what
-    another consumer has dealt with."""
-    if (not isinstance(error, Exception | SystemExit)
-            or isinstance(error, StopIteration | StopAsyncIteration)):
-        return False
-    if isinstance(error, ExceptionGroup) and JUDGED not in vars(error):
-        return any(is_failure(each, is_new=is_new) for each in error.exceptions)
-    chain: list[BaseException] = [error]
-    while (earlier := chain[-1].__context__) is not None and earlier not in chain:
-        chain.append(earlier)
-    return not any(asks_to_stop(each) or is_new and JUDGED in vars(each) for each in chain)
-
-
-def has_program_ended() -> bool:
-    """Also in `sys.excepthook`, where the program's own frames are gone."""
-    main = threading.main_thread()
-    return not main.is_alive() or (
-        threading.current_thread() is main and not hasattr(sys, "ps1")
-        and all(frame.name != "<module>" for frame in traceback.extract_stack()))
+def is_end_of_loop(error: BaseException) -> bool:
+    return isinstance(error, StopIteration | StopAsyncIteration | GeneratorExit)
 
 
 def current_error() -> BaseException | None:
     """The exception that is on its way through `finally`, or has ended the program."""
-    last: BaseException | None = getattr(sys, "last_value", None)
-    return sys.exception() or (last if last is not None and has_program_ended() else None)
+    return sys.exception() or (None if hasattr(sys, "ps1") else getattr(sys, "last_value", None))
 
 
 # The consumers from which each thread, task or greenlet has taken messages.
@@ -74,13 +50,23 @@ takers: "weakref.WeakKeyDictionary[Any, weakref.WeakSet[Any]]" = weakref.WeakKey
 
 
 def taker_ended(taker: Any, error: BaseException | None) -> None:
-    for consumer in list(takers.pop(taker, ())) if is_failure(error) else ():
+    for consumer in list(takers.pop(taker, ())) if error is not None else ():
         consumer._fail(error)
 
 
-def watch_taker(consumer: Any) -> None:
-    taker: Any = asyncio._get_running_loop() and asyncio.current_task() or (
+def current_taker() -> Any:
+    return asyncio._get_running_loop() and asyncio.current_task() or (
         sys.modules["gevent"].getcurrent() if _gevent.is_in_use() else threading.current_thread())
+
+
+def is_gone(taker: Any) -> bool:
+    if isinstance(taker, threading.Thread):
+        return taker not in threading.enumerate()
+    return taker.done() if isinstance(taker, asyncio.Task) else getattr(taker, "dead", False)
+
+
+def watch_taker(consumer: Any) -> None:
+    taker = current_taker()
     if taker not in takers:
         takers[taker] = weakref.WeakSet()
         if isinstance(taker, asyncio.Task):  # `exception()` would keep asyncio from logging it

@@ -73,6 +73,11 @@ def submit(job: Callable[[], T], future: futures.Future[T] | None = None) -> fut
     return future
 
 
+def sleep_in_worker(seconds: float) -> None:
+    with contextlib.suppress(queue.Empty):  # gevent would replace `time.sleep`
+        RealQueue().get(timeout=0 if sys.is_finalizing() else seconds)
+
+
 def wait_for(awaited: list[futures.Future[Any]], seconds: float | None) -> None:
     """In short steps: a signal does not wake a thread that is just falling asleep."""
     end = math.inf if seconds is None else time.monotonic() + seconds
@@ -136,9 +141,7 @@ def discard(job: futures.Future[Any]) -> None:
 @atexit.register
 def close_all() -> None:
     _errors.is_exiting = True
-    _failures.carry_out()
-    for link in list(links) if _failures.is_failure(_failures.current_error()) else ():
-        link.fail()
+    _failures.carry_out(is_closing=True)
     closing = {link: begin_closing(link) for link in list(links)}
     is_interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
     with contextlib.suppress(KeyboardInterrupt):
@@ -187,7 +190,7 @@ class Session:
         self.timeout = timeout
         self.is_closed = False
         self.lanes: dict[Hashable, asyncio.Lock] = {}  # those in which tasks wait for room
-        self.draining: "weakref.WeakSet[Any]" = weakref.WeakSet()  # `drain` has ended their loops
+        self.draining: "weakref.WeakSet[Any]" = weakref.WeakSet()  # consumers
 
     def connect(self) -> _native.Link:
         try:
@@ -260,8 +263,8 @@ class Session:
 
     async def close(self, reason: BaseException | None) -> None:
         """`reason`: the exception that is on its way, which no other must hide."""
-        _failures.carry_out()
-        has_failed = _failures.is_failure(reason or _failures.current_error())
+        _failures.carry_out(is_closing=True)
+        has_failed = _failures.is_failure(sys.exception())
         for consumer in list(self.draining) if reason is None and not has_failed else ():
             await consumer._finish_drain()
         self.is_closed = True
@@ -269,8 +272,6 @@ class Session:
             self.link = self.inherited
         if self.link not in links:
             return
-        if has_failed:
-            self.link.fail()
         await self.finish(begin_closing(self.link), patience(reason))
         error = take_losses(self.link, is_last=True)
         if error and reason is None:

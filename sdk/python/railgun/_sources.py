@@ -2,7 +2,6 @@
 import asyncio
 import contextlib
 import functools
-import inspect
 import logging
 import math
 import sys
@@ -14,10 +13,10 @@ from collections.abc import (AsyncIterator, Awaitable, Callable, Coroutine, Gene
 from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
-from . import _failures, _native
+from . import _failures, _native, _run, _sigterm
 from ._errors import CLOSED, CORRUPT, NO_RESULT, TIMEOUT, USAGE, Error, UsageError, error_of, log
 from ._native import Message, Record
-from ._session import Job, RealQueue, Session, patience, submit
+from ._session import Job, Session, patience, sleep_in_worker, submit
 from ._values import (EVENTS, WARNINGS, Data, Event, Headers, Records, Seconds, records_of,
                       seconds_of)
 
@@ -28,6 +27,8 @@ RETRY_SECONDS = 0.1
 CATCH_UP_SECONDS = 0.02  # how often to look whether a reader has reached the end
 DRAIN_SECONDS = 0.005  # how often to look whether a drain has ended
 VERDICT_SECONDS = 1  # how long an `except` clause has to settle a message itself
+EXIT_SECONDS = 5  # how long a program may take to end after `sys.exit` or Ctrl-C
+ANSWER_SECONDS = 30  # how long SIGTERM waits for the handler of a subscription
 PULL_SECONDS = 1  # closing must wait for an open pull
 
 
@@ -116,20 +117,25 @@ class Source(Generic[T]):
         self._take: Callable[[], T | None] = source.take
         self._has_ended = False
         self._is_closed = False
-        self._has_failed = False  # of a consumer: closing it counts as a crash
         self._is_draining = False  # then nobody waits for the source: its flag stays raised
+        self._has_ended_a_loop = False  # the drain has
 
     def __repr__(self) -> str:
         return f"<railgun.{type(self).__name__} {self._name}>"
 
+    def _tell(self, event: Event) -> None:
+        if self._on_event:
+            self._on_event(event)
+        else:
+            level = logging.WARNING if event.type in WARNINGS else logging.DEBUG
+            log.log(level, "railgun: %s: %s", self._name, event)
+
     def _tell_events(self) -> None:
         while values := self._source.take_event():
-            event = Event(EVENTS.get(values[0], "unknown"), *values[1:])
-            if self._on_event:
-                self._on_event(event)
-            else:
-                level = logging.WARNING if event.type in WARNINGS else logging.DEBUG
-                log.log(level, "railgun: %s: %s", self._name, event)
+            self._tell(Event(EVENTS.get(values[0], "unknown"), *values[1:]))
+
+    def _was_closed(self) -> bool:
+        return self._is_closed or self._ends_with_client and self._session.is_closed
 
     async def _recover(self, error: Error) -> None:
         """Raises what the program must know."""
@@ -154,9 +160,10 @@ class Source(Generic[T]):
             if self._has_ended or is_late:
                 return None
             if self._is_draining:
-                self._session.draining.add(self)
+                self._has_ended_a_loop = True
                 return None
             left = end - time.monotonic()
+            left = left if left > 0 else self._source.expects()
             is_late = left <= 0
             if not is_late:
                 await self._session.wait(self._source, min(left, self._longest_wait))
@@ -168,7 +175,7 @@ class Source(Generic[T]):
                 await self._recover(error)
             return await self._receive(self._timeout)
         except Error:
-            if self._is_closed or self._ends_with_client and self._session.is_closed:
+            if self._was_closed():
                 return None
             raise
 
@@ -201,11 +208,7 @@ class Source(Generic[T]):
         return self._step()
 
     async def _finish_drain(self) -> None:
-        """After `drain` has ended a loop, other threads or tasks may still work on messages."""
-        if self in self._session.draining and not self._has_failed:
-            with contextlib.suppress(Error):  # it has ended in any case
-                while await self._receive(0) is None and not self._has_ended:
-                    await self._session.sleep(DRAIN_SECONDS)
+        """Only consumers drain."""
 
     async def _close(self, reason: BaseException | None) -> None:
         try:
@@ -308,63 +311,104 @@ def _close_if_dropped(consumer: Callable[[], object], source: _native.Source) ->
         submit(source.close)
 
 
-def _carry_out_later(verdict: Callable[[], object]) -> None:
-    with contextlib.suppress(Exception):  # it is empty; gevent would replace `time.sleep`
-        RealQueue().get(timeout=0 if sys.is_finalizing() else VERDICT_SECONDS)
-    with contextlib.suppress(ValueError, Error):  # it was done already, or the consumer is closed
-        _failures.verdicts.remove(verdict)
-        verdict()
+def _carry_out_later(verdict: "weakref.ref[Callable[[], object]]") -> None:
+    is_always_due = _failures.verdicts.get(verdict() or object, True)
+    sleep_in_worker(VERDICT_SECONDS if is_always_due else EXIT_SECONDS)
+    if waiting := verdict():
+        _failures.carry_out_one(waiting)
+
+
+def _pass(verdict: Callable[[], object], *, is_always_due: bool) -> None:
+    _failures.verdicts[verdict] = is_always_due
+    submit(functools.partial(_carry_out_later, weakref.ref(verdict)))
+
+
+def keep_for_exit(message: Message) -> None:
+    """`sys.exit` or Ctrl-C leaves `with message:`. It goes back only if the program goes on."""
+    if not message._is_settled:
+        _pass(functools.partial(message.nack, count=False), is_always_due=False)
+
+
+def _see_off(dropped: "weakref.ref[_native.Source]", keeper: list[_native.Source]) -> None:
+    """Waits for the drain of a dropped consumer, which would not end if nobody did."""
+    end = time.monotonic() + VERDICT_SECONDS
+    while (source := dropped()) and not source.has_ended() and not sys.is_finalizing():
+        with contextlib.suppress(Error):  # it has ended
+            while source.take_event():
+                pass
+            source.take()
+        del source
+        sleep_in_worker(RETRY_SECONDS)
+        if time.monotonic() >= end:
+            _failures.carry_out_one(keeper.clear)
+    _failures.carry_out_one(keeper.clear)
 
 
 class Consumer(Source[Message]):
     """A member of a group. If the program drops it, it leaves the group as with `drain`."""
 
-    def __init__(self, session: Session, source: _native.Source, name: str,
-                 timeout: Seconds | None, on_event: OnEvent | None, limits_work: bool) -> None:
+    def __init__(self, session: Session, source: _native.Source, name: str, timeout: Seconds | None,
+                 on_event: OnEvent | None, max_work: float, is_on_demand: bool) -> None:
         super().__init__(session, source, name, timeout, on_event)
-        self._limits_work = limits_work
+        self._max_work = max_work
+        self._is_on_demand = is_on_demand
+        self._has_failed = False  # nobody will settle what is in hand
+        # The loops, runs and jobs that have not ended, and the thread or task of each.
+        self._at_work: dict[object, object] = {}
         self._asks = 0  # grows when the program takes messages other than by a running loop
         self._pulled: list[Message] = []  # by a call that was interrupted
         self._pulling = threading.Lock()  # its worker may still wait
         self._turn: dict[None, tuple[Job[None], float]] = {}  # the pull at work, and when it ends
 
     def __del__(self) -> None:
-        self._source.drain()
+        self._source.drain(False)
+        if self._source.has_in_hand():
+            keeper = [self._source]  # for a moment: if the program is ending, this is a crash
+            _failures.verdicts[keeper.clear] = False
+            submit(functools.partial(_see_off, weakref.ref(self._source), keeper))
 
     def _fail(self, error: BaseException, message: Message | None = None) -> None:
-        """The exception counts against this message, or else against all that are held."""
-        vars(error)[_failures.JUDGED] = True
-        if message:
+        """The exception counts against this message, or else against all that are in hand."""
+        if not _failures.is_failure(error):
+            self._source.set_failed(True)
+        elif message:
             reason = ascii(error)[:200].replace("\0", "")
-            verdict: Callable[[], object] = functools.partial(message.nack, reason=reason)
+            _pass(functools.partial(message.nack, reason=reason), is_always_due=True)
+            _failures.takers.get(_failures.current_taker(), weakref.WeakSet()).discard(self)
         else:
             self._has_failed = True
             self._source.set_failed(True)
-            verdict = functools.partial(_close_if_dropped, weakref.ref(self), self._source)
-        _failures.verdicts.append(verdict)
-        submit(lambda: _carry_out_later(verdict))
+            _pass(functools.partial(_close_if_dropped, weakref.ref(self), self._source),
+                  is_always_due=True)
 
     def _go_on(self) -> None:
         _failures.watch_taker(self)
         _failures.carry_out()
-        if self._has_failed and not self._is_closed:  # the program has caught the exception
+        if not self._is_closed:  # the program has caught any exception
             self._has_failed = False
             self._source.set_failed(False)
+
+    def _begin(self) -> None:
+        super().__aiter__()
+        self._go_on()
 
     def _ask(self) -> None:
         self._go_on()
         self._asks += 1
 
     def _begin_loop(self, wait: Callable[[], Message] | None = None) -> _native.Loop:
-        def ended(error: BaseException | None, message: Message | None) -> None:
-            if error is not None and _failures.is_failure(error, is_new=False):
+        def ended(error: BaseException | None, message: Message | None, has_taken: bool) -> None:
+            self._at_work.pop(key, None)
+            if not has_taken:
+                return
+            if error is not None and (_failures.is_failure(error)
+                                      or isinstance(error, _failures.EXITS)):
                 self._fail(error, message if self._asks == asks else None)
-            elif isinstance(error, asyncio.CancelledError):
-                vars(error)[_failures.JUDGED] = True  # it may become a TimeoutError
-            else:
+            elif not isinstance(error, asyncio.CancelledError):
                 self._asks += 1  # it may have collected a batch for an outer loop
-        super().__aiter__()
-        self._go_on()
+        self._begin()
+        key = object()
+        self._at_work[key] = _failures.current_taker()
         asks = self._asks
         return _native.Loop(ended, self._take, wait)
 
@@ -380,13 +424,30 @@ class Consumer(Source[Message]):
         self._ask()
         return await super().receive(timeout)
 
+    async def _finish_drain(self) -> None:
+        """Other threads or tasks may still work on messages. librailgun gives up on them if it is
+        asked for long, so that begins only when all loops have ended."""
+        if not self._is_draining:
+            return
+        caller = _failures.current_taker()
+        own = [key for key, taker in self._at_work.copy().items() if taker is caller]
+        for key in own:
+            self._at_work.pop(key, None)
+        while not (all(map(_failures.is_gone, self._at_work.copy().values()))
+                   or self._source.has_ended()):
+            await self._session.sleep(DRAIN_SECONDS)
+        is_job = any(isinstance(key, Message | _run.Worker) for key in own)  # it awaits the caller
+        if self._has_ended_a_loop and not self._has_failed and not is_job:
+            with contextlib.suppress(Error):  # it has ended in any case
+                while await self._receive(0) is None and not self._has_ended:
+                    await self._session.sleep(DRAIN_SECONDS)
+
     async def _close(self, reason: BaseException | None) -> None:
         error = reason or _failures.current_error()
-        if error is not None and _failures.is_failure(error):
-            self._source.set_failed(True)
-            reason = error
-        _failures.carry_out()
-        await super()._close(reason)
+        self._source.set_failed(self._has_failed
+                                or error is not None and not _failures.is_end_of_loop(error))
+        _failures.carry_out(is_closing=True)
+        await super()._close(error if _failures.is_failure(sys.exception()) else reason)
 
     @property
     def group(self) -> str:
@@ -396,22 +457,24 @@ class Consumer(Source[Message]):
     def drain(self) -> None:
         """Takes no more messages, and ends all loops. Those taken can still be acknowledged or
         committed, and `close` waits for that. Does not wait, so a signal handler may call it."""
-        self._is_draining = True
-        self._source.drain()
+        self._source.drain(not self._has_failed and not _failures.is_failure(sys.exception()))
+        self._is_draining = True  # only now is it sure that no message comes
+        self._session.draining.add(self)
 
-    async def run(self, handler: Callable[[Message], object]) -> None:
+    async def run(self, handler: Callable[[Message], object], concurrency: int = 1,
+                  timeout: Seconds | None = None) -> None:
         """Calls the handler for each message, and acknowledges it. If the handler raises an
-        exception, logs it and goes on; the message comes again after the group's back-off."""
-        if not callable(handler):  # else it would fail each message
-            raise TypeError(f"handler must be a function, not {type(handler)}")
-        async for message in self:
-            try:
-                with message:
-                    await finished(handler(message))
-            except Exception:
-                if not self._is_closed:
-                    log.exception("railgun: %s: offset %d has failed", self._name, message.offset)
-        await self._finish_drain()
+        exception, logs it and goes on; the message comes again after the group's back-off.
+
+        `concurrency`: so many jobs run at once, each in a task; in strict order only one.
+        `timeout`: a job that takes longer has failed, and is cancelled.
+        With either, a handler that is not `async` is called in a thread.
+        Unless the program handles SIGTERM, that signal drains: this returns when the jobs are
+        done, and the program has 5 s more to end."""
+        await _run.run(self, handler, concurrency, timeout)
+
+    async def _pull_one(self, seconds: float) -> Message | None:
+        return next(iter(await self.pull(1, seconds)), None)
 
     def _pull(self, count: int, wait_ms: int) -> None:
         with self._pulling:
@@ -445,7 +508,7 @@ class Consumer(Source[Message]):
             while True:
                 while len(messages) < count and (message := await self._receive(0)) is not None:
                     messages.append(message)
-                is_last |= self._limits_work and bool(messages)  # their time runs already
+                is_last |= self._max_work < math.inf and bool(messages)  # their time runs already
                 if len(messages) >= count or is_last or self._has_ended or self._is_draining:
                     messages, self._pulled = messages[:count], messages[count:]
                     return messages
@@ -495,6 +558,21 @@ def deliveries(session: Session, source: _native.Source, kind: type[D]) -> Calla
     return take
 
 
+@dataclass(eq=False)
+class _Responder:
+    """What SIGTERM does to `Subscription.run`."""
+    subscription: "Subscription"
+    ends_at: float = math.inf
+
+    def drain(self) -> None:
+        self.ends_at = time.monotonic() + ANSWER_SECONDS
+        self.subscription._is_draining = True
+        self.subscription._source.drain(True)
+
+    def has_drained(self) -> bool:
+        return time.monotonic() >= self.ends_at
+
+
 class Subscription(Source[Delivery]):
     """The messages of topics, at most once. If it is too slow, the server drops some."""
 
@@ -507,15 +585,16 @@ class Subscription(Source[Delivery]):
                   handler: Callable[[Delivery], Data | None | Awaitable[Data | None]]) -> None:
         """Calls the handler for each message. What it returns, unless None, is the reply to a
         request. If it raises an exception, logs it and goes on; the requester gets no reply."""
-        async for message in self:
-            try:
-                answer = await finished(handler(message))
-                if answer is not None and message.is_request:
-                    await Delivery.reply(message, answer)
-            except Exception:
-                log.exception("railgun: %s: a message of %s has failed", self._name, message.topic)
-
-
-async def finished(result: Any) -> Any:
-    """The result of a handler, which may be a coroutine function."""
-    return await result if result is not None and inspect.isawaitable(result) else result
+        async with _sigterm.Draining(_Responder(self), self._session):
+            async for message in self:
+                try:
+                    answer = await _run.finished(handler(message))
+                    if answer is not None and message.is_request:
+                        await Delivery.reply(message, answer)
+                except Exception:
+                    log.exception("railgun: %s: a message of %s has failed", self._name,
+                                  message.topic)
+                if self._is_draining:
+                    break
+            if self._is_draining:
+                await self.close()

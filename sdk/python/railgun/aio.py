@@ -9,6 +9,7 @@ it has begun to publish may be stored or not.
             message.ack()
 """
 import functools
+import math
 import operator
 import os
 import sys
@@ -183,8 +184,8 @@ class Stream:
     async def consume(self, group: str | None = None, *, mode: Mode | None = None,
                       start: Start | None = None, filter: str | None = None,
                       transactional: bool = False, timeout: Seconds | None = None,
-                      prefetch: int = 4096, prefetch_bytes: int = 4 << 20, priority: int = 0,
-                      on_demand: bool = False, name: str | None = None,
+                      prefetch: int | None = None, prefetch_bytes: int | None = None,
+                      priority: int = 0, on_demand: bool = False, name: str | None = None,
                       max_work: Seconds | None = None, on_event: OnEvent | None = None) -> Consumer:
         """Joins a group, which is created if need be. Without a name, it lives only in memory.
 
@@ -194,9 +195,9 @@ class Stream:
         If `mode` or `filter` is given, an existing group must have the same.
         `start`: where a new group begins, as in `read`.
         `timeout`: a loop ends when nothing has come for so long.
-        `prefetch`: messages held ahead, which no other member gets. Lower it for slow work.
+        `prefetch`: messages held ahead, which no other member gets. Default: a second of work.
         `on_demand`: it holds nothing ahead, and gets messages only by `Consumer.pull`.
-        `max_work`: a message that the program holds for longer is nacked. The handler goes on.
+        `max_work`: a message that the program holds for longer is nacked. See `Consumer.run`, too.
         `on_event`: called by the thread or task that receives. Without it, events are logged."""
         session = self._session
         seconds_of("timeout", timeout)
@@ -205,7 +206,8 @@ class Stream:
         _failures.carry_out()
         options = {"mode": choice_of("mode", mode, MODES), **start_of(start), "consumer": name,
                    "strict": mode is not None or filter is not None, "priority": priority,
-                   "prefetch_messages": prefetch or 1, "prefetch_bytes": prefetch_bytes or 1}
+                   "prefetch_messages": 1 if prefetch == 0 else prefetch,
+                   "prefetch_bytes": 1 if prefetch_bytes == 0 else prefetch_bytes}
         flags = bool(transactional) + 2 * bool(on_demand)
         try:
             source = await session.call(_native.open_consumer, session.link, session, self.name,
@@ -216,7 +218,7 @@ class Stream:
                 error.remedy = "leave out `mode` and `filter`, or use another group"
             raise
         return Consumer(session, source, f"{self.name}/{source.group()}", timeout, on_event,
-                        work_ms != 0)
+                        work_ms / 1000 or math.inf, bool(on_demand))
 
     async def ensure_group(
             self, group: str, *, version: int | None = None, description: str | None = None,

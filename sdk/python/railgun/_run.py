@@ -1,0 +1,373 @@
+"""`Consumer.run`. A *job* is a call of the handler. It has one of the *places* until it ends or its
+time is over. Must never take a message without a free place, nor wait for a job without one."""
+import asyncio
+import contextlib
+import contextvars
+import functools
+import inspect
+import math
+import operator
+import queue
+import time
+from collections.abc import Callable, Coroutine
+from typing import TYPE_CHECKING, Any
+
+from . import _failures, _gevent, _sigterm
+from ._errors import CLOSED, USAGE, Error, UsageError, log
+from ._native import Message
+from ._session import GRACE_SECONDS, AsyncSession, RealQueue, submit, wake
+from ._values import Event, Seconds, seconds_of
+
+if TYPE_CHECKING:
+    from ._sources import Consumer
+
+Handler = Callable[[Message], object]
+LOOK_SECONDS = 0.1  # how often to look at the jobs and events while waiting for something else
+TOO_LONG = "the handler took too long"
+tasks: set[asyncio.Task[None]] = set()  # an event loop keeps none alive
+
+
+async def run(consumer: "Consumer", handler: Handler, concurrency: int,
+              timeout: Seconds | None) -> None:
+    if not callable(handler):  # else it would fail each message
+        raise TypeError(f"handler must be a function, not {type(handler)}")
+    limit = min(seconds_of("timeout", timeout), consumer._max_work)
+    if operator.index(concurrency) < 1 or limit == 0:
+        raise UsageError(USAGE, "concurrency is at least 1, and a timeout is more than 0")
+    is_pool = concurrency > 1 or timeout is not None
+    is_async = isinstance(consumer._session, AsyncSession)
+    if is_async and is_pool and not inspect.iscoroutinefunction(handler):
+        handler = functools.partial(call_in_thread, handler)
+    kind = Tasks if is_async else Threads if is_pool else CallingThread
+    worker = kind(consumer, handler, concurrency, limit)
+    consumer._begin()
+    async with _sigterm.Draining(worker, consumer._session):
+        try:
+            await (worker.serve() if is_pool else worker.serve_singly())
+        except _failures.EXITS:
+            consumer._source.set_failed(True)
+            raise
+        finally:
+            consumer._at_work.pop(worker, None)
+        await consumer._finish_drain()
+
+
+class Worker:
+    """Subclasses say where jobs run."""
+
+    def __init__(self, consumer: "Consumer", handler: Handler, places: int, limit: float) -> None:
+        self.consumer = consumer
+        self.handler = handler
+        self.places = places
+        self.limit = limit
+        self.idle_limit = consumer._timeout
+        self.jobs: dict[Message, float] = {}  # those that have a place, and their deadlines
+        self.cancels: dict[Message, Callable[[], object]] = {}  # of those that can be cancelled
+        self.due = math.inf  # no deadline is earlier
+        self.is_taking = True
+        self.errors: list[BaseException] = []  # from other threads or tasks; they end the run
+
+    def start(self, message: Message) -> None:
+        raise NotImplementedError
+
+    async def wait(self, seconds: float) -> None:
+        """Returns early after `ring`."""
+        raise NotImplementedError
+
+    def ring(self) -> None:
+        raise NotImplementedError
+
+    def drain(self) -> None:
+        self.consumer.drain()
+
+    def has_drained(self) -> bool:
+        """A job may go on after its ack. Any other one has lost its message when a drain ends."""
+        return (self.consumer._is_draining and self.consumer._source.has_ended()
+                and not any(message._is_settled for message in self.jobs.copy()))
+
+    def report(self, message: Message) -> None:
+        if message in self.jobs and not self.consumer._is_closed:
+            log.exception("railgun: %s: offset %d has failed", self.consumer._name, message.offset)
+
+    async def take(self, seconds: float) -> Message | None:
+        consumer = self.consumer
+        try:
+            message = (await consumer._pull_one(seconds) if consumer._is_on_demand
+                       else await consumer._receive(seconds))
+        except Error as error:
+            if not consumer._was_closed():
+                if error.retryable and error.code != CLOSED and consumer._is_on_demand:
+                    await consumer._session.sleep(LOOK_SECONDS)
+                    return None
+                raise
+            message = None
+        if message is None and (consumer._has_ended or consumer._has_ended_a_loop
+                                or consumer._was_closed()):
+            self.is_taking = False
+        return message
+
+    async def serve_singly(self) -> None:
+        """Runs the jobs in the caller's thread or task."""
+        session, take = self.consumer._session, self.consumer._take
+        handler, jobs, limit = self.handler, self.jobs, self.limit
+        self.consumer._at_work[self] = _failures.current_taker()
+        while True:
+            if session.must_yield():
+                await session.sleep(0)
+            try:
+                message = take()
+            except Error:  # it comes again below
+                message = None
+            if message is None and (message := await self.take(self.idle_limit)) is None:
+                if self.is_taking and self.idle_limit == math.inf:
+                    continue
+                return
+            jobs[message] = time.monotonic() + limit
+            try:
+                with message:
+                    if (result := handler(message)) is not None and inspect.isawaitable(result):
+                        await result
+            except Exception:
+                self.report(message)
+            finally:
+                is_late = jobs.pop(message, None) is None
+            if is_late:
+                self.come_back()
+
+    def come_back(self) -> None:
+        """The caller's job has ended, after it had lost its place."""
+
+    async def serve(self) -> None:
+        """Starts the jobs in other threads or tasks."""
+        consumer = self.consumer
+        idle_end = time.monotonic() + self.idle_limit
+        while (self.is_taking or self.jobs and not self.has_drained()) and not self.errors:
+            if consumer._session.must_yield():
+                await consumer._session.sleep(0)
+            self.expire()
+            count = len(self.jobs)
+            if not self.is_taking or count >= (1 if consumer._source.is_strict() else self.places):
+                consumer._tell_events()
+                await self.wait(self.pause())
+                if consumer._is_draining:
+                    await self.take(0)  # only learns that no more will come
+            elif message := await self.take(self.pause()):
+                self.jobs[message.__enter__()] = deadline = time.monotonic() + self.limit
+                self.due = min(self.due, deadline)
+                consumer._at_work[message] = None  # until it has begun
+                self.start(message)
+            elif count == 0:
+                if time.monotonic() >= idle_end:
+                    break
+                continue
+            idle_end = time.monotonic() + self.idle_limit
+        if self.errors:
+            raise self.errors.pop()
+
+    def pause(self) -> float:
+        return max(min(self.due - time.monotonic(), LOOK_SECONDS), 0)
+
+    async def call(self, message: Message) -> None:
+        await finished(self.handler(message))
+
+    async def work(self, message: Message) -> None:
+        try:
+            if message in self.jobs:
+                self.consumer._at_work[message] = _failures.current_taker()
+                with message:
+                    await self.call(message)
+        except Exception:
+            self.report(message)
+        except asyncio.CancelledError:
+            pass
+        except BaseException as error:
+            if message in self.jobs:
+                self.errors.append(error)
+        finally:
+            self.consumer._at_work.pop(message, None)
+            self.cancels.pop(message, None)
+            self.jobs.pop(message, None)
+            self.ring()
+
+    def give_up(self, message: Message, reason: str | None) -> None:
+        """Nothing that the handler does with the message counts after this."""
+        self.consumer._at_work.pop(message, None)
+        with contextlib.suppress(Error), message:  # the consumer may be closed
+            message.nack(reason=reason, count=reason is not None)
+        if cancel := self.cancels.pop(message, None):
+            cancel()
+
+    def expire(self) -> bool:
+        """Frees the places of the jobs whose time is over. Were there any?"""
+        now = time.monotonic()
+        if now < self.due:
+            return False
+        late = [message for message, deadline in self.jobs.copy().items()
+                if deadline <= now and self.jobs.pop(message, 0)]
+        self.due = min(self.jobs.copy().values(), default=now + self.limit)
+        for message in late:
+            self.give_up(message, TOO_LONG)
+        for message in late:
+            self.consumer._tell(Event("deadline", 0, message.offset, message.offset, 1, TOO_LONG))
+        return bool(late)
+
+
+class Threads(Worker):
+    """Under gevent, greenlets. Neither keep the process from ending."""
+
+    def __init__(self, consumer: "Consumer", handler: Handler, places: int, limit: float) -> None:
+        super().__init__(consumer, handler, places, limit)
+        self.gevent: Any = __import__("gevent.queue") if _gevent.is_in_use() else None
+        self.bell = self.gevent.queue.Queue() if self.gevent else RealQueue()
+
+    def spawn(self, work: Callable[[], Coroutine[Any, Any, None]]) -> Any:
+        def complete() -> None:
+            with contextlib.suppress(StopIteration):
+                work().send(None)
+        job = functools.partial(contextvars.copy_context().run, complete)
+        return self.gevent.spawn(job) if self.gevent else submit(job)
+
+    def start(self, message: Message) -> None:
+        job = self.spawn(lambda: self.work(message))
+        if self.gevent:
+            self.cancels[message] = lambda: job.kill(block=False)
+
+    async def call(self, message: Message) -> None:
+        try:
+            await super().call(message)
+        except (Exception, *_failures.EXITS):
+            raise
+        except BaseException as error:  # such as gevent.Timeout
+            raise RuntimeError(repr(error)) from error
+
+    async def wait(self, seconds: float) -> None:
+        with contextlib.suppress(queue.Empty):
+            self.bell.get(timeout=seconds)
+
+    def ring(self) -> None:
+        if self.bell.empty():
+            self.bell.put(None)
+
+
+class CallingThread(Threads):
+    """While the caller's job is over `max_work`, a stand-in serves its place with other threads."""
+    has_returned = False
+    is_back = False  # the caller waits for the stand-in to finish
+    is_bound = False  # the handler works only in the caller's thread
+
+    async def serve_singly(self) -> None:
+        if self.limit < math.inf:
+            self.spawn(self.stand_in)
+        try:
+            await super().serve_singly()
+        finally:
+            self.has_returned, self.is_taking = True, False
+
+    async def stand_in(self) -> None:
+        self.due = 0
+        try:
+            while not self.has_returned and not self.is_bound:
+                if self.expire():
+                    while not self.is_back and not self.has_returned:
+                        await self.serve()
+                        await self.wait(LOOK_SECONDS)
+                    self.is_taking, self.is_back = True, False
+                await self.wait(self.pause())
+        except BaseException as error:
+            self.errors.append(error)
+
+    def come_back(self) -> None:
+        self.is_taking, self.is_back = False, True
+        while self.is_back:
+            for error in self.errors:
+                raise error
+            time.sleep(LOOK_SECONDS / 10)
+
+    async def call(self, message: Message) -> None:
+        try:
+            await super().call(message)
+        except Exception as error:
+            # Only their words show that sqlite3, Django and the like refuse another thread.
+            if "thread" in str(error).lower():
+                self.is_bound, self.is_taking = True, False
+                message.nack(count=False)
+            raise
+
+
+class Tasks(Worker):
+    bell: asyncio.Future[bool] | None = None
+    is_cancelled = False
+
+    async def serve_singly(self) -> None:
+        await (self.serve() if self.limit < math.inf else super().serve_singly())
+
+    async def serve(self) -> None:
+        try:
+            await super().serve()
+        except GeneratorExit:  # the event loop is gone
+            self.jobs.clear()
+            raise
+        finally:
+            if self.jobs:
+                await self.cancel_all()
+
+    async def cancel_all(self) -> None:
+        """The jobs keep their messages while they clean up."""
+        self.is_cancelled = True
+        end = time.monotonic() + GRACE_SECONDS
+        try:
+            await asyncio.sleep(0)  # a task that has not begun would not free its place
+            while self.cancels:
+                self.cancels.popitem()[1]()
+            while self.jobs and time.monotonic() < end:
+                await self.wait(LOOK_SECONDS)
+        finally:
+            while self.jobs:
+                self.give_up(self.jobs.popitem()[0], None)
+
+    def start(self, message: Message) -> None:
+        task = asyncio.create_task(self.work(message))
+        if not task.done():  # it may be eager
+            tasks.add(task)
+            task.add_done_callback(tasks.discard)
+            self.cancels[message] = task.cancel
+
+    async def call(self, message: Message) -> None:
+        try:
+            await super().call(message)
+        except asyncio.CancelledError as error:
+            if _failures.current_taker().cancelling():
+                raise
+            raise RuntimeError("the handler has awaited something that was cancelled") from error
+        finally:
+            if self.is_cancelled and message not in self.cancels:  # it may have swallowed that
+                message.nack(count=False)
+
+    async def wait(self, seconds: float) -> None:
+        loop = asyncio.get_running_loop()
+        self.bell = loop.create_future()
+        timer = loop.call_later(seconds, self.ring)
+        try:
+            await self.bell
+        finally:
+            timer.cancel()
+
+    def ring(self) -> None:
+        if self.bell and not self.bell.get_loop().is_closed():
+            wake(self.bell, True)
+
+
+async def call_in_thread(handler: Handler, message: Message) -> None:
+    """Unlike with `asyncio.to_thread`, a hung call takes no thread from others, and does not keep
+    the process from ending."""
+    context = contextvars.copy_context()
+    job = submit(lambda: context.run(handler, message))
+    done, loop = asyncio.Event(), asyncio.get_running_loop()
+    job.add_done_callback(lambda _: loop.is_closed() or loop.call_soon_threadsafe(done.set))
+    await done.wait()
+    await finished(job.result())
+
+
+async def finished(result: Any) -> Any:
+    """The result of a handler, which may be a coroutine function."""
+    return await result if result is not None and inspect.isawaitable(result) else result
