@@ -7,9 +7,11 @@ worker finishes the job, and the rival has got nothing.
 import json
 import queue
 import signal
+import socket
 import threading
 import urllib.request
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -69,6 +71,12 @@ def restart_logd(node: Node, how: int) -> None:
     wait_for("the end of logd", lambda: all(map(has_ended, pids)))
 
 
+def is_closed(node: Node) -> bool:
+    """Does the node refuse new connections?"""
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", int(node.ports[1]))) != 0
+
+
 class LongJobs:
     """The faults. The workers use the leader's node, or another one."""
 
@@ -115,6 +123,38 @@ class LongJobs:
         """So the next leader has read the members from its disk."""
         for node in self.nodes:
             restart_logd(node, signal.SIGKILL)
+
+    def requests_go_on(self) -> None:
+        """The only responder has a request when its node stops, and the next one waits for it."""
+        node, other = self.leader_and_other()
+
+        def ask_twice(team: Team) -> None:
+            for _ in range(2):
+                team.rival("request", topic=team.library, payload="?", timeout_ms=WAIT_MS)
+
+        def take(team: Team) -> None:
+            same(len(team.worker("take", of="asked", count=1, wait_ms=WAIT_MS)["records"]), 1)
+
+        with ThreadPoolExecutor(len(self.teams) + 1) as pool:
+            calls: list[Future[Any]] = []
+            for team in self.teams:
+                team.worker("connect", server=node.address, timeout_ms=WAIT_MS)
+                team.rival("connect", server=other.address, timeout_ms=WAIT_MS)
+                team.worker("subscribe", "asked", matchers=[team.library], group="shop")
+                calls.append(pool.submit(ask_twice, team))
+                take(team)
+            calls.append(pool.submit(node.adminctl, "down"))
+            wait_for("the stop", partial(is_closed, node))
+            for team in self.teams:
+                team.worker("reply", of="asked", payload="before")
+                take(team)
+                team.worker("reply", of="asked", payload="after")
+            for call in calls:
+                call.result()
+        for team in self.teams:
+            team.rival("disconnect")
+            team.worker("disconnect")
+        node.start()
 
     def push_goes_on(self) -> None:
         """A request that is open while the leader changes is not sent again."""
@@ -164,5 +204,6 @@ class LongJobs:
             yield f"jobs_outlast_a_{name}_of_their_node", partial(self.survive, fault, True)
         yield "jobs_outlast_two_drains", partial(self.survive, self.move_twice, False)
         yield "jobs_outlast_a_crash_of_all_logds", partial(self.survive, self.kill_all_logds, False)
+        yield "requests_outlast_a_stop_of_the_responders_node", self.requests_go_on
         yield "a_push_outlasts_its_leader", self.push_goes_on
         yield "the_job_of_a_worker_that_stays_away_comes_again", self.dead_worker_is_replaced

@@ -205,10 +205,16 @@ export class Subscription extends Channel<TopicMessage> {
 
   /**
    * Calls the handler for each message, until the subscription ends. What it returns for a request
-   * is the reply; `undefined`: none. The client's `onError` gets its exceptions.
+   * is the reply; `undefined`: none. The client's `onError` gets its exceptions. SIGTERM drains it,
+   * unless the program listens for that signal.
    */
   async run(handler: Responder, options: RunOptions = {}): Promise<void> {
     checkHandler(handler);
+    const work = () => this.#answerAll(handler, options);
+    return this.session.platform.drainOnSigterm?.(work, () => this.drain()) ?? work();
+  }
+
+  #answerAll(handler: Responder, options: RunOptions): Promise<void> {
     this.#runs++;
     return this.work(async (message) => {
       if (message.isRequest) this.session.unanswered.set(message, this);

@@ -482,6 +482,20 @@ test("several pulls may wait at once, each for its own time", async (t) => {
     ["12", "3", "45"]);
 });
 
+for (const stop of ["client.close()", "process.kill(process.pid)"]) {
+  test(`a responder answers what it has begun after ${stop}`, async (t) => {
+    const client = await clientFor(t, node.address);
+    const responder = program(t, node.address, `await client.respond("last", async () => {
+      ${stop};
+      await new Promise((resolve) => setTimeout(resolve, 200));
+      return "done";
+    });`);
+    await until(() => client.request("last", "", { timeoutMs: 60000 }).then(
+      ({ text }) => text === "done", (error) => assert.equal(error.code, Code.NO_RESPONDERS)));
+    assert.equal((await responder.ended).status, 0);
+  });
+}
+
 test("a responder that is drained answers all that it has received", async (t) => {
   const [server, client] = [await clientFor(t, node.address), await clientFor(t, node.address)];
   let begun = 0;
