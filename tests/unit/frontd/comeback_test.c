@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/wire/fields.h"
 #include "common/wire/frame.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
