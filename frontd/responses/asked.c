@@ -222,7 +222,8 @@ static void asked_on_timer(struct wheel_timer *timer, void *ud)
     for (size_t i = 0; self->replies == 0 && i < self->member_count; i++) {
         open_requests_expired(self->set->frontd->open_requests, self->members[i]);
     }
-    asked_end(self, ERR_RS_TIMEOUT, NULL);
+    bool is_alone = self->sm.state == ASKED_SENT && self->local_left + self->remote_left == 0;
+    asked_end(self, is_alone ? ERR_NO_RESPONDERS : ERR_RS_TIMEOUT, NULL);
 }
 
 static struct asked *asked_take(struct asked_set *self)

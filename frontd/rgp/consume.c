@@ -180,16 +180,6 @@ static int deadlines_need_level(struct session *self, const struct frame_view *v
                : 0;
 }
 
-/* The consumer ends as if it had been connected when its group was deleted. A new group would lack
- * the settings, and repeat all work. `mark`: the session's, before the stream was looked up. */
-static int refuse_return(struct session *self, const struct frame_view *view, uint64_t mark)
-{
-    self->catalog_mark = mark;
-    return to_raftd_is_fresh(self->frontd->raftd, &self->catalog_mark)
-               ? session_refuse(self, view, ERR_NOT_FOUND, "the group was deleted")
-               : ERR_AGAIN;
-}
-
 int handle_consume(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     Railgun__Consume *consume = frame->consume;
@@ -205,7 +195,6 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
         !spec_rights_allow_keys(self, view, consume->spec)) {
         return 0;
     }
-    uint64_t mark = self->catalog_mark;
     int result = session_find_stream(self, view, span_of_field(consume->stream),
                                      span_make(consume->stream_id.data, consume->stream_id.len),
                                      ERR_NOT_FOUND, &stream);
@@ -224,9 +213,6 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
     if (group == NULL &&
         !pushes_allow_member(self, stream, NULL, span_of_field(consume->consumer))) {
         return session_refuse(self, view, ERR_NOT_FOUND, "no such push");
-    }
-    if (group == NULL && consume->comeback != NULL && !memory_group_is_wanted(consume)) {
-        return refuse_return(self, view, mark);
     }
     if (lacks_level(frontd, consume) && frontd->peers->node_count > 1) {
         return session_refuse(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);

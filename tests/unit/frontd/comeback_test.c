@@ -90,25 +90,23 @@ TEST_WITH(client, a_drain_may_be_long_and_a_second_cancel_ends_it)
     expect(client, BODY(CANCEL_OK), 3);
 }
 
-static void consume_strictly(struct client *client, uint32_t number, char *group, bool is_back)
+static void consume_strictly(struct client *client, uint32_t number, bool is_back)
 {
     Railgun__Comeback comeback = {MESSAGE(comeback)};
     Railgun__GroupSpec spec = {MESSAGE(group_spec), .filter = (char[]){"other"}};
     Railgun__Consume consume = {MESSAGE(consume), .stream = (char[]){"orders"}, .spec = &spec,
                                 WITH(strict, true), WITH(returns, true)};
-    consume.group = group;
+    consume.group = (char[]){"billing"};
     consume.comeback = is_back ? &comeback : NULL;
     client_send(client, number, number, BODY(CONSUME), &consume);
 }
 
-TEST_WITH(client, a_consumer_that_returns_neither_compares_its_group_nor_creates_it)
+TEST_WITH(client, a_consumer_that_returns_accepts_other_settings_of_its_group)
 {
-    consume_strictly(client, 1, (char[]){"billing"}, false);
+    consume_strictly(client, 1, false);
     client_expect_error(client, 1, -ERR_DIFFERS);
-    consume_strictly(client, 2, (char[]){"billing"}, true);
+    consume_strictly(client, 2, true);
     expect(client, BODY(CONSUME_OK), 2);
-    consume_strictly(client, 3, (char[]){"deleted"}, true);
-    client_expect_error(client, 3, -ERR_NOT_FOUND);
 }
 
 TEST(at_a_stop_a_member_may_be_away_for_its_announced_silence_unless_it_has_died)
@@ -121,7 +119,7 @@ TEST(at_a_stop_a_member_may_be_away_for_its_announced_silence_unless_it_has_died
         client_open(&clients[i], &front);
         client_send(&clients[i], 0, 1, BODY(PING), &ping);
         expect(&clients[i], BODY(PONG), 1);
-        consume_strictly(&clients[i], 2, (char[]){"billing"}, true);
+        consume_strictly(&clients[i], 2, true);
         expect(&clients[i], BODY(CONSUME_OK), 2);
     }
     ck_assert_int_eq(kill(front.pid, SIGTERM), 0);
