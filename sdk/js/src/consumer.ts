@@ -238,7 +238,7 @@ export class Consumer extends Channel<Message> {
     const message = this.queue[this.queue.length - this.queued];
     if (!this.#busy.allows(message)) return undefined;
     this.shift();
-    this.hand.held.set(message, this.#takenAt = this.session.clock.now);
+    this.hand.held.add(message, this.#takenAt = this.session.clock.now);
     this.#window.taken(message.size);
     if (this.#runs.length === 0) this.#activity.current = message;
     const mustAnnounce = this.#busy.mustAnnounce(message, this.queued === 0);
@@ -324,7 +324,7 @@ export class Consumer extends Channel<Message> {
       && now - this.#stillSince >= (this.#spec.ackWaitMs || STALL_MS) + TICK_MS;
     const isTooFull = this.#window.isTooFull(this.queued, this.hand.held.size > 0);
     if (this.end || this.#isDraining || super.isBusy() || this.#pullBegan !== undefined) return;
-    if (isStuck) this.#recall(this.hand.held.keys().next().value);
+    if (isStuck) this.#recall(this.hand.held.first);
     else if (isTooFull) this.#recall();
   }
 
@@ -658,7 +658,7 @@ export class Consumer extends Channel<Message> {
     const { offset, state } = message;
     const seeks = this.#seeks, losses = this.#losses;
     const isAckedHere = state === "acked" && message.channel === channel
-      && ![...this.hand.held.keys(), ...this.queue].some((newer) => newer?.offset === offset);
+      && ![...this.hand.held.list(), ...this.queue].some((newer) => newer?.offset === offset);
     if (!link || (state !== "held" && (options || !isAckedHere))) {
       const isFenced = link && this.#spec.mode === "exclusive" && !this.#isActive;
       throw new RailgunError(isFenced ? Code.FENCED : Code.NOT_DELIVERED,
@@ -681,8 +681,7 @@ export class Consumer extends Channel<Message> {
         const isSame = this.number === channel && this.#seeks === seeks;
         if (isSame && options && code && code !== Code.STALE_DELIVERY) { // it was not given back
           if (this.#losses === losses) { // else it may have come again since
-            message.state = "held";
-            this.hand.held.set(message, session.clock.now);
+            this.hand.held.add(message, session.clock.now);
           }
           this.hand.isRewinding = false;
           this.changed();

@@ -28,7 +28,7 @@ export class Deadlines {
   extendAfter(ms: number): boolean {
     if (performance.now() < this.#extendedAt + ms) return false;
     this.#extendedAt = performance.now();
-    const ranges = rangesOf([...this.hand.held.keys(), ...this.owner.queued()]);
+    const ranges = rangesOf([...this.hand.held.list(), ...this.owner.queued()]);
     while (ranges.length > 0) this.owner.send({ ranges: ranges.splice(0, RANGES_IN_FRAME) });
     return true;
   }

@@ -3,6 +3,7 @@
 import type { Clock } from "./clock.js";
 import { usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
+import { Held } from "./held.js";
 import { type Message, type NackOptions, addOffset, outside, rangesOf } from "./message.js";
 
 interface Owner {
@@ -15,8 +16,7 @@ export const RANGES_IN_FRAME = 1024;
 export const ALL = 1n << 64n;
 
 export class Hand {
-  /** Taken in this order, and not settled yet; with the time of taking. */
-  readonly held = new Map<Message, number>();
+  readonly held = new Held();
   /** Strict order: a nack is sent, and its "rewound" has not come yet. */
   isRewinding = false;
   /** Where a lost in-memory group continues; 0 in other groups. */
@@ -45,25 +45,18 @@ export class Hand {
 
   /** The messages that the program has held since this time, or longer. */
   takenUntil(time: number): Message[] {
-    const messages = [];
-    for (const [message, takenAt] of this.held) {
-      if (takenAt > time) break;
-      if (message.state === "held") messages.push(message);
-    }
-    return messages;
+    return this.held.list(time).filter(({ state }) => state === "held");
   }
 
-  settle(message: Message, state: Message["state"]): void {
-    message.state = state;
-    this.held.delete(message);
+  settle(message: Message, state: "acked" | "nacked" | "lost"): void {
+    this.held.settle(message, state);
     if (state === "lost") message.abort("AbortError", "the group has taken the message back");
   }
 
   ack(message: Message): void {
     if (message.state !== "held") return;
     if (this.owner.isStrict() && !this.isTransactional) {
-      for (const earlier of this.held.keys()) {
-        if (earlier === message) break;
+      for (let earlier; (earlier = this.held.first) && earlier !== message;) {
         this.settle(earlier, "acked");
         addOffset(this.#acks, earlier.offset);
       }
@@ -101,8 +94,7 @@ export class Hand {
     for (const range of rangesOf(own)) this.#nacks.push({ ...nack, range });
     if (this.owner.isStrict()) {
       // To acknowledge a later one would include this one. Name them, in case this nack is refused.
-      const later = [...this.held.keys()]
-        .filter((it) => it.offset > offset && it.state === "held");
+      const later = this.held.list().filter((it) => it.offset > offset && it.state === "held");
       for (const each of later) this.settle(each, "lost");
       this.giveBack(later);
     }
@@ -127,7 +119,7 @@ export class Hand {
   }
 
   forget(isLost: (message: Message) => boolean): void {
-    for (const message of this.held.keys()) if (isLost(message)) this.settle(message, "lost");
+    for (const message of this.held.list()) if (isLost(message)) this.settle(message, "lost");
   }
 
   /** What is not sent yet would now settle the next delivery. */
@@ -150,7 +142,7 @@ export class Hand {
   /** What the consumer says when it returns to its member: see logd/consumers/away.h. */
   claim() {
     const unsent = [...this.#acks, ...this.#nacks.map(({ range }) => range)];
-    return { held: [...rangesOf([...this.held.keys()]), ...unsent], done: this.#done };
+    return { held: [...rangesOf(this.held.list()), ...unsent], done: this.#done };
   }
 
   forgetDone(): void {
