@@ -101,7 +101,7 @@ class Worker:
                     return None
                 raise
             message = None
-        if message is None and (consumer._has_ended or consumer._has_ended_a_loop
+        if message is None and (consumer._has_ended or consumer._turned_away
                                 or consumer._was_closed()):
             self.is_taking = False
         return message

@@ -118,7 +118,7 @@ class Source(Generic[T]):
         self._has_ended = False
         self._is_closed = False
         self._is_draining = False  # then nobody waits for the source: its flag stays raised
-        self._has_ended_a_loop = False  # the drain has
+        self._turned_away: set[int] = set()  # IDs of the threads and tasks that then asked for more
 
     def __repr__(self) -> str:
         return f"<railgun.{type(self).__name__} {self._name}>"
@@ -160,7 +160,7 @@ class Source(Generic[T]):
             if self._has_ended or is_late:
                 return None
             if self._is_draining:
-                self._has_ended_a_loop = True
+                self._turned_away.add(id(_failures.current_taker()))
                 return None
             left = end - time.monotonic()
             left = left if left > 0 else self._source.expects()
@@ -436,8 +436,8 @@ class Consumer(Source[Message]):
         while not (all(map(_failures.is_gone, self._at_work.copy().values()))
                    or self._source.has_ended()):
             await self._session.sleep(DRAIN_SECONDS)
-        is_job = any(isinstance(key, Message | _run.Worker) for key in own)  # it awaits the caller
-        if self._has_ended_a_loop and not self._has_failed and not is_job:
+        awaits_caller = own and id(caller) not in self._turned_away
+        if self._turned_away and not self._has_failed and not awaits_caller:
             with contextlib.suppress(Error):  # it has ended in any case
                 while await self._receive(0) is None and not self._has_ended:
                     await self._session.sleep(DRAIN_SECONDS)

@@ -187,6 +187,18 @@ def test_closing_after_a_drain_waits_for_the_loop_of_another_thread(stream: Stre
     assert stream.group_info("g").lag == 0
 
 
+def test_closing_in_a_loop_does_not_wait_for_its_own_message(stream: Stream, start: Start) -> None:
+    stream.publish("x")
+    assert start("""
+        from concurrent.futures import ThreadPoolExecutor
+        for message in (consumer := stream.consume("g")):
+            with message:
+                consumer.drain()
+                ThreadPoolExecutor().submit(list, consumer).result()
+                consumer.close()
+                sys.exit()""").end() == (0, "", "")
+
+
 def test_a_timeout_kills_a_greenlet(stream: Stream, start: Start) -> None:
     pytest.importorskip("gevent")
     stream.ensure_group("g", backoff=[WAIT])
