@@ -36,7 +36,7 @@ class Team:
         self.rival("connect", server=other.address, timeout_ms=WAIT_MS)
         for mode in MODES:
             options = {"stream": STREAM, "group": f"{self.library}-{mode}", "mode": mode}
-            self.worker("consume", mode, transactional=mode == "keyed", **options)
+            self.worker("consume", mode, prefetch=10, transactional=mode == "keyed", **options)
             same(self.worker.offsets(mode, 1), [job])
             self.rival("consume", mode, **options)
 
