@@ -166,10 +166,11 @@ static void judge_alike(struct group *self, struct scene *scene, uint64_t first,
     if (scene->loss != NULL) {
         ranges_set(scene->loss->before, first, last, rank + (verdict.has_failed ? HAS_FAILED : 0U));
     }
-    if (verdict.rank == RANK_PRIME && first == member->suspicion.trial.first) {
+    bool is_tried = first == member->suspicion.trial.first;
+    if (verdict.rank == RANK_PRIME && is_tried) {
         note_lasted(self, &member->suspicion.trial);
     }
-    if (verdict.rank >= RANK_SUSPECT && verdict.rank != rank && !verdict.has_failed) {
+    if (verdict.rank >= RANK_SUSPECT && (verdict.rank != rank || is_tried) && !verdict.has_failed) {
         self->suspects.first_until_ms = 0; /* its worker is empty when it has started again */
     }
     bool never_dies = !group_limits_failures(self);

@@ -232,7 +232,8 @@ struct group_member *suspects_choose(struct group *self, struct range run, bool 
     bool goes_first = !has_others || !others_go_first(self);
     if (ranges_count(member->held) == 0) {
         bool is_awaited = suspects->waits_until_ms > self->now_ms;
-        return goes_first || is_awaited || suspects_is_urgent(self, rank) ? member : NULL;
+        bool can_be_spared = suspects_is_urgent(self, rank) && self->held != 0; /* others work */
+        return goes_first || is_awaited || can_be_spared ? member : NULL;
     }
     if (has_passed(self, suspects->waits_until_ms) &&
         (rank != RANK_PRIME || suspects->waits_in_vain >= WAITS_IN_VAIN_MAX)) {

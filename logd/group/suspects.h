@@ -125,7 +125,7 @@ void suspects_leave(struct group *self, struct group_member *member, bool is_los
 void suspects_expire(struct group *self, struct group_member *member, uint64_t first,
                      uint64_t last);
 bool suspects_are_isolated(const struct group *self);
-/* Do a few more crashes make such a message a dead letter? Then it goes before all others. */
+/* Do a few more crashes make such a message a dead letter? Then it is the first in line. */
 bool suspects_is_urgent(const struct group *self, enum suspect_rank rank);
 /* Who gets this first run of the line now? If nobody (NULL), a member may be kept free from now on.
  * `has_others`: other messages could be delivered instead. */

@@ -268,6 +268,19 @@ TEST(a_lone_member_alternates_between_suspects_and_others_and_is_kept_free_only_
     ck_assert_uint_eq(deliver(group, 32), 11);
 }
 
+TEST(a_lone_member_does_other_jobs_between_the_crashes_of_a_poison_message)
+{
+    struct group *group CLOSED_BY(group_end) = group_with_suspects(5);
+    static struct group_member member;
+    join_with_handlers(group, &member);
+    ck_assert_uint_eq(deliver(group, 8), 1);
+    begin(group, &member, 1);
+    group_leave(group, &member, true);
+    tick(group, 1);
+    join_with_handlers(group, &member);
+    ck_assert_uint_eq(deliver(group, 8), 3);
+}
+
 TEST(a_prime_suspect_comes_in_the_end_even_if_no_member_is_ever_empty)
 {
     struct group *group CLOSED_BY(group_end) = group_with_suspects(5);
