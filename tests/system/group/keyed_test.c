@@ -53,7 +53,8 @@ static void publish(struct rg_client *client, const char *keys)
 static void join(struct shop *self)
 {
     rg_consumer_close(&self->consumer);
-    int result = rg_consume(self->client, stream, group, NULL, &self->consumer);
+    const struct rg_consume_options options = {.prefetch_messages = 4096};
+    int result = rg_consume(self->client, stream, group, &options, &self->consumer);
     ck_assert_msg(result == RG_OK, "%s", rg_last_error(self->client));
 }
 
