@@ -304,8 +304,9 @@ const struct command consume_commands[] = {
      .help =
          "Join a group and print its messages, or run a command for each. Messages are "
          "acknowledged when they are printed, or when the command ends with exit code 0. Runs "
-         "until Ctrl-C or SIGTERM, and then waits for the running commands; a second signal "
-         "kills them.\nIf the command fails, the message is delivered again later. Other "
+         "until Ctrl-C or SIGTERM, and then waits for the running commands, which get Ctrl-C too. "
+         "A second signal kills them.\n"
+         "If the command fails, the message is delivered again later. Other "
          "messages are delivered in the meantime, except in an exclusive group with strict order.\n"
          "A command's time limit is --max-work; --timeout is the wait for a server's answer.",
      OPTIONS(consume_specs),
