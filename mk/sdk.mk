@@ -44,15 +44,17 @@ $(B)/sdk/python: $(WHEEL)
 $(B)/sdk/node_modules: $(TARBALL)
 	@echo '{}' > $(@D)/package.json
 	@rm -rf $@ && mkdir -p $@/railgun && tar -xf $< --strip-components=1 -C $@/railgun
+# It includes an example, which is written for a user's compiler options.
+$(B)/tests/sdk/worker.o: private CFLAGS_ALL += -Iclient
 $(B)/tests/sdk/driver $(B)/tests/sdk/worker: %: %.o $(call archive,common/base) $(B)/lib/librailgun.so
 	$(call say,link,$@)
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $(filter-out %.so,$^) -L$(B)/lib -Wl,-rpath,'$$ORIGIN/../../lib' -lrailgun -ljansson -lpthread
 
-worker-storms: ## let workers in C, Python, JavaScript and nats.js crash, hang and restart: SEEDS (5) times ROUNDS (8) rounds
+worker-storms: ## let workers of all shapes meet bad jobs, deploys and node stops: SEEDS (5) times ROUNDS (11) rounds
 	@sh tests/lib/deps.sh check-all
 	@$(BUILD_NOW) all sdk-bins
 	@$(call for_seeds,5) unshare --map-root-user --net sh -c 'ip link set lo up && exec "$$@"' sh \
-	        $(PYTHON) -B tests/sdk/worker_storm.py $(B) $(or $(ROUNDS),8) $(done)
+	        $(PYTHON) -B tests/sdk/worker_storm.py $(B) $(or $(ROUNDS),11) $(done)
 table-storms: ## let four nodes fail under tables, compaction and a work queue, then restore them: SEEDS (5) times FAULTS (25) faults
 	@$(BUILD_NOW) all $(B)/sdk/python
 	@$(call for_seeds,5) PYTHONPATH=$(B)/sdk/python \

@@ -1,74 +1,68 @@
-/* worker: the C worker of worker_storm.py, which explains the jobs.
+/* worker: the C workers of worker_storm.py, which explains the jobs and the environment.
  *
- *     worker SERVER GROUP */
+ *     worker example|loop */
+#include <arpa/inet.h>
 #include <inttypes.h>
-#include <poll.h>
-#include <signal.h>
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
 
-#include "client/railgun.h"
+int example_main(int argc, char **argv);
+#define main example_main
+#include "examples/worker.c"
+#undef main
 
-enum { WORK_MS = 1000, POLL_MS = 100 };
-
-static volatile sig_atomic_t is_stopping;
-
-static void stop(int number)
+static unsigned number_of(const char *variable)
 {
-    (void) number;
-    is_stopping = 1;
+    return (unsigned) strtoul(getenv(variable), NULL, 10);
 }
 
-static bool job_is(const struct rg_record *job, const char *kind)
+static const char *work(const struct rg_record *job)
 {
-    return job->payload.size == strlen(kind) &&
-           memcmp(job->payload.data, kind, job->payload.size) == 0;
+    const struct sockaddr_in address = {.sin_family = AF_INET,
+                                        .sin_port = htons((uint16_t) number_of("PORT")),
+                                        .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    char answer[16] = "";
+    int storm = socket(AF_INET, SOCK_STREAM, 0);
+    if (connect(storm, (const struct sockaddr *) &address, sizeof(address)) == 0) {
+        dprintf(storm, "%u %" PRIu64 "\n", number_of("WORKER"), job->offset);
+        recv(storm, answer, sizeof(answer) - 1, 0);
+    }
+    close(storm);
+    return strcmp(answer, "done\n") == 0 ? NULL : "a bad job";
 }
 
-static void work(const struct rg_record *job)
+static int loop(struct rg_consumer *consumer)
 {
-    if (job_is(job, "crash")) {
-        raise(SIGKILL);
-    }
-    if (job_is(job, "throw")) {
-        _exit(1);
-    }
-    if (job_is(job, "hang") || job_is(job, "block")) {
-        dprintf(STDOUT_FILENO, "hangs\n");
-        for (;;) {
-            pause();
+    struct rg_record job;
+    signal(SIGTERM, stop);
+    int result = rg_consumer_limit_work(consumer, number_of("LIMIT") * 1000);
+    while (result == RG_OK || result == RG_ERR_AGAIN) {
+        if (is_stopping) {
+            (void) rg_consumer_drain(consumer, 0); /* the next call has the result */
+        }
+        result = rg_consumer_next(consumer, 100, &job);
+        if (result == RG_OK) {
+            if (work(&job) != NULL) {
+                _exit(1);
+            }
+            (void) rg_ack(consumer, job.offset, job.offset); /* if not, it comes again */
         }
     }
-    (void) poll(NULL, 0, 2);
-    dprintf(STDOUT_FILENO, "%" PRIu64 "\n", job->offset);
+    return result == RG_ERR_CLOSED ? RG_OK : result;
 }
 
 int main(int argc, char **argv)
 {
     struct rg_client *client = NULL;
     struct rg_consumer *consumer = NULL;
-    struct rg_record job;
-    signal(SIGTERM, stop);
-    int result = argc == 3 ? rg_connect(argv[1], NULL, &client) : RG_ERR_USAGE;
+    int result = argc == 2 ? rg_connect(getenv("RAILGUN_SERVER"), NULL, &client) : RG_ERR_USAGE;
     if (result == RG_OK) {
-        result = rg_consume(client, "jobs", argv[2], NULL, &consumer);
+        result = rg_consume(client, getenv("STREAM"), "workers", NULL, &consumer);
     }
     if (result == RG_OK) {
-        result = rg_consumer_limit_work(consumer, WORK_MS);
-    }
-    while (result == RG_OK || result == RG_ERR_AGAIN) {
-        if (is_stopping) {
-            is_stopping = 0;
-            (void) rg_consumer_drain(consumer, 0); /* the next call has the result */
-        }
-        result = rg_consumer_next(consumer, POLL_MS, &job);
-        if (result == RG_OK) {
-            work(&job);
-            (void) rg_ack(consumer, job.offset, job.offset); /* if not, it comes again */
-        }
+        result = strcmp(argv[1], "loop") == 0
+                     ? loop(consumer)
+                     : run(consumer, work, number_of("PLACES"), number_of("LIMIT"));
     }
     rg_consumer_close(&consumer);
     rg_close(&client);
-    return result != RG_ERR_CLOSED;
+    return result != RG_OK;
 }

@@ -1,23 +1,25 @@
-// The JavaScript worker of worker_storm.py, which explains the jobs.
+// The JavaScript workers of worker_storm.py, which explains the jobs and the environment.
 //
-//     node worker.mjs PACKAGE SERVER GROUP
-import { writeSync } from "node:fs";
-import { setTimeout as pause } from "node:timers/promises";
+//     node worker.mjs PACKAGE run|loop
+import { work } from "./worker_job.mjs";
 
-const [file, server, group] = process.argv.slice(2);
+const [file, shape] = process.argv.slice(2);
+const { RAILGUN_SERVER, STREAM, PLACES, LIMIT } = process.env;
+const timeoutMs = Number(LIMIT) * 1000;
 const { connect } = await import(file);
-const client = await connect(server);
+const client = await connect(RAILGUN_SERVER);
 try {
-  const consumer = await client.stream("jobs").consume({ group, maxWorkMs: 1000 });
-  process.once("SIGTERM", () => consumer.drain());
-  for await (const job of consumer) {
-    if (job.text === "crash") process.kill(process.pid, "SIGKILL");
-    if (job.text === "throw") throw new Error("a bad job");
-    if (job.text === "hang" || job.text === "block") writeSync(1, "hangs\n");
-    if (job.text === "block") Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
-    await pause(job.text === "hang" ? 3_600_000 : 2);
-    writeSync(1, `${job.offset}\n`);
-    job.ack();
+  if (shape === "run") {
+    const consumer = await client.stream(STREAM).consume({ group: "workers" });
+    await consumer.run((job) => work(job.offset), { concurrency: Number(PLACES), timeoutMs });
+  } else {
+    const options = { group: "workers", maxWorkMs: timeoutMs };
+    const consumer = await client.stream(STREAM).consume(options);
+    process.once("SIGTERM", () => consumer.drain());
+    for await (const job of consumer) {
+      await work(job.offset);
+      job.ack();
+    }
   }
 } finally {
   await client.close();

@@ -1,26 +1,65 @@
-"""worker: the Python worker of worker_storm.py, which explains the jobs.
+"""worker: the Python workers of worker_storm.py, which explains the jobs and the environment.
 
-    worker.py SERVER GROUP
+    worker.py threads|asyncio|loop
 """
 
+import asyncio
 import os
 import signal
+import socket
 import sys
-import time
+from contextlib import closing
 
 import railgun
+import railgun.aio
 
-with railgun.connect(sys.argv[1]) as client:
-    consumer = client.stream("jobs").consume(sys.argv[2], max_work=1)
-    signal.signal(signal.SIGTERM, lambda *_: consumer.drain())
-    for job in consumer:
-        if job.text == "crash":
-            os.kill(os.getpid(), signal.SIGKILL)
-        if job.text == "throw":
+SERVER, STREAM = os.environ["RAILGUN_SERVER"], os.environ["STREAM"]
+WORKER, PORT, PLACES, LIMIT = (int(os.environ[n]) for n in ("WORKER", "PORT", "PLACES", "LIMIT"))
+
+
+def work(job: railgun.Message) -> None:
+    """Do one job."""
+    with socket.create_connection(("127.0.0.1", PORT)) as storm:
+        storm.sendall(b"%d %d\n" % (WORKER, job.offset))
+        if storm.recv(16) != b"done\n":
             raise ValueError("a bad job")
-        if job.text in ("hang", "block"):
-            os.write(1, b"hangs\n")
-            time.sleep(3600)
-        time.sleep(0.002)
-        os.write(1, b"%d\n" % job.offset)
-        job.ack()
+
+
+async def work_in_task(job: railgun.Message) -> None:
+    """Do one job."""
+    reader, writer = await asyncio.open_connection("127.0.0.1", PORT)
+    with closing(writer):
+        writer.write(b"%d %d\n" % (WORKER, job.offset))
+        if await reader.readline() != b"done\n":
+            raise ValueError("a bad job")
+
+
+async def run_tasks() -> None:
+    """Work until SIGTERM."""
+    async with await railgun.aio.connect(SERVER) as client:
+        consumer = await client.stream(STREAM).consume("workers")
+        await consumer.run(work_in_task, concurrency=PLACES, timeout=LIMIT)
+
+
+def run_threads() -> None:
+    """Work until SIGTERM."""
+    with railgun.connect(SERVER) as client:
+        client.stream(STREAM).consume("workers").run(work, concurrency=PLACES, timeout=LIMIT)
+
+
+def loop() -> None:
+    """Work until SIGTERM, or until a job fails."""
+    with railgun.connect(SERVER) as client:
+        consumer = client.stream(STREAM).consume("workers", max_work=LIMIT)
+        signal.signal(signal.SIGTERM, lambda *_: consumer.drain())
+        for job in consumer:
+            work(job)
+            job.ack()
+
+
+if sys.argv[1] == "asyncio":
+    asyncio.run(run_tasks())
+elif sys.argv[1] == "threads":
+    run_threads()
+else:
+    loop()
