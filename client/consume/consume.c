@@ -519,9 +519,11 @@ void consumers_call_back(struct rg_client *client)
         self->channel.in_callback = true;
         consumer_call_events(self);
         if (consumer_can_push(self)) {
+            self->pushing_since_us = client_now_us();
             client_unlock(client);
             (void) consumer_push(self); /* cannot fail: deliveries were checked when they arrived */
             client_lock(client);
+            self->pushing_since_us = 0;
             if (!consumer_can_push(self)) {
                 acks_hurry(self);
             }

@@ -95,6 +95,7 @@ struct rg_consumer {
     /* Used by the thread that pulls, or by the I/O thread when pushing: */
     struct walk walk;
     unsigned walk_generation;
+    uint64_t pushing_since_us; /* guarded by the lock; 0: on_message is not being called */
 
     uint64_t ack_wait_ms; /* ack_wait of the group; 0: none */
     uint64_t extend_us;   /* when to extend the deadlines next */

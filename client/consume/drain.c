@@ -13,6 +13,7 @@
 #include "client/consume/consume.h"
 
 enum { LOOK_US = 10000, IDLE_CHECK_US = 500000, IDLE_GAP_US = 2000000 };
+enum { IDLE_AWAY_MS = 600 * 1000 }; /* finished jobs wait so long for a node that was stopped */
 
 void consumer_give_back_queue(struct rg_consumer *self)
 {
@@ -96,6 +97,7 @@ void consumers_move(struct rg_client *client, uint64_t drain_ms)
 void consumer_drain_rest(struct rg_consumer *self)
 {
     uint64_t now_us = client_now_us();
+    self->idle_us = 0;
     uint64_t until_us = max_u64(self->leaves_by_us, now_us + 1); /* 0 ms would mean the default */
     drain_begin(self, (until_us - now_us + 999) / 1000,
                 client_request_deadline(self->client, until_us));
@@ -114,7 +116,8 @@ void consumer_drain_waits(struct rg_consumer *self)
     self->idle_us = is_idle ? self->idle_us + min_u64(now_us - self->waited_us, IDLE_GAP_US) : 0;
     self->idle_count = count;
     self->waited_us = now_us;
-    bool is_over = self->idle_us >= (uint64_t) DRAIN_MS_DEFAULT * 1000;
+    uint64_t limit_ms = consumer_is_away(self) ? IDLE_AWAY_MS : DRAIN_MS_DEFAULT;
+    bool is_over = self->idle_us >= limit_ms * 1000;
     if (is_over && consumer_is_away(self)) {
         self->away.until_us = now_us;
     } else if (is_over) {

@@ -165,6 +165,14 @@ void consumer_waits(struct rg_consumer *self)
     }
 }
 
+/* Invalid records count, too: their credit is granted again only when they are passed. */
+static bool consumer_has_records(const struct rg_consumer *self)
+{
+    return !atomic_load(&self->is_rewinding) &&
+           (!list_is_empty(&self->deliveries) ||
+            (self->walk.left != 0 && !atomic_load(&self->is_draining)));
+}
+
 /* Wait for a delivery. Lock held. Returns 0, ERR_AGAIN or ERR_CLOSED. */
 static int consumer_wait(struct rg_consumer *self, uint64_t until_us)
 {
@@ -172,7 +180,7 @@ static int consumer_wait(struct rg_consumer *self, uint64_t until_us)
     if (list_is_empty(&self->deliveries) && self->channel.state == CHANNEL_UP) {
         lead_wait_for_delivery(self->client, until_us);
     }
-    while (result == 0 && (list_is_empty(&self->deliveries) || atomic_load(&self->is_rewinding))) {
+    while (result == 0 && !consumer_has_records(self)) {
         consumer_waits(self);
         if (self->wake == NULL) {
             until_us = max_u64(until_us, self->window.expects_until_us);

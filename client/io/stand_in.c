@@ -1,7 +1,6 @@
-/* stand_in: makes a new connection while the I/O thread is in a long callback, so that consumers
- * return to their messages in time (consume/away.h). Runs on the second sender. Must never release
- * the lock, because the callback may end at any moment; nor read on when all is attached, because
- * nobody takes what comes. */
+/* stand_in: reads and reconnects while the I/O thread is in a long callback. So consumers return to
+ * their messages in time (consume/away.h), and extend or give back what arrives meanwhile. Runs on
+ * the second sender. Must never release the lock, because the callback may end at any moment. */
 #include <poll.h>
 
 #include "common/base/err.h"
@@ -50,16 +49,20 @@ uint64_t stand_in_turn(struct rg_client *client, uint64_t now_us)
 {
     bool has_consumer = false;
     bool is_any_away = false;
+    bool is_job_long = false;
     LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
         const struct rg_consumer *consumer = consumer_of(channel);
         has_consumer |= consumer != NULL;
         is_any_away |= consumer != NULL && consumer_is_away(consumer);
+        is_job_long |= consumer != NULL && consumer->pushing_since_us != 0 &&
+                       now_us >= consumer->pushing_since_us + WATCH_US;
     }
     if (!has_consumer) {
         return UINT64_MAX;
     }
     if (!client->second_sender.is_calling || client->is_led || client->is_closing ||
-        subscriptions_are_full(client) || !(is_any_away || socket_has(client, POLLRDHUP))) {
+        subscriptions_are_full(client) ||
+        !(is_any_away || socket_has(client, is_job_long ? POLLIN | POLLRDHUP : POLLRDHUP))) {
         return now_us + WATCH_US;
     }
     step(client, now_us);

@@ -26,6 +26,8 @@ const TURN_MS = 250;
 const STALL_MS = 30000;
 /** How long a consumer tries to return to its messages. */
 const AWAY_MS = 15000;
+/** In a drain, finished jobs wait about so long for a node that was stopped. */
+const DRAIN_AWAY_MS = 600000;
 /** The default of `drainTimeoutMs`. With it, only the time counts in which the program is idle. */
 const DRAIN_MS = 30000;
 
@@ -160,6 +162,7 @@ export class Consumer extends Channel<Message> {
       this.#runs.push(jobs);
       return working = jobs.run().finally(async () => {
         this.#runs = this.#runs.filter((it) => it !== jobs);
+        while (this.#away && this.#isLeaving) await this.change(TICK_MS); // the drain decides
         if (this.#runs.length === 0) await this.close();
       });
     };
@@ -374,13 +377,16 @@ export class Consumer extends Channel<Message> {
     const until = performance.now() + positive("timeoutMs", timeoutMs, this.#drainLimitMs);
     const last = { workedAt: performance.now(), held: this.hand.held.size };
     const leftMs = () => (until < Infinity ? until : last.workedAt + DRAIN_MS) - performance.now();
+    let activeAt = performance.now(); // when it last had work or a server
     this.#endLoops({});
     while (this.outlastsEnd && (this.link || this.#away) && leftMs() > 0) {
       this.#beginDrain(Math.min(Math.max(Math.ceil(until - performance.now()), 1), 2 ** 32 - 1));
       await this.change(Math.min(leftMs(), TICK_MS));
       this.#activity.drains.set(last, awaiters());
       const handlers = this.#runs.reduce((sum, jobs) => sum + jobs.running, 0);
-      if (this.#activity.isWorking(handlers) || this.hand.held.size !== last.held) {
+      const isWorking = this.#activity.isWorking(handlers) || this.hand.held.size !== last.held;
+      if (isWorking || !this.#away) activeAt = performance.now();
+      if (isWorking || (this.#away && performance.now() < activeAt + DRAIN_AWAY_MS)) {
         Object.assign(last, { workedAt: performance.now(), held: this.hand.held.size });
       }
     }
@@ -522,6 +528,10 @@ export class Consumer extends Channel<Message> {
   }
 
   #loseAll(detail: string): void {
+    if (this.#away && this.#isLeaving && this.hand.hasReports) {
+      this.session.report(new RailgunError(Code.TIMEOUT,
+        "the server was lost during the drain, so finished jobs will run again"));
+    }
     this.hand.loseAll();
     this.#epoch = this.#away = undefined;
     this.#isActive = this.outlastsEnd = false;

@@ -16,6 +16,7 @@ function reasonOf(thrown: unknown): string | undefined {
   try {
     const { message } = Object(thrown) as { message?: unknown };
     if (message && typeof message === "string") return message;
+    if (thrown instanceof AggregateError) return thrown.errors.map(reasonOf).join("; ");
     const text = String(thrown);
     return text === "[object Object]" ? JSON.stringify(thrown) : text;
   } catch {

@@ -10,6 +10,9 @@ import { Content, type HeadersInput, headerPair, keyOf, wireHeaders } from "./re
 import type { Abortable, Session } from "./session.js";
 import { type RunOptions, Source } from "./source.js";
 
+/** How long SIGTERM waits for the handlers of a responder. */
+const ANSWER_MS = 600000;
+
 export interface SendOptions {
   /** Default: that of the namespace. */
   exchange?: string;
@@ -211,7 +214,7 @@ export class Subscription extends Channel<TopicMessage> {
   async run(handler: Responder, options: RunOptions = {}): Promise<void> {
     checkHandler(handler);
     const work = () => this.#answerAll(handler, options);
-    return this.session.platform.drainOnSigterm?.(work, () => this.drain()) ?? work();
+    return this.session.platform.drainOnSigterm?.(work, () => this.drain(ANSWER_MS)) ?? work();
   }
 
   #answerAll(handler: Responder, options: RunOptions): Promise<void> {

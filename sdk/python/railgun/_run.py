@@ -10,7 +10,7 @@ import operator
 import queue
 import time
 from collections.abc import Callable, Coroutine
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import _failures, _gevent, _sigterm
 from ._errors import CLOSED, USAGE, Error, UsageError, log
@@ -49,6 +49,8 @@ async def run(consumer: "Consumer", handler: Handler, concurrency: int,
             raise
         finally:
             consumer._at_work.pop(worker, None)
+        if worker.refusal:
+            raise worker.refusal
         await consumer._finish_drain()
 
 
@@ -66,6 +68,8 @@ class Worker:
         self.due = math.inf  # no deadline is earlier
         self.is_taking = True
         self.errors: list[BaseException] = []  # from other threads or tasks; they end the run
+        self.refusal: Error | None = None  # of the server; it ends the run after the jobs
+        self.runner = _failures.current_taker()
 
     def start(self, message: Message) -> None:
         raise NotImplementedError
@@ -89,6 +93,12 @@ class Worker:
         if message in self.jobs and not self.consumer._is_closed:
             log.exception("railgun: %s: offset %d has failed", self.consumer._name, message.offset)
 
+    def pass_on(self, error: asyncio.CancelledError) -> NoReturn:
+        """A cancelled job has failed, unless all of `run` is cancelled."""
+        if isinstance(self.runner, asyncio.Task) and self.runner.cancelling():
+            raise error
+        raise RuntimeError("the handler, or something that it awaited, was cancelled") from error
+
     async def take(self, seconds: float) -> Message | None:
         consumer = self.consumer
         try:
@@ -99,9 +109,9 @@ class Worker:
                 if error.retryable and error.code != CLOSED and consumer._is_on_demand:
                     await consumer._session.sleep(LOOK_SECONDS)
                     return None
-                raise
+                self.refusal = error
             message = None
-        if message is None and (consumer._has_ended or consumer._turned_away
+        if message is None and (consumer._has_ended or consumer._turned_away or self.refusal
                                 or consumer._was_closed()):
             self.is_taking = False
         return message
@@ -125,8 +135,11 @@ class Worker:
             jobs[message] = time.monotonic() + limit
             try:
                 with message:
-                    if (result := handler(message)) is not None and inspect.isawaitable(result):
-                        await result
+                    try:
+                        if (result := handler(message)) is not None and inspect.isawaitable(result):
+                            await result
+                    except asyncio.CancelledError as error:
+                        self.pass_on(error)
             except Exception:
                 self.report(message)
             finally:
@@ -297,6 +310,23 @@ class CallingThread(Threads):
 class Tasks(Worker):
     bell: asyncio.Future[bool] | None = None
     is_cancelled = False
+    looked_at = math.inf
+
+    def __init__(self, consumer: "Consumer", handler: Handler, places: int, limit: float) -> None:
+        super().__init__(consumer, handler, places, limit)
+        self.spared: set[Message] = set()
+
+    def expire(self) -> bool:
+        """If one job has blocked the event loop, the others get that time back, but only once."""
+        now = time.monotonic()
+        blocked, self.looked_at = now - self.looked_at, now
+        if blocked > 2 * LOOK_SECONDS:
+            for message in self.jobs.keys() - self.spared:
+                if self.jobs[message] <= now + blocked:
+                    self.jobs[message] = min(self.jobs[message] + blocked, now + self.limit)
+                    self.spared.add(message)
+            self.spared &= self.jobs.keys()
+        return super().expire()
 
     async def serve_singly(self) -> None:
         await (self.serve() if self.limit < math.inf else super().serve_singly())
@@ -336,9 +366,9 @@ class Tasks(Worker):
         try:
             await super().call(message)
         except asyncio.CancelledError as error:
-            if _failures.current_taker().cancelling():
+            if self.is_cancelled:
                 raise
-            raise RuntimeError("the handler has awaited something that was cancelled") from error
+            self.pass_on(error)
         finally:
             if self.is_cancelled and message not in self.cancels:  # it may have swallowed that
                 message.nack(count=False)

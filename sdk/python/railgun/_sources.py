@@ -28,7 +28,7 @@ CATCH_UP_SECONDS = 0.02  # how often to look whether a reader has reached the en
 DRAIN_SECONDS = 0.005  # how often to look whether a drain has ended
 VERDICT_SECONDS = 1  # how long an `except` clause has to settle a message itself
 EXIT_SECONDS = 5  # how long a program may take to end after `sys.exit` or Ctrl-C
-ANSWER_SECONDS = 30  # how long SIGTERM waits for the handler of a subscription
+ANSWER_SECONDS = 600  # how long SIGTERM waits for the handler of a subscription
 PULL_SECONDS = 1  # closing must wait for an open pull
 
 
@@ -438,9 +438,12 @@ class Consumer(Source[Message]):
             await self._session.sleep(DRAIN_SECONDS)
         awaits_caller = own and id(caller) not in self._turned_away
         if self._turned_away and not self._has_failed and not awaits_caller:
-            with contextlib.suppress(Error):  # it has ended in any case
+            try:
                 while await self._receive(0) is None and not self._has_ended:
                     await self._session.sleep(DRAIN_SECONDS)
+            except Error as error:  # it has ended in any case
+                if error.code == TIMEOUT:
+                    log.warning("railgun: %s: finished jobs may run again: %s", self._name, error)
 
     async def _close(self, reason: BaseException | None) -> None:
         error = reason or _failures.current_error()

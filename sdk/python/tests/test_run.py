@@ -293,3 +293,46 @@ def test_ending_with_a_message_in_hand_is_a_crash(stream: Stream, start: Start, 
     start(code).end()
     with stream.consume("g") as consumer:
         assert take(consumer).failed == crashes
+
+
+@pytest.mark.parametrize("concurrency", [1, 2])
+def test_a_job_that_is_cancelled_by_itself_has_failed(stream: Stream, concurrency: int) -> None:
+    async def handle(message: Message) -> None:
+        failures.append(message.failed)
+        if message.attempt == 1:
+            own = asyncio.current_task() if concurrency > 1 else None
+            sleeper = asyncio.create_task(asyncio.sleep(WAIT))
+            (own or sleeper).cancel()
+            await sleeper
+    failures: list[int] = []
+    stream.ensure_group("g", backoff=[0.01])
+    stream.publish("job")
+    run_async(stream, handle, {}, concurrency=concurrency)
+    assert failures == [0, 1]
+
+
+def test_a_begun_job_is_finished_when_its_group_is_deleted(stream: Stream) -> None:
+    def handle(message: Message) -> None:
+        stream.delete_group("g")
+        until(lambda: "closed" in events)
+        time.sleep(0.2)
+        events.append("finished")
+    events: list[str] = []
+    stream.publish("job")
+    with pytest.raises(railgun.Error):
+        stream.consume("g", on_event=lambda it: events.append(it.type)).run(handle, concurrency=2)
+    assert events[-1] == "finished"
+
+
+def test_a_job_that_blocks_the_event_loop_fails_no_other(stream: Stream) -> None:
+    async def handle(message: Message) -> None:
+        failures.append(message.failed)
+        if message.text == "blocks":
+            time.sleep(5.5)
+        while len(failures) < 2:
+            await asyncio.sleep(0.01)
+        await asyncio.sleep(0.2)
+    failures: list[int] = []
+    stream.publish_batch(["good", "blocks"])
+    run_async(stream, handle, {"prefetch": 2}, concurrency=2, timeout=5)
+    assert failures == [0, 0]

@@ -3,6 +3,7 @@
 #include "tests/system/group/consumer.h"
 #include "tests/system/lib/node.h"
 
+#include <poll.h>
 #include <stdatomic.h>
 
 #include "client/railgun.h"
@@ -115,4 +116,50 @@ TEST_WITHIN(a_drain_outlasts_a_job_but_not_a_forgotten_message, 120)
     ck_assert_int_eq(rg_ack(working, 1, 1), RG_OK);
     rg_job_end(working);
     ck_assert(WAIT_FOR(group_number(node, "floor") == 1, LONG));
+}
+
+TEST_WITHIN(a_nack_in_strict_order_leaves_no_waiting_consumer_without_credit, 90)
+{
+    const struct rg_consume_options options = {.mode = RG_MODE_EXCLUSIVE, .prefetch_messages = 10};
+    struct node *node CLOSED_BY(node_destroy) = NODE_UP();
+    struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
+    publish_jobs(client);
+    ck_assert_int_eq(rg_consume(client, "orders", "workers", &options, &consumer), RG_OK);
+    (void) expect_offset(consumer, 1);
+    ck_assert_int_eq(rg_nack(consumer, 1, 1, 0, true), RG_OK);
+    expect_offsets(consumer, 1, 5);
+}
+
+static atomic_bool is_in_long_job;
+
+static int work_long_on_last(void *ud, struct rg_consumer *consumer, const struct rg_record *record)
+{
+    (void) ud;
+    (void) consumer;
+    atomic_store(&is_in_long_job, record->offset == JOBS);
+    while (atomic_load(&is_in_long_job)) {
+        (void) poll(NULL, 0, 10);
+    }
+    return 0;
+}
+
+TEST_WITHIN(what_arrives_during_a_long_callback_goes_to_other_members, 90)
+{
+    const struct rg_consume_options options = {.on_message = work_long_on_last, .auto_ack = true};
+    struct node *node CLOSED_BY(node_destroy) = NODE_UP();
+    struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
+    struct rg_client *blocked CLOSED_BY(rg_close) = node_client(node);
+    struct rg_consumer *called CLOSED_BY(rg_consumer_close) = NULL;
+    struct rg_consumer *other CLOSED_BY(rg_consumer_close) = NULL;
+    struct rg_record record;
+    publish_jobs(client);
+    ck_assert_int_eq(rg_consume(blocked, "orders", "workers", &options, &called), RG_OK);
+    ck_assert(WAIT_FOR(atomic_load(&is_in_long_job), LONG));
+    publish_jobs(client);
+    ck_assert_int_eq(rg_consume(client, "orders", "workers", NULL, &other), RG_OK);
+    for (unsigned i = 0; i < JOBS; i++) {
+        ck_assert_int_eq(rg_consumer_next(other, LONG * 1000, &record), RG_OK);
+    }
+    atomic_store(&is_in_long_job, false);
 }
