@@ -1,5 +1,5 @@
 /* worker: runs several jobs at once, each with a time limit. After SIGTERM or Ctrl-C, it finishes
- * the jobs that it has begun. A second signal ends it at once.
+ * the jobs that it has begun.
  *
  *     worker [ADDRESS] [STREAM] [GROUP] [CONCURRENCY] [SECONDS]
  *
@@ -51,9 +51,7 @@ static volatile sig_atomic_t is_stopping;
 
 static void stop(int number)
 {
-    if (is_stopping) {
-        _exit(128 + number);
-    }
+    (void) number;
     is_stopping = 1;
 }
 

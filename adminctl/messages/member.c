@@ -316,6 +316,10 @@ void member_leave(struct member *self, int result)
 int member_report(struct member *self, int result)
 {
     int closed_code = atomic_load(&self->closed_code);
+    if (closed_code == RG_ERR_TIMEOUT) {
+        ctl_note(
+            "warning: the server was lost during the drain, so finished messages may come again");
+    }
     if (result == RG_ERR_CLOSED && closed_code < 0) {
         return ctl_fail(self->ctl, closed_code,
                         closed_code == RG_ERR_TOO_LARGE

@@ -436,6 +436,7 @@ for (const [name, code, status] of [
     const worker = program(t, node.address, `const stream = client.stream("${stream.name}");
       const work = async () => (await stream.consume({ group: "g" })).run(async () => {
         process.kill(process.pid, "SIGTERM");
+        setImmediate(() => process.kill(process.pid, "SIGTERM")); // as npm does
         do await stream.info(); while (process.listenerCount("SIGTERM") > 0);
       });
       ${code}`);

@@ -5,11 +5,16 @@
 #include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <time.h>
 #include <unistd.h>
+
+/* Signals within this time count as one: a wrapper passes on what the whole group has got. */
+enum { TOGETHER_MS = 500 };
 
 static sem_t caught;
 static pid_t process; /* that has made `caught` */
-static atomic_bool is_wanted, has_come;
+static atomic_bool is_wanted;
+static _Atomic int64_t came_ms; /* the time of the first signal; 0: none has come */
 
 static void end_process(void)
 {
@@ -20,10 +25,18 @@ static void end_process(void)
 
 static void on_sigterm(int Py_UNUSED(number))
 {
-    if (getpid() != process || !is_wanted || atomic_exchange(&has_come, true)) {
+    struct timespec now;
+    (void) clock_gettime(CLOCK_MONOTONIC, &now); /* cannot fail for this clock */
+    int64_t now_ms = (int64_t) now.tv_sec * 1000 + now.tv_nsec / 1000000;
+    int64_t first_ms = 0;
+    if (getpid() != process || (!is_wanted && came_ms == 0)) {
         end_process();
     }
-    (void) sem_post(&caught); /* cannot fail: it is the only post */
+    if (atomic_compare_exchange_strong(&came_ms, &first_ms, now_ms)) {
+        (void) sem_post(&caught); /* cannot fail: it is the only post */
+    } else if (now_ms > first_ms + TOGETHER_MS) {
+        end_process();
+    }
 }
 
 static PyObject *sigterm_catch(PyObject *Py_UNUSED(module), PyObject *runs)
@@ -32,7 +45,7 @@ static PyObject *sigterm_catch(PyObject *Py_UNUSED(module), PyObject *runs)
     bool is_first = process != getpid();
     if (is_first) {
         (void) sem_init(&caught, 0, 0); /* cannot fail */
-        has_come = false;
+        came_ms = 0;
         process = getpid();
     }
     is_wanted = PyObject_IsTrue(runs) == 1;
@@ -46,7 +59,7 @@ static PyObject *sigterm_catch(PyObject *Py_UNUSED(module), PyObject *runs)
 
 static PyObject *sigterm_has_come(PyObject *Py_UNUSED(module), PyObject *Py_UNUSED(nothing))
 {
-    return PyBool_FromLong(has_come && process == getpid());
+    return PyBool_FromLong(came_ms != 0 && process == getpid());
 }
 
 static PyObject *sigterm_wait(PyObject *Py_UNUSED(module), PyObject *Py_UNUSED(nothing))

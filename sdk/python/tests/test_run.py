@@ -263,7 +263,7 @@ def test_sigterm_lets_a_responder_answer(client: Client, start: Start) -> None:
 def test_a_second_sigterm_ends_the_program_at_once(node: Node, stream: Stream,
                                                    start: Start) -> None:
     process = terminated(node, stream, start, "run()").process
-    process.terminate()
+    until(lambda: process.terminate() or process.poll())
     assert process.wait(WAIT) == -signal.SIGTERM
 
 
