@@ -308,7 +308,7 @@ const struct command consume_commands[] = {
          "A second signal kills them.\n"
          "If the command fails, the message is delivered again later. Other "
          "messages are delivered in the meantime, except in an exclusive group with strict order.\n"
-         "A command's time limit is --max-work; --timeout is the wait for a server's answer.",
+         "A command's time limit is --max-work.",
      OPTIONS(consume_specs),
      PARTITIONS(.runs_once = true, .positions = "from"),
      .run = cmd_consume},

@@ -37,7 +37,8 @@ def call(folder: Path, *command: object, **variables: str) -> str:
         timeout=1200,
         check=False,
     )
-    assert done.returncode == 0, f"{command}:\n{done.stdout[-6000:]}"
+    first_failure = done.stdout.partition("not ok ")[2][:2000]  # of Node.js, which has no summary
+    assert done.returncode == 0, f"{command}:\n{done.stdout[-6000:]}\n{first_failure}"
     return done.stdout
 
 

@@ -50,7 +50,8 @@ TEST_WITHIN(no_message_comes_again_after_its_sync_acknowledgement, 180)
         cluster_shell(&cluster, 0, "$A stream ensure orders && seq %d | $A pub orders", RECORDS),
         0);
     struct rg_client *client = connect_to(cluster.addresses[0]);
-    ck_assert_int_eq(rg_consume(client, "orders", "shop", NULL, &consumer), 0);
+    const struct rg_consume_options options = {.prefetch_messages = 4096};
+    ck_assert_int_eq(rg_consume(client, "orders", "shop", &options, &consumer), 0);
     ck_assert_int_eq(rg_consumer_next(consumer, LONG * 1000, &record), 0);
     cluster_kill(&cluster, 0, "logd-0");
     ck_assert(WAIT_FOR(is_delivered_again(&cluster, 0), LONG));
