@@ -113,7 +113,9 @@ void group_give_back(struct group *self, struct group_member *member, uint64_t f
 {
     group_let_go(self, member, first, last);
     if (!count_failed) {
-        group_make_ready(self, first, last, self->clock_ms, avoid);
+        /* What a library leaves behind must not follow what it has given back unseen. */
+        bool is_left = member->tells_busy && avoid == 0;
+        group_make_ready(self, first, last, is_left ? 0 : self->clock_ms, avoid);
         return;
     }
     group_count_try(self, first, last, 0, 1);

@@ -39,6 +39,21 @@ TEST_WITHIN(a_long_job_after_quick_ones_holds_no_others_and_keeps_their_order, 9
     do_jobs(consumer, QUICK_JOBS + 2, JOBS);
 }
 
+TEST_WITHIN(an_unfinished_job_comes_before_those_that_were_given_back_earlier, 90)
+{
+    struct node *node CLOSED_BY(node_destroy) = NODE_UP();
+    struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
+    publish_jobs(client);
+    ck_assert_int_eq(rg_consume(client, "orders", "workers", NULL, &consumer), RG_OK);
+    do_jobs(consumer, 1, QUICK_JOBS);
+    (void) expect_offset(consumer, QUICK_JOBS + 1);
+    ck_assert(WAIT_FOR(group_number(node, "in_flight") == 1, LONG));
+    rg_consumer_close(&consumer);
+    ck_assert_int_eq(rg_consume(client, "orders", "workers", NULL, &consumer), RG_OK);
+    expect_offsets(consumer, QUICK_JOBS + 1, JOBS);
+}
+
 static void note_event(void *ud, struct rg_consumer *consumer, const struct rg_event *event)
 {
     (void) consumer;
