@@ -170,6 +170,9 @@ static void add_pending(struct group *self, struct group_scan *scan, uint64_t ha
         (is_held || is_delayed) && group_is_reopened(self, key->first, key->first, &until)) {
         is_held = false;
         offset = keys_swap_first(self, key, offset); /* the one that was begun goes on */
+    } else if (key->first > offset && !is_held && !is_delayed &&
+               ranges_find(self->ready, key->first, &range) && !was_delivered(self, key->first)) {
+        offset = keys_swap_first(self, key, offset); /* it became first while a replay was read */
     }
     if (keys_put(self, key, offset)) {
         return;
