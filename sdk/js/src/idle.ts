@@ -38,7 +38,7 @@ export class Activity {
   isLoop = false;
   /** Who awaits each open call of `drain`. */
   readonly drains = new Map<object, string[]>();
-  /** Who has awaited the first message. */
+  /** The functions that awaited the first message. */
   #takers: string[] | undefined;
 
   /** The program must get the result in place of `taking`. */
