@@ -402,7 +402,7 @@ static int cmd_doctor(struct ctl *ctl)
         health_name_gateway(ctl, &doctor.findings[i].problem);
     }
     LOCAL_BUF(losses);
-    if (status != NULL && status->level < CLUSTER_LEVEL_SIZES) {
+    if (status != NULL && status->level < CLUSTER_LEVEL_FIVE) {
         check_rights(ctl, &losses);
         if (!narrowed_is_ahead(ctl)) {
             downgrade_warn(ctl);

@@ -69,7 +69,7 @@ int siblings_need_level(const struct disks *disks, const struct disk *disk,
     uint32_t level = status->level;
     bool may_raise =
         status->n_nodes == 1 && strcmp(or_empty(status->nodes[0]->version), RAILGUN_VERSION) == 0;
-    for (int i = 0; may_raise && level < CLUSTER_LEVEL_SIZES && i < UPGRADE_TRIES; i++) {
+    for (int i = 0; may_raise && level < CLUSTER_LEVEL_FIVE && i < UPGRADE_TRIES; i++) {
         LOCAL_MESSAGE(Railgun__ClusterOk, answer);
         Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__UPGRADE)};
         struct ctl ctl;
@@ -82,12 +82,12 @@ int siblings_need_level(const struct disks *disks, const struct disk *disk,
         }
         rg_close(&ctl.client);
     }
-    return level >= CLUSTER_LEVEL_SIZES
+    return level >= CLUSTER_LEVEL_FIVE
                ? 0
                : ctl_refuse(ERR_UNSUPPORTED,
                             "several disks need level %d. Restart all nodes with this version, run "
                             "`adminctl cluster upgrade`, and repeat this command",
-                            CLUSTER_LEVEL_SIZES);
+                            CLUSTER_LEVEL_FIVE);
 }
 
 bool siblings_lack_machine(const struct disks *disks)

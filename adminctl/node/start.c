@@ -253,7 +253,7 @@ static void tell_level(struct ctl *ctl, const char *dir, bool has_kafka)
     } else if (is_old) {
         ctl_note("the data have level 2. The first NATS or Kafka client that needs level 3 raises "
                  "it; afterwards you cannot go back to version 0.1.0");
-    } else if (has_kafka && has_level && answer->level < CLUSTER_LEVEL_JOBS) {
+    } else if (has_kafka && has_level && answer->level < CLUSTER_LEVEL_FOUR) {
         ctl_note("the data have level 3, so Kafka has no SCRAM and no large records, and its "
                  "groups lose their members in a restart. When all nodes have this version and "
                  "need not go back, run: adminctl --dir '%s' cluster upgrade",

@@ -130,7 +130,7 @@ static int check_level(struct ctl *ctl, const struct users *users)
             user->n_bindings + user->n_acls != 0 || (user->current_rules && user->n_rules != 0);
     }
     int result = needs_level_5 ? health_ask_once(ctl, "ask for the level", &cluster) : 0;
-    return cluster == NULL || cluster->level >= CLUSTER_LEVEL_SIZES
+    return cluster == NULL || cluster->level >= CLUSTER_LEVEL_FIVE
                ? result
                : ctl_fail_with(ERR_UNSUPPORTED, "they need level 5",
                                "run `adminctl cluster upgrade`, then this command again",

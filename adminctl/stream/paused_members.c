@@ -45,7 +45,7 @@ static bool needs_upgrade(struct ctl *ctl)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STATUS)};
-    return ASK_QUIETLY(ctl, &request, &answer, NULL) == 0 && answer->level < CLUSTER_LEVEL_SIZES;
+    return ASK_QUIETLY(ctl, &request, &answer, NULL) == 0 && answer->level < CLUSTER_LEVEL_FIVE;
 }
 
 static int wait_for(struct ctl *ctl, const char *stream, uint64_t until_ms)

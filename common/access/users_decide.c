@@ -99,7 +99,7 @@ static int set_roles(struct draft *draft, const Railgun__Access *change)
 {
     Railgun__User *user = &draft->user;
     uint32_t verbs = 0;
-    bool is_level_5 = draft->level >= CLUSTER_LEVEL_SIZES;
+    bool is_level_5 = draft->level >= CLUSTER_LEVEL_FIVE;
     bool may_have_none = is_level_5 && change->has_earlier_rules; /* a restore */
     bool is_valid = change->n_roles <= USER_ROLES_MAX &&
                     (change->n_roles + change->n_rules > 0 || may_have_none);
@@ -162,7 +162,7 @@ static int add_token(struct draft *draft, const Railgun__Access *change)
     *token = (Railgun__UserToken){MESSAGE(user_token), .token_id = given->token_id,
                                   WITH(hash, given->hash), WITH(created_us, draft->now_us)};
     token->has_scram =
-        draft->level >= CLUSTER_LEVEL_JOBS && given->scram.len == SCRAM_VERIFIERS_SIZE;
+        draft->level >= CLUSTER_LEVEL_FOUR && given->scram.len == SCRAM_VERIFIERS_SIZE;
     token->scram = given->scram;
     token->has_expires_us = change->has_ttl_ms;
     token->expires_us = change->has_ttl_ms ? draft->now_us + change->ttl_ms * 1000 : 0;
@@ -211,7 +211,7 @@ int draft_name_user(struct draft *self, char *name, char *namespace_)
 static int add_user(struct draft *draft, const Railgun__Access *change)
 {
     int result = draft_name_user(draft, change->user, change->namespace_);
-    if (result == 0 && draft->level >= CLUSTER_LEVEL_SIZES) { /* older releases ignore these */
+    if (result == 0 && draft->level >= CLUSTER_LEVEL_FIVE) { /* older releases ignore these */
         result = draft_restore_bindings(draft, change);
         result = result != 0 ? result : draft_add_acls(draft, change);
     }
@@ -226,7 +226,7 @@ static int draft_change(struct draft *draft, const Railgun__Access *change)
         return before == NULL ? add_user(draft, change)
                               : draft_refuse(draft, ERR_DIFFERS, "there is a user of this name");
     }
-    if (change->op >= RAILGUN__ACCESS__OP__BIND && draft->level < CLUSTER_LEVEL_SIZES) {
+    if (change->op >= RAILGUN__ACCESS__OP__BIND && draft->level < CLUSTER_LEVEL_FIVE) {
         return draft_refuse(draft, ERR_UNSUPPORTED, "a user with an outside identity or an ACL");
     }
     if (change->op >= RAILGUN__ACCESS__OP__ADD_ACLS &&

@@ -17,8 +17,8 @@ enum {
     CLUSTER_LEVEL_REPAIR = 3, /* catalogue and streams can begin again without a majority */
     CLUSTER_LEVEL_PLAN = 3,   /* zones, settings, five replicas; replicas move by themselves */
     CLUSTER_LEVEL_GROUPS = 3, /* transactions, keyed groups, pushes, and what the gateways need */
-    CLUSTER_LEVEL_JOBS = 4,   /* all that version 0.2.0 would misread */
-    CLUSTER_LEVEL_SIZES = 5,  /* all that version 0.3.0 would misread */
+    CLUSTER_LEVEL_FOUR = 4,   /* all that version 0.2.0 would misread */
+    CLUSTER_LEVEL_FIVE = 5,   /* all that version 0.3.0 would misread */
     CLUSTER_LEVEL_AMEND = 6,  /* the catalogue makes up for changes that it has lost */
     CLUSTER_LEVEL_NEWEST = 6, /* the highest one of this version */
     CLUSTER_SKIPPED_MAX = 64,
@@ -48,7 +48,7 @@ enum {
 struct cluster_settings {
     uint32_t repair_after_ms; /* read it with cluster_repair_after_ms */
     uint32_t leaves;          /* read it with cluster_leaves */
-    uint64_t copy_rate;       /* read it with cluster_copy_rate; 0 below CLUSTER_LEVEL_SIZES */
+    uint64_t copy_rate;       /* read it with cluster_copy_rate; 0 below CLUSTER_LEVEL_FIVE */
     bool is_balance_off;
 };
 

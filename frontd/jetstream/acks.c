@@ -38,7 +38,7 @@ static bool fits(const struct jet_member *self, uint64_t tag, uint64_t ns)
     /* a node with version 0.2.0 sends only the part of the tag that is in the time */
     return tag == self->group_id % TAGS ||
            (tag == self->group_id % JET_NS_PER_US &&
-            catalog_mode(self->jet->frontd->catalog)->level < CLUSTER_LEVEL_JOBS);
+            catalog_mode(self->jet->frontd->catalog)->level < CLUSTER_LEVEL_FOUR);
 }
 
 /* The member that passes an acknowledgement on, or NULL. The caller waits until it is attached. */

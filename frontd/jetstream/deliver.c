@@ -79,7 +79,7 @@ static void nack(struct jet_member *self, uint64_t offset, uint32_t field, uint6
 
 static void postpone(struct jet_member *self, uint64_t offset, uint64_t ms)
 {
-    bool may_be_long = catalog_mode(self->jet->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+    bool may_be_long = catalog_mode(self->jet->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
     nack(self, offset, NACK__DELAY_MS,
          min_u64(ms, may_be_long ? JET_DELAY_MS_MAX : JET_SPEC_WAIT_MS_MAX));
 }

@@ -150,7 +150,7 @@ static void filter_append(struct buf *out, struct span matchers)
 static bool is_usable(const struct jet_call *call, struct span filter)
 {
     return key_filter_check(filter) == NULL &&
-           (!key_filter_is_long(filter) || jet_has_level(call->jet, CLUSTER_LEVEL_SIZES));
+           (!key_filter_is_long(filter) || jet_has_level(call->jet, CLUSTER_LEVEL_FIVE));
 }
 
 /* Returns false if the history of all the request's subjects must be read. */

@@ -43,7 +43,7 @@ struct jet_events {
 /* An earlier release would pass them on to subscribers without the right (switch/screen.h). */
 static bool has_events(const struct frontd *frontd)
 {
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_SIZES ||
+    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FIVE ||
            frontd->peers->node_count <= 1;
 }
 

@@ -203,7 +203,7 @@ void jet_consumer_described(struct jet_call *call, const struct gateway_answer *
         info_answer(call, member->counted);
     } else if (left != 0 && (next < until || spec.filter.size != 0) &&
                (!is_long || has_time(call))) {
-        call->scan.only_counts = jet_has_level(call->jet, CLUSTER_LEVEL_JOBS);
+        call->scan.only_counts = jet_has_level(call->jet, CLUSTER_LEVEL_FOUR);
         call->scan.keeps_offsets = call->scan.needs_one = false;
         call->scan.bytes_max = next < until ? 0 : COUNTED_BYTES_MAX;
         call->scan.last_before = until;

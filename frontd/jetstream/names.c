@@ -44,7 +44,7 @@ bool jet_has_level(const struct jet *self, uint32_t level)
 
 bool jet_has_tables(const struct jet *self)
 {
-    return jet_has_level(self, CLUSTER_LEVEL_JOBS);
+    return jet_has_level(self, CLUSTER_LEVEL_FOUR);
 }
 
 void jet_key_append(struct buf *out, struct span stream, struct span group)

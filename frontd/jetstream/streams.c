@@ -140,7 +140,7 @@ static bool renews_queue(const struct jet_call *call, struct span spec,
 /* A node that is alone raises its level only for settings that need that. */
 static bool fit_to_level(const struct jet *jet, struct buf *spec, struct buf *problem)
 {
-    return catalog_mode(jet->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS ||
+    return catalog_mode(jet->frontd->catalog)->level >= CLUSTER_LEVEL_FOUR ||
            jet_stream_spec_lower(spec, problem) || jet_has_tables(jet);
 }
 

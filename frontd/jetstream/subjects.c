@@ -46,7 +46,7 @@ void jet_subjects_count(struct jet_call *call, const struct jet_object *request,
         call->offset = jet_number(request, "offset");
         call->scan.subjects = hash_new();
         call->scan.is_subject = true;
-        bool lists_first = jet_has_level(call->jet, CLUSTER_LEVEL_JOBS);
+        bool lists_first = jet_has_level(call->jet, CLUSTER_LEVEL_FOUR);
         call->scan.bytes_max = lists_first ? FEW_SUBJECTS_BYTES : 0;
         call->census.done = done;
         jet_scan(call, 0, buf_span(filter), lists_first, lists_first ? listed : done);

@@ -97,7 +97,7 @@ void jet_total_find(struct jet_call *call, jet_done_fn *done)
     call->census.until_ms = call->census.until_ms != 0 ? call->census.until_ms : now_ms + WAIT_MS;
     call->census.total = info.has_keys ? info.keys : last;
     if (!is_due(self, &info, now_ms) || now_ms >= call->census.until_ms ||
-        !jet_has_level(call->jet, CLUSTER_LEVEL_SIZES)) {
+        !jet_has_level(call->jet, CLUSTER_LEVEL_FIVE)) {
         done(call, &(struct gateway_answer){0});
         return;
     }

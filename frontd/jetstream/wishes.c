@@ -76,12 +76,12 @@ static void sizes_check(struct jet_wishes *self, const struct jet *jet,
                         " exceeds maximum allowed of 64k");
     } else if ((self->header_count > limits.headers_max ||
                 self->header_bytes > limits.header_bytes_max) &&
-               catalog_mode(jet->frontd->catalog)->level < CLUSTER_LEVEL_JOBS) {
+               catalog_mode(jet->frontd->catalog)->level < CLUSTER_LEVEL_FOUR) {
         jet_wish_refuse(self, JET_TOO_LARGE, span_of("more than 32 headers, or 16 KiB of them,"),
                         " need cluster level 4");
     }
     /* an earlier gateway would deliver the message with another subject */
-    if (!jet_has_level(jet, CLUSTER_LEVEL_SIZES) && topic_check(message->subject) != NULL) {
+    if (!jet_has_level(jet, CLUSTER_LEVEL_FIVE) && topic_check(message->subject) != NULL) {
         jet_wish_refuse(self, JET_BAD_REQUEST, span_of("a subject over 255 bytes or 16 words"),
                         " needs cluster level 5");
     }

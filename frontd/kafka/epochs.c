@@ -23,7 +23,7 @@ static struct catalog_repair_view repair_of(const struct catalog_stream *stream)
 
 int64_t kafka_epoch(const struct kafka_call *call, const struct catalog_stream *stream)
 {
-    return catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS
+    return catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_FOUR
                ? first_epoch(stream) + (int64_t) repair_of(stream).count
                : -1;
 }

@@ -16,7 +16,7 @@ enum {
 
 static bool has_large_limits(const struct frontd *frontd)
 {
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_JOBS;
+    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FOUR;
 }
 
 /* A native client must be able to get each record in a frame. */
@@ -104,7 +104,7 @@ struct kafka_rules kafka_rules_of(const struct kafka_call *call,
 {
     struct span settings = partition->settings;
     unsigned codec = kafka_records_codec(partition->records);
-    bool has_level = catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+    bool has_level = catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
     struct kafka_rules rules = {
         .record_bytes_max = codec != PACKED_NONE ? unpacked_record_bytes_max(settings) : UINT64_MAX,
         .times = allowed_times(partition),

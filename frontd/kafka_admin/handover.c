@@ -78,12 +78,12 @@ static const struct roster *roster_of(const struct frontd *frontd, const struct 
 
 bool handover_is_on(const struct frontd *frontd)
 {
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_JOBS;
+    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FOUR;
 }
 
 bool handover_is_level_5(const struct frontd *frontd)
 {
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
 }
 
 void handover_name(const struct roster *roster, struct buf *out)

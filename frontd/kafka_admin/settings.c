@@ -13,12 +13,12 @@ enum { SETTINGS_SIZE_MAX = 8192 };
 
 static bool can_compact(const struct frontd *frontd)
 {
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_JOBS;
+    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FOUR;
 }
 
 bool settings_have_notes(const struct frontd *frontd)
 {
-    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
 }
 
 /* --- one line --- */

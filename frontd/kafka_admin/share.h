@@ -14,7 +14,7 @@
 
 static inline bool share_has_level(const struct kafka_call *call)
 {
-    return catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+    return catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
 }
 
 /* --- share_members.c --- */

@@ -73,7 +73,7 @@ static void ensure_table(struct kafka_call *call, bool is_on_disk)
 static void txn_begin(struct kafka_call *call, txn_decide_fn *decide, kafka_step_fn *next)
 {
     struct txn_change *change = call->state;
-    bool is_on_disk = catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+    bool is_on_disk = catalog_mode(call->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
     LOCAL_BUF(key);
     change->key = kafka_keep(call, kafka_txn_key(change->id, &key));
     change->decide = decide;

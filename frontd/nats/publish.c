@@ -149,7 +149,7 @@ static inline const char *add(struct nats_client *self, const struct nats_messag
 /* Do all nodes pass on folded subjects, and any number of headers? */
 static bool has_wide_limits(const struct frontd *frontd)
 {
-    uint32_t least = frontd->peers->node_count > 1 ? CLUSTER_LEVEL_SIZES : CLUSTER_LEVEL_GROUPS;
+    uint32_t least = frontd->peers->node_count > 1 ? CLUSTER_LEVEL_FIVE : CLUSTER_LEVEL_GROUPS;
     return catalog_mode(frontd->catalog)->level >= least;
 }
 

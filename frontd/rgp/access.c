@@ -370,7 +370,7 @@ int handle_access(struct session *self, const struct frame_view *view, const Rai
         return list(self, view, access);
     }
     if (self->frontd->peers->node_count > 1 && has_new_rules(access)) {
-        result = session_need_level_of(self, view, CLUSTER_LEVEL_SIZES,
+        result = session_need_level_of(self, view, CLUSTER_LEVEL_FIVE,
                                        "a user with over 16 rules, a prefix, txn: or subject:");
         if (result != 0) {
             return result > 0 ? 0 : result;

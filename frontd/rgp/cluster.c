@@ -279,7 +279,7 @@ static int need_level(struct session *self, const struct frame_view *view,
 {
     return cluster->op == OP(SET) && cluster_settings_view(cluster->settings).has_copy_rate &&
                    catalog_is_known(self->frontd->catalog)
-               ? session_need_level_of(self, view, CLUSTER_LEVEL_SIZES, "copy_rate")
+               ? session_need_level_of(self, view, CLUSTER_LEVEL_FIVE, "copy_rate")
                : 0;
 }
 

@@ -176,7 +176,7 @@ static int deadlines_need_level(struct session *self, const struct frame_view *v
                                 const Railgun__Consume *consume)
 {
     return consume->has_strict_deadlines && consume->strict_deadlines != consume->counts_remaining
-               ? session_need_level_of(self, view, CLUSTER_LEVEL_SIZES, "strict_deadlines")
+               ? session_need_level_of(self, view, CLUSTER_LEVEL_FIVE, "strict_deadlines")
                : 0;
 }
 

@@ -33,7 +33,7 @@ int wrap_group_control(struct session *self, const struct frame_view *view,
         return session_refuse_step(self, view, ERR_DENIED, "only pushd reports on a push");
     }
     if (control->report != NULL && control->report->answer != NULL &&
-        catalog_mode(self->frontd->catalog)->level < CLUSTER_LEVEL_JOBS) {
+        catalog_mode(self->frontd->catalog)->level < CLUSTER_LEVEL_FOUR) {
         control->report->answer[0] = '\0'; /* an older frontd would show it to everybody */
     }
     const struct catalog_group *group = catalog_find_group(self->frontd->catalog, stream, name);

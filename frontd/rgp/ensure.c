@@ -167,7 +167,7 @@ int handle_undelete(struct session *self, const struct frame_view *view,
         if (!catalog_is_known(self->frontd->catalog)) {
             return session_refuse(self, view, ERR_NO_QUORUM, "this node is starting");
         }
-        int result = session_need_level_of(self, view, CLUSTER_LEVEL_SIZES, "a new name");
+        int result = session_need_level_of(self, view, CLUSTER_LEVEL_FIVE, "a new name");
         if (result != 0) {
             return result > 0 ? 0 : result;
         }

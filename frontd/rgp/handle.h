@@ -19,7 +19,7 @@ enum { GATEWAY_OVERHEAD_MAX = 1 << 20 };
 static inline struct es_limits message_limits(const struct frontd *frontd, uint64_t bytes,
                                               bool is_from_nats)
 {
-    bool is_wide = is_from_nats && (catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_SIZES ||
+    bool is_wide = is_from_nats && (catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_FIVE ||
                                     frontd->peers->node_count <= 1);
     struct es_limits limits = is_wide ? es_limits_accepted() : es_limits_default();
     limits.message_bytes_max = bytes + (is_from_nats ? GATEWAY_OVERHEAD_MAX : 0);

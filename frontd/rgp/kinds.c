@@ -68,7 +68,7 @@ static const struct frame_kind kinds[] = {
     [BODY(READ)] = {ACCESS_SUB, ABOUT_STREAM, .handle = handle_read},
     [BODY(READ_STATE)] = {ACCESS_SUB, ABOUT_STREAM,
                           .logd = {BUS(LOG_READ_STATE), BODY(READ_STATE_OK),
-                                   .level = CLUSTER_LEVEL_JOBS, .is_safe = true}},
+                                   .level = CLUSTER_LEVEL_FOUR, .is_safe = true}},
     [BODY(WATCH)] = {ACCESS_SUB, ABOUT_STREAM_GROUP, .handle = handle_watch},
     [BODY(ES_SUBSCRIBE)] = {ACCESS_SUB, ABOUT_TOPICS, .in_place = handle_es_subscribe},
     [BODY(CONSUME)] = {ACCESS_CONSUME, ABOUT_STREAM_GROUP, .handle = handle_consume,
@@ -96,7 +96,7 @@ static const struct frame_kind kinds[] = {
     [BODY(PURGE)] = {ACCESS_MANAGE, ABOUT_STREAM,
                      .logd = {BUS(LOG_PURGE), BODY(PURGE_OK), .problem = purge_problem}},
     [BODY(REMOVE)] = {ACCESS_MANAGE, ABOUT_STREAM,
-                      .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK), .level = CLUSTER_LEVEL_JOBS}},
+                      .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK), .level = CLUSTER_LEVEL_FOUR}},
     [BODY(TRANSACT)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_transact},
     [BODY(RESTORE)] = {ACCESS_MANAGE, ABOUT_STREAM, .in_place = handle_restore,
                        .is_logged = restore_is_logged},
@@ -140,7 +140,7 @@ const struct frame_kind *frame_kind_of(const struct frame_view *view)
     static const struct frame_kind open = {ACCESS_PUB, ABOUT_STREAM, .handle = handle_transact};
     static const struct frame_kind list = {ACCESS_SUB, ABOUT_STREAM,
                                            .logd = {BUS(LOG_TRANSACT), BODY(TRANSACT_OK),
-                                                    .level = CLUSTER_LEVEL_JOBS, .is_safe = true}};
+                                                    .level = CLUSTER_LEVEL_FOUR, .is_safe = true}};
     uint32_t op = view->field == BODY(TRANSACT) ? transact_view(view->body).op : 0;
     if (op == RAILGUN__TRANSACT__OP__OPEN || op == RAILGUN__TRANSACT__OP__LIST) {
         return op == RAILGUN__TRANSACT__OP__OPEN ? &open : &list;

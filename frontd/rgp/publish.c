@@ -84,7 +84,7 @@ static int publish_need_level(struct session *self, const struct frame_view *vie
 static int publish_need_tables(struct session *self, const struct frame_view *view,
                                const struct publish_view *publish)
 {
-    if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS) {
+    if (catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_FOUR) {
         return 0;
     }
     struct expect_view expect = expect_view(publish->expect);
@@ -94,7 +94,7 @@ static int publish_need_tables(struct session *self, const struct frame_view *vi
     while (!is_new && self->frontd->peers->node_count > 1 && batch_next(&rest, &record) == 1) {
         is_new = record.replaces || record.has_ttl_ms;
     }
-    return is_new ? session_need_level_of(self, view, CLUSTER_LEVEL_JOBS,
+    return is_new ? session_need_level_of(self, view, CLUSTER_LEVEL_FOUR,
                                           "a publish with key_offset, replaces or ttl_ms")
                   : 0;
 }
@@ -104,14 +104,14 @@ static int publish_need_conditions(struct session *self, const struct frame_view
                                    const struct publish_view *publish)
 {
     if (publish->expect.size == 0 ||
-        catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES) {
+        catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE) {
         return 0;
     }
     struct expect_view expect = expect_view(publish->expect);
     return expect.has_filter || expect.has_and_next_offset || expect.has_and_last_id ||
                    expect.new_key
                ? session_need_level_of(
-                     self, view, CLUSTER_LEVEL_SIZES,
+                     self, view, CLUSTER_LEVEL_FIVE,
                      "a publish with several conditions, or with wildcards in one")
                : 0;
 }

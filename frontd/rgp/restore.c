@@ -43,7 +43,7 @@ int handle_restore(struct session *self, const struct frame_view *view, struct p
         result = stored_admit(self, view, stream, (struct span){0}, false);
     }
     if (result == 0 && (restore.skips.count != 0 || restore.has_removed)) {
-        result = session_need_level_of(self, view, CLUSTER_LEVEL_JOBS, "restoring removed records");
+        result = session_need_level_of(self, view, CLUSTER_LEVEL_FOUR, "restoring removed records");
     }
     return result != 0 ? result : pass_pinned(self, view, &RESTORE, stream, RESTORE__STREAM_ID);
 }
@@ -58,7 +58,7 @@ int handle_copy(struct session *self, const struct frame_view *view, struct payl
     if (copy_view_check(view->body, &copy) != 0) {
         return ERR_PROTOCOL;
     }
-    int result = session_need_level_of(self, view, CLUSTER_LEVEL_JOBS, "a mirror");
+    int result = session_need_level_of(self, view, CLUSTER_LEVEL_FOUR, "a mirror");
     if (result == 0) {
         result =
             session_find_stream(self, view, copy.stream, copy.stream_id, ERR_NOT_FOUND, &stream);

@@ -205,7 +205,7 @@ int transact_admit(struct session *self, const struct frame_view *view)
     if (strcmp(self->outlet->protocol, "kafka") != 0 && !auth_allows(self, view, ACCESS_OPERATE)) {
         return 1;
     }
-    return session_need_level_of(self, view, CLUSTER_LEVEL_JOBS, "a Kafka transaction");
+    return session_need_level_of(self, view, CLUSTER_LEVEL_FOUR, "a Kafka transaction");
 }
 
 int handle_transact(struct session *self, const struct frame_view *view,

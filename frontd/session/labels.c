@@ -23,8 +23,8 @@ struct change {
 
 static enum gateway_form form_of_level(const struct session *session)
 {
-    return catalog_mode(session->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES ? GATEWAY_AS_FIELDS
-                                                                                : GATEWAY_AS_LABELS;
+    return catalog_mode(session->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE ? GATEWAY_AS_FIELDS
+                                                                               : GATEWAY_AS_LABELS;
 }
 
 static struct change change_of(const struct session *session, struct span body)

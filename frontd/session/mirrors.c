@@ -64,7 +64,7 @@ static bool is_own_change(const struct session *session, const struct frame_view
     if (view->field == FRAME__DELETE && head.kind == RAILGUN__KIND__KIND_STREAM) {
         struct delete_view ask = delete_view(view->body); /* to copy it anew; the same check */
         return span_is(ask.copy_of, session->mirror) && !ask.now &&
-               catalog_mode(session->frontd->catalog)->level >= CLUSTER_LEVEL_SIZES;
+               catalog_mode(session->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
     }
     return (view->field == FRAME__ENSURE || view->field == FRAME__DELETE) &&
            head.kind == RAILGUN__KIND__KIND_GROUP && span_is(owner, session->mirror);
@@ -73,7 +73,7 @@ static bool is_own_change(const struct session *session, const struct frame_view
 /* Is this a change with which the copier brings the outcomes of Kafka's transactions? */
 static bool brings_outcomes(const struct session *session, const struct frame_view *view)
 {
-    if (catalog_mode(session->frontd->catalog)->level < CLUSTER_LEVEL_SIZES) {
+    if (catalog_mode(session->frontd->catalog)->level < CLUSTER_LEVEL_FIVE) {
         return false;
     }
     if (view->field == FRAME__TRANSACT) {
@@ -136,12 +136,12 @@ bool mirrors_allow_ensure(struct session *session, const struct frame_view *view
         return true;
     }
     if (!auth_allows(session, view, ACCESS_OPERATE) ||
-        !spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS,
+        !spec_rights_allow_level(session, view, CLUSTER_LEVEL_FOUR,
                                  "a mirror or a frozen stream")) {
         return false;
     }
     if (spec != NULL && spec->mirror != NULL && span_of_field(spec->mirror->exclude).size != 0 &&
-        !spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "mirror.exclude")) {
+        !spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE, "mirror.exclude")) {
         return false;
     }
     bool is_new = spec != NULL && spec->mirror != NULL &&

@@ -249,16 +249,16 @@ bool spec_rights_allow_keys(struct session *session, const struct frame_view *vi
                             const Railgun__GroupSpec *spec)
 {
     if (spec != NULL && key_filter_is_long(span_of_field(spec->filter))) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "such a long filter");
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE, "such a long filter");
     }
     if (spec != NULL && !spec->copied && is_share(spec)) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "a share group");
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE, "a share group");
     }
     if (spec != NULL && (spec->on_crash != 0 || spec->isolate_ms != 0)) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES, "on_crash or isolate");
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE, "on_crash or isolate");
     }
     if (spec != NULL && spec->push != NULL && span_of_field(spec->push->headers).size != 0) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS, "a push with headers");
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FOUR, "a push with headers");
     }
     if (spec != NULL && (spec->mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED ||
                          span_of_field(spec->filter).size != 0)) {
@@ -289,14 +289,14 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
     }
     /* An older raftd would ignore these settings, and make an ordinary stream. */
     if (spec != NULL && spec->recompress) {
-        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_SIZES,
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE,
                                        "a stream with recompress");
     }
     if (spec != NULL &&
         (spec->table || spec->refuse_when_full || spec->remove_acked || spec->per_key != 0 ||
          spec->tombstone_ms != 0 || spec->compact_after_ms != 0)) {
         return spec_rights_allow_level(
-            session, view, CLUSTER_LEVEL_JOBS,
+            session, view, CLUSTER_LEVEL_FOUR,
             "a stream with table, per_key, refuse_when_full or remove_acked");
     }
     return is_plain || spec_rights_allow_level(session, view, CLUSTER_LEVEL_GROUPS,

@@ -259,7 +259,7 @@ void to_logd_publish(struct to_logd *self, struct request *request,
         pb_append_varint(meta, LOG_PUBLISH__AFTER, publish->after);
     }
     if (request->session != NULL && (request->session->outlet->checks_limits || publish->large) &&
-        catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_JOBS) {
+        catalog_mode(self->frontd->catalog)->level >= CLUSTER_LEVEL_FOUR) {
         pb_append_varint(meta, LOG_PUBLISH__LARGE, 1);
     }
     VIEW_WRITE(meta, log_publish, WITH(revision, catalog_revision(self->frontd->catalog)),

@@ -117,7 +117,7 @@ void sieve_destroy(struct sieve **self)
 const char *sieve_problem(const struct sieve *self, const struct frontd *frontd)
 {
     return self != NULL && self->exclusions.size != 0 && frontd->peers->node_count > 1 &&
-                   catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_SIZES
+                   catalog_mode(frontd->catalog)->level < CLUSTER_LEVEL_FIVE
                ? "matcher: a rule denies some of its topics; in a group, that needs cluster level 5"
                : NULL;
 }

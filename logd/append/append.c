@@ -95,7 +95,7 @@ uint64_t append_open_count(const struct append *self)
 static bool is_urgent(const struct publish *publish, const struct log_publish_view *ask)
 {
     return ask->urgent ||
-           (ask->has_expect && bus_link_level(publish->from) < CLUSTER_LEVEL_SIZES &&
+           (ask->has_expect && bus_link_level(publish->from) < CLUSTER_LEVEL_FIVE &&
             kafka_txn_is_urgent(stream_name(publish->stream), ask->expect, publish->batch.bytes));
 }
 

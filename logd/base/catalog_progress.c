@@ -17,8 +17,8 @@ bool logd_catalog_is_complete(const struct logd *self)
 {
     const struct catalog_progress *progress = &self->catalog_progress;
     /* A frontd of version 0.3.0 counts on the lease when it confirms a queue's new group. */
-    bool has_heard = logd_has_level(self, CLUSTER_LEVEL_SIZES) ? progress->has_read
-                                                               : logd_catalog_is_leased(self);
+    bool has_heard = logd_has_level(self, CLUSTER_LEVEL_FIVE) ? progress->has_read
+                                                              : logd_catalog_is_leased(self);
     return self->catalog == NULL || (has_heard && !progress->in_snapshot && !progress->went_back &&
                                      progress->revision >= progress->revision_watched &&
                                      progress->revision >= progress->revision_heard);

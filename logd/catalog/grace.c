@@ -89,7 +89,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     size_t capacity = 0;
     bool is_full = (fitness_problems(logd->fitness) & FITNESS_FULL_DISK) != 0;
     bool is_due = is_full && self->was_full && link != NULL && !logd->mode.is_on_hold &&
-                  logd->mode.level >= CLUSTER_LEVEL_JOBS;
+                  logd->mode.level >= CLUSTER_LEVEL_FOUR;
     self->was_full = false;
     STREAM_EACH (logd, stream) {
         if (!stream_is_closed(stream)) {

@@ -157,7 +157,7 @@ void removed_add(struct logd *self, uint64_t log_group, uint32_t incarnation)
 /* Not logd_has_level: the list may be written before the catalogue is watched. */
 static bool may_have_ranges(const struct logd *self)
 {
-    return journal_version(self->journal) >= cluster_journal_version(CLUSTER_LEVEL_SIZES);
+    return journal_version(self->journal) >= cluster_journal_version(CLUSTER_LEVEL_FIVE);
 }
 
 /* Is there no stream with this number, which was given out? Then there never will be. */

@@ -107,7 +107,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
                                                                   : attach->ask.counts_remaining;
     if (member->share.is_jetstream) { /* max_in_flight keeps the order during delays */
         group_count_delayed(hosted->group);
-        if (logd_has_level(logd, CLUSTER_LEVEL_SIZES)) {
+        if (logd_has_level(logd, CLUSTER_LEVEL_FIVE)) {
             group_begin_counting(hosted->group);
         }
     }

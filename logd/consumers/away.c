@@ -18,7 +18,7 @@ enum {
 static bool may_note(const struct hosted *hosted)
 {
     return !hosted->is_in_memory &&
-           logd_has_level(stream_logd(hosted->groups->stream), CLUSTER_LEVEL_SIZES);
+           logd_has_level(stream_logd(hosted->groups->stream), CLUSTER_LEVEL_FIVE);
 }
 
 /* In another history, the same offsets may be other records. */

@@ -81,7 +81,7 @@ static int part_check(const struct groups *self, const struct group_state *state
         (state->incoming.size == 0 || part.at < state->incoming.size)) {
         return 1;
     }
-    if (part.is_patch && !logd_has_level(self->stream->logd, CLUSTER_LEVEL_SIZES)) {
+    if (part.is_patch && !logd_has_level(self->stream->logd, CLUSTER_LEVEL_FIVE)) {
         return ERR_UNSUPPORTED;
     }
     if (!group_copied_follows(state, &part) || (part.is_patch && state->copied_sum == 0)) {

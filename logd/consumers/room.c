@@ -99,7 +99,7 @@ bool groups_hear_gateway(struct groups *self, const struct log_group_control_vie
         }
         return true;
     }
-    if (note.used_us == 0 && logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_SIZES)) {
+    if (note.used_us == 0 && logd_has_level(stream_logd(self->stream), CLUSTER_LEVEL_FIVE)) {
         note.used_us = now_us;
         set_note(self, hosted, &note);
     }

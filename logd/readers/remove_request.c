@@ -143,7 +143,7 @@ static int propose(struct remove_request *self, struct stream *stream, struct an
     if (stream_is_gone(stream) || stream->logd->draining) {
         return stream_is_gone(stream) ? ERR_STREAM_DELETED : stream_leave_error(stream);
     }
-    if (stream->next_offset < self->after || !logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS)) {
+    if (stream->next_offset < self->after || !logd_has_level(stream->logd, CLUSTER_LEVEL_FOUR)) {
         return ERR_AGAIN; /* frontd may have heard of the level first */
     }
     if ((!is_by_key || self->keep != 0) && table_is_too_large(stream)) {

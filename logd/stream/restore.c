@@ -60,7 +60,7 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
     int error = restore_view_read(request, &self->ask);
     error = error == 0 ? next_mark(self) : error;
     if (error == 0 && self->ask.batch.size != 0) {
-        if (logd_has_level(logd, CLUSTER_LEVEL_JOBS)) {
+        if (logd_has_level(logd, CLUSTER_LEVEL_FOUR)) {
             limits = large_limits(limits, logd->options.journal.file_bytes);
         }
         limits.batch_bytes_max = UINT32_MAX; /* a larger one is split */
@@ -78,11 +78,11 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
         error = ERR_BAD_REQUEST;
     }
     if (error == 0 && (self->ask.skips.count != 0 || self->ask.has_removed) &&
-        !logd_has_level(logd, CLUSTER_LEVEL_JOBS)) {
+        !logd_has_level(logd, CLUSTER_LEVEL_FOUR)) {
         ret_refusal->detail = "removed records need level 4";
         error = ERR_UNSUPPORTED;
     }
-    if (error == 0 && !logd_has_level(logd, CLUSTER_LEVEL_SIZES) && has_packed(self->ask.stored)) {
+    if (error == 0 && !logd_has_level(logd, CLUSTER_LEVEL_FIVE) && has_packed(self->ask.stored)) {
         ret_refusal->detail = "compressed Kafka batches need level 5: adminctl cluster upgrade";
         error = ERR_UNSUPPORTED;
     }
@@ -296,7 +296,7 @@ static int restore_propose(struct restoring *self)
     }
     if (self->ask.fork != 0 && self->ask.fork <= stream->next_proposed && !stream->is_copy &&
         name_check(self->ask.mirror) == NULL && self->ask.source_id.size <= sizeof(struct uuid) &&
-        logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES)) {
+        logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE)) {
         return copy_propose(stream, &(struct copy_info_view){.mirror = self->ask.mirror,
                                                              .source_id = self->ask.source_id,
                                                              .source_end = self->ask.fork,
@@ -336,11 +336,11 @@ static void answer(const struct stream *stream, uint64_t ticket)
     buf_reset(meta);
     if (stream->is_restoring) {
         VIEW_WRITE(meta, restore_ok, WITH(next_offset, stream->next_offset),
-                   .takes_skips = logd_has_level(stream->logd, CLUSTER_LEVEL_JOBS));
+                   .takes_skips = logd_has_level(stream->logd, CLUSTER_LEVEL_FOUR));
     } else {
         type = RAILGUN__BUS_TYPE__BUS_LOG_COPY;
         VIEW_WRITE(meta, copy_ok, WITH(next_offset, stream->next_offset),
-                   .takes_sizes = logd_has_level(stream->logd, CLUSTER_LEVEL_SIZES));
+                   .takes_sizes = logd_has_level(stream->logd, CLUSTER_LEVEL_FIVE));
         copy_append_info(stream, COPY_OK__COPY, meta);
     }
     answer_ok(stream->logd, ticket, type, buf_span(meta), NULL);

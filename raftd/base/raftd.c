@@ -174,7 +174,7 @@ static int raftd_log(struct raftd *self, Railgun__CatalogCommand *command, uint6
     scan_pack(&packed, &command->base);
     /* A raftd stops for good at a command that it cannot read. Earlier releases read commands with
      * the limits for strangers. */
-    bool has_older = catalog_level(self->parts.catalog) < CLUSTER_LEVEL_SIZES;
+    bool has_older = catalog_level(self->parts.catalog) < CLUSTER_LEVEL_FIVE;
     int error =
         scan_check(buf_span(&packed), command->base.descriptor, has_older ? NULL : &scan_own);
     if (error != 0) {

@@ -302,7 +302,7 @@ const char *catalog_subjects_problem(const struct catalog *self, struct span nam
 static bool keeps_subjects(const struct catalog *self, const struct spec *current,
                            const struct spec *next)
 {
-    return self->mode.level >= CLUSTER_LEVEL_SIZES && current != NULL &&
+    return self->mode.level >= CLUSTER_LEVEL_FIVE && current != NULL &&
            !spec_field_differs(current, next, SPEC_STREAM_SUBJECTS);
 }
 

@@ -21,7 +21,7 @@ static struct span dlq_name(const struct spec *spec)
  * record can go round by itself. */
 static bool may_chain(const struct catalog *self, const struct spec *group)
 {
-    return self->mode.level >= CLUSTER_LEVEL_SIZES &&
+    return self->mode.level >= CLUSTER_LEVEL_FIVE &&
            kafka_is_share_group(span_of(spec_text(group, SPEC_GROUP_GATEWAY))) &&
            group->numbers[SPEC_GROUP_DLQ_MAX_AGE] == 0 &&
            group->numbers[SPEC_GROUP_DLQ_MAX_DISTANCE] == 0;
@@ -159,7 +159,7 @@ static void create(struct catalog *self, const struct ensure_request *request,
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_MODE, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_WINDOW, DEAD_WINDOW_MS);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_SHRINK_WHEN_FULL, 1);
-    if (self->mode.level >= CLUSTER_LEVEL_SIZES) {
+    if (self->mode.level >= CLUSTER_LEVEL_FIVE) {
         note_topic(stream, group);
     }
     spec_fill(&stream->spec);

@@ -289,7 +289,7 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     bool has_id = catalog_read_id(what->has_stream_id, what->stream_id, &id);
     struct catalog_stream *deleted = NULL;
     struct span namespace_ = span_of(message->namespace_);
-    bool renames = self->mode.level >= CLUSTER_LEVEL_SIZES && what->new_name != NULL &&
+    bool renames = self->mode.level >= CLUSTER_LEVEL_FIVE && what->new_name != NULL &&
                    strcmp(what->new_name, what->name) != 0;
     struct catalog_stream *living =
         catalog_stream_of(self, namespace_, span_of(renames ? what->new_name : what->name));

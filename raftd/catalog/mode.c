@@ -45,7 +45,7 @@ int catalog_apply_mode(struct catalog *self, const Railgun__CatalogModeChange *m
         LOCAL_BUF(settings);
         /* An older leader passes on what it does not know. All nodes must ignore that alike. */
         Railgun__ClusterSettings known = *message->settings;
-        known.has_copy_rate = known.has_copy_rate && self->mode.level >= CLUSTER_LEVEL_SIZES;
+        known.has_copy_rate = known.has_copy_rate && self->mode.level >= CLUSTER_LEVEL_FIVE;
         scan_pack(&settings, &known.base);
         /* the values were checked before the command was proposed */
         (void) cluster_settings_change(&self->mode.settings, buf_span(&settings));

@@ -234,7 +234,7 @@ void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *
     if (outcome->error != 0) {
         return;
     }
-    next.repair.lost_from = catalog_level(self) >= CLUSTER_LEVEL_JOBS ? next.repair.lost_from : 0;
+    next.repair.lost_from = catalog_level(self) >= CLUSTER_LEVEL_FOUR ? next.repair.lost_from : 0;
     next.members[0] = next.wanted.items[0];
     next.incarnation = next.members[0].incarnation;
     next.report = next.repair.term << 32; /* reports of lost leaders are old now */

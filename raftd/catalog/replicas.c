@@ -158,7 +158,7 @@ static int place(const struct catalog *self, struct catalog_stream *stream,
             find(next.members, next.member_count, replica->node, replica->incarnation) != NULL;
     }
     /* An only replica that moves still gets the others that are due. */
-    bool still_grows = count == 1 && self->mode.level >= CLUSTER_LEVEL_SIZES &&
+    bool still_grows = count == 1 && self->mode.level >= CLUSTER_LEVEL_FIVE &&
                        catalog_stream_replicas_due(stream) > 1;
     stream->grows = stream->grows || (still_grows && stream->placement == NULL);
     if (stream->placement == NULL) {

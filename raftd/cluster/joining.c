@@ -233,7 +233,7 @@ static void decide(struct joining *self, uint64_t asker, bool is_passed, struct 
     }
     if (error == 0 && node.machine[0] != '\0') {
         LOCAL_BUF(detail); /* the answer has no room for it */
-        error = level_need(self->raftd, CLUSTER_LEVEL_SIZES, "cluster.machine", &detail);
+        error = level_need(self->raftd, CLUSTER_LEVEL_FIVE, "cluster.machine", &detail);
     }
     if (error == 0 && token == 0) {
         error = admit_secret(self, &token);

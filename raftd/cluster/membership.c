@@ -161,7 +161,7 @@ static void identity_name_machine(struct membership *self, const struct cluster_
                      self->options.machine);
         }
         self->has_warned = true;
-    } else if (is_given && catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_SIZES) {
+    } else if (is_given && catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_FIVE) {
         name = self->options.machine;
     } else if (is_given && known != NULL && self->known_count > 1 && !self->has_warned) {
         self->has_warned = true;
@@ -189,7 +189,7 @@ void membership_announce(struct membership *self)
         memcpy(node->nats, self->nats, sizeof(node->nats));
         memcpy(node->kafka, self->kafka, sizeof(node->kafka));
     }
-    if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_SIZES) {
+    if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_FIVE) {
         memcpy(node->nats_websocket, self->websocket, sizeof(node->nats_websocket));
     }
     const struct cluster_node *known = cluster_table_find(table, node->node);

@@ -269,7 +269,7 @@ static void add_push_lost(struct decision *self, const struct catalog_stream *st
                           const struct daemon_problem_view *problem)
 {
     struct span name = problem->cause;
-    if (stream != NULL && catalog_level(self->input->catalog) >= CLUSTER_LEVEL_JOBS) {
+    if (stream != NULL && catalog_level(self->input->catalog) >= CLUSTER_LEVEL_FOUR) {
         reasons_add(self->reasons, about(REASON_PUSH_LOST, 0),
                     "pushes of stream %s, such as '%.*s', have lost %" PRIu64
                     " records: retention or a purge has removed them first",

@@ -219,7 +219,7 @@ void plan_io_read(struct plan *plan, const struct catalog *catalog, const struct
     (void) cluster_machines(table, self.machines); /* the plan counts them itself */
     plan->settings = catalog_mode(catalog)->settings;
     plan->is_old_level = catalog_level(catalog) < CLUSTER_LEVEL_PLAN;
-    plan->keeps_singles = catalog_level(catalog) < CLUSTER_LEVEL_SIZES;
+    plan->keeps_singles = catalog_level(catalog) < CLUSTER_LEVEL_FIVE;
     plan->is_on_hold = catalog_is_on_hold(catalog);
     plan->node_count = is_alone ? 1 : table->node_count;
     plan->nodes = MEM_NEW_ARRAY(plan->node_count, struct plan_node);

@@ -121,7 +121,7 @@ static bool leaves_two_machines(struct reconciler *self, const struct plan_node 
     struct daemon_report_view logd;
     LOCAL_BUF(reason);
     if (!node->is_removing || plan->machines != CATALOG_REPLICAS_USUAL ||
-        catalog_level(raftd_catalog(self->raftd)) < CLUSTER_LEVEL_SIZES || plan->is_on_hold ||
+        catalog_level(raftd_catalog(self->raftd)) < CLUSTER_LEVEL_FIVE || plan->is_on_hold ||
         node->movable != 0 || plan->moving != 0 || plan->change_count != 0) {
         return false;
     }

@@ -28,8 +28,8 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
     LOCAL_BUF(change);
     const char *feature = NULL; /* why the level before this one is not enough */
     uint32_t level = catalog_level(raftd_catalog(self));
-    if (level < CLUSTER_LEVEL_SIZES && restores_level_5(request)) {
-        level = CLUSTER_LEVEL_SIZES;
+    if (level < CLUSTER_LEVEL_FIVE && restores_level_5(request)) {
+        level = CLUSTER_LEVEL_FIVE;
         feature = "a user that was saved at level 5";
     }
     for (;; level++) {
@@ -38,7 +38,7 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
         if (error == 0) {
             return feature != NULL ? level_need(self, level, feature, problem) : 0;
         }
-        if (level >= CLUSTER_LEVEL_SIZES) {
+        if (level >= CLUSTER_LEVEL_FIVE) {
             buf_append_text(problem, detail);
             return error;
         }

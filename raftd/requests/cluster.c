@@ -88,7 +88,7 @@ static int settings_change(struct raftd *self, struct call *call)
     }
     int error =
         request->settings->has_copy_rate
-            ? level_need(self, CLUSTER_LEVEL_SIZES, "copy_rate", &call->detail)
+            ? level_need(self, CLUSTER_LEVEL_FIVE, "copy_rate", &call->detail)
             : level_need(self, CLUSTER_LEVEL_PLAN, "a setting of the cluster", &call->detail);
     if (error == 0) {
         change.settings = request->settings;

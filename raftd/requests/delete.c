@@ -73,7 +73,7 @@ int handle_delete(struct raftd *self, struct call *call)
         return call_refuse(call, ERR_DIFFERS, "a lost change may have undeleted the stream");
     }
     if (request->delete_->copy_of != NULL &&
-        catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_SIZES) {
+        catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_FIVE) {
         return call_refuse(call, ERR_UNSUPPORTED, "copy_of needs `adminctl cluster upgrade`");
     }
     LOCAL_BUF(key);
@@ -119,7 +119,7 @@ int handle_undelete(struct raftd *self, struct call *call)
     if (what->new_name != NULL && ensure_name_problem(what->new_name) != NULL) {
         return call_refuse(call, ERR_BAD_REQUEST, "new_name: not a valid name");
     }
-    if (what->new_name != NULL && catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_SIZES) {
+    if (what->new_name != NULL && catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_FIVE) {
         return call_refuse(call, ERR_UNSUPPORTED, "a new name needs `adminctl cluster upgrade`");
     }
     if (what->has_stream_id && what->stream_id.len != sizeof(struct uuid)) {

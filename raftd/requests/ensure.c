@@ -221,39 +221,39 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
         error = catch_up_admit(claim_catch_up(raftd_claim(self)), request, creates, problem);
     }
     if (error == 0 && spec_push_has_headers(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_JOBS, "a push with headers", problem);
+        error = need(self, CLUSTER_LEVEL_FOUR, "a push with headers", problem);
     }
     if (error == 0 && spec_uses_removal(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_JOBS,
+        error = need(self, CLUSTER_LEVEL_FOUR,
                      "a stream with table, per_key, refuse_when_full or remove_acked", problem);
     }
     if (error == 0 && spec_uses_mirrors(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_JOBS, "a mirror or a frozen stream", problem);
+        error = need(self, CLUSTER_LEVEL_FOUR, "a mirror or a frozen stream", problem);
     }
     if (error == 0 && spec_is_mirror(&request->wanted) &&
         strncmp(spec_text(&request->wanted, SPEC_STREAM_MIRROR_FROM), "tls:", 4) == 0) {
-        error = need(self, CLUSTER_LEVEL_SIZES, "a mirror from tls://", problem);
+        error = need(self, CLUSTER_LEVEL_FIVE, "a mirror from tls://", problem);
     }
     if (error == 0 && spec_has_long_filter(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_SIZES, "such a long filter", problem);
+        error = need(self, CLUSTER_LEVEL_FIVE, "such a long filter", problem);
     }
     if (error == 0 && request->wanted.kind == SPEC_STREAM &&
         request->wanted.numbers[SPEC_STREAM_RECOMPRESS] != 0) {
-        error = need(self, CLUSTER_LEVEL_SIZES, "a stream with recompress", problem);
+        error = need(self, CLUSTER_LEVEL_FIVE, "a stream with recompress", problem);
     }
     if (error == 0 && request->wanted.kind == SPEC_STREAM &&
         request->wanted.numbers[SPEC_STREAM_MIRROR_EXCLUDE] != 0) {
-        error = need(self, CLUSTER_LEVEL_SIZES, "mirror.exclude", problem);
+        error = need(self, CLUSTER_LEVEL_FIVE, "mirror.exclude", problem);
     }
     if (error == 0 && spec_uses_keys(&request->wanted)) {
         error = need(self, CLUSTER_LEVEL_GROUPS, "a keyed or filtered group", problem);
     }
     if (error == 0 && spec_has_crash_rules(&request->wanted)) {
-        error = need(self, CLUSTER_LEVEL_SIZES, "on_crash or isolate", problem);
+        error = need(self, CLUSTER_LEVEL_FIVE, "on_crash or isolate", problem);
     }
     const char *setting = spec_gateway_new_setting(&request->wanted);
     if (error == 0 && setting != NULL) {
-        error = need(self, CLUSTER_LEVEL_SIZES, setting, problem);
+        error = need(self, CLUSTER_LEVEL_FIVE, setting, problem);
     }
     if (error == 0 && spec_uses_labels(&request->wanted)) {
         error =
@@ -289,7 +289,7 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
     } else {
         if (for_transactions) { /* see to_raftd_raise_level in frontd */
             bool names_level = request->kind == SPEC_EXCHANGE &&
-                               request->version >= CLUSTER_LEVEL_JOBS &&
+                               request->version >= CLUSTER_LEVEL_FOUR &&
                                request->version <= CLUSTER_LEVEL_NEWEST;
             uint32_t level = names_level ? (uint32_t) request->version : CLUSTER_LEVEL_GROUPS;
             error = level_need(self, level, "this request", problem);
@@ -311,10 +311,10 @@ static int handle_ensure_decide(struct raftd *self, Railgun__CatalogEnsure *ensu
 static void handle_ensure_limit_to_level(const struct raftd *self, Railgun__Ensure *ensure)
 {
     uint32_t level = catalog_level(raftd_catalog(self));
-    if (ensure != NULL && ensure->stream != NULL && level < CLUSTER_LEVEL_JOBS) {
+    if (ensure != NULL && ensure->stream != NULL && level < CLUSTER_LEVEL_FOUR) {
         ensure->stream->has_restored_end = 0;
     }
-    if (ensure != NULL && level < CLUSTER_LEVEL_SIZES) {
+    if (ensure != NULL && level < CLUSTER_LEVEL_FIVE) {
         ensure->has_one_replica = 0;
     }
     if (ensure != NULL && level == CLUSTER_LEVEL_OLDEST) {

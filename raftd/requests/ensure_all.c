@@ -154,7 +154,7 @@ int handle_ensure_all(struct raftd *self, struct call *call)
     LOCAL_SECRET(message);
     LOCAL_SECRET(field);
     int error = 0;
-    bool has_level = catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_SIZES;
+    bool has_level = catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_FIVE;
     bool fits = catalog_steps_compress(parts_write(&parts, &message), &field) == 0 &&
                 raftd_log_takes(self, field.size);
     /* The command is tried when it is applied. A long trial before that could cost this node the

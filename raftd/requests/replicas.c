@@ -124,7 +124,7 @@ static bool awaits_machines(const struct catalog *catalog, const struct catalog_
 {
     uint32_t nodes[CATALOG_REPLICAS_MAX];
     const struct cluster_table *table = catalog_nodes(catalog);
-    return table != NULL && catalog_level(catalog) >= CLUSTER_LEVEL_SIZES &&
+    return table != NULL && catalog_level(catalog) >= CLUSTER_LEVEL_FIVE &&
            cluster_machines(table, NULL) < CATALOG_REPLICAS_USUAL &&
            stream_wanted_nodes(stream, nodes) == 1 && catalog_stream_replicas_due(stream) > 1;
 }
@@ -213,7 +213,7 @@ int handle_step_down(struct raftd *self, struct call *call)
     uint32_t nodes[CATALOG_REPLICAS_MAX];
     int error = check_stream(catalog, stream, &call->detail);
     error =
-        error != 0 ? error : level_check(self, CLUSTER_LEVEL_SIZES, "a step-down", &call->detail);
+        error != 0 ? error : level_check(self, CLUSTER_LEVEL_FIVE, "a step-down", &call->detail);
     if (error != 0) {
         return error;
     }

@@ -19,7 +19,7 @@ static const uint64_t FIELDS[] = {
 
 int spec_gateway_check(uint32_t level, const struct spec *wanted, struct buf *problem)
 {
-    if (level >= CLUSTER_LEVEL_SIZES || (wanted->given & FIELDS[wanted->kind]) == 0) {
+    if (level >= CLUSTER_LEVEL_FIVE || (wanted->given & FIELDS[wanted->kind]) == 0) {
         return 0;
     }
     buf_append_text(problem, "the fields of gateways need a newer frontd: use an upgraded node");
@@ -79,7 +79,7 @@ void spec_gateway_decide(uint32_t level, const struct ensure_request *request,
                          uint64_t locked, struct ensure_decision *ret_decision)
 {
     struct ensure_request change = *request;
-    if (level < CLUSTER_LEVEL_SIZES) {
+    if (level < CLUSTER_LEVEL_FIVE) {
         change.wanted.given &= ~FIELDS[request->kind]; /* as in a replica that does not know them */
         spec_mirror_decide(&change, stream, current, version, locked, ret_decision);
         return;

@@ -494,7 +494,7 @@ static struct catalog *catalog_for(struct span input)
     static struct catalog *catalogs[2];
     bool is_new = input.size > 1 && (input.data[1] & 32) != 0;
     if (catalogs[is_new] == NULL) {
-        catalogs[is_new] = catalog_make(is_new ? CLUSTER_LEVEL_SIZES : 2);
+        catalogs[is_new] = catalog_make(is_new ? CLUSTER_LEVEL_FIVE : 2);
     }
     return catalogs[is_new];
 }

@@ -231,7 +231,6 @@ TEST_WITH(node, queues_need_the_lease_while_an_earlier_frontd_may_add_groups)
     ck_assert(!logd_catalog_is_leased(node->logd)); /* raftd's next answer would renew it */
     ck_assert(!logd_catalog_is_complete(node->logd));
     ck_assert_int_eq(
-        journal_raise_version(node->logd->journal, cluster_journal_version(CLUSTER_LEVEL_SIZES)),
-        0);
+        journal_raise_version(node->logd->journal, cluster_journal_version(CLUSTER_LEVEL_FIVE)), 0);
     ck_assert(logd_catalog_is_complete(node->logd));
 }

@@ -152,7 +152,7 @@ TEST_WITHIN(at_level_5_deleted_streams_share_lines_but_never_with_one_that_may_l
     RUN_UNTIL(&node, node.logd->catalog_progress.revision == node.revision);
     node.logd->catalog_progress.lost_log_group = FIRST + 1;
     ck_assert_int_eq(
-        journal_raise_version(node.logd->journal, cluster_journal_version(CLUSTER_LEVEL_SIZES)), 0);
+        journal_raise_version(node.logd->journal, cluster_journal_version(CLUSTER_LEVEL_FIVE)), 0);
     removed_join(node.logd);
     ck_assert_int_eq(removed_save(node.logd), 0);
     ck_assert(list_is(&node, "1024 4294967295 0\n1026-1029 4294967295 0\n1031 4294967295 0\ncrc"));

@@ -50,7 +50,7 @@ static void start(struct twins *self)
 {
     node_start(&self->node);
     node_run_until(&self->node, knows_store, &self->node);
-    uint32_t version = cluster_journal_version(CLUSTER_LEVEL_SIZES);
+    uint32_t version = cluster_journal_version(CLUSTER_LEVEL_FIVE);
     ck_assert_int_eq(journal_raise_version(self->node.logd->journal, version), 0);
 }
 

@@ -673,7 +673,7 @@ uint64_t node_remove(struct node *node, uint64_t log_group, uint64_t first, uint
 {
     struct buf meta CLOSED_BY(buf_release) = {0};
     struct answer answer CLOSED_BY(answer_clear);
-    uint32_t version = cluster_journal_version(CLUSTER_LEVEL_JOBS);
+    uint32_t version = cluster_journal_version(CLUSTER_LEVEL_FOUR);
     ck_assert_int_eq(journal_raise_version(node->logd->journal, version), 0);
     range_append(&meta, REMOVE__RANGES, first, last);
     node_ask(node, RAILGUN__BUS_TYPE__BUS_LOG_REMOVE, log_group, buf_span(&meta), NULL, &answer);

@@ -170,7 +170,7 @@ TEST(skipped_offsets_are_removed_ones_also_after_the_database_is_lost)
     expect_next(&node, 1, 0, 1);
     ck_assert_int_eq(restore_skips(&node, 1, skip), ERR_UNSUPPORTED);
     ck_assert_int_eq(
-        journal_raise_version(node.logd->journal, cluster_journal_version(CLUSTER_LEVEL_JOBS)), 0);
+        journal_raise_version(node.logd->journal, cluster_journal_version(CLUSTER_LEVEL_FOUR)), 0);
     ck_assert_int_eq(restore_skips(&node, 1, skip), 0);
     ck_assert_int_eq(restore_skips(&node, 1, skip), 0);                  /* repeated */
     ck_assert_int_eq(restore_skips(&node, 3 * skip + 3, UINT64_MAX), 0); /* only a part is taken */
@@ -261,13 +261,13 @@ TEST(objects_with_packed_batches_are_taken_only_at_level_5)
                WITH_MESSAGE(stored, stored_records, .stream_id = uuid_span(&lost.stream), .mark = 1,
                             .key_id = uuid_span(&lost.key_id),
                             .wrapped_key = span_make(KEY, sizeof(KEY)), .head = buf_span(&head)));
-    for (uint32_t level = CLUSTER_LEVEL_JOBS; level <= CLUSTER_LEVEL_SIZES; level++) {
+    for (uint32_t level = CLUSTER_LEVEL_FOUR; level <= CLUSTER_LEVEL_FIVE; level++) {
         struct answer answer CLOSED_BY(answer_clear);
         ck_assert_int_eq(journal_raise_version(node.logd->journal, cluster_journal_version(level)),
                          0);
         node_ask(&node, RAILGUN__BUS_TYPE__BUS_LOG_RESTORE, NODE_STREAM, buf_span(&meta), NULL,
                  &answer);
-        ck_assert_int_eq(answer.status, level == CLUSTER_LEVEL_SIZES ? 0 : ERR_UNSUPPORTED);
+        ck_assert_int_eq(answer.status, level == CLUSTER_LEVEL_FIVE ? 0 : ERR_UNSUPPORTED);
     }
 }
 

@@ -60,7 +60,7 @@ TEST(a_copy_rate_is_ignored_below_level_5_as_older_nodes_do)
 {
     LOCAL_BUF(bytes);
     struct catalog *catalog CLOSED_BY(catalog_destroy) = old_catalog();
-    for (uint32_t level = CLUSTER_LEVEL_JOBS; level <= CLUSTER_LEVEL_SIZES; level++) {
+    for (uint32_t level = CLUSTER_LEVEL_FOUR; level <= CLUSTER_LEVEL_FIVE; level++) {
         size_t change = pb_begin(&bytes, CATALOG_COMMAND__MODE);
         pb_append_varint(&bytes, CATALOG_MODE_CHANGE__LEVEL, level);
         cluster_settings_write(&(struct cluster_settings){.copy_rate = CLUSTER_COPY_RATE_MAX},
@@ -69,7 +69,7 @@ TEST(a_copy_rate_is_ignored_below_level_5_as_older_nodes_do)
         run(catalog, &bytes);
         struct catalog *copied CLOSED_BY(catalog_destroy) = catalog_clone(catalog);
         ck_assert_uint_eq(catalog_mode(copied)->settings.copy_rate,
-                          level == CLUSTER_LEVEL_SIZES ? CLUSTER_COPY_RATE_MAX : 0);
+                          level == CLUSTER_LEVEL_FIVE ? CLUSTER_COPY_RATE_MAX : 0);
     }
 }
 

@@ -259,11 +259,11 @@ TEST(the_verifiers_of_scram_are_kept_only_at_level_4)
     access.roles = roles;
     access.n_roles = 1;
     access.token = &token;
-    for (uint32_t level = CLUSTER_LEVEL_OLDEST; level <= CLUSTER_LEVEL_JOBS; level++) {
+    for (uint32_t level = CLUSTER_LEVEL_OLDEST; level <= CLUSTER_LEVEL_FOUR; level++) {
         struct users *users CLOSED_BY(users_destroy) = users_new();
         struct buf out CLOSED_BY(buf_release) = {0};
         ck_assert_int_eq(users_decide(users, &access, 1, level, &out, &detail), 0);
         ck_assert_int_eq(users_apply(users, buf_span(&out)), 0);
-        ck_assert_int_eq(users_at(users, 0)->tokens[0]->has_scram, level == CLUSTER_LEVEL_JOBS);
+        ck_assert_int_eq(users_at(users, 0)->tokens[0]->has_scram, level == CLUSTER_LEVEL_FOUR);
     }
 }

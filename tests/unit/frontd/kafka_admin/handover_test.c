@@ -547,7 +547,7 @@ static void world_begin(uint64_t seed)
     struct buf *first = log_add();
     size_t item = pb_begin(first, CATALOG_CHANGES__MODE);
     pb_append_varint(first, CATALOG_MODE__LEVEL,
-                     seed % 4 < 2 ? CLUSTER_LEVEL_SIZES : CLUSTER_LEVEL_JOBS);
+                     seed % 4 < 2 ? CLUSTER_LEVEL_FIVE : CLUSTER_LEVEL_FOUR);
     pb_end(first, item);
     item = pb_begin(first, CATALOG_CHANGES__STREAMS);
     pb_append_bytes(first, CATALOG_STREAM__NAMESPACE, world.session.namespace_);
