@@ -66,7 +66,22 @@ uint32_t crc32c_extend_portable(uint32_t crc, struct span bytes)
     return ~crc;
 }
 
-#ifdef __x86_64__
+/* The processor's instructions. */
+#if defined(__x86_64__)
+#define CRC_TARGET          __attribute__((target("sse4.2")))
+#define CRC_IS_SUPPORTED    __builtin_cpu_supports("sse4.2")
+#define CRC_WORD(crc, word) __builtin_ia32_crc32di(crc, word)
+#define CRC_BYTE(crc, byte) __builtin_ia32_crc32qi(crc, byte)
+#elif defined(__aarch64__) && (!defined(__clang__) || __clang_major__ >= 16)
+#include <arm_acle.h>
+#include <sys/auxv.h>
+#define CRC_TARGET          __attribute__((target("+crc")))
+#define CRC_IS_SUPPORTED    ((getauxval(AT_HWCAP) & HWCAP_CRC32) != 0)
+#define CRC_WORD(crc, word) __crc32cd((uint32_t) (crc), word)
+#define CRC_BYTE(crc, byte) __crc32cb(crc, byte)
+#endif
+
+#ifdef CRC_TARGET
 
 /* The checksums of three stripes, each of this many bytes, are computed at the same time. */
 enum { CRC32C_STRIPE_LONG = 2048, CRC32C_STRIPE_SHORT = 128 };
@@ -101,22 +116,21 @@ static inline uint64_t crc32c_behind(const uint32_t rows[4][256], uint64_t crc)
 }
 
 /* The checksum of three stripes that begin at `at`. */
-__attribute__((target("sse4.2"))) static inline uint64_t
-crc32c_three(const uint32_t rows[4][256], size_t stripe, uint64_t crc, const uint8_t *at)
+CRC_TARGET static inline uint64_t crc32c_three(const uint32_t rows[4][256], size_t stripe,
+                                               uint64_t crc, const uint8_t *at)
 {
     uint64_t second = 0;
     uint64_t third = 0;
     for (const uint8_t *end = at + stripe; at < end; at += 8) {
-        crc = __builtin_ia32_crc32di(crc, bytes_load_u64(at));
-        second = __builtin_ia32_crc32di(second, bytes_load_u64(at + stripe));
-        third = __builtin_ia32_crc32di(third, bytes_load_u64(at + 2 * stripe));
+        crc = CRC_WORD(crc, bytes_load_u64(at));
+        second = CRC_WORD(second, bytes_load_u64(at + stripe));
+        third = CRC_WORD(third, bytes_load_u64(at + 2 * stripe));
     }
     crc = crc32c_behind(rows, crc) ^ second;
     return crc32c_behind(rows, crc) ^ third;
 }
 
-__attribute__((target("sse4.2"))) static uint32_t crc32c_extend_sse42(uint32_t start,
-                                                                      struct span bytes)
+CRC_TARGET static uint32_t crc32c_extend_hardware(uint32_t start, struct span bytes)
 {
     const size_t three_long = (size_t) 3 * CRC32C_STRIPE_LONG;
     const size_t three_short = (size_t) 3 * CRC32C_STRIPE_SHORT;
@@ -131,19 +145,19 @@ __attribute__((target("sse4.2"))) static uint32_t crc32c_extend_sse42(uint32_t s
         crc = crc32c_three(crc32c_behind_short, CRC32C_STRIPE_SHORT, crc, at);
     }
     for (; left >= 8; at += 8, left -= 8) {
-        crc = __builtin_ia32_crc32di(crc, bytes_load_u64(at));
+        crc = CRC_WORD(crc, bytes_load_u64(at));
     }
     uint32_t narrow = (uint32_t) crc;
     for (; left > 0; at++, left--) {
-        narrow = __builtin_ia32_crc32qi(narrow, *at);
+        narrow = CRC_BYTE(narrow, *at);
     }
     return ~narrow;
 }
 
 uint32_t crc32c_extend(uint32_t crc, struct span bytes)
 {
-    if (__builtin_cpu_supports("sse4.2")) {
-        return crc32c_extend_sse42(crc, bytes);
+    if (CRC_IS_SUPPORTED) {
+        return crc32c_extend_hardware(crc, bytes);
     }
     return crc32c_extend_portable(crc, bytes);
 }
