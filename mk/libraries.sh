@@ -20,7 +20,7 @@ while read -r name header oldest condition; do
         complain "$wanted, but the installed version${found:+ $found} is too old"
     fi
 done << 'LIBRARIES'
-glibc gnu/libc-version.h 2.35 __GLIBC_PREREQ(2, 35)
+glibc gnu/libc-version.h 2.34 __GLIBC_PREREQ(2, 34)
 libcurl curl/curlver.h 7.87 LIBCURL_VERSION_NUM >= 0x075700
 openssl openssl/opensslv.h 3.0 OPENSSL_VERSION_MAJOR >= 3
 libzmq zmq.h 4.3 ZMQ_VERSION >= 40300

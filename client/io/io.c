@@ -8,6 +8,7 @@
  *  6 writes, with the lock released, so that publishers can go on */
 #include <errno.h>
 #include <sys/epoll.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
@@ -28,7 +29,8 @@ static int io_epoll_wait(int epoll_fd, struct epoll_event *events, uint64_t time
 {
     struct timespec timeout = {.tv_sec = (time_t) (timeout_us / 1000000),
                                .tv_nsec = (long) (timeout_us % 1000000) * 1000};
-    int count = epoll_pwait2(epoll_fd, events, IO_EVENTS, &timeout, NULL);
+    /* glibc has a function for it only since 2.35. */
+    int count = (int) syscall(SYS_epoll_pwait2, epoll_fd, events, IO_EVENTS, &timeout, NULL, 0L);
     if (count < 0 && (errno == ENOSYS || errno == EPERM)) {
         count = epoll_wait(epoll_fd, events, IO_EVENTS, (int) ((timeout_us + 999) / 1000));
     }
