@@ -4,6 +4,7 @@
 #include <curl/curl.h>
 
 #include "common/base/clock.h"
+#include "common/base/curl_trust.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "pushd/allow.h"
@@ -149,6 +150,7 @@ static void post_prepare(struct post *self, const char *url, const struct batch 
     SET(CURLOPT_HEADERDATA, self);
     SET(CURLOPT_WRITEFUNCTION, on_body);
     SET(CURLOPT_WRITEDATA, self);
+    curl_trust_system(self->curl);
     char *ca_file = NULL;
     if (settings->ca_file[0] != '\0') {
         SET(CURLOPT_CAINFO, settings->ca_file);

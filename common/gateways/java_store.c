@@ -3,11 +3,13 @@
 #include "common/gateways/java_store.h"
 
 #include <ctype.h>
+#include <dlfcn.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/pkcs12.h>
 #include <openssl/provider.h>
 #include <openssl/sha.h>
+#include <unistd.h>
 
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
@@ -104,10 +106,25 @@ static void chain_add(X509 *link, STACK_OF(X509) * others, struct buf *out)
     }
 }
 
+/* OpenSSL's old ciphers. A bundled OpenSSL has them beside it, not where it was built to look. */
+static OSSL_PROVIDER *legacy_load(void)
+{
+    Dl_info library;
+    LOCAL_BUF(path);
+    bool is_found = dladdr(OpenSSL_version(OPENSSL_VERSION), &library) != 0;
+    const char *slash = is_found ? strrchr(library.dli_fname, '/') : NULL;
+    if (slash != NULL) {
+        buf_append(&path, span_make(library.dli_fname, (size_t) (slash - library.dli_fname)));
+        buf_append_text(&path, "/ossl-modules/legacy.so");
+    }
+    bool is_beside = access(buf_text(&path), R_OK) == 0;
+    return OSSL_PROVIDER_try_load(NULL, is_beside ? buf_text(&path) : "legacy", true);
+}
+
 static const char *pkcs12_read(PKCS12 *file, const char *password, struct buf *certificates,
                                struct buf *key)
 {
-    OSSL_PROVIDER *legacy = OSSL_PROVIDER_try_load(NULL, "legacy", true); /* Java 8 uses RC2 */
+    OSSL_PROVIDER *legacy = legacy_load(); /* Java 8 uses RC2 */
     EVP_PKEY *found = NULL;
     X509 *own = NULL;
     STACK_OF(X509) *others = NULL;

@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
+#include "common/tls/system_trust.h"
 #include "common/tls/private.h"
 
 enum { HOST_SIZE = 256 };
@@ -103,7 +104,7 @@ int tls_client_new(const char *authority, struct tls_context **ret_context)
     /* fails only if there is no memory */
     (void) SSL_CTX_set_alpn_protos(self->ssl, PROTOCOL, sizeof(PROTOCOL) - 1);
     if (is_system) {
-        (void) SSL_CTX_set_default_verify_paths(self->ssl); /* if this fails, nobody is trusted */
+        tls_trust_system(self->ssl);
     } else {
         memcpy(self->pin, authority, PIN_SIZE);
         SSL_CTX_set_cert_verify_callback(self->ssl, on_verify, self);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "client/base/addresses.h"
+#include "common/tls/system_trust.h"
 #include "copier/nats/private.h"
 
 enum { STEP_S = 3, RECORD_BYTES = 16 << 10, INFO_BYTES_MAX = 64 << 10, FILES_MAX = 1024 };
@@ -220,8 +221,8 @@ static bool context_make(struct credentials *login)
         return false;
     }
     SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, NULL);
+    tls_trust_system(tls);
     return SSL_CTX_set_min_proto_version(tls, TLS1_2_VERSION) == 1 &&
-           SSL_CTX_set_default_verify_paths(tls) == 1 &&
            (login->trusted.size == 0 || certificates_use(tls, &login->trusted, false)) &&
            (login->own.size == 0 || certificates_use(tls, &login->own, true));
 }

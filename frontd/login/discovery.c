@@ -5,6 +5,7 @@
 #include <curl/curl.h>
 #include <jansson.h>
 
+#include "common/base/curl_trust.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
@@ -136,6 +137,7 @@ static void prepare(struct transfer *self, CURL *curl, const char *url)
     SET(CURLOPT_XFERINFOFUNCTION, on_progress);
     SET(CURLOPT_XFERINFODATA, self);
     SET(CURLOPT_NOPROGRESS, 0L);
+    curl_trust_system(curl);
     if (self->settings->ca_file[0] != '\0') {
         SET(CURLOPT_CAINFO, self->settings->ca_file);
         SET(CURLOPT_CAPATH, NULL);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/base/curl_trust.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -168,6 +169,7 @@ void s3_curl_prepare(void *curl)
     SET(CURLOPT_NOSIGNAL, 1L);
     SET(CURLOPT_QUICK_EXIT, 1L); /* do not wait for a name server at the end */
     SET(CURLOPT_OPENSOCKETFUNCTION, on_open);
+    curl_trust_system(curl);
 }
 
 struct s3_exchange *s3_exchange_new(void)
