@@ -8,6 +8,8 @@ Q     := $(if $(V),,@)
 say    = $(if $(V),,@printf '%-5s %s\n' '$(1)' '$(2)')
 B     := build/$(BUILD)
 GEN   := build/gen
+# PORTABLE=1 links the programs for `make dist`.
+PROGRAM_DIR := $(B)/$(if $(PORTABLE),portable,bin)
 JOBS  ?= $(shell nproc)
 # For targets that people type: builds in parallel, without -j, and shows its progress.
 BUILD_NOW = $(if $(V),,bash mk/progress.sh) $(MAKE) --no-print-directory -j$(JOBS)
@@ -89,7 +91,7 @@ EXAMPLES  := $(patsubst examples/%.c,$(B)/examples/%,$(wildcard examples/*.c))
 .PHONY: all programs lib examples deps demo clean format fields help
 
 all: programs lib examples ## build everything but the tests
-programs: $(addprefix $(B)/bin/,$(PROGRAMS) $(call copier,$(SOURCES)))
+programs: $(addprefix $(PROGRAM_DIR)/,$(PROGRAMS) $(call copier,$(SOURCES)))
 lib: $(B)/lib/librailgun.so $(B)/lib/librailgun.a
 examples: $(EXAMPLES)
 
@@ -160,18 +162,18 @@ endef
 $(foreach a,$(ARCHIVES) $(DAEMONS) adminctl,$(eval $(call archive_rule,$(a))))
 
 define program_rule
-$(B)/bin/$(1): $(call archive,$(1)) $(call stand_on,$(1))
+$(PROGRAM_DIR)/$(1): $(call archive,$(1)) $(call stand_on,$(1))
 	@mkdir -p $$(@D)
 	$(call say,link,$(1))
-	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $(B)/$(1)/$(1).o $(call archive,$(1)) $(call stand_on,$(1)) $(LIBS)
+	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $(B)/$(1)/$(1).o $(call archive,$(1)) $(call stand_on,$(1)) $$(LIBS)
 endef
 $(foreach p,$(PROGRAMS),$(eval $(call program_rule,$(p))))
 
 define copier_rule
-$(B)/bin/$(call copier,$(1)): $(call objects,copier/$(1)) $(call archive,copier) $(COMMON_LIBS)
+$(PROGRAM_DIR)/$(call copier,$(1)): $(call objects,copier/$(1)) $(call archive,copier) $(COMMON_LIBS)
 	@mkdir -p $$(@D)
 	$$(call say,link,$$(@F))
-	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $$^ $(LIBS) $(LIBS_$(1)) $$(RUNPATH)
+	$(Q)$(CC) -pie $(LDFLAGS_ALL) -o $$@ $$^ $$(LIBS) $(LIBS_$(1)) $$(RUNPATH)
 endef
 $(foreach s,$(SOURCES),$(eval $(call copier_rule,$(s))))
 
@@ -180,9 +182,10 @@ $(foreach s,$(SOURCES),$(eval $(call copier_rule,$(s))))
 $(B)/bin/railgun-copier-kafka: private RUNPATH := -Wl,-rpath,'$$ORIGIN/../lib/railgun:$$ORIGIN/../lib/railgun/kept'
 BUNDLED := $(if $(filter bundled,$(LIBRDKAFKA)),lib/railgun/librdkafka.so.1)
 programs: $(BUNDLED:%=$(B)/%)
-build/librdkafka/librdkafka.so.1: mk/librdkafka.sh
-	@MACHINE=$(MACHINE) sh $< $(@D)
-$(B)/lib/railgun/librdkafka.so.1: build/librdkafka/librdkafka.so.1
+librdkafka = build/librdkafka/$(firstword $(subst -, ,$(1)))/librdkafka.so.1
+build/librdkafka/%/librdkafka.so.1: mk/librdkafka.sh
+	@MACHINE=$* sh $< $(@D)
+$(B)/lib/railgun/librdkafka.so.1: $(call librdkafka,$(MACHINE))
 	@mkdir -p $(@D)
 	@install -m 644 $(<D)/librdkafka.* $(@D)
 
@@ -214,7 +217,7 @@ demo: ## install what is missing, build, run a node in ./run/demo and show it at
 	@$(BUILD_NOW) BUILD=release programs
 	@sh examples/demo.sh build/release/bin ./run/demo
 
-include mk/tests.mk mk/sdk.mk mk/bench.mk mk/install.mk
+include mk/tests.mk mk/sdk.mk mk/bench.mk mk/install.mk mk/dist.mk
 
 clean: ## remove everything built
 	rm -rf build

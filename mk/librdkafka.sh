@@ -12,11 +12,11 @@ work=$(mktemp -d "$1/new-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 echo "confluent-kafka==$version --hash=sha256:$x86_64 --hash=sha256:$aarch64" > "$work/wanted"
 if ! python3 -m pip download --quiet --disable-pip-version-check --retries 2 --timeout 20 --no-deps \
-    --only-binary :all: --python-version 3.11 --platform "manylinux_2_28_${MACHINE%%-*}" \
+    --only-binary :all: --python-version 3.11 --platform "manylinux_2_28_$MACHINE" \
     --require-hashes -r "$work/wanted" -d "$work" > "$1/log" 2>&1; then
     tail -n 5 "$1/log" >&2
     echo "cannot fetch librdkafka $version: that needs python3-pip and a network." \
-        "Without LIBRDKAFKA=bundled, the build uses the system's library" >&2
+        "Only \`make dist\` and LIBRDKAFKA=bundled need it" >&2
     exit 1
 fi
 python3 -m zipfile -e "$work"/*.whl "$work"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|check-all|lint|deb|packages|pods|caches|java|bench
+# deps: install from Debian what is missing. Usage: deps.sh build|demo|sdk|check|check-all|lint|deb|dist|qemu|packages|pods|caches|java|bench
 # Root or sudo is needed only where a package is missing.
 set -eu
 packages="gcc make pkg-config binutils libc6-dev libzmq3-dev libczmq-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler libdb5.3-dev libconfig-dev libmicrohttpd-dev libhttp-parser-dev libwslay-dev libc-ares-dev libxxhash-dev libssl-dev libcurl4-openssl-dev libcjose-dev libjansson-dev libcrypt-dev libhiredis-dev libzstd-dev liblz4-dev libsnappy-dev libpcre2-dev zlib1g-dev"
@@ -15,12 +15,17 @@ check) packages="$packages $check" ;;
 check-all) packages="$packages $tests" ;;
 lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy node-typescript" ;;
 deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf python3-pip librdkafka-dev libnats-dev" ;;
+dist) # its argument is the processor of a cross build
+    packages="$packages python3 python3-dev python3-pip librdkafka-dev libnats-dev mmdebstrap debian-archive-keyring patchelf"
+    packages="$packages ${2:+gcc-$(echo "$2" | tr _ -)-linux-gnu}"
+    ;;
+qemu) packages="$packages $check qemu-user-static" ;;
 packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev kcat libnats-dev" ;;
 pods) packages="podman curl iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev" ;;
 caches) packages="$packages $check redis-server memcached" ;;
 java) packages="default-jdk-headless maven" ;;
 bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev libnats-dev librabbitmq-dev libnetfilter-queue-dev iptables iproute2 openssl python3 python3-kafka python3-confluent-kafka" ;;
-*) echo "usage: deps.sh build|demo|sdk|check|check-all|lint|deb|packages|pods|caches|java|bench" >&2; exit 2 ;;
+*) echo "usage: deps.sh build|demo|sdk|check|check-all|lint|deb|dist|qemu|packages|pods|caches|java|bench" >&2; exit 2 ;;
 esac
 # The folders that need packages from npm.
 purpose=${1:-build}

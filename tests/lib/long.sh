@@ -16,6 +16,9 @@ planted-judges  planted LISTS='laws beside_kafka beside_nats' SEED=1
 packages        check-deb
 packages        compat
 packages        kafka-move
+dist            check-dist
+arm64           arm-release
+arm64           arm-unit
 pods            pods
 pods            chart
 stores          store

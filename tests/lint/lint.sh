@@ -73,6 +73,11 @@ fields_are_current() { # the page comes from standard input
     awk -f common/wire/settings.awk common/wire/settings.txt docs/reference/fields.md |
         diff /dev/fd/3 - || { echo "the tables of fields are stale: run make fields"; false; }
 } 3<&0
+# `make dist` links with Debian 12's glibc. A newer one gives even old functions new versions.
+fits_old_glibc() {
+    [ "$(getconf GNU_LIBC_VERSION)" = "glibc 2.36" ] || return 0
+    python3 -B mk/dist/dist_libraries.py "$build"/bin/* "$build/lib/librailgun.so"
+}
 stale_fields() { grep -v max_holes docs/reference/fields.md | fields_are_current; }
 bad_calls() { # a folder of samples, and its files
     samples=$here/bad/$1
@@ -119,6 +124,7 @@ case ${LINT_ONLY:-all} in all | fast)
     run headers sh $here/headers.sh "$gen"
     refuses headers "the guard should be" sh $here/headers.sh "$PWD/$gen" $here/bad
     run symbols sh $here/symbols.sh "$build"
+    run glibc fits_old_glibc
     refuses fields "are stale" stale_fields
     run named_tests named_tests
     run protocol python3 $here/protocol.py

@@ -80,7 +80,15 @@ def pip_installs_the_wheel(packages: Path, folder: Path) -> None:
 
 
 def pip_installs_from_git(_: Path, folder: Path) -> None:
-    try_with_pip(folder, f"{git_url(folder)}#subdirectory=sdk/python")
+    try_with_pip(folder, f"railgun @ {git_url(folder)}#subdirectory=sdk/python")
+
+
+def the_root_describes_the_client_under_its_own_name(_: Path, folder: Path) -> None:
+    pack = f"import railgun_build; railgun_build.build_sdist({str(folder)!r})"
+    call(ROOT, sys.executable, "-Bc", pack, PYTHONPATH="sdk/python/backend")
+    call(folder, "tar", "--strip-components=1", "-xf", next(folder.glob("railgun_client-*")))
+    assert "\nName: railgun-client\n" in (folder / "PKG-INFO").read_text()
+    assert (folder / "sdk/python/backend/railgun_build.py").exists()
 
 
 def npm_installs_the_tarball(packages: Path, folder: Path) -> None:
@@ -109,7 +117,11 @@ def the_tests_of_the_javascript_package_pass(_: Path, folder: Path) -> None:
 
 
 TESTS: dict[tuple[str, str], list[Callable[[Path, Path], None]]] = {
-    ("install", "python"): [pip_installs_the_wheel, pip_installs_from_git],
+    ("install", "python"): [
+        pip_installs_the_wheel,
+        pip_installs_from_git,
+        the_root_describes_the_client_under_its_own_name,
+    ],
     ("install", "js"): [npm_installs_the_tarball, npm_pack_builds_what_it_packs, npm_installs_from_git],
     ("package", "python"): [the_tests_of_the_python_package_pass],
     ("package", "js"): [the_tests_of_the_javascript_package_pass],

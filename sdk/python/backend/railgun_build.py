@@ -15,8 +15,10 @@ import tarfile
 import tempfile
 import tomllib
 import zipfile
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 PROJECT = Path(__file__).resolve().parent.parent
 ROOT = PROJECT if (PROJECT / "client").is_dir() else PROJECT.parent.parent  # in an sdist, or not
@@ -73,40 +75,46 @@ def library_sources(work: Path) -> list[Path]:
     return generated + sorted(file for folder in LIBRARY for file in (ROOT / folder).rglob("*.c"))
 
 
-def build_extension(archives: Path | None) -> bytes:
+def build_extension(archives: Path | None, flags: Sequence[str], is_static: bool) -> bytes:
     check_tools()
     with tempfile.TemporaryDirectory() as folder:
         work = Path(folder)
         sources = sorted((ROOT / NATIVE).glob("*.c")) + ([] if archives else library_sources(work))
         objects = [work / f"{number}.o" for number in range(len(sources))]
         with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-            list(pool.map(lambda source, target: run(*COMPILER, *FLAGS, "-I", work, "-c", source,
-                                                     "-o", target), sources, objects))
+            list(pool.map(lambda source, target: run(*COMPILER, *flags, *FLAGS, "-I", work, "-c",
+                                                     source, "-o", target), sources, objects))
         if archives:
             objects += [archives / f"{name.replace('/', '_')}.a" for name in LIBRARY]
         (work / "exports").write_text("{ global: PyInit__native; local: *; };")
-        # OpenSSL is the system's, so that it gets the system's security updates.
+        # Usually OpenSSL is the system's, so that it gets the system's security updates.
+        openssl = ["-l:libssl.a", "-l:libcrypto.a"] if is_static else ["-lssl", "-lcrypto"]
         static = run(*COMPILER, "-print-file-name=libprotobuf-c.a").strip()
         run(*COMPILER, "-shared", "-s", "-o", work / "native.so", *objects,
             f"-Wl,--version-script={work}/exports,-z,relro,-z,now,-z,nodelete,--gc-sections",
             *shlex.split(os.environ.get("LDFLAGS", "")),
-            static if os.path.isabs(static) else "-lprotobuf-c", "-lssl", "-lcrypto", "-lpthread",
-            "-lm")
+            static if os.path.isabs(static) else "-lprotobuf-c", *openssl, "-lpthread", "-lm")
         return (work / "native.so").read_bytes()
 
 
-def package_files(archives: Path | None) -> dict[str, bytes]:
+def package_files(archives: Path | None, flags: Sequence[str] = (), *,
+                  is_static: bool = False) -> dict[str, bytes]:
     files = {f"railgun/{file.name}": file.read_bytes()
              for file in sorted((PROJECT / "railgun").iterdir()) if file.is_file()}
-    return files | {"railgun/_native.abi3.so": build_extension(archives)}
+    return files | {"railgun/_native.abi3.so": build_extension(archives, flags, is_static)}
 
 
 def version() -> str:
     return str(re.findall(r'RG_VERSION "(.*)"', (ROOT / "client/railgun.h").read_text())[0])
 
 
-def metadata() -> bytes:
-    project = tomllib.loads((PROJECT / "pyproject.toml").read_text())["project"]
+def project_in(home: Path) -> Any:
+    """The root and sdk/python both describe the package, under different names."""
+    return tomllib.loads((home / "pyproject.toml").read_text())["project"]
+
+
+def metadata(home: Path) -> bytes:
+    project = project_in(home)
     readme = (PROJECT / "README.md").read_bytes()
     return (f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {version()}\n"
             f"Summary: {project['description']}\nLicense: {project['license']['text']}\n"
@@ -114,11 +122,15 @@ def metadata() -> bytes:
             "Description-Content-Type: text/markdown\n\n").encode() + readme
 
 
-def write_wheel(folder: Path, archives: Path | None) -> str:
-    tag = "cp311-abi3-" + re.sub(r"\W", "_", sysconfig.get_platform())
-    info = f"railgun-{version()}.dist-info"
-    files = package_files(archives) | {
-        f"{info}/METADATA": metadata(),
+def stem_of(distribution: str) -> str:
+    return f"{distribution.replace('-', '_')}-{version()}"
+
+
+def pack_wheel(folder: Path, distribution: str, tag: str, files: dict[str, bytes],
+               about: dict[str, bytes]) -> Path:
+    """`about` has the files of the folder dist-info."""
+    info = f"{stem_of(distribution)}.dist-info"
+    files = files | {f"{info}/{name}": data for name, data in about.items()} | {
         f"{info}/LICENSE": (ROOT / "LICENSE").read_bytes(),
         f"{info}/WHEEL": ("Wheel-Version: 1.0\nGenerator: railgun_build\n"
                           f"Root-Is-Purelib: false\nTag: {tag}\n").encode()}
@@ -128,30 +140,39 @@ def write_wheel(folder: Path, archives: Path | None) -> str:
         record += f"{name},sha256={digest},{len(data)}\n"
     files[f"{info}/RECORD"] = f"{record}{info}/RECORD,,\n".encode()
     folder.mkdir(parents=True, exist_ok=True)
-    path = folder / f"railgun-{version()}-{tag}.whl"
+    path = folder / f"{stem_of(distribution)}-{tag}.whl"
     with zipfile.ZipFile(path, "w") as wheel:
         for name, data in files.items():
             entry = zipfile.ZipInfo(name)
-            entry.external_attr = 0o100644 << 16
+            is_program = data.startswith((b"\x7fELF", b"#!"))
+            entry.external_attr = (0o100755 if is_program else 0o100644) << 16
             wheel.writestr(entry, data, zipfile.ZIP_DEFLATED)
-    return path.name
+    return path
+
+
+def write_wheel(folder: Path, home: Path, archives: Path | None) -> str:
+    tag = "cp311-abi3-" + re.sub(r"\W", "_", sysconfig.get_platform())
+    about = {"METADATA": metadata(home)}
+    return pack_wheel(folder, project_in(home)["name"], tag, package_files(archives), about).name
 
 
 def build_wheel(wheel_directory: str, config_settings: object = None,
                 metadata_directory: object = None) -> str:
-    return write_wheel(Path(wheel_directory), None)
+    return write_wheel(Path(wheel_directory), Path.cwd(), None)
 
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
-    top = f"railgun-{version()}"
+    home = Path.cwd()
+    top = stem_of(project_in(home)["name"])
     with tarfile.open(Path(sdist_directory, f"{top}.tar.gz"), "w:gz") as sdist:
-        for name in ("pyproject.toml", "README.md", "backend", "railgun"):
-            sdist.add(PROJECT / name, f"{top}/{name}")
+        sdist.add(home / "pyproject.toml", f"{top}/pyproject.toml")
+        for name in ("README.md", "backend", "railgun"):
+            sdist.add(PROJECT / name, f"{top}/{(PROJECT / name).relative_to(home)}")
         for name in ("LICENSE", NATIVE, *LIBRARY):
             sdist.add(ROOT / name, f"{top}/{name}")
         entry = tarfile.TarInfo(f"{top}/PKG-INFO")
-        entry.size = len(metadata())
-        sdist.addfile(entry, io.BytesIO(metadata()))
+        entry.size = len(metadata(home))
+        sdist.addfile(entry, io.BytesIO(metadata(home)))
     return f"{top}.tar.gz"
 
 
@@ -163,7 +184,7 @@ def main() -> None:
     result.add_argument("--package", type=Path, metavar="DIR", help="write DIR/railgun")
     arguments = parser.parse_args()
     if arguments.wheel:
-        print(arguments.wheel / write_wheel(arguments.wheel, arguments.archives))
+        print(arguments.wheel / write_wheel(arguments.wheel, PROJECT, arguments.archives))
         return
     files = package_files(arguments.archives)
     shutil.rmtree(arguments.package / "railgun", ignore_errors=True)
