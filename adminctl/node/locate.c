@@ -15,9 +15,15 @@
 /* "": the services of the package */
 static const char *place_dir(const struct ctl *ctl)
 {
-    return ctl->dir != NULL                                                  ? ctl->dir
-           : access("run/etc", F_OK) < 0 && access(SERVICES_DATA, F_OK) == 0 ? ""
-                                                                             : "run";
+    if (ctl->dir != NULL) {
+        return ctl->dir;
+    }
+    if (access("run/etc", F_OK) == 0 || access(SERVICES_DATA, F_OK) < 0) {
+        return "run";
+    }
+    bool is_from_up =
+        access(SERVICES_DATA "/data/raftd", F_OK) == 0 && access(SERVICES_DATA "/raftd", F_OK) < 0;
+    return is_from_up ? SERVICES_DATA : "";
 }
 
 static int find_folders(const char *dir, struct place *self)

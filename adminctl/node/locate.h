@@ -25,8 +25,8 @@ struct place {
 
 /* Find the folders and daemons of this machine's node. Looks in the folder --dir. Without --dir,
  * looks in the folder "run", where `up` creates a node by default; if there is none, uses the
- * services of the package, if they have ever run. Zeroes `ret_place` first. Returns 0,
- * ERR_TOO_LARGE or ERR_IO. */
+ * services of the package, if they have ever run, or the node that `up` has made in their folder,
+ * as in a container. Zeroes `ret_place` first. Returns 0, ERR_TOO_LARGE or ERR_IO. */
 int place_find(const struct ctl *ctl, struct place *ret_place);
 
 /* Find the disks of that node's machine, and look at them. If the disk of --dir has failed, another

@@ -19,6 +19,7 @@
 #include "common/daemon/disk.h"
 #include "common/daemon/waiting.h"
 #include "common/run/address.h"
+#include "common/run/advertise.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
@@ -118,6 +119,9 @@ static int lay_out(const struct ctl *ctl, const char *dir, bool is_further)
      * run. */
     scale_state_remove(dir);
     remove_port_files(dir, "");
+    remove_port_files(dir, "kafka_published.");
+    (void) unlink(
+        STR_FORMAT(NODE_PATH_MAX, "%s/run/" ADVERTISE_FILE, dir)); /* it is rarely there */
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
         remove_port_files(dir, STR_FORMAT(32, "%s.", scale_protocols[i]));
     }

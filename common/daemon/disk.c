@@ -153,7 +153,8 @@ static void set_ports(struct settings *self, unsigned first)
                                             [DISK_PORT_KAFKA] = "kafka",
                                             [DISK_PORT_NATS] = "nats",
                                             [DISK_PORT_NATS_WEBSOCKET] = "nats_websocket",
-                                            [DISK_PORT_NATS_MONITOR] = "nats_monitor"};
+                                            [DISK_PORT_NATS_MONITOR] = "nats_monitor",
+                                            [DISK_PORT_KAFKA_PUBLISHED] = "kafka_published"};
     /* in the order of their default ports for HTTP */
     static const char *const daemons[] = {"frontd", "logd", "routerd", "raftd", "tierd", "pushd"};
     for (unsigned i = 0; i < sizeof(listeners) / sizeof(listeners[0]); i++) {

@@ -78,6 +78,15 @@ static const struct conf_key keys[] = {
     {"kafka.transactional_id_expiry", CONF_DURATION, AT(kafka_transactional_id_ms), "7d", 1000,
      UINT64_C(365) * 86400000, true,
      "A transactional.id is forgotten after so long without a transaction."},
+    {"kafka_published.enabled", CONF_BOOL, AT(kafka_published.is_enabled), "false", 0, 0, false,
+     "With kafka.enabled: open a second port, for Kafka clients that come through a forwarded "
+     "port, such as the published port of a container."},
+    {"kafka_published.port", CONF_NUMBER, AT(kafka_published.port), "19092", 0, 65535, false,
+     "Port for these clients. 0: any free port, as with kafka.port."},
+    {"kafka_published.advertise", CONF_STRING, AT(kafka_published.advertise), "localhost", 1, 253,
+     false,
+     "Like listen.advertise, only for these clients. `adminctl node announce` replaces it while "
+     "the node runs."},
     {"insecure_listen", CONF_BOOL, AT(insecure_listen), "false", 0, 0, false,
      "Clients on other machines need neither a token nor encryption."},
     {"tls.certificate", CONF_STRING, AT(tls_certificate), "", 0, 4096, false,

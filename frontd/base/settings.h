@@ -49,6 +49,7 @@ struct settings {
     struct gateway_settings nats_monitor; /* its `advertise` is NULL */
     struct gateway_settings nats_websocket;
     struct gateway_settings kafka;
+    struct gateway_settings kafka_published;
     uint64_t kafka_partitions;
     uint64_t kafka_session_ms;
     uint64_t kafka_offsets_ms;

@@ -10,6 +10,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/run/advertise.h"
 #include "common/run/log.h"
 #include "common/run/side_files.h"
 #include "common/store/fs.h"
@@ -23,7 +24,6 @@
 
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/to_raftd.h"
-#include "frontd/conn/advertise.h"
 #include "frontd/conn/conn.h"
 #include "frontd/conn/encrypted.h"
 
@@ -265,6 +265,8 @@ void certificates_renew(struct certificates *self)
     (void) advertise_parse(frontd->settings->nats_websocket.advertise, &websocket);
     (void) advertise_parse(frontd->settings->nats.advertise, &nats);
     (void) advertise_parse(frontd->settings->kafka.advertise, &kafka);
+    struct advertised published;
+    (void) advertise_parse(or_empty(frontd->settings->kafka_published.advertise), &published);
     const char *own = frontd->settings->listen_address;
     bool is_everywhere = own[strspn(own, "0.:")] == '\0';
     const char *names[] = {"localhost", "127.0.0.1",     "::1",
@@ -278,6 +280,9 @@ void certificates_renew(struct certificates *self)
     }
     for (struct span rest = span_of(frontd->settings->tls_names); rest.size != 0;) {
         pb_append_bytes(&meta, CATALOG_SIGN__NAMES, str_trim(str_take(&rest, ',')));
+    }
+    if (frontd->settings->kafka_published.is_enabled && strcmp(published.host, "localhost") != 0) {
+        pb_append_bytes(&meta, CATALOG_SIGN__NAMES, span_of(published.host));
     }
     /* NATS clients check a numeric address that they have learnt against their first server's. */
     for (size_t i = 0; frontd->settings->nats.is_enabled && i < frontd->peers->count; i++) {

@@ -12,13 +12,13 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/run/address.h"
+#include "common/run/advertise.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
 #include "common/run/networks.h"
 
 #include "common/store/fs.h"
 #include "frontd/base/answer.h"
-#include "frontd/conn/advertise.h"
 #include "frontd/conn/run_files.h"
 
 enum {
@@ -332,7 +332,8 @@ int listener_check(const struct settings *settings, struct buf *problem)
     const char *keys[][2] = {{"listen", settings->listen_advertise},
                              {"nats", settings->nats.advertise},
                              {"nats_websocket", settings->nats_websocket.advertise},
-                             {"kafka", settings->kafka.advertise}};
+                             {"kafka", settings->kafka.advertise},
+                             {"kafka_published", settings->kafka_published.advertise}};
     for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
         struct advertised advertised;
         const char *cause = keys[i][1] != NULL ? advertise_parse(keys[i][1], &advertised) : NULL;
@@ -368,17 +369,20 @@ static int listener_start(struct listener *self, struct frontd *frontd,
     self->is_open = !address_is_loopback(&address);
     /* SO_REUSEPORT is meant for the frontds of one node. Another node's frontd would silently share
      * the port, and chance would decide which node a client reaches. */
-    bool may_share = name == NULL || strcmp(name, "kafka") != 0; /* a node is one broker */
+    bool is_published = self->gateway.settings == &settings->kafka_published;
+    /* a node is one broker */
+    bool may_share = !is_published && self->gateway.settings != &settings->kafka;
     if (port_is_taken(&address, size) &&
         !(may_share && run_files_share_port(&self->files, self->wanted_port))) {
-        char *option = STR_FORMAT(32, "%s%sport", or_empty(name), name != NULL ? "-" : "");
+        char *option =
+            STR_FORMAT(64, "adminctl up --%s%sport, or ", or_empty(name), name != NULL ? "-" : "");
         for (char *at = option; (at = strchr(at, '_')) != NULL;) {
             *at = '-';
         }
         log_error("the port is in use",
                   "address=%s port=%" PRIu64 " remedy=\"stop the other program, or choose another "
-                  "port: adminctl up --%s, or %s.port\"",
-                  settings->listen_address, self->wanted_port, option,
+                  "port: %s%s.port\"",
+                  settings->listen_address, self->wanted_port, is_published ? "" : option,
                   name != NULL ? name : "listen");
         result = ERR_BAD_CONFIG;
         goto failed;

@@ -8,7 +8,7 @@
 
 struct run_files {
     const struct frontd *frontd;
-    char prefix[16]; /* of the names' endings: "nats."; "" for native clients */
+    char prefix[24]; /* of the names' endings: "nats."; "" for native clients */
 };
 
 /* Does another frontd of this node listen at this port? */

@@ -4,14 +4,17 @@
 #include <netinet/tcp.h>
 
 #include "common/base/err.h"
+#include "common/run/advertise.h"
 #include "common/run/log.h"
+#include "common/store/fs.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "frontd/conn/listener.h"
 #include "frontd/rgp/frames.h"
 
-enum { PORT_COUNT = 4, KEEPALIVE_IDLE_S = 60, KEEPALIVE_STEP_S = 10, KEEPALIVE_PROBES = 3 };
+enum { PORT_NATS, PORT_KAFKA, PORT_WEBSOCKET, PORT_MONITOR, PORT_PUBLISHED, PORT_COUNT };
+enum { KEEPALIVE_IDLE_S = 60, KEEPALIVE_STEP_S = 10, KEEPALIVE_PROBES = 3 };
 
 struct port {
     struct frontd *frontd;
@@ -23,6 +26,7 @@ struct port {
 struct ports {
     struct owner *owner;
     struct port all[PORT_COUNT];
+    unsigned published_number; /* 0: that port is off. It stays while this frontd drains. */
 };
 
 static bool port_accepted(void *ud, int fd, const struct limits_address *address, const char *text)
@@ -66,6 +70,19 @@ static int port_open(struct port *self, const struct gateway_module *const *modu
     return result;
 }
 
+/* Kafka's second port shares the module and its state with the first. */
+static int published_open(struct ports *self, const struct gateway_settings *settings)
+{
+    struct port *port = &self->all[PORT_PUBLISHED];
+    *port = self->all[PORT_KAFKA];
+    port->listener = NULL;
+    struct listener_gateway gateway = {
+        .name = "kafka_published", .settings = settings, .on_accepted = port_accepted, .ud = port};
+    int result = listener_open_gateway(port->frontd, &gateway, &port->listener);
+    self->published_number = listener_port(port->listener);
+    return result;
+}
+
 int ports_open(struct frontd *frontd, const struct gateway_module *const *modules)
 {
     struct ports *self = MEM_NEW(struct ports);
@@ -77,21 +94,42 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
         const struct gateway_settings *settings;
         uint32_t field; /* tells raftd its address; 0: none */
         bool needs_nats;
-    } rows[PORT_COUNT] = {
-        {"nats", &settings->nats, CATALOG_WATCH__NATS, false},
-        {"kafka", &settings->kafka, CATALOG_WATCH__KAFKA, false},
-        {"nats_websocket", &settings->nats_websocket, CATALOG_WATCH__NATS_WEBSOCKET, true},
-        {"nats_monitor", &settings->nats_monitor, 0, true},
+    } rows[PORT_PUBLISHED] = {
+        [PORT_NATS] = {"nats", &settings->nats, CATALOG_WATCH__NATS, false},
+        [PORT_KAFKA] = {"kafka", &settings->kafka, CATALOG_WATCH__KAFKA, false},
+        [PORT_WEBSOCKET] = {"nats_websocket", &settings->nats_websocket,
+                            CATALOG_WATCH__NATS_WEBSOCKET, true},
+        [PORT_MONITOR] = {"nats_monitor", &settings->nats_monitor, 0, true},
     };
     int result = 0;
-    for (size_t i = 0; result == 0 && i < PORT_COUNT; i++) {
+    for (size_t i = 0; result == 0 && i < PORT_PUBLISHED; i++) {
         self->all[i].frontd = frontd;
         if (rows[i].settings->is_enabled && (!rows[i].needs_nats || settings->nats.is_enabled)) {
             result =
                 port_open(&self->all[i], modules, rows[i].name, rows[i].field, rows[i].settings);
         }
     }
+    if (result == 0 && settings->kafka.is_enabled && settings->kafka_published.is_enabled) {
+        result = published_open(self, &settings->kafka_published);
+    }
     return result;
+}
+
+/* The file is read each time, so a new address holds as soon as the command has written it. */
+bool ports_find_published(const struct frontd *frontd, uint16_t number, char *out, size_t capacity)
+{
+    if (frontd->ports == NULL || number == 0 || number != frontd->ports->published_number) {
+        return false;
+    }
+    const struct settings *settings = frontd->settings;
+    struct advertised told;
+    LOCAL_BUF(text);
+    if (fs_load(settings->daemon.run_dir, ADVERTISE_FILE, ADVERTISE_TEXT_SIZE, &text) != 0 ||
+        advertise_parse(buf_text(&text), &told) != NULL || told.host[0] == '\0') {
+        (void) advertise_parse(settings->kafka_published.advertise, &told); /* it was checked */
+    }
+    advertise_format(&told, number, out, capacity);
+    return true;
 }
 
 const struct listener *ports_listener(const struct frontd *frontd, const char *name)

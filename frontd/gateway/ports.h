@@ -28,4 +28,7 @@ void ports_destroy(struct ports **self); /* after all connections have closed */
  * module is off or this frontd drains. */
 const struct listener *ports_listener(const struct frontd *frontd, const char *name);
 
+/* Is this the number of Kafka's second port? Then write the host:port that its clients are told. */
+bool ports_find_published(const struct frontd *frontd, uint16_t number, char *out, size_t capacity);
+
 #endif

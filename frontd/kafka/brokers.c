@@ -5,11 +5,11 @@
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
+#include "common/run/advertise.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client_address.h"
 
 #include "frontd/catalog/peers.h"
-#include "frontd/conn/advertise.h"
 #include "frontd/conn/listener.h"
 #include "frontd/gateway/ports.h"
 #include "frontd/kafka/private.h"
@@ -45,10 +45,14 @@ static struct kafka_broker own_broker(struct kafka_call *call, bool is_alone)
     union address reached = {0};
     union address own;
     socklen_t size = sizeof(reached);
+    char published[ADVERTISE_TEXT_SIZE];
+    (void) getsockname(conn_fd(call->session->conn), &reached.any, &size); /* it is open */
+    if (ports_find_published(call->frontd, address_port(&reached), published, sizeof(published))) {
+        return broker_at(call, own_id(call->frontd), published);
+    }
     if (listener != NULL && (is_set || !is_alone)) {
         return broker_at(call, own_id(call->frontd), listener_address(listener));
     }
-    (void) getsockname(conn_fd(call->session->conn), &reached.any, &size); /* it is open */
     if (address_parse(settings->listen_address, 0, &own, &size) == 0 &&
         own.any.sa_family != reached.any.sa_family) {
         (void) address_make_twin(&reached); /* both addresses of localhost give the same answer */

@@ -9,8 +9,7 @@
 
 #include "common/base/err.h"
 #include "common/base/str.h"
-
-#include "frontd/conn/advertise.h"
+#include "common/run/advertise.h"
 
 static bool is_same(struct span a, struct span b)
 {

@@ -1,6 +1,6 @@
 /* advertise: see the header. Must never accept what a connection string or a certificate cannot
  * hold. */
-#include "frontd/conn/advertise.h"
+#include "common/run/advertise.h"
 
 #include <arpa/inet.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* advertise: what listen.advertise may be. */
 /* @rooms frontd/base */
-#include "frontd/conn/advertise.h"
+#include "common/run/advertise.h"
 
 #include "tests/lib/test.h"
 

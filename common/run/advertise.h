@@ -1,12 +1,15 @@
 /* advertise: parses listen.advertise, the address at which clients reach this node. */
-#ifndef FRONTD_CONN_ADVERTISE_H
-#define FRONTD_CONN_ADVERTISE_H
+#ifndef COMMON_RUN_ADVERTISE_H
+#define COMMON_RUN_ADVERTISE_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-enum { ADVERTISE_HOST_SIZE = 254 };
+enum { ADVERTISE_HOST_SIZE = 254, ADVERTISE_TEXT_SIZE = ADVERTISE_HOST_SIZE + 8 };
+
+/* In the run folder. `adminctl node announce` writes it; it replaces kafka_published.advertise. */
+#define ADVERTISE_FILE "announced"
 
 struct advertised {
     char host[ADVERTISE_HOST_SIZE]; /* without brackets; "": not set */
