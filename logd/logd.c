@@ -1,8 +1,11 @@
 /* logd: the log daemon. It stores the persistent streams of a node, each with its own log group, in
  * one journal. This file has the main function: configuration, and callbacks for the daemon. */
 
+#include "common/base/minmax.h"
 #include "common/bus/busy.h"
 #include "common/run/workers.h"
+#include "common/store/bdb_room.h"
+#include "common/store/small_disk.h"
 #include "logd/base/core.h"
 #include "logd/detailed.h"
 #include "logd/report.h"
@@ -129,6 +132,20 @@ static void logd_tell_fail(void *ud, const char *event, const char *detail)
     daemon_fail(ud, event, detail);
 }
 
+/* A file holds four batches. If their limit has its default, it may shrink to 1 MiB for that. */
+static void logd_fit_to_disk(struct logd_options *options)
+{
+    struct journal_options *journal = &options->journal;
+    uint64_t disk = small_disk_measure(options->data_dir);
+    uint64_t batch = options->limits.batch_bytes_max;
+    journal->file_bytes = small_disk_fit(disk, journal->file_bytes, MIB(64),
+                                         4 * small_disk_fit(disk, batch, MIB(4), 0));
+    options->limits.batch_bytes_max = min_u64(batch, journal->file_bytes / 4);
+    journal->reserve_bytes = small_disk_fit(disk, journal->reserve_bytes, MIB(64), 0);
+    journal->disk_free_min =
+        small_disk_fit(disk, journal->disk_free_min, MIB(16), BDB_ROOM_BYTES + MIB(2));
+}
+
 static struct logd_options logd_make_options(struct daemon_context *context)
 {
     const struct logd_conf *conf = daemon_values(context);
@@ -159,6 +176,7 @@ static struct logd_options logd_make_options(struct daemon_context *context)
     options.on_drained = logd_tell_drained;
     options.on_fail = logd_tell_fail;
     options.ud = context;
+    logd_fit_to_disk(&options);
     return options;
 }
 

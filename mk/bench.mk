@@ -1,5 +1,5 @@
 # The benchmarks, which measure Railgun beside its peers in one run.
-.PHONY: bench bench-cluster bench-kafka bench-scale bench-nodes bench-moves bench-raft bench-tools
+.PHONY: bench bench-start bench-cluster bench-kafka bench-scale bench-nodes bench-moves bench-raft bench-tools
 
 BENCH    := python3 -B bench/bench.py
 BENCH_CC  = $(CC) -std=c17 -D_GNU_SOURCE -O2 -g -Wall -Wextra -I. $(filter %.c,$^) -o $@
@@ -8,6 +8,11 @@ bench: ## measure one node beside NATS, Valkey and Mosquitto; BENCH_ARGS=--help 
 	@sh tests/lib/deps.sh bench
 	@$(BUILD_NOW) BUILD=release all bench-tools
 	@$(BENCH) $(BENCH_ARGS)
+	@$(if $(BENCH_ARGS),,python3 -B bench/startup.py)
+
+bench-start: ## measure time, memory and disk to start, beside nats-server and Kafka; BIN=folder
+	@$(if $(BIN),,$(BUILD_NOW) BUILD=release programs)
+	@python3 -B bench/startup.py $(if $(BIN),--bin $(BIN)) $(BENCH_ARGS)
 
 bench-cluster: ## measure three nodes beside NATS and RabbitMQ, all on this machine
 	@sh tests/lib/deps.sh bench

@@ -9,6 +9,7 @@
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
 #include "common/run/owner.h"
+#include "common/store/small_disk.h"
 #include "common/store/steady.h"
 #include "raftd/base/proposals.h"
 #include "raftd/base/barrier.h"
@@ -200,11 +201,14 @@ static int raftd_open(struct raftd *self)
         return error;
     }
     bool has_joined = self->has_identity && self->identity.contact.node != 0;
+    const uint64_t usual = 8 << 20; /* the default of both sizes */
+    uint64_t disk = small_disk_measure(self->conf->daemon.data_dir);
     self->parts = (struct recovery){
         .data_dir = self->conf->daemon.data_dir,
         .cache_bytes = self->conf->db_cache_bytes,
-        .journal = {.file_bytes = self->conf->journal_file_bytes,
-                    .reserve_bytes = self->conf->journal_reserve_bytes},
+        .journal = {.file_bytes = small_disk_fit(disk, self->conf->journal_file_bytes, usual, 0),
+                    .reserve_bytes =
+                        small_disk_fit(disk, self->conf->journal_reserve_bytes, usual, 0)},
         .handlers = raftd_log_handlers(self),
         .on_change = raftd_on_change,
         .on_change_ud = self,

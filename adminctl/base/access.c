@@ -2,6 +2,7 @@
 #include "adminctl/base/access.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -77,7 +78,7 @@ static int check_same_cluster(struct ctl *ctl, const Railgun__AccessOk *before)
 static int connect_socket(struct ctl *ctl, const Railgun__AccessOk *node)
 {
     const char *path = node->local_socket;
-    char server[300];
+    char server[PATH_MAX + 8];
     if (access(path, R_OK | W_OK) < 0) {
         return ctl->is_quiet ? CTL_DENIED
                              : ctl_fail_with(ERR_DENIED, strerror(errno),

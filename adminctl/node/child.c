@@ -115,12 +115,12 @@ static void child_exec(const struct child *self, const struct child_place *place
     char notify[128];
     sigset_t none;
 
-    /* if the supervisor is killed with SIGKILL, the daemon ends, too */
-    (void) prctl(PR_SET_PDEATHSIG, SIGTERM);
     (void) sigemptyset(&none);
     (void) sigprocmask(SIG_SETMASK, &none, NULL);
-    /* so that Ctrl-C reaches only the supervisor, which stops the daemons in order */
-    (void) setpgid(0, 0);
+    if (!place->is_temporary) {
+        /* so that Ctrl-C reaches only the supervisor, which stops the daemons in order */
+        (void) setpgid(0, 0);
+    }
     (void) snprintf(part, sizeof(part), "etc/%s.conf", self->daemon);
     if (node_path(place->programs, self->daemon, program) < 0 ||
         node_path(node_settings_dir(place->dir, path), part, config) < 0) {
@@ -181,6 +181,14 @@ static void child_exec(const struct child *self, const struct child_place *place
     _exit(CHILD_EXIT_USAGE);
 }
 
+void child_end_with(pid_t parent, int number)
+{
+    (void) prctl(PR_SET_PDEATHSIG, number);
+    if (getppid() != parent) {
+        _exit(CTL_FAILED);
+    }
+}
+
 int child_start(struct child *self, const struct child_place *place, const char *setting)
 {
     int result = self->notify_fd < 0 ? notify_open(self) : 0;
@@ -193,8 +201,10 @@ int child_start(struct child *self, const struct child_place *place, const char 
     self->owes_reload = false; /* the new process reads the current configuration anyway */
     self->started_ms = ctl_now_ms();
     self->restart_at_ms = 0;
+    pid_t parent = getpid();
     pid_t pid = fork();
     if (pid == 0) {
+        child_end_with(parent, place->is_temporary ? SIGKILL : SIGTERM);
         child_exec(self, place, setting);
     }
     if (pid < 0) {

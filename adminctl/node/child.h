@@ -21,6 +21,7 @@ struct child_place {
     const char *programs; /* folder of the daemons' programs */
     /* true: log to the files that child_log_name returns; false: log to standard error */
     bool to_files;
+    bool is_temporary; /* they stay in the supervisor's process group, and die with it */
 };
 
 struct child {
@@ -53,6 +54,8 @@ void child_release(struct child *self);
 /* Start the process. `setting` (up to four of KEY=VALUE, separated by spaces; may be NULL)
  * overrides the configuration. Returns 0, or an error that may be temporary. */
 int child_start(struct child *self, const struct child_place *place, const char *setting);
+/* Call it after fork: get this signal when the parent ends. Exits if it has ended already. */
+void child_end_with(pid_t parent, int number);
 /* Read the daemon's notifications. Returns true if it has just become ready. */
 bool child_hear(struct child *self);
 

@@ -1,21 +1,25 @@
-/* up: reads and checks the options. machine.h and start.h do the work. */
+/* up: reads and checks the options. machine.h, start.h and temporary.h do the work. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/gateways/jet_domain.h"
 #include "common/run/address.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/node/machine.h"
 #include "adminctl/node/services.h"
+#include "adminctl/node/temporary.h"
 
 enum { READY_TIMEOUT_MS = 60000 };
 
 static const char *given_dir;
 static const char *given_frontd;
 static const char *given_routerd;
+static uint64_t given_nodes = 1;
+static struct option_texts given_settings;
 static struct disks_wish given_disks;
 static struct up_options given_options = {.timeout_ms = READY_TIMEOUT_MS};
 static const struct option_spec up_specs[] = {
@@ -69,6 +73,14 @@ static const struct option_spec up_specs[] = {
      "run in the background; return when the node is ready"},
     {"timeout", 0, OPTION_DURATION, &given_options.timeout_ms, "TIME",
      "how long --detach waits for that (default 60s); the node goes on starting"},
+    {"temporary", 0, OPTION_FLAG, &given_options.is_temporary, NULL,
+     "a node for a test, on free ports: print its addresses as JSON, and delete it when standard "
+     "input ends"},
+    {"nodes", 0, OPTION_NUMBER, &given_nodes, "N",
+     "with --temporary: 1 (default) or 3 nodes; the input lines `kill N` and `start N` control "
+     "them"},
+    {"set", 0, OPTION_TEXTS, &given_settings, "SETTING",
+     "with --temporary: DAEMON.KEY=VALUE, such as frontd.kafka.partitions=3; may be repeated"},
 };
 
 /* Parse a number of instances. Returns 0, or an exit code after printing the error. */
@@ -140,6 +152,37 @@ static int check_services(const struct ctl *ctl)
                : services_check();
 }
 
+static int check_temporary(const struct ctl *ctl, const struct up_options *up)
+{
+    static const char allowed[] =
+        "temporary nodes set timeout port frontd routerd nats kafka "
+        "nats-port kafka-port nats-monitor-port nats-websocket-port nats-domain";
+    if (!up->is_temporary) {
+        return options_has(span_of("nodes")) || given_settings.count != 0
+                   ? ctl_usage("up: --nodes and --set need --temporary")
+                   : 0;
+    }
+    if (ctl->dir != NULL) {
+        return ctl_usage("up: --temporary makes its own folder in TMPDIR: leave out --dir");
+    }
+    for (size_t i = 0; i < OPTIONS_COUNT(up_specs); i++) {
+        struct span name = span_of(up_specs[i].name);
+        if (options_has(name) && !text_is_among(name, allowed)) {
+            return ctl_usage("up: --temporary does not work with --%s", up_specs[i].name);
+        }
+    }
+    if (given_nodes != 1 && given_nodes != TEMPORARY_NODES_MAX) {
+        return ctl_usage("up: --nodes is 1 or 3");
+    }
+    bool names_port = start_names_port(up->port);
+    for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
+        names_port = names_port || start_names_port(up->gateway_port[i]);
+    }
+    return names_port && given_nodes > 1
+               ? ctl_usage("up: several nodes cannot share a port: give 0")
+               : 0;
+}
+
 static int cmd_up(struct ctl *ctl)
 {
     char dir[NODE_PATH_MAX] = SERVICES_DATA;
@@ -147,15 +190,19 @@ static int cmd_up(struct ctl *ctl)
 
     ctl->dir = given_dir != NULL ? given_dir : ctl->dir;
     int result = check_options(ctl, &given_options);
+    result = result == 0 ? check_temporary(ctl, &given_options) : result;
     result = result == 0 && given_disks.has_services ? check_services(ctl) : result;
     if (result != 0) {
         return result;
     }
     struct up_options up = given_options;
-    if (up.detach) {
+    if (up.detach || up.is_temporary) {
         /* Close all other descriptors. Otherwise the node would keep files of our caller open, such
          * as the lock file of a script. */
         (void) close_range(STDERR_FILENO + 1, ~0U, 0);
+    }
+    if (up.is_temporary) {
+        return temporary_up(&up, given_nodes, &given_settings);
     }
     if (up.join != NULL) {
         /* Overwrite the token: everybody can read the arguments of a process in /proc. */
@@ -176,7 +223,8 @@ const struct command up_commands[] = {
               "[--nats-monitor-port PORT] [--nats-websocket-port PORT] [--nats-domain NAME] "
               "[--disk DIR] [--disk-port PORT] [--replace-disk DIR] [--forget-disk DIR] "
               "[--machine NAME] [--systemd] [--join TOKEN] "
-              "[--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout TIME]",
+              "[--cluster-port PORT] [--zone NAME] [--peer HOST] [--detach] [--timeout TIME] "
+              "[--temporary] [--nodes N] [--set SETTING]",
      .summary = "start a node on this machine",
      .help = "Start a node on this machine: frontd, routerd, logd, tierd, raftd, pushd. Daemons "
              "that die are restarted.\nWithout --detach it runs until Ctrl-C. Configuration files "

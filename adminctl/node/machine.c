@@ -214,7 +214,7 @@ static int start_one(struct machine *self, const struct disk *disk)
     }
     /* An old copy of the node, with the same mark, may lie under the mount point. */
     int result = own_disk_check(disk->path, DISK_START_AGAIN, false);
-    result = result == 0 ? start_lock(self->ctl, disk->path, &lock_fd) : result;
+    result = result == 0 ? start_lock(disk->path, &lock_fd) : result;
     if (result == 0 && disk->state.is_joining) {
         self->up.has_joined = !join_is_member(disk->path, NULL); /* else: before a crash */
         result = siblings_join(self->ctl, &self->disks, disk);

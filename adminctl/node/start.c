@@ -48,11 +48,48 @@ enum {
     INSTANCES_MAX = 64, /* limit of the daemons' key `instance` */
 };
 
-/* A file or folder cannot be used: returns the error whose remedy fits the cause. */
-static int path_error(int error)
+int start_refuse_folder(const char *dir, int number, const char *option)
 {
-    bool is_denied = errno == EACCES || errno == EPERM;
-    return is_denied ? ERR_DENIED : error == ERR_STORAGE_FULL ? error : ERR_IO;
+    bool is_denied = number == EACCES || number == EPERM;
+    bool is_full = number == ENOSPC || number == EDQUOT;
+    const char *remedy = is_denied         ? "Give this user the folder with chown -R, or choose"
+                         : is_full         ? "Free some space, or choose"
+                         : number == EROFS ? "Mount a writable volume there, or choose"
+                                           : "Choose";
+    return ctl_refuse(is_denied ? ERR_DENIED
+                      : is_full ? ERR_STORAGE_FULL
+                                : ERR_IO,
+                      "cannot write into '%.1500s' as uid %u: %s. %s another folder with %s", dir,
+                      (unsigned) geteuid(), strerror(number), remedy, option);
+}
+
+/* Call it right after the call that has failed. */
+static int refuse_folder(const char *dir)
+{
+    return start_refuse_folder(dir, errno, "--dir");
+}
+
+/* Refuse folders of another user now, because a daemon's error would not say what to do. */
+static int check_rights(const char *dir)
+{
+    LOCAL_BUF(raftd);
+    LOCAL_BUF(logd);
+    node_conf_data_dir(dir, "raftd", &raftd);
+    node_conf_data_dir(dir, "logd", &logd);
+    const char *paths[] = {STR_FORMAT(NODE_PATH_MAX, "%s/run", dir), buf_text(&raftd),
+                           buf_text(&logd)};
+    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+        if (faccessat(AT_FDCWD, paths[i], W_OK | X_OK, AT_EACCESS) != 0 && errno == EACCES) {
+            return refuse_folder(paths[i]);
+        }
+    }
+    return 0;
+}
+
+static int write_wish(const char *dir, const struct scale *wish)
+{
+    const char *etc = STR_FORMAT(NODE_PATH_MAX, "%s/etc", dir);
+    return scale_write(dir, wish) < 0 ? refuse_folder(etc) : 0;
 }
 
 /* Write configuration files that do not exist. Existing ones belong to the user. Each file is
@@ -95,7 +132,7 @@ static void remove_port_files(const char *dir, const char *prefix)
 }
 
 /* Create the folders and files. Returns 0 or an exit code. */
-static int lay_out(const struct ctl *ctl, const char *dir, bool is_further)
+static int lay_out(const char *dir, bool is_further)
 {
     static const char *const parts[] = {"run",         "log",          "data/logd", "data/raftd",
                                         "data/frontd", "data/routerd", "etc"};
@@ -104,16 +141,12 @@ static int lay_out(const struct ctl *ctl, const char *dir, bool is_further)
         if (node_path(dir, parts[i], path) < 0) {
             return ctl_usage("up: --dir: the path is too long");
         }
-        int result = fs_make_dirs(path);
-        if (result < 0) {
-            return ctl_fail(ctl, path_error(result), err_reason(result),
-                            "cannot make the folder '%s'", path);
+        if (fs_make_dirs(path) < 0) {
+            return refuse_folder(path);
         }
     }
-    int result = write_configs(path, is_further);
-    if (result < 0) {
-        return ctl_fail(ctl, path_error(result), err_reason(result), "cannot write into '%s'",
-                        path);
+    if (write_configs(path, is_further) < 0) {
+        return refuse_folder(path);
     }
     /* Remove the port and state of an earlier run, so that they are not mistaken for those of this
      * run. */
@@ -318,6 +351,28 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
     return report_end(&out);
 }
 
+/* Let go of the caller's standard input, output and error. */
+static void log_to_file(const char *dir)
+{
+    char path[NODE_PATH_MAX];
+    LOCAL_FD(log_fd, node_path(dir, "log/up.log", path) < 0
+                         ? -1
+                         : open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
+    LOCAL_FD(null_fd, open("/dev/null", O_RDWR | O_CLOEXEC));
+    (void) dup2(null_fd, STDIN_FILENO);
+    (void) dup2(log_fd >= 0 ? log_fd : null_fd, STDOUT_FILENO);
+    (void) dup2(log_fd >= 0 ? log_fd : null_fd, STDERR_FILENO);
+}
+
+static int run_temporary(struct supervisor_options *options, int report_fd)
+{
+    log_to_file(options->dir);
+    options->to_files = true;
+    options->is_temporary = true;
+    options->report_fd = report_fd;
+    return supervisor_run(options);
+}
+
 static int run_detached(struct ctl *ctl, struct supervisor_options *options, int lock_fd,
                         uint64_t timeout_ms, bool joins, bool is_new)
 {
@@ -335,17 +390,10 @@ static int run_detached(struct ctl *ctl, struct supervisor_options *options, int
         (void) close(lock_fd);
         return wait_ready(ctl, options, ends[0], timeout_ms, joins, is_new);
     }
-    char path[NODE_PATH_MAX];
     char text[32];
-    int log_fd = node_path(options->dir, "log/up.log", path) < 0
-                     ? -1
-                     : open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     (void) close(ends[0]);
     (void) setsid();
-    (void) dup2(null_fd, STDIN_FILENO);
-    (void) dup2(log_fd >= 0 ? log_fd : null_fd, STDOUT_FILENO);
-    (void) dup2(log_fd >= 0 ? log_fd : null_fd, STDERR_FILENO);
+    log_to_file(options->dir);
     /* The lock was inherited with the descriptor, but the file must contain our pid. */
     int length = snprintf(text, sizeof(text), "%d\n", (int) getpid());
     struct iovec part = {text, (size_t) length};
@@ -412,11 +460,13 @@ static int read_wish(struct ctl *ctl, const char *dir, const struct up_options *
 {
     LOCAL_BUF(problem);
     int result = scale_read(dir, ret_wish, &problem);
-    if (result < 0) {
-        result = problem.size != 0 ? ctl_fail(ctl, result, buf_text(&problem),
-                                              "cannot read %s/etc/scale.conf", dir)
-                                   : ctl_fail(ctl, path_error(result), err_reason(result),
-                                              "cannot read %s/etc/scale.conf", dir);
+    if (result < 0 && problem.size == 0 && errno == EACCES) {
+        result = refuse_folder(dir);
+    } else if (result < 0) {
+        result =
+            problem.size != 0
+                ? ctl_fail(ctl, result, buf_text(&problem), "cannot read %s/etc/scale.conf", dir)
+                : ctl_fail(ctl, ERR_IO, err_reason(result), "cannot read %s/etc/scale.conf", dir);
     }
     if (up->frontd != 0) {
         ret_wish->frontd = up->frontd;
@@ -444,13 +494,9 @@ int start_scale_running(struct ctl *ctl, const char *dir, const struct up_option
     }
     int result = read_wish(ctl, dir, up, &wish);
     result = result == 0 ? check_gateway(&wish) : result;
+    result = result == 0 ? write_wish(dir, &wish) : result;
     if (result != 0) {
         return result;
-    }
-    result = scale_write(dir, &wish);
-    if (result < 0) {
-        return ctl_fail(ctl, path_error(result), err_reason(result),
-                        "cannot write etc/scale.conf in '%s'", dir);
     }
     result = node_signal(dir, state.pid, SIGHUP);
     if (result < 0) {
@@ -626,8 +672,9 @@ int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, 
     struct scale wish = {.frontd = 1, .routerd = 1};
     const char *port = NULL;
     (void) stop_wait_for_orphans(dir); /* a new daemon reports one that is still in its way */
-    int result = lay_out(ctl, dir, up->is_further);
+    int result = lay_out(dir, up->is_further);
     result = result == 0 ? check_data(ctl, dir) : result;
+    result = result == 0 ? check_rights(dir) : result;
     result = result == 0 ? read_wish(ctl, dir, up, &wish) : result;
     result = result == 0 ? take_options(dir, up, &wish, &port) : result;
     result = result == 0 ? join_check_machine(wish.machine, up->machine) : result;
@@ -660,12 +707,13 @@ int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, 
     if (result != 0) {
         return result;
     }
-    result = start_scales(up) || start_is_needed(up) || is_named ? scale_write(dir, &wish) : 0;
-    if (result < 0) {
-        return ctl_fail(ctl, path_error(result), err_reason(result),
-                        "cannot write etc/scale.conf in '%s'", dir);
+    result = start_scales(up) || start_is_needed(up) || is_named ? write_wish(dir, &wish) : 0;
+    if (result != 0) {
+        return result;
     }
-    own_disk_note(dir);
+    if (!up->is_temporary) {
+        own_disk_note(dir);
+    }
     log_setup("up", LOG_LEVEL_INFO);
     keep_cleaners_away(dir);
     struct supervisor_options options = {
@@ -673,9 +721,18 @@ int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, 
     if (up->is_further) {
         drop_ports(&options);
     }
+    if (up->is_temporary) {
+        return run_temporary(&options, up->report_fd);
+    }
     bool joins = up->join != NULL || up->has_joined;
     return up->detach ? run_detached(ctl, &options, lock_fd, up->timeout_ms, joins, is_new)
                       : supervisor_run(&options);
+}
+
+bool start_names_port(const char *option)
+{
+    uint64_t port = 0;
+    return str_to_u64(span_or_empty(option), &port) == 0 && port != 0;
 }
 
 bool start_is_needed(const struct up_options *up)
@@ -692,7 +749,7 @@ int start_refuse_running(const char *dir, pid_t owner)
                       dir, (int) owner, dir, dir);
 }
 
-int start_lock(const struct ctl *ctl, const char *dir, int *ret_lock_fd)
+int start_lock(const char *dir, int *ret_lock_fd)
 {
     int owner = 0;
     int fd = dirlock_take(dir, &owner);
@@ -704,7 +761,7 @@ int start_lock(const struct ctl *ctl, const char *dir, int *ret_lock_fd)
         return start_refuse_running(dir, owner);
     }
     if (fd < 0) {
-        return ctl_fail(ctl, path_error(fd), err_reason(fd), "cannot write into '%s'", dir);
+        return refuse_folder(dir);
     }
     *ret_lock_fd = fd;
     return 0;
@@ -713,15 +770,13 @@ int start_lock(const struct ctl *ctl, const char *dir, int *ret_lock_fd)
 int start_single(struct ctl *ctl, const char *dir, const struct up_options *up)
 {
     int owner = 0;
-    int made = fs_make_dirs(dir);
-    if (made < 0) {
-        return ctl_fail(ctl, path_error(made), err_reason(made),
-                        "cannot make the folder '%s', choose another with --dir", dir);
+    if (fs_make_dirs(dir) < 0) {
+        return refuse_folder(dir);
     }
     int lock_fd = dirlock_take(dir, &owner);
     if (lock_fd == ERR_LOCKED && start_scales(up) && !start_is_needed(up) && up->machine == NULL) {
         return start_scale_running(ctl, dir, up);
     }
-    int result = lock_fd < 0 ? start_lock(ctl, dir, &lock_fd) : 0;
+    int result = lock_fd < 0 ? start_lock(dir, &lock_fd) : 0;
     return result != 0 ? result : start_locked(ctl, dir, up, lock_fd);
 }

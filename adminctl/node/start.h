@@ -24,6 +24,8 @@ struct up_options {
     const char *gateway_port[SCALE_PROTOCOLS]; /* or "off" */
     bool is_further;                           /* the ports above are those of the first node */
     bool has_joined;                           /* a moment ago, without `join` */
+    bool is_temporary;
+    int report_fd; /* of a temporary node: see supervisor.h */
 };
 
 static inline bool start_scales(const struct up_options *up)
@@ -31,6 +33,8 @@ static inline bool start_scales(const struct up_options *up)
     return up->frontd != 0 || up->routerd != 0;
 }
 
+/* Is this option a port other than 0? It may be NULL. */
+bool start_names_port(const char *option);
 /* Is there an option that a running node cannot take, apart from `machine`? */
 bool start_is_needed(const struct up_options *up);
 /* Does such an option differ from what the node remembers? */
@@ -40,10 +44,12 @@ bool start_differs(const char *dir, const struct up_options *up);
 int start_single(struct ctl *ctl, const char *dir, const struct up_options *up);
 
 /* Its parts. */
-int start_lock(const struct ctl *ctl, const char *dir, int *ret_lock_fd);
+int start_lock(const char *dir, int *ret_lock_fd);
 int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, int lock_fd);
 int start_scale_running(struct ctl *ctl, const char *dir, const struct up_options *up);
 int start_refuse_running(const char *dir, pid_t owner);
+/* A folder cannot be made or written. `number` is the errno; `option` would choose another. */
+int start_refuse_folder(const char *dir, int number, const char *option);
 /* Add the addresses and daemons of a running node to an open object. */
 void start_put(const char *dir, const struct scale *scale, struct output *out);
 

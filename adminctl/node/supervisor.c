@@ -94,6 +94,10 @@ static void failing_text(const struct supervisor *self, const struct child *chil
     char why[CHILD_ERROR_SIZE];
     char log_name[CHILD_NAME_SIZE + 8];
     child_last_error(child, &self->place, why);
+    if (self->options->is_temporary) {
+        (void) snprintf(out, capacity, "%s does not start: %s", child->daemon, why);
+        return;
+    }
     (void) snprintf(out, capacity, "%s does not start: %s%s(see %s/log/%s)",
                     child->instance == 0 ? child->daemon : child->name, why, why[0] != 0 ? " " : "",
                     self->options->to_files ? self->options->dir : "standard error, or",
@@ -198,7 +202,7 @@ static void child_ended(struct supervisor *self, struct child *child, int status
     child->failed_starts += !by_signal && code != 0;
     if (!by_signal && !child->was_ready &&
         (code == CHILD_EXIT_USAGE || child->failed_starts >= FAILED_STARTS_MAX)) {
-        if (child->instance == 0) {
+        if (child->instance == 0 || (self->options->is_temporary && !self->reported)) {
             give_up(self, child, code);
             return;
         }
@@ -573,8 +577,10 @@ static int prepare(struct supervisor *self)
             child_init(&self->children[count++], node_daemons[kind], i);
         }
     }
-    self->place = (struct child_place){
-        .dir = self->options->dir, .programs = self->programs, .to_files = self->options->to_files};
+    self->place = (struct child_place){.dir = self->options->dir,
+                                       .programs = self->programs,
+                                       .to_files = self->options->to_files,
+                                       .is_temporary = self->options->is_temporary};
     int error = fs_program_dir(self->programs);
     self->lacks_tierd = is_missing(self, "tierd", "no object store can be used");
     self->lacks_pushd = is_missing(self, "pushd", "this node serves no push");

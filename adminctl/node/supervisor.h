@@ -17,8 +17,9 @@ struct supervisor_options {
     const char *dir;  /* absolute */
     const char *port; /* NULL: use the configuration */
     struct scale scale;
-    bool to_files; /* daemons log to DIR/log/<daemon>.log; else to standard error */
-    int report_fd; /* >= 0: gets one line ("ready", or why not), then is closed */
+    bool to_files;     /* daemons log to DIR/log/<daemon>.log; else to standard error */
+    bool is_temporary; /* it needs all its daemons, and its logs end with it */
+    int report_fd;     /* >= 0: gets one line ("ready", or why not), then is closed */
 };
 
 /* Run until SIGTERM or SIGINT, then stop the daemons (frontd first, raftd last). Returns an exit

@@ -3,6 +3,7 @@
 #include "client/base/addresses.h"
 
 #include <arpa/inet.h>
+#include <limits.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <stdio.h>
@@ -78,7 +79,7 @@ int addresses_parse(struct addresses *self, const char *text)
     *self = (struct addresses){0};
     if (strncmp(text, unix_prefix, strlen(unix_prefix)) == 0) {
         size_t size = strlen(text) - strlen(unix_prefix);
-        if (size == 0 || size >= sizeof(((struct sockaddr_un *) NULL)->sun_path)) {
+        if (size == 0 || size >= PATH_MAX) {
             return ERR_USAGE;
         }
         self->items[self->count++].host = mem_strdup(text + strlen(unix_prefix));
@@ -183,8 +184,8 @@ int address_read(const struct address *self, struct address_targets *ret_targets
 {
     if (self->port == 0) {
         struct sockaddr_un path = {.sun_family = AF_UNIX};
-        /* cannot fail: the path fits */
-        (void) str_copy(path.sun_path, sizeof(path.sun_path), span_of(self->host));
+        /* a longer path is cut, and then serves only for messages */
+        (void) str_format(path.sun_path, sizeof(path.sun_path), "%s", self->host);
         *ret_targets = (struct address_targets){.sizes = {sizeof(path)}, .count = 1};
         memcpy(&ret_targets->items[0], &path, sizeof(path));
         return 0;

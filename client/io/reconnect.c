@@ -2,9 +2,11 @@
  * lost connections for all parts of the client. Runs on the I/O thread with the lock held. The
  * pause between attempts is computed by reconnect_back_off in client/conn/conn.c. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
@@ -81,6 +83,25 @@ static uint64_t reconnect_part_us(const struct rg_client *self)
     return self->is_first_over && part_us < ATTEMPT_US_MIN ? ATTEMPT_US_MIN : part_us;
 }
 
+/* Like connect. A path that is too long for a socket address is reached through /proc. */
+static int reconnect_dial(const struct rg_client *self, int fd, size_t index)
+{
+    const struct sockaddr_storage *target = &self->targets.items[index];
+    const char *path = self->addresses.items[self->address_index].host;
+    struct sockaddr_un alias = {.sun_family = AF_UNIX};
+    if (target->ss_family != AF_UNIX || strlen(path) < sizeof(alias.sun_path)) {
+        return connect(fd, (const struct sockaddr *) target, self->targets.sizes[index]);
+    }
+    int path_fd = open(path, O_PATH | O_CLOEXEC);
+    if (path_fd < 0) {
+        return -1;
+    }
+    (void) snprintf(alias.sun_path, sizeof(alias.sun_path), "/proc/self/fd/%d", path_fd);
+    int result = connect(fd, (const struct sockaddr *) &alias, sizeof(alias));
+    (void) close(path_fd); /* it cannot fail, so errno stays */
+    return result;
+}
+
 /* Start to connect to one target. Returns 0, or an error, noted by reconnect_note. */
 static int reconnect_try(struct rg_client *self, size_t index)
 {
@@ -98,8 +119,7 @@ static int reconnect_try(struct rg_client *self, size_t index)
         reconnect_note(self, ERR_CLOSED, strerror(errno));
         return ERR_CLOSED;
     }
-    const void *generic = target; /* sockaddr_storage can be used as sockaddr */
-    if (connect(fd, generic, self->targets.sizes[index]) != 0 && errno != EINPROGRESS) {
+    if (reconnect_dial(self, fd, index) != 0 && errno != EINPROGRESS) {
         int system_errno = errno;
         (void) close(fd); /* the socket was never connected */
         reconnect_note(self, ERR_CLOSED, strerror(system_errno));

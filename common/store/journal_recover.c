@@ -580,7 +580,9 @@ static int begin_new_file(struct recovery *self, uint64_t seq)
 {
     struct journal *journal = self->journal;
     uint64_t quick = JOURNAL_QUICK_BYTES;
-    uint64_t bytes = journal->file_bytes < quick ? journal->file_bytes : quick;
+    /* A node with a small reserve is meant to take little space. */
+    uint64_t bytes = journal->file_bytes <= quick ? journal->file_bytes
+                                                  : min_u64(quick, journal->reserve_wanted_bytes);
     journal->preparer.next_seq = seq;
     int error = journal_prepare_file(journal, bytes, always, &journal->writer.file);
     if (error == ERR_STORAGE_FULL) {

@@ -7,10 +7,10 @@
 #include <linux/filter.h>
 #include <netinet/tcp.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/bus/dir.h"
 #include "common/run/address.h"
 #include "common/run/advertise.h"
 #include "common/run/descriptors.h"
@@ -449,22 +449,19 @@ int listener_open_socket(struct frontd *frontd, listener_accepted_fn *on_accepte
                          struct listener **ret_listener)
 {
     struct listener *self = listener_new(frontd, on_accepted);
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    struct bus_dir dir = {0};
     char whole[PATH_MAX];
-    const struct settings *settings = frontd->settings;
+    const struct daemon_conf *conf = &frontd->settings->daemon;
+    const char *name = STR_FORMAT(32, "clients-%" PRIu64, conf->instance);
     LOCAL_BUF(path);
-    const void *generic = &address;
-    buf_printf(&path, "%s/clients-%" PRIu64 ".sock", settings->daemon.run_dir,
-               settings->daemon.instance);
-    int result = str_copy(address.sun_path, sizeof(address.sun_path), buf_span(&path));
-    self->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    (void) unlink(buf_text(&path)); /* a frontd that was killed leaves the file */
-    if (result == 0 && (self->fd < 0 || bind(self->fd, generic, sizeof(address)) < 0 ||
-                        chmod(address.sun_path, 0660) < 0 || listen(self->fd, BACKLOG) < 0)) {
-        result = err_from_errno(errno);
-    }
+    buf_printf(&path, "%s/%s.sock", conf->run_dir, name);
+    int result = bus_dir_open(&dir, conf->run_dir);
+    self->fd = result == 0 ? bus_dir_listen(&dir, name) : result;
+    result = self->fd < 0 ? self->fd : 0;
+    bus_dir_close(&dir);
     if (result == 0) {
-        self->path = mem_strdup(realpath(address.sun_path, whole) != NULL ? whole : "");
+        (void) listen(self->fd, BACKLOG); /* else the bus's shorter queue stays */
+        self->path = mem_strdup(realpath(buf_text(&path), whole) != NULL ? whole : "");
         self->watch = loop_fd_add(frontd->loop, self->fd, LOOP_READ, listener_readable, self);
         result = self->watch != NULL && self->path[0] != '\0' ? 0 : ERR_IO;
     }

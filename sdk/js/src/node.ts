@@ -1,6 +1,6 @@
 // The entry point for Node.js: TCP, TLS and Unix sockets.
 import { X509Certificate, createHash, randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { closeSync, openSync, readFileSync } from "node:fs";
 import net from "node:net";
 import tls from "node:tls";
 import { Client } from "./client.js";
@@ -69,8 +69,22 @@ function distrust(socket: tls.TLSSocket, host: string, { ca, addresses }: Login)
   return isFor(host) || addresses.some((it) => isFor(it.host)) ? undefined : "wrong host";
 }
 
+const SOCKET_PATH_MAX = 107;
+const O_PATH = 0o10000000;
+
+/** A path that is too long for a socket address is reached through /proc. */
+function connectToPath(path: string): net.Socket {
+  if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return net.connect(path);
+  try {
+    const file = openSync(path, O_PATH);
+    return net.connect(`/proc/self/fd/${file}`).once("close", () => closeSync(file));
+  } catch (error) {
+    return new net.Socket().destroy(error as Error);
+  }
+}
+
 const dial: Platform["dial"] = ({ host, port }, login, events) => {
-  const plain = port === 0 ? net.connect(host)
+  const plain = port === 0 ? connectToPath(host)
     : net.connect({ host, port, noDelay: true, autoSelectFamily: true });
   let socket = plain;
   const fail = (error: NodeJS.ErrnoException) =>

@@ -204,6 +204,10 @@ TEST_WITHIN(a_single_node_founds_no_cluster_beside_its_records, 120)
 
 TEST_WITHIN(a_node_that_has_joined_starts_on_a_full_disk, 120)
 {
+    /* The disk is filled by making it small. Default sizes would shrink with it, and free space. */
+    ck_assert_int_eq(setenv("RAILGUN_LOGD_JOURNAL_RESERVE", "63M", 1), 0);
+    ck_assert_int_eq(setenv("RAILGUN_RAFTD_JOURNAL_RESERVE", "9M", 1), 0);
+    ck_assert_int_eq(setenv("RAILGUN_RAFTD_JOURNAL_FILE_BYTES", "7M", 1), 0);
     struct cluster cluster CLOSED_BY(cluster_close);
     cluster_open(&cluster, 2);
     if (!machines_open(&cluster)) {
