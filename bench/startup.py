@@ -85,8 +85,8 @@ def main() -> None:
         print("Kafka cannot be installed here, so it is left out", file=sys.stderr)
     rounds = [[measure(make()) for make in servers.values()] for _ in range(options.rounds)]
     columns = [[f"{statistics.median(row):,.0f}" for row in zip(*runs)] for runs in zip(*rounds)]
-    print(table(["an empty server", *servers], [list(row) for row in zip(ROWS, *columns)]))
-    print("\nRailgun runs with its gateways, and nats-server with JetStream. Kafka's times include "
+    print(table(["an empty server", *servers], [list(row) for row in zip(ROWS, *columns)]), end="")
+    print("Railgun runs with its gateways, and nats-server with JetStream. Kafka's times include "
           "formatting its folder.")
 
 

@@ -77,10 +77,10 @@ static const struct option_spec up_specs[] = {
      "a node for a test, on free ports: print its addresses as JSON, and delete it when standard "
      "input ends"},
     {"nodes", 0, OPTION_NUMBER, &given_nodes, "N",
-     "with --temporary: 1 (default) or 3 nodes; the input lines `kill N` and `start N` control "
+     "with --temporary: 1 (default) or 3 nodes; the input lines 'kill N' and 'start N' control "
      "them"},
     {"set", 0, OPTION_TEXTS, &given_settings, "SETTING",
-     "with --temporary: DAEMON.KEY=VALUE, such as frontd.kafka.partitions=3; may be repeated"},
+     "with --temporary: a setting of a daemon, as DAEMON.KEY=VALUE; may be repeated"},
 };
 
 /* Parse a number of instances. Returns 0, or an exit code after printing the error. */

@@ -48,25 +48,26 @@ enum {
     INSTANCES_MAX = 64, /* limit of the daemons' key `instance` */
 };
 
-int start_refuse_folder(const char *dir, int number, const char *option)
+int start_refuse_folder(const char *dir, int error, const char *option)
 {
-    bool is_denied = number == EACCES || number == EPERM;
-    bool is_full = number == ENOSPC || number == EDQUOT;
-    const char *remedy = is_denied         ? "Give this user the folder with chown -R, or choose"
-                         : is_full         ? "Free some space, or choose"
-                         : number == EROFS ? "Mount a writable volume there, or choose"
-                                           : "Choose";
+    const char *reason = err_reason(error); /* errno may have changed since */
+    bool is_denied = strcmp(reason, strerror(EACCES)) == 0 || strcmp(reason, strerror(EPERM)) == 0;
+    bool is_read_only = strcmp(reason, strerror(EROFS)) == 0;
+    bool is_full = error == ERR_STORAGE_FULL;
+    const char *remedy = is_denied      ? "Give this user the folder with chown -R, or choose"
+                         : is_full      ? "Free some space, or choose"
+                         : is_read_only ? "Mount a writable volume there, or choose"
+                                        : "Choose";
     return ctl_refuse(is_denied ? ERR_DENIED
                       : is_full ? ERR_STORAGE_FULL
                                 : ERR_IO,
                       "cannot write into '%.1500s' as uid %u: %s. %s another folder with %s", dir,
-                      (unsigned) geteuid(), strerror(number), remedy, option);
+                      (unsigned) geteuid(), reason, remedy, option);
 }
 
-/* Call it right after the call that has failed. */
-static int refuse_folder(const char *dir)
+static int refuse_folder(const char *dir, int error)
 {
-    return start_refuse_folder(dir, errno, "--dir");
+    return start_refuse_folder(dir, error, "--dir");
 }
 
 /* Refuse folders of another user now, because a daemon's error would not say what to do. */
@@ -80,7 +81,7 @@ static int check_rights(const char *dir)
                            buf_text(&logd)};
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
         if (faccessat(AT_FDCWD, paths[i], W_OK | X_OK, AT_EACCESS) != 0 && errno == EACCES) {
-            return refuse_folder(paths[i]);
+            return refuse_folder(paths[i], err_from_errno(errno));
         }
     }
     return 0;
@@ -88,8 +89,8 @@ static int check_rights(const char *dir)
 
 static int write_wish(const char *dir, const struct scale *wish)
 {
-    const char *etc = STR_FORMAT(NODE_PATH_MAX, "%s/etc", dir);
-    return scale_write(dir, wish) < 0 ? refuse_folder(etc) : 0;
+    int error = scale_write(dir, wish);
+    return error < 0 ? refuse_folder(STR_FORMAT(NODE_PATH_MAX, "%s/etc", dir), error) : 0;
 }
 
 /* Write configuration files that do not exist. Existing ones belong to the user. Each file is
@@ -141,12 +142,14 @@ static int lay_out(const char *dir, bool is_further)
         if (node_path(dir, parts[i], path) < 0) {
             return ctl_usage("up: --dir: the path is too long");
         }
-        if (fs_make_dirs(path) < 0) {
-            return refuse_folder(path);
+        int error = fs_make_dirs(path);
+        if (error < 0) {
+            return refuse_folder(path, error);
         }
     }
-    if (write_configs(path, is_further) < 0) {
-        return refuse_folder(path);
+    int error = write_configs(path, is_further);
+    if (error < 0) {
+        return refuse_folder(path, error);
     }
     /* Remove the port and state of an earlier run, so that they are not mistaken for those of this
      * run. */
@@ -461,7 +464,7 @@ static int read_wish(struct ctl *ctl, const char *dir, const struct up_options *
     LOCAL_BUF(problem);
     int result = scale_read(dir, ret_wish, &problem);
     if (result < 0 && problem.size == 0 && errno == EACCES) {
-        result = refuse_folder(dir);
+        result = refuse_folder(dir, err_from_errno(errno));
     } else if (result < 0) {
         result =
             problem.size != 0
@@ -761,7 +764,7 @@ int start_lock(const char *dir, int *ret_lock_fd)
         return start_refuse_running(dir, owner);
     }
     if (fd < 0) {
-        return refuse_folder(dir);
+        return refuse_folder(dir, fd);
     }
     *ret_lock_fd = fd;
     return 0;
@@ -770,8 +773,9 @@ int start_lock(const char *dir, int *ret_lock_fd)
 int start_single(struct ctl *ctl, const char *dir, const struct up_options *up)
 {
     int owner = 0;
-    if (fs_make_dirs(dir) < 0) {
-        return refuse_folder(dir);
+    int made = fs_make_dirs(dir);
+    if (made < 0) {
+        return refuse_folder(dir, made);
     }
     int lock_fd = dirlock_take(dir, &owner);
     if (lock_fd == ERR_LOCKED && start_scales(up) && !start_is_needed(up) && up->machine == NULL) {

@@ -48,8 +48,8 @@ int start_lock(const char *dir, int *ret_lock_fd);
 int start_locked(struct ctl *ctl, const char *dir, const struct up_options *up, int lock_fd);
 int start_scale_running(struct ctl *ctl, const char *dir, const struct up_options *up);
 int start_refuse_running(const char *dir, pid_t owner);
-/* A folder cannot be made or written. `number` is the errno; `option` would choose another. */
-int start_refuse_folder(const char *dir, int number, const char *option);
+/* A folder cannot be made or written. `option` would choose another. */
+int start_refuse_folder(const char *dir, int error, const char *option);
 /* Add the addresses and daemons of a running node to an open object. */
 void start_put(const char *dir, const struct scale *scale, struct output *out);
 

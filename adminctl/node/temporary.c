@@ -14,6 +14,7 @@
 #include "common/base/invariant.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/base/json.h"
 #include "common/store/fs.h"
 
 #include "adminctl/node/scratch.h"
@@ -241,8 +242,12 @@ static int catch_signals(void)
 static int make_folder(struct scratch *folder, const char *parent)
 {
     char whole[PATH_MAX];
-    int number = realpath(parent, whole) != NULL ? scratch_open(folder, whole) : errno;
-    return number != 0 ? start_refuse_folder(parent, number, "TMPDIR") : 0;
+    int number = realpath(parent, whole) != NULL ? 0 : errno;
+    if (number == 0 && !utf8_is_valid(span_of(whole))) {
+        return ctl_refuse(ERR_IO, "TMPDIR is not UTF-8, so JSON cannot name it: choose another");
+    }
+    number = number == 0 ? scratch_open(folder, whole) : number;
+    return number != 0 ? start_refuse_folder(parent, err_from_errno(number), "TMPDIR") : 0;
 }
 
 int temporary_up(const struct up_options *up, size_t count, const struct option_texts *settings)

@@ -196,6 +196,8 @@ def test_a_start_that_fails_says_why_in_one_line(other: Node) -> None:
         refuses(1, "frontd does not start.*number", *UP, "--set", "frontd.kafka.partitions=many")
         refuses(1, "in use", *UP, "--kafka-port", other.address("kafka").split(":")[1])
         refuses(1, "No such file.*TMPDIR", "env", f"TMPDIR={folder}/missing", *UP)
+    with nothing_left(os.fsdecode(b"\xff")):
+        refuses(1, "not UTF-8", *UP)
 
 
 def test_a_folder_that_cannot_be_written_is_refused_with_uid_and_remedy(_: Node) -> None:
