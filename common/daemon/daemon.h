@@ -115,6 +115,9 @@ struct daemon_program {
     void (*report)(void *self, struct span ask, struct buf *out);
     /* Append metrics that have labels, as text for Prometheus. May be NULL. */
     void (*put_metrics)(void *self, struct buf *out);
+    /* Append the paths of the files that the settings name, each with a NUL. A daemon with this
+     * function is confined if it is isolated (isolation.h). May be NULL. */
+    void (*list_files)(const void *values, struct buf *out);
 };
 
 int daemon_main(int argc, char **argv, const struct daemon_program *program);

@@ -101,6 +101,9 @@ static const struct conf_key keys[] = {
      "A token must have one of these names, separated by commas, in its claim aud."},
     {"oidc.subject_claim", CONF_STRING, AT(oidc.subject_claim), "sub", 1, 256, false,
      "The claim that has the SUBJECT of a binding oidc:SUBJECT."},
+    {"oidc.keys", CONF_STRING, AT(oidc.keys), "", 0, 4096, false,
+     "URL or absolute path of the issuer's key set (JWKS). Empty: its discovery document says "
+     "where that is."},
     {"oidc.ca_file", CONF_STRING, AT(oidc.ca_file), "", 0, 4096, false,
      "PEM file with the authority of the issuer's certificate. Empty: those of the system."},
     {"oidc.proxy", CONF_STRING, AT(oidc.proxy), "", 0, 1024, false,

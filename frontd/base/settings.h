@@ -20,6 +20,7 @@ struct oidc_settings {
     char *issuer; /* "": none */
     char *audience;
     char *subject_claim;
+    char *keys; /* a URL or a file; "": the issuer says where they are */
     char *ca_file;
     char *proxy;
     uint64_t refresh_ms;

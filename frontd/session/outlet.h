@@ -26,6 +26,7 @@ struct outlet {
                           struct payload *owner);
     bool checks_limits; /* the protocol has checked its batches: the large limits apply to them */
     bool knows_packed;  /* it makes and reads packed batches (common/wire/packed_summary.h) */
+    bool checks_expiry; /* it starts no work for an expired login, so the connection may stay */
     /* The words with which all keys begin that a new subscription wants. May be NULL. */
     struct span (*key_start)(const struct session *session, uint32_t channel);
     /* The NATS subject of a subscription. May be NULL. */
