@@ -9,7 +9,6 @@
 #include "common/base/minmax.h"
 #include "common/base/text.h"
 #include "common/show/record_json.h"
-#include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -18,6 +17,7 @@
 
 #include "frontd/api/commit.h"
 #include "frontd/api/receipts.h"
+#include "frontd/gateway/walk.h"
 
 WEB_FILE(queue_openapi, "frontd/api/queue.json");
 
@@ -74,39 +74,26 @@ static void fetch_wait(struct web_call *call, uint64_t backlog_ms)
 }
 
 /* Append the messages of one delivery, each with a comma after it. */
-static void append_delivery(struct buf *out, const Railgun__Deliver *deliver, struct span batch,
+static void append_delivery(struct buf *out, struct span meta, struct span batch,
                             struct receipt *receipt)
 {
-    struct batch_record record;
-    size_t time = 0;
-    size_t again = 0;
-    uint64_t skipped = 0;
-    for (uint32_t i = 0; batch_next(&batch, &record) == 1; i++) {
-        skipped += i < deliver->n_skips ? deliver->skips[i] : 0;
-        receipt->offset = deliver->base_offset + i + skipped;
-        while (time + 1 < deliver->n_times && deliver->times[time + 1]->after <= i) {
-            time++;
-        }
-        while (again < deliver->n_redelivered &&
-               deliver->redelivered[again]->last < receipt->offset) {
-            again++;
-        }
-        bool is_again =
-            again < deliver->n_redelivered && deliver->redelivered[again]->first <= receipt->offset;
+    struct deliver_view deliver = deliver_view(meta);
+    struct record_walk walk = record_walk_of_delivery(&deliver, batch);
+    while (record_walk_next(&walk)) {
+        receipt->offset = walk.offset;
         buf_append_text(out, "\n{\"receipt\": ");
         receipt_append(out, receipt);
         buf_printf(out, ", \"offset\": %" PRIu64 ", \"ts_us\": %" PRIu64 ", \"attempt\": %" PRIu32,
-                   receipt->offset, deliver->n_times != 0 ? deliver->times[time]->ts_us : 0,
-                   is_again ? deliver->redelivered[again]->attempt : 1);
-        if (deliver->epoch != 0) {
-            buf_printf(out, ", \"epoch\": %" PRIu64, deliver->epoch);
+                   walk.offset, walk.ts_us, walk.attempt);
+        if (deliver.epoch != 0) {
+            buf_printf(out, ", \"epoch\": %" PRIu64, deliver.epoch);
         }
         buf_append_text(out, ", ");
-        if (record.id.size != 0) {
-            record_json_field(out, "id", record.id);
+        if (walk.record.id.size != 0) {
+            record_json_field(out, "id", walk.record.id);
             buf_append_text(out, ", ");
         }
-        record_json_end(out, record.key, record.raw, record.payload);
+        record_json_end(out, walk.record.key, walk.record.raw, walk.record.payload);
         out->data[out->size - 1] = ','; /* instead of the line end */
     }
 }
@@ -131,11 +118,8 @@ static void fetch_respond(struct web_call *call, struct span cancel_ok)
         struct span batch = span_make(meta.data + meta.size, sizes[1]);
         rest =
             span_make(batch.data + batch.size, rest.size - sizeof(sizes) - meta.size - batch.size);
-        LOCAL_MESSAGE(Railgun__Deliver, deliver);
         memcpy(receipt.lease, lease.data, lease.size);
-        if (SCAN_UNPACK(meta, railgun__deliver, &deliver) == 0) { /* frontd has checked it */
-            append_delivery(&out, deliver, batch, &receipt);
-        }
+        append_delivery(&out, meta, batch, &receipt);
     }
     out.size -= out.data[out.size - 1] == ',';
     buf_printf(&out, "], \"lease_ms\": %" PRIu64 ", \"paused\": %s}\n",

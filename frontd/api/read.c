@@ -21,6 +21,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/gateway/walk.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/crowd.h"
 #include "frontd/stream/to_logd.h"
@@ -100,38 +101,24 @@ static void page_write(const struct read_ok_view *page, struct reader *reader, s
 {
     const struct uuid *events_of = reader->is_events ? &reader->at.stream_id : NULL;
     struct span key = span_or_empty(reader->key);
-    struct view_list skips = page->skips;
-    uint64_t offset = page->base_offset;
-    struct view_list marks = page->times;
-    struct span batch = page->batch;
-    struct span mark;
-    struct batch_record record;
+    struct record_walk walk = record_walk_of_page(page, page->batch);
     char id[UUID_TEXT_SIZE];
-    uint64_t ts_us = 0;
-    bool has_mark = view_next_bytes(&marks, &mark);
-    uint64_t after = has_mark ? time_mark_view(mark).after : 0;
     buf_reset(out);
     if (events_of != NULL) {
         uuid_format(events_of, id);
     }
-    for (uint64_t i = 0; i < page->count && batch_next(&batch, &record) == 1; i++, offset++) {
-        uint64_t skip = 0;
-        offset += skips.count != 0 && view_next_number(&skips, &skip) ? skip : 0;
+    while (walk.taken < page->count && record_walk_next(&walk)) {
+        uint64_t offset = walk.offset;
         if (reader->left == 0 || offset >= reader->end) {
             reader->at.offset = min_u64(offset, reader->end);
             return;
         }
-        if ((key.size != 0 && !span_equal(key, record.key)) ||
-            !key_filter_matches(reader->filter, record.key)) {
+        if ((key.size != 0 && !span_equal(key, walk.record.key)) ||
+            !key_filter_matches(reader->filter, walk.record.key)) {
             continue; /* the page is from a tail */
         }
         reader->left--;
         reader->told = offset + 1;
-        while (has_mark && after <= i) {
-            ts_us = time_mark_view(mark).ts_us;
-            has_mark = view_next_bytes(&marks, &mark);
-            after = has_mark ? time_mark_view(mark).after : 0;
-        }
         if (events_of != NULL) {
             buf_append_text(out, "id: ");
             buf_append_text(out, id);
@@ -139,7 +126,7 @@ static void page_write(const struct read_ok_view *page, struct reader *reader, s
             json_unsigned(out, offset);
             buf_append_text(out, "\ndata: ");
         }
-        record_json_write(out, offset, ts_us, &record);
+        record_json_write(out, offset, walk.ts_us, &walk.record);
         if (events_of != NULL) {
             buf_append_byte(out, '\n');
         }

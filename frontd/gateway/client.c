@@ -196,15 +196,32 @@ void gateway_drop_queue(struct gateway_client *self)
 
 /* --- calls --- */
 
+static void pause_end(struct wheel_timer *timer, void *ud)
+{
+    struct gateway_call *call = ud;
+    const struct gateway_answer answer = {.corr = call->pause.corr,
+                                          .type = call->pause.error != 0 ? BODY(ERROR) : 0,
+                                          .error = call->pause.error};
+    (void) timer;
+    call->pause.corr = 0;
+    gateway_deliver(call->client, &answer);
+}
+
 void gateway_call_begin(struct gateway_call *call, struct gateway_client *client,
                         gateway_answer_fn *on_answer)
 {
     *call = (struct gateway_call){.client = client, .on_answer = on_answer};
     list_init(&call->frames);
+    wheel_timer_init(&call->pause.timer, pause_end, call);
 }
 
 void gateway_call_end(struct gateway_call *call)
 {
+    if (call->pause.corr != 0) {
+        wheel_cancel(loop_wheel(call->client->frontd->loop), &call->pause.timer);
+        call->pause.corr = 0;
+    }
+    call->next = NULL;
     LIST_FOREACH (&call->frames, node) {
         frame_free(call->client, LIST_ENTRY(node, struct gateway_frame, of_call));
     }
@@ -259,6 +276,40 @@ struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint32_t type
     return frame;
 }
 
+struct gateway_frame *gateway_pause(struct gateway_call *call, uint64_t ms, int error)
+{
+    struct gateway_frame *frame = gateway_expect(call, 0);
+    call->pause.corr = frame->corr;
+    call->pause.error = error;
+    loop_timer_start(call->client->frontd->loop, &call->pause.timer, ms);
+    return frame;
+}
+
+void gateway_pause_cut(struct gateway_call *call)
+{
+    if (call->pause.corr != 0) {
+        loop_timer_start(call->client->frontd->loop, &call->pause.timer, 0);
+    }
+}
+
+void gateway_then(struct gateway_call *call, gateway_step_fn *next)
+{
+    call->next = next;
+    gateway_wake(call->client);
+}
+
+bool gateway_call_is_due(const struct gateway_call *call)
+{
+    return call->next != NULL && list_is_empty(&call->frames);
+}
+
+void gateway_call_go_on(struct gateway_call *call)
+{
+    gateway_step_fn *next = call->next;
+    call->next = NULL;
+    next(call);
+}
+
 void *gateway_new_array(struct gateway_call *call, size_t count, size_t size)
 {
     void *memory = mem_new_array(count, size);
@@ -275,6 +326,9 @@ void gateway_deliver(struct gateway_client *self, const struct gateway_answer *a
         struct gateway_frame done = *frame;
         frame->note = NULL;
         frame_free(self, frame);
+        if (gateway_call_is_due(done.call)) {
+            gateway_wake(self);
+        }
         done.call->on_answer(done.call, done.note, answer);
         mem_free(done.note);
     } else {

@@ -114,16 +114,24 @@ void gateway_put_start(struct buf *out, uint32_t field, uint32_t at, uint64_t va
 typedef void gateway_answer_fn(struct gateway_call *call, void *note,
                                const struct gateway_answer *answer);
 
+typedef void gateway_step_fn(struct gateway_call *call);
+
 struct gateway_call {
     struct gateway_client *client;
     gateway_answer_fn *on_answer; /* once for each frame; it may end the call */
     struct list frames;           /* without an answer */
     struct buf memory;            /* pointers to free */
+    gateway_step_fn *next;        /* see gateway_then; or NULL */
+    struct {
+        uint64_t corr; /* 0: the call does not pause */
+        int error;
+        struct wheel_timer timer;
+    } pause;
 };
 
 void gateway_call_begin(struct gateway_call *call, struct gateway_client *client,
                         gateway_answer_fn *on_answer);
-/* Drop its frames, and free its memory. The call may then be used again. */
+/* Drop its frames, its pause and its next step, and free its memory. It may then be used again. */
 void gateway_call_end(struct gateway_call *call);
 /* Like gateway_send, and the call gets the answer. `marks` are bits for the corr (session.h). */
 struct gateway_frame *gateway_ask(struct gateway_call *call, uint32_t channel, uint64_t marks,
@@ -134,6 +142,16 @@ void gateway_begin_owned(struct buf *body);
 struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint32_t type, struct buf *body);
 /* Send nothing, but wait for a gateway_deliver with the corr of the result. */
 struct gateway_frame *gateway_expect(struct gateway_call *call, uint64_t marks);
+/* Send nothing, but get an answer after a while: an empty one, or this error. A call has one pause
+ * at a time. */
+struct gateway_frame *gateway_pause(struct gateway_call *call, uint64_t ms, int error);
+/* Let that answer come soon. */
+void gateway_pause_cut(struct gateway_call *call);
+/* `next` becomes due when all frames of the call have their answers, also if there are none. */
+void gateway_then(struct gateway_call *call, gateway_step_fn *next);
+bool gateway_call_is_due(const struct gateway_call *call);
+/* In a step: call the `next` that is due. It may ask again, or end the call. */
+void gateway_call_go_on(struct gateway_call *call);
 /* Zeroed memory that ends with the call. */
 void *gateway_new_array(struct gateway_call *call, size_t count, size_t size);
 

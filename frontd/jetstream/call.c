@@ -10,19 +10,6 @@
 
 /* --- frames and calls --- */
 
-static void pause_end(struct wheel_timer *timer, void *ud)
-{
-    struct jet_call *call = ud;
-    struct gateway_answer answer = {.corr = call->corr};
-    (void) timer;
-    if (call->is_in_vain) {
-        call->is_in_vain = false;
-        answer.type = BODY(ERROR);
-        answer.error = ERR_NO_QUORUM;
-    }
-    gateway_deliver(call->jet->client, &answer);
-}
-
 static void on_answer(struct gateway_call *inner, void *note, const struct gateway_answer *answer)
 {
     struct jet_call *call = (struct jet_call *) inner;
@@ -40,10 +27,13 @@ struct jet_call *jet_call_new(struct jet *jet, struct span reply)
     struct jet_call *call = MEM_NEW(struct jet_call);
     gateway_call_begin(&call->inner, jet->client, on_answer);
     call->jet = jet;
-    list_init(&call->link);
-    wheel_timer_init(&call->timer, pause_end, call);
     buf_append(&call->reply, reply);
     return call;
+}
+
+struct jet_call *jet_call_of(const struct gateway_frame *frame)
+{
+    return frame->call->on_answer == on_answer ? (struct jet_call *) frame->call : NULL;
 }
 
 void jet_call_leave(struct jet_call *call)
@@ -51,7 +41,7 @@ void jet_call_leave(struct jet_call *call)
     if (!list_is_empty(&call->inner.frames)) {
         return;
     }
-    struct jet_member *member = hash64_get(call->jet->channels, call->channel);
+    struct jet_member *member = jet_member_at(call->jet, call->channel);
     if (member != NULL && member->is_new) {
         member->is_new = false;
         jet_advise_member(member, CATALOG_CREATED);
@@ -64,8 +54,6 @@ void jet_call_leave(struct jet_call *call)
         buf_release(bufs[i]);
     }
     hash_destroy_all(&call->scan.subjects);
-    list_remove(&call->link);
-    wheel_cancel(loop_wheel(call->jet->frontd->loop), &call->timer);
     gateway_call_end(&call->inner);
     mem_free(call);
 }
@@ -79,15 +67,21 @@ static bool is_in_vain(struct jet_call *call, uint32_t type)
                            : jet_is_unavailable(call->jet, buf_span(&call->stream)));
 }
 
+bool jet_ask_begin(struct jet_call *call, uint32_t type, jet_done_fn *done)
+{
+    call->done = done;
+    if (is_in_vain(call, type)) {
+        jet_note_miss(call->jet);
+        (void) gateway_pause(&call->inner, 0, ERR_NO_QUORUM);
+        return false;
+    }
+    return true;
+}
+
 static void ask(struct jet_call *call, uint32_t channel, uint64_t marks, uint32_t type,
                 struct span body, jet_done_fn *done)
 {
-    call->is_in_vain = is_in_vain(call, type);
-    if (call->is_in_vain) {
-        jet_note_miss(call->jet);
-        jet_pause(call, 0, done);
-    } else {
-        call->done = done;
+    if (jet_ask_begin(call, type, done)) {
         (void) gateway_ask(&call->inner, channel, marks, type, body);
     }
 }
@@ -106,8 +100,7 @@ void jet_ask_own(struct jet_call *call, uint32_t type, struct span body, jet_don
 void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done)
 {
     call->done = done;
-    call->corr = gateway_expect(&call->inner, 0)->corr;
-    loop_timer_start(call->jet->frontd->loop, &call->timer, ms);
+    (void) gateway_pause(&call->inner, ms, 0);
 }
 
 /* --- answers --- */

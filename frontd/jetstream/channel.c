@@ -17,17 +17,15 @@ void jet_channel_close(struct jet_member *self, bool is_open)
 {
     jet_returns_flush(self);
     jet_acks_flush(self);
-    if (is_open && self->state != MEMBER_CLOSED) {
-        gateway_send(self->jet->client, self->channel, ++self->jet->client->corr, BODY(CANCEL),
-                     (struct span){0});
+    if (is_open) {
+        gateway_consumer_close(&self->consumer);
+    } else {
+        gateway_consumer_forget(&self->consumer);
     }
-    (void) hash64_remove(self->jet->channels, self->channel);
     self->state = MEMBER_CLOSED;
-    self->channel = 0;
     self->held_upto = 0;
     self->queued_pulls = 0;
     self->turn = TURN_UNKNOWN;
-    self->pull_corr = 0;
     self->served = NULL;
 }
 
@@ -35,7 +33,8 @@ void jet_channel_close(struct jet_member *self, bool is_open)
  * acknowledgements until then, and get their messages again. */
 bool jet_member_is_attached(struct jet_member *self)
 {
-    const struct channel *channel = session_find_channel(self->jet->session, self->channel);
+    const struct channel *channel =
+        session_find_channel(self->jet->session, self->consumer.channel);
     if (self->is_new) { /* the request that creates it finds it by its channel */
         return self->state >= MEMBER_OPEN && channel != NULL && channel->logd != NULL;
     }
@@ -64,9 +63,9 @@ void jet_member_end(struct jet_member *self, const char *status)
     jet_advise_member(self, CATALOG_DELETED);
     (void) hash_remove(self->jet->members, buf_span(&self->key));
     wheel_cancel(loop_wheel(self->jet->frontd->loop), &self->timer);
-    struct buf *bufs[] = {
-        &self->key,  &self->stream,          &self->group,         &self->spec,    &self->lasts,
-        &self->acks, &self->deliver_subject, &self->deliver_group, &self->backoff, &self->returns};
+    struct buf *bufs[] = {&self->key,           &self->stream, &self->group,
+                          &self->spec,          &self->lasts,  &self->deliver_subject,
+                          &self->deliver_group, &self->backoff};
     for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
         buf_release(bufs[i]);
     }
@@ -122,26 +121,28 @@ void jet_channel_lost(struct jet_member *self, int error, struct span detail, bo
 
 /* --- attaching --- */
 
-static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t channel,
-                        jet_done_fn *done)
+static void consume_ask(struct jet_call *call, struct jet_member *self,
+                        const struct gateway_consumer *consumer, jet_done_fn *done)
 {
-    LOCAL_BUF(body);
     LOCAL_BUF(name);
     jet_copies_name(self, &name);
-    VIEW_WRITE(&body, consume, WITH(stream, buf_span(&self->stream)),
-               WITH(group, self->is_unnamed ? span_of("") : buf_span(&self->group)),
-               .consumer = buf_span(&name),
-               .spec = self->is_new || self->is_in_memory ? buf_span(&self->spec) : span_of(""),
-               WITH(ephemeral, self->is_in_memory),
-               WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST), .takes_skips = true,
-               .counts_remaining = true, .strict_deadlines = true);
-    jet_ask(call, channel, BODY(CONSUME), buf_span(&body), done);
+    const struct gateway_membership membership = {
+        .stream = buf_span(&self->stream),
+        .group = self->is_unnamed ? span_of("") : buf_span(&self->group),
+        .name = buf_span(&name),
+        .spec = self->is_new || self->is_in_memory ? buf_span(&self->spec) : span_of(""),
+        .is_in_memory = self->is_in_memory,
+        .has_strict_deadlines = true,
+    };
+    if (jet_ask_begin(call, BODY(CONSUME), done)) {
+        (void) gateway_consumer_open(consumer, &call->inner, &membership);
+    }
 }
 
 /* The member that a step of attaching is for. Returns NULL if it has ended, or the step failed. */
 static struct jet_member *member_after(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    struct jet_member *self = jet_member_at(call->jet, call->channel);
     if (jet_has_failed(call, answer) && self != NULL) {
         jet_channel_lost(self, answer->error, answer->detail, true);
     } else if (answer->error == 0 && self == NULL) {
@@ -246,7 +247,7 @@ static void start_found(struct jet_call *call, const struct gateway_answer *answ
         jet_group_until(&spec, buf_span(&self->spec), call->scan.end);
         jet_member_set_spec(self, buf_span(&spec));
     }
-    consume_ask(call, self, self->channel, attached);
+    consume_ask(call, self, &self->consumer, attached);
 }
 
 static void matches_counted(struct jet_call *call, const struct gateway_answer *answer)
@@ -259,22 +260,17 @@ static void matches_counted(struct jet_call *call, const struct gateway_answer *
     }
 }
 
-static uint32_t channel_next(struct jet *jet)
-{
-    return JET_NUMBERS_FROM + ++jet->last_channel % JET_NUMBERS_FROM;
-}
-
 static void channel_begin(struct jet_member *self, struct jet_call *call)
 {
     self->state = MEMBER_OPENING;
-    self->channel = call->channel = channel_next(self->jet);
-    (void) hash64_put(self->jet->channels, self->channel, self);
+    gateway_consumer_begin(&self->consumer);
+    call->channel = self->consumer.channel;
 }
 
 /* A group in memory ends with its stream's leader. A new one is made again at the next leader. */
 static void new_described(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    struct jet_member *self = jet_member_at(call->jet, call->channel);
     if (answer->error != ERR_NOT_FOUND || self == NULL || !self->is_in_memory ||
         self->renewals++ == RENEWALS_MAX) {
         jet_consumer_described(call, answer);
@@ -282,7 +278,7 @@ static void new_described(struct jet_call *call, const struct gateway_answer *an
     }
     jet_channel_close(self, true);
     channel_begin(self, call);
-    consume_ask(call, self, self->channel, attached);
+    consume_ask(call, self, &self->consumer, attached);
 }
 
 void jet_channel_open(struct jet_member *self, struct jet_call *call)
@@ -309,8 +305,14 @@ void jet_channel_open(struct jet_member *self, struct jet_call *call)
         call->scan.only_counts = true;
         jet_scan(call, start.offset, filter, false, matches_counted);
     } else {
-        consume_ask(call, self, self->channel, attached);
+        consume_ask(call, self, &self->consumer, attached);
     }
+}
+
+/* A second request joins the group on a channel that belongs to no member, and leaves at once. */
+static struct gateway_consumer guest_of(const struct jet_call *call)
+{
+    return (struct gateway_consumer){.of = &call->jet->consumers, .channel = call->channel};
 }
 
 /* Even a refusal waits for the group, because clients then ask for its settings. */
@@ -319,8 +321,8 @@ static void created_too(struct jet_call *call, const struct gateway_answer *answ
     if (jet_has_failed(call, answer)) {
         return;
     }
-    gateway_send(call->jet->client, call->channel, ++call->jet->client->corr, BODY(CANCEL),
-                 (struct span){0});
+    struct gateway_consumer guest = guest_of(call);
+    gateway_consumer_close(&guest);
     if (jet_config_equal(jet_group_config, buf_span(&call->group), buf_span(&call->spec),
                          consume_ok_view(answer->body).spec)) {
         jet_consumer_info(call, (struct span){0});
@@ -331,6 +333,7 @@ static void created_too(struct jet_call *call, const struct gateway_answer *answ
 
 void jet_member_create_too(struct jet_call *call, struct jet_member *member)
 {
-    call->channel = channel_next(call->jet);
-    consume_ask(call, member, call->channel, created_too);
+    call->channel = gateway_consumers_next_channel(&call->jet->consumers);
+    const struct gateway_consumer guest = guest_of(call);
+    consume_ask(call, member, &guest, created_too);
 }

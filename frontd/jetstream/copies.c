@@ -50,7 +50,7 @@ void jet_copies_name(struct jet_member *self, struct buf *name)
 
 static void described(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    struct jet_member *self = jet_member_at(call->jet, call->channel);
     struct span info = answer->error == 0 ? describe_ok_view(answer->body).group : span_of("");
     uint64_t oldest = UINT64_MAX;
     bool is_ours = answer->error == 0;
@@ -76,7 +76,7 @@ bool jet_copies_has_turn(struct jet_member *self)
         struct jet_call *call = jet_call_new(self->jet, (struct span){0});
         buf_append(&call->stream, buf_span(&self->stream));
         buf_append(&call->group, buf_span(&self->group));
-        call->channel = self->channel;
+        call->channel = self->consumer.channel;
         self->turn = TURN_ASKED;
         jet_consumer_describe(call, described);
     }

@@ -194,7 +194,8 @@ static void search(struct jet_call *call, Railgun__Start__At at, uint64_t number
 static void searched(struct jet_call *call, const struct gateway_answer *answer)
 {
     uint64_t next = read_ok_view(answer->body).next_offset;
-    for (struct jet_walk walk = jet_walk_of(answer); jet_walk_next(&walk); call->scan.count++) {
+    for (struct record_walk walk = record_walk_of(answer); record_walk_next(&walk);
+         call->scan.count++) {
         call->offset = walk.offset;
         if (copy_answer(call, &walk.record)) {
             return;

@@ -9,15 +9,10 @@
 
 #include <inttypes.h>
 
-#include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/mem.h"
-#include "common/wire/bus.pb-c.h"
-#include "common/wire/offset_set.h"
-
-#include "frontd/stream/channel.h"
 
 enum { FLOW_BYTES = 1 << 20, ACKS_SIZE = 32 << 10 };
 static const unsigned tag_bits[NUMBER_COUNT] = {
@@ -25,34 +20,21 @@ static const unsigned tag_bits[NUMBER_COUNT] = {
 
 /* --- acknowledgements for the group --- */
 
-/* Add the open run of acknowledged offsets to the next Ack. */
-static void run_end(struct jet_member *self)
-{
-    if (self->ack_last != 0 && self->policy == ACK_ALL) {
-        buf_append(&self->acks, buf_span(&self->returns)); /* it must not cover them */
-        buf_reset(&self->returns);
-        pb_append_varint(&self->acks, ACK__UP_TO, self->ack_last);
-    } else if (self->ack_last != 0) {
-        range_append(&self->acks, ACK__RANGES, self->ack_first, self->ack_last);
-    }
-    self->ack_last = 0;
-}
-
 void jet_acks_flush(struct jet_member *self)
 {
-    run_end(self);
-    if (self->acks.size != 0 && jet_member_is_current(self)) {
-        pb_append_varint(&self->acks, ACK__LATE, 1);
-        gateway_send(self->jet->client, self->channel, 0, BODY(ACK), buf_span(&self->acks));
+    bool has_acks = gateway_consumer_has_acks(&self->consumer);
+    if (has_acks && jet_member_is_current(self)) {
+        (void) gateway_consumer_ack(&self->consumer, NULL);
+    } else if (has_acks) {
+        gateway_consumer_drop(&self->consumer);
     }
-    buf_reset(&self->acks);
     list_remove(&self->acking);
 }
 
 /* Call it before adding to the next Ack. */
 static void acks_begin(struct jet_member *self)
 {
-    if (self->acks.size > ACKS_SIZE) {
+    if (self->consumer.verdicts.ack.size > ACKS_SIZE) {
         jet_acks_flush(self);
     }
     list_push_once(&self->jet->acking, &self->acking);
@@ -61,64 +43,42 @@ static void acks_begin(struct jet_member *self)
 static void acknowledge(struct jet_member *self, uint64_t offset)
 {
     acks_begin(self);
-    if (self->policy != ACK_ALL && (self->ack_last == 0 || offset != self->ack_last + 1)) {
-        run_end(self);
-        self->ack_first = offset;
+    if (self->policy == ACK_ALL) {
+        gateway_consumer_accept_up_to(&self->consumer, offset);
+    } else {
+        gateway_consumer_accept(&self->consumer, offset);
     }
-    self->ack_last = max_u64(self->ack_last, offset);
-}
-
-static void nack(struct jet_member *self, uint64_t offset, uint32_t field, uint64_t value)
-{
-    acks_begin(self);
-    size_t begin = pb_begin(&self->acks, ACK__NACKS);
-    range_append(&self->acks, NACK__RANGE, offset, offset);
-    pb_append_varint(&self->acks, field, value);
-    pb_end(&self->acks, begin);
 }
 
 static void postpone(struct jet_member *self, uint64_t offset, uint64_t ms)
 {
     bool may_be_long = catalog_mode(self->jet->frontd->catalog)->level >= CLUSTER_LEVEL_FIVE;
-    nack(self, offset, NACK__DELAY_MS,
-         min_u64(ms, may_be_long ? JET_DELAY_MS_MAX : JET_SPEC_WAIT_MS_MAX));
+    acks_begin(self);
+    verdicts_retry(&self->consumer.verdicts, offset, offset,
+                   min_u64(ms, may_be_long ? JET_DELAY_MS_MAX : JET_SPEC_WAIT_MS_MAX));
 }
 
 static void give_back(struct jet_member *self, uint64_t offset)
 {
-    size_t begin = pb_begin(&self->returns, ACK__NACKS);
-    range_append(&self->returns, NACK__RANGE, offset, offset);
-    VIEW_WRITE(&self->returns, nack, .no_count = true, .unseen = self->is_numbered);
-    pb_end(&self->returns, begin);
+    gateway_consumer_give_back(&self->consumer, offset, self->is_numbered);
     self->is_giving_back = true; /* also the rest, to keep the order */
 }
 
-/* The session handles no more frames, so this goes directly to logd. */
 void jet_returns_end(struct jet_member *self)
 {
-    struct channel *channel = session_find_channel(self->jet->session, self->channel);
-    if (self->pull_corr == 0 || self->policy == ACK_NONE || channel == NULL ||
-        channel->sm.state != CHANNEL_OPEN || channel->logd == NULL) {
-        return;
+    if (self->policy != ACK_NONE) {
+        gateway_consumer_break_pull(&self->consumer, self->held_upto + 1);
     }
-    size_t begin = pb_begin(&self->returns, ACK__NACKS);
-    range_append(&self->returns, NACK__RANGE, self->held_upto + 1, UINT64_MAX);
-    VIEW_WRITE(&self->returns, nack, .no_count = true, .unseen = true);
-    pb_end(&self->returns, begin);
-    channel_send(channel, RAILGUN__BUS_TYPE__BUS_LOG_ACK_ONEWAY, buf_span(&self->returns));
-    buf_reset(&self->returns);
 }
 
-/* They go back together, and when the Pull has no credit left. So they keep their order. */
 void jet_returns_flush(struct jet_member *self)
 {
-    if (self->returns.size != 0) {
+    if (gateway_consumer_has_returns(&self->consumer)) {
         acks_begin(self);
-        buf_append(&self->acks, buf_span(&self->returns));
-        buf_release(&self->returns);
     }
+    gateway_consumer_end_pull(&self->consumer);
     if (self->unsent != 0) {
-        pb_append_varint(&self->acks, ACK__UNSENT, self->unsent);
+        gateway_consumer_note_unsent(&self->consumer, self->unsent);
         self->unsent = 0;
         jet_acks_flush(self);
     }
@@ -126,10 +86,10 @@ void jet_returns_flush(struct jet_member *self)
 
 void jet_pulls_report(struct jet_member *self)
 {
-    uint64_t queued = self->pull_count - (self->pull_count != 0 && self->pull_corr != 0);
+    uint64_t queued = self->pull_count - (self->pull_count != 0 && self->consumer.pull_corr != 0);
     if (self->state == MEMBER_OPEN && !self->is_pushing && queued != self->queued_pulls) {
         self->queued_pulls = queued;
-        pb_append_varint(&self->acks, ACK__QUEUED_PULLS, queued);
+        gateway_consumer_note_queued(&self->consumer, queued);
         jet_acks_flush(self);
     }
 }
@@ -140,10 +100,11 @@ static void terminate(struct jet_member *self, uint64_t offset, bool may_be_dead
     self->may_have_more = true;
     if (may_be_dead && dlq_spec_view(self->settings.dlq).stream.size != 0) {
         jet_dead_check(self);
-        nack(self, offset, NACK__REJECT, 1);
+        acks_begin(self);
+        verdicts_reject(&self->consumer.verdicts, offset, offset);
     } else {
         acks_begin(self);
-        range_append(&self->acks, ACK__RANGES, offset, offset);
+        verdicts_accept(&self->consumer.verdicts, offset, offset);
     }
 }
 
@@ -216,7 +177,7 @@ void jet_flow_check(struct jet_member *self)
     }
 }
 
-static void message_make(struct jet_member *self, const struct jet_walk *walk, uint64_t attempt,
+static void message_make(struct jet_member *self, const struct record_walk *walk, uint64_t attempt,
                          uint64_t pending, struct nats_message *ret_message)
 {
     struct jet *jet = self->jet;
@@ -312,7 +273,7 @@ static uint64_t without_replaced(const struct jet_member *self, uint64_t offset,
 }
 
 /* The pending count for this message. `most` is logd's upper bound. */
-static uint64_t pending_after(const struct jet_member *self, const struct jet_walk *walk,
+static uint64_t pending_after(const struct jet_member *self, const struct record_walk *walk,
                               uint64_t most)
 {
     /* If a counted record was displaced, the count stays above 0: its successor must come. */
@@ -348,7 +309,7 @@ static uint64_t count_repeated(const struct deliver_view *deliver)
     return count;
 }
 
-static void note_sent(struct jet_member *self, const struct jet_walk *walk, uint64_t attempt)
+static void note_sent(struct jet_member *self, const struct record_walk *walk, uint64_t attempt)
 {
     self->sequence++;
     self->unsent -= self->is_numbered;
@@ -366,10 +327,9 @@ static void note_sent(struct jet_member *self, const struct jet_walk *walk, uint
     jet_flow_check(self);
 }
 
-void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct jet_walk walk)
+void jet_deliver(struct jet_member *self, const struct deliver_view *deliver, struct span batch)
 {
-    struct span bytes;
-    struct redelivered_view again = {0};
+    struct record_walk walk = record_walk_of_delivery(deliver, batch);
     struct nats_message message;
     self->is_giving_back |= !jet_member_is_current(self) || jet_member_pause_ms(self) != 0;
     self->is_numbered = deliver->sequence != 0;
@@ -380,16 +340,12 @@ void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct j
     }
     self->unsent += self->is_numbered ? walk.count : 0;
     uint64_t fresh = walk.count - count_repeated(deliver);
-    while (jet_walk_next(&walk)) {
-        while (again.last < walk.offset && view_next_bytes(&deliver->redelivered, &bytes)) {
-            again = redelivered_view(bytes);
-        }
-        bool is_again = again.first <= walk.offset && walk.offset <= again.last;
-        uint64_t attempt = is_again ? (uint64_t) again.failed + 1 : 1;
+    while (record_walk_next(&walk)) {
+        uint64_t attempt = (uint64_t) walk.failed + 1;
         fresh -= attempt == 1;
         /* another member of a durable group may have given back an earlier offset */
         bool was_sent = self->policy == ACK_NONE && walk.offset <= self->last_offset &&
-                        (self->is_in_memory || !is_again || attempt > 1);
+                        (self->is_in_memory || !walk.is_again || attempt > 1);
         if (self->policy != ACK_NONE && self->max_deliver != 0 && attempt > self->max_deliver) {
             jet_give_up(self, walk.offset, attempt - 1);
             continue;
@@ -418,15 +374,22 @@ void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct j
 /* Clients take every answer as success, except the status 503. */
 static void confirmed(struct jet_call *call, const struct gateway_answer *answer)
 {
-    bool is_done = answer->error == 0;
-    VIEW_EACH (ack_result, result, ack_ok_view(answer->body).results) {
-        is_done = is_done && result.code == (uint32_t) -ERR_ALREADY;
-    }
-    if (is_done) {
+    if (verdicts_are_taken(answer)) {
         jet_send(call->jet, buf_span(&call->reply), (struct span){0});
     } else {
         jet_send_status(call->jet, buf_span(&call->reply), "503");
     }
+}
+
+/* A call that tells the client whether its Ack or Extend counts; NULL if it does not ask. */
+static struct gateway_call *confirmation_new(struct jet *jet, struct span reply)
+{
+    if (reply.size == 0) {
+        return NULL;
+    }
+    struct jet_call *call = jet_call_new(jet, reply);
+    call->done = confirmed;
+    return &call->inner;
 }
 
 static uint64_t delay_ms_of(struct span text)
@@ -438,17 +401,10 @@ static uint64_t delay_ms_of(struct span text)
 
 static void extend(struct jet_member *self, uint64_t offset, struct span reply)
 {
-    LOCAL_BUF(body);
     jet_acks_flush(self);
     self->held_upto = max_u64(self->held_upto, offset);
-    range_append(&body, EXTEND__RANGES, offset, offset);
-    pb_append_varint(&body, EXTEND__LATE, 1);
-    if (reply.size != 0) {
-        jet_ask(jet_call_new(self->jet, reply), self->channel, BODY(EXTEND), buf_span(&body),
-                confirmed);
-    } else {
-        gateway_send(self->jet->client, self->channel, 0, BODY(EXTEND), buf_span(&body));
-    }
+    verdicts_extend(&self->consumer.verdicts, offset, offset);
+    (void) gateway_consumer_extend(&self->consumer, confirmation_new(self->jet, reply));
 }
 
 uint64_t jet_numbers_read(struct span subject, uint64_t ret_numbers[NUMBER_COUNT])
@@ -498,12 +454,8 @@ bool jet_ack_apply(struct jet_member *self, const uint64_t numbers[NUMBER_COUNT]
         return false;
     }
     if (!is_next && reply.size != 0) {
-        run_end(self);
         list_remove(&self->acking);
-        VIEW_WRITE(&self->acks, ack, .sync = true, .late = true);
-        jet_ask(jet_call_new(self->jet, reply), self->channel, BODY(ACK), buf_span(&self->acks),
-                confirmed);
-        buf_release(&self->acks);
+        (void) gateway_consumer_ack(&self->consumer, confirmation_new(self->jet, reply));
     }
     return is_next;
 }

@@ -17,7 +17,7 @@ enum {
 
 #define PROGRESS "Nats-Num-Pending: %" PRIu64 "\r\nNats-Last-Sequence: %" PRIu64
 
-void jet_direct_send(struct jet_call *call, const struct jet_walk *walk)
+void jet_direct_send(struct jet_call *call, const struct record_walk *walk)
 {
     struct jet_get *self = call->get;
     struct nats_message message = {.subject = buf_span(&call->reply),
@@ -70,7 +70,7 @@ static bool has_failed(struct jet_call *call, const struct gateway_answer *answe
 
 /* --- a batch --- */
 
-static bool batch_take(struct jet_call *call, const struct jet_walk *walk)
+static bool batch_take(struct jet_call *call, const struct record_walk *walk)
 {
     jet_direct_send(call, walk);
     return has_room(call->get);
@@ -168,7 +168,7 @@ static bool too_new_note(struct jet_call *call, struct span key)
     return true;
 }
 
-static bool newest_take(struct jet_call *call, const struct jet_walk *walk)
+static bool newest_take(struct jet_call *call, const struct record_walk *walk)
 {
     struct jet_scan *scan = &call->scan;
     struct span key = walk->record.key;
@@ -210,7 +210,7 @@ static void newest_send(struct jet_call *call)
     struct jet_get *self = call->get;
     while (self->pending != 0 && has_room(self)) {
         const struct jet_newest *one = *self->next++;
-        struct jet_walk walk = {.batch = one->batch, .offset = one->offset, .ts_us = one->ts_us};
+        struct record_walk walk = {.batch = one->batch, .offset = one->offset, .ts_us = one->ts_us};
         if (batch_next(&walk.batch, &walk.record) != 1) {
             call->offset = one->offset;
             scan_on(call, one->offset, span_of(""), newest_read);
@@ -223,8 +223,8 @@ static void newest_send(struct jet_call *call)
 
 static void newest_read(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct jet_walk walk = jet_walk_of(answer);
-    if (answer->error == 0 && jet_walk_next(&walk) && walk.offset == call->offset) {
+    struct record_walk walk = record_walk_of(answer);
+    if (answer->error == 0 && record_walk_next(&walk) && walk.offset == call->offset) {
         jet_direct_send(call, &walk);
         newest_send(call);
     } else if (!has_failed(call, answer)) {
@@ -232,7 +232,7 @@ static void newest_read(struct jet_call *call, const struct gateway_answer *answ
     }
 }
 
-static bool take_none(struct jet_call *call, const struct jet_walk *walk)
+static bool take_none(struct jet_call *call, const struct record_walk *walk)
 {
     (void) call;
     (void) walk;

@@ -10,7 +10,7 @@
 
 enum { BATCH_BYTES_DEFAULT = 64 << 20, US_DIGITS = 6 };
 
-static void json_answer(struct jet_call *call, const struct jet_walk *walk)
+static void json_answer(struct jet_call *call, const struct record_walk *walk)
 {
     struct buf *out = &call->data;
     struct span headers = jet_headers_of(call->jet, buf_span(&call->stream), &walk->record, "");
@@ -36,8 +36,8 @@ static void json_answer(struct jet_call *call, const struct jet_walk *walk)
 
 static void got(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct jet_walk walk = jet_walk_of(answer);
-    if (answer->error == 0 && jet_walk_next(&walk)) {
+    struct record_walk walk = record_walk_of(answer);
+    if (answer->error == 0 && record_walk_next(&walk)) {
         (call->is_direct ? jet_direct_send : json_answer)(call, &walk);
     } else if (answer->error == ERR_OUT_OF_RANGE || !jet_has_failed(call, answer)) {
         jet_refuse(call, JET_NO_MESSAGE, "no message found");

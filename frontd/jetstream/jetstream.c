@@ -13,7 +13,7 @@ enum { CALLS_MAX = 1024 };
 
 void jet_flush(struct jet *self)
 {
-    jet_store_flush(self);
+    gateway_publisher_flush(self->store.publisher);
     while (!list_is_empty(&self->acking)) {
         jet_acks_flush(LIST_ENTRY(self->acking.next, struct jet_member, acking));
     }
@@ -21,7 +21,7 @@ void jet_flush(struct jet *self)
 
 void jet_output(struct jet *self, const struct gateway_answer *frame)
 {
-    struct jet_member *member = hash64_get(self->channels, frame->channel);
+    struct jet_member *member = jet_member_at(self, frame->channel);
     if (member != NULL) {
         jet_member_output(member, frame);
     }
@@ -150,16 +150,14 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
         jet_is_unavailable(self, stream)) {
         return refuse_unavailable(self, stream, message);
     }
-    size_t calls = hash64_count(self->client->asked);
-    if (calls >= CALLS_MAX ||
-        (calls != 0 && self->session->publish_bytes + self->client->queued_bytes >
-                           self->frontd->settings->publish_window_bytes / 2)) {
+    if (hash64_count(self->client->asked) >= CALLS_MAX ||
+        gateway_publisher_is_full(self->store.publisher)) {
         return JET_AGAIN;
     }
     if (is_api) {
         return api_publish(self, rest, message);
     }
-    if (jet_store_is_blocked(self, stream, message)) {
+    if (gateway_publisher_is_blocked(self->store.publisher, stream, message->reply.size != 0)) {
         return JET_AGAIN;
     }
     struct nats_message stored = *message;
@@ -238,33 +236,35 @@ struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,
         .client = client,
         .id = entropy_u64(),
         .members = hash_new(),
-        .channels = hash64_new(),
+        .consumers = {.client = client,
+                      .channels_above = JET_NUMBERS_FROM,
+                      .channel_count = JET_NUMBERS_FROM - 1,
+                      .acks_late = true},
     };
     client->corr = JET_NUMBERS_FROM;
     self->session->has_marked_corrs = true;
     list_push_back(&shared->connections, &self->link);
-    list_init(&self->batches);
-    list_init(&self->trials);
+    gateway_consumers_init(&self->consumers);
+    jet_store_begin(self);
     list_init(&self->acking);
     return self;
 }
 
 bool jet_is_busy(const struct jet *self)
 {
-    return self->rollups != 0;
+    return self->store.rollups != 0;
 }
 
 void jet_abandon(struct jet *self)
 {
     HASH64_EACH (const struct gateway_frame, open, self->client->asked) {
-        struct jet_call *call = (struct jet_call *) open->call;
-        if (call->type != NULL) {
+        struct jet_call *call = jet_call_of(open);
+        if (call != NULL && call->type != NULL) {
             jet_refuse(call, JET_UNAVAILABLE, JET_CLOSING);
             buf_reset(&call->reply);
-        } else {
-            jet_store_abandon(call);
         }
     }
+    jet_store_abandon(self);
 }
 
 void jet_destroy(struct jet **self)
@@ -273,7 +273,7 @@ void jet_destroy(struct jet **self)
     if (jet == NULL) {
         return;
     }
-    jet_store_end(jet);
+    jet_store_end(jet); /* so all frames that are left belong to a struct jet_call */
     HASH_EACH (struct jet_member, member, jet->members) {
         jet_returns_end(member);
         jet_member_end(member, NULL);
@@ -285,7 +285,7 @@ void jet_destroy(struct jet **self)
     }
     list_remove(&jet->link);
     hash_destroy(&jet->members);
-    hash64_destroy(&jet->channels);
+    gateway_consumers_release(&jet->consumers);
     buf_release(&jet->lost);
     buf_release(&jet->text);
     buf_release(&jet->headers);

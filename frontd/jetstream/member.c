@@ -6,8 +6,6 @@
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
 
-#include "frontd/stream/channel.h"
-
 enum {
     PULL_WAIT_MS = 10000,
     LIST_WAIT_MS = 500,
@@ -48,6 +46,7 @@ static struct jet_member *member_new(struct jet *jet, struct span stream, struct
 {
     const struct catalog_stream *found = jet_find_stream(jet, stream);
     struct jet_member *self = MEM_NEW(struct jet_member);
+    self->consumer.of = &jet->consumers;
     self->jet = jet;
     self->used_ms = jet_now(self);
     if (found != NULL && stream_spec_view(found->spec).epochs_above == 0 &&
@@ -149,7 +148,6 @@ static bool is_listing(const struct jet_member *self)
 
 static void pull_ask(struct jet_member *self, struct jet_pull *pull)
 {
-    LOCAL_BUF(body);
     uint64_t messages = min_u64(pull->messages, pull->is_push ? PUSH_MESSAGES : PULL_MESSAGES);
     uint64_t bytes = pull->bytes != 0 ? min_u64(pull->bytes, PULL_BYTES) : PULL_BYTES;
     uint64_t wait_ms = pull->expires_ms != 0 ? pull->expires_ms - jet_now(self) : PULL_WAIT_MS;
@@ -167,15 +165,11 @@ static void pull_ask(struct jet_member *self, struct jet_pull *pull)
     self->is_narrow = bytes < PULL_BYTES;
     self->pull_bytes = 0;
     jet_acks_flush(self);
-    VIEW_WRITE(
-        &body, pull, WITH(messages, min_u64(messages, bytes / ACK_SUBJECT_SIZE_MIN + 1)),
-        WITH(bytes, bytes),
-        WITH(wait_ms,
-             (uint32_t) (self->is_last_pull ? 0 : min_u64(wait_ms, to_beat(self, PULL_WAIT_MS)))));
     self->served = pull;
     self->is_giving_back = self->may_have_more = false;
-    self->pull_corr = ++self->jet->client->corr;
-    gateway_send(self->jet->client, self->channel, self->pull_corr, BODY(PULL), buf_span(&body));
+    messages = min_u64(messages, bytes / ACK_SUBJECT_SIZE_MIN + 1);
+    wait_ms = self->is_last_pull ? 0 : min_u64(wait_ms, to_beat(self, PULL_WAIT_MS));
+    (void) gateway_consumer_pull(&self->consumer, NULL, messages, bytes, (uint32_t) wait_ms);
 }
 
 static void heartbeat(struct jet_member *self, struct jet_pull *pull)
@@ -237,8 +231,7 @@ static uint64_t pulls_check(struct jet_member *self)
 static void push_check(struct jet_member *self)
 {
     struct span to = buf_span(&self->deliver_subject);
-    LOCAL_BUF(body);
-    if (self->state == MEMBER_DRAINING && self->pull_corr != 0) {
+    if (self->state == MEMBER_DRAINING && self->consumer.pull_corr != 0) {
         self->used_ms = jet_now(self); /* what is on its way must be given back on this channel */
     } else if (is_bound(self)) {
         if (self->state == MEMBER_DRAINING || !self->is_pushing) {
@@ -253,9 +246,7 @@ static void push_check(struct jet_member *self)
         self->state = MEMBER_DRAINING;
         self->last_offset = 0; /* it may miss a reset from now on */
         jet_acks_flush(self);
-        pb_append_varint(&body, CANCEL__DRAIN, 1);
-        gateway_send(self->jet->client, self->channel, ++self->jet->client->corr, BODY(CANCEL),
-                     buf_span(&body));
+        gateway_consumer_drain(&self->consumer);
     }
 }
 
@@ -286,7 +277,8 @@ static uint64_t channel_check(struct jet_member *self)
         struct jet_call *call = jet_call_new(self->jet, (struct span){0});
         buf_append(&call->stream, buf_span(&self->stream));
         jet_channel_open(self, call);
-    } else if (self->state == MEMBER_OPEN && self->pull_count != 0 && self->pull_corr == 0) {
+    } else if (self->state == MEMBER_OPEN && self->pull_count != 0 &&
+               self->consumer.pull_corr == 0) {
         if (pause_ms != 0 || jet_is_stalled(self)) { /* look for changes now and then */
             return jet_now(self) + min_u64(pause_ms - 1, JET_RETRY_MS) + 1;
         }
@@ -297,8 +289,8 @@ static uint64_t channel_check(struct jet_member *self)
     if (self->state == MEMBER_OPEN) {
         jet_dead_check(self);
     }
-    if (self->pull_corr != 0 && self->served == NULL) { /* it may take too much, or too long */
-        pull_end_now(session_find_channel(self->jet->session, self->channel));
+    if (self->served == NULL) { /* an open Pull may take too much, or too long */
+        gateway_consumer_hurry(&self->consumer);
     }
     /* a channel that has not got any message loses its leader without a word */
     return self->pull_count != 0 ? jet_now(self) + to_beat(self, LOOK_MS) : UINT64_MAX;
@@ -348,13 +340,13 @@ static void delivered(struct jet_member *self, const struct gateway_answer *answ
     self->may_have_more |= has_more;
     self->has_backlog = has_more;
     self->may_not_fit = self->is_narrow && has_more;
-    jet_deliver(self, &deliver, jet_walk_of(answer));
+    jet_deliver(self, &deliver, answer->batch);
     jet_copies_flush(self->jet);
-    if (self->pull_corr == 0) {
+    if (self->consumer.pull_corr == 0) {
         jet_returns_flush(self);
     } else if (self->is_giving_back || self->unsent != 0 || self->may_not_fit ||
                self->pull_bytes > PULL_BYTES / 2) {
-        pull_end_now(session_find_channel(self->jet->session, self->channel));
+        gateway_consumer_hurry(&self->consumer);
     }
     self->may_have_more |= self->is_giving_back;
     jet_pulls_report(self);
@@ -366,10 +358,9 @@ static void delivered(struct jet_member *self, const struct gateway_answer *answ
 /* What the member has not reported yet belongs to the old position. */
 static void group_moved(struct jet_member *self)
 {
-    self->last_offset = self->counted = self->sequence = self->unsent = self->ack_last = 0;
+    self->last_offset = self->counted = self->sequence = self->unsent = 0;
     self->pace.ts_us = self->retry_ms = 0;
-    buf_reset(&self->returns);
-    buf_reset(&self->acks);
+    gateway_consumer_drop(&self->consumer);
     if (self->until != 0 && self->lasts.size == 0) { /* it may need them now */
         jet_channel_close(self, true);
     }
@@ -410,8 +401,7 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
         jet_channel_lost(self, -(int) cancel_view(answer->body).code, none, false);
     } else if (answer->type == BODY(CANCEL_OK) || (answer->error != 0 && corr == 0)) {
         jet_channel_lost(self, answer->error, none, false);
-    } else if (corr != 0 && corr == self->pull_corr) {
-        self->pull_corr = 0;
+    } else if (corr != 0 && corr == self->consumer.pull_corr) {
         self->served = NULL;
         jet_returns_flush(self);
         if (answer->error == ERR_UNKNOWN_FRAME || answer->error == ERR_UNSUPPORTED) {

@@ -58,6 +58,7 @@ struct jet_pull {
 
 /* This connection as a member of a group. */
 struct jet_member {
+    struct gateway_consumer consumer; /* the first member */
     struct jet *jet;
     struct buf key;
     struct buf stream;
@@ -66,8 +67,7 @@ struct jet_member {
     struct group_spec_view settings; /* of `spec` */
     uint64_t group_id;               /* 0: in memory, or new */
     uint64_t since_us;               /* older records were in a deleted stream of this name */
-    uint32_t channel;
-    uint64_t attach_serial; /* of the channel */
+    uint64_t attach_serial;          /* of the channel */
     enum { MEMBER_CLOSED, MEMBER_OPENING, MEMBER_OPEN, MEMBER_DRAINING } state;
     bool is_new;      /* a request is creating the group */
     uint8_t renewals; /* how often that request has made it again */
@@ -111,8 +111,7 @@ struct jet_member {
     /* deliveries */
     struct list pulls;
     uint64_t pull_count;
-    uint64_t pull_corr;      /* of the open Pull; 0: none */
-    struct jet_pull *served; /* for which it was sent; NULL: that has ended */
+    struct jet_pull *served; /* for which the open Pull was sent; NULL: that has ended */
     bool is_last_pull;       /* `served` ends with it */
     uint64_t pull_bytes;     /* that the open Pull has got */
     bool is_narrow;          /* it is limited by the client's max_bytes */
@@ -139,13 +138,14 @@ struct jet_member {
     } pace;
     uint64_t sample_percent;
     struct ranges *samples; /* value: when the message was sent; NULL: none */
-    /* acknowledgements that are not sent yet */
-    struct list acking;
-    struct buf acks;
-    struct buf returns; /* nacks that wait for the end of the Pull */
-    uint64_t ack_first;
-    uint64_t ack_last;
+    struct list acking;     /* linked while it has acknowledgements that are not sent yet */
 };
+
+/* NULL if the channel is closed. */
+static inline struct jet_member *jet_member_at(const struct jet *jet, uint32_t channel)
+{
+    return (struct jet_member *) gateway_consumers_find(&jet->consumers, channel);
+}
 
 static inline uint64_t jet_now(const struct jet_member *self)
 {
@@ -207,19 +207,19 @@ void jet_copies_flush(struct jet *jet);
 
 /* --- pace.c --- */
 /* May this record be sent now? If not, it sets retry_ms. */
-bool jet_pace_allows(struct jet_member *member, const struct jet_walk *walk);
+bool jet_pace_allows(struct jet_member *member, const struct record_walk *walk);
 
 /* --- deliver.c --- */
 /* The numbers in the subject of an acknowledgement. Clients compare NUMBER_SEQUENCE as a text. */
 enum { NUMBER_ATTEMPT, NUMBER_OFFSET, NUMBER_SEQUENCE, NUMBER_NS, NUMBER_PENDING, NUMBER_COUNT };
 void jet_pull_end(struct jet_member *member, struct jet_pull *pull, const char *status);
 bool jet_is_stalled(const struct jet_member *self);
-void jet_deliver(struct jet_member *self, struct deliver_view *deliver, struct jet_walk walk);
+void jet_deliver(struct jet_member *self, const struct deliver_view *deliver, struct span batch);
 /* Announce and terminate a message that has reached max_deliver. */
 void jet_give_up(struct jet_member *self, uint64_t offset, uint64_t deliveries);
 /* Tell the group how many requests wait, if that has changed. */
 void jet_pulls_report(struct jet_member *self);
-/* Give back the messages that nobody has taken. */
+/* The Pull has ended: give back the messages that nobody has taken. */
 void jet_returns_flush(struct jet_member *self);
 /* The connection has ended: give them back at once, with what may be on its way from logd. */
 void jet_returns_end(struct jet_member *self);

@@ -13,7 +13,7 @@ static uint64_t sending_us(const struct jet_pace *self, uint64_t bytes)
     return self->bits_per_second != 0 ? bytes * BIT_US_PER_BYTE / self->bits_per_second : 0;
 }
 
-bool jet_pace_allows(struct jet_member *member, const struct jet_walk *walk)
+bool jet_pace_allows(struct jet_member *member, const struct record_walk *walk)
 {
     struct jet_pace *self = &member->pace;
     uint64_t now_us = jet_now(member) * US_PER_MS;

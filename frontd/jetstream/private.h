@@ -14,7 +14,10 @@
 #include "common/gateways/jet_message.h"
 #include "common/wire/fields.h"
 
+#include "frontd/gateway/consumer.h"
+#include "frontd/gateway/walk.h"
 #include "frontd/jetstream/jetstream.h"
+#include "frontd/jetstream/publish.h"
 #include "frontd/switch/screen.h"
 
 #define JET_DELETED   "409 Consumer Deleted"
@@ -58,31 +61,25 @@ struct jet {
     const struct jet_host *host;
     struct gateway_client *client;
     uint64_t id; /* random */
-    uint32_t last_channel;
     uint64_t catalog_mark;
     uint64_t unwatched_us;       /* in this turn of the loop, nobody watches requests */
     struct jet_traits traits;    /* of the stream that jet_index_stream has found */
     const char *subject_problem; /* why it has refused a subject with a stream's prefix; or NULL */
     bool refuses_ack;            /* the member that it waited for has ended */
     uint64_t hurry_until_ms; /* a wait for a channel was in vain: until then, others are short */
-    uint64_t collected;      /* bytes of the batches that are not sent yet */
     uint64_t pull_count;     /* of all members */
-    struct list batches;     /* calls that collect records */
-    unsigned batch_count;
-    unsigned rollups;        /* messages whose stream is not purged yet */
-    struct list trials;      /* batches that were sent, and that may be split: see publish.c */
-    struct hash *members;    /* by "STREAM.CONSUMER", as shown */
-    struct hash64 *channels; /* the same by channel */
-    struct list acking;      /* members with acknowledgements that are not sent yet */
-    struct buf lost;         /* the consumer that was just deleted, if it was gone already */
-    struct buf copies;       /* an EsPublish that is not sent yet */
-    struct buf text;         /* scratch */
-    struct buf headers;      /* scratch */
+    struct jet_store store;
+    struct hash *members;               /* by "STREAM.CONSUMER", as shown */
+    struct gateway_consumers consumers; /* the same by channel */
+    struct list acking;                 /* members with acknowledgements that are not sent yet */
+    struct buf lost;    /* the consumer that was just deleted, if it was gone already */
+    struct buf copies;  /* an EsPublish that is not sent yet */
+    struct buf text;    /* scratch */
+    struct buf headers; /* scratch */
 };
 
 struct jet_call;
 struct jet_member;
-struct jet_walk;
 typedef void jet_done_fn(struct jet_call *call, const struct gateway_answer *answer);
 
 /* A request of the client, or some work of ours, as a chain of frames. It ends when a step returns
@@ -90,17 +87,13 @@ typedef void jet_done_fn(struct jet_call *call, const struct gateway_answer *ans
 struct jet_call {
     struct gateway_call inner;
     struct jet *jet;
-    struct list link;
     jet_done_fn *done; /* the next step */
     const char *type;  /* of the answer: "stream_info" */
-    struct wheel_timer timer;
-    uint64_t corr;    /* of a pause */
-    bool is_in_vain;  /* the pause stands for a frame that no leader would get */
-    struct buf reply; /* the subject for the answer; empty: none */
+    struct buf reply;  /* the subject for the answer; empty: none */
     struct buf stream;
     struct buf group;
-    struct buf items; /* what is left of a list, or the records' reply subjects */
-    struct buf data;  /* records, or the part of the answer that is known */
+    struct buf items; /* what is left of a list */
+    struct buf data;  /* the part of the answer that is known */
     struct buf info;  /* a GroupInfo */
     struct buf spec;  /* the GroupSpec that the client wants */
     uint64_t offset;  /* of the wanted record, or of a page of subjects */
@@ -116,17 +109,10 @@ struct jet_call {
     struct jet_get *get;
     struct jet_usage *usage;
     bool has_dead; /* the stream's NAME-dead is to be purged or deleted, too */
-    struct jet_batch {
-        enum jet_kind { JET_PLAIN, JET_TOMBSTONES, JET_LIMITED, JET_CONDITIONAL, JET_ALONE } kind;
-        struct hash64 *keys;   /* JET_CONDITIONAL: their hashes, until it is sent */
-        struct list followers; /* of a trial: the later batches for its stream */
-        bool rolls_up;         /* its one record replaces all earlier ones */
-        struct uuid stream_id; /* for that purge */
-    } batch;
     struct jet_scan {
         jet_done_fn *done;
         /* Not NULL: it gets each record, and returns false to end the scan. */
-        bool (*take)(struct jet_call *call, const struct jet_walk *walk);
+        bool (*take)(struct jet_call *call, const struct record_walk *walk);
         uint64_t before;       /* not 0: it ends with the page that reaches this offset, */
         uint64_t count_max;    /* or this count, */
         uint32_t pages_left;   /* or after so many pages */
@@ -176,6 +162,8 @@ struct jet_subject {
 
 /* --- call.c --- */
 struct jet_call *jet_call_new(struct jet *jet, struct span reply);
+/* The call that waits for this frame. NULL if the frame stores messages. */
+struct jet_call *jet_call_of(const struct gateway_frame *frame);
 /* End the call, unless it has an open frame. */
 void jet_call_leave(struct jet_call *call);
 /* Send a frame. `done` is the next step. */
@@ -183,6 +171,9 @@ void jet_ask(struct jet_call *call, uint32_t channel, uint32_t type, struct span
              jet_done_fn *done);
 /* The same as the server's own work, which needs none of the user's rights. */
 void jet_ask_own(struct jet_call *call, uint32_t type, struct span body, jet_done_fn *done);
+/* For a frame that the caller sends with call->inner. Returns false if it must not, because no
+ * leader would get it. `done` then gets an error. */
+bool jet_ask_begin(struct jet_call *call, uint32_t type, jet_done_fn *done);
 /* Go on after a while, with an empty answer. */
 void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done);
 void jet_send(struct jet *self, struct span to, struct span payload);
@@ -252,31 +243,7 @@ bool jet_consumer_agrees(struct jet_call *call, struct span json, bool is_durabl
 void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span stream,
                      const struct nats_message *message);
 
-/* --- publish.c --- */
-void jet_store(struct jet *self, struct span stream, const struct nats_message *message);
-void jet_store_flush(struct jet *self);
-/* Must this message wait for an answer to earlier ones? */
-bool jet_store_is_blocked(struct jet *self, struct span stream, const struct nats_message *message);
-/* If the call is a batch, tell the client that it gets no acknowledgements. */
-void jet_store_abandon(struct jet_call *call);
-/* The connection ends: no batch waits any longer. */
-void jet_store_end(struct jet *self);
-
 /* --- records.c --- */
-struct jet_walk {
-    struct span batch;
-    struct view_list skips;
-    struct view_list times;
-    uint32_t count; /* of all records */
-    uint32_t taken;
-    uint32_t next_time_at;
-    uint64_t offset;
-    uint64_t ts_us;
-    struct batch_record record;
-};
-/* Walk over the records of a Deliver or ReadOk. */
-struct jet_walk jet_walk_of(const struct gateway_answer *answer);
-bool jet_walk_next(struct jet_walk *self);
 struct span jet_subject_of(const struct batch_record *record, struct span shown_stream);
 /* Returns the record's headers and the lines `more` as on the wire; nothing if there are none. The
  * result is in jet->headers. */
@@ -311,7 +278,7 @@ struct jet_get {
     bool reads_history;       /* for the keys in call->data, whose last records are too new */
     struct jet_newest **next; /* GET_MULTI: `pending` of them are left to send */
 };
-void jet_direct_send(struct jet_call *call, const struct jet_walk *walk);
+void jet_direct_send(struct jet_call *call, const struct record_walk *walk);
 void jet_direct_batch(struct jet_call *call);
 void jet_direct_multi(struct jet_call *call);
 void jet_get(struct jet_call *call, struct span json, struct span subject);

@@ -1,50 +1,34 @@
-/* publish: stores messages in streams. Those of one read share a Publish for each stream, and each
- * gets its own acknowledgement when it is durable.
- *
- * logd refuses a whole batch if one condition fails, or if one record does not fit. So such a batch
- * is only a *trial*: after a refusal, each of its records is sent alone. To keep the order, the
- * connection's later batches for that stream wait until the trial has its answer. */
-#include "frontd/jetstream/private.h"
+/* publish: see the header. Translates messages for gateway/publisher.h, and its results for the
+ * client. Owns the purges of rollups. */
+#include "frontd/jetstream/publish.h"
 
 #include "common/base/err.h"
 #include "common/base/json.h"
+#include "common/base/mem.h"
 
-enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 32 };
-enum { TRIAL_RECORDS = 1000, TRIAL_PAYLOAD_MAX = 16 << 10 };
+#include "frontd/jetstream/private.h"
 
-/* call->items has one for each record, followed by the bytes of the subject. */
-struct item {
-    bool is_reply;          /* else it is the subject of a message that wants no answer */
-    bool needs_new_subject; /* its condition comes from discard_new_per_subject */
-    uint64_t key_offset;    /* in a batch of JET_CONDITIONAL */
-    struct span subject;
+/* A message's note is the subject for its answer, or else its own subject. */
+enum {
+    MARK_HAS_REPLY = 1,
+    MARK_NEEDS_NEW_SUBJECT = 2, /* its condition comes from discard_new_per_subject */
+    MARK_ROLLS_UP = 4,          /* the ID of its stream comes before that subject */
 };
 
-static void item_append(struct jet_call *call, const struct item *item)
+static struct span subject_of(const struct gateway_results *result)
 {
-    buf_append(&call->items, span_make(item, sizeof(*item)));
-    buf_append(&call->items, item->subject);
-    call->count++;
+    return span_after(result->note, (result->marks & MARK_ROLLS_UP) != 0 ? sizeof(struct uuid) : 0);
 }
 
-static bool item_next(struct span *items, struct item *ret_item)
-{
-    if (items->size == 0) {
-        return false;
-    }
-    memcpy(ret_item, items->data, sizeof(*ret_item));
-    size_t size = sizeof(*ret_item) + ret_item->subject.size;
-    ret_item->subject.data = items->data + sizeof(*ret_item);
-    *items = span_make(items->data + size, items->size - size);
-    return true;
-}
+/* --- answers --- */
 
 /* Clients know these failures by nats-server's codes and words. Returns 0 for all others. */
-static enum jet_code failure_of(const struct jet_call *call, const struct item *item,
-                                const struct error_view *error, struct buf *text)
+static enum jet_code failure_of(const struct gateway_results *result, struct buf *text)
 {
-    struct expect_view expect = expect_view(buf_span(&call->info));
-    if (error->has_key_offset && (item->needs_new_subject || error->code == -ERR_QUOTA)) {
+    const struct error_view *error = &result->error;
+    struct expect_view expect = expect_view(result->expect);
+    bool needs_new_subject = (result->marks & MARK_NEEDS_NEW_SUBJECT) != 0;
+    if (error->has_key_offset && (needs_new_subject || error->code == -ERR_QUOTA)) {
         buf_append_text(text, "maximum messages per subject exceeded");
         return JET_NOT_STORED;
     }
@@ -71,279 +55,145 @@ static enum jet_code failure_of(const struct jet_call *call, const struct item *
     return JET_WRONG_SEQUENCE;
 }
 
-static void item_fail(struct jet_call *call, const struct item *item, struct error_view error)
+static void failure_tell(struct jet *self, const struct gateway_results *result)
 {
-    struct jet *jet = call->jet;
+    int error = -(int) result->error.code;
     LOCAL_BUF(text);
-    enum jet_code code = item->is_reply ? failure_of(call, item, &error, &text) : 0;
-    if (item->is_reply) {
-        code = code != 0 ? code : jet_code_of(-(int) error.code, error.detail, &text);
-        jet_refuse_publish(jet, item->subject, buf_span(&call->stream), code, buf_text(&text));
+    if ((result->marks & MARK_HAS_REPLY) != 0) {
+        enum jet_code code = failure_of(result, &text);
+        code = code != 0 ? code : jet_code_of(error, result->error.detail, &text);
+        jet_refuse_publish(self, subject_of(result), result->stream, code, buf_text(&text));
     } else {
-        gateway_error_text(&text, -(int) error.code, error.detail);
-        jet->host->refuse(jet->client, item->subject, buf_text(&text));
+        gateway_error_text(&text, error, result->error.detail);
+        self->host->refuse(self->client, subject_of(result), buf_text(&text));
     }
 }
 
-static struct record_result_view exception_next(struct view_list *rest)
+/* `start` is empty at first. It keeps what the acknowledgements of a batch have in common. */
+static void result_tell(struct jet *self, const struct gateway_results *result, struct buf *start)
 {
-    struct span bytes;
-    return view_next_bytes(rest, &bytes) ? record_result_view(bytes)
-                                         : (struct record_result_view){.record = UINT32_MAX};
+    if ((result->marks & MARK_ROLLS_UP) != 0) {
+        self->store.rollups--;
+        gateway_wake(self->client);
+    }
+    if (result->outcome == GATEWAY_FAILED) {
+        failure_tell(self, result);
+        return;
+    }
+    if ((result->marks & MARK_HAS_REPLY) == 0) {
+        return;
+    }
+    if (start->size == 0) {
+        buf_append_text(start, "{\"stream\":\"");
+        jet_show_name(start, result->stream, false);
+        buf_append_byte(start, '"');
+        jet_domain_append(start, self->frontd);
+        buf_append_text(start, ",\"seq\":");
+    }
+    size_t size = start->size;
+    json_unsigned(start, result->offset);
+    buf_append_text(start, result->outcome == GATEWAY_STORED ? "}" : ",\"duplicate\":true}");
+    jet_send(self, subject_of(result), buf_span(start));
+    start->size = size;
 }
 
-static void stored(struct jet_call *call, const struct gateway_answer *answer)
+/* --- Nats-Rollup: all. The acknowledgement waits for a purge. --- */
+
+struct purge {
+    struct gateway_call call; /* the first member */
+    struct list link;
+    struct jet *jet;
+    struct gateway_results result; /* points into the call's memory */
+};
+
+static void purge_free(struct purge *purge)
 {
-    struct span items = buf_span(&call->items);
-    struct publish_ok_view ok = publish_ok_view(answer->body);
-    struct item item;
-    LOCAL_BUF(out);
+    list_remove(&purge->link);
+    gateway_call_end(&purge->call);
+    mem_free(purge);
+}
+
+static void purged(struct gateway_call *call, void *note, const struct gateway_answer *answer)
+{
+    struct purge *purge = (struct purge *) call;
+    LOCAL_BUF(start);
+    (void) note;
     if (answer->error != 0) {
-        while (item_next(&items, &item)) {
-            item_fail(call, &item, error_view(answer->body));
-        }
-        return;
+        purge->result.outcome = GATEWAY_FAILED;
+        purge->result.error = error_view(answer->body);
     }
-    uint64_t offset = ok.base_offset;
-    buf_append_text(&out, "{\"stream\":\"");
-    jet_show_name(&out, buf_span(&call->stream), false);
-    buf_append_byte(&out, '"');
-    jet_domain_append(&out, call->jet->frontd);
-    buf_append_text(&out, ",\"seq\":");
-    size_t size = out.size;
-    struct record_result_view exception = exception_next(&ok.exceptions);
-    for (uint32_t i = 0; item_next(&items, &item); i++) {
-        int error = exception.record == i ? -(int) exception.code : 0;
-        out.size = size;
-        json_unsigned(&out, error == 0 ? offset++ : exception.offset);
-        buf_append_text(&out, error == 0 ? "}" : ",\"duplicate\":true}");
-        if (error != 0 && error != ERR_DUPLICATE && error != ERR_DUPLICATE_MISMATCH &&
-            error != ERR_DUPLICATE_ID) {
-            item_fail(call, &item,
-                      (struct error_view){.code = exception.code,
-                                          .detail = exception.detail,
-                                          .has_key_offset = error == ERR_WRONG_OFFSET,
-                                          .key_offset = exception.offset});
-        } else if (item.is_reply) {
-            jet_send(call->jet, item.subject, buf_span(&out));
-        }
-        if (error != 0) {
-            exception = exception_next(&ok.exceptions);
-        }
-    }
+    result_tell(purge->jet, &purge->result, &start);
+    purge_free(purge);
 }
 
-/* --- Nats-Rollup: all. The acknowledgement waits in call->spec for a purge. --- */
-
-static void rollup_end(struct jet_call *call, const struct gateway_answer *answer)
+static struct span keep(struct gateway_call *call, struct span bytes)
 {
-    call->jet->rollups--;
-    gateway_wake(call->jet->client);
-    stored(call, answer);
+    uint8_t *copy = gateway_new_array(call, bytes.size, 1);
+    span_copy(copy, bytes);
+    return span_make(copy, bytes.size);
 }
 
-static void rollup_purged(struct jet_call *call, const struct gateway_answer *answer)
+static void purge_begin(struct jet *self, const struct gateway_results *result)
 {
-    struct gateway_answer kept = gateway_answer_of(BODY(PUBLISH_OK), buf_span(&call->spec));
-    rollup_end(call, answer->error != 0 ? answer : &kept);
-}
-
-static void rollup_stored(struct jet_call *call, const struct gateway_answer *answer)
-{
-    struct publish_ok_view ok = publish_ok_view(answer->body);
+    struct purge *purge = MEM_NEW(struct purge);
     LOCAL_BUF(body);
-    if (answer->error != 0 || ok.exceptions.count != 0) {
-        rollup_end(call, answer);
+    gateway_call_begin(&purge->call, self->client, purged);
+    list_push_back(&self->store.purges, &purge->link);
+    purge->jet = self;
+    purge->result = (struct gateway_results){.stream = keep(&purge->call, result->stream),
+                                             .note = keep(&purge->call, result->note),
+                                             .marks = result->marks,
+                                             .outcome = GATEWAY_STORED,
+                                             .offset = result->offset};
+    VIEW_WRITE(&body, purge, WITH(stream, result->stream), WITH(before, result->offset),
+               .stream_id = span_make(result->note.data, sizeof(struct uuid)));
+    (void) gateway_ask(&purge->call, 0, 0, BODY(PURGE), buf_span(&body));
+}
+
+/* --- storing --- */
+
+static void on_results(void *ud, struct gateway_results *results)
+{
+    LOCAL_BUF(start);
+    while (gateway_results_next(results)) {
+        if ((results->marks & MARK_ROLLS_UP) != 0 && results->outcome == GATEWAY_STORED) {
+            purge_begin(ud, results);
+        } else {
+            result_tell(ud, results, &start);
+        }
+    }
+}
+
+static void add(struct jet *self, struct span stream, const struct nats_message *message,
+                const struct jet_wishes *wishes)
+{
+    bool has_reply = message->reply.size != 0;
+    struct gateway_message stored = {
+        .stream = stream,
+        .payload = message->payload,
+        .id = wishes->id,
+        .key = message->subject,
+        .headers = buf_span(&self->headers),
+        .expect = wishes->conditions != 0 ? &wishes->expect : NULL,
+        .note = has_reply ? message->reply : message->subject,
+        .marks = (has_reply ? MARK_HAS_REPLY : 0U) |
+                 (wishes->needs_new_subject ? MARK_NEEDS_NEW_SUBJECT : 0U),
+        .is_awaited = has_reply,
+        .is_tombstone = wishes->extras.is_null,
+        .may_not_fit = self->traits.may_be_full,
+        .goes_alone = wishes->rolls_up_all || wishes->conditions > 1,
+    };
+    if (!wishes->rolls_up_all) {
+        gateway_publisher_add(self->store.publisher, &stored);
         return;
     }
-    buf_set(&call->spec, answer->body);
-    VIEW_WRITE(&body, purge, WITH(stream, buf_span(&call->stream)), WITH(before, ok.base_offset),
-               .stream_id = uuid_span(&call->batch.stream_id));
-    jet_ask(call, 0, BODY(PURGE), buf_span(&body), rollup_purged);
-}
-
-/* --- sending --- */
-
-static struct jet_call *batch_new(struct jet *self, struct span stream, enum jet_kind kind)
-{
-    struct jet_call *call = jet_call_new(self, (struct span){0});
-    buf_append(&call->stream, stream);
-    call->batch.kind = kind;
-    list_init(&call->batch.followers);
-    return call;
-}
-
-static struct jet_call *batch_find(struct list *batches, struct span stream)
-{
-    LIST_EACH (struct jet_call, call, batches, link) {
-        if (span_equal(buf_span(&call->stream), stream)) {
-            return call;
-        }
-    }
-    return NULL;
-}
-
-static jet_done_fn tried;
-
-static void batch_ask(struct jet_call *call, jet_done_fn *done)
-{
-    LOCAL_BUF(body);
-    struct item item;
-    bool is_conditional = call->batch.kind == JET_CONDITIONAL;
-    for (struct span rest = buf_span(&call->items); is_conditional && item_next(&rest, &item);) {
-        pb_append_varint(&call->info, call->count == 1 ? EXPECT__KEY_OFFSET : EXPECT__KEY_OFFSETS,
-                         item.key_offset);
-    }
-    VIEW_WRITE(&body, publish, WITH(stream, buf_span(&call->stream)), WITH(atomic, is_conditional),
-               .expect = buf_span(&call->info), .batch = buf_span(&call->data));
-    if (done != tried) {
-        buf_release(&call->data);
-    }
-    jet_ask(call, 0, BODY(PUBLISH), buf_span(&body), done);
-}
-
-static void batch_send(struct jet_call *call)
-{
-    struct jet_call *trial = batch_find(&call->jet->trials, buf_span(&call->stream));
-    bool is_trial = call->count > 1 && call->batch.kind >= JET_LIMITED;
-    list_remove(&call->link);
-    if (trial != NULL) {
-        list_push_back(&trial->batch.followers, &call->link);
-        return;
-    }
-    if (is_trial) {
-        list_push_back(&call->jet->trials, &call->link);
-    }
-    call->jet->collected -= call->data.size;
-    hash64_destroy(&call->batch.keys);
-    batch_ask(call, is_trial ? tried : call->batch.rolls_up ? rollup_stored : stored);
-}
-
-static void batches_send(struct list *batches)
-{
-    LIST_EACH (struct jet_call, call, batches, link) {
-        batch_send(call);
-    }
-}
-
-static void trial_end(struct jet_call *call)
-{
-    list_remove(&call->link);
-    batches_send(&call->batch.followers);
-}
-
-static void tried(struct jet_call *call, const struct gateway_answer *answer)
-{
-    struct span items = buf_span(&call->items);
-    struct span records = buf_span(&call->data);
-    struct batch_record record;
-    struct item item;
-    if (answer->error == ERR_WRONG_OFFSET || answer->error == ERR_QUOTA ||
-        answer->error == ERR_TOO_LARGE || answer->error == ERR_BAD_REQUEST) {
-        while (item_next(&items, &item) && batch_next(&records, &record) == 1) {
-            struct jet_call *one = batch_new(call->jet, buf_span(&call->stream), call->batch.kind);
-            pb_append_bytes(&one->data, RECORD_BATCH__RECORDS, record.raw);
-            item_append(one, &item);
-            batch_ask(one, stored);
-        }
-    } else {
-        stored(call, answer);
-    }
-    trial_end(call);
-}
-
-void jet_store_flush(struct jet *self)
-{
-    batches_send(&self->batches);
-    self->batch_count = 0;
-}
-
-static void items_abandon(struct jet_call *call)
-{
-    struct item item;
-    for (struct span rest = buf_span(&call->items); item_next(&rest, &item);) {
-        if (item.is_reply) {
-            jet_refuse_publish(call->jet, item.subject, buf_span(&call->stream), JET_UNAVAILABLE,
-                               JET_CLOSING);
-        }
-    }
-}
-
-void jet_store_abandon(struct jet_call *call)
-{
-    if (call->done == stored || call->done == tried || call->batch.rolls_up) {
-        items_abandon(call);
-        LIST_EACH (struct jet_call, follower, &call->batch.followers, link) {
-            items_abandon(follower);
-        }
-    }
-}
-
-void jet_store_end(struct jet *self)
-{
-    jet_store_flush(self);
-    while (!list_is_empty(&self->trials)) {
-        trial_end(LIST_ENTRY(self->trials.next, struct jet_call, link));
-    }
-}
-
-/* --- collecting --- */
-
-bool jet_store_is_blocked(struct jet *self, struct span stream, const struct nats_message *message)
-{
-    /* a client that wants no answer may close the connection at once */
-    return (self->collected > BATCH_BYTES || message->reply.size == 0) &&
-           batch_find(&self->trials, stream) != NULL;
-}
-
-static enum jet_kind kind_of(const struct jet *self, const struct jet_wishes *wishes,
-                             const struct nats_message *message)
-{
-    bool may_be_tried = message->reply.size != 0 && message->payload.size <= TRIAL_PAYLOAD_MAX;
-    if (wishes->rolls_up_all) {
-        return JET_ALONE;
-    }
-    if (wishes->conditions != 0) {
-        return may_be_tried && wishes->expect.has_key_offset && wishes->expect.key.size == 0 &&
-                       wishes->conditions == 1 && wishes->expect.filter.size == 0 &&
-                       wishes->id.size == 0
-                   ? JET_CONDITIONAL
-                   : JET_ALONE;
-    }
-    if (self->traits.may_be_full) {
-        return may_be_tried ? JET_LIMITED : JET_ALONE;
-    }
-    /* tombstones are stored even if there is no memory for more keys */
-    return message->payload.size > BATCH_BYTES ? JET_ALONE
-           : wishes->extras.is_null            ? JET_TOMBSTONES
-                                               : JET_PLAIN;
-}
-
-/* The stream's newest batch, or a new one if the record cannot join it. */
-static struct jet_call *batch_of(struct jet *self, struct span stream, enum jet_kind kind,
-                                 struct span key)
-{
-    struct jet_call *call = batch_find(&self->batches, stream);
-    struct jet_call *trial = call == NULL ? batch_find(&self->trials, stream) : NULL;
-    uint64_t hash = kind == JET_CONDITIONAL ? hash_bytes(key, self->id) : 0;
-    if (trial != NULL && !list_is_empty(&trial->batch.followers)) {
-        call = LIST_ENTRY(trial->batch.followers.previous, struct jet_call, link);
-    }
-    if (call == NULL || call->batch.kind != kind || kind == JET_ALONE ||
-        call->count == (kind == JET_PLAIN ? BATCH_RECORDS : TRIAL_RECORDS) ||
-        (kind == JET_CONDITIONAL && hash64_get(call->batch.keys, hash) != NULL)) {
-        if (call != NULL || self->batch_count == BATCHES_MAX) {
-            jet_store_flush(self);
-        }
-        call = batch_new(self, stream, kind);
-        call->batch.keys = kind == JET_CONDITIONAL ? hash64_new() : NULL;
-        list_push_back(&self->batches, &call->link);
-        self->batch_count++;
-    }
-    if (kind == JET_CONDITIONAL) {
-        (void) hash64_put(call->batch.keys, hash, call);
-    }
-    return call;
+    LOCAL_BUF(note);
+    buf_append(&note, uuid_span(&jet_find_stream(self, stream)->id));
+    buf_append(&note, stored.note);
+    stored.note = buf_span(&note);
+    stored.marks |= MARK_ROLLS_UP;
+    self->store.rollups++;
+    gateway_publisher_add(self->store.publisher, &stored);
 }
 
 void jet_store(struct jet *self, struct span stream, const struct nats_message *message)
@@ -356,26 +206,45 @@ void jet_store(struct jet *self, struct span stream, const struct nats_message *
     } else if (wishes.code != 0) {
         self->host->refuse(self->client, message->subject, buf_text(&wishes.problem));
     } else {
-        enum jet_kind kind = kind_of(self, &wishes, message);
-        struct jet_call *call = batch_of(self, stream, kind, message->subject);
-        size_t size = call->data.size;
-        if (kind == JET_ALONE) {
-            expect_view_write(&call->info, &wishes.expect);
-        }
-        if (wishes.rolls_up_all) {
-            call->batch.rolls_up = true;
-            call->batch.stream_id = jet_find_stream(self, stream)->id;
-            self->rollups++;
-        }
-        batch_append(&call->data, message->payload, wishes.id, message->subject,
-                     buf_span(&self->headers));
-        item_append(call,
-                    &(struct item){has_reply, wishes.needs_new_subject, wishes.expect.key_offset,
-                                   has_reply ? message->reply : message->subject});
-        self->collected += call->data.size - size;
-        if (kind == JET_ALONE || self->collected > BATCH_BYTES) {
-            jet_store_flush(self);
-        }
+        add(self, stream, message, &wishes);
     }
     buf_release(&wishes.problem);
+}
+
+/* --- life cycle --- */
+
+void jet_store_begin(struct jet *self)
+{
+    self->store.publisher = gateway_publisher_new(self->client, self, on_results);
+    list_init(&self->store.purges);
+}
+
+static void abandon(struct jet *self, const struct gateway_results *result)
+{
+    if ((result->marks & MARK_HAS_REPLY) != 0) {
+        jet_refuse_publish(self, subject_of(result), result->stream, JET_UNAVAILABLE, JET_CLOSING);
+    }
+}
+
+static void abandon_batch(void *ud, struct gateway_results *results)
+{
+    while (gateway_results_next(results)) {
+        abandon(ud, results);
+    }
+}
+
+void jet_store_abandon(struct jet *self)
+{
+    LIST_EACH (const struct purge, purge, &self->store.purges, link) {
+        abandon(self, &purge->result);
+    }
+    gateway_publisher_list_open(self->store.publisher, abandon_batch);
+}
+
+void jet_store_end(struct jet *self)
+{
+    gateway_publisher_destroy(&self->store.publisher);
+    LIST_EACH (struct purge, purge, &self->store.purges, link) {
+        purge_free(purge);
+    }
 }

@@ -15,43 +15,6 @@ enum { SCAN_LAPS_MAX = 100, SUBJECT_OVERHEAD = 64 };
 /* Each record of a direct get grows by its headers, for which the session has reserved no room. */
 enum { PAGE_RECORDS = 10000, SENT_PAGE_RECORDS = 256 };
 
-struct jet_walk jet_walk_of(const struct gateway_answer *answer)
-{
-    if (answer->type == BODY(READ_OK)) {
-        struct read_ok_view page = read_ok_view(answer->body);
-        return (struct jet_walk){answer->batch, page.skips, page.times, page.count,
-                                 .offset = page.base_offset - 1};
-    }
-    struct deliver_view page = deliver_view(answer->body);
-    return (struct jet_walk){answer->batch, page.skips, page.times, page.count,
-                             .offset = page.base_offset - 1};
-}
-
-bool jet_walk_next(struct jet_walk *self)
-{
-    struct view_list rest = self->times;
-    struct span bytes;
-    if (batch_next(&self->batch, &self->record) != 1) {
-        return false;
-    }
-    while (self->next_time_at <= self->taken) {
-        self->next_time_at = UINT32_MAX;
-        if (view_next_bytes(&rest, &bytes)) {
-            struct time_mark_view time = time_mark_view(bytes);
-            self->next_time_at = time.after;
-            if (time.after <= self->taken) {
-                self->ts_us = time.ts_us;
-                self->times = rest;
-            }
-        }
-    }
-    uint64_t skip = 0;
-    self->offset +=
-        1 + (self->skips.count != 0 && view_next_number(&self->skips, &skip) ? skip : 0);
-    self->taken++;
-    return true;
-}
-
 struct span jet_subject_of(const struct batch_record *record, struct span shown_stream)
 {
     return record->key.size != 0 && topic_check_subject(record->key) == NULL ? record->key
@@ -132,7 +95,8 @@ static uint64_t offsets_bytes(const struct jet *jet)
         bytes += member->lasts.size;
     }
     HASH64_EACH (const struct gateway_frame, open, jet->client->asked) {
-        bytes += scan_memory(&((const struct jet_call *) open->call)->scan);
+        const struct jet_call *call = jet_call_of(open);
+        bytes += call != NULL ? scan_memory(&call->scan) : 0;
     }
     return bytes;
 }
@@ -158,11 +122,12 @@ static void subject_count(struct jet_scan *scan, struct span key)
 }
 
 /* Takes all records of the walk. */
-static void gaps_list(struct jet_call *call, const struct read_ok_view *page, struct jet_walk *walk)
+static void gaps_list(struct jet_call *call, const struct read_ok_view *page,
+                      struct record_walk *walk)
 {
     struct jet_scan *scan = &call->scan;
     for (uint64_t at = scan->from != 0 ? scan->from : page->base_offset; at < page->next_offset;) {
-        uint64_t kept = jet_walk_next(walk) ? walk->offset : page->next_offset;
+        uint64_t kept = record_walk_next(walk) ? walk->offset : page->next_offset;
         for (; at < kept && scan->gaps_left != 0; scan->gaps_left--) {
             buf_printf(&call->data, "%s%" PRIu64, scan->count++ != 0 ? "," : "", at++);
         }
@@ -210,11 +175,11 @@ static void scanned(struct jet_call *call, const struct gateway_answer *answer)
     }
     scan->first = scan->count == 0 ? page.base_offset : scan->first;
     scan->count += page.matches;
-    struct jet_walk walk = jet_walk_of(answer);
+    struct record_walk walk = record_walk_of(answer);
     if (scan->gaps_left != 0) {
         gaps_list(call, &page, &walk);
     }
-    for (; jet_walk_next(&walk); scan->count++) {
+    for (; record_walk_next(&walk); scan->count++) {
         scan->last = walk.offset;
         if (scan->take != NULL && !scan->take(call, &walk)) {
             scan->done(call, answer);

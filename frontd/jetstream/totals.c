@@ -77,7 +77,7 @@ static void counted(struct jet_call *counter, const struct gateway_answer *answe
     if (pause != NULL) {
         struct jet_call *call = (struct jet_call *) pause->call;
         call->census.total = min_u64(self->subjects, info.records);
-        loop_timer_start(jet->frontd->loop, &call->timer, 0);
+        gateway_pause_cut(&call->inner);
     }
 }
 
@@ -109,7 +109,7 @@ void jet_total_find(struct jet_call *call, jet_done_fn *done)
     jet_pause(call, call->census.until_ms - now_ms, done);
     buf_append(&counter->stream, buf_span(&call->stream));
     buf_append(&counter->info, info.encoded);
-    counter->offset = call->corr;
+    counter->offset = call->inner.pause.corr;
     counter->scan.only_counts = true;
     counter->scan.pages_left = is_small(&info) ? 0 : PAGES_MAX;
     counter->scan.until_ms = now_ms + COUNT_MS;

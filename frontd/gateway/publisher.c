@@ -1,0 +1,381 @@
+/* publisher: see the header. Owns the batches. Must never let a message overtake an earlier one for
+ * its stream. */
+#include "frontd/gateway/publisher.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/rand.h"
+#include "common/wire/batch.h"
+#include "common/wire/fields.h"
+
+enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 32 };
+enum { TRIAL_RECORDS = 1000, TRIAL_PAYLOAD_MAX = 16 << 10 };
+
+struct gateway_publisher {
+    struct gateway_client *client;
+    gateway_results_fn *on_results;
+    void *ud;
+    /* Each batch is in one of these lists, or among the followers of a trial. */
+    struct list collecting; /* at most one for each stream */
+    struct list trials;     /* likewise */
+    struct list sent;
+    unsigned collecting_count;
+    uint64_t unsent_bytes; /* of the records that are collected, or follow a trial */
+    uint64_t seed;         /* for the hashes of keys */
+};
+
+/* Only messages of one kind share a batch. */
+enum kind {
+    KIND_PLAIN,
+    KIND_TOMBSTONES,  /* they are stored even if there is no memory for more keys */
+    KIND_LIMITED,     /* the stream may be full */
+    KIND_CONDITIONAL, /* each expects an offset of its own key */
+    KIND_ALONE,
+};
+
+struct batch {
+    struct gateway_call call; /* the first member */
+    struct gateway_publisher *of;
+    struct list link;
+    enum kind kind;
+    uint32_t count;
+    struct buf stream;
+    struct buf expect;
+    struct buf records;    /* after sending, only a trial keeps them */
+    struct buf items;      /* for each record, a struct item and the bytes of its note */
+    struct hash64 *keys;   /* KIND_CONDITIONAL: their hashes, until it is sent */
+    struct list followers; /* of a trial: the later batches for its stream */
+};
+
+struct item {
+    struct span note;
+    uint32_t marks;
+    uint64_t key_offset; /* for KIND_CONDITIONAL */
+};
+
+static void item_append(struct batch *batch, const struct item *item)
+{
+    buf_append(&batch->items, span_make(item, sizeof(*item)));
+    buf_append(&batch->items, item->note);
+    batch->count++;
+}
+
+static bool item_next(struct span *items, struct item *ret_item)
+{
+    if (items->size == 0) {
+        return false;
+    }
+    memcpy(ret_item, items->data, sizeof(*ret_item));
+    ret_item->note.data = items->data + sizeof(*ret_item);
+    *items = span_after(*items, sizeof(*ret_item) + ret_item->note.size);
+    return true;
+}
+
+/* --- results --- */
+
+static void exception_next(struct gateway_results *self)
+{
+    struct span bytes;
+    self->exception = view_next_bytes(&self->exceptions, &bytes)
+                          ? record_result_view(bytes)
+                          : (struct record_result_view){.record = UINT32_MAX};
+}
+
+static void results_tell(const struct batch *batch, const struct gateway_answer *answer,
+                         gateway_results_fn *tell)
+{
+    struct gateway_results results = {.stream = buf_span(&batch->stream),
+                                      .expect = buf_span(&batch->expect),
+                                      .items = buf_span(&batch->items),
+                                      .has_batch_failed = answer->error != 0};
+    if (results.has_batch_failed) {
+        results.error = error_view(answer->body);
+        results.error.code = (uint32_t) -answer->error; /* a gateway's own refusal has no body */
+        results.error.detail = answer->detail;
+    } else {
+        struct publish_ok_view ok = publish_ok_view(answer->body);
+        results.next_offset = ok.base_offset;
+        results.exceptions = ok.exceptions;
+        exception_next(&results);
+    }
+    tell(batch->of->ud, &results);
+}
+
+static void exception_take(struct gateway_results *self)
+{
+    int error = -(int) self->exception.code;
+    bool is_duplicate =
+        error == ERR_DUPLICATE || error == ERR_DUPLICATE_MISMATCH || error == ERR_DUPLICATE_ID;
+    self->outcome = is_duplicate ? GATEWAY_DUPLICATE : GATEWAY_FAILED;
+    self->offset = self->exception.offset;
+    self->error = (struct error_view){.code = self->exception.code,
+                                      .detail = self->exception.detail,
+                                      .has_key_offset = error == ERR_WRONG_OFFSET,
+                                      .key_offset = self->exception.offset};
+    exception_next(self);
+}
+
+bool gateway_results_next(struct gateway_results *self)
+{
+    struct item item;
+    if (!item_next(&self->items, &item)) {
+        return false;
+    }
+    self->note = item.note;
+    self->marks = item.marks;
+    if (self->has_batch_failed) {
+        self->outcome = GATEWAY_FAILED;
+    } else if (self->exception.record == self->taken) {
+        exception_take(self);
+    } else {
+        self->outcome = GATEWAY_STORED;
+        self->offset = self->next_offset++;
+    }
+    self->taken++;
+    return true;
+}
+
+/* --- batches --- */
+
+static gateway_answer_fn batch_answered;
+
+static struct batch *batch_new(struct gateway_publisher *self, struct span stream, enum kind kind)
+{
+    struct batch *batch = MEM_NEW(struct batch);
+    gateway_call_begin(&batch->call, self->client, batch_answered);
+    batch->of = self;
+    batch->kind = kind;
+    buf_append(&batch->stream, stream);
+    list_init(&batch->link);
+    list_init(&batch->followers);
+    return batch;
+}
+
+/* It is in no list, and has no followers. */
+static void batch_free(struct batch *batch)
+{
+    gateway_call_end(&batch->call);
+    hash64_destroy(&batch->keys);
+    buf_release(&batch->stream);
+    buf_release(&batch->expect);
+    buf_release(&batch->records);
+    buf_release(&batch->items);
+    mem_free(batch);
+}
+
+static struct batch *batch_find(const struct list *batches, struct span stream)
+{
+    LIST_EACH (struct batch, batch, batches, link) {
+        if (span_equal(buf_span(&batch->stream), stream)) {
+            return batch;
+        }
+    }
+    return NULL;
+}
+
+static bool is_trial(const struct batch *batch)
+{
+    return batch->count > 1 && (batch->kind == KIND_LIMITED || batch->kind == KIND_CONDITIONAL);
+}
+
+static void batch_ask(struct batch *batch)
+{
+    LOCAL_BUF(body);
+    struct item item;
+    bool is_conditional = batch->kind == KIND_CONDITIONAL;
+    uint32_t field = batch->count == 1 ? EXPECT__KEY_OFFSET : EXPECT__KEY_OFFSETS;
+    for (struct span rest = buf_span(&batch->items); is_conditional && item_next(&rest, &item);) {
+        pb_append_varint(&batch->expect, field, item.key_offset);
+    }
+    VIEW_WRITE(&body, publish, WITH(stream, buf_span(&batch->stream)), WITH(atomic, is_conditional),
+               .expect = buf_span(&batch->expect), .batch = buf_span(&batch->records));
+    if (is_trial(batch)) {
+        list_move_back(&batch->of->trials, &batch->link);
+    } else {
+        list_move_back(&batch->of->sent, &batch->link);
+        buf_release(&batch->records);
+    }
+    (void) gateway_ask(&batch->call, 0, 0, BODY(PUBLISH), buf_span(&body)); /* it needs no note */
+}
+
+static void batches_send(struct gateway_publisher *self, struct list *batches)
+{
+    LIST_EACH (struct batch, batch, batches, link) {
+        struct batch *trial = batch_find(&self->trials, buf_span(&batch->stream));
+        if (trial != NULL) {
+            list_move_back(&trial->followers, &batch->link);
+        } else {
+            self->unsent_bytes -= batch->records.size;
+            hash64_destroy(&batch->keys);
+            batch_ask(batch);
+        }
+    }
+}
+
+static void batch_split(const struct batch *batch)
+{
+    struct span items = buf_span(&batch->items);
+    struct span records = buf_span(&batch->records);
+    struct batch_record record;
+    struct item item;
+    while (item_next(&items, &item) && batch_next(&records, &record) == 1) {
+        struct batch *one = batch_new(batch->of, buf_span(&batch->stream), batch->kind);
+        pb_append_bytes(&one->records, RECORD_BATCH__RECORDS, record.raw);
+        item_append(one, &item);
+        batch_ask(one);
+    }
+}
+
+static bool may_be_due_to_one(int error)
+{
+    return error == ERR_WRONG_OFFSET || error == ERR_QUOTA || error == ERR_TOO_LARGE ||
+           error == ERR_BAD_REQUEST;
+}
+
+static void batch_answered(struct gateway_call *call, void *note,
+                           const struct gateway_answer *answer)
+{
+    struct batch *batch = (struct batch *) call;
+    (void) note;
+    list_remove(&batch->link);
+    if (is_trial(batch) && may_be_due_to_one(answer->error)) {
+        batch_split(batch);
+    } else {
+        results_tell(batch, answer, batch->of->on_results);
+    }
+    batches_send(batch->of, &batch->followers);
+    batch_free(batch);
+}
+
+/* --- collecting --- */
+
+bool gateway_publisher_is_full(const struct gateway_publisher *self)
+{
+    const struct gateway_client *client = self->client;
+    return hash64_count(client->asked) != 0 &&
+           client->session->publish_bytes + client->queued_bytes >
+               client->frontd->settings->publish_window_bytes / 2;
+}
+
+bool gateway_publisher_is_blocked(const struct gateway_publisher *self, struct span stream,
+                                  bool is_awaited)
+{
+    return (self->unsent_bytes > BATCH_BYTES || !is_awaited) &&
+           batch_find(&self->trials, stream) != NULL;
+}
+
+void gateway_publisher_flush(struct gateway_publisher *self)
+{
+    batches_send(self, &self->collecting);
+    self->collecting_count = 0;
+}
+
+static bool is_only_about_own_key(const struct expect_view *expect)
+{
+    return expect->has_key_offset && expect->key.size == 0 && expect->filter.size == 0 &&
+           expect->and_next_offset == 0 && expect->and_last_id.size == 0 && !expect->new_key;
+}
+
+static enum kind kind_of(const struct gateway_message *message)
+{
+    bool may_be_tried = message->is_awaited && message->payload.size <= TRIAL_PAYLOAD_MAX;
+    if (message->goes_alone || message->payload.size > BATCH_BYTES) {
+        return KIND_ALONE;
+    }
+    if (message->expect != NULL) {
+        return may_be_tried && is_only_about_own_key(message->expect) && message->id.size == 0
+                   ? KIND_CONDITIONAL
+                   : KIND_ALONE;
+    }
+    if (message->may_not_fit) {
+        return may_be_tried ? KIND_LIMITED : KIND_ALONE;
+    }
+    return message->is_tombstone ? KIND_TOMBSTONES : KIND_PLAIN;
+}
+
+/* The stream's newest batch, or a new one if the record cannot join it. */
+static struct batch *batch_for(struct gateway_publisher *self, struct span stream, enum kind kind,
+                               struct span key)
+{
+    struct batch *batch = batch_find(&self->collecting, stream);
+    struct batch *trial = batch == NULL ? batch_find(&self->trials, stream) : NULL;
+    uint64_t hash = kind == KIND_CONDITIONAL ? hash_bytes(key, self->seed) : 0;
+    if (trial != NULL && !list_is_empty(&trial->followers)) {
+        batch = LIST_ENTRY(trial->followers.previous, struct batch, link);
+    }
+    if (batch == NULL || batch->kind != kind || kind == KIND_ALONE ||
+        batch->count == (kind == KIND_PLAIN ? BATCH_RECORDS : TRIAL_RECORDS) ||
+        (kind == KIND_CONDITIONAL && hash64_get(batch->keys, hash) != NULL)) {
+        if (batch != NULL || self->collecting_count == BATCHES_MAX) {
+            gateway_publisher_flush(self);
+        }
+        batch = batch_new(self, stream, kind);
+        batch->keys = kind == KIND_CONDITIONAL ? hash64_new() : NULL;
+        list_push_back(&self->collecting, &batch->link);
+        self->collecting_count++;
+    }
+    if (kind == KIND_CONDITIONAL) {
+        (void) hash64_put(batch->keys, hash, batch);
+    }
+    return batch;
+}
+
+void gateway_publisher_add(struct gateway_publisher *self, const struct gateway_message *message)
+{
+    enum kind kind = kind_of(message);
+    struct batch *batch = batch_for(self, message->stream, kind, message->key);
+    const struct expect_view *expect = message->expect;
+    size_t size = batch->records.size;
+    if (kind == KIND_ALONE && expect != NULL) {
+        expect_view_write(&batch->expect, expect);
+    }
+    batch_append(&batch->records, message->payload, message->id, message->key, message->headers);
+    item_append(batch, &(struct item){message->note, message->marks,
+                                      expect != NULL ? expect->key_offset : 0});
+    self->unsent_bytes += batch->records.size - size;
+    if (kind == KIND_ALONE || self->unsent_bytes > BATCH_BYTES) {
+        gateway_publisher_flush(self);
+    }
+}
+
+/* --- life cycle --- */
+
+struct gateway_publisher *gateway_publisher_new(struct gateway_client *client, void *ud,
+                                                gateway_results_fn *on_results)
+{
+    struct gateway_publisher *self = MEM_NEW(struct gateway_publisher);
+    *self = (struct gateway_publisher){client, on_results, ud, .seed = entropy_u64()};
+    list_init(&self->collecting);
+    list_init(&self->trials);
+    list_init(&self->sent);
+    return self;
+}
+
+void gateway_publisher_list_open(const struct gateway_publisher *self, gateway_results_fn *visit)
+{
+    const struct gateway_answer answer = {.error = ERR_GOING_AWAY};
+    LIST_EACH (const struct batch, batch, &self->sent, link) {
+        results_tell(batch, &answer, visit);
+    }
+    LIST_EACH (const struct batch, trial, &self->trials, link) {
+        results_tell(trial, &answer, visit);
+        LIST_EACH (const struct batch, follower, &trial->followers, link) {
+            results_tell(follower, &answer, visit);
+        }
+    }
+}
+
+void gateway_publisher_destroy(struct gateway_publisher **self)
+{
+    if (*self == NULL) {
+        return;
+    }
+    struct list *all = &(*self)->sent;
+    list_move_all(all, &(*self)->collecting);
+    list_move_all(all, &(*self)->trials);
+    LIST_POP_EACH (struct batch, batch, all, link) {
+        list_move_all(all, &batch->followers);
+        batch_free(batch);
+    }
+    MEM_FREE(*self);
+}

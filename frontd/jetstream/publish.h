@@ -1,0 +1,21 @@
+/* publish: stores a connection's messages in streams, and acknowledges each. */
+#ifndef FRONTD_JETSTREAM_PUBLISH_H
+#define FRONTD_JETSTREAM_PUBLISH_H
+
+#include "frontd/gateway/publisher.h"
+#include "frontd/jetstream/jetstream.h"
+
+struct jet_store {
+    struct gateway_publisher *publisher;
+    unsigned rollups;   /* messages whose stream is not purged yet */
+    struct list purges; /* for those of them that are stored */
+};
+
+void jet_store_begin(struct jet *self);
+void jet_store(struct jet *self, struct span stream, const struct nats_message *message);
+/* Tell the client that its open messages get no acknowledgements. */
+void jet_store_abandon(struct jet *self);
+/* The connection has closed. */
+void jet_store_end(struct jet *self);
+
+#endif
