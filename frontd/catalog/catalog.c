@@ -19,6 +19,7 @@
 
 #include "frontd/catalog/dead_sources.h"
 #include "frontd/catalog/exchanges.h"
+#include "frontd/catalog/subjects.h"
 
 struct stream {
     struct catalog_stream view;
@@ -55,6 +56,7 @@ struct catalog {
     void *event_ud;
     struct catalog_exchanges *exchanges;
     struct dead_sources *dead_sources;
+    struct subjects *subjects;
     struct rosters rosters;
     struct users *users;
     uint64_t users_serial;
@@ -82,6 +84,7 @@ struct catalog *catalog_new(void)
     self->namesakes = hash_new();
     self->exchanges = catalog_exchanges_new();
     self->dead_sources = dead_sources_new();
+    self->subjects = subjects_new(self);
     self->rosters.by_key = hash_new();
     self->users = users_new();
     return self;
@@ -252,6 +255,7 @@ void catalog_destroy(struct catalog **self)
     hash64_destroy(&catalog->groups);
     catalog_exchanges_destroy(&catalog->exchanges);
     dead_sources_destroy(&catalog->dead_sources);
+    subjects_destroy(&catalog->subjects);
     rosters_release(&catalog->rosters);
     users_destroy(&catalog->users);
     mem_free(catalog);
@@ -575,6 +579,11 @@ const struct rosters *catalog_rosters(const struct catalog *self)
 struct dead_sources *catalog_dead_sources(const struct catalog *self)
 {
     return self->dead_sources;
+}
+
+struct subjects *catalog_subjects(const struct catalog *self)
+{
+    return self->subjects;
 }
 
 uint64_t catalog_revision(const struct catalog *self)

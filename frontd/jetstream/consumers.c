@@ -7,6 +7,8 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 
+#include "frontd/session/readers.h"
+
 static void updated(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (jet_has_failed(call, answer)) {
@@ -133,6 +135,7 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         if (member != NULL) { /* of a group that was deleted */
             jet_member_end(member, JET_DELETED);
         }
+        readers_mark(call->jet->session, buf_span(&call->stream), buf_span(&call->group), &spec);
         jet_member_create(call, buf_span(&spec), is_in_memory);
     }
 }
@@ -142,23 +145,15 @@ static bool may_consume(const struct jet_call *call)
     return jet_may_consume(call->jet, buf_span(&call->stream), buf_span(&call->group));
 }
 
-/* Is it ephemeral, and without acknowledgements? */
-static bool is_reader(const struct jet_object *config)
-{
-    struct span policy = jet_text(config, "ack_policy");
-    return jet_text(config, "durable_name").size == 0 &&
-           (policy.size == 0 || span_is(policy, "none"));
-}
-
 /* An ordered pull consumer, NAME_1, need not be stored: its client asks for it after a reconnect,
  * and creates NAME_2. But meanwhile an interest stream would remove its records. A frozen stream
  * stores no consumer, but buckets are listed and watched through one. */
 static bool may_be_in_memory(const struct jet_call *call, const struct jet_object *config)
 {
     if (stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).frozen != 0) {
-        return is_reader(config);
+        return readers_is_reader(config);
     }
-    return is_reader(config) && jet_text(config, "deliver_subject").size == 0 &&
+    return readers_is_reader(config) && jet_text(config, "deliver_subject").size == 0 &&
            jet_number(config, "num_replicas") == 1 && !jet_retention_is_acked(call) &&
            jet_ordered_stem(jet_text(config, "name")).size != 0;
 }
@@ -261,7 +256,8 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
     VIEW_WRITE(&body, delete, WITH(kind, RAILGUN__KIND__KIND_GROUP),
                WITH(name, buf_span(&call->stream)), WITH(group, buf_span(&call->group)));
     jet_settings_read(&config, GATEWAY_GROUP, group != NULL ? group->spec : span_of(""));
-    if (config.count != 0 && is_reader(&config) && may_consume(call)) { /* readers clean up */
+    if (config.count != 0 && readers_is_reader(&config) &&
+        may_consume(call)) { /* readers clean up */
         jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_deleted);
     } else {
         jet_ask(call, 0, BODY(DELETE), buf_span(&body), jet_deleted);

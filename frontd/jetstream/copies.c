@@ -7,13 +7,11 @@
 
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/gateways/push_copy.h"
 
 #include "frontd/session/auth.h"
 
 #define COPIER JET_PUSHER " to all "
-/* A NATS client cannot send a header whose name has a colon. */
-#define HEADER_SUBJECTS "nats:subjects" /* the message's subject, a space, and its reply subject */
-#define HEADER_HEADERS  "nats:headers"
 
 enum { ASK_AGAIN_MS = 250, FRAME_BYTES = 16 << 10 };
 
@@ -96,7 +94,6 @@ void jet_copies_flush(struct jet *jet)
 
 void jet_copies_add(struct jet_member *self, const struct nats_message *message)
 {
-    LOCAL_BUF(subjects);
     LOCAL_BUF(headers);
     struct span key;
     struct span topic = topic_split_inbox(buf_span(&self->deliver_subject), &key);
@@ -104,11 +101,7 @@ void jet_copies_add(struct jet_member *self, const struct nats_message *message)
     if (self->jet->copies.size + message->headers.size + message->payload.size > FRAME_BYTES) {
         jet_copies_flush(self->jet);
     }
-    buf_append(&subjects, message->subject);
-    buf_append_byte(&subjects, ' ');
-    buf_append(&subjects, message->reply);
-    es_header_append(&headers, span_of(HEADER_SUBJECTS), buf_span(&subjects));
-    es_header_append(&headers, span_of(HEADER_HEADERS), message->headers);
+    push_copy_append(&headers, message->subject, message->reply, message->headers);
     es_append(&self->jet->copies, topic, message->payload, key, buf_span(&headers),
               (struct span){0});
 }
@@ -133,30 +126,21 @@ static bool delivers_to(const struct jet *jet, struct span stream, struct span c
 
 bool jet_copy_read(struct jet *self, const struct es_message *native, struct nats_message *message)
 {
-    enum { WORDS_BEFORE_SEQUENCE = 6 };
-    struct span rest = native->raw;
-    struct span name;
-    struct span reply;
-    struct span headers;
-    if (batch_header_next(&rest, &name, &reply) != 1 || !span_is(name, HEADER_SUBJECTS) ||
-        batch_header_next(&rest, &name, &headers) != 1) {
+    struct push_copy copy;
+    if (!push_copy_read(native->raw, &copy) || copy.subject.size == 0 ||
+        topic_check_subject(copy.subject) != NULL || topic_check(copy.reply) != NULL) {
         return false;
     }
-    struct span subject = str_take(&reply, ' ');
-    if (subject.size == 0 || topic_check_subject(subject) != NULL || topic_check(reply) != NULL) {
-        return false;
-    }
-    struct span words[TOPIC_WORDS_MAX];
-    if (topic_split(reply, words) <= WORDS_BEFORE_SEQUENCE ||
-        !delivers_to(self, words[2], words[3], message->subject)) {
+    if (copy.sequence.size == 0 ||
+        !delivers_to(self, copy.stream, copy.consumer, message->subject)) {
         *message = (struct nats_message){0};
         return true;
     }
-    *message = (struct nats_message){subject, reply, headers, native->payload};
-    struct jet_member *member =
-        hash_get(self->members, span_make(words[2].data, words[2].size + 1 + words[3].size));
+    *message = (struct nats_message){copy.subject, copy.reply, copy.headers, native->payload};
+    struct span key = span_make(copy.stream.data, copy.stream.size + 1 + copy.consumer.size);
+    struct jet_member *member = hash_get(self->members, key);
     if (member != NULL && member->takes_turns) { /* heartbeats must tell the same */
-        (void) str_to_u64(words[WORDS_BEFORE_SEQUENCE], &member->sequence);
+        (void) str_to_u64(copy.sequence, &member->sequence);
     }
     return true;
 }

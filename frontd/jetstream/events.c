@@ -104,7 +104,9 @@ struct span jet_event_stream(struct jetstream *shared, struct span namespace_, s
     struct jet_events *self = shared->events;
     const struct catalog *catalog = shared->frontd->catalog;
     struct span stream = jet_index_event(shared, namespace_, subject);
-    if (stream.size == 0) {
+    /* programs find their failed jobs by these two: see named_rules_given_up_denial */
+    if (stream.size == 0 || span_begins_with(subject, span_of(ADVISORY_TERMINATED)) ||
+        span_begins_with(subject, span_of(ADVISORY_SPENT))) {
         return stream;
     }
     if (self->users_serial != catalog_users_serial(catalog)) {

@@ -3,7 +3,8 @@
 #include "frontd/jetstream/private.h"
 
 #include "common/base/minmax.h"
-#include "common/base/topic.h"
+
+#include "frontd/catalog/subjects.h"
 
 enum { CHECK_MS = 100 };
 
@@ -11,9 +12,8 @@ struct entry {
     struct entry *next; /* with the same key */
     struct buf key;
     struct buf stream;
-    struct buf what; /* a matcher, or a group */
+    struct buf group;
     uint64_t group_id;
-    struct jet_traits traits;
 };
 
 static struct span key_of(struct jetstream *self, struct span namespace_, struct span subject)
@@ -25,13 +25,13 @@ static struct span key_of(struct jetstream *self, struct span namespace_, struct
 }
 
 static struct entry *entry_add(struct hash *table, struct span key, struct span stream,
-                               struct span what)
+                               struct span group)
 {
     struct entry *entry = MEM_NEW(struct entry);
     struct entry *first = hash_get(table, key);
     buf_append(&entry->key, key);
     buf_append(&entry->stream, stream);
-    buf_append(&entry->what, what);
+    buf_append(&entry->group, group);
     if (first != NULL) {
         entry->next = first->next;
         first->next = entry;
@@ -45,24 +45,8 @@ static void entry_free(struct entry *entry)
 {
     buf_release(&entry->key);
     buf_release(&entry->stream);
-    buf_release(&entry->what);
+    buf_release(&entry->group);
     mem_free(entry);
-}
-
-static void entries_remove(struct hash *table, struct span key, struct span stream)
-{
-    struct entry *first = hash_remove(table, key);
-    for (struct entry **link = &first, *entry; (entry = *link) != NULL;) {
-        if (span_equal(buf_span(&entry->stream), stream)) {
-            *link = entry->next;
-            entry_free(entry);
-        } else {
-            link = &entry->next;
-        }
-    }
-    if (first != NULL) {
-        (void) hash_put(table, buf_span(&first->key), first);
-    }
 }
 
 static void table_destroy(struct hash **table)
@@ -74,34 +58,6 @@ static void table_destroy(struct hash **table)
         }
     }
     hash_destroy(table);
-}
-
-static void on_stream(void *ud, const struct catalog_stream *stream, bool has_come)
-{
-    struct jetstream *self = ud;
-    struct jet_traits traits = jet_traits_of(stream->spec);
-    for (struct span all = stream_spec_view(stream->spec).subjects; all.size != 0;) {
-        struct span matcher = str_take(&all, ' ');
-        struct span fixed = span_make(matcher.data, 0);
-        unsigned depth = 0;
-        if (topic_check_matcher(matcher) != NULL) {
-            continue;
-        }
-        for (struct span rest = matcher; rest.size != 0; depth++) {
-            struct span word = str_take(&rest, '.');
-            if (span_is(word, "*") || span_is(word, "#")) {
-                break;
-            }
-            fixed.size = (size_t) (word.data + word.size - matcher.data);
-        }
-        struct span key = key_of(self, stream->namespace_, fixed);
-        if (has_come) {
-            self->depths |= UINT32_C(1) << depth;
-            entry_add(self->streams, key, stream->name, matcher)->traits = traits;
-        } else {
-            entries_remove(self->streams, key, stream->name);
-        }
-    }
 }
 
 static bool has_push(const struct hash *table, struct span key, const struct catalog_group *group)
@@ -174,59 +130,25 @@ static void pushes_update(struct wheel_timer *timer, void *ud)
     self->pushes_revision = revision;
 }
 
-static bool has_open_end(struct span matcher)
-{
-    return matcher.size > 2 && memcmp(matcher.data + matcher.size - 2, ".#", 2) == 0;
-}
-
 struct span jet_index_stream(struct jet *jet, struct span subject, bool is_matcher)
 {
-    bool is_open = is_matcher && has_open_end(subject);
-    subject.size -= is_open ? 2 : 0;
-    struct jetstream *self = jet->shared;
-    struct span rest = subject;
-    struct span fixed = span_make(subject.data, 0);
-    /* a wildcard must not store replies, or each acknowledgement would be stored */
-    uint32_t depths = self->depths & ~(uint32_t) span_begins_with(subject, span_of("_INBOX."));
-    jet->subject_problem = NULL;
-    for (; depths != 0; depths >>= 1) {
-        const struct entry *entry =
-            depths & 1 ? hash_get(self->streams, key_of(self, jet->session->namespace_, fixed))
-                       : NULL;
-        if (entry != NULL && !is_matcher && topic_check_subject(subject) != NULL) {
-            jet->subject_problem = fixed.size != 0 ? topic_check_subject(subject) : NULL;
-            break;
-        }
-        for (; entry != NULL; entry = entry->next) {
-            if (topic_matches(buf_span(&entry->what), subject) &&
-                (!is_open || has_open_end(buf_span(&entry->what)))) {
-                jet->traits = entry->traits;
-                return buf_span(&entry->stream);
-            }
-        }
-        if (rest.size == 0) {
-            break;
-        }
-        struct span word = str_take(&rest, '.');
-        fixed.size = (size_t) (word.data + word.size - subject.data);
+    struct subjects *subjects = catalog_subjects(jet->frontd->catalog);
+    struct span namespace_ = jet->session->namespace_;
+    const struct subject_stream *stream =
+        is_matcher ? subjects_find_all(subjects, namespace_, subject)
+                   : subjects_find(subjects, namespace_, subject, &jet->subject_problem);
+    if (stream == NULL) {
+        return (struct span){0};
     }
-    return (struct span){0};
+    jet->traits = stream->traits;
+    return stream->name;
 }
 
 struct span jet_index_event(struct jetstream *self, struct span namespace_, struct span subject)
 {
-    for (struct span rest = subject; rest.size != 0;) {
-        struct span word = str_take(&rest, '.');
-        struct span fixed =
-            span_make(subject.data, (size_t) (word.data + word.size - subject.data));
-        const struct entry *entry = hash_get(self->streams, key_of(self, namespace_, fixed));
-        for (; entry != NULL; entry = entry->next) {
-            if (!entry->traits.is_sealed && topic_matches(buf_span(&entry->what), subject)) {
-                return buf_span(&entry->stream);
-            }
-        }
-    }
-    return (struct span){0};
+    const struct subject_stream *stream =
+        subjects_find(catalog_subjects(self->frontd->catalog), namespace_, subject, NULL);
+    return stream != NULL && !stream->traits.is_sealed ? stream->name : (struct span){0};
 }
 
 void jet_index_attach(struct jet *jet, struct span subject)
@@ -235,15 +157,13 @@ void jet_index_attach(struct jet *jet, struct span subject)
     const struct entry *entry =
         hash_get(self->pushes, key_of(self, jet->session->namespace_, subject));
     for (; entry != NULL; entry = entry->next) {
-        self->attach(jet, subject, buf_span(&entry->stream), buf_span(&entry->what));
+        self->attach(jet, subject, buf_span(&entry->stream), buf_span(&entry->group));
     }
 }
 
 static void index_end(void *ud)
 {
     struct jetstream *self = ud;
-    catalog_listen(self->frontd->catalog, NULL, NULL);
-    table_destroy(&self->streams);
     table_destroy(&self->pushes);
 }
 
@@ -253,9 +173,7 @@ struct jetstream *jet_index_new(struct frontd *frontd, struct owner *owner, jet_
     owner_buf(owner, &self->key);
     self->frontd = frontd;
     self->attach = attach;
-    self->streams = hash_new();
     self->pushes = hash_new();
-    catalog_listen(frontd->catalog, on_stream, self); /* it has no streams yet */
     list_init(&self->connections);
     owner_on_end(owner, index_end, self);
     owner_timer(owner, &self->timer, pushes_update, self);

@@ -47,9 +47,7 @@ struct jetstream {
     uint64_t pushes_revision;
     uint64_t groups_sum; /* of the hashes of the groups that were looked at */
     uint64_t newest_group_id;
-    struct hash *streams; /* by the words before the first wildcard */
-    struct hash *pushes;  /* by deliver_subject */
-    uint32_t depths;      /* a bit for each number of such words that has occurred */
+    struct hash *pushes; /* by deliver_subject */
     struct buf key;
 };
 

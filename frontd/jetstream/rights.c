@@ -5,13 +5,15 @@
 
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/readers.h"
 #include "frontd/session/spec_rights.h"
 #include "frontd/session/subject_rights.h"
 
 bool jet_may_consume(const struct jet *self, struct span stream, struct span group)
 {
     return auth_may(self->session,
-                    &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM, stream, group});
+                    &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM, stream, group}) ||
+           readers_allow(self->session, stream, group, span_of(""));
 }
 
 bool jet_may_request(const struct jet *self, const char *words, struct span shown)

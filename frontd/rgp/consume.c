@@ -20,6 +20,7 @@
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
+#include "frontd/session/readers.h"
 #include "frontd/session/spec_rights.h"
 
 enum { CONSUMER_NAME_SIZE_MAX = 255 };
@@ -192,6 +193,7 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
         return session_refuse(self, view, error, problem);
     }
     if (!spec_rights_allow_dlq(self, view, consume->stream, consume->group, consume->spec) ||
+        !spec_rights_allow_delivery(self, view, consume->stream, consume->group, consume->spec) ||
         !spec_rights_allow_keys(self, view, consume->spec)) {
         return 0;
     }
@@ -213,6 +215,10 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
     if (group == NULL &&
         !pushes_allow_member(self, stream, NULL, span_of_field(consume->consumer))) {
         return session_refuse(self, view, ERR_NOT_FOUND, "no such push");
+    }
+    if (group != NULL && readers_exclude(self, group->spec)) {
+        return session_refuse(self, view, ERR_DENIED,
+                              "a NATS client reads through this group: choose another name");
     }
     if (lacks_level(frontd, consume) && frontd->peers->node_count > 1) {
         return session_refuse(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);

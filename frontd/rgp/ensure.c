@@ -87,6 +87,7 @@ static bool allow_change(struct session *self, const struct frame_view *view,
                       session_is_marked(self, view->corr, SESSION_CORR_OWN);
     if ((ensure->has_origin && !auth_allows(self, view, ACCESS_ROOT)) ||
         !spec_rights_allow_dlq(self, view, ensure->name, ensure->group, ensure->group_spec) ||
+        !spec_rights_allow_delivery(self, view, ensure->name, ensure->group, ensure->group_spec) ||
         (!may_manage && !spec_rights_allow_change(self, view, ensure))) {
         return false;
     }

@@ -25,6 +25,7 @@
 #include "frontd/rgp/list_marks.h"
 #include "frontd/session/mirrors.h"
 #include "frontd/session/quotas.h"
+#include "frontd/session/readers.h"
 #include "frontd/session/removal.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/watchers.h"
@@ -93,6 +94,10 @@ static int frame_check(struct session *self, const struct frame_view *view,
     int result = frame_wish(view, kind, &wish);
     if (result == 0 && wish.kind == RULES_TOPIC && topic_is_inbox(wish.name)) {
         return 0; /* the handler checks each topic */
+    }
+    if (result == 0 && view->field == BODY(CONSUME) &&
+        readers_allow(self, wish.name, wish.group, consume_view(view->body).spec)) {
+        return 0;
     }
     if (result == 0) {
         return !auth_allows_wish(self, view, &wish);

@@ -7,6 +7,7 @@
 
 #include "frontd/session/auth.h"
 #include "frontd/session/inboxes.h"
+#include "frontd/session/named_rules.h"
 
 /* The NATS gateway may replace such a subject by another, which no rule has judged. */
 static inline bool reply_may_be_mapped(const struct session *session, struct span subject)
@@ -22,9 +23,13 @@ static inline bool reply_subject_is_allowed(const struct session *session, struc
 {
     struct span key;
     struct span topic = topic_split_inbox(subject, &key);
-    return (session->who.rules == NULL || !reply_may_be_mapped(session, subject)) &&
-           (inboxes_await_answer(session, topic, key) ||
-            auth_allows_topic(session, ACCESS_PUB, topic));
+    if (session->who.rules != NULL &&
+        (reply_may_be_mapped(session, subject) ||
+         named_rules_deny_stored(named_rules_of(session), ACCESS_PUB, subject))) {
+        return false;
+    }
+    return inboxes_await_answer(session, topic, key) ||
+           auth_allows_topic(session, ACCESS_PUB, topic);
 }
 
 /* May the client send a message with this reply_to, which has passed topic_check_reply? */

@@ -5,10 +5,12 @@
 #include "common/base/err.h"
 
 #include "frontd/catalog/dead_sources.h"
+#include "frontd/catalog/subjects.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/inboxes.h"
 #include "frontd/session/quotas.h"
+#include "frontd/session/readers.h"
 #include "frontd/stream/attach.h"
 #include "frontd/stream/watchers.h"
 #include "frontd/switch/subscription.h"
@@ -28,6 +30,7 @@ static void check_consumers(struct session *session)
     LIST_EACH (struct channel, channel, &session->channels, of_session) {
         const struct consume_view *consume = &channel->consume;
         if (!channel->is_servers_own && channel->sm.state != CHANNEL_CLOSING &&
+            !readers_allow(session, consume->stream, consume->group, consume->spec) &&
             !auth_still_allows(session, ACCESS_CONSUME, consume->stream, consume->group)) {
             channel_detach(session->frontd, channel->logd, channel->consumer, false);
             attach_refuse(channel, ERR_DENIED, AUTH_RIGHT_LOST);
@@ -93,7 +96,8 @@ static void check_if_denied(void *ud, struct conn *conn)
 
 void rights_check_dead_letters(struct frontd *frontd)
 {
-    if (dead_sources_have_grown(catalog_dead_sources(frontd->catalog))) {
+    bool has_advisories = subjects_have_new_advisories(catalog_subjects(frontd->catalog));
+    if (dead_sources_have_grown(catalog_dead_sources(frontd->catalog)) || has_advisories) {
         attach_check_pushes(frontd);
         conn_set_each(frontd->conns, check_if_denied, NULL);
     }

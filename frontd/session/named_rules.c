@@ -3,9 +3,15 @@
 #include "frontd/session/named_rules.h"
 
 #include "common/access/reserved.h"
+#include "common/access/rules_upgrade.h"
 #include "common/access/users.h"
+#include "common/base/str.h"
+#include "common/base/topic.h"
+#include "common/gateways/jet_message.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/catalog/dead_sources.h"
+#include "frontd/catalog/subjects.h"
 #include "frontd/session/subject_rights.h"
 
 struct named_rules named_rules_of(const struct session *session)
@@ -63,7 +69,36 @@ static bool allow_step(struct named_rules self, const struct rules_wish *wish,
     return is_allowed;
 }
 
-/* A user who is denied a stream's records must not read them as dead letters. */
+const char *named_rules_given_up_denial(struct named_rules self, struct span matcher)
+{
+    enum { WORD_STREAM = 5 };
+    if (!span_begins_with(matcher, span_of("$JS.")) || !rules_have_deny(self.rules, RULES_STREAM) ||
+        !(jet_matchers_overlap(matcher, span_of(ADVISORY_TERMINATED "*.*")) ||
+          jet_matchers_overlap(matcher, span_of(ADVISORY_SPENT "*.*")))) {
+        return NULL;
+    }
+    struct span word = {0};
+    for (size_t i = 0; i <= WORD_STREAM && !span_is(word, "#"); i++) {
+        word = str_take(&matcher, '.');
+    }
+    LOCAL_BUF(stream);
+    jet_stream_name(&stream, word);
+    struct span name = topic_word_is_wildcard(word) ? span_of("#") : buf_span(&stream);
+    return rules_current_denial(self.rules, ACCESS_SUB, name, spec_of(self, name));
+}
+
+static const char *advisories_denial(struct named_rules self, struct span name)
+{
+    const struct catalog_stream *stream = catalog_find_stream(self.catalog, self.namespace_, name);
+    struct span matchers = stream != NULL ? stream_spec_view(stream->spec).subjects : span_of("");
+    const char *denial = NULL;
+    while (denial == NULL && matchers.size != 0) {
+        denial = named_rules_given_up_denial(self, str_take(&matchers, ' '));
+    }
+    return denial;
+}
+
+/* A user who is denied a stream must not read its dead letters, or the advisories about them. */
 static bool allow_sources(struct named_rules self, const struct rules_wish *wish,
                           const char **ret_reason)
 {
@@ -73,6 +108,7 @@ static bool allow_sources(struct named_rules self, const struct rules_wish *wish
     }
     const char *denial = dead_sources_denial(catalog_dead_sources(self.catalog), self.rules, verb,
                                              self.namespace_, wish->name);
+    denial = denial != NULL ? denial : advisories_denial(self, wish->name);
     if (denial != NULL && ret_reason != NULL) {
         *ret_reason = denial;
     }
@@ -91,6 +127,27 @@ bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rul
     struct span spec = wish->kind == RULES_STREAM ? spec_of(self, wish->name) : span_of("");
     return rules_allow_stream(self.rules, verbs, wish, spec, ret_reason) &&
            allow_sources(self, wish, ret_reason);
+}
+
+bool named_rules_deny(struct named_rules self, const struct rules_wish *wish)
+{
+    /* with a role for the verb, only a denial can refuse it */
+    return rules_have_deny(self.rules, RULES_STREAM) &&
+           !named_rules_allow(self, wish->verb, wish, NULL);
+}
+
+bool named_rules_deny_stored(struct named_rules self, enum access_verb verb, struct span subject)
+{
+    const struct subject_stream *stream =
+        rules_have_deny(self.rules, RULES_STREAM)
+            ? subjects_find(catalog_subjects(self.catalog), self.namespace_, subject, NULL)
+            : NULL;
+    if (stream == NULL) {
+        return false;
+    }
+    /* the stream's other sources do not count: this message is from none of them */
+    const struct rules_wish wish = {verb, RULES_STREAM, stream->name, {0}};
+    return !rules_allow_stream(self.rules, verb, &wish, spec_of(self, wish.name), NULL);
 }
 
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream)

@@ -7,6 +7,10 @@
 
 #include "frontd/session/session.h"
 
+/* The subjects for messages that JetStream gives up. STREAM.CONSUMER follows. */
+#define ADVISORY_TERMINATED "$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED."
+#define ADVISORY_SPENT      "$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES."
+
 /* It borrows everything. */
 struct named_rules {
     struct rules *rules; /* may be NULL */
@@ -21,6 +25,13 @@ struct named_rules named_rules_of(const struct session *session);
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason);
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream);
+/* Does a rule or an ACL deny this wish about a stream? A missing right is no denial. */
+bool named_rules_deny(struct named_rules self, const struct rules_wish *wish);
+/* Is the verb denied for the stream that stores this subject? */
+bool named_rules_deny_stored(struct named_rules self, enum access_verb verb, struct span subject);
+/* Why reading is denied for a stream whose given-up messages would be announced to this valid
+ * matcher, or NULL. Streams always store those advisories, so a deny must follow them. */
+const char *named_rules_given_up_denial(struct named_rules self, struct span matcher);
 /* Has another user reserved this ID or inbox, and this user has not? */
 bool named_rules_is_reserved(struct named_rules self, enum rules_kind kind, struct span name);
 /* Is the wish about an inbox that needs no right, because its ID is a secret? */

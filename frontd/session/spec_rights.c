@@ -4,11 +4,13 @@
 
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
+#include "common/base/label.h"
 #include "common/base/topic.h"
 #include "common/gateways/kafka_share.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/base/upstream.h"
+#include "frontd/catalog/subjects.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
@@ -138,6 +140,63 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
                          "the user may read the dead-letter stream, but not the group's stream");
     }
     return true;
+}
+
+/* --- push consumers --- */
+
+/* Whoever may set up all streams does that for others, and needs no right for their topics. */
+static bool may_deliver_to(const struct session *session, struct span topic)
+{
+    const struct rules_wish reads = {ACCESS_SUB, RULES_TOPIC, topic, {0}};
+    const struct rules_wish writes = {ACCESS_PUB, RULES_TOPIC, topic, {0}};
+    const struct named_rules rules = named_rules_of(session);
+    uint32_t verbs = session->who.verbs;
+    if ((verbs & ACCESS_ENSURE) != 0 || may(session, ACCESS_ENSURE, span_of("#"), span_of(""))) {
+        verbs |= ACCESS_SUB;
+    }
+    return named_rules_allow(rules, verbs, &reads, NULL) || auth_may(session, &writes) ||
+           named_rules_is_open_inbox(rules, &reads);
+}
+
+/* `lines` are settings or labels. `group` is NULL if it is new. */
+static bool allow_deliver_subject(struct session *session, const struct frame_view *view,
+                                  const struct catalog_group *group, const char *lines)
+{
+    LOCAL_OBJECT(wanted);
+    LOCAL_OBJECT(stored);
+    /* the gateway, too, uses what it can read */
+    (void) jet_object_read(&wanted, label_of(span_of_field(lines), JET_SETTING_CONFIG));
+    jet_settings_read(&stored, GATEWAY_GROUP, group != NULL ? group->spec : span_of(""));
+    struct span subject = jet_text(&wanted, "deliver_subject");
+    if (subject.size == 0 || span_equal(subject, jet_text(&stored, "deliver_subject"))) {
+        return true;
+    }
+    struct span key;
+    const struct named_rules rules = named_rules_of(session);
+    struct rules_wish wish = {ACCESS_SUB, RULES_TOPIC, topic_split_inbox(subject, &key), {0}};
+    if (!may_deliver_to(session, wish.name)) {
+        return auth_deny(session, view, &wish,
+                         "deliver_subject: this needs sub or pub for that topic");
+    }
+    wish.verb = ACCESS_PUB;
+    if (named_rules_deny_stored(rules, ACCESS_PUB, subject) ||
+        (!topic_is_inbox(wish.name) && !named_rules_allow(rules, ACCESS_PUB, &wish, NULL))) {
+        return auth_deny(session, view, &wish, "deliver_subject: a rule denies pub there");
+    }
+    return true;
+}
+
+bool spec_rights_allow_delivery(struct session *session, const struct frame_view *view,
+                                const char *stream, const char *group,
+                                const Railgun__GroupSpec *spec)
+{
+    if (spec == NULL || session->who.rules == NULL) {
+        return true;
+    }
+    const struct catalog_group *found =
+        group_named(session, span_of_field(stream), span_of_field(group));
+    return allow_deliver_subject(session, view, found, spec->gateway) &&
+           allow_deliver_subject(session, view, found, spec->labels);
 }
 
 /* --- changes that need `manage` --- */
@@ -284,6 +343,11 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
         }
         if (!auth_allows_wish(session, view, &wish)) {
             return false;
+        }
+        const char *denial = named_rules_given_up_denial(named_rules_of(session), wish.name);
+        if (denial != NULL && subjects_find_all(catalog_subjects(session->frontd->catalog),
+                                                session->namespace_, wish.name) == NULL) {
+            return auth_deny(session, view, &wish, denial);
         }
         rest += wish.name.size + (rest[wish.name.size] == ' ');
     }

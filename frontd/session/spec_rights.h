@@ -15,6 +15,11 @@
 bool spec_rights_allow_dlq(struct session *session, const struct frame_view *view,
                            const char *stream, const char *group, const Railgun__GroupSpec *spec);
 
+/* The same for a push consumer's new deliver_subject, whose subscribers get the records. */
+bool spec_rights_allow_delivery(struct session *session, const struct frame_view *view,
+                                const char *stream, const char *group,
+                                const Railgun__GroupSpec *spec);
+
 /* Earlier releases ignore a filter, and take a keyed group for an exclusive one. If one may still
  * run, the frame with such a `spec` (may be NULL) is refused with UNSUPPORTED. */
 bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,

@@ -6,6 +6,7 @@
 #include "common/wire/log.view.h"
 
 #include "frontd/base/answer.h"
+#include "frontd/session/readers.h"
 #include "frontd/stream/attach.h"
 
 bool memory_group_is_wanted(const Railgun__Consume *consume)
@@ -13,10 +14,22 @@ bool memory_group_is_wanted(const Railgun__Consume *consume)
     return consume->ephemeral || consume->group == NULL || consume->group[0] == '\0';
 }
 
+/* Has a client that may only make readers got a group that is not its own? Only logd knows that. */
+static bool has_joined_another(const struct channel *channel, struct span spec)
+{
+    const struct consume_view *asked = &channel->consume;
+    return readers_allow(channel->session, asked->stream, asked->group, asked->spec) &&
+           !readers_allow(channel->session, asked->stream, asked->group, spec);
+}
+
 bool memory_group_opened(struct buf *out, struct channel *channel, struct span meta)
 {
     struct consume_ok_view ok = consume_ok_view(meta);
     struct span wanted = channel->consume.spec;
+    if (has_joined_another(channel, ok.spec)) {
+        answer_error_body(out, ERR_DENIED, "another user's group has this name");
+        return false;
+    }
     LOCAL_BUF(diffs);
     if (attach_differs(&diffs, CONSUME_OK__DIFFERS, wanted, ok.spec) != 0 &&
         channel->consume.strict && !channel->consume.has_comeback) {

@@ -48,10 +48,7 @@ bool screen_allows_event(struct named_rules rules, uint32_t verbs, struct span s
     LOCAL_BUF(stream);
     (void) str_take(&rest, '.');
     (void) str_take(&rest, '.');
-    struct span kind = str_take(&rest, '.');
-    if (span_is(kind, "MSG_TERMINATED") || span_is(kind, "MAX_DELIVERIES")) {
-        return true; /* these need only the right for their topic */
-    }
+    (void) str_take(&rest, '.');
     struct span shown = str_take(&rest, '.');
     jet_stream_name(&stream, shown);
     struct rules_wish wish = {ACCESS_SUB, RULES_STREAM, buf_span(&stream), {0}};

@@ -1,5 +1,7 @@
-/* sieve: keeps denied topics from a subscription with a wildcard. Only a subscription that overlaps
- * a deny rule has a sieve, which judges each of its messages.
+/* sieve: keeps from a subscription what its user must not read. A message is judged by its topic,
+ * and by the stream that stores that subject. A push consumer's copy is also judged by the record's
+ * own subject and stream. Only the subscriptions of users with a deny have a sieve, and those to an
+ * inbox for which the user has no right.
  *
  * Other frontds must not choose a member of a group for a message that it may not get. So routerds
  * get the sieve's exclusions. These cannot express every rule, and arrive a moment after a change.
@@ -14,6 +16,8 @@ struct sieve {
     struct buf queue;      /* as a NATS client has named the group */
     bool judges_topics;
     bool judges_subjects;
+    bool judges_streams;
+    bool has_open_inbox; /* whoever sees a consumer knows its inbox, so that is no secret */
     bool has_group;
 };
 
@@ -25,6 +29,7 @@ void sieve_destroy(struct sieve **self); /* accepts NULL */
 /* Why this cluster cannot serve the subscription, or NULL. `self` may be NULL. */
 const char *sieve_problem(const struct sieve *self, const struct frontd *frontd);
 /* May the client get the first of these messages? */
-bool sieve_passes(const struct sieve *self, const struct session *session, struct span messages);
+bool sieve_passes(const struct sieve *self, const struct session *session, struct span exchange,
+                  struct span messages);
 
 #endif

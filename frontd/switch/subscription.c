@@ -365,7 +365,8 @@ bool subscription_may_get(const struct subscription *self, struct span messages)
 {
     const struct sieve *sieve = subscription_sieve(self);
     return (!self->is_screened || screen_allows(self->session, messages_topic(messages))) &&
-           (sieve == NULL || sieve_passes(sieve, self->session, messages));
+           (sieve == NULL ||
+            sieve_passes(sieve, self->session, self->registration.exchange->name, messages));
 }
 
 struct run subscription_sort_out(const struct subscription *self, const struct run *run,

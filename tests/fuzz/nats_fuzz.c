@@ -4,6 +4,7 @@
 #include "common/base/invariant.h"
 #include "common/base/topic.h"
 #include "common/gateways/folded.h"
+#include "common/gateways/push_copy.h"
 #include "common/gateways/jet_message.h"
 #include "common/wire/es.h"
 
@@ -63,6 +64,16 @@ static void check_folding(struct span subject, struct span pattern)
     }
 }
 
+/* A copy comes back. A native publisher can put any bytes into its headers. */
+static void check_copy(const struct nats_message *message)
+{
+    LOCAL_BUF(fields);
+    struct push_copy copy;
+    push_copy_append(&fields, span_of("a"), message->payload, message->headers);
+    INVARIANT(push_copy_read(buf_span(&fields), &copy) && span_equal(copy.reply, message->payload));
+    INVARIANT(copy.sequence.size == 0 || (copy.stream.size != 0 && copy.consumer.size != 0));
+}
+
 static void check_subscription(const struct nats_command *command)
 {
     struct span subject = command->message.subject;
@@ -94,6 +105,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (command.op == NATS_PUB) {
             check_headers(command.message.headers);
             check_wishes(&command.message);
+            check_copy(&command.message);
             check_folding(command.message.subject, command.message.reply);
         } else if (command.op == NATS_SUB) {
             check_subscription(&command);
