@@ -88,8 +88,8 @@ static const struct web_part *const web_parts[] = {
 
 static void *kafka_start(struct frontd *frontd, struct owner *owner)
 {
-    const struct kafka_part *admin = kafka_admin_new(frontd);
-    owner_on_end(owner, kafka_admin_free, admin->state);
+    struct kafka_part *admin = kafka_admin_new(frontd);
+    owner_on_end(owner, kafka_admin_free, admin);
     return kafka_new(frontd, owner, admin);
 }
 

@@ -37,11 +37,18 @@ struct kafka_wanted {
     bool is_to_create;
 };
 
-/* Requests that another room handles. */
+/* What the rooms above this one keep between requests. */
+struct kafka_rooms {
+    struct group_namespaces *groups;
+    struct txn_tables *txn_tables;
+    struct hash64 *share_starts;
+};
+
+/* Requests that those rooms handle. */
 struct kafka_part {
     const struct kafka_api *apis;
     size_t api_count;
-    void *state; /* becomes call->part */
+    struct kafka_rooms rooms;
     /* Create the topics that are to be created, with kafka.partitions. Then call `next`. */
     void (*create)(struct kafka_call *call, struct kafka_wanted *topics, int64_t count,
                    kafka_step_fn *next);
@@ -54,7 +61,7 @@ struct kafka_call {
      * not has no rights: auth_may refuses all, and kafka_ask is answered with DENIED. */
     struct session *session;
     uint64_t connection; /* a random number for it */
-    void *part;
+    const struct kafka_rooms *rooms;
     struct span client_id; /* like all spans of `in`, valid until the call ends */
     struct kafka_in in;
     struct kafka_out out;

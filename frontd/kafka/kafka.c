@@ -85,7 +85,7 @@ static const struct kafka_api *find_api(struct kafka_call *call, int64_t key)
     for (const struct kafka_part *part = parts; part < parts + PARTS; part++) {
         for (size_t i = 0; i < part->api_count; i++) {
             if (part->apis[i].key == key) {
-                call->part = part->state;
+                call->rooms = &part->rooms;
                 return &part->apis[i];
             }
         }
@@ -168,7 +168,7 @@ struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct
     owner_on_end(owner, end_workers, self);
     struct metrics *metrics = daemon_metrics(frontd->context);
     self->frontd = frontd;
-    self->parts[0] = (struct kafka_part){apis, sizeof(apis) / sizeof(apis[0]), NULL, NULL};
+    self->parts[0] = (struct kafka_part){.apis = apis, .api_count = sizeof(apis) / sizeof(apis[0])};
     self->parts[1] = *more;
     list_init(&self->fetches.queue);
     self->missed = owner_hash64(owner, mem_free);

@@ -170,7 +170,7 @@ static bool is_known(int64_t number, int64_t last)
 
 static bool search_has_room(const struct search *self)
 {
-    return self->looks <= LOOKS_MAX && self->bytes <= ADMIN_REPLY_BYTES;
+    return self->looks <= LOOKS_MAX && self->bytes <= KAFKA_REPLY_BYTES;
 }
 
 /* After an error, there are no matches. */
@@ -233,7 +233,7 @@ static struct edit_outcome describe_refusal(const struct kafka_call *call)
     const struct identity *who = &call->session->who;
     const Railgun__User *own = users_find(users, span_or_empty(who->user));
     bool is_earlier = own != NULL && !own->current_rules && own->n_roles + own->n_rules != 0;
-    bool is_open = (who->user == NULL || is_earlier) && admin_has_rights(call) &&
+    bool is_open = (who->user == NULL || is_earlier) && kafka_has_rights(call) &&
                    (who->verbs & ACCESS_ROOT) == 0;
     for (size_t i = 0; is_open && i < users_count(users); i++) {
         const Railgun__User *user = users_at(users, i);

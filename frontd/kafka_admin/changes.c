@@ -6,7 +6,7 @@
 #include "common/access/users.h"
 #include "common/wire/fields.h"
 
-#include "frontd/kafka_admin/group_settings.h"
+#include "frontd/kafka_groups/group_settings.h"
 #include "frontd/session/audit.h"
 
 enum { SETTINGS_MAX = 100, ROUNDS_MAX = 20 };
@@ -301,7 +301,7 @@ static void leftover_look(struct kafka_call *call, struct change *change, int64_
                           struct span name)
 {
     if (index >= change->old_count && stream_named(call, name) != NULL) {
-        admin_ask_about(call, BODY(DESCRIBE), name, span_of(""), leftover_answer, change);
+        kafka_ask_about(call, BODY(DESCRIBE), name, span_of(""), leftover_answer, change);
     }
 }
 
@@ -349,7 +349,7 @@ static void changes_read(struct kafka_call *call, change_read_fn *read, change_w
             change_fail(change, KAFKA_REQUEST_TIMED_OUT, "this node is starting");
         } else if (room <= 0) {
             change_fail(change, KAFKA_INVALID_REQUEST, "too many partitions in one request");
-        } else if (call->kept_bytes > ADMIN_REPLY_BYTES) {
+        } else if (call->kept_bytes > KAFKA_REPLY_BYTES) {
             change_fail(change, KAFKA_INVALID_REQUEST, "too many settings in one request");
         }
         read(call, change);
@@ -618,7 +618,7 @@ static void create_write(struct kafka_call *call, const struct change *change)
                 PUT_BYTES(NULLABLE, change->message, .since = 1),
                 PUT(I32, change->error == 0 ? change->count : -1, .since = 5),
                 PUT(I16, factor, .since = 5));
-    if (change->error != 0 || call->out.bytes.size > ADMIN_REPLY_BYTES) {
+    if (change->error != 0 || call->out.bytes.size > KAFKA_REPLY_BYTES) {
         KAFKA_WRITE(&call->out, PUT(ARRAY, change->error != 0 ? 0 : -1, .since = 5));
     } else if (call->out.version >= 5) {
         configs_write_created(call, change->settings, factor);
@@ -860,7 +860,7 @@ static void delete_stream(struct kafka_call *call, struct change *change, int64_
                           struct span name)
 {
     (void) index;
-    admin_ask_about(call, BODY(DELETE), name, span_of(""), delete_answer, change);
+    kafka_ask_about(call, BODY(DELETE), name, span_of(""), delete_answer, change);
 }
 
 static void delete_first(struct kafka_call *call)

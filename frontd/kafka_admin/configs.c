@@ -5,8 +5,8 @@
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/limits.h"
-#include "frontd/kafka_admin/group_settings.h"
 #include "frontd/kafka_admin/long_list.h"
+#include "frontd/kafka_groups/group_settings.h"
 
 /* Where a value comes from, with Kafka's numbers. The lowest one counts. */
 enum { FROM_TOPIC = 1, FROM_BROKER, FROM_ALL_BROKERS, FROM_FILE, FROM_DEFAULT, SOURCES };
@@ -252,7 +252,7 @@ static void describe_resource(struct kafka_call *call, int64_t wants_synonyms)
     int error = KAFKA_INVALID_REQUEST;
     KAFKA_READ(&call->in, GET(I8, &type), GET_BYTES(STRING, &name));
     listing.keys = keys_read(&call->in);
-    if (call->out.bytes.size > ADMIN_REPLY_BYTES) {
+    if (call->out.bytes.size > KAFKA_REPLY_BYTES) {
         message = span_of("ask for fewer resources");
     } else if (type == RESOURCE_TOPIC) {
         error = kafka_find_topic_for(call, NEED_SEE_SETTINGS, name, &first);

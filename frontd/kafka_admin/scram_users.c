@@ -104,7 +104,7 @@ static void describe(struct kafka_call *call)
     if (!is_root || count <= 0) {
         list_names(call, is_root ? SIZE_MAX : 1);
     }
-    if (is_root || names->first != NULL || !admin_has_rights(call)) {
+    if (is_root || names->first != NULL || !kafka_has_rights(call)) {
         refusal = user_edits_refusal(call);
     }
     for (int64_t i = 0; refusal.error == 0 && i < count && !call->in.is_bad; i++) {

@@ -6,8 +6,8 @@
 #include "common/base/label.h"
 
 #include "frontd/kafka/limits.h"
-#include "frontd/kafka_admin/group_settings.h"
 #include "frontd/kafka_admin/long_list.h"
+#include "frontd/kafka_groups/group_settings.h"
 
 enum { SETTINGS_SIZE_MAX = 8192 };
 

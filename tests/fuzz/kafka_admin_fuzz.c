@@ -20,11 +20,12 @@
 #include "frontd/kafka/producers.h"
 #include "frontd/kafka/replicas.h"
 #include "frontd/kafka_admin/kafka_admin.h"
-#include "frontd/kafka_admin/mixed.h"
-#include "frontd/kafka_admin/note.h"
 #include "frontd/kafka_admin/private.h"
-#include "frontd/kafka_admin/saved.h"
-#include "frontd/kafka_admin/share_session.h"
+#include "frontd/kafka_groups/mixed.h"
+#include "frontd/kafka_groups/saved.h"
+#include "frontd/kafka_offsets/note.h"
+#include "frontd/kafka_share/share_session.h"
+#include "frontd/kafka_txn/transactions.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
@@ -643,7 +644,7 @@ static const struct kafka_api *api_of(const struct kafka_part *part, uint8_t kin
         {KEY_LIST_OFFSETS, 0, 9, 6, kafka_list_offsets},
         {KEY_OFFSET_FOR_LEADER_EPOCH, 0, 4, 4, kafka_offset_for_epoch},
         {KEY_METADATA, 0, 12, 9, kafka_metadata},
-        {22, 0, 5, 2, admin_init_producer_id},
+        {22, 0, 5, 2, txn_init_producer_id},
     };
     static const struct kafka_api page = {KEY_DESCRIBE_PARTITIONS, 0, 0, 0,
                                           kafka_describe_partitions};
@@ -727,7 +728,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     INVARIANT(users_set(users_of(frontd.catalog), span_of("")) == 0);
     logd_reset();
     metrics = metrics_new();
-    const struct kafka_part *part = kafka_admin_new(&frontd);
+    struct kafka_part *part = kafka_admin_new(&frontd);
     uint64_t counter = 0;
     struct kafka kafka = {.frontd = &frontd,
                           .parts[1] = *part,
@@ -760,7 +761,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             .frontd = &frontd,
             .session = &session,
             .connection = 1U + (head[1] & 64),
-            .part = part->state,
+            .rooms = &part->rooms,
             .in = {.version = version, .is_flexible = is_flexible},
             .out = {.version = version, .is_flexible = is_flexible},
         };
@@ -772,14 +773,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
     }
     if (count != 0) {
-        group_move(admin_coordinator(&calls[0].open.call), span_make(data, size));
+        group_move(groups_coordinator(&calls[0].open.call), span_make(data, size));
     }
     session_change(&client, span_make(data, size));
     client_release(&client);
     buf_release(&kafka.scratch);
     metrics_destroy(&metrics);
     check_embedded(span_make(data, size));
-    kafka_admin_free(part->state); /* answers the joins that wait */
+    kafka_admin_free(part); /* answers the joins that wait */
     for (size_t i = 0; i < count; i++) {
         call_end(&calls[i]);
     }
