@@ -6,7 +6,7 @@ struct partition *partitions_add(struct kafka_call *call, struct partitions *sel
 {
     const struct catalog_stream *stream = NULL;
     struct partition *partition = KAFKA_NEW(call, 1, struct partition);
-    *partition = (struct partition){.topic = topic, .index = index, .number = -1};
+    *partition = (struct partition){.topic = topic, .index = index, .offset = -1};
     partition->error = self->sees_all ? kafka_find_any_partition(call, topic, index, &stream)
                                       : kafka_find_partition(call, topic, index, &stream);
     if (partition->error == 0) {
@@ -99,4 +99,15 @@ void partitions_write(struct kafka_out *out, const struct partitions *self,
 void partition_write_error(struct kafka_out *out, const struct partition *partition)
 {
     KAFKA_WRITE(out, PUT(I16, partition->error));
+}
+
+void partition_write_outcome(struct kafka_out *out, const struct partition *partition)
+{
+    KAFKA_WRITE(out, PUT(I16, partition->error), PUT_BYTES(NULLABLE, partition->message));
+}
+
+const struct catalog_stream *partition_stream(const struct kafka_call *call,
+                                              const struct partition *partition)
+{
+    return catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->stream);
 }

@@ -8,15 +8,17 @@ struct partition {
     struct partition *next;
     struct span topic;
     int64_t index;
-    struct span stream; /* empty if `error` was set from the start */
-    struct uuid id;     /* of that stream */
-    struct span group;  /* the native name */
-    int64_t number;     /* an offset or a size */
-    int64_t epoch;      /* the leader epoch of a committed offset; -1: none */
-    int64_t lag;        /* of a share group */
-    struct span note;
+    struct span stream;   /* empty if `error` was set from the start */
+    struct uuid id;       /* of that stream */
+    struct span group;    /* the native name */
+    int64_t offset;       /* Kafka's; -1: none */
+    int64_t epoch;        /* the leader epoch of a committed offset; -1: none */
+    struct span metadata; /* of a committed offset */
+    int64_t lag;          /* of a share group */
+    int tries;            /* of a commit */
     int error;
-    int tries; /* of a commit */
+    struct span message; /* of the error; may be null */
+    void *state;         /* for the handler, like call->state */
 };
 struct partitions {
     struct partition *first;
@@ -44,5 +46,9 @@ void partitions_check(const struct kafka_call *call, struct partitions *self, en
 void partitions_write(struct kafka_out *out, const struct partitions *self,
                       partition_write_fn *write);
 partition_write_fn partition_write_error;
+partition_write_fn partition_write_outcome; /* the error and its message */
+/* The stream that has the partition's name now, or NULL. */
+const struct catalog_stream *partition_stream(const struct kafka_call *call,
+                                              const struct partition *partition);
 
 #endif

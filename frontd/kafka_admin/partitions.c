@@ -22,12 +22,12 @@ static void describe_all(struct kafka_call *call, kafka_answer_fn *answer, kafka
 
 static void purge_read(struct kafka_in *in, struct partition *partition)
 {
-    KAFKA_READ(in, GET(I64, &partition->number), SKIP(TAGS));
+    KAFKA_READ(in, GET(I64, &partition->offset), SKIP(TAGS));
 }
 
 static void purge_write(struct kafka_out *out, const struct partition *partition)
 {
-    KAFKA_WRITE(out, PUT(I64, partition->error == 0 ? partition->number : -1),
+    KAFKA_WRITE(out, PUT(I64, partition->error == 0 ? partition->offset : -1),
                 PUT(I16, partition->error));
 }
 
@@ -36,7 +36,7 @@ static void purge_done(struct kafka_call *call, void *ud, const struct gateway_a
     struct partition *partition = ud;
     (void) call;
     partition->error = kafka_error_of(answer->error);
-    partition->number = (int64_t) purge_ok_view(answer->body).first_offset - 1;
+    partition->offset = (int64_t) purge_ok_view(answer->body).first_offset - 1;
 }
 
 static void purge_begin(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
@@ -44,7 +44,7 @@ static void purge_begin(struct kafka_call *call, void *ud, const struct gateway_
     struct partition *partition = ud;
     struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
     uint64_t end = info.next_offset;
-    uint64_t before = partition->number == -1 ? end : (uint64_t) partition->number + 1;
+    uint64_t before = partition->offset == -1 ? end : (uint64_t) partition->offset + 1;
     const struct catalog_stream *first = kafka_first_stream(call, partition->topic);
     partition->error = kafka_error_of(answer->error);
     if (partition->error == 0 && first != NULL && kafka_keeps_all(first)) {
@@ -77,17 +77,23 @@ void admin_delete_records(struct kafka_call *call)
 
 /* --- DescribeLogDirs --- */
 
+struct partition_size {
+    uint64_t bytes;
+};
+
 static void size_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
-    (void) call;
+    struct partition_size *size = partition->state = KAFKA_NEW(call, 1, struct partition_size);
     partition->error = kafka_error_of(answer->error);
-    partition->number = (int64_t) stream_info_view(describe_ok_view(answer->body).stream).bytes;
+    size->bytes = stream_info_view(describe_ok_view(answer->body).stream).bytes;
 }
 
 static void size_write(struct kafka_out *out, const struct partition *partition)
 {
-    KAFKA_WRITE(out, PUT(I64, partition->number), PUT(I64, 0), PUT(I8, false));
+    const struct partition_size *size = partition->state; /* NULL: the request is malformed */
+    KAFKA_WRITE(out, PUT(I64, size != NULL ? (int64_t) size->bytes : -1), PUT(I64, 0),
+                PUT(I8, false));
 }
 
 static void disk_write(struct kafka_call *call)

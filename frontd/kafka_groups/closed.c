@@ -1,13 +1,12 @@
-/* closed: see the header. Owns nothing. Must never leave a topic out of a roster while a member may
- * still commit what it has read there. */
+/* closed: see the header. Owns nothing. A partition is *withheld* if its topic is closed, or if the
+ * group is paused in it. Must not change how kafka_group.withheld is computed: rosters keep it. */
 #include "frontd/kafka_groups/closed.h"
-
-#include "common/wire/fields.h"
 
 #include "frontd/kafka_groups/groups.h"
 #include "frontd/kafka_groups/member.h"
 #include "frontd/kafka_groups/mixed.h"
 #include "frontd/kafka_groups/pauses.h"
+#include "frontd/kafka_groups/topic_walk.h"
 
 /* --- topics --- */
 
@@ -46,34 +45,11 @@ int64_t closed_partition_count(struct closed_topics *self, const struct catalog_
     return is_closed(self, first) ? 0 : kafka_partition_count(first);
 }
 
-/* --- the arrays of topics in the classic formats --- */
+/* --- the assignments of classic members --- */
 
-struct topic_walk {
-    struct kafka_in in;
-    bool has_partitions;
-    struct span name;
-    struct span partitions; /* an I32 for each */
-};
-
-static struct topic_walk walk_of(struct span array, bool has_partitions)
+static bool is_closed_name(struct closed_topics *self, struct span topic)
 {
-    struct topic_walk self = {.in = {.rest = array}, .has_partitions = has_partitions};
-    KAFKA_READ(&self.in, SKIP(I32));
-    return self;
-}
-
-/* Passes the topics whose list of partitions is empty. */
-static bool walk_next(struct topic_walk *self)
-{
-    for (int64_t count = 0; !self->in.is_bad;) {
-        KAFKA_READ(&self->in, GET_BYTES(STRING, &self->name),
-                   GET(ARRAY, &count, .since = self->has_partitions ? 0 : INT16_MAX));
-        self->partitions = kafka_take(&self->in, 4 * (uint64_t) count);
-        if (self->name.size != 0 && (count > 0 || !self->has_partitions)) {
-            break;
-        }
-    }
-    return !self->in.is_bad;
+    return is_closed(self, kafka_first_stream(self->call, topic));
 }
 
 /* Those of the topic's partitions in the array that are not paused. Freed with the call. */
@@ -92,25 +68,69 @@ static struct span running_of(struct closed_topics *self, const struct topic_wal
     return kafka_keep(self->call, buf_span(&running));
 }
 
-/* A hash of what is closed or paused, in any order; 0: nothing is. */
-static uint64_t sum_closed(struct closed_topics *self, struct topic_walk walk)
+/* `partitions` is an array of topics with partitions. */
+static bool has_withheld(struct closed_topics *self, struct span partitions)
 {
-    uint64_t sum = 0;
-    while (walk_next(&walk)) {
-        if (is_closed(self, kafka_first_stream(self->call, walk.name))) {
-            sum += hash_bytes(walk.name, 0);
-        }
-        uint64_t paused = pauses_of_topic(groups_pauses(self->call), self->group, walk.name);
-        if (paused != 0 &&
-            (!walk.has_partitions || running_of(self, &walk).size != walk.partitions.size)) {
-            sum += paused;
+    for (struct topic_walk walk = topic_walk_of(partitions); topic_walk_next(&walk);) {
+        bool has_pauses = pauses_of_topic(groups_pauses(self->call), self->group, walk.name) != 0;
+        if (is_closed_name(self, walk.name) ||
+            (has_pauses && running_of(self, &walk).size != walk.partitions.size)) {
+            return true;
         }
     }
-    return sum;
+    return false;
+}
+
+/* Write such an array again, without what is withheld. */
+static void write_rest(struct closed_topics *self, struct span partitions, struct kafka_out *out)
+{
+    size_t begin = kafka_begin_array(out);
+    int64_t count = 0;
+    for (struct topic_walk walk = topic_walk_of(partitions); topic_walk_next(&walk);) {
+        struct span running = running_of(self, &walk);
+        if (running.size != 0 && !is_closed_name(self, walk.name)) {
+            KAFKA_WRITE(out, PUT_BYTES(STRING, walk.name),
+                        PUT(ARRAY, (int64_t) (running.size / sizeof(int32_t))));
+            buf_append(&out->bytes, running);
+            count++;
+        }
+    }
+    kafka_end_array(out, begin, count);
+}
+
+/* The user data of Kafka Streams has a task for each partition, so its members lose all. */
+static void write_no_tasks(struct kafka_out *out)
+{
+    enum { USER_DATA_SIZE = 12, VERSION = 1, ACTIVE_TASKS = 0, STANDBY_TASKS = 0 };
+    KAFKA_WRITE(out, PUT(ARRAY, 0), PUT(I32, USER_DATA_SIZE), PUT(I32, VERSION),
+                PUT(I32, ACTIVE_TASKS), PUT(I32, STANDBY_TASKS));
+}
+
+/* An assignment is a version, partitions and user data. The result lasts as long as the call. */
+static struct span without_withheld(struct closed_topics *self, const struct kafka_group *group,
+                                    struct span assignment)
+{
+    struct span partitions = mixed_assignment(assignment).partitions;
+    if (!has_withheld(self, partitions)) {
+        return assignment;
+    }
+    struct span version = span_make(assignment.data, sizeof(int16_t));
+    struct kafka_out out = {0};
+    buf_append(&out.bytes, version);
+    if (span_is(buf_span(&group->protocol), "stream")) {
+        write_no_tasks(&out);
+    } else {
+        write_rest(self, partitions, &out);
+        buf_append(&out.bytes, span_after(assignment, version.size + partitions.size));
+    }
+    struct span kept = kafka_keep(self->call, buf_span(&out.bytes));
+    buf_release(&out.bytes);
+    return kept;
 }
 
 /* --- classic groups --- */
 
+/* NULL unless it is a classic group of consumers, and in this state. */
 static struct kafka_group *consumers_in(const struct closed_topics *self, enum group_state state)
 {
     struct kafka_group *group = hash_get(groups_coordinator(self->call)->groups, self->group);
@@ -120,48 +140,29 @@ static struct kafka_group *consumers_in(const struct closed_topics *self, enum g
                : NULL;
 }
 
-/* sum_closed for what all members have subscribed to, or have kept during their last join. */
-static uint64_t sum_of_members(struct closed_topics *self, const struct kafka_group *group,
-                               bool is_of_kept)
+/* A hash of what is withheld of the members' subscriptions, in any order; 0: nothing is. */
+static uint64_t hash_withheld(struct closed_topics *self, const struct kafka_group *group)
 {
     uint64_t sum = 0;
     LIST_EACH (const struct kafka_member, member, &group->members, link) {
-        struct classic_subscription each = mixed_subscription(coordinator_metadata(member));
-        sum += sum_closed(self, walk_of(is_of_kept ? each.owned : each.topics, is_of_kept));
+        struct span topics = mixed_subscription(coordinator_metadata(member)).topics;
+        for (struct topic_walk walk = topic_walk_of(topics); topic_walk_next_name(&walk);) {
+            sum += is_closed_name(self, walk.name) ? hash_bytes(walk.name, 0) : 0;
+            sum += pauses_of_topic(groups_pauses(self->call), self->group, walk.name);
+        }
     }
     return sum;
 }
 
-/* The user data of Kafka Streams has a task for each partition, so its members lose all. */
-static struct span without_closed(struct closed_topics *self, struct span bytes, bool is_streams)
+/* Has a cooperative member kept a withheld partition during its last join? */
+static bool keeps_withheld(struct closed_topics *self, const struct kafka_group *group)
 {
-    struct span partitions = mixed_assignment(bytes).partitions;
-    struct topic_walk walk = walk_of(partitions, true);
-    struct kafka_out out = {0};
-    int64_t count = 0;
-    if (sum_closed(self, walk) == 0) {
-        return bytes;
-    }
-    buf_append(&out.bytes, span_make(bytes.data, sizeof(int16_t))); /* the version */
-    size_t begin = kafka_begin_array(&out);
-    while (!is_streams && walk_next(&walk)) {
-        struct span running = running_of(self, &walk);
-        if (running.size != 0 && !is_closed(self, kafka_first_stream(self->call, walk.name))) {
-            KAFKA_WRITE(&out, PUT_BYTES(STRING, walk.name),
-                        PUT(ARRAY, (int64_t) (running.size / sizeof(int32_t))));
-            buf_append(&out.bytes, running);
-            count++;
+    LIST_EACH (const struct kafka_member, member, &group->members, link) {
+        if (has_withheld(self, mixed_subscription(coordinator_metadata(member)).owned)) {
+            return true;
         }
     }
-    kafka_end_array(&out, begin, count);
-    if (is_streams) { /* 12 bytes: version 1, no active tasks, no standby tasks */
-        KAFKA_WRITE(&out, PUT(I32, 12), PUT(I32, 1), PUT(I32, 0), PUT(I32, 0));
-    } else {
-        buf_append(&out.bytes, span_after(bytes, sizeof(int16_t) + partitions.size));
-    }
-    struct span kept = kafka_keep(self->call, buf_span(&out.bytes));
-    buf_release(&out.bytes);
-    return kept;
+    return false;
 }
 
 void closed_withhold(struct closed_topics *self, const struct group_caller *who,
@@ -171,11 +172,10 @@ void closed_withhold(struct closed_topics *self, const struct group_caller *who,
     if (group == NULL || !span_is(who->member, coordinator_leader(group)->id)) {
         return;
     }
-    group->withheld = sum_of_members(self, group, false);
-    group->closed_revision = 0;
-    bool is_streams = span_is(buf_span(&group->protocol), "stream");
+    group->withheld = hash_withheld(self, group);
+    group->closed_revision = 0; /* so that the next closed_check looks */
     for (size_t i = 0; group->withheld != 0 && i < count; i++) {
-        assignments[i].bytes = without_closed(self, assignments[i].bytes, is_streams);
+        assignments[i].bytes = without_withheld(self, group, assignments[i].bytes);
     }
 }
 
@@ -187,44 +187,7 @@ void closed_check(struct closed_topics *self)
         return;
     }
     group->closed_revision = closed_revision(frontd->catalog);
-    if (sum_of_members(self, group, false) != group->withheld ||
-        sum_of_members(self, group, true) != 0) {
+    if (hash_withheld(self, group) != group->withheld || keeps_withheld(self, group)) {
         group_rebalance(group, loop_now_ms(frontd->loop));
     }
-}
-
-/* --- rosters --- */
-
-static void append_once(struct hash *seen, uint32_t field, struct span topic, struct buf *roster)
-{
-    if (hash_put(seen, topic, roster) == NULL) {
-        pb_append_bytes(roster, field, topic);
-    }
-}
-
-static void append_names(struct hash *seen, struct span partitions, struct buf *roster)
-{
-    for (struct topic_walk walk = walk_of(partitions, true); walk_next(&walk);) {
-        append_once(seen, CATALOG_ROSTER__HELD_NAMES, walk.name, roster);
-    }
-}
-
-/* A cooperative member shows only by its next join that it has given partitions up. */
-void closed_append_held(const struct kafka_group *group, struct buf *roster)
-{
-    struct hash *seen = hash_new();
-    LIST_EACH (const struct kafka_member, member, &group->members, link) {
-        struct classic_assignment assignment = mixed_assignment(buf_span(&member->assignment));
-        if (group->is_incremental && member->epoch != EPOCH_AWAY) {
-            for (struct span rest = assignment.user_data; rest.size >= SAVED_SHARE_SIZE;
-                 rest = span_after(rest, SAVED_SHARE_SIZE)) {
-                append_once(seen, CATALOG_ROSTER__HELD_IDS,
-                            span_make(rest.data, sizeof(struct uuid)), roster);
-            }
-        } else if (!group->is_incremental && span_is(member->join.type, "consumer")) {
-            append_names(seen, assignment.partitions, roster);
-            append_names(seen, mixed_subscription(coordinator_metadata(member)).owned, roster);
-        }
-    }
-    hash_destroy(&seen);
 }

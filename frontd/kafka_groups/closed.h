@@ -14,7 +14,7 @@
 struct closed_topics {
     struct kafka_call *call;
     struct span group;
-    enum { ORIGIN_UNKNOWN, ORIGIN_LOCAL, ORIGIN_COPIED } origin;
+    enum { ORIGIN_UNKNOWN, ORIGIN_LOCAL, ORIGIN_COPIED } origin; /* of the group; found once */
 };
 
 /* Changes when a topic may have been closed or opened. Never 0. */
@@ -28,8 +28,5 @@ void closed_withhold(struct closed_topics *self, const struct group_caller *who,
                      struct named_bytes *assignments, size_t count);
 /* Begin a rebalance if other topics are closed now, or if a member has not let one go yet. */
 void closed_check(struct closed_topics *self);
-
-/* Append the fields of a CatalogRoster that name the held topics. */
-void closed_append_held(const struct kafka_group *group, struct buf *roster);
 
 #endif

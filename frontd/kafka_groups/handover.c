@@ -13,8 +13,8 @@
 
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/kafka/room.h"
-#include "frontd/kafka_groups/closed.h"
 #include "frontd/kafka_groups/empty.h"
+#include "frontd/kafka_groups/held.h"
 #include "frontd/kafka_groups/saved.h"
 
 enum {
@@ -200,8 +200,7 @@ static bool members_write(const struct held *held, const struct roster *old, str
     }
     if (has_members && handover_is_level_5(held->handover->frontd)) {
         size_t size = out->size;
-        closed_append_held(coordinator_find(held->handover->coordinator, buf_span(&held->name)),
-                           out);
+        held_append(coordinator_find(held->handover->coordinator, buf_span(&held->name)), out);
         bool fits =
             out->size - size <= ROSTER_BYTES_MAX / 2 && others + out->size <= ROSTERS_BYTES_MAX;
         out->size = fits ? out->size : size;

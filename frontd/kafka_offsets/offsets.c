@@ -25,15 +25,9 @@ enum { METADATA_SIZE_MAX = 4096, TRIES_MAX = 4, KEEP_MS = 7 * 86400000 };
 
 /* --- what the members know --- */
 
-static const struct catalog_stream *stream_of(const struct kafka_call *call,
-                                              const struct partition *partition)
-{
-    return catalog_find_stream(call->frontd->catalog, call->session->namespace_, partition->stream);
-}
-
 static bool is_in_catalog(const struct kafka_call *call, const struct partition *partition)
 {
-    const struct catalog_stream *stream = stream_of(call, partition);
+    const struct catalog_stream *stream = partition_stream(call, partition);
     return stream != NULL &&
            catalog_find_group(call->frontd->catalog, stream, partition->group) != NULL;
 }
@@ -43,7 +37,7 @@ static bool is_in_catalog(const struct kafka_call *call, const struct partition 
 static struct group_position *position_of(struct kafka_call *call, struct span group,
                                           const struct partition *partition)
 {
-    const struct catalog_stream *stream = stream_of(call, partition);
+    const struct catalog_stream *stream = partition_stream(call, partition);
     struct group_position *position =
         stream != NULL ? coordinator_position(groups_coordinator(call), group, partition->stream)
                        : NULL;
@@ -106,15 +100,15 @@ static bool position_resume(struct kafka_call *call, struct span group,
 static bool is_read_anew(const struct kafka_call *call, const struct partition *partition,
                          const struct group_position *known)
 {
-    const struct catalog_stream *stream = stream_of(call, partition);
+    const struct catalog_stream *stream = partition_stream(call, partition);
     bool is_present = partition->epoch == kafka_epoch(call, stream);
     bool is_of_both = is_present && partition->epoch == known->epoch; /* created in one second */
-    if (partition->number > 0 && partition->epoch >= KAFKA_EPOCH_OWN_MIN && !is_of_both) {
+    if (partition->offset > 0 && partition->epoch >= KAFKA_EPOCH_OWN_MIN && !is_of_both) {
         return is_present;
     }
-    bool is_lower = known->settled < UNKNOWN && (uint64_t) partition->number < known->settled;
+    bool is_lower = known->settled < UNKNOWN && (uint64_t) partition->offset < known->settled;
     return kafka_continued_at(stream) < 0 &&
-           (partition->number == 0 || is_lower || kafka_has_rewound(call, stream));
+           (partition->offset == 0 || is_lower || kafka_has_rewound(call, stream));
 }
 
 /* From the answer to a Describe; empty after an error. */
@@ -159,10 +153,10 @@ static struct span group_of(const struct kafka_call *call)
     return ((const struct commit *) call->state)->who.group;
 }
 
-static void commit_read_note(struct kafka_in *in, struct partition *partition)
+static void commit_read_metadata(struct kafka_in *in, struct partition *partition)
 {
-    KAFKA_READ(in, GET_BYTES(NULLABLE, &partition->note), SKIP(TAGS));
-    if (partition->error == 0 && partition->note.size > METADATA_SIZE_MAX) {
+    KAFKA_READ(in, GET_BYTES(NULLABLE, &partition->metadata), SKIP(TAGS));
+    if (partition->error == 0 && partition->metadata.size > METADATA_SIZE_MAX) {
         partition->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
     }
 }
@@ -170,9 +164,9 @@ static void commit_read_note(struct kafka_in *in, struct partition *partition)
 static void commit_read(struct kafka_in *in, struct partition *partition)
 {
     partition->epoch = -1;
-    KAFKA_READ(in, GET(I64, &partition->number), SKIP(I64, .since = 1, .before = 2),
+    KAFKA_READ(in, GET(I64, &partition->offset), SKIP(I64, .since = 1, .before = 2),
                GET(I32, &partition->epoch, .since = 6));
-    commit_read_note(in, partition);
+    commit_read_metadata(in, partition);
 }
 
 /* Version 0.3.0 reads only our own epochs, and only with a floor. */
@@ -181,8 +175,8 @@ static struct committed committed_of(const struct kafka_call *call,
 {
     bool keeps_epoch = handover_is_level_5(call->frontd) ||
                        (has_floor && is_in_txn(call) && partition->epoch >= KAFKA_EPOCH_OWN_MIN);
-    return (struct committed){partition->number, keeps_epoch ? partition->epoch : -1,
-                              partition->note};
+    return (struct committed){partition->offset, keeps_epoch ? partition->epoch : -1,
+                              partition->metadata};
 }
 
 /* The floor is only set if it is `floor` now. UNKNOWN: if that does not lower it. A transaction
@@ -194,7 +188,7 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
     VIEW_WRITE(&body, group_control, WITH(stream, partition->stream), WITH(group, partition->group),
                WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR));
     if (floor != KEEP_FLOOR) {
-        pb_append_varint(&body, GROUP_CONTROL__FLOOR, (uint64_t) partition->number);
+        pb_append_varint(&body, GROUP_CONTROL__FLOOR, (uint64_t) partition->offset);
     }
     if (is_in_txn(call)) {
         struct transaction_view transaction = txn_for_stream(call->state);
@@ -208,7 +202,7 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
                    .reads_alone = ((const struct commit *) call->state)->who.member.size == 0,
                    WITH_MESSAGE(
                        range, offset_range, WITH(first, floor == UNKNOWN ? 1 : floor + 1),
-                       WITH(last, (floor == UNKNOWN ? (uint64_t) partition->number : floor) + 1)));
+                       WITH(last, (floor == UNKNOWN ? (uint64_t) partition->offset : floor) + 1)));
     }
     pb_append_bytes(&body, GROUP_CONTROL__NOTE, note);
     int64_t keep_ms = ((const struct commit *) call->state)->keep_ms;
@@ -291,7 +285,7 @@ static kafka_answer_fn commit_tried;
 
 static void commit_try(struct kafka_call *call, struct partition *partition, uint64_t floor)
 {
-    if (partition->number >= 0 && partition->number < INT64_MAX) {
+    if (partition->offset >= 0 && partition->offset < INT64_MAX) {
         const struct committed commit = committed_of(call, partition, true);
         LOCAL_BUF(note);
         note_write(&note, &commit);
@@ -361,7 +355,7 @@ static void commit_describe(struct kafka_call *call, struct partition *partition
  * group would later skip the records that get these offsets. */
 static void commit_beyond(struct kafka_call *call, struct partition *partition)
 {
-    const struct catalog_stream *stream = stream_of(call, partition);
+    const struct catalog_stream *stream = partition_stream(call, partition);
     if (stream == NULL || kafka_continued_at(stream) < 0) {
         commit_outside(call, partition);
     } else {
@@ -390,7 +384,7 @@ static void commit_begin(struct kafka_call *call, struct partition *partition)
     }
     if (((const struct commit *) call->state)->who.member.size == 0) {
         commit_try(call, partition, UNKNOWN);
-    } else if (known != NULL && known->floor < UNKNOWN && partition->number >= 0) {
+    } else if (known != NULL && known->floor < UNKNOWN && partition->offset >= 0) {
         commit_try(call, partition, known->floor);
     } else {
         commit_describe(call, partition);
@@ -411,7 +405,7 @@ static void commit_recheck(struct kafka_call *call)
         if (each->partition->error ==
             0) { /* logd begins a group that was never used at the wanted floor */
             commit_try(call, each->partition,
-                       each->floor == UNKNOWN ? (uint64_t) each->partition->number : each->floor);
+                       each->floor == UNKNOWN ? (uint64_t) each->partition->offset : each->floor);
         }
     }
     self->rechecks = NULL;
@@ -610,8 +604,8 @@ static void txn_commit_prepare(struct kafka_call *call)
 static void txn_commit_read(struct kafka_in *in, struct partition *partition)
 {
     partition->epoch = -1;
-    KAFKA_READ(in, GET(I64, &partition->number), GET(I32, &partition->epoch, .since = 2));
-    commit_read_note(in, partition);
+    KAFKA_READ(in, GET(I64, &partition->offset), GET(I32, &partition->epoch, .since = 2));
+    commit_read_metadata(in, partition);
 }
 
 void offsets_commit_in_txn(struct kafka_call *call)
@@ -635,7 +629,11 @@ struct fetched_group {
     struct partitions list;
     int error;
     bool wants_all;
-    int64_t needs_stable; /* of the request; only in its first group */
+};
+
+struct offset_fetch {
+    struct fetched_group *groups;
+    int64_t needs_stable;
 };
 
 struct fetched_partition {
@@ -646,6 +644,7 @@ struct fetched_partition {
 
 static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
+    const struct offset_fetch *self = call->state;
     const struct fetched_partition *asked = ud;
     struct partition *partition = asked->partition;
     struct group_info_view info = info_of(answer);
@@ -653,7 +652,7 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
     if (kafka_is_share_group(gateway_state_of(GATEWAY_GROUP, info.spec).settings)) {
         return;
     }
-    if (info.position_pending && ((const struct fetched_group *) call->state)->needs_stable != 0) {
+    if (info.position_pending && self->needs_stable != 0) {
         partition->error = KAFKA_UNSTABLE_OFFSET_COMMIT;
         return;
     }
@@ -676,19 +675,19 @@ static void fetch_done(struct kafka_call *call, void *ud, const struct gateway_a
         return;
     }
     /* if records are lost, the client learns it from its Fetch */
-    const struct catalog_stream *stream = stream_of(call, partition);
+    const struct catalog_stream *stream = partition_stream(call, partition);
     const struct committed commit =
         note_read(&info, stream != NULL ? kafka_epoch(call, stream) : -1);
-    partition->number = commit.offset;
+    partition->offset = commit.offset;
     partition->epoch = commit.epoch;
-    partition->note = kafka_keep(call, commit.metadata);
+    partition->metadata = kafka_keep(call, commit.metadata);
 }
 
 /* A native group may exist without an offset, for example after an aborted transaction. */
 static void drop_uncommitted(struct partitions *list)
 {
     for (struct partition **link = &list->first; *link != NULL;) {
-        if ((*link)->error == 0 && (*link)->number == -1 && (*link)->note.data == NULL) {
+        if ((*link)->error == 0 && (*link)->offset == -1 && (*link)->metadata.data == NULL) {
             *link = (*link)->next;
         } else {
             link = &(*link)->next;
@@ -698,21 +697,22 @@ static void drop_uncommitted(struct partitions *list)
 
 static void fetch_write(struct kafka_out *out, const struct partition *partition)
 {
-    KAFKA_WRITE(out, PUT(I64, partition->number), PUT(I32, partition->epoch, .since = 5),
-                PUT_BYTES(STRING, partition->note), PUT(I16, partition->error));
+    KAFKA_WRITE(out, PUT(I64, partition->offset), PUT(I32, partition->epoch, .since = 5),
+                PUT_BYTES(STRING, partition->metadata), PUT(I16, partition->error));
 }
 
 static void fetch_reply(struct kafka_call *call)
 {
+    const struct offset_fetch *self = call->state;
     int64_t count = 0;
-    for (const struct fetched_group *group = call->state; group != NULL; group = group->next) {
+    for (const struct fetched_group *group = self->groups; group != NULL; group = group->next) {
         count++;
     }
     KAFKA_WRITE(&call->out, PUT(I32, 0, .since = 3), PUT(ARRAY, count, .since = 8));
-    for (struct fetched_group *group = call->state; group != NULL; group = group->next) {
+    for (struct fetched_group *group = self->groups; group != NULL; group = group->next) {
         /* clients retry only after an error of the whole group */
         for (struct partition *each = group->list.first; each != NULL; each = each->next) {
-            if (each->error == 0 && each->number == -1 && !call->is_catalog_confirmed) {
+            if (each->error == 0 && each->offset == -1 && !call->is_catalog_confirmed) {
                 each->error = KAFKA_COORDINATOR_LOAD_IN_PROGRESS;
             }
             if (each->error == KAFKA_COORDINATOR_LOAD_IN_PROGRESS ||
@@ -757,8 +757,8 @@ static void fetch_ask(struct kafka_call *call, struct fetched_group *group, stru
 
 static void fetch_begin(struct kafka_call *call)
 {
-    struct fetched_group *first = NULL;
-    struct fetched_group **link = &first;
+    struct offset_fetch *self = call->state = KAFKA_NEW(call, 1, struct offset_fetch);
+    struct fetched_group **link = &self->groups;
     struct known_groups known = {.by_native = hash_new()};
     size_t room = KAFKA_ITEMS_MAX;
     int64_t count = 1;
@@ -788,9 +788,8 @@ static void fetch_begin(struct kafka_call *call)
         }
         fetch_ask(call, group, native, &room);
     }
-    KAFKA_READ(&call->in, GET(I8, first != NULL ? &first->needs_stable : NULL, .since = 7));
+    KAFKA_READ(&call->in, GET(I8, &self->needs_stable, .since = 7));
     hash_destroy(&known.by_native);
-    call->state = first;
     kafka_then(call, fetch_reply);
 }
 

@@ -56,14 +56,14 @@ static void topics_write(struct kafka_call *call, const struct offsets *self, bo
         size_t inner = kafka_begin_array(out);
         int64_t count = 0;
         for (; each != end; each = each->next, count++) {
-            const struct catalog_stream *stream = each->number >= 0 ? stream_of(call, each) : NULL;
+            const struct catalog_stream *stream = each->offset >= 0 ? stream_of(call, each) : NULL;
             KAFKA_WRITE(out, PUT(I32, each->index));
             if (describes) {
-                KAFKA_WRITE(out, PUT(I64, each->number),
+                KAFKA_WRITE(out, PUT(I64, each->offset),
                             PUT(I32, stream != NULL ? kafka_epoch(call, stream) : 0),
                             PUT(I64, stream != NULL ? each->lag : -1, .since = 1));
             }
-            KAFKA_WRITE(out, PUT(I16, each->error), PUT_BYTES(NULLABLE, each->note), PUT_TAGS());
+            KAFKA_WRITE(out, PUT(I16, each->error), PUT_BYTES(NULLABLE, each->message), PUT_TAGS());
         }
         kafka_end_array(out, inner, count);
         KAFKA_WRITE(out, PUT_TAGS());
@@ -87,7 +87,7 @@ static void on_done(struct kafka_call *call, void *ud, const struct gateway_answ
 {
     struct partition *partition = ud;
     partition->error = groups_error_of(answer->error);
-    partition->note = kafka_keep(call, answer->detail);
+    partition->message = kafka_keep(call, answer->detail);
 }
 
 /* --- DescribeShareGroupOffsets --- */
@@ -98,7 +98,7 @@ static void on_described(struct kafka_call *call, void *ud, const struct gateway
     on_done(call, ud, answer);
     if (answer->error == 0) {
         struct group_info_view info = group_info_view(describe_ok_view(answer->body).group);
-        partition->number = (int64_t) info.floor;
+        partition->offset = (int64_t) info.floor;
         partition->lag = (int64_t) info.lag;
     }
 }
@@ -214,17 +214,17 @@ static void alter_seek(struct kafka_call *call)
     for (struct partition *each = self->list.first; each != NULL; each = each->next, native++) {
         if (native->error != 0) {
             each->error = groups_error_of(native->error);
-            each->note = native->problem;
-        } else if (each->number == -1 && has_offset(call, each, self->native)) {
+            each->message = native->problem;
+        } else if (each->offset == -1 && has_offset(call, each, self->native)) {
             kafka_ask_about(call, BODY(DELETE), each->stream, self->native, on_done, each);
             deletes = true;
-        } else if (each->error == 0 && each->number != -1) {
+        } else if (each->error == 0 && each->offset != -1) {
             LOCAL_BUF(body);
             VIEW_WRITE(&body, group_control, .stream = each->stream, .group = self->native,
                        .op = RAILGUN__GROUP_CONTROL__OP__SEEK,
                        .on_gap = RAILGUN__CONSUME__ON_GAP__GAP_FIRST,
                        WITH_MESSAGE(to, start, .at = RAILGUN__START__AT__AT_OFFSET,
-                                    .offset = (uint64_t) each->number + 1, .allow_future = true));
+                                    .offset = (uint64_t) each->offset + 1, .allow_future = true));
             kafka_ask_as_server(call, BODY(GROUP_CONTROL), buf_span(&body), on_done, each);
         }
     }
@@ -247,7 +247,7 @@ static void alter_ensure(struct kafka_call *call)
          each = each->next, native++) {
         *native =
             (struct share_native){.name = self->name, .group = self->native, .stream = each->id};
-        if (self->error == 0 && each->error == 0 && each->number != -1) {
+        if (self->error == 0 && each->error == 0 && each->offset != -1) {
             share_native_ensure(call, native);
         }
     }
@@ -256,8 +256,8 @@ static void alter_ensure(struct kafka_call *call)
 
 static void alter_read(struct kafka_in *in, struct partition *partition)
 {
-    KAFKA_READ(in, GET(I64, &partition->number), SKIP(TAGS));
-    if (partition->error == 0 && partition->number < -1) {
+    KAFKA_READ(in, GET(I64, &partition->offset), SKIP(TAGS));
+    if (partition->error == 0 && partition->offset < -1) {
         partition->error = KAFKA_INVALID_REQUEST;
     }
 }
@@ -294,7 +294,7 @@ static void delete_reply(struct kafka_call *call)
              each = each->next) {
             worst = each->error != 0 ? each : worst;
         }
-        KAFKA_WRITE(&call->out, PUT(I16, worst->error), PUT_BYTES(NULLABLE, worst->note),
+        KAFKA_WRITE(&call->out, PUT(I16, worst->error), PUT_BYTES(NULLABLE, worst->message),
                     PUT_TAGS());
     }
     kafka_end_array(&call->out, begin, count);
@@ -329,7 +329,7 @@ static void delete_add(struct kafka_call *call, struct offsets *self, struct spa
     }
     if (first->error == 0 && !has_one) {
         first->error = KAFKA_UNKNOWN_TOPIC_OR_PARTITION;
-        first->note = span_of("the group has no offsets in this topic");
+        first->message = span_of("the group has no offsets in this topic");
     }
     call->in.is_bad |= call->kept_bytes > KAFKA_REPLY_BYTES;
 }

@@ -44,16 +44,23 @@ static void visit_note(struct kafka_call *call, void *ud, const struct gateway_a
     self->at->error = answer->error != 0 ? KAFKA_NOT_LEADER_OR_FOLLOWER : 0;
 }
 
-/* --- DescribeProducers: a partition's `note` has its producers, and `number` counts them --- */
+/* --- DescribeProducers --- */
+
+/* The state of a partition that was visited. */
+struct producer_list {
+    int64_t count;
+    struct span encoded;
+};
 
 static void describe_page(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct visit *self = ud;
+    struct producer_list *found = self->at->state;
     struct transact_ok_view page =
         transact_ok_view(answer->error == 0 ? answer->body : span_of(""));
     visit_note(call, self, answer);
     VIEW_EACH (producer_info, each, page.producers) {
-        self->at->number++;
+        found->count++;
         /* coordinators have no epochs here, so the first one has ended every transaction */
         KAFKA_WRITE(&self->producers, PUT(I64, (int64_t) (each.producer & INT64_MAX)),
                     PUT(I32, each.epoch), PUT(I32, (int64_t) each.number - 1),
@@ -65,23 +72,23 @@ static void describe_page(struct kafka_call *call, void *ud, const struct gatewa
     } else if (page.next != 0) {
         ask_producers(call, page.next, describe_page);
     } else {
-        self->at->note = kafka_keep(call, buf_span(&self->producers.bytes));
+        found->encoded = kafka_keep(call, buf_span(&self->producers.bytes));
     }
 }
 
 static void describe_write(struct kafka_out *out, const struct partition *partition)
 {
-    bool is_ok = partition->error == 0;
+    const struct producer_list *found = partition->error == 0 ? partition->state : NULL;
     KAFKA_WRITE(out, PUT(I16, partition->error), PUT_BYTES(NULLABLE, (struct span){0}),
-                PUT(ARRAY, is_ok ? partition->number : 0));
-    buf_append(&out->bytes, is_ok ? partition->note : span_of(""));
+                PUT(ARRAY, found != NULL ? found->count : 0));
+    buf_append(&out->bytes, found != NULL ? found->encoded : span_of(""));
 }
 
 static void describe_next(struct kafka_call *call)
 {
     struct visit *self = call->state;
     if (visit_next(call)) {
-        self->at->number = 0;
+        self->at->state = KAFKA_NEW(call, 1, struct producer_list);
         buf_reset(&self->producers.bytes);
         ask_producers(call, 0, describe_page);
         kafka_then(call, describe_next);
