@@ -73,18 +73,14 @@ static void config_append(struct buf *spec, enum gateway_kind kind, struct span 
                           struct span old)
 {
     LOCAL_BUF(line);
-    LOCAL_BUF(kept);
+    LOCAL_JSON(shorter);
     LOCAL_OBJECT(object);
     (void) jet_object_read(&object, config);
-    struct span list = jet_json(&object, "filter_subjects");
-    if (list.size > KEPT_SUBJECTS_SIZE_MAX) {
-        size_t start = (size_t) (list.data - object.bytes.data);
-        buf_append(&kept, span_make(config.data, start));
-        buf_append_text(&kept, "[]");
-        config = span_after(config, start + list.size);
+    if (jet_json(&object, "filter_subjects").size > KEPT_SUBJECTS_SIZE_MAX) {
+        jet_object_put_with(&shorter, &object, "filter_subjects", span_of("[]"));
+        config = json_written(&shorter);
     }
-    buf_append(&kept, config);
-    label_append(&line, "", span_of(JET_SETTING_CONFIG), buf_span(&kept));
+    label_append(&line, "", span_of(JET_SETTING_CONFIG), config);
     gateway_settings_replace(kind, old, JET_SETTING_CONFIG, buf_span(&line), spec);
     if (kind == GATEWAY_GROUP) { /* a client may work on a message without being a member */
         VIEW_WRITE(spec, group_spec, .kept_while_delayed = true);
@@ -145,21 +141,21 @@ static bool matchers_append(struct buf *out, struct span array, char separator, 
     return is_valid;
 }
 
-/* Append matchers as a member with a JSON array of subjects. */
-static void subjects_append(struct buf *out, const char *name, struct span matchers, char separator)
+/* Write matchers as an array of subjects. */
+static void subjects_put(struct json_writer *out, const char *name, struct span matchers,
+                         char separator)
 {
-    buf_printf(out, ",\"%s\":[", name);
-    while (matchers.size != 0) {
-        struct span matcher = str_trim(str_take(&matchers, separator));
-        size_t start = out->size;
-        json_quoted(out, matcher);
-        if (str_ends_with(buf_text(out) + start, "*.#\"")) {
-            out->size -= strlen("*.#\"");
-            buf_append_text(out, ">\"");
+    LOCAL_BUF(subject);
+    JSON_ARRAY (out, name) {
+        while (matchers.size != 0) {
+            buf_set(&subject, str_trim(str_take(&matchers, separator)));
+            if (str_ends_with(buf_text(&subject), "*.#")) {
+                subject.size -= strlen("*.#");
+                buf_append_byte(&subject, '>');
+            }
+            json_put_text(out, NULL, buf_span(&subject));
         }
-        buf_append_text(out, matchers.size != 0 ? "," : "");
     }
-    buf_append_byte(out, ']');
 }
 
 void jet_time_append(struct buf *out, uint64_t us)
@@ -173,6 +169,13 @@ void jet_time_append(struct buf *out, uint64_t us)
     } else {
         buf_printf(out, "%s.%06" PRIu64 "Z", text, us % 1000000);
     }
+}
+
+void jet_time_put(struct json_writer *out, const char *name, uint64_t us)
+{
+    LOCAL_BUF(text);
+    jet_time_append(&text, us);
+    json_put_text(out, name, buf_span(&text));
 }
 
 uint64_t jet_time_read(struct span time)
@@ -225,34 +228,29 @@ uint64_t jet_duration_ms(struct span text)
 
 /* --- settings --- */
 
-/* Begin an object with the members of `json` and a name. Members that follow replace them. */
-static void object_begin(struct buf *out, struct span json, struct span name)
+/* Write the members of `json`, then the changes, which replace them. Malformed JSON stays so. */
+static void merge(struct json_writer *out, struct span json, const struct json_writer *changes)
 {
     LOCAL_OBJECT(object);
-    bool is_empty = jet_object_read(&object, json) && object.count == 0;
-    const uint8_t *end = is_empty ? NULL : memrchr(json.data, '}', json.size);
-    buf_append(out, end != NULL ? span_make(json.data, (size_t) (end - json.data)) : span_of("{"));
-    buf_printf(out, "%s\"name\":", is_empty ? "" : ",");
-    json_quoted(out, name);
+    if (!jet_object_read(&object, json)) {
+        json_put_value(out, NULL, json);
+        return;
+    }
+    JSON_OBJECT (out, NULL) {
+        for (size_t i = 0; i < object.count; i++) {
+            jet_field_put(out, &object.members[i]);
+        }
+        json_put_part(out, changes);
+    }
 }
 
 void jet_config_set(struct buf *json, const char *name, int64_t number)
 {
-    LOCAL_OBJECT(object);
-    (void) jet_object_read(&object, buf_span(json)); /* the caller has checked it */
-    buf_set(json, span_of("{"));
-    for (size_t i = 0; i < object.count; i++) {
-        json_quoted(json, object.members[i].name);
-        buf_append_byte(json, ':');
-        buf_append(json, object.members[i].json);
-        buf_append_byte(json, ',');
-    }
-    buf_printf(json, "\"%s\":%" PRId64 "}", name, number);
-}
-
-static void number_append(struct buf *out, const char *name, uint64_t number)
-{
-    buf_printf(out, ",\"%s\":%" PRIu64, name, number);
+    LOCAL_JSON(change);
+    LOCAL_JSON(all);
+    json_put_signed(&change, name, number);
+    merge(&all, buf_span(json), &change);
+    buf_set(json, json_written(&all));
 }
 
 static uint64_t duration_ms(const struct jet_object *config, const char *name)
@@ -262,19 +260,19 @@ static uint64_t duration_ms(const struct jet_object *config, const char *name)
 
 /* A native field may have a rounded or capped form of the stored setting. This function and the
  * next ones show the field only if it has another value, which a native client must have set. */
-static void duration_append(struct buf *out, const struct jet_object *stored, const char *name,
-                            uint64_t ms)
+static void duration_put(struct json_writer *out, const struct jet_object *stored, const char *name,
+                         uint64_t ms)
 {
     if (duration_ms(stored, name) != ms) {
-        number_append(out, name, ms * JET_NS_PER_MS);
+        json_put_number(out, name, ms * JET_NS_PER_MS);
     }
 }
 
-static void limit_append(struct buf *out, const struct jet_object *stored, const char *name,
-                         uint64_t limit, uint64_t most)
+static void limit_put(struct json_writer *out, const struct jet_object *stored, const char *name,
+                      uint64_t limit, uint64_t most)
 {
     if (min_u64(jet_number(stored, name), most) != limit) {
-        number_append(out, name, limit);
+        json_put_number(out, name, limit);
     }
 }
 
@@ -284,24 +282,23 @@ static struct span description_of(const struct jet_object *config)
     return text.size <= DESCRIPTION_SIZE_MAX ? text : span_of("");
 }
 
-static void description_append(struct buf *out, const struct jet_object *stored, struct span native)
+static void description_put(struct json_writer *out, const struct jet_object *stored,
+                            struct span native)
 {
     if (!span_equal(description_of(stored), native)) {
-        buf_append_text(out, ",\"description\":");
-        json_quoted(out, native);
+        json_put_text(out, "description", native);
     }
 }
 
-/* End the object, append its settings to `out`, and release it. */
-static bool object_end(struct buf *out, enum gateway_kind kind, struct buf *object,
-                       struct buf *problem)
+/* Append the normal form of a configuration after some changes. `problem` may be NULL. */
+static bool normal_append(struct buf *out, enum gateway_kind kind, struct span json,
+                          const struct json_writer *changes, struct buf *problem)
 {
     LOCAL_BUF(ignored);
-    buf_append_byte(object, '}');
-    bool is_valid = jet_settings_append(out, kind, buf_span(object),
-                                        problem != NULL ? problem : &ignored) == JET_IS_VALID;
-    buf_release(object);
-    return is_valid;
+    LOCAL_JSON(all);
+    merge(&all, json, changes);
+    return jet_settings_append(out, kind, json_written(&all),
+                               problem != NULL ? problem : &ignored) == JET_IS_VALID;
 }
 
 /* --- streams --- */
@@ -442,15 +439,19 @@ static bool may_have_retention(struct span wanted, struct span old)
             !jet_traits_of(old).is_sealed);
 }
 
-/* Append the settings that others imply, as nats-server does. */
-static void implied_append(struct buf *out, const struct jet_object *config)
+/* Write the settings that others imply, as nats-server does. */
+static void implied_put(struct json_writer *out, const struct jet_object *config)
 {
     if (jet_number(config, "subject_delete_marker_ttl") != 0) {
-        buf_append_text(out, ",\"allow_msg_ttl\":true,\"allow_rollup_hdrs\":true");
+        json_put_flag(out, "allow_msg_ttl", true);
+        json_put_flag(out, "allow_rollup_hdrs", true);
     }
     if (jet_flag(config, "sealed")) {
-        buf_append_text(out, ",\"max_age\":0,\"discard\":\"new\",\"deny_delete\":true,"
-                             "\"deny_purge\":true,\"allow_rollup_hdrs\":false");
+        json_put_number(out, "max_age", 0);
+        json_put_string(out, "discard", "new");
+        json_put_flag(out, "deny_delete", true);
+        json_put_flag(out, "deny_purge", true);
+        json_put_flag(out, "allow_rollup_hdrs", false);
     }
 }
 
@@ -489,17 +490,19 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
                      struct buf *problem)
 {
     struct jet_object config;
-    struct buf given = {0};
+    LOCAL_JSON(changes);
     LOCAL_BUF(kept);
     LOCAL_BUF(subjects);
     (void) jet_object_read(&config, json);
     struct span list = jet_json(&config, "subjects");
     bool has_subjects = matchers_append(&subjects, list, ' ', stream_spec_view(old).subjects);
-    object_begin(&given, json, name);
-    buf_append_text(&given, list.size > KEPT_SUBJECTS_SIZE_MAX ? ",\"subjects\":null" : "");
-    implied_append(&given, &config);
+    json_put_text(&changes, "name", name);
+    if (list.size > KEPT_SUBJECTS_SIZE_MAX) {
+        json_put_null(&changes, "subjects");
+    }
+    implied_put(&changes, &config);
     buf_release(&config.bytes);
-    bool is_valid = object_end(&kept, GATEWAY_STREAM, &given, problem);
+    bool is_valid = normal_append(&kept, GATEWAY_STREAM, json, &changes, problem);
     (void) jet_object_read(&config, buf_span(&kept));
     if (is_valid && (!has_subjects || (subjects.size == 0 && old.size == 0 &&
                                        !jet_matcher_append(&subjects, name)))) {
@@ -528,37 +531,39 @@ void jet_stream_config(struct buf *out, struct span name, struct span spec)
     struct dedup_spec_view dedup = dedup_spec_view(native.dedup);
     struct span subjects = native.subjects;
     LOCAL_OBJECT(stored);
-    struct buf all = {0};
+    LOCAL_JSON(changes);
     LOCAL_BUF(stored_subjects);
-    object_begin(&all, jet_object_read(&stored, kept) ? kept : span_of(""), name);
-    description_append(&all, &stored, native.description);
+    kept = jet_object_read(&stored, kept) ? kept : span_of("");
+    json_put_text(&changes, "name", name);
+    description_put(&changes, &stored, native.description);
     if (!matchers_append(&stored_subjects, jet_json(&stored, "subjects"), ' ', subjects) ||
         !span_equal(buf_span(&stored_subjects), subjects)) {
-        subjects_append(&all, "subjects", subjects, ' ');
+        subjects_put(&changes, "subjects", subjects, ' ');
     }
-    buf_printf(&all, ",\"retention\":\"%s\"", retention_name(native.retention));
+    json_put_string(&changes, "retention", retention_name(native.retention));
     if (jet_real_replicas(jet_number(&stored, "num_replicas")) != native.replicas) {
-        number_append(&all, "num_replicas", native.replicas);
+        json_put_number(&changes, "num_replicas", native.replicas);
     }
-    limit_append(&all, &stored, "max_msgs", native.max_records, STREAM_LIMIT_MAX);
-    limit_append(&all, &stored, "max_bytes", native.max_bytes, STREAM_LIMIT_MAX);
-    limit_append(&all, &stored, "max_msg_size", native.record_max_bytes, RECORD_BYTES_MAX);
-    limit_append(&all, &stored, "max_msgs_per_subject", native.table ? native.per_key : 0,
-                 PER_KEY_MAX);
-    duration_append(&all, &stored, "max_age", native.max_age_ms);
-    duration_append(&all, &stored, "subject_delete_marker_ttl",
-                    native.table ? native.tombstone_ms : 0);
-    number_append(&all, "duplicate_window",
-                  has_own_window(spec) ? window_ns(&stored)
-                  : dedup.mode != 0    ? dedup.window_ms * JET_NS_PER_MS
-                                       : 0);
+    limit_put(&changes, &stored, "max_msgs", native.max_records, STREAM_LIMIT_MAX);
+    limit_put(&changes, &stored, "max_bytes", native.max_bytes, STREAM_LIMIT_MAX);
+    limit_put(&changes, &stored, "max_msg_size", native.record_max_bytes, RECORD_BYTES_MAX);
+    limit_put(&changes, &stored, "max_msgs_per_subject", native.table ? native.per_key : 0,
+              PER_KEY_MAX);
+    duration_put(&changes, &stored, "max_age", native.max_age_ms);
+    duration_put(&changes, &stored, "subject_delete_marker_ttl",
+                 native.table ? native.tombstone_ms : 0);
+    json_put_number(&changes, "duplicate_window",
+                    has_own_window(spec) ? window_ns(&stored)
+                    : dedup.mode != 0    ? dedup.window_ms * JET_NS_PER_MS
+                                         : 0);
     if (native.refuse_when_full || has_limit(&native)) {
-        buf_printf(&all, ",\"discard\":\"%s\"", native.refuse_when_full ? "new" : "old");
+        json_put_string(&changes, "discard", native.refuse_when_full ? "new" : "old");
     }
     if (native.table && stored.count == 0) {
-        buf_append_text(&all, ",\"allow_msg_ttl\":true,\"allow_rollup_hdrs\":true");
+        json_put_flag(&changes, "allow_msg_ttl", true);
+        json_put_flag(&changes, "allow_rollup_hdrs", true);
     }
-    (void) object_end(out, GATEWAY_STREAM, &all, NULL);
+    (void) normal_append(out, GATEWAY_STREAM, kept, &changes, NULL);
 }
 
 /* --- consumers --- */
@@ -651,30 +656,29 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
                     struct buf *problem)
 {
     struct jet_object config;
-    struct buf given = {0};
+    LOCAL_JSON(changes);
     LOCAL_BUF(kept);
     LOCAL_BUF(filter);
     (void) jet_object_read(&config, json);
-    object_begin(&given, json, name);
+    json_put_text(&changes, "name", name);
     if (jet_text(&config, "durable_name").size == 0 && jet_ms(&config, "inactive_threshold") == 0) {
-        number_append(&given, "inactive_threshold", UINT64_C(5000) * JET_NS_PER_MS);
+        json_put_number(&changes, "inactive_threshold", UINT64_C(5000) * JET_NS_PER_MS);
     }
     uint64_t first_ns = jet_backoff_first_ns(jet_json(&config, "backoff"));
     if (first_ns != 0) {
-        number_append(&given, "ack_wait", first_ns);
+        json_put_number(&changes, "ack_wait", first_ns);
     }
     if (!span_is(jet_text(&config, "deliver_policy"), "by_start_time") &&
         jet_is_unused(jet_json(&config, "opt_start_time"))) {
-        buf_append_text(&given, ",\"opt_start_time\":null");
+        json_put_null(&changes, "opt_start_time");
     }
     buf_release(&config.bytes);
     if (old.size != 0) { /* only a pause request changes this */
         jet_settings_read(&config, GATEWAY_GROUP, old);
-        buf_append_text(&given, ",\"pause_until\":");
-        json_quoted(&given, jet_text(&config, "pause_until"));
+        json_put_text(&changes, "pause_until", jet_text(&config, "pause_until"));
         buf_release(&config.bytes);
     }
-    bool is_valid = object_end(&kept, GATEWAY_GROUP, &given, problem);
+    bool is_valid = normal_append(&kept, GATEWAY_GROUP, json, &changes, problem);
     (void) jet_object_read(&config, buf_span(&kept));
     struct span to = jet_text(&config, "deliver_subject");
     const char *fixed = old.size != 0 ? jet_fixed_setting(&config, name, old) : NULL;
@@ -704,29 +708,30 @@ void jet_group_config(struct buf *out, struct span name, struct span spec)
     uint64_t in_flight = native.max_in_flight;
     uint64_t wait_ms = native.ack_wait_ms;
     LOCAL_OBJECT(stored);
-    struct buf all = {0};
+    LOCAL_JSON(changes);
     LOCAL_BUF(stored_filter);
     bool is_native = !jet_object_read(&stored, kept) || kept.size == 0;
-    object_begin(&all, is_native ? span_of("{\"ack_policy\":\"explicit\"}") : kept, name);
+    json_put_text(&changes, "name", name);
     if (is_native) {
-        buf_append_text(&all, ",\"durable_name\":");
-        json_quoted(&all, name);
+        kept = span_of("");
+        json_put_string(&changes, "ack_policy", "explicit");
+        json_put_text(&changes, "durable_name", name);
     }
-    description_append(&all, &stored, native.description);
+    description_put(&changes, &stored, native.description);
     if (wait_ms != 0 &&
         (wait_ms != JET_SPEC_WAIT_MS_MAX || jet_ms(&stored, "ack_wait") < wait_ms)) {
-        duration_append(&all, &stored, "ack_wait", wait_ms);
+        duration_put(&changes, &stored, "ack_wait", wait_ms);
     }
     if (in_flight < IN_FLIGHT_MAX) {
-        number_append(&all, "max_ack_pending", in_flight);
+        json_put_number(&changes, "max_ack_pending", in_flight);
     }
-    duration_append(&all, &stored, "inactive_threshold", native.inactive_ttl_ms);
+    duration_put(&changes, &stored, "inactive_threshold", native.inactive_ttl_ms);
     if (!filter_append(&stored_filter, &stored, filter) ||
         !span_equal(buf_span(&stored_filter), filter)) {
-        buf_append_text(&all, ",\"filter_subject\":null");
-        subjects_append(&all, "filter_subjects", filter, ',');
+        json_put_null(&changes, "filter_subject");
+        subjects_put(&changes, "filter_subjects", filter, ',');
     }
-    (void) object_end(out, GATEWAY_GROUP, &all, NULL);
+    (void) normal_append(out, GATEWAY_GROUP, kept, &changes, NULL);
 }
 
 bool jet_may_give_up(const struct jet_object *config)
@@ -746,13 +751,12 @@ void jet_dead_append(struct buf *spec, struct span queue)
 
 void jet_group_pause(struct buf *spec, struct span name, struct span old, struct span until)
 {
-    struct buf json = {0};
+    LOCAL_BUF(json);
+    LOCAL_JSON(change);
     LOCAL_BUF(kept);
     jet_group_config(&json, name, old);
-    json.size--; /* the closing brace */
-    buf_append_text(&json, ",\"pause_until\":");
-    json_quoted(&json, until);
-    (void) object_end(&kept, GATEWAY_GROUP, &json, NULL);
+    json_put_text(&change, "pause_until", until);
+    (void) normal_append(&kept, GATEWAY_GROUP, buf_span(&json), &change, NULL);
     pb_append_without(spec, old, GROUP_SPEC__GATEWAY);
     config_append(spec, GATEWAY_GROUP, buf_span(&kept), old);
 }

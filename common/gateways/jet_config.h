@@ -29,6 +29,7 @@ bool nats_has_room_for_word(size_t words, size_t size);
 bool jet_matcher_append(struct buf *out, struct span subject);
 /* Append a time as in RFC 3339, without quotes. */
 void jet_time_append(struct buf *out, uint64_t us);
+void jet_time_put(struct json_writer *out, const char *name, uint64_t us);
 /* The reverse. Returns 0 if it is malformed. */
 uint64_t jet_time_read(struct span time);
 /* Read a duration as Go writes it, such as "1m2.5s". Returns 0 if it is malformed. */

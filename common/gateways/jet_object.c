@@ -77,3 +77,21 @@ uint64_t jet_ms(const struct jet_object *self, const char *name)
 {
     return (jet_number(self, name) + JET_NS_PER_MS - 1) / JET_NS_PER_MS;
 }
+
+void jet_field_put(struct json_writer *out, const struct jet_field *field)
+{
+    json_put_name(out, field->name);
+    json_put_value(out, NULL, field->json);
+}
+
+void jet_object_put_with(struct json_writer *out, const struct jet_object *self, const char *name,
+                         struct span json)
+{
+    JSON_OBJECT (out, NULL) {
+        for (size_t i = 0; i < self->count; i++) {
+            struct jet_field field = self->members[i];
+            field.json = span_is(field.name, name) ? json : field.json;
+            jet_field_put(out, &field);
+        }
+    }
+}

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/json_writer.h"
 #include "common/base/span.h"
 
 enum { JET_FIELDS_MAX = 96, JET_JSON_SIZE_MAX = 512 << 10, JET_NS_PER_MS = 1000000 };
@@ -44,5 +45,10 @@ uint64_t jet_number(const struct jet_object *self, const char *name);
 bool jet_flag(const struct jet_object *self, const char *name);
 /* A duration in nanoseconds, rounded up to milliseconds. */
 uint64_t jet_ms(const struct jet_object *self, const char *name);
+
+/* Write the object again, with another value for a member that it has. */
+void jet_object_put_with(struct json_writer *out, const struct jet_object *self, const char *name,
+                         struct span json);
+void jet_field_put(struct json_writer *out, const struct jet_field *field);
 
 #endif

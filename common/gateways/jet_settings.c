@@ -2,10 +2,8 @@
  * that asks for something. */
 #include "common/gateways/jet_settings.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
-#include "common/base/json.h"
 #include "common/base/json_reader.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
@@ -227,16 +225,28 @@ bool jet_texts_read(struct jet_texts *self, struct span json, bool is_object)
     return true;
 }
 
-static bool texts_append(struct buf *out, struct span json, bool is_object)
+static bool texts_put(struct json_writer *out, const char *name, struct span json)
 {
     LOCAL_TEXTS(texts);
-    bool is_valid = jet_texts_read(&texts, json, is_object);
-    buf_append_byte(out, is_object ? '{' : '[');
-    for (size_t i = 0; i < texts.count; i++) {
-        buf_append_text(out, i == 0 ? "" : is_object && i % 2 == 1 ? ":" : ",");
-        json_quoted(out, texts.items[i]);
+    bool is_valid = jet_texts_read(&texts, json, false);
+    JSON_ARRAY (out, name) {
+        for (size_t i = 0; i < texts.count; i++) {
+            json_put_text(out, NULL, texts.items[i]);
+        }
     }
-    buf_append_byte(out, is_object ? '}' : ']');
+    return is_valid;
+}
+
+static bool pairs_put(struct json_writer *out, struct span json)
+{
+    LOCAL_TEXTS(texts);
+    bool is_valid = jet_texts_read(&texts, json, true);
+    JSON_OBJECT (out, NULL) {
+        for (size_t i = 0; i + 1 < texts.count; i += 2) {
+            json_put_name(out, texts.items[i]);
+            json_put_text(out, NULL, texts.items[i + 1]);
+        }
+    }
     return is_valid;
 }
 
@@ -267,59 +277,58 @@ uint64_t jet_backoff_first_ns(struct span array)
     return array.size != 0 ? number_take(&array) : 0;
 }
 
-static bool durations_append(struct buf *out, struct span array)
+static bool durations_put(struct json_writer *out, struct span array)
 {
     uint64_t ns = array.data[0] == '[';
-    for (char separator = '['; ns != 0 && array.size != 0; separator = ',') {
-        ns = number_take(&array);
-        buf_printf(out, "%c%" PRIu64, separator, ns);
+    JSON_ARRAY (out, NULL) {
+        while (ns != 0 && array.size != 0) {
+            ns = number_take(&array);
+            json_put_number(out, NULL, ns);
+        }
     }
-    buf_append_byte(out, ']');
     return ns != 0;
 }
 
 /* --- the normal form --- */
 
-static bool consumer_limits_append(struct buf *out, struct span json)
+static bool consumer_limits_put(struct json_writer *out, struct span json)
 {
     static const char *const names[] = {"inactive_threshold", "max_ack_pending"};
     LOCAL_OBJECT(limits);
-    LOCAL_BUF(members);
+    LOCAL_BUF(ignored);
     bool is_valid = jet_object_read(&limits, json);
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        uint64_t number = jet_number(&limits, names[i]);
-        if (number != 0 || span_is(jet_json(&limits, names[i]), "-1")) {
-            buf_printf(&members, "%s\"%s\":%" PRId64, members.size != 0 ? "," : "", names[i],
-                       number != 0 ? (int64_t) number : -1);
+    JSON_OBJECT (out, NULL) {
+        for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+            uint64_t number = jet_number(&limits, names[i]);
+            if (number != 0 || span_is(jet_json(&limits, names[i]), "-1")) {
+                json_put_signed(out, names[i], number != 0 ? (int64_t) number : -1);
+            }
+            is_valid = is_valid && (number != 0 || jet_is_unused(jet_json(&limits, names[i])));
         }
-        is_valid = is_valid && (number != 0 || jet_is_unused(jet_json(&limits, names[i])));
     }
-    buf_printf(out, "{%s}", buf_text(&members));
-    return is_valid && jet_object_has_only(&limits, "inactive_threshold max_ack_pending", &members);
+    return is_valid && jet_object_has_only(&limits, "inactive_threshold max_ack_pending", &ignored);
 }
 
-static bool placement_append(struct buf *out, struct span json)
+static bool placement_put(struct json_writer *out, struct span json)
 {
     LOCAL_OBJECT(placement);
     LOCAL_BUF(ignored);
     bool is_valid = jet_object_read(&placement, json);
     struct span cluster = jet_text(&placement, "cluster");
     struct span tags = jet_json(&placement, "tags");
-    buf_append_byte(out, '{');
-    if (cluster.size != 0) {
-        buf_append_text(out, "\"cluster\":");
-        json_quoted(out, cluster);
+    JSON_OBJECT (out, NULL) {
+        if (cluster.size != 0) {
+            json_put_text(out, "cluster", cluster);
+        }
+        if (!jet_is_unused(tags)) {
+            is_valid = texts_put(out, "tags", tags) && is_valid;
+        }
     }
-    if (!jet_is_unused(tags)) {
-        buf_printf(out, "%s\"tags\":", cluster.size != 0 ? "," : "");
-        is_valid = texts_append(out, tags, false) && is_valid;
-    }
-    buf_append_byte(out, '}');
     return is_valid && jet_object_has_only(&placement, "cluster tags", &ignored);
 }
 
-static enum jet_validity value_append(struct buf *out, const struct setting *setting,
-                                      const struct jet_object *object)
+static enum jet_validity value_put(struct json_writer *out, const struct setting *setting,
+                                   const struct jet_object *object)
 {
     struct span json = jet_json(object, setting->name);
     struct span text = jet_text(object, setting->name);
@@ -330,30 +339,32 @@ static enum jet_validity value_append(struct buf *out, const struct setting *set
     switch (setting->type) {
     case NUMBER:
     case LIMIT:
-        buf_printf(out, "%" PRId64, number != 0 ? (int64_t) number : -1);
+        json_put_signed(out, NULL, number != 0 ? (int64_t) number : -1);
         is_valid = number != 0 || json.data[0] == '-';
         break;
     case FLAG:
-        buf_append_text(out, "true");
+        json_put_flag(out, NULL, true);
         is_valid = span_is(json, "true");
         break;
     case TEXT:
-        json_quoted(out, text);
+        json_put_text(out, NULL, text);
         is_valid = text.size != 0 && (is_supported || span_is(text, "flow_control"));
         break;
     case TEXTS:
+        is_valid = texts_put(out, NULL, json);
+        break;
     case PAIRS:
-        is_valid = texts_append(out, json, setting->type == PAIRS);
+        is_valid = pairs_put(out, json);
         break;
     case DURATIONS:
-        is_valid = durations_append(out, json);
+        is_valid = durations_put(out, json);
         break;
     case CONSUMER_LIMITS:
-        is_supported = consumer_limits_append(out, json);
+        is_supported = consumer_limits_put(out, json);
         break;
     case PLACEMENT:
     default:
-        is_supported = placement_append(out, json);
+        is_supported = placement_put(out, json);
     }
     return !is_valid ? JET_IS_MALFORMED : !is_supported ? JET_IS_UNSUPPORTED : JET_IS_VALID;
 }
@@ -376,36 +387,42 @@ bool jet_setting_applies(const struct jet_object *config, struct span name)
     return !span_is(name, "max_waiting") || jet_text(config, "deliver_subject").size == 0;
 }
 
+/* Write the given value if it is valid, and else the default. */
+static enum jet_validity setting_put(struct json_writer *out, const struct setting *setting,
+                                     const struct jet_object *object)
+{
+    LOCAL_JSON(value);
+    bool has_value = is_given(setting, jet_json(object, setting->name));
+    enum jet_validity validity = has_value ? value_put(&value, setting, object) : JET_IS_VALID;
+    if (has_value && validity == JET_IS_VALID) {
+        json_put_value(out, setting->name, json_written(&value));
+    } else if (setting->usual != NULL && jet_setting_applies(object, span_of(setting->name))) {
+        json_put_value(out, setting->name, span_of(setting->usual));
+    }
+    return validity;
+}
+
 enum jet_validity jet_settings_append(struct buf *out, enum gateway_kind kind, struct span json,
                                       struct buf *problem)
 {
     LOCAL_OBJECT(object);
     LOCAL_BUF(names);
-    LOCAL_BUF(value);
+    LOCAL_JSON(normal);
     enum jet_validity result = jet_object_read(&object, json) ? JET_IS_VALID : JET_IS_MALFORMED;
-    char separator = '{';
     buf_append_text(problem, result != JET_IS_VALID ? "invalid JSON" : "");
     buf_append_text(&names, "pedantic"); /* belongs to the request */
-    for (const struct setting *setting = table_of(kind); setting->name != NULL; setting++) {
-        buf_printf(&names, " %s", setting->name);
-        buf_reset(&value);
-        enum jet_validity validity = is_given(setting, jet_json(&object, setting->name))
-                                         ? value_append(&value, setting, &object)
-                                         : JET_IS_VALID;
-        if (validity != JET_IS_VALID && result == JET_IS_VALID) {
-            buf_printf(problem, "this value of %s%s", setting->name,
-                       validity == JET_IS_MALFORMED ? " is invalid" : JET_UNSUPPORTED);
-            result = validity;
-        }
-        const char *text = validity == JET_IS_VALID && value.size != 0            ? buf_text(&value)
-                           : jet_setting_applies(&object, span_of(setting->name)) ? setting->usual
-                                                                                  : NULL;
-        if (text != NULL) {
-            buf_printf(out, "%c\"%s\":%s", separator, setting->name, text);
-            separator = ',';
+    JSON_OBJECT (&normal, NULL) {
+        for (const struct setting *setting = table_of(kind); setting->name != NULL; setting++) {
+            buf_printf(&names, " %s", setting->name);
+            enum jet_validity validity = setting_put(&normal, setting, &object);
+            if (validity != JET_IS_VALID && result == JET_IS_VALID) {
+                buf_printf(problem, "this value of %s%s", setting->name,
+                           validity == JET_IS_MALFORMED ? " is invalid" : JET_UNSUPPORTED);
+                result = validity;
+            }
         }
     }
-    buf_append_byte(out, '}');
+    buf_append(out, json_written(&normal));
     return result != JET_IS_VALID || jet_object_has_only(&object, buf_text(&names), problem)
                ? result
                : JET_IS_UNSUPPORTED;

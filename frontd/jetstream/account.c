@@ -17,6 +17,8 @@ struct jet_usage {
     uint64_t consumers;
 };
 
+static const struct jet_job job = {sizeof(struct jet_usage), NULL};
+
 bool jet_stream_is_shown(const struct jet *jet, const struct catalog_stream *stream)
 {
     return !stream->is_mirror && auth_sees(jet->session, stream->name) &&
@@ -25,7 +27,7 @@ bool jet_stream_is_shown(const struct jet *jet, const struct catalog_stream *str
 
 static void usage_add(struct jet_call *call, const struct catalog_stream *stream, uint64_t bytes)
 {
-    struct jet_usage *self = call->usage;
+    struct jet_usage *self = jet_state(call, &job);
     struct stream_spec_view spec = stream_spec_view(stream->spec);
     uint64_t replicas = max_u64(1, min_u64(spec.replicas, call->jet->frontd->peers->machine_count));
     struct jet_space *space = jet_claims_memory(stream->spec) ? &self->memory : &self->file;
@@ -46,26 +48,35 @@ static void account_answer(struct jet_call *call)
 {
     static const Railgun__Quota unlimited;
     const struct jet *jet = call->jet;
-    const struct jet_usage *usage = call->usage;
+    const struct jet_usage *usage = jet_state(call, &job);
     struct jet_api_counts api = jetstream_api_counts(jet->shared, jet->session->namespace_);
     const Railgun__Quota *quota =
         users_quota(catalog_users(jet->frontd->catalog), jet->session->namespace_);
     quota = quota != NULL ? quota : &unlimited;
-    buf_printf(&call->data,
-               "{\"memory\":%" PRIu64 ",\"storage\":%" PRIu64 ",\"reserved_memory\":%" PRIu64
-               ",\"reserved_storage\":%" PRIu64 ",\"streams\":%" PRIu64 ",\"consumers\":%" PRIu64,
-               usage->memory.used, usage->file.used, usage->memory.reserved, usage->file.reserved,
-               usage->streams, usage->consumers);
-    jet_domain_append(&call->data, jet->frontd);
-    buf_printf(&call->data, ",\"api\":{\"level\":%d,\"total\":%" PRIu64 ",\"errors\":%" PRIu64 "}",
-               jet_has_tables(jet) ? JET_API_LEVEL : 0, api.total, api.errors);
-    buf_printf(&call->data,
-               ",\"limits\":{\"max_memory\":-1,\"max_storage\":%" PRId64 ",\"max_streams\":%" PRId64
-               ",\"max_consumers\":%" PRId64 ",\"max_ack_pending\":-1,"
-               "\"memory_max_stream_bytes\":-1,\"storage_max_stream_bytes\":-1,"
-               "\"max_bytes_required\":false}}",
-               limit_of(quota->bytes), limit_of(quota->streams), limit_of(quota->groups));
-    jet_info_done(call);
+    LOCAL_JSON(out);
+    json_put_number(&out, "memory", usage->memory.used);
+    json_put_number(&out, "storage", usage->file.used);
+    json_put_number(&out, "reserved_memory", usage->memory.reserved);
+    json_put_number(&out, "reserved_storage", usage->file.reserved);
+    json_put_number(&out, "streams", usage->streams);
+    json_put_number(&out, "consumers", usage->consumers);
+    jet_domain_put(&out, jet->frontd);
+    JSON_OBJECT (&out, "api") {
+        json_put_number(&out, "level", jet_has_tables(jet) ? JET_API_LEVEL : 0);
+        json_put_number(&out, "total", api.total);
+        json_put_number(&out, "errors", api.errors);
+    }
+    JSON_OBJECT (&out, "limits") {
+        json_put_signed(&out, "max_memory", -1);
+        json_put_signed(&out, "max_storage", limit_of(quota->bytes));
+        json_put_signed(&out, "max_streams", limit_of(quota->streams));
+        json_put_signed(&out, "max_consumers", limit_of(quota->groups));
+        json_put_signed(&out, "max_ack_pending", -1);
+        json_put_signed(&out, "memory_max_stream_bytes", -1);
+        json_put_signed(&out, "storage_max_stream_bytes", -1);
+        json_put_flag(&out, "max_bytes_required", false);
+    }
+    jet_answer(call, &out);
 }
 
 static jet_done_fn listed;
@@ -100,6 +111,5 @@ static void listed(struct jet_call *call, const struct gateway_answer *answer)
 void jet_account_info(struct jet_call *call, struct span json)
 {
     (void) json;
-    call->usage = gateway_new_array(&call->inner, 1, sizeof(*call->usage));
     list_after(call, (struct span){0});
 }

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "common/base/clock.h"
-#include "common/base/json.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/wire/es.h"
@@ -15,41 +14,37 @@
 
 enum { REASON_SIZE_MAX = 4096 };
 
-static void event_begin(struct buf *out, const struct frontd *frontd, const char *family,
-                        const char *type)
+static void event_put(struct json_writer *out, const struct frontd *frontd, const char *family,
+                      const char *type)
 {
-    buf_printf(
-        out, "{\"type\":\"io.nats.jetstream.%s.v1.%s\",\"id\":\"%016" PRIx64 "\",\"timestamp\":\"",
-        family, type, entropy_u64());
-    jet_time_append(out, timesource_real_us(timesource_system()));
-    buf_append_byte(out, '"');
-    jet_domain_append(out, frontd);
+    json_put_string(out, "type", STR_FORMAT(128, "io.nats.jetstream.%s.v1.%s", family, type));
+    json_put_string(out, "id", STR_FORMAT(24, "%016" PRIx64, entropy_u64()));
+    jet_time_put(out, "timestamp", timesource_real_us(timesource_system()));
+    jet_domain_put(out, frontd);
 }
 
-void jet_advisory_begin(struct buf *out, const struct frontd *frontd, const char *type)
+void jet_advisory_put(struct json_writer *out, const struct frontd *frontd, const char *type)
 {
-    event_begin(out, frontd, "advisory", type);
+    event_put(out, frontd, "advisory", type);
 }
 
 /* `key` is "STREAM" or "STREAM.CONSUMER", as shown. */
-static void names_append(struct buf *out, struct span key)
+static void names_put(struct json_writer *out, struct span key)
 {
-    buf_append_text(out, ",\"stream\":");
-    json_quoted(out, str_take(&key, '.'));
+    json_put_text(out, "stream", str_take(&key, '.'));
     if (key.size != 0) {
-        buf_append_text(out, ",\"consumer\":");
-        json_quoted(out, key);
+        json_put_text(out, "consumer", key);
     }
 }
 
 /* --- streams and consumers --- */
 
 void jet_announce(struct jetstream *shared, struct jet_about about, const char *word,
-                  const char *type, const char *more)
+                  const char *type, const struct json_writer *more)
 {
     bool is_group = about.group.size != 0;
     LOCAL_BUF(subject);
-    LOCAL_BUF(text);
+    LOCAL_JSON(text);
     buf_printf(&subject, ADVISORY "%s.%s.", is_group ? "CONSUMER" : "STREAM", word);
     size_t size = subject.size;
     if (is_group) {
@@ -58,11 +53,14 @@ void jet_announce(struct jetstream *shared, struct jet_about about, const char *
         jet_show_name(&subject, about.stream, false);
     }
     if (jet_event_is_wanted(shared, about.namespace_, buf_span(&subject))) {
-        jet_advisory_begin(&text, shared->frontd,
-                           STR_FORMAT(64, "%s_%s", is_group ? "consumer" : "stream", type));
-        names_append(&text, span_after(buf_span(&subject), size));
-        buf_printf(&text, ",%s}", more);
-        struct nats_message message = {.subject = buf_span(&subject), .payload = buf_span(&text)};
+        JSON_OBJECT (&text, NULL) {
+            jet_advisory_put(&text, shared->frontd,
+                             STR_FORMAT(64, "%s_%s", is_group ? "consumer" : "stream", type));
+            names_put(&text, span_after(buf_span(&subject), size));
+            json_put_part(&text, more);
+        }
+        struct nats_message message = {.subject = buf_span(&subject),
+                                       .payload = json_written(&text)};
         if (about.is_local) {
             jet_event_send(shared, about.namespace_, SCREEN_ADVISORIES, &message);
         } else {
@@ -75,11 +73,13 @@ void jet_announce_action(struct jetstream *shared, struct jet_about about,
                          enum catalog_action action)
 {
     static const char *const words[][2] = {
-        [CATALOG_CREATED] = {"CREATED", "\"action\":\"create\""},
-        [CATALOG_UPDATED] = {"UPDATED", "\"action\":\"modify\""},
-        [CATALOG_DELETED] = {"DELETED", "\"action\":\"delete\""},
+        [CATALOG_CREATED] = {"CREATED", "create"},
+        [CATALOG_UPDATED] = {"UPDATED", "modify"},
+        [CATALOG_DELETED] = {"DELETED", "delete"},
     };
-    jet_announce(shared, about, words[action][0], "action", words[action][1]);
+    LOCAL_JSON(more);
+    json_put_string(&more, "action", words[action][1]);
+    jet_announce(shared, about, words[action][0], "action", &more);
 }
 
 void jet_advise_member(const struct jet_member *member, enum catalog_action action)
@@ -111,24 +111,25 @@ static void subject_append(struct buf *out, struct span key, const struct jet_ad
     buf_append(out, key);
 }
 
-static void text_append(struct buf *out, const struct frontd *frontd, struct span key,
-                        const struct jet_advisory *advisory)
+static void message_event_put(struct json_writer *out, const struct frontd *frontd, struct span key,
+                              const struct jet_advisory *advisory)
 {
     bool is_sample = advisory->kind == JET_SAMPLED;
-    event_begin(out, frontd, is_sample ? "metric" : "advisory", kinds[advisory->kind].type);
-    if (is_sample) {
-        buf_printf(out, ",\"ack_time\":%" PRIu64, advisory->ack_us * JET_NS_PER_US);
+    JSON_OBJECT (out, NULL) {
+        event_put(out, frontd, is_sample ? "metric" : "advisory", kinds[advisory->kind].type);
+        if (is_sample) {
+            json_put_number(out, "ack_time", advisory->ack_us * JET_NS_PER_US);
+        }
+        names_put(out, key);
+        if (advisory->kind != JET_SPENT) {
+            json_put_number(out, "consumer_seq", advisory->sequence);
+        }
+        if (advisory->reason.size != 0 && advisory->reason.size <= REASON_SIZE_MAX) {
+            json_put_text(out, "reason", advisory->reason);
+        }
+        json_put_number(out, "stream_seq", advisory->offset);
+        json_put_number(out, "deliveries", advisory->deliveries);
     }
-    names_append(out, key);
-    if (advisory->kind != JET_SPENT) {
-        buf_printf(out, ",\"consumer_seq\":%" PRIu64, advisory->sequence);
-    }
-    if (advisory->reason.size != 0 && advisory->reason.size <= REASON_SIZE_MAX) {
-        buf_append_text(out, ",\"reason\":");
-        json_quoted(out, advisory->reason);
-    }
-    buf_printf(out, ",\"stream_seq\":%" PRIu64 ",\"deliveries\":%" PRIu64 "}", advisory->offset,
-               advisory->deliveries);
 }
 
 void jet_advise_given_up(void *ud, const struct bus_message *message)
@@ -142,7 +143,7 @@ void jet_advise_given_up(void *ud, const struct bus_message *message)
                                     .reason = span_of(told.removed ? REMOVED_REASON : "")};
     LOCAL_BUF(key);
     LOCAL_BUF(subject);
-    LOCAL_BUF(text);
+    LOCAL_JSON(text);
     if (stream == NULL) {
         return;
     }
@@ -151,11 +152,11 @@ void jet_advise_given_up(void *ud, const struct bus_message *message)
     while (advisory.offset <= told.last &&
            jet_event_is_wanted(shared, stream->namespace_, buf_span(&subject)) &&
            !jet_events_overflow(shared, told.last - advisory.offset + 1)) {
-        buf_reset(&text);
-        text_append(&text, shared->frontd, buf_span(&key), &advisory);
+        json_writer_release(&text);
+        message_event_put(&text, shared->frontd, buf_span(&key), &advisory);
         jet_event_send(
             shared, stream->namespace_, SCREEN_ADVISORIES,
-            &(struct nats_message){.subject = buf_span(&subject), .payload = buf_span(&text)});
+            &(struct nats_message){.subject = buf_span(&subject), .payload = json_written(&text)});
         advisory.offset++;
         advisory.sequence += advisory.sequence != 0;
     }
@@ -167,26 +168,26 @@ void jet_advise(struct jet_member *member, const struct jet_advisory *advisory)
     const struct span none = {0};
     struct jet *jet = member->jet;
     LOCAL_BUF(subject);
-    LOCAL_BUF(text);
+    LOCAL_JSON(text);
     LOCAL_BUF(body);
     subject_append(&subject, buf_span(&member->key), advisory);
     if ((advisory->kind == JET_NAKED || advisory->kind == JET_SAMPLED) &&
         !jet_event_is_wanted(jet->shared, jet->session->namespace_, buf_span(&subject))) {
         return;
     }
-    text_append(&text, jet->frontd, buf_span(&member->key), advisory);
+    message_event_put(&text, jet->frontd, buf_span(&member->key), advisory);
     struct span stream =
         jet_event_stream(jet->shared, jet->session->namespace_, buf_span(&subject));
     if (stream.size != 0) {
         pb_append_bytes(&body, PUBLISH__STREAM, stream);
         size_t batch = pb_begin(&body, PUBLISH__BATCH);
-        batch_append(&body, buf_span(&text), none, buf_span(&subject), none);
+        batch_append(&body, json_written(&text), none, buf_span(&subject), none);
         pb_end(&body, batch);
         gateway_send(jet->client, 0, SESSION_CORR_OWN | ++jet->client->corr, BODY(PUBLISH),
                      buf_span(&body));
         buf_reset(&body);
     }
-    es_append(&body, buf_span(&subject), buf_span(&text), none, none, none);
+    es_append(&body, buf_span(&subject), json_written(&text), none, none, none);
     gateway_send(jet->client, 0, SESSION_CORR_OWN | ++jet->client->corr, BODY(ES_PUBLISH),
                  buf_span(&body));
 }

@@ -2,7 +2,6 @@
  * them. Owns the counts. Must never let a stream store what it shows. */
 #include "frontd/jetstream/private.h"
 
-#include "common/base/json.h"
 #include "common/base/minmax.h"
 #include "common/gateways/jet_cluster.h"
 
@@ -14,6 +13,18 @@ struct account {
     struct jet_api_counts counts;
     uint8_t name[];
 };
+
+struct advisory {
+    struct json_writer members; /* all but the answer; empty: nobody wants it */
+};
+
+static void advisory_release(void *state)
+{
+    struct advisory *self = state;
+    json_writer_release(&self->members);
+}
+
+static const struct jet_job job = {sizeof(struct advisory), advisory_release};
 
 static bool is_watched(struct jet *self)
 {
@@ -40,34 +51,36 @@ void jet_trace(struct jet *self, const struct nats_message *message)
     jet_event_send(self->shared, self->session->namespace_, SCREEN_REQUESTS, &shown);
 }
 
-static void text_append(struct buf *out, const char *name, struct span text)
+static void text_put(struct json_writer *out, const char *name, struct span text)
 {
     if (text.size != 0) {
-        buf_printf(out, ",\"%s\":", name);
-        json_quoted(out, span_make(text.data, min_u64(text.size, SHOWN_BYTES_MAX)));
+        json_put_text(out, name, span_make(text.data, min_u64(text.size, SHOWN_BYTES_MAX)));
     }
 }
 
 void jet_audit_begin(struct jet_call *call, const struct nats_message *request)
 {
     const struct session *session = call->jet->session;
-    struct buf *out = &call->audit;
+    struct advisory *self = jet_state(call, &job);
+    struct json_writer *out = &self->members;
     call->is_counted = true;
     if (!jet_is_watched(call->jet->shared, session->namespace_, SCREEN_AUDIT)) {
         return;
     }
     const char *host = session->address_text + (session->address_text[0] == '[');
-    jet_advisory_begin(out, session->frontd, "api_audit");
-    buf_printf(out, ",\"server\":\"" NATS_SERVER_PREFIX "%" PRIu64 "\"", session->frontd->node);
-    buf_printf(out, ",\"client\":{\"kind\":\"Client\",\"id\":%" PRIu64, session->publisher);
-    text_append(out, "host",
-                span_make(host, strcspn(host, host != session->address_text ? "]" : ":")));
-    text_append(out, "acc", session->namespace_);
-    text_append(out, "user", span_or_empty(session->who.user));
-    text_append(out, "name", span_of(session->client));
-    buf_append_byte(out, '}');
-    text_append(out, "subject", request->subject);
-    text_append(out, "request", request->payload);
+    jet_advisory_put(out, session->frontd, "api_audit");
+    jet_server_put(out, "server", session->frontd->node);
+    JSON_OBJECT (out, "client") {
+        json_put_string(out, "kind", "Client");
+        json_put_number(out, "id", session->publisher);
+        text_put(out, "host",
+                 span_make(host, strcspn(host, host != session->address_text ? "]" : ":")));
+        text_put(out, "acc", session->namespace_);
+        text_put(out, "user", span_or_empty(session->who.user));
+        text_put(out, "name", span_of(session->client));
+    }
+    text_put(out, "subject", request->subject);
+    text_put(out, "request", request->payload);
 }
 
 void jet_audit_end(struct jet_call *call, struct span answer, bool is_error)
@@ -86,12 +99,16 @@ void jet_audit_end(struct jet_call *call, struct span answer, bool is_error)
     }
     account->counts.total++;
     account->counts.errors += is_error;
-    if (call->audit.size != 0) {
-        text_append(&call->audit, "response", answer);
-        buf_append_byte(&call->audit, '}');
+    const struct advisory *self = jet_state(call, &job);
+    if (json_written(&self->members).size != 0) {
+        LOCAL_JSON(out);
+        JSON_OBJECT (&out, NULL) {
+            json_put_part(&out, &self->members);
+            text_put(&out, "response", answer);
+        }
         jet_event_send(shared, name, SCREEN_AUDIT,
                        &(struct nats_message){.subject = span_of(ADVISORY_OF_API),
-                                              .payload = buf_span(&call->audit)});
+                                              .payload = json_written(&out)});
     }
 }
 

@@ -2,7 +2,6 @@
 #include "frontd/jetstream/member.h"
 
 #include "common/base/err.h"
-#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 
@@ -47,13 +46,11 @@ void jet_call_leave(struct jet_call *call)
         jet_advise_member(member, CATALOG_CREATED);
         jet_member_wake(member);
     }
-    struct buf *bufs[] = {&call->reply, &call->stream,        &call->group,     &call->items,
-                          &call->data,  &call->info,          &call->scan.read, &call->scan.offsets,
-                          &call->spec,  &call->census.filter, &call->audit};
-    for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
-        buf_release(bufs[i]);
-    }
-    hash_destroy_all(&call->scan.subjects);
+    buf_release(&call->reply);
+    buf_release(&call->stream);
+    buf_release(&call->group);
+    jet_scan_release(&call->scan);
+    jet_states_release(call);
     gateway_call_end(&call->inner);
     mem_free(call);
 }
@@ -145,8 +142,8 @@ static int status_of(enum jet_code code)
     return 400;
 }
 
-/* Begin an answer with the member "error". */
-static void error_append(struct buf *out, struct jet *self, enum jet_code code, const char *text)
+static void error_put(struct json_writer *out, struct jet *self, enum jet_code code,
+                      const char *text)
 {
     if ((code == JET_NO_STREAM || code == JET_NO_CONSUMER) &&
         self->host->is_isolated(self->client)) {
@@ -154,21 +151,23 @@ static void error_append(struct buf *out, struct jet *self, enum jet_code code, 
         code = JET_UNAVAILABLE;
         text = "this node is cut off or outdated, and does not know the name";
     }
-    buf_printf(out, "{\"error\":{\"code\":%d,\"err_code\":%d,\"description\":", status_of(code),
-               (int) code);
-    json_quoted(out, span_of(text));
-    buf_append_byte(out, '}');
+    JSON_OBJECT (out, "error") {
+        json_put_signed(out, "code", status_of(code));
+        json_put_number(out, "err_code", code);
+        json_put_string(out, "description", text);
+    }
 }
 
 void jet_refuse_publish(struct jet *self, struct span to, struct span stream, enum jet_code code,
                         const char *text)
 {
-    LOCAL_BUF(out);
-    error_append(&out, self, code, text);
-    buf_append_text(&out, ",\"stream\":\"");
-    jet_show_name(&out, stream, false);
-    buf_append_text(&out, "\",\"seq\":0}");
-    jet_send(self, to, buf_span(&out));
+    LOCAL_JSON(out);
+    JSON_OBJECT (&out, NULL) {
+        error_put(&out, self, code, text);
+        jet_name_put(&out, "stream", stream, false);
+        json_put_number(&out, "seq", 0);
+    }
+    jet_send(self, to, json_written(&out));
 }
 
 enum jet_code jet_code_of(int error, struct span detail, struct buf *text)
@@ -192,15 +191,18 @@ enum jet_code jet_code_of(int error, struct span detail, struct buf *text)
     return info != NULL && info->class_ == ERR_CLASS_REJECT ? JET_BAD_REQUEST : JET_UNAVAILABLE;
 }
 
-/* Close the object of an answer, and send it. */
-static void answer_end(struct jet_call *call, struct buf *out, bool is_error)
+static void answer_send(struct jet_call *call, const struct json_writer *members, bool is_error)
 {
-    if (call->type != NULL) {
-        buf_printf(out, ",\"type\":\"io.nats.jetstream.api.v1.%s_response\"", call->type);
+    LOCAL_JSON(out);
+    JSON_OBJECT (&out, NULL) {
+        json_put_part(&out, members);
+        if (call->type != NULL) {
+            json_put_string(&out, "type",
+                            STR_FORMAT(96, "io.nats.jetstream.api.v1.%s_response", call->type));
+        }
     }
-    buf_append_byte(out, '}');
-    jet_send(call->jet, buf_span(&call->reply), buf_span(out));
-    jet_audit_end(call, buf_span(out), is_error);
+    jet_send(call->jet, buf_span(&call->reply), json_written(&out));
+    jet_audit_end(call, json_written(&out), is_error);
 }
 
 /* Only an absent message may have the status 404: clients take it for an absent key. */
@@ -222,13 +224,14 @@ static void status_append(struct buf *out, enum jet_code code, const char *text)
 
 void jet_refuse(struct jet_call *call, enum jet_code code, const char *text)
 {
-    LOCAL_BUF(out);
     if (call->is_direct) {
+        LOCAL_BUF(out);
         status_append(&out, code, text);
         jet_send_status(call->jet, buf_span(&call->reply), buf_text(&out));
     } else {
-        error_append(&out, call->jet, code, text);
-        answer_end(call, &out, true);
+        LOCAL_JSON(out);
+        error_put(&out, call->jet, code, text);
+        answer_send(call, &out, true);
     }
 }
 
@@ -280,30 +283,21 @@ bool jet_request_read(struct jet_call *call, struct jet_object *request, struct 
     return is_valid;
 }
 
-void jet_info_done(struct jet_call *call)
+void jet_answer(struct jet_call *call, const struct json_writer *members)
 {
-    struct span rest = span_make(call->items.data, call->items.size);
-    struct span name = rest.size != 0 ? str_take(&rest, ' ') : rest;
-    bool is_first = call->data.size != 0 && strchr("[,", call->data.data[call->data.size - 1]);
-    if (name.size != 0) {
-        struct buf *next = call->lists_groups ? &call->group : &call->stream;
-        buf_set(next, name);
-        buf_consume(&call->items, call->items.size - rest.size);
-        buf_append_text(&call->data, is_first ? "" : ",");
-        call->describe_item(call, (struct span){0});
-        return;
+    if (call->take_item != NULL) {
+        call->take_item(call, members);
+    } else {
+        answer_send(call, members, false);
     }
-    call->data.size -= call->data.size != 0 && call->data.data[call->data.size - 1] == ',';
-    buf_append_text(&call->data, call->describe_item != NULL ? "]}" : "");
-    call->data.size--; /* the closing brace */
-    answer_end(call, &call->data, false);
 }
 
-void jet_deleted(struct jet_call *call, const struct gateway_answer *answer)
+void jet_confirm(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (!jet_has_failed(call, answer)) {
-        buf_append_text(&call->data, "{\"success\":true}");
-        jet_info_done(call);
+        LOCAL_JSON(out);
+        json_put_flag(&out, "success", true);
+        jet_answer(call, &out);
     }
 }
 

@@ -74,11 +74,10 @@ static uint64_t pause_of(struct span spec)
 
 static void pause_announce(struct changes *self, struct jet_about about, uint64_t until_us)
 {
-    LOCAL_BUF(more);
-    buf_printf(&more, "\"paused\":%s,\"pause_until\":\"", until_us > real_us() ? "true" : "false");
-    jet_time_append(&more, until_us);
-    buf_append_byte(&more, '"');
-    jet_announce(self->shared, about, "PAUSE", "pause", buf_text(&more));
+    LOCAL_JSON(more);
+    json_put_flag(&more, "paused", until_us > real_us());
+    jet_time_put(&more, "pause_until", until_us);
+    jet_announce(self->shared, about, "PAUSE", "pause", &more);
 }
 
 static void pause_follow(struct changes *self, const struct catalog_event *event,
@@ -111,22 +110,22 @@ static void pause_end(struct changes *self, const struct pause *one)
 
 /* --- leaders --- */
 
-static void replicas_append(struct buf *out, const struct leaders *leaders,
-                            const struct catalog_stream *stream, uint32_t leader)
+static void replicas_put(struct json_writer *out, const struct leaders *leaders,
+                         const struct catalog_stream *stream, uint32_t leader)
 {
     struct catalog_stream_view entry = catalog_stream_view(stream->message);
-    const char *comma = "";
-    buf_append_text(out, "\"replicas\":[");
-    VIEW_EACH (catalog_replica, replica,
-               entry.members.count != 0 ? entry.members : entry.founders) {
-        bool is_current =
-            leader != 0 && !leaders_is_behind(leaders, stream->log_group, replica.node);
-        buf_printf(out,
-                   "%s{\"name\":\"" NATS_SERVER_PREFIX "%" PRIu32 "\",\"current\":%s,\"active\":0}",
-                   comma, replica.node, is_current ? "true" : "false");
-        comma = ",";
+    JSON_ARRAY (out, "replicas") {
+        VIEW_EACH (catalog_replica, replica,
+                   entry.members.count != 0 ? entry.members : entry.founders) {
+            bool is_current =
+                leader != 0 && !leaders_is_behind(leaders, stream->log_group, replica.node);
+            JSON_OBJECT (out, NULL) {
+                jet_server_put(out, "name", replica.node);
+                json_put_flag(out, "current", is_current);
+                json_put_number(out, "active", 0);
+            }
+        }
     }
-    buf_append_byte(out, ']');
 }
 
 /* A stream's leader also leads its consumers. `leader` is a node; 0: there is none. Without a
@@ -135,18 +134,18 @@ static void leader_announce(struct changes *self, const struct catalog_stream *s
                             struct span group, uint32_t leader)
 {
     struct jet_about about = about_of(stream, group);
-    LOCAL_BUF(more);
+    LOCAL_JSON(more);
     if (!is_shown(stream) || !stream->is_replicated) {
         return;
     }
     about.witness = leader;
     if (leader != 0) {
-        buf_printf(&more, "\"leader\":\"" NATS_SERVER_PREFIX "%" PRIu32 "\",", leader);
+        jet_server_put(&more, "leader", leader);
     }
-    replicas_append(&more, self->frontd->leaders, stream, leader);
+    replicas_put(&more, self->frontd->leaders, stream, leader);
     do {
         jet_announce(self->shared, about, leader != 0 ? "LEADER_ELECTED" : "QUORUM_LOST",
-                     leader != 0 ? "leader_elected" : "quorum_lost", buf_text(&more));
+                     leader != 0 ? "leader_elected" : "quorum_lost", &more);
     } while (group.size == 0 && about_next(self, &about));
 }
 

@@ -161,6 +161,12 @@ static bool is_watcher(const struct jet_member *self)
            stream_spec_view(jet_spec_of(self->jet, buf_span(&self->stream))).table;
 }
 
+/* A user who may consume needs no right to read what the consumer would get. */
+static bool may_consume(const struct jet_member *self)
+{
+    return jet_may_consume(self->jet, buf_span(&self->stream), buf_span(&self->group));
+}
+
 static void count_take(struct jet_member *self, const struct jet_scan *scan)
 {
     self->counted = scan->count;
@@ -175,7 +181,7 @@ static void opened(struct jet_call *call, const struct gateway_answer *answer)
     if (self == NULL) {
         return;
     }
-    if (call->scan.only_counts) {
+    if (call->scan.options.only_counts) {
         count_take(self, &call->scan);
     }
     self->state = MEMBER_OPEN;
@@ -218,13 +224,13 @@ static void attached(struct jet_call *call, const struct gateway_answer *answer)
         self->sequence = ok.acked_total;
     }
     if (!self->is_new && next < self->until && self->lasts.size == 0) {
-        call->scan.keeps_offsets = true;
-        call->scan.last_before = call->scan.before = self->until;
-        jet_scan(call, 0, self->settings.filter, true, opened);
+        JET_SCAN(call, opened, .filter = self->settings.filter, .is_last_per_key = true,
+                 .last_before = self->until, .before = self->until, .keeps_offsets = true,
+                 .needs_no_right = may_consume(self));
     } else if (!self->is_new && self->counted_end == 0 && next < ok.end_offset &&
                is_watcher(self)) {
-        call->scan.only_counts = true;
-        jet_scan(call, next, self->settings.filter, false, opened);
+        JET_SCAN(call, opened, .from = next, .filter = self->settings.filter, .only_counts = true,
+                 .needs_no_right = true);
     } else {
         opened(call, answer);
     }
@@ -238,11 +244,11 @@ static void start_found(struct jet_call *call, const struct gateway_answer *answ
     if (self == NULL) {
         return;
     }
-    if (call->scan.keeps_offsets && is_watcher(self)) {
+    if (call->scan.options.keeps_offsets && is_watcher(self)) {
         count_take(self, &call->scan);
     }
     start_at(self, self->starts_at_last && call->scan.last != 0 ? call->scan.last : first);
-    if (call->scan.keeps_offsets) {
+    if (call->scan.options.keeps_offsets) {
         LOCAL_BUF(spec);
         jet_group_until(&spec, buf_span(&self->spec), call->scan.end);
         jet_member_set_spec(self, buf_span(&spec));
@@ -253,7 +259,7 @@ static void start_found(struct jet_call *call, const struct gateway_answer *answ
 static void matches_counted(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (answer->error == ERR_OUT_OF_RANGE) { /* it starts in the future */
-        call->scan.end = call->scan.from;
+        call->scan.end = call->scan.page_from;
         start_found(call, &(struct gateway_answer){0});
     } else {
         start_found(call, answer);
@@ -287,7 +293,6 @@ void jet_channel_open(struct jet_member *self, struct jet_call *call)
         start_at(self, self->last_offset + 1);
     }
     struct span filter = self->settings.filter;
-    call->scan.is_own = jet_may_consume(self->jet, buf_span(&self->stream), buf_span(&self->group));
     channel_begin(self, call);
     self->is_pushing = self->deliver_subject.size != 0 && (self->is_new || self->pull_count != 0);
     struct stream_spec_view stream =
@@ -295,15 +300,16 @@ void jet_channel_open(struct jet_member *self, struct jet_call *call)
     struct start_view start = start_view(self->settings.start);
     bool needs_lasts = self->is_last_per_subject && !(stream.table && stream.per_key == 1);
     if (self->is_new && needs_lasts) {
-        call->scan.keeps_offsets = true;
-        jet_scan(call, 0, filter, true, start_found);
+        JET_SCAN(call, start_found, .filter = filter, .is_last_per_key = true,
+                 .keeps_offsets = true, .needs_no_right = may_consume(self));
     } else if (self->is_new && self->starts_at_last && filter.size != 0) {
-        jet_last_find(call, 0, filter, start_found);
+        struct jet_scan_options options = {.filter = filter, .needs_no_right = may_consume(self)};
+        jet_last_find(call, start_found, options);
     } else if (self->is_new && is_watcher(self) &&
                (start.at == RAILGUN__START__AT__AT_FIRST ||
                 start.at == RAILGUN__START__AT__AT_OFFSET)) {
-        call->scan.only_counts = true;
-        jet_scan(call, start.offset, filter, false, matches_counted);
+        JET_SCAN(call, matches_counted, .from = start.offset, .filter = filter, .only_counts = true,
+                 .needs_no_right = true);
     } else {
         consume_ask(call, self, &self->consumer, attached);
     }
@@ -315,15 +321,22 @@ static struct gateway_consumer guest_of(const struct jet_call *call)
     return (struct gateway_consumer){.of = &call->jet->consumers, .channel = call->channel};
 }
 
+struct second_request {
+    struct span spec; /* the GroupSpec that it wants */
+};
+
+static const struct jet_job job = {sizeof(struct second_request), NULL};
+
 /* Even a refusal waits for the group, because clients then ask for its settings. */
 static void created_too(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct second_request *self = jet_state(call, &job);
     if (jet_has_failed(call, answer)) {
         return;
     }
     struct gateway_consumer guest = guest_of(call);
     gateway_consumer_close(&guest);
-    if (jet_config_equal(jet_group_config, buf_span(&call->group), buf_span(&call->spec),
+    if (jet_config_equal(jet_group_config, buf_span(&call->group), self->spec,
                          consume_ok_view(answer->body).spec)) {
         jet_consumer_info(call, (struct span){0});
     } else {
@@ -331,8 +344,10 @@ static void created_too(struct jet_call *call, const struct gateway_answer *answ
     }
 }
 
-void jet_member_create_too(struct jet_call *call, struct jet_member *member)
+void jet_member_create_too(struct jet_call *call, struct jet_member *member, struct span spec)
 {
+    struct second_request *self = jet_state(call, &job);
+    self->spec = jet_keep(call, spec);
     call->channel = gateway_consumers_next_channel(&call->jet->consumers);
     const struct gateway_consumer guest = guest_of(call);
     consume_ask(call, member, &guest, created_too);

@@ -3,27 +3,53 @@
 
 #include <inttypes.h>
 
-#include "common/base/json.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 
 #include "frontd/session/readers.h"
 
-static void updated(struct jet_call *call, const struct gateway_answer *answer)
+struct creation {
+    struct span request; /* while the stream for dead letters is made */
+    bool has_ensured_dead;
+    struct span spec; /* the GroupSpec of an update, while it looks for a subscriber */
+};
+
+static const struct jet_job creation_job = {sizeof(struct creation), NULL};
+
+struct pausing {
+    struct json_writer answer;
+};
+
+static void pausing_release(void *state)
+{
+    struct pausing *self = state;
+    json_writer_release(&self->answer);
+}
+
+static const struct jet_job pausing_job = {sizeof(struct pausing), pausing_release};
+
+/* Returns false after a refusal. */
+static bool is_updated(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (jet_has_failed(call, answer)) {
-        return;
+        return false;
     }
     if (ensure_ok_view(answer->body).result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the consumer has just been changed by somebody else");
-    } else if (call->data.size != 0) { /* a pause */
-        jet_info_done(call);
-    } else {
+        return false;
+    }
+    return true;
+}
+
+static void updated(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (is_updated(call, answer)) {
         jet_consumer_info(call, (struct span){0});
     }
 }
 
-static void update(struct jet_call *call, const struct catalog_group *group, struct span spec)
+static void update(struct jet_call *call, const struct catalog_group *group, struct span spec,
+                   jet_done_fn *done)
 {
     LOCAL_BUF(body);
     VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_GROUP),
@@ -31,13 +57,14 @@ static void update(struct jet_call *call, const struct catalog_group *group, str
                WITH(version, group->version + 1),
                WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY), .allow_data_loss = true,
                .group_spec = spec);
-    jet_ask(call, 0, BODY(ENSURE), buf_span(&body), updated);
+    jet_ask(call, 0, BODY(ENSURE), buf_span(&body), done);
 }
 
 /* Workers that start together may each ask for a deliver_subject of their own. The others must be
  * refused, or the first would never get a message. */
 static void update_if_unbound(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct creation *self = jet_state(call, &creation_job);
     const struct catalog_group *group = jet_group_of(call);
     if (jet_has_failed(call, answer)) {
         return;
@@ -45,20 +72,21 @@ static void update_if_unbound(struct jet_call *call, const struct gateway_answer
     if (group == NULL || jet_is_bound(describe_ok_view(answer->body).group, jet_member_of(call))) {
         jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
     } else {
-        update(call, group, buf_span(&call->spec));
+        update(call, group, self->spec, updated);
     }
 }
 
 static void update_check(struct jet_call *call, const struct catalog_group *group, struct span spec)
 {
+    struct creation *self = jet_state(call, &creation_job);
     LOCAL_OBJECT(wanted);
     LOCAL_OBJECT(stored);
     jet_settings_read(&wanted, GATEWAY_GROUP, spec);
     jet_settings_read(&stored, GATEWAY_GROUP, group->spec);
     if (span_equal(jet_text(&wanted, "deliver_subject"), jet_text(&stored, "deliver_subject"))) {
-        update(call, group, spec);
+        update(call, group, spec, updated);
     } else {
-        buf_append(&call->spec, spec);
+        self->spec = jet_keep(call, spec);
         jet_consumer_describe(call, update_if_unbound);
     }
 }
@@ -115,8 +143,7 @@ static void create(struct jet_call *call, struct span json, struct span action, 
                         &problem)) {
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
     } else if (group == NULL && is_local && member->is_new) {
-        buf_append(&call->spec, buf_span(&spec));
-        jet_member_create_too(call, member);
+        jet_member_create_too(call, member, buf_span(&spec));
     } else if (group != NULL || is_local) {
         if (changes_nothing(call, json, action, buf_span(&name), buf_span(&spec))) {
             jet_consumer_info(call, (struct span){0});
@@ -175,16 +202,16 @@ static void keep_replicas(struct jet_call *call, struct buf *config)
 
 static void dead_ensured(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct buf json = call->spec;
-    call->spec = (struct buf){0};
+    struct creation *self = jet_state(call, &creation_job);
+    self->has_ensured_dead = true;
     if (!jet_has_failed(call, answer)) {
-        jet_consumer_create(call, buf_span(&json));
+        jet_consumer_create(call, self->request);
     }
-    buf_release(&json);
 }
 
 void jet_consumer_create(struct jet_call *call, struct span json)
 {
+    struct creation *self = jet_state(call, &creation_job);
     LOCAL_OBJECT(request);
     LOCAL_OBJECT(config);
     if (!jet_request_read(call, &request, json, "stream_name config action pedantic")) {
@@ -203,8 +230,8 @@ void jet_consumer_create(struct jet_call *call, struct span json)
         return;
     }
     if (jet_retention_is_acked(call) && jet_may_give_up(&config) && may_consume(call) &&
-        call->count++ == 0) { /* dead_ensured comes back here */
-        buf_append(&call->spec, json);
+        !self->has_ensured_dead) { /* dead_ensured comes back here */
+        self->request = jet_keep(call, json);
         jet_dead_ensure(call, false, dead_ensured);
     } else {
         keep_replicas(call, &settings);
@@ -213,8 +240,17 @@ void jet_consumer_create(struct jet_call *call, struct span json)
     }
 }
 
+static void paused(struct jet_call *call, const struct gateway_answer *answer)
+{
+    const struct pausing *self = jet_state(call, &pausing_job);
+    if (is_updated(call, answer)) {
+        jet_answer(call, &self->answer);
+    }
+}
+
 void jet_consumer_pause(struct jet_call *call, struct span json)
 {
+    struct pausing *self = jet_state(call, &pausing_job);
     const struct catalog_group *group = jet_group_of(call);
     LOCAL_OBJECT(request);
     LOCAL_BUF(name);
@@ -228,12 +264,10 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
         uint64_t until_us = jet_time_read(until);
         jet_show_name(&name, group->name, true);
         jet_group_pause(&spec, buf_span(&name), group->spec, until_us != 0 ? until : span_of(""));
-        buf_append_byte(&call->data, '{');
-        jet_pause_append(&call->data, buf_span(&spec), false);
-        buf_append_text(&call->data, "\"pause_until\":");
-        json_quoted(&call->data, until_us != 0 ? until : span_of("0001-01-01T00:00:00Z"));
-        buf_append_byte(&call->data, '}');
-        update(call, group, buf_span(&spec));
+        jet_pause_put(&self->answer, buf_span(&spec), false);
+        json_put_text(&self->answer, "pause_until",
+                      until_us != 0 ? until : span_of("0001-01-01T00:00:00Z"));
+        update(call, group, buf_span(&spec), paused);
     }
 }
 
@@ -246,7 +280,7 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
     (void) json;
     if (member != NULL && member->is_in_memory) { /* it ends without its member */
         jet_member_end(member, JET_DELETED);
-        jet_deleted(call, &(struct gateway_answer){0});
+        jet_confirm(call, &(struct gateway_answer){0});
         return;
     }
     buf_reset(&call->jet->lost);
@@ -258,8 +292,8 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
     jet_settings_read(&config, GATEWAY_GROUP, group != NULL ? group->spec : span_of(""));
     if (config.count != 0 && readers_is_reader(&config) &&
         may_consume(call)) { /* readers clean up */
-        jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_deleted);
+        jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_confirm);
     } else {
-        jet_ask(call, 0, BODY(DELETE), buf_span(&body), jet_deleted);
+        jet_ask(call, 0, BODY(DELETE), buf_span(&body), jet_confirm);
     }
 }

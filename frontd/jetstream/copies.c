@@ -55,12 +55,13 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     if (self == NULL) {
         return;
     }
-    buf_printf(&call->data, COPIER "%" PRIx64, call->jet->id);
+    LOCAL_BUF(own);
+    buf_printf(&own, COPIER "%" PRIx64, call->jet->id);
     VIEW_EACH (member_info, each, group_info_view(info).members) {
         if (each.member < oldest && !each.draining &&
             span_begins_with(each.consumer, span_of(COPIER))) {
             oldest = each.member;
-            is_ours = span_equal(each.consumer, buf_span(&call->data));
+            is_ours = span_equal(each.consumer, buf_span(&own));
         }
     }
     self->turn = is_ours ? TURN_OURS : TURN_UNKNOWN;

@@ -132,11 +132,27 @@ void jet_dead_remove(struct jet_call *call, uint32_t type, jet_done_fn *done)
     jet_ask_own(call, type, buf_span(&body), done);
 }
 
-/* --- finding a job. call->scan.last is its offset in the queue, call->offset that of its copy, and
- * call->info begins the IDs of copies. --- */
+/* --- finding a job --- */
 
-/* Only the ID of a true copy can begin with an ID of the queue. `info` has those. */
-static bool is_of_queue(const struct jet_call *call, struct span id)
+struct search {
+    jet_done_fn *done;
+    uint64_t wanted;      /* the offset in the queue */
+    struct buf queue_ids; /* struct uuid: all that the queue has had */
+    uint64_t copy;        /* the offset in NAME-dead of the record that was looked at last */
+    uint64_t seen;        /* records */
+    bool reads_all;       /* else only the newest */
+};
+
+static void search_release(void *state)
+{
+    struct search *self = state;
+    buf_release(&self->queue_ids);
+}
+
+static const struct jet_job job = {sizeof(struct search), search_release};
+
+/* Only the ID of a true copy can begin with an ID of the queue. */
+static bool is_of_queue(const struct search *self, struct span id)
 {
     struct uuid queue;
     bool is_found = false;
@@ -145,9 +161,10 @@ static bool is_of_queue(const struct jet_call *call, struct span id)
         !span_begins_with(id, span_of(UUID_TEXT(&queue)))) {
         return false;
     }
-    for (size_t at = 0; at + sizeof(struct uuid) <= call->info.size; at += sizeof(struct uuid)) {
-        is_found |=
-            span_equal(span_make(call->info.data + at, sizeof(struct uuid)), uuid_span(&queue));
+    for (size_t at = 0; at + sizeof(struct uuid) <= self->queue_ids.size;
+         at += sizeof(struct uuid)) {
+        is_found |= span_equal(span_make(self->queue_ids.data + at, sizeof(struct uuid)),
+                               uuid_span(&queue));
     }
     return is_found;
 }
@@ -155,6 +172,7 @@ static bool is_of_queue(const struct jet_call *call, struct span id)
 /* If the record is the copy of the job, answer as if the job had been read from the queue. */
 static bool copy_answer(struct jet_call *call, const struct batch_record *copy)
 {
+    const struct search *self = jet_state(call, &job);
     LOCAL_BUF(headers);
     LOCAL_BUF(body);
     LOCAL_BUF(batch);
@@ -163,7 +181,7 @@ static bool copy_answer(struct jet_call *call, const struct batch_record *copy)
     struct span value;
     uint64_t offset = 0;
     uint64_t ts_us = 0;
-    bool is_true = is_of_queue(call, copy->id);
+    bool is_true = is_of_queue(self, copy->id);
     while (is_true && batch_header_next(&rest, &name, &value) == 1) {
         if (!span_begins_with(name, span_of(HEADER))) {
             batch_header_append(&headers, name, value);
@@ -171,14 +189,14 @@ static bool copy_answer(struct jet_call *call, const struct batch_record *copy)
             (void) str_to_u64(value, span_is(name, HEADER "ts") ? &ts_us : &offset);
         }
     }
-    if (offset == call->scan.last) {
+    if (offset == self->wanted) {
         batch_append(&batch, copy->payload, (struct span){0}, copy->key, buf_span(&headers));
         VIEW_WRITE(&body, read_ok, WITH(base_offset, offset),
                    WITH_MESSAGE(times, time_mark, WITH(ts_us, ts_us)));
-        call->scan.done(call, &(struct gateway_answer){
-                                  .type = BODY(READ_OK), buf_span(&body), buf_span(&batch)});
+        self->done(call, &(struct gateway_answer){
+                             .type = BODY(READ_OK), buf_span(&body), buf_span(&batch)});
     }
-    return offset == call->scan.last;
+    return offset == self->wanted;
 }
 
 static jet_done_fn searched;
@@ -193,49 +211,51 @@ static void search(struct jet_call *call, Railgun__Start__At at, uint64_t number
 
 static void searched(struct jet_call *call, const struct gateway_answer *answer)
 {
+    struct search *self = jet_state(call, &job);
     uint64_t next = read_ok_view(answer->body).next_offset;
-    for (struct record_walk walk = record_walk_of(answer); record_walk_next(&walk);
-         call->scan.count++) {
-        call->offset = walk.offset;
+    for (struct record_walk walk = record_walk_of(answer); record_walk_next(&walk); self->seen++) {
+        self->copy = walk.offset;
         if (copy_answer(call, &walk.record)) {
             return;
         }
     }
     if (answer->error != 0) {
-        call->scan.done(call, answer);
+        self->done(call, answer);
     } else if (next < read_ok_view(answer->body).end_offset) {
         search(call, RAILGUN__START__AT__AT_OFFSET, next);
-    } else if (call->scan.count >= NEWEST_COUNT && call->scan.retries++ == 0) {
+    } else if (self->seen >= NEWEST_COUNT && !self->reads_all) {
+        self->reads_all = true;
         search(call, RAILGUN__START__AT__AT_FIRST, 0);
     } else {
-        call->scan.done(call, &(struct gateway_answer){.error = ERR_OUT_OF_RANGE});
+        self->done(call, &(struct gateway_answer){.error = ERR_OUT_OF_RANGE});
     }
 }
 
 /* The queue has had other IDs at the sites from which a mirror has copied it. */
 static void queue_described(struct jet_call *call, const struct gateway_answer *answer)
 {
+    struct search *self = jet_state(call, &job);
     if (answer->error != 0) {
-        call->scan.done(call, answer);
+        self->done(call, answer);
         return;
     }
     struct stream_info_view queue = stream_info_view(describe_ok_view(answer->body).stream);
-    buf_append(&call->info, copy_info_view(queue.copy).ancestors);
-    buf_append(&call->info, copy_info_view(queue.copy).source_id);
+    buf_append(&self->queue_ids, copy_info_view(queue.copy).ancestors);
+    buf_append(&self->queue_ids, copy_info_view(queue.copy).source_id);
     search(call, RAILGUN__START__AT__AT_LAST_N, NEWEST_COUNT);
 }
 
 bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done)
 {
+    struct search *self = jet_state(call, &job);
     const struct catalog_stream *queue = jet_find_stream(call->jet, buf_span(&call->stream));
     if (queue == NULL || dead_of(call->jet, queue->name) == NULL) {
         return false;
     }
     LOCAL_BUF(body);
-    buf_set(&call->info, uuid_span(&queue->id));
-    call->scan.done = done;
-    call->scan.count = call->scan.retries = 0;
-    call->scan.last = offset;
+    buf_set(&self->queue_ids, uuid_span(&queue->id));
+    self->done = done;
+    self->wanted = offset;
     VIEW_WRITE(&body, describe, .kind = RAILGUN__KIND__KIND_STREAM, .name = queue->name);
     jet_ask_own(call, BODY(DESCRIBE), buf_span(&body), queue_described);
     return true;
@@ -243,10 +263,10 @@ bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done)
 
 void jet_dead_remove_found(struct jet_call *call, jet_done_fn *done)
 {
+    const struct search *self = jet_state(call, &job);
     LOCAL_BUF(body);
     name_append(&body, REMOVE__STREAM, buf_span(&call->stream));
-    VIEW_WRITE(
-        &body, remove,
-        WITH_MESSAGE(ranges, offset_range, WITH(first, call->offset), WITH(last, call->offset)));
+    VIEW_WRITE(&body, remove,
+               WITH_MESSAGE(ranges, offset_range, WITH(first, self->copy), WITH(last, self->copy)));
     jet_ask_own(call, BODY(REMOVE), buf_span(&body), done);
 }

@@ -2,7 +2,6 @@
 #include "frontd/jetstream/private.h"
 
 #include "common/base/err.h"
-#include "common/base/json.h"
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
 
@@ -10,35 +9,40 @@
 
 enum { BATCH_BYTES_DEFAULT = 64 << 20, US_DIGITS = 6 };
 
-static void json_answer(struct jet_call *call, const struct record_walk *walk)
+static void get_release(void *state)
 {
-    struct buf *out = &call->data;
+    struct jet_get *self = state;
+    buf_release(&self->subjects);
+    buf_release(&self->matchers);
+}
+
+static const struct jet_job job = {sizeof(struct jet_get), get_release};
+
+static void json_answer(struct jet_call *call, const struct jet_get *self,
+                        const struct record_walk *walk)
+{
+    LOCAL_JSON(out);
     struct span headers = jet_headers_of(call->jet, buf_span(&call->stream), &walk->record, "");
     LOCAL_BUF(stream);
     jet_show_name(&stream, buf_span(&call->stream), false);
-    buf_append_text(out, "{\"message\":{\"subject\":");
-    json_quoted(out, jet_subject_of(&walk->record, buf_span(&stream)));
-    buf_printf(out, ",\"seq\":%" PRIu64, walk->offset);
-    if (headers.size != 0 && !call->get->omits_headers) {
-        buf_append_text(out, ",\"hdrs\":\"");
-        json_base64(out, headers);
-        buf_append_byte(out, '"');
+    JSON_OBJECT (&out, "message") {
+        json_put_text(&out, "subject", jet_subject_of(&walk->record, buf_span(&stream)));
+        json_put_number(&out, "seq", walk->offset);
+        if (headers.size != 0 && !self->omits_headers) {
+            json_put_base64(&out, "hdrs", headers);
+        }
+        json_put_base64(&out, "data", walk->record.payload);
+        jet_time_put(&out, "time", walk->ts_us);
     }
-    buf_append_text(out, ",\"data\":\"");
-    json_base64(out, walk->record.payload);
-    buf_append_text(out, "\",\"time\":\"");
-    jet_time_append(out, walk->ts_us);
-    buf_append_text(out, "\"}}");
     call->is_counted = false; /* no advisory may show a message */
-    buf_reset(&call->items);  /* it is no list */
-    jet_info_done(call);
+    jet_answer(call, &out);
 }
 
 static void got(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct record_walk walk = record_walk_of(answer);
     if (answer->error == 0 && record_walk_next(&walk)) {
-        (call->is_direct ? jet_direct_send : json_answer)(call, &walk);
+        (call->is_direct ? jet_direct_send : json_answer)(call, jet_state(call, &job), &walk);
     } else if (answer->error == ERR_OUT_OF_RANGE || !jet_has_failed(call, answer)) {
         jet_refuse(call, JET_NO_MESSAGE, "no message found");
     }
@@ -46,32 +50,33 @@ static void got(struct jet_call *call, const struct gateway_answer *answer)
 
 static void got_at(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct jet_get *self = jet_state(call, &job);
     static const struct gateway_answer none = {.error = ERR_OUT_OF_RANGE};
-    if (answer->error != 0 || call->scan.last == call->offset) {
+    if (answer->error != 0 || call->scan.last == self->from) {
         got(call, answer);
-    } else if (!jet_retention_is_acked(call) || !jet_dead_find(call, call->offset, got)) {
+    } else if (!jet_retention_is_acked(call) || !jet_dead_find(call, self->from, got)) {
         got(call, &none);
     }
 }
 
 static void search(struct jet_call *call)
 {
-    const struct jet_get *self = call->get;
+    const struct jet_get *self = jet_state(call, &job);
     struct rules_wish reading = {ACCESS_SUB, RULES_STREAM, buf_span(&call->stream), {0}};
-    call->scan.is_subject = true;
-    call->scan.needs_one = self->kind < GET_BATCH;
-    call->offset = self->from;
+    struct jet_scan_options one = {.from = self->from,
+                                   .filter = buf_span(&self->matchers),
+                                   .is_subject = true,
+                                   .needs_one = true};
     if (self->kind == GET_MULTI) {
-        jet_direct_multi(call);
+        jet_direct_multi(call, self);
     } else if (self->kind == GET_LAST) {
-        jet_last_find(call, self->from, buf_span(&call->items), got);
+        jet_last_find(call, got, one);
     } else if (self->kind != GET_BATCH) {
-        jet_scan(call, self->from, buf_span(&call->items), false,
-                 self->kind == GET_AT ? got_at : got);
+        jet_scan(call, self->kind == GET_AT ? got_at : got, one);
     } else if (auth_may(call->jet->session, &reading)) { /* counting needs no right */
-        jet_direct_batch(call);
+        jet_direct_batch(call, self);
     } else { /* the session refuses this, and logs it */
-        jet_scan(call, 0, span_of(""), false, got);
+        JET_SCAN(call, got, .from = 0);
     }
 }
 
@@ -79,15 +84,16 @@ static void search(struct jet_call *call)
 
 static void time_found(struct jet_call *call, const struct gateway_answer *answer)
 {
+    struct jet_get *self = jet_state(call, &job);
     if (jet_has_failed(call, answer)) {
         return;
     }
     uint64_t offset = read_ok_view(answer->body).base_offset;
-    if (call->get->kind != GET_MULTI) {
-        call->get->from = offset;
+    if (self->kind != GET_MULTI) {
+        self->from = offset;
         search(call);
     } else if (offset > 1) {
-        call->get->up_to = offset - 1;
+        self->up_to = offset - 1;
         search(call);
     } else {
         jet_send_status(call->jet, buf_span(&call->reply), "404 No Results");
@@ -117,35 +123,35 @@ static void time_find(struct jet_call *call, struct span time)
 /* --- the request --- */
 
 /* A subject that is not valid has no messages, so it is left out. */
-static void subject_add(struct jet_call *call, struct span subject)
+static void subject_add(struct jet_get *self, struct span subject)
 {
-    size_t size = call->items.size;
-    buf_append_text(&call->items, size != 0 ? " " : "");
-    if (!jet_matcher_append(&call->items, subject)) {
-        call->items.size = size;
+    size_t size = self->matchers.size;
+    buf_append_text(&self->matchers, size != 0 ? " " : "");
+    if (!jet_matcher_append(&self->matchers, subject)) {
+        self->matchers.size = size;
         return;
     }
-    call->get->has_comma |= span_find(subject, ',') != subject.size;
-    if (call->get->kind == GET_MULTI) {
-        buf_append(&call->spec, subject);
-        buf_append_byte(&call->spec, ' ');
+    self->has_comma |= span_find(subject, ',') != subject.size;
+    if (self->kind == GET_MULTI) {
+        buf_append(&self->subjects, subject);
+        buf_append_byte(&self->subjects, ' ');
     }
 }
 
 /* Returns false if it is no array of texts. */
-static bool subjects_read(struct jet_call *call, struct span array)
+static bool subjects_read(struct jet_get *self, struct span array)
 {
     LOCAL_TEXTS(subjects);
     bool is_valid = jet_texts_read(&subjects, array, false);
     for (size_t i = 0; i < subjects.count; i++) {
-        call->get->kind = GET_MULTI;
-        subject_add(call, subjects.items[i]);
+        self->kind = GET_MULTI;
+        subject_add(self, subjects.items[i]);
     }
     return is_valid;
 }
 
 /* Check the type of a member, and take the subjects of multi_last. */
-static bool member_read(struct jet_call *call, const struct jet_field *member)
+static bool member_read(struct jet_get *self, const struct jet_field *member)
 {
     struct span name = member->name;
     uint64_t number = 0;
@@ -163,7 +169,7 @@ static bool member_read(struct jet_call *call, const struct jet_field *member)
     if (span_is(name, "last_by_subj") || span_is(name, "next_by_subj")) {
         return member->text.size != 0;
     }
-    return !span_is(name, "multi_last") || subjects_read(call, member->json);
+    return !span_is(name, "multi_last") || subjects_read(self, member->json);
 }
 
 /* Numbers beyond any stream's end stay beyond it. */
@@ -176,14 +182,14 @@ static uint64_t sequence_of(const struct jet_object *request, const char *name)
 /* Returns false after a refusal. */
 static bool request_read(struct jet_call *call, struct jet_object *request, struct span json)
 {
-    struct jet_get *self = call->get;
+    struct jet_get *self = jet_state(call, &job);
     if (!jet_request_read(call, request, json,
                           "seq last_by_subj next_by_subj batch max_bytes start_time multi_last "
                           "up_to_seq up_to_time no_hdr")) {
         return false;
     }
     for (size_t i = 0; i < request->count; i++) {
-        if (!member_read(call, &request->members[i])) {
+        if (!member_read(self, &request->members[i])) {
             jet_refuse(call, JET_BAD_JSON, "invalid JSON: a member has the wrong type");
             return false;
         }
@@ -191,16 +197,16 @@ static bool request_read(struct jet_call *call, struct jet_object *request, stru
     self->from = sequence_of(request, "seq");
     self->up_to = sequence_of(request, "up_to_seq");
     self->batch = jet_number(request, "batch");
-    self->bytes_left = jet_number(request, "max_bytes");
+    self->bytes_max = jet_number(request, "max_bytes");
     self->omits_headers = jet_flag(request, "no_hdr");
     return true;
 }
 
 /* `key` is the end of the request's own subject. Returns NULL, or the reason for a refusal. */
-static const char *problem_of(const struct jet_call *call, const struct jet_object *request,
+static const char *problem_of(struct jet_call *call, const struct jet_object *request,
                               struct span key)
 {
-    const struct jet_get *self = call->get;
+    const struct jet_get *self = jet_state(call, &job);
     int lasts = (key.size != 0) + (jet_text(request, "last_by_subj").size != 0);
     int subjects =
         lasts + (jet_text(request, "next_by_subj").size != 0) + (self->kind == GET_MULTI);
@@ -210,14 +216,14 @@ static const char *problem_of(const struct jet_call *call, const struct jet_obje
     if (call->is_direct) {
         return subjects + starts == 0 ? "Empty Request" : conflicts ? "Bad Request" : NULL;
     }
-    bool wants_many = self->batch != 0 || self->bytes_left != 0 || self->kind == GET_MULTI;
+    bool wants_many = self->batch != 0 || self->bytes_max != 0 || self->kind == GET_MULTI;
     return subjects + starts == 0 || conflicts || wants_many ? "bad request" : NULL;
 }
 
 /* Choose the kind for a request with at most one subject. Returns false after a refusal. */
 static bool subject_read(struct jet_call *call, const struct jet_object *request, struct span key)
 {
-    struct jet_get *self = call->get;
+    struct jet_get *self = jet_state(call, &job);
     struct span last = key.size != 0 ? key : jet_text(request, "last_by_subj");
     struct span subject = last.size != 0 ? last : jet_text(request, "next_by_subj");
     self->kind = last.size != 0                         ? GET_LAST
@@ -227,10 +233,10 @@ static bool subject_read(struct jet_call *call, const struct jet_object *request
     if (subject.size == 0 || (last.size == 0 && span_is(subject, ">"))) {
         return true; /* also records without a key */
     }
-    subject_add(call, subject);
-    if (call->items.size == 0) {
+    subject_add(self, subject);
+    if (self->matchers.size == 0) {
         jet_refuse(call, JET_NO_MESSAGE, "no message found");
-    } else if (self->has_comma && topic_has_wildcard(buf_span(&call->items))) {
+    } else if (self->has_comma && topic_has_wildcard(buf_span(&self->matchers))) {
         jet_refuse(call, JET_REFUSED, "a subject with a wildcard and a comma" JET_UNSUPPORTED);
     } else {
         return true;
@@ -241,16 +247,16 @@ static bool subject_read(struct jet_call *call, const struct jet_object *request
 void jet_get(struct jet_call *call, struct span json, struct span subject)
 {
     LOCAL_OBJECT(request);
-    struct jet_get *self = call->get = gateway_new_array(&call->inner, 1, sizeof(*self));
+    struct jet_get *self = jet_state(call, &job);
     if (call->reply.size == 0 || !request_read(call, &request, json)) {
         return;
     }
     const char *problem = problem_of(call, &request, subject);
     struct span time = jet_text(&request, self->kind == GET_MULTI ? "up_to_time" : "start_time");
-    self->bytes_left = self->bytes_left != 0 ? self->bytes_left : BATCH_BYTES_DEFAULT;
+    self->bytes_max = self->bytes_max != 0 ? self->bytes_max : BATCH_BYTES_DEFAULT;
     if (problem != NULL) {
         jet_refuse(call, JET_BAD_REQUEST, problem);
-    } else if (self->kind == GET_MULTI && call->items.size == 0) {
+    } else if (self->kind == GET_MULTI && self->matchers.size == 0) {
         jet_send_status(call->jet, buf_span(&call->reply), "404 No Results");
     } else if (self->kind != GET_MULTI && !subject_read(call, &request, subject)) {
         return;

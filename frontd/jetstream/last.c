@@ -6,9 +6,19 @@
 
 enum { STRIDE_GROWTH = 4 };
 
+struct search {
+    jet_done_fn *done;
+    uint64_t end;       /* the stream's next offset at the first step */
+    uint64_t found;     /* the highest match so far */
+    uint64_t none_from; /* no record from here on has matched */
+    uint64_t asked;     /* where the current step began */
+};
+
+static const struct jet_job job = {sizeof(struct search), NULL};
+
 static void probed(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct jet_last *self = &call->last;
+    struct search *self = jet_state(call, &job);
     if (self->end == 0) {
         self->end = self->none_from = call->scan.end;
     }
@@ -29,15 +39,20 @@ static void probed(struct jet_call *call, const struct gateway_answer *answer)
         self->asked = self->found;
         jet_scan_repeat(call, self->asked);
     } else { /* it was removed meanwhile */
-        *self = (struct jet_last){.done = self->done};
+        *self = (struct search){.done = self->done};
         jet_scan_repeat(call, 0);
     }
 }
 
-void jet_last_find(struct jet_call *call, uint64_t from, struct span filter, jet_done_fn *done)
+void jet_last_find(struct jet_call *call, jet_done_fn *done, struct jet_scan_options options)
 {
-    bool is_by_key = jet_scan_is_by_key(call, filter); /* then logd knows the last one */
-    call->last = (struct jet_last){.done = done};
-    call->scan.needs_one = true;
-    jet_scan(call, from, filter, is_by_key, is_by_key ? done : probed);
+    options.needs_one = true;
+    options.is_last_per_key = jet_scan_is_by_key(&options); /* then logd knows the last one */
+    if (options.is_last_per_key) {
+        jet_scan(call, done, options);
+    } else {
+        struct search *self = jet_state(call, &job);
+        *self = (struct search){.done = done};
+        jet_scan(call, probed, options);
+    }
 }

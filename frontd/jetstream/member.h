@@ -189,9 +189,10 @@ bool jet_is_bound(struct span info, const struct jet_member *member);
 /* The group's counts, or else an estimate. `member` may be NULL. */
 struct group_counts_view jet_counts_of(const struct group_info_view *info,
                                        const struct jet_member *member);
-/* Append members that tell of a pause, and a comma. */
-void jet_pause_append(struct buf *out, struct span spec, bool is_group_paused);
+/* Write the members that tell of a pause. */
+void jet_pause_put(struct json_writer *out, struct span spec, bool is_group_paused);
 void jet_consumer_info(struct jet_call *call, struct span json);
+void jet_consumer_info_of_reset(struct jet_call *call, uint64_t sequence);
 /* The same, from the answer to jet_consumer_describe on. */
 void jet_consumer_described(struct jet_call *call, const struct gateway_answer *answer);
 
@@ -246,8 +247,8 @@ void jet_channel_close(struct jet_member *self, bool is_open);
 void jet_channel_lost(struct jet_member *self, int error, struct span detail, bool is_open);
 /* Has it a channel to the stream's leader? */
 bool jet_member_is_attached(struct jet_member *self);
-/* Answer a second request to create the group of this new member. Set call->spec. */
-void jet_member_create_too(struct jet_call *call, struct jet_member *member);
+/* Answer a second request to create the group of this new member, with this GroupSpec. */
+void jet_member_create_too(struct jet_call *call, struct jet_member *member, struct span spec);
 /* Close the channel, end all pulls with this status (NULL: none), and free the member. */
 void jet_member_end(struct jet_member *self, const char *status);
 

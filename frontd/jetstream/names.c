@@ -1,8 +1,6 @@
 /* names: the names of streams and consumers, native and as shown, and what has such a name. */
 #include "frontd/jetstream/private.h"
 
-#include "common/base/json.h"
-
 #include "frontd/catalog/peers.h"
 
 const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name)
@@ -69,10 +67,16 @@ struct jet_member *jet_member_find(struct jet *jet, struct span stream, struct s
     return hash_get(jet->members, buf_span(&key));
 }
 
-void jet_domain_append(struct buf *out, const struct frontd *frontd)
+void jet_name_put(struct json_writer *out, const char *member, struct span name, bool is_group)
+{
+    LOCAL_BUF(shown);
+    jet_show_name(&shown, name, is_group);
+    json_put_text(out, member, buf_span(&shown));
+}
+
+void jet_domain_put(struct json_writer *out, const struct frontd *frontd)
 {
     if (frontd->settings->nats_domain[0] != '\0') {
-        buf_append_text(out, ",\"domain\":");
-        json_quoted(out, span_of(frontd->settings->nats_domain));
+        json_put_string(out, "domain", frontd->settings->nats_domain);
     }
 }

@@ -3,11 +3,11 @@
  *
  * A file calls only the files that come before it in this list:
  *
- *   names index events announcer advisory audit changes call records dead   this header
- *   retention rights wishes publish direct get remove subjects totals       this header
- *   account checks replicas                                                 this header
- *   settings info reset copies pace samples deliver channel member acks     member.h
- *   consumers streams api jetstream                                         the requests */
+ *   state names index events announcer advisory audit changes call records   this header
+ *   scan last dead retention rights wishes publish direct get remove         this header, scan.h
+ *   subjects totals account checks replicas stream_info                      this header
+ *   settings info reset copies pace samples deliver channel member acks      member.h
+ *   consumers streams lists api jetstream                                    the requests */
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
 #define FRONTD_JETSTREAM_PRIVATE_H
 
@@ -18,6 +18,7 @@
 #include "frontd/gateway/walk.h"
 #include "frontd/jetstream/jetstream.h"
 #include "frontd/jetstream/publish.h"
+#include "frontd/jetstream/scan.h"
 #include "frontd/switch/screen.h"
 
 #define JET_DELETED   "409 Consumer Deleted"
@@ -76,12 +77,10 @@ struct jet {
     struct buf headers; /* scratch */
 };
 
-struct jet_call;
 struct jet_member;
-typedef void jet_done_fn(struct jet_call *call, const struct gateway_answer *answer);
 
 /* A request of the client, or some work of ours, as a chain of frames. It ends when a step returns
- * without jet_ask. */
+ * without jet_ask. What only one job needs is in that job's state. */
 struct jet_call {
     struct gateway_call inner;
     struct jet *jet;
@@ -90,73 +89,29 @@ struct jet_call {
     struct buf reply;  /* the subject for the answer; empty: none */
     struct buf stream;
     struct buf group;
-    struct buf items; /* what is left of a list */
-    struct buf data;  /* the part of the answer that is known */
-    struct buf info;  /* a GroupInfo */
-    struct buf spec;  /* the GroupSpec that the client wants */
-    uint64_t offset;  /* of the wanted record, or of a page of subjects */
-    uint32_t count;
     uint32_t channel; /* of the member that waits for the end of this call */
-    void (*describe_item)(struct jet_call *call, struct span json); /* NULL: it is no list */
-    bool lists_groups;
-    bool is_reset;    /* of a consumer, to `offset` */
-    bool is_repeated; /* the stream to be created existed already */
     bool is_direct;   /* the client takes any payload for a value, so errors are statuses */
     bool is_counted;  /* its answer counts as one of the API */
-    struct buf audit; /* the advisory about it, up to the answer; empty: nobody wants it */
-    struct jet_get *get;
-    struct jet_usage *usage;
-    bool has_dead; /* the stream's NAME-dead is to be purged or deleted, too */
-    struct jet_scan {
-        jet_done_fn *done;
-        /* Not NULL: it gets each record, and returns false to end the scan. */
-        bool (*take)(struct jet_call *call, const struct record_walk *walk);
-        uint64_t before;       /* not 0: it ends with the page that reaches this offset, */
-        uint64_t count_max;    /* or this count, */
-        uint32_t pages_left;   /* or after so many pages */
-        struct buf read;       /* Read without `start` */
-        uint64_t end;          /* the stream's next offset when the scan began */
-        uint64_t count;        /* of matching records */
-        uint64_t first;        /* offset of the first one */
-        uint64_t last;         /* offset of the last one, unless `only_counts` */
-        struct hash *subjects; /* not NULL: it gets a struct jet_subject for each key */
-        struct buf offsets;    /* uint64_t for each of them, if `keeps_offsets` */
-        uint64_t from;         /* of the open Read */
-        uint64_t bytes;        /* of the matching records, or of `subjects` */
-        uint64_t bytes_max;    /* beyond it, the scan fails; 0: no limit */
-        uint64_t until_ms;     /* then the scan fails; 0: never */
-        uint64_t last_before;  /* as in Read */
-        uint64_t gaps_left;    /* not 0: it only lists so many removed offsets in `data` */
-        uint32_t retries;
-        uint32_t laps;    /* how often `end` has moved */
-        bool only_counts; /* level 4: logd sends no records */
-        bool is_own;      /* it serves a consumer that the user may use: `sub` is not needed */
-        bool is_subject;  /* the filter is one matcher, even if it has a comma */
-        bool keeps_offsets;
-        bool needs_one; /* it ends at the first match */
-    } scan;
-    struct jet_last {
-        jet_done_fn *done;
-        uint64_t end;       /* the stream's next offset at the first step */
-        uint64_t found;     /* the highest match so far */
-        uint64_t none_from; /* no record from here on has matched */
-        uint64_t asked;     /* where the current step began */
-    } last;
-    struct jet_census { /* of scan.subjects */
-        jet_done_fn *done;
-        struct buf filter;
-        struct jet_subject *current;
-        size_t cursor;
-        uint64_t total;    /* of all subjects; 0: not known */
-        uint64_t until_ms; /* for all totals of a list */
-    } census;
-    bool wants_deleted; /* the request has deleted_details */
+    /* Not NULL: the names are those of an item of a list, which gets the answer; or NULL if the
+     * item no longer exists. */
+    void (*take_item)(struct jet_call *call, const struct json_writer *members);
+    uint64_t counts_until_ms; /* then it waits for no more slow counts; 0: none has begun */
+    uint64_t collected_bytes; /* memory for what its job has taken from scans */
+    struct jet_scan scan;
+    struct jet_state *states;
 };
 
-struct jet_subject {
-    uint64_t count;
-    char name[];
+/* --- state.c --- */
+/* A kind of work that takes several steps. Its file has one such constant. */
+struct jet_job {
+    size_t size;                  /* of its state */
+    void (*release)(void *state); /* may be NULL */
 };
+/* The state of a job in this call. It begins zeroed, and ends with the call. */
+void *jet_state(struct jet_call *call, const struct jet_job *job);
+void jet_states_release(struct jet_call *call);
+/* A copy that ends with the call. */
+struct span jet_keep(struct jet_call *call, struct span bytes);
 
 /* --- call.c --- */
 struct jet_call *jet_call_new(struct jet *jet, struct span reply);
@@ -186,9 +141,10 @@ void jet_refuse(struct jet_call *call, enum jet_code code, const char *text);
 bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer);
 /* Refuses the request and returns true, if its stream is offline. */
 bool jet_refuse_offline(struct jet_call *call);
-/* Answer with call->data, or go on with the next item of a list. */
-void jet_info_done(struct jet_call *call);
-void jet_deleted(struct jet_call *call, const struct gateway_answer *answer);
+/* Send an object with these members, or add it to the list. */
+void jet_answer(struct jet_call *call, const struct json_writer *members);
+/* A last step: answer with "success", or with the error. */
+void jet_confirm(struct jet_call *call, const struct gateway_answer *answer);
 /* Read a request that may have these members. Returns false after a refusal. */
 bool jet_request_read(struct jet_call *call, struct jet_object *request, struct span json,
                       const char *names);
@@ -212,8 +168,10 @@ bool jet_has_level(const struct jet *self, uint32_t level);
 /* Does the level allow tables and removing single records, or will it be raised for them? */
 bool jet_has_tables(const struct jet *self);
 
-/* Append the member "domain" with a comma before it, if there is a domain. */
-void jet_domain_append(struct buf *out, const struct frontd *frontd);
+/* Write a name as it is shown. */
+void jet_name_put(struct json_writer *out, const char *member, struct span name, bool is_group);
+/* Write the member "domain", if there is a domain. */
+void jet_domain_put(struct json_writer *out, const struct frontd *frontd);
 
 /* --- index.c --- */
 struct jetstream *jet_index_new(struct frontd *frontd, struct owner *owner, jet_attach_fn *attach);
@@ -233,8 +191,9 @@ bool jet_may_request(const struct jet *self, const char *words, struct span show
 bool jet_names_are_exact(const struct jet *self, struct span names, size_t words_max);
 /* May it replace all messages: may it purge the stream, or publish to all its subjects? */
 bool jet_may_roll_up(const struct jet *self, struct span stream);
-/* call->info is the filter in the request's subject. Returns false after a refusal. */
-bool jet_consumer_agrees(struct jet_call *call, struct span json, bool is_durable);
+/* `filter` is that in the request's subject. Returns false after a refusal. */
+bool jet_consumer_agrees(struct jet_call *call, struct span json, struct span filter,
+                         bool is_durable);
 
 /* --- wishes.c --- */
 /* Also fills jet->headers, for batch_append. `self` is zeroed. */
@@ -247,38 +206,29 @@ struct span jet_subject_of(const struct batch_record *record, struct span shown_
  * result is in jet->headers. */
 struct span jet_headers_of(struct jet *jet, struct span stream, const struct batch_record *record,
                            const char *more);
-/* Read the call's stream from an offset (0: the first) to its end, and fill call->scan. */
-void jet_scan(struct jet_call *call, uint64_t from, struct span filter, bool is_last_per_key,
-              jet_done_fn *done);
-/* Begin the same scan again. */
-void jet_scan_repeat(struct jet_call *call, uint64_t from);
-/* Does the filter of the call's scan name only one subject? */
-bool jet_scan_is_by_key(const struct jet_call *call, struct span filter);
 
 /* --- last.c --- */
 /* Like jet_scan, but only for scan.last. The answer has that record. */
-void jet_last_find(struct jet_call *call, uint64_t from, struct span filter, jet_done_fn *done);
+void jet_last_find(struct jet_call *call, jet_done_fn *done, struct jet_scan_options options);
 
 /* --- direct.c and get.c --- */
-/* A request for messages. call->spec has its subjects, and call->items their matchers, both with
- * spaces between them. */
+/* A request for messages. */
 struct jet_get {
     enum { GET_AT, GET_NEXT, GET_LAST, GET_BATCH, GET_MULTI } kind;
     uint64_t from;
     uint64_t up_to; /* 0: no limit */
     uint64_t batch; /* 0: no limit */
-    uint64_t bytes_left;
+    uint64_t bytes_max;
     bool omits_headers;
-    uint64_t sent;
-    uint64_t last; /* offset that was sent */
-    uint64_t pending;
-    bool has_comma;           /* in a subject, so logd's filter is too wide */
-    bool reads_history;       /* for the keys in call->data, whose last records are too new */
-    struct jet_newest **next; /* GET_MULTI: `pending` of them are left to send */
+    struct buf subjects; /* GET_MULTI: with a space after each */
+    struct buf matchers; /* for all subjects, with spaces between them */
+    bool has_comma;      /* in a subject, so logd's filter is too wide */
 };
-void jet_direct_send(struct jet_call *call, const struct record_walk *walk);
-void jet_direct_batch(struct jet_call *call);
-void jet_direct_multi(struct jet_call *call);
+/* `get` lasts as long as the call. */
+void jet_direct_send(struct jet_call *call, const struct jet_get *get,
+                     const struct record_walk *walk);
+void jet_direct_batch(struct jet_call *call, const struct jet_get *get);
+void jet_direct_multi(struct jet_call *call, const struct jet_get *get);
 void jet_get(struct jet_call *call, struct span json, struct span subject);
 
 /* --- remove.c --- */
@@ -287,21 +237,30 @@ void jet_message_delete(struct jet_call *call, struct span json);
 
 /* --- totals.c --- */
 struct jet_totals *jet_totals_new(struct owner *owner);
-/* Find census.total for the StreamInfo in call->info. May call `done` at once. */
-void jet_total_find(struct jet_call *call, jet_done_fn *done);
+/* Find the number of subjects for a StreamInfo. May call `done` at once. */
+void jet_total_find(struct jet_call *call, struct span stream_info, jet_done_fn *done);
+uint64_t jet_total_found(struct jet_call *call); /* 0: it is not known */
 
 /* --- subjects.c --- */
 /* Count the records of each subject that matches the request's subjects_filter. */
 void jet_subjects_count(struct jet_call *call, const struct jet_object *request, jet_done_fn *done);
-/* Append the wanted page as the last member of a stream's `state`, and close that object. */
-void jet_subjects_append(struct jet_call *call);
+/* Write the wanted page, unless it is empty; and the members that say which page it is. */
+void jet_subjects_put(struct json_writer *out, struct jet_call *call);
+void jet_subjects_put_range(struct json_writer *out, struct jet_call *call);
+
+/* --- stream_info.c --- */
+void jet_stream_info(struct jet_call *call, struct span json);
+void jet_stream_info_of_change(struct jet_call *call, bool did_create);
+
+/* --- lists.c: the consumers of the call's stream, or else the streams --- */
+void jet_list_names(struct jet_call *call, struct span json);
+void jet_list_infos(struct jet_call *call, struct span json);
 
 /* --- api.c, streams.c and consumers.c --- */
 /* `subject` is what follows "$JS.". */
 void jet_api(struct jet *self, struct span subject, const struct nats_message *message);
 void jet_stream_create(struct jet_call *call, struct span json);
 void jet_stream_update(struct jet_call *call, struct span json);
-void jet_stream_info(struct jet_call *call, struct span json);
 void jet_stream_delete(struct jet_call *call, struct span json);
 void jet_consumer_create(struct jet_call *call, struct span json);
 void jet_consumer_pause(struct jet_call *call, struct span json);
@@ -328,10 +287,12 @@ bool jet_replicas_choose(struct jet_call *call, struct buf *config, bool is_upda
                          struct jet_replicas *ret_replicas);
 /* The num_replicas that a consumer of the call's stream shows for this stored one. */
 uint64_t jet_consumer_replicas(const struct jet_call *call, uint64_t stored);
-/* Append its configuration to call->data, with that number. */
-void jet_consumer_config(struct jet_call *call, struct span name, struct span spec);
-/* Append a comma and the member "cluster" to call->data. */
-void jet_replicas_append(struct jet_call *call, const struct stream_info_view *info);
+/* Write its member "config", with that number. */
+void jet_consumer_config_put(struct json_writer *out, const struct jet_call *call, struct span name,
+                             struct span spec);
+/* Write the member "cluster". */
+void jet_replicas_put(struct json_writer *out, const struct jet_call *call,
+                      const struct stream_info_view *info);
 void jet_stream_describe(struct jet_call *call, jet_done_fn *done);
 /* For a stream or a consumer, which have the same leader. */
 void jet_step_down(struct jet_call *call, struct span json);
@@ -355,7 +316,8 @@ void jet_dead_ensure(struct jet_call *call, bool updates, jet_done_fn *done);
 void jet_dead_check(struct jet_member *member);
 /* Send a Delete or a Purge. */
 void jet_dead_remove(struct jet_call *call, uint32_t type, jet_done_fn *done);
-/* Look there for a record of the queue, and answer like a Read. Returns false if it cannot. */
+/* Look there for a record of the queue, and answer like a Read. Returns false if it cannot.
+ * A call does that at most once. */
 bool jet_dead_find(struct jet_call *call, uint64_t offset, jet_done_fn *done);
 /* Remove the record that jet_dead_find has found. */
 void jet_dead_remove_found(struct jet_call *call, jet_done_fn *done);
@@ -395,8 +357,8 @@ void jet_audit_end(struct jet_call *call, struct span answer, bool is_error);
 void jet_changes_follow(struct jetstream *shared, struct owner *owner);
 
 /* --- advisory.c --- */
-/* Begin the object of an advisory. */
-void jet_advisory_begin(struct buf *out, const struct frontd *frontd, const char *type);
+/* Write the members that all advisories have. */
+void jet_advisory_put(struct json_writer *out, const struct frontd *frontd, const char *type);
 struct jet_about {
     struct span namespace_;
     struct span stream;
@@ -406,7 +368,7 @@ struct jet_about {
 };
 /* `word` is that of the subject. `type` lacks "stream_" or "consumer_". `more` are members. */
 void jet_announce(struct jetstream *shared, struct jet_about about, const char *word,
-                  const char *type, const char *more);
+                  const char *type, const struct json_writer *more);
 void jet_announce_action(struct jetstream *shared, struct jet_about about,
                          enum catalog_action action);
 /* The same, if the member is a consumer that the catalogue does not have. */

@@ -84,11 +84,12 @@ static void result_tell(struct jet *self, const struct gateway_results *result, 
         return;
     }
     if (start->size == 0) {
-        buf_append_text(start, "{\"stream\":\"");
-        jet_show_name(start, result->stream, false);
-        buf_append_byte(start, '"');
-        jet_domain_append(start, self->frontd);
-        buf_append_text(start, ",\"seq\":");
+        LOCAL_JSON(members);
+        jet_name_put(&members, "stream", result->stream, false);
+        jet_domain_put(&members, self->frontd);
+        json_put_name(&members, span_of("seq"));
+        buf_append_byte(start, '{'); /* by hand, because each record takes this path */
+        buf_append(start, json_written(&members));
     }
     size_t size = start->size;
     json_unsigned(start, result->offset);

@@ -7,6 +7,28 @@
 
 enum { RETRIES_MAX = 200, RETRY_MS = 25 };
 
+struct removal {
+    uint64_t count;  /* of the messages that are gone */
+    uint64_t offset; /* of the one message to delete */
+    /* A Remove: */
+    struct buf choice; /* its fields that say what to remove */
+    struct buf resume;
+    unsigned retries;
+    jet_done_fn *done;
+    /* A Purge: */
+    bool is_repeated; /* up to the stream's end */
+    bool has_dead;    /* NAME-dead is purged, too */
+};
+
+static void removal_release(void *state)
+{
+    struct removal *self = state;
+    buf_release(&self->choice);
+    buf_release(&self->resume);
+}
+
+static const struct jet_job job = {sizeof(struct removal), removal_release};
+
 /* Returns false after a refusal. */
 static bool may_remove(struct jet_call *call, const char *denial, enum jet_code code,
                        const char *text)
@@ -27,34 +49,36 @@ static bool may_remove(struct jet_call *call, const char *denial, enum jet_code 
 
 static jet_done_fn removed;
 
-/* call->spec says what to remove, and call->scan.read where to resume. */
 static void remove_ask(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct removal *self = jet_state(call, &job);
     LOCAL_BUF(body);
     (void) answer;
     VIEW_WRITE(&body, remove, WITH(stream, buf_span(&call->stream)),
-               .resume = buf_span(&call->scan.read));
-    buf_append(&body, buf_span(&call->spec));
+               .resume = buf_span(&self->resume));
+    buf_append(&body, buf_span(&self->choice));
     jet_ask(call, 0, BODY(REMOVE), buf_span(&body), removed);
 }
 
 static void removed(struct jet_call *call, const struct gateway_answer *answer)
 {
+    struct removal *self = jet_state(call, &job);
     struct remove_ok_view ok = remove_ok_view(answer->error == 0 ? answer->body : span_of(""));
-    call->scan.count += ok.removed;
-    if (answer->error == ERR_OVERLOADED && ++call->scan.retries < RETRIES_MAX) {
+    self->count += ok.removed;
+    if (answer->error == ERR_OVERLOADED && ++self->retries < RETRIES_MAX) {
         jet_pause(call, RETRY_MS, remove_ask);
     } else if (ok.resume.size != 0) {
-        buf_set(&call->scan.read, ok.resume);
+        buf_set(&self->resume, ok.resume);
         remove_ask(call, answer);
     } else if (answer->error == ERR_OUT_OF_RANGE || !jet_has_failed(call, answer)) {
-        call->scan.done(call, answer);
+        self->done(call, answer);
     }
 }
 
 static void remove_begin(struct jet_call *call, jet_done_fn *done)
 {
-    call->scan.done = done;
+    struct removal *self = jet_state(call, &job);
+    self->done = done;
     if (jet_has_tables(call->jet)) {
         remove_ask(call, NULL);
     } else {
@@ -66,22 +90,27 @@ static void remove_begin(struct jet_call *call, jet_done_fn *done)
 
 static void purge_answer(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct removal *self = jet_state(call, &job);
     if (!jet_has_failed(call, answer)) {
-        buf_printf(&call->data, "{\"success\":true,\"purged\":%" PRIu64 "}", call->scan.count);
-        jet_info_done(call);
+        LOCAL_JSON(out);
+        json_put_flag(&out, "success", true);
+        json_put_number(&out, "purged", self->count);
+        jet_answer(call, &out);
     }
 }
 
 static void purged(struct jet_call *call, const struct gateway_answer *answer)
 {
+    struct removal *self = jet_state(call, &job);
     uint64_t end = error_view(answer->body).next_offset;
-    if (answer->error == ERR_OUT_OF_RANGE && call->count++ == 0) { /* `seq` is beyond the end */
+    if (answer->error == ERR_OUT_OF_RANGE && !self->is_repeated) { /* `seq` is beyond the end */
         LOCAL_BUF(body);
+        self->is_repeated = true;
         VIEW_WRITE(&body, purge, WITH(stream, buf_span(&call->stream)), WITH(before, end));
         jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
     } else if (!jet_has_failed(call, answer)) {
-        call->scan.count = purge_ok_view(answer->body).purged;
-        if (call->has_dead) { /* as in the stream's info, its dead letters do not count */
+        self->count = purge_ok_view(answer->body).purged;
+        if (self->has_dead) { /* as in the stream's info, its dead letters do not count */
             jet_dead_remove(call, BODY(PURGE), purge_answer);
         } else {
             purge_answer(call, answer);
@@ -91,6 +120,7 @@ static void purged(struct jet_call *call, const struct gateway_answer *answer)
 
 void jet_stream_purge(struct jet_call *call, struct span json)
 {
+    struct removal *self = jet_state(call, &job);
     LOCAL_OBJECT(request);
     LOCAL_BUF(filter);
     if (!jet_request_read(call, &request, json, "seq keep filter")) {
@@ -109,16 +139,17 @@ void jet_stream_purge(struct jet_call *call, struct span json)
         return;
     }
     if (subject.size == 0 && (given.size == 0 || text_is_among(given, "null \"\""))) {
-        call->has_dead = before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
-        pb_append_bytes(&call->spec, PURGE__STREAM, buf_span(&call->stream));
-        pb_append_varint(&call->spec, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);
-        jet_ask(call, 0, BODY(PURGE), buf_span(&call->spec), purged);
+        LOCAL_BUF(body);
+        self->has_dead = before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
+        pb_append_bytes(&body, PURGE__STREAM, buf_span(&call->stream));
+        pb_append_varint(&body, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);
+        jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
     } else if (!jet_matcher_append(&filter, subject) ||
                (!is_key && memchr(subject.data, ',', subject.size) != NULL)) {
         jet_refuse(call, JET_BAD_REQUEST, "invalid subject"); /* a comma separates matchers */
     } else {
-        pb_append_bytes(&call->spec, is_key ? REMOVE__KEY : REMOVE__FILTER, buf_span(&filter));
-        VIEW_WRITE(&call->spec, remove, .before = before, .keep = keep);
+        pb_append_bytes(&self->choice, is_key ? REMOVE__KEY : REMOVE__FILTER, buf_span(&filter));
+        VIEW_WRITE(&self->choice, remove, .before = before, .keep = keep);
         remove_begin(call, purge_answer);
     }
 }
@@ -130,34 +161,36 @@ static void dead_found(struct jet_call *call, const struct gateway_answer *answe
     if (answer->error == ERR_OUT_OF_RANGE) {
         jet_refuse(call, JET_NOT_DELETED, "no message found");
     } else if (!jet_has_failed(call, answer)) {
-        jet_dead_remove_found(call, jet_deleted);
+        jet_dead_remove_found(call, jet_confirm);
     }
 }
 
 static void message_removed(struct jet_call *call, const struct gateway_answer *answer)
 {
-    if (call->scan.count != 0) {
-        jet_deleted(call, answer);
+    const struct removal *self = jet_state(call, &job);
+    if (self->count != 0) {
+        jet_confirm(call, answer);
     } else if (!jet_dead_exists(call->jet, buf_span(&call->stream)) ||
-               !jet_dead_find(call, call->offset, dead_found)) {
+               !jet_dead_find(call, self->offset, dead_found)) {
         jet_refuse(call, JET_NOT_DELETED, "no message found");
     }
 }
 
 void jet_message_delete(struct jet_call *call, struct span json)
 {
+    struct removal *self = jet_state(call, &job);
     LOCAL_OBJECT(request);
     if (!jet_request_read(call, &request, json, "seq no_erase") ||
         !may_remove(call, "deny_delete", JET_NOT_DELETED, "message delete not permitted")) {
         return;
     }
-    call->offset = jet_number(&request, "seq");
-    if (call->offset == 0) {
+    self->offset = jet_number(&request, "seq");
+    if (self->offset == 0) {
         jet_refuse(call, JET_BAD_REQUEST, "a sequence is needed");
         return;
     }
     VIEW_WRITE(
-        &call->spec, remove,
-        WITH_MESSAGE(ranges, offset_range, WITH(first, call->offset), WITH(last, call->offset)));
+        &self->choice, remove,
+        WITH_MESSAGE(ranges, offset_range, WITH(first, self->offset), WITH(last, self->offset)));
     remove_begin(call, message_removed);
 }

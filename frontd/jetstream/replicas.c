@@ -74,20 +74,16 @@ uint64_t jet_consumer_replicas(const struct jet_call *call, uint64_t stored)
                : stored;
 }
 
-void jet_consumer_config(struct jet_call *call, struct span name, struct span spec)
+void jet_consumer_config_put(struct json_writer *out, const struct jet_call *call, struct span name,
+                             struct span spec)
 {
     LOCAL_BUF(json);
     LOCAL_OBJECT(config);
     jet_group_config(&json, name, spec);
     (void) jet_answer_read(&config, buf_span(&json)); /* it is in normal form */
-    struct span number = jet_json(&config, "num_replicas");
-    size_t start = number.size != 0 ? (size_t) (number.data - config.bytes.data) : 0;
-    if (start != 0) {
-        buf_append(&call->data, span_make(json.data, start));
-        buf_printf(&call->data, "%" PRIu64,
-                   jet_consumer_replicas(call, jet_number(&config, "num_replicas")));
-    }
-    buf_append(&call->data, span_after(buf_span(&json), start + number.size));
+    uint64_t shown = jet_consumer_replicas(call, jet_number(&config, "num_replicas"));
+    json_put_name(out, span_of("config"));
+    jet_object_put_with(out, &config, "num_replicas", span_of(STR_FORMAT(24, "%" PRIu64, shown)));
 }
 
 static bool has_replica(const struct stream_info_view *info, uint32_t node)
@@ -102,7 +98,8 @@ static bool has_replica(const struct stream_info_view *info, uint32_t node)
 
 /* Nodes get new replicas only while they are up. If the stream needs all nodes, it is known before
  * which ones will follow. */
-void jet_replicas_append(struct jet_call *call, const struct stream_info_view *info)
+void jet_replicas_put(struct json_writer *out, const struct jet_call *call,
+                      const struct stream_info_view *info)
 {
     const struct frontd *frontd = call->jet->frontd;
     bool needs_all = stream_spec_view(info->spec).replicas >= frontd->peers->node_count;
@@ -116,10 +113,8 @@ void jet_replicas_append(struct jet_call *call, const struct stream_info_view *i
                                     .down = upstream_is_away(to_logd_at(frontd->logd, node), 0)));
         }
     }
-    jet_cluster_append(&call->data, buf_span(&whole), jet_is_clustered(call->jet));
+    jet_cluster_put(out, buf_span(&whole), jet_is_clustered(call->jet));
 }
-
-/* --- stepping down: call->offset is the old term, call->data the preferred server --- */
 
 void jet_stream_describe(struct jet_call *call, jet_done_fn *done)
 {
@@ -128,6 +123,16 @@ void jet_stream_describe(struct jet_call *call, jet_done_fn *done)
                WITH(name, buf_span(&call->stream)));
     jet_ask(call, 0, BODY(DESCRIBE), buf_span(&body), done);
 }
+
+/* --- stepping down --- */
+
+struct step_down {
+    struct span preferred; /* the name of a server; empty: any */
+    uint64_t old_term;     /* 0: the leader was not asked yet */
+    unsigned looks;
+};
+
+static const struct jet_job job = {sizeof(struct step_down), NULL};
 
 static jet_done_fn described;
 
@@ -138,19 +143,20 @@ static void look(struct jet_call *call, const struct gateway_answer *answer)
     }
 }
 
-static bool is_preferred(struct jet_call *call, uint32_t node)
+static bool is_preferred(const struct step_down *self, uint32_t node)
 {
-    return call->data.size == 0 ||
-           span_is(buf_span(&call->data), STR_FORMAT(32, NATS_SERVER_PREFIX "%" PRIu32, node));
+    return self->preferred.size == 0 ||
+           span_is(self->preferred, STR_FORMAT(32, NATS_SERVER_PREFIX "%" PRIu32, node));
 }
 
 /* Returns false if no successor is current yet. Just after an election, none is. */
 static bool hand_over(struct jet_call *call, const struct stream_info_view *info)
 {
+    struct step_down *self = jet_state(call, &job);
     LOCAL_BUF(body);
     bool has_follower = false;
     VIEW_EACH (replica_behind, replica, info->behind) {
-        bool may_follow = replica.node != info->leader && is_preferred(call, replica.node);
+        bool may_follow = replica.node != info->leader && is_preferred(self, replica.node);
         has_follower = has_follower || may_follow;
         if (may_follow && !replica.lags) {
             pb_append_varint(&body, CLUSTER__NODES, replica.node);
@@ -164,7 +170,7 @@ static bool hand_over(struct jet_call *call, const struct stream_info_view *info
     }
     VIEW_WRITE(&body, cluster, WITH(op, RAILGUN__CLUSTER__OP__STEP_DOWN),
                WITH(log_group, info->log_group), WITH(term, info->term));
-    call->offset = info->term;
+    self->old_term = info->term;
     if (jet_may_manage(call)) {
         jet_ask_own(call, BODY(CLUSTER), buf_span(&body), look);
     } else if ((call->jet->session->who.verbs & ACCESS_OPERATE) != 0) {
@@ -180,23 +186,24 @@ static bool hand_over(struct jet_call *call, const struct stream_info_view *info
 
 static void described(struct jet_call *call, const struct gateway_answer *answer)
 {
-    if (call->offset == 0 && jet_has_failed(call, answer)) {
+    struct step_down *self = jet_state(call, &job);
+    if (self->old_term == 0 && jet_has_failed(call, answer)) {
         return;
     }
     struct stream_info_view info =
         stream_info_view(answer->error == 0 ? describe_ok_view(answer->body).stream : span_of(""));
-    if (call->offset != 0 ? info.term > call->offset : info.behind.count <= 1) {
-        buf_set(&call->data, span_of("{\"success\":true}"));
-        jet_info_done(call);
-    } else if (++call->count > LOOKS_MAX) {
+    if (self->old_term != 0 ? info.term > self->old_term : info.behind.count <= 1) {
+        jet_confirm(call, answer);
+    } else if (++self->looks > LOOKS_MAX) {
         jet_refuse(call, JET_UNAVAILABLE, "no other replica has taken over yet");
-    } else if (call->offset != 0 || !hand_over(call, &info)) {
+    } else if (self->old_term != 0 || !hand_over(call, &info)) {
         jet_pause(call, LOOK_MS, look);
     }
 }
 
 void jet_step_down(struct jet_call *call, struct span json)
 {
+    struct step_down *self = jet_state(call, &job);
     LOCAL_OBJECT(request);
     LOCAL_OBJECT(placement);
     if (!jet_is_clustered(call->jet)) {
@@ -214,7 +221,7 @@ void jet_step_down(struct jet_call *call, struct span json)
             jet_refuse(call, JET_TOO_FEW_NODES, "there is no such cluster");
             return;
         }
-        buf_append(&call->data, jet_text(&placement, "preferred"));
+        self->preferred = jet_keep(call, jet_text(&placement, "preferred"));
         jet_stream_describe(call, described);
     }
 }

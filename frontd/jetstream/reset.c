@@ -1,35 +1,43 @@
 /* reset: moves a consumer to a sequence, or back to its first unacknowledged message. That is a
- * seek of its group, and needs the same right. call->offset is the sequence. */
+ * seek of its group, and needs the same right. */
 #include "frontd/jetstream/member.h"
 
 #include "common/base/minmax.h"
 
+struct reset {
+    uint64_t to; /* the sequence; 0: it is not known yet */
+};
+
+static const struct jet_job job = {sizeof(struct reset), NULL};
+
 static void moved(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct reset *self = jet_state(call, &job);
     if (!jet_has_failed(call, answer)) {
-        call->is_reset = true;
-        jet_consumer_info(call, (struct span){0});
+        jet_consumer_info_of_reset(call, self->to);
     }
 }
 
 static void move(struct jet_call *call)
 {
+    const struct reset *self = jet_state(call, &job);
     LOCAL_BUF(body);
     VIEW_WRITE(&body, group_control, WITH(stream, buf_span(&call->stream)),
                WITH(group, buf_span(&call->group)), WITH(op, RAILGUN__GROUP_CONTROL__OP__SEEK),
                WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST),
                WITH_MESSAGE(to, start, WITH(at, RAILGUN__START__AT__AT_OFFSET),
-                            WITH(offset, call->offset), .allow_future = true));
+                            WITH(offset, self->to), .allow_future = true));
     jet_ask(call, 0, BODY(GROUP_CONTROL), buf_span(&body), moved);
 }
 
 static void start_found(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct reset *self = jet_state(call, &job);
     if (jet_has_failed(call, answer)) {
         return;
     }
     struct read_ok_view page = read_ok_view(answer->body);
-    if (call->offset < (page.count != 0 ? page.base_offset : page.next_offset)) {
+    if (self->to < (page.count != 0 ? page.base_offset : page.next_offset)) {
         jet_refuse(call, JET_BAD_RESET, "invalid reset: below start time");
     } else {
         move(call);
@@ -47,10 +55,11 @@ static void start_find(struct jet_call *call, uint64_t ts_us)
 
 static void first_job_found(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct reset *self = jet_state(call, &job);
     if (jet_has_failed(call, answer)) {
         return;
     }
-    if (call->offset > (call->scan.count != 0 ? call->scan.first : call->scan.end)) {
+    if (self->to > (call->scan.count != 0 ? call->scan.first : call->scan.end)) {
         jet_refuse(call, JET_BAD_RESET,
                    "invalid reset: a work queue would lose the skipped jobs; purge them first");
     } else {
@@ -61,11 +70,13 @@ static void first_job_found(struct jet_call *call, const struct gateway_answer *
 /* What a group skips counts as acknowledged. But a work queue of nats-server keeps it. */
 static void move_without_loss(struct jet_call *call, const struct group_info_view *info)
 {
+    const struct reset *self = jet_state(call, &job);
     LOCAL_OBJECT(stream);
     jet_stream_settings(call, &stream);
-    if (span_is(jet_text(&stream, "retention"), "workqueue") && call->offset > info->floor + 1) {
-        call->scan.only_counts = call->scan.needs_one = true;
-        jet_scan(call, info->floor + 1, group_spec_view(info->spec).filter, false, first_job_found);
+    if (span_is(jet_text(&stream, "retention"), "workqueue") && self->to > info->floor + 1) {
+        JET_SCAN(call, first_job_found, .from = info->floor + 1,
+                 .filter = group_spec_view(info->spec).filter, .only_counts = true,
+                 .needs_no_right = true, .needs_one = true);
     } else {
         move(call);
     }
@@ -73,6 +84,7 @@ static void move_without_loss(struct jet_call *call, const struct group_info_vie
 
 static void described(struct jet_call *call, const struct gateway_answer *answer)
 {
+    struct reset *self = jet_state(call, &job);
     LOCAL_OBJECT(config);
     if (jet_has_failed(call, answer)) {
         return;
@@ -80,12 +92,12 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     struct group_info_view info = group_info_view(describe_ok_view(answer->body).group);
     jet_settings_read(&config, GATEWAY_GROUP, info.spec);
     struct span policy = jet_text(&config, "deliver_policy");
-    if (call->offset == 0) {
-        call->offset = min_u64(jet_counts_of(&info, NULL).floor_offset, info.floor) + 1;
+    if (self->to == 0) {
+        self->to = min_u64(jet_counts_of(&info, NULL).floor_offset, info.floor) + 1;
         move(call);
     } else if (span_is(policy, "by_start_time")) {
         start_find(call, jet_time_read(jet_text(&config, "opt_start_time")));
-    } else if (call->offset < jet_number(&config, "opt_start_seq")) {
+    } else if (self->to < jet_number(&config, "opt_start_seq")) {
         jet_refuse(call, JET_BAD_RESET, "invalid reset: below start seq");
     } else if (policy.size == 0 || span_is(policy, "all") || span_is(policy, "by_start_sequence")) {
         move_without_loss(call, &info);
@@ -96,12 +108,13 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
 
 void jet_consumer_reset(struct jet_call *call, struct span json)
 {
+    struct reset *self = jet_state(call, &job);
     LOCAL_OBJECT(request);
     if (!jet_request_read(call, &request, json, "seq")) {
         return;
     }
     struct span seq = jet_json(&request, "seq");
-    if (seq.size != 0 && !span_is(seq, "null") && str_to_u64(seq, &call->offset) != 0) {
+    if (seq.size != 0 && !span_is(seq, "null") && str_to_u64(seq, &self->to) != 0) {
         jet_refuse(call, JET_BAD_REQUEST, "invalid JSON: seq is no sequence");
     } else {
         jet_consumer_describe(call, described);

@@ -98,9 +98,9 @@ static bool names_agree(struct jet_call *call, const struct jet_object *config)
                : refuse(call, JET_OTHER_DURABLE, "durable_name differs from the consumer's name");
 }
 
-static bool filters_agree(struct jet_call *call, const struct jet_object *config)
+static bool filters_agree(struct jet_call *call, const struct jet_object *config,
+                          struct span filter)
 {
-    struct span filter = buf_span(&call->info);
     LOCAL_TEXTS(others);
     if (filter.size == 0) {
         return true;
@@ -125,7 +125,8 @@ static bool may_give_up(struct jet_call *call, const struct jet_object *config)
            refuse(call, JET_BAD_REQUEST, "no permission: the stream for dead letters");
 }
 
-bool jet_consumer_agrees(struct jet_call *call, struct span json, bool is_durable)
+bool jet_consumer_agrees(struct jet_call *call, struct span json, struct span filter,
+                         bool is_durable)
 {
     LOCAL_OBJECT(request);
     LOCAL_OBJECT(config);
@@ -140,5 +141,6 @@ bool jet_consumer_agrees(struct jet_call *call, struct span json, bool is_durabl
     if (is_durable && jet_text(&config, "durable_name").size == 0) {
         return refuse(call, JET_NOT_DURABLE, "this subject needs a durable_name");
     }
-    return names_agree(call, &config) && filters_agree(call, &config) && may_give_up(call, &config);
+    return names_agree(call, &config) && filters_agree(call, &config, filter) &&
+           may_give_up(call, &config);
 }

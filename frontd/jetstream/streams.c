@@ -1,129 +1,42 @@
-/* streams: the requests of the JetStream API about one stream. */
+/* streams: the requests that create, update and delete a stream. */
 #include "frontd/jetstream/private.h"
 
-#include "common/base/clock.h"
-#include "common/base/err.h"
-#include "common/base/minmax.h"
 #include "common/base/name.h"
 
 #define STREAM_EXISTS "stream name already in use with a different configuration"
 
-enum { DELETED_MAX = 100000 };
+struct change {
+    struct span spec; /* the StreamSpec that the client wants */
+    bool did_create;  /* for the answer */
+};
 
-static bool has_type(const struct jet_call *call, const char *type)
-{
-    return call->type != NULL && strcmp(call->type, type) == 0;
-}
+static const struct jet_job job = {sizeof(struct change), NULL};
 
-static void count_append(struct buf *out, const char *name, uint64_t count)
+static void change_answer(struct jet_call *call, const struct gateway_answer *answer)
 {
-    if (count != 0) {
-        buf_printf(out, ",\"%s\":%" PRIu64, name, count);
-    }
-}
-
-static void subjects_counted(struct jet_call *call, const struct gateway_answer *answer)
-{
-    (void) answer; /* the number may be missing */
-    count_append(&call->data, "num_subjects", call->census.total);
-    jet_subjects_append(call);
-    jet_domain_append(&call->data, call->jet->frontd);
-    if (has_type(call, "stream_create")) {
-        bool is_new = !call->is_repeated || !jet_is_clustered(call->jet); /* as in nats-server */
-        buf_append_text(&call->data, is_new ? ",\"did_create\":true" : "");
-    } else if (has_type(call, "stream_info") &&
-               (call->scan.subjects == NULL || call->offset >= hash_count(call->scan.subjects))) {
-        buf_append_text(&call->data, ",\"total\":0,\"offset\":0,\"limit\":0");
-    }
-    buf_append_byte(&call->data, '}');
-    jet_info_done(call);
-}
-
-static void state_end(struct jet_call *call, const struct gateway_answer *answer)
-{
+    const struct change *self = jet_state(call, &job);
     if (!jet_has_failed(call, answer)) {
-        buf_append_text(&call->data, answer->type == BODY(READ_OK) ? "]" : ""); /* of "deleted" */
-        jet_total_find(call, subjects_counted);
-    }
-}
-
-static void described(struct jet_call *call, const struct gateway_answer *answer)
-{
-    struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
-    struct buf *out = &call->data;
-    LOCAL_BUF(name);
-    if (call->describe_item != NULL &&
-        (answer->error == ERR_NOT_FOUND || answer->error == ERR_STREAM_DELETED)) {
-        jet_info_done(call);
-        return;
-    }
-    if (jet_has_failed(call, answer)) {
-        return;
-    }
-    uint64_t last = max_u64(info.next_offset, 1) - 1;
-    uint64_t first = info.records == 0 ? last + 1 : max_u64(info.first_offset, info.first_kept);
-    jet_show_name(&name, buf_span(&call->stream), false);
-    buf_append_text(out, "{\"config\":");
-    jet_stream_config(out, buf_span(&name), info.spec);
-    if (jet_is_clustered(call->jet) || has_type(call, "stream_info")) {
-        jet_replicas_append(call, &info);
-    }
-    buf_append_text(out, ",\"ts\":\"");
-    jet_time_append(out, timesource_real_us(timesource_system()));
-    buf_append_text(out, "\",\"created\":\"");
-    jet_time_append(out, info.created_us);
-    buf_printf(out,
-               "\",\"state\":{\"messages\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"first_seq\":%" PRIu64
-               ",\"last_seq\":%" PRIu64 ",\"consumer_count\":%" PRIu32 ",\"first_ts\":\"",
-               info.records, info.bytes, last != 0 ? first : 0, last, info.groups);
-    jet_time_append(out, info.first_ts_us);
-    buf_append_text(out, "\",\"last_ts\":\"");
-    jet_time_append(out, info.last_ts_us);
-    buf_append_byte(out, '"');
-    count_append(out, "num_deleted", last + 1 - min_u64(first + info.records, last + 1));
-    buf_set(&call->info, info.encoded);
-    if (call->wants_deleted && first + info.records <= last) {
-        buf_append_text(out, ",\"deleted\":[");
-        call->scan.gaps_left = min_u64(last + 1 - first - info.records, DELETED_MAX);
-        jet_scan(call, first, span_of(""), false, state_end);
-    } else {
-        state_end(call, answer);
-    }
-}
-
-static void describe(struct jet_call *call, const struct gateway_answer *answer)
-{
-    if (!jet_has_failed(call, answer)) {
-        jet_stream_describe(call, described);
-    }
-}
-
-void jet_stream_info(struct jet_call *call, struct span json)
-{
-    LOCAL_OBJECT(request);
-    if (jet_request_read(call, &request, json, "offset deleted_details subjects_filter")) {
-        call->wants_deleted = jet_flag(&request, "deleted_details");
-        jet_subjects_count(call, &request, describe);
+        jet_stream_info_of_change(call, self->did_create);
     }
 }
 
 static void ensured(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct change *self = jet_state(call, &job);
     uint64_t result = ensure_ok_view(answer->body).result;
     if (jet_has_failed(call, answer)) {
         return;
     }
     struct span stream = buf_span(&call->stream); /* another client may just have created it */
     if (result == RAILGUN__ENSURE_OK__RESULT__DIFFERS &&
-        !jet_config_equal(jet_stream_config, stream, buf_span(&call->spec),
-                          jet_spec_of(call->jet, stream))) {
+        !jet_config_equal(jet_stream_config, stream, self->spec, jet_spec_of(call->jet, stream))) {
         jet_refuse(call, JET_STREAM_EXISTS, STREAM_EXISTS);
     } else if (result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the stream has just been changed by somebody else");
     } else if (jet_dead_exists(call->jet, buf_span(&call->stream))) {
-        jet_dead_ensure(call, result == RAILGUN__ENSURE_OK__RESULT__UPDATED, describe);
+        jet_dead_ensure(call, result == RAILGUN__ENSURE_OK__RESULT__UPDATED, change_answer);
     } else {
-        jet_stream_info(call, (struct span){0});
+        jet_stream_info_of_change(call, self->did_create);
     }
 }
 
@@ -158,6 +71,7 @@ static bool name_is_valid(const struct jet_call *call, struct buf *problem)
 
 static void ensure(struct jet_call *call, struct span json, bool is_update)
 {
+    struct change *self = jet_state(call, &job);
     const struct catalog_stream *old = jet_find_stream(call->jet, buf_span(&call->stream));
     LOCAL_BUF(name);
     LOCAL_BUF(spec);
@@ -166,8 +80,9 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     LOCAL_BUF(config);
     struct jet_replicas replicas;
     jet_show_name(&name, buf_span(&call->stream), false);
+    /* nats-server without a cluster also says so if the stream has existed */
+    self->did_create = !is_update && (old == NULL || !jet_is_clustered(call->jet));
     is_update = is_update && old != NULL;
-    call->is_repeated = old != NULL;
     buf_append(&config, json);
     if (!jet_stream_allows(call, json, is_update) ||
         !jet_replicas_choose(call, &config, is_update, &replicas)) {
@@ -187,7 +102,7 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     } else if (old != NULL && !(is_update && renews_queue(call, buf_span(&spec), old)) &&
                (is_update ? jet_config_same : jet_config_equal)(jet_stream_config, buf_span(&name),
                                                                 buf_span(&spec), old->spec)) {
-        jet_stream_info(call, (struct span){0});
+        jet_stream_info_of_change(call, self->did_create);
     } else {
         VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_STREAM),
                    WITH(name, buf_span(&call->stream)),
@@ -196,7 +111,7 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
                                         : RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
                    WITH(allow_data_loss, is_update), .one_replica = replicas.is_lowered,
                    .stream = buf_span(&spec));
-        buf_set(&call->spec, buf_span(&spec));
+        self->spec = jet_keep(call, buf_span(&spec));
         jet_ask(call, 0, BODY(ENSURE), buf_span(&body), ensured);
     }
 }
@@ -211,12 +126,12 @@ void jet_stream_update(struct jet_call *call, struct span json)
     ensure(call, json, true);
 }
 
-static void deleted(struct jet_call *call, const struct gateway_answer *answer)
+static void queue_deleted(struct jet_call *call, const struct gateway_answer *answer)
 {
-    if (answer->error == 0 && call->has_dead) {
-        jet_dead_remove(call, BODY(DELETE), jet_deleted);
+    if (answer->error == 0) {
+        jet_dead_remove(call, BODY(DELETE), jet_confirm);
     } else {
-        jet_deleted(call, answer);
+        jet_confirm(call, answer);
     }
 }
 
@@ -226,6 +141,6 @@ void jet_stream_delete(struct jet_call *call, struct span json)
     (void) json;
     VIEW_WRITE(&body, delete, WITH(kind, RAILGUN__KIND__KIND_STREAM),
                WITH(name, buf_span(&call->stream)));
-    call->has_dead = jet_dead_exists(call->jet, buf_span(&call->stream));
-    jet_ask(call, 0, BODY(DELETE), buf_span(&body), deleted);
+    bool has_dead = jet_dead_exists(call->jet, buf_span(&call->stream));
+    jet_ask(call, 0, BODY(DELETE), buf_span(&body), has_dead ? queue_deleted : jet_confirm);
 }

@@ -1,22 +1,78 @@
 /* subjects: the number of messages for each subject, in the information about a stream. */
 #include "frontd/jetstream/private.h"
 
-#include "common/base/json.h"
+#include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/base/topic.h"
 
-enum { PAGE = 100000, FEW_SUBJECTS_BYTES = 256 << 10 };
+enum { PAGE = 100000, FEW_SUBJECTS_BYTES = 256 << 10, SUBJECT_OVERHEAD = 64 };
+
+struct subject {
+    uint64_t count;
+    char name[];
+};
+
+struct census {
+    jet_done_fn *done;
+    struct buf filter;
+    uint64_t offset;         /* of the wanted page */
+    struct hash *subjects;   /* NULL: none are wanted */
+    struct subject *current; /* logd is counting its records */
+    size_t cursor;
+};
+
+static void census_release(void *state)
+{
+    struct census *self = state;
+    buf_release(&self->filter);
+    hash_destroy_all(&self->subjects);
+}
+
+static const struct jet_job job = {sizeof(struct census), census_release};
+
+static bool record_take(struct jet_call *call, const struct record_walk *walk)
+{
+    const struct census *self = jet_state(call, &job);
+    struct span key = walk->record.key;
+    struct subject *subject = hash_get(self->subjects, key);
+    if (subject == NULL && key.size != 0 && topic_check_subject(key) == NULL) {
+        subject = mem_new(sizeof(*subject) + key.size + 1);
+        span_copy(subject->name, key);
+        (void) hash_put(self->subjects, span_make(subject->name, key.size), subject);
+        call->collected_bytes += key.size + SUBJECT_OVERHEAD;
+    }
+    if (subject != NULL) {
+        subject->count++;
+    }
+    return true;
+}
+
+static bool few_take(struct jet_call *call, const struct record_walk *walk)
+{
+    return record_take(call, walk) && call->collected_bytes <= FEW_SUBJECTS_BYTES;
+}
+
+static void read_all(struct jet_call *call)
+{
+    struct census *self = jet_state(call, &job);
+    hash_destroy_all(&self->subjects);
+    self->subjects = hash_new();
+    call->collected_bytes = 0;
+    JET_SCAN(call, self->done, .filter = buf_span(&self->filter), .is_subject = true,
+             .take = record_take, .collects = true);
+}
 
 /* Let logd count the records of one subject after the other, so that none is read. */
 static void count_next(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct jet_census *self = &call->census;
+    struct census *self = jet_state(call, &job);
     if (self->current != NULL) {
         self->current->count = max_u64(call->scan.count, 1); /* it had one when it was listed */
     }
-    self->current = hash_next(call->scan.subjects, &self->cursor);
-    call->scan.only_counts = answer->error == 0 && self->current != NULL;
-    if (call->scan.only_counts) {
-        jet_scan(call, 0, span_of(self->current->name), false, count_next);
+    self->current = hash_next(self->subjects, &self->cursor);
+    if (answer->error == 0 && self->current != NULL) {
+        JET_SCAN(call, count_next, .filter = span_of(self->current->name), .is_subject = true,
+                 .only_counts = true, .needs_no_right = true);
     } else {
         self->done(call, answer);
     }
@@ -24,60 +80,68 @@ static void count_next(struct jet_call *call, const struct gateway_answer *answe
 
 static void listed(struct jet_call *call, const struct gateway_answer *answer)
 {
-    call->scan.bytes_max = 0;
-    if (answer->error == 0 && call->scan.bytes <= FEW_SUBJECTS_BYTES) {
+    if (answer->error == 0 && call->collected_bytes <= FEW_SUBJECTS_BYTES) {
         count_next(call, answer);
     } else { /* with many subjects, it is faster to read all records */
-        hash_destroy_all(&call->scan.subjects);
-        call->scan.subjects = hash_new();
-        jet_scan(call, 0, buf_span(&call->census.filter), false, call->census.done);
+        read_all(call);
     }
 }
 
 void jet_subjects_count(struct jet_call *call, const struct jet_object *request, jet_done_fn *done)
 {
+    struct census *self = jet_state(call, &job);
     struct span subject = jet_text(request, "subjects_filter");
-    struct buf *filter = &call->census.filter;
+    self->offset = jet_number(request, "offset");
+    self->done = done;
     if (subject.size == 0) {
         done(call, &(struct gateway_answer){0});
-    } else if (!jet_matcher_append(filter, subject)) {
+    } else if (!jet_matcher_append(&self->filter, subject)) {
         jet_refuse(call, JET_BAD_REQUEST, "invalid subject");
+    } else if (jet_has_level(call->jet, CLUSTER_LEVEL_FOUR)) {
+        self->subjects = hash_new();
+        JET_SCAN(call, listed, .filter = buf_span(&self->filter), .is_subject = true,
+                 .is_last_per_key = true, .take = few_take, .collects = true);
     } else {
-        call->offset = jet_number(request, "offset");
-        call->scan.subjects = hash_new();
-        call->scan.is_subject = true;
-        bool lists_first = jet_has_level(call->jet, CLUSTER_LEVEL_FOUR);
-        call->scan.bytes_max = lists_first ? FEW_SUBJECTS_BYTES : 0;
-        call->census.done = done;
-        jet_scan(call, 0, buf_span(filter), lists_first, lists_first ? listed : done);
+        read_all(call);
     }
 }
 
 static int subject_compare(const void *a, const void *b)
 {
-    const struct jet_subject *const *one = a;
-    const struct jet_subject *const *other = b;
+    const struct subject *const *one = a;
+    const struct subject *const *other = b;
     return strcmp((*one)->name, (*other)->name);
 }
 
-void jet_subjects_append(struct jet_call *call)
+static bool has_page(const struct census *self)
 {
-    struct buf *out = &call->data;
-    size_t total = call->scan.subjects != NULL ? hash_count(call->scan.subjects) : 0;
-    if (call->offset >= total) {
-        buf_append_byte(out, '}');
+    return self->subjects != NULL && self->offset < hash_count(self->subjects);
+}
+
+void jet_subjects_put(struct json_writer *out, struct jet_call *call)
+{
+    const struct census *self = jet_state(call, &job);
+    if (!has_page(self)) {
         return;
     }
-    struct jet_subject **all = gateway_new_array(&call->inner, total, sizeof(void *));
+    size_t total = hash_count(self->subjects);
+    struct subject **all = gateway_new_array(&call->inner, total, sizeof(void *));
     for (size_t i = 0, cursor = 0; i < total; i++) {
-        all[i] = hash_next(call->scan.subjects, &cursor);
+        all[i] = hash_next(self->subjects, &cursor);
     }
     qsort(all, total, sizeof(void *), subject_compare);
-    for (size_t i = call->offset; i < total && i - call->offset < PAGE; i++) {
-        buf_append_text(out, i == call->offset ? ",\"subjects\":{" : ",");
-        json_quoted(out, span_of(all[i]->name));
-        buf_printf(out, ":%" PRIu64, all[i]->count);
+    JSON_OBJECT (out, "subjects") {
+        for (size_t i = self->offset; i < total && i - self->offset < PAGE; i++) {
+            json_put_name(out, span_of(all[i]->name));
+            json_put_number(out, NULL, all[i]->count);
+        }
     }
-    buf_printf(out, "}},\"total\":%zu,\"offset\":%" PRIu64 ",\"limit\":%d", total, call->offset,
-               PAGE);
+}
+
+void jet_subjects_put_range(struct json_writer *out, struct jet_call *call)
+{
+    const struct census *self = jet_state(call, &job);
+    json_put_number(out, "total", has_page(self) ? hash_count(self->subjects) : 0);
+    json_put_number(out, "offset", has_page(self) ? self->offset : 0);
+    json_put_number(out, "limit", has_page(self) ? PAGE : 0);
 }

@@ -14,7 +14,7 @@ void jet_survey_ask(struct jet *self, struct span stream, struct span group, str
     struct jet_call *call = jet_call_new(self, reply);
     buf_append(&call->stream, stream);
     buf_append(&call->group, group);
-    call->census.until_ms = until_ms;
+    call->counts_until_ms = until_ms;
     call->type = group.size != 0 ? "consumer_info" : "stream_info";
     if (group.size != 0) {
         jet_consumer_info(call, (struct span){0});

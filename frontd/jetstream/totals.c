@@ -29,6 +29,22 @@ struct jet_totals {
     } slots[SLOTS];
 };
 
+/* The state of a request that wants the number. */
+struct waiter {
+    uint64_t subjects; /* 0: not known */
+};
+
+static const struct jet_job waiter_job = {sizeof(struct waiter), NULL};
+
+/* The state of the call that counts. It may outlast the request. */
+struct counter {
+    struct span info; /* the StreamInfo at its start */
+    uint64_t began_ms;
+    uint64_t pause_corr; /* of the request */
+};
+
+static const struct jet_job counter_job = {sizeof(struct counter), NULL};
+
 struct jet_totals *jet_totals_new(struct owner *owner)
 {
     return OWNER_NEW(owner, struct jet_totals);
@@ -54,15 +70,15 @@ static bool is_small(const struct stream_info_view *info)
     return info->records <= SMALL_RECORDS && info->bytes <= SMALL_BYTES;
 }
 
-/* counter->offset is the pause of the call that waits, unless that has ended. */
 static void counted(struct jet_call *counter, const struct gateway_answer *answer)
 {
+    const struct counter *count = jet_state(counter, &counter_job);
     struct jet *jet = counter->jet;
-    struct stream_info_view info = stream_info_view(buf_span(&counter->info));
+    struct stream_info_view info = stream_info_view(count->info);
     struct total *self = total_of(jet, &info);
-    const struct gateway_frame *pause = hash64_get(jet->client->asked, counter->offset);
+    const struct gateway_frame *pause = hash64_get(jet->client->asked, count->pause_corr);
     if (!is_small(&info)) {
-        uint64_t took_ms = loop_now_ms(jet->frontd->loop) + COUNT_MS - counter->scan.until_ms;
+        uint64_t took_ms = loop_now_ms(jet->frontd->loop) - count->began_ms;
         self->next_ms = 0;
         self->rested_ms += REST_FACTOR * took_ms;
         self->rested_ms -= min_u64(self->rested_ms, (uint64_t) REST_FACTOR * WAIT_MS);
@@ -76,7 +92,8 @@ static void counted(struct jet_call *counter, const struct gateway_answer *answe
     }
     if (pause != NULL) {
         struct jet_call *call = (struct jet_call *) pause->call;
-        call->census.total = min_u64(self->subjects, info.records);
+        struct waiter *waiter = jet_state(call, &waiter_job);
+        waiter->subjects = min_u64(self->subjects, info.records);
         gateway_pause_cut(&call->inner);
     }
 }
@@ -88,15 +105,16 @@ static bool is_due(const struct total *self, const struct stream_info_view *info
            (is_small(info) || (self->next_ms <= now_ms && self->rested_ms <= now_ms + OWED_MS_MAX));
 }
 
-void jet_total_find(struct jet_call *call, jet_done_fn *done)
+void jet_total_find(struct jet_call *call, struct span stream_info, jet_done_fn *done)
 {
-    struct stream_info_view info = stream_info_view(buf_span(&call->info));
+    struct waiter *waiter = jet_state(call, &waiter_job);
+    struct stream_info_view info = stream_info_view(stream_info);
     struct total *self = total_of(call->jet, &info);
     uint64_t now_ms = loop_now_ms(call->jet->frontd->loop);
     uint64_t last = info.bytes <= BYTES_MAX ? min_u64(self->subjects, info.records) : 0;
-    call->census.until_ms = call->census.until_ms != 0 ? call->census.until_ms : now_ms + WAIT_MS;
-    call->census.total = info.has_keys ? info.keys : last;
-    if (!is_due(self, &info, now_ms) || now_ms >= call->census.until_ms ||
+    call->counts_until_ms = call->counts_until_ms != 0 ? call->counts_until_ms : now_ms + WAIT_MS;
+    waiter->subjects = info.has_keys ? info.keys : last;
+    if (!is_due(self, &info, now_ms) || now_ms >= call->counts_until_ms ||
         !jet_has_level(call->jet, CLUSTER_LEVEL_FIVE)) {
         done(call, &(struct gateway_answer){0});
         return;
@@ -106,12 +124,16 @@ void jet_total_find(struct jet_call *call, jet_done_fn *done)
         self->rested_ms = max_u64(self->rested_ms, now_ms) + (uint64_t) REST_FACTOR * WAIT_MS;
     }
     struct jet_call *counter = jet_call_new(call->jet, span_of(""));
-    jet_pause(call, call->census.until_ms - now_ms, done);
+    jet_pause(call, call->counts_until_ms - now_ms, done);
     buf_append(&counter->stream, buf_span(&call->stream));
-    buf_append(&counter->info, info.encoded);
-    counter->offset = call->inner.pause.corr;
-    counter->scan.only_counts = true;
-    counter->scan.pages_left = is_small(&info) ? 0 : PAGES_MAX;
-    counter->scan.until_ms = now_ms + COUNT_MS;
-    jet_scan(counter, 0, span_of(""), true, counted);
+    struct counter *count = jet_state(counter, &counter_job);
+    *count = (struct counter){jet_keep(counter, stream_info), now_ms, call->inner.pause.corr};
+    JET_SCAN(counter, counted, .is_last_per_key = true, .only_counts = true, .needs_no_right = true,
+             .pages_max = is_small(&info) ? 0 : PAGES_MAX, .until_ms = now_ms + COUNT_MS);
+}
+
+uint64_t jet_total_found(struct jet_call *call)
+{
+    const struct waiter *waiter = jet_state(call, &waiter_job);
+    return waiter->subjects;
 }

@@ -32,8 +32,8 @@ enum {
 /* A stream, which its consumers follow. */
 struct item {
     char *stream;
-    char *group;     /* "": it is the stream */
-    struct buf json; /* its members on the page; empty: it is left out */
+    char *group;             /* "": it is the stream */
+    struct json_writer json; /* its members on the page; empty: it is left out */
 };
 
 struct census {
@@ -47,9 +47,10 @@ struct census {
     struct buf namespaces; /* with a space after each */
     struct span rest;      /* those that have not had their turn */
     struct census_sums sums;
-    struct buf details;
+    struct json_writer details;
     /* the current account: */
     struct census_sums before;
+    struct json_writer streams; /* the items of its "stream_detail" */
     bool is_shown;
     bool has_more;
     struct buf after; /* the last stream so far */
@@ -72,25 +73,25 @@ static void give_up(struct wheel_timer *timer, void *ud)
     const struct census *self = ud;
     (void) timer;
     if (self->wish.patience_ms != 0) {
-        self->wish.done(self->call, NULL, span_of(""));
+        self->wish.done(self->call, NULL, NULL);
     } else {
         web_fail(self->call, ERR_NO_QUORUM, "this node is starting, or its logd does not answer");
     }
 }
 
-void census_put_stats(struct buf *out, const struct census_sums *sums)
+void census_put_stats(struct json_writer *out, const struct census_sums *sums)
 {
-    page_number(out, "memory", sums->memory.used);
-    page_number(out, "storage", sums->file.used);
-    page_number(out, "reserved_memory", sums->memory.reserved);
-    page_number(out, "reserved_storage", sums->file.reserved);
-    page_number(out, "accounts", sums->accounts);
-    page_number(out, "ha_assets", sums->replicated);
-    page_json(out, "api", "{");
-    page_number(out, "level", JET_API_LEVEL);
-    page_number(out, "total", sums->requests);
-    page_number(out, "errors", sums->errors);
-    buf_append_byte(out, '}');
+    json_put_number(out, "memory", sums->memory.used);
+    json_put_number(out, "storage", sums->file.used);
+    json_put_number(out, "reserved_memory", sums->memory.reserved);
+    json_put_number(out, "reserved_storage", sums->file.reserved);
+    json_put_number(out, "accounts", sums->accounts);
+    json_put_number(out, "ha_assets", sums->replicated);
+    JSON_OBJECT (out, "api") {
+        json_put_number(out, "level", JET_API_LEVEL);
+        json_put_number(out, "total", sums->requests);
+        json_put_number(out, "errors", sums->errors);
+    }
 }
 
 /* --- details --- */
@@ -117,8 +118,7 @@ static void item_describe(const struct census *self, struct item *item,
          field++) {
         if (!span_is(field->name, "type") &&
             (self->wish.configs || !span_is(field->name, "config"))) {
-            page_json(&item->json, STR_ESCAPE(64, field->name), "");
-            buf_append(&item->json, field->json);
+            jet_field_put(&item->json, field);
         }
     }
 }
@@ -176,7 +176,8 @@ static void item_add(struct census *self, struct span stream, struct span group)
 {
     MEM_GROW(self->items, self->count, self->capacity, 64);
     self->items[self->count++] = (struct item){.stream = mem_text(stream.data, stream.size),
-                                               .group = mem_text(group.data, group.size)};
+                                               .group = mem_text(group.data, group.size),
+                                               .json.has_lines = true};
 }
 
 static void items_drop(struct census *self)
@@ -184,31 +185,33 @@ static void items_drop(struct census *self)
     for (size_t i = 0; i < self->count; i++) {
         mem_free(self->items[i].stream);
         mem_free(self->items[i].group);
-        buf_release(&self->items[i].json);
+        json_writer_release(&self->items[i].json);
     }
     self->count = self->asked = self->answered = 0;
 }
 
 static void items_put(struct census *self)
 {
-    struct buf *out = &self->details;
+    struct json_writer *out = &self->streams;
     for (size_t i = 0; i < self->count;) {
         struct item *stream = &self->items[i++];
-        LOCAL_BUF(consumers);
+        LOCAL_PAGE(consumers);
         for (; i < self->count && self->items[i].group[0] != '\0'; i++) {
-            if (self->items[i].json.size != 0) {
-                page_json(&consumers, NULL, "{");
-                buf_printf(&consumers, "%s}", buf_text(&self->items[i].json));
+            if (json_written(&self->items[i].json).size != 0) {
+                JSON_OBJECT (&consumers, NULL) {
+                    json_put_part(&consumers, &self->items[i].json);
+                }
             }
         }
-        if (stream->json.size != 0) {
-            page_json(out, NULL, "{");
-            buf_append(out, buf_span(&stream->json));
-            if (consumers.size != 0) {
-                page_json(out, "consumer_detail", "[");
-                buf_printf(out, "%s]", buf_text(&consumers));
+        if (json_written(&stream->json).size != 0) {
+            JSON_OBJECT (out, NULL) {
+                json_put_part(out, &stream->json);
+                if (json_written(&consumers).size != 0) {
+                    JSON_ARRAY (out, "consumer_detail") {
+                        json_put_part(out, &consumers);
+                    }
+                }
             }
-            buf_append_byte(out, '}');
         }
     }
 }
@@ -332,14 +335,6 @@ static void account_begin(struct census *self, struct span namespace_)
     self->sums.errors += api.errors;
     self->has_more = true;
     buf_reset(&self->after);
-    if (self->is_shown) {
-        page_json(&self->details, NULL, "{");
-        page_text(&self->details, "name", page_account(namespace_));
-        page_text(&self->details, "id", page_account(namespace_));
-        if (wish->streams) {
-            page_json(&self->details, "stream_detail", "[");
-        }
-    }
 }
 
 static void account_end(struct census *self)
@@ -354,9 +349,18 @@ static void account_end(struct census *self)
         .errors = self->sums.errors - self->before.errors,
         .file.reserved = quota != NULL && quota->bytes != 0 ? quota->bytes : UINT64_MAX,
     };
-    buf_append_text(&self->details, self->wish.streams ? "]" : "");
-    census_put_stats(&self->details, &sums);
-    buf_append_byte(&self->details, '}');
+    struct json_writer *out = &self->details;
+    JSON_OBJECT (out, NULL) {
+        page_text(out, "name", page_account(session->namespace_));
+        page_text(out, "id", page_account(session->namespace_));
+        if (self->wish.streams) {
+            JSON_ARRAY (out, "stream_detail") {
+                json_put_part(out, &self->streams);
+            }
+        }
+        census_put_stats(out, &sums);
+    }
+    json_writer_release(&self->streams);
     self->is_shown = false;
 }
 
@@ -390,7 +394,7 @@ static void step(struct wheel_timer *timer, void *ud)
     } else if (monitor_nodes_are_due(self->call->part)) {
         go_on(self, LOOK_MS);
     } else {
-        self->wish.done(self->call, &self->sums, buf_span(&self->details));
+        self->wish.done(self->call, &self->sums, &self->details);
     }
 }
 
@@ -415,7 +419,8 @@ static void on_end(struct web_call *call)
     mem_free(self->items);
     buf_release(&self->own);
     buf_release(&self->namespaces);
-    buf_release(&self->details);
+    json_writer_release(&self->details);
+    json_writer_release(&self->streams);
     buf_release(&self->after);
     buf_release(&self->names);
 }
@@ -431,6 +436,7 @@ void census_begin(struct web_call *call, const struct census_wish *wish)
     uint64_t corr = gateway->corr;
     self->call = call;
     self->wish = *wish;
+    self->details.has_lines = self->streams.has_lines = true;
     self->began_ms = loop_now_ms(call->frontd->loop);
     self->jet = jet_new(nats_jetstream(call->frontd->nats), gateway, &host);
     gateway->corr = max_u64(gateway->corr, corr); /* earlier calls have used the lower ones */

@@ -59,7 +59,7 @@ struct choice {
 
 /* Subscriptions on their way to a page. */
 struct listing {
-    struct buf *out;
+    struct json_writer *out;
     const struct web_call *call;
     const struct nats_figures *of;
     bool has_details;
@@ -154,7 +154,7 @@ static struct choice choose(struct web_call *call)
 static void put_subscription(void *ud, const struct nats_interest *one)
 {
     struct listing *self = ud;
-    struct buf *out = self->out;
+    struct json_writer *out = self->out;
     bool is_secret = self->call->session->who.rules != NULL &&
                      span_begins_with(one->subject, span_of(TOPIC_INBOX));
     struct span subject = is_secret ? span_of(TOPIC_INBOX ">") : one->subject;
@@ -166,57 +166,57 @@ static void put_subscription(void *ud, const struct nats_interest *one)
         page_text(out, NULL, subject);
         return;
     }
-    page_json(out, NULL, "{");
-    page_text(out, "account", page_account(span_of(self->of->namespace_)));
-    page_text(out, "subject", subject);
-    page_text(out, "qgroup", one->queue);
-    page_text(out, "sid", one->sid);
-    page_number(out, "msgs", one->sent);
-    if (one->max != 0) {
-        page_number(out, "max", one->max);
+    JSON_OBJECT (out, NULL) {
+        page_text(out, "account", page_account(span_of(self->of->namespace_)));
+        page_text(out, "subject", subject);
+        page_text(out, "qgroup", one->queue);
+        page_text(out, "sid", one->sid);
+        json_put_number(out, "msgs", one->sent);
+        if (one->max != 0) {
+            json_put_number(out, "max", one->max);
+        }
+        json_put_number(out, "cid", self->of->id);
     }
-    page_number(out, "cid", self->of->id);
-    buf_append_byte(out, '}');
 }
 
-static void put_connection(struct buf *out, const struct nats_figures *one)
+static void put_connection(struct json_writer *out, const struct nats_figures *one)
 {
     uint64_t end_us = one->client != NULL ? clock_real_us() : one->stop_us;
     uint64_t port = 0;
-    page_number(out, "cid", one->id);
+    json_put_number(out, "cid", one->id);
     page_text(out, "kind", span_of("Client"));
     page_text(out, "type", span_of(one->is_websocket ? "websocket" : "nats"));
     page_text(out, "ip", nats_host_of(one->address, &port));
-    page_number(out, "port", port);
-    page_time(out, "start", one->start_us);
-    page_time(out, "last_activity", one->active_us);
+    json_put_number(out, "port", port);
+    jet_time_put(out, "start", one->start_us);
+    jet_time_put(out, "last_activity", one->active_us);
     if (one->client == NULL) {
-        page_time(out, "stop", one->stop_us);
+        jet_time_put(out, "stop", one->stop_us);
         page_text(out, "reason", span_of(reason_of(one->error)));
     }
     if (one->round_trip_us != 0) {
-        page_json(out, "rtt", STR_FORMAT(32, "\"%" PRIu64 "\u00b5s\"", one->round_trip_us));
+        json_put_string(out, "rtt", STR_FORMAT(32, "%" PRIu64 "\u00b5s", one->round_trip_us));
     }
     page_period(out, "uptime", one->start_us, end_us);
     page_period(out, "idle", one->active_us, end_us);
-    page_number(out, "pending_bytes", one->pending_bytes);
+    json_put_number(out, "pending_bytes", one->pending_bytes);
     page_traffic(out, &one->traffic);
-    page_number(out, "subscriptions", one->subscriptions);
+    json_put_number(out, "subscriptions", one->subscriptions);
     page_text(out, "name", span_of(one->name));
     page_text(out, "lang", span_of(one->language));
     page_text(out, "version", span_of(one->version));
 }
 
-static void put_range(struct buf *out, struct page_range range, uint64_t total)
+static void put_range(struct json_writer *out, struct page_range range, uint64_t total)
 {
-    page_number(out, "total", total);
-    page_number(out, "offset", range.offset);
-    page_number(out, "limit", range.limit);
+    json_put_number(out, "total", total);
+    json_put_number(out, "offset", range.offset);
+    json_put_number(out, "limit", range.limit);
 }
 
 void monitor_connz(struct web_call *call)
 {
-    LOCAL_BUF(out);
+    LOCAL_PAGE(out);
     struct listing listing = {.out = &out,
                               .call = call,
                               .range.limit = UINT64_MAX,
@@ -226,36 +226,34 @@ void monitor_connz(struct web_call *call)
     struct page_range range = page_range_of(call);
     struct choice choice = choose(call);
     uint64_t shown = 0;
-    page_begin(call, &out);
     put_range(&out, range, choice.count);
-    page_json(&out, "connections", "[");
-    for (uint64_t i = range.offset; i < choice.count && shown < range.limit; i++, shown++) {
-        const struct nats_figures *one = choice.rows[i].figures;
-        page_json(&out, NULL, "{");
-        put_connection(&out, one);
-        if (has_users) {
-            page_text(&out, "authorized_user", span_of(one->user));
-            page_text(&out, "account", page_account(span_of(one->namespace_)));
+    JSON_ARRAY (&out, "connections") {
+        for (uint64_t i = range.offset; i < choice.count && shown < range.limit; i++, shown++) {
+            const struct nats_figures *one = choice.rows[i].figures;
+            JSON_OBJECT (&out, NULL) {
+                put_connection(&out, one);
+                if (has_users) {
+                    page_text(&out, "authorized_user", span_of(one->user));
+                    page_text(&out, "account", page_account(span_of(one->namespace_)));
+                }
+                if (has_subscriptions && one->client != NULL && one->subscriptions != 0) {
+                    JSON_ARRAY (&out, listing.has_details ? "subscriptions_list_detail"
+                                                          : "subscriptions_list") {
+                        listing.of = one;
+                        nats_each_subscription(one->client, put_subscription, &listing);
+                    }
+                }
+            }
         }
-        if (has_subscriptions && one->client != NULL && one->subscriptions != 0) {
-            page_json(&out,
-                      listing.has_details ? "subscriptions_list_detail" : "subscriptions_list",
-                      "[");
-            listing.of = one;
-            nats_each_subscription(one->client, put_subscription, &listing);
-            buf_append_byte(&out, ']');
-        }
-        buf_append_byte(&out, '}');
     }
-    buf_append_byte(&out, ']');
-    page_number(&out, "num_connections", shown);
+    json_put_number(&out, "num_connections", shown);
     mem_free(choice.rows);
     page_send(call, &out);
 }
 
 void monitor_subsz(struct web_call *call)
 {
-    LOCAL_BUF(out);
+    LOCAL_PAGE(out);
     struct listing listing = {.out = &out,
                               .call = call,
                               .has_details = true,
@@ -264,17 +262,16 @@ void monitor_subsz(struct web_call *call)
     bool has_list = page_flag(call, "subs");
     struct choice choice = choose(call);
     uint64_t count = 0;
-    page_begin(call, &out);
-    page_json(&out, "subscriptions_list", "[");
-    for (size_t i = 0; i < choice.count; i++) {
-        listing.of = choice.rows[i].figures;
-        count += listing.of->subscriptions;
-        if (has_list && listing.of->client != NULL) {
-            nats_each_subscription(listing.of->client, put_subscription, &listing);
+    JSON_ARRAY (&out, "subscriptions_list") {
+        for (size_t i = 0; i < choice.count; i++) {
+            listing.of = choice.rows[i].figures;
+            count += listing.of->subscriptions;
+            if (has_list && listing.of->client != NULL) {
+                nats_each_subscription(listing.of->client, put_subscription, &listing);
+            }
         }
     }
-    buf_append_byte(&out, ']');
-    page_number(&out, "num_subscriptions", count);
+    json_put_number(&out, "num_subscriptions", count);
     put_range(&out, listing.range, listing.count);
     mem_free(choice.rows);
     page_send(call, &out);
@@ -288,39 +285,40 @@ void monitor_accountz(struct web_call *call)
     size_t count = 0;
     struct list_item_view *all = namespaces_find(call->session, &count);
     bool is_known = false;
-    LOCAL_BUF(names);
-    LOCAL_BUF(out);
+    LOCAL_PAGE(names);
+    LOCAL_PAGE(out);
     for (size_t i = 0; i < count; i++) {
         page_text(&names, NULL, page_account(all[i].name));
         is_known = is_known || span_equal(all[i].name, wanted);
     }
     mem_free(all);
-    page_begin(call, &out);
     if (wanted.size == 0) {
-        page_json(&out, "accounts", "[");
-        buf_printf(&out, "%s]", buf_text(&names));
+        JSON_ARRAY (&out, "accounts") {
+            json_put_part(&out, &names);
+        }
     } else if (is_known) {
         struct nats_totals totals = nats_totals_of(call->frontd->nats, wanted);
-        page_json(&out, "account_detail", "{");
-        page_text(&out, "account_name", page_account(wanted));
-        page_text(&out, "name_tag", page_account(wanted));
-        page_number(&out, "client_connections", totals.connections);
-        page_number(&out, "leafnode_connections", 0);
-        page_number(&out, "subscriptions", totals.subscriptions);
-        page_json(&out, "complete", "true");
-        page_json(&out, "jetstream_enabled", "true}");
+        JSON_OBJECT (&out, "account_detail") {
+            page_text(&out, "account_name", page_account(wanted));
+            page_text(&out, "name_tag", page_account(wanted));
+            json_put_number(&out, "client_connections", totals.connections);
+            json_put_number(&out, "leafnode_connections", 0);
+            json_put_number(&out, "subscriptions", totals.subscriptions);
+            json_put_flag(&out, "complete", true);
+            json_put_flag(&out, "jetstream_enabled", true);
+        }
     } else {
         web_fail(call, ERR_BAD_REQUEST, "acc: no such account");
     }
     page_send(call, &out);
 }
 
-static void put_amount(struct buf *out, const char *name, uint64_t messages, uint64_t bytes)
+static void put_amount(struct json_writer *out, const char *name, uint64_t messages, uint64_t bytes)
 {
-    page_json(out, name, "{");
-    page_number(out, "msgs", messages);
-    page_number(out, "bytes", bytes);
-    buf_append_byte(out, '}');
+    JSON_OBJECT (out, name) {
+        json_put_number(out, "msgs", messages);
+        json_put_number(out, "bytes", bytes);
+    }
 }
 
 void monitor_accstatz(struct web_call *call)
@@ -328,27 +326,26 @@ void monitor_accstatz(struct web_call *call)
     bool has_unused = page_flag(call, "unused");
     size_t count = 0;
     struct list_item_view *all = namespaces_find(call->session, &count);
-    LOCAL_BUF(out);
-    page_begin(call, &out);
-    page_json(&out, "account_statz", "[");
-    for (size_t i = 0; i < count; i++) {
-        struct nats_totals totals = nats_totals_of(call->frontd->nats, all[i].name);
-        if (totals.connections == 0 && !has_unused) {
-            continue;
+    LOCAL_PAGE(out);
+    JSON_ARRAY (&out, "account_statz") {
+        for (size_t i = 0; i < count; i++) {
+            struct nats_totals totals = nats_totals_of(call->frontd->nats, all[i].name);
+            if (totals.connections == 0 && !has_unused) {
+                continue;
+            }
+            JSON_OBJECT (&out, NULL) {
+                page_text(&out, "acc", page_account(all[i].name));
+                page_text(&out, "name", page_account(all[i].name));
+                json_put_number(&out, "conns", totals.connections);
+                json_put_number(&out, "leafnodes", 0);
+                json_put_number(&out, "total_conns", totals.connections);
+                json_put_number(&out, "num_subscriptions", totals.subscriptions);
+                json_put_number(&out, "slow_consumers", totals.slow);
+                put_amount(&out, "sent", totals.traffic.out_messages, totals.traffic.out_bytes);
+                put_amount(&out, "received", totals.traffic.in_messages, totals.traffic.in_bytes);
+            }
         }
-        page_json(&out, NULL, "{");
-        page_text(&out, "acc", page_account(all[i].name));
-        page_text(&out, "name", page_account(all[i].name));
-        page_number(&out, "conns", totals.connections);
-        page_number(&out, "leafnodes", 0);
-        page_number(&out, "total_conns", totals.connections);
-        page_number(&out, "num_subscriptions", totals.subscriptions);
-        page_number(&out, "slow_consumers", totals.slow);
-        put_amount(&out, "sent", totals.traffic.out_messages, totals.traffic.out_bytes);
-        put_amount(&out, "received", totals.traffic.in_messages, totals.traffic.in_bytes);
-        buf_append_byte(&out, '}');
     }
     mem_free(all);
-    buf_append_byte(&out, ']');
     page_send(call, &out);
 }

@@ -2,7 +2,6 @@
  * a stream exists. */
 #include "frontd/nats_monitor/private.h"
 
-#include "common/base/json.h"
 #include "common/gateways/jet_message.h"
 
 #include "frontd/api/health.h"
@@ -10,20 +9,23 @@
 /* `problem` is NULL if there is none. Probes compare the text of a good answer. */
 static void answer(struct web_call *call, unsigned status, const char *type, const char *problem)
 {
-    LOCAL_BUF(out);
+    LOCAL_JSON(out);
     bool has_details = page_flag(call, "details");
-    if (problem == NULL) {
-        web_respond(call, 200, WEB_JSON, span_of("{\"status\":\"ok\"}"));
-        return;
+    const char *failure = has_details || status == 400 ? "error" : "unavailable";
+    JSON_OBJECT (&out, NULL) {
+        json_put_string(&out, "status", problem != NULL ? failure : "ok");
+        if (problem != NULL && has_details) {
+            JSON_ARRAY (&out, "errors") {
+                JSON_OBJECT (&out, NULL) {
+                    json_put_string(&out, "type", type);
+                    json_put_string(&out, "error", problem);
+                }
+            }
+        } else if (problem != NULL) {
+            json_put_string(&out, "error", problem);
+        }
     }
-    buf_printf(&out, "{\"status\":\"%s\",", has_details || status == 400 ? "error" : "unavailable");
-    if (has_details) {
-        buf_printf(&out, "\"errors\":[{\"type\":\"%s\",", type);
-    }
-    buf_append_text(&out, "\"error\":");
-    json_quoted(&out, span_of(problem));
-    buf_append_text(&out, has_details ? "}]}" : "}");
-    web_respond(call, status, WEB_JSON, buf_span(&out));
+    web_respond(call, problem != NULL ? status : 200, WEB_JSON, json_written(&out));
 }
 
 /* Probes of liveness use these parameters: no restart helps against the failure of other nodes. */

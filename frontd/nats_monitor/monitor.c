@@ -17,19 +17,17 @@ static void index_page(struct web_call *call)
 /* There are no leaf nodes, and no gateways to other clusters. */
 static void leafz(struct web_call *call)
 {
-    LOCAL_BUF(out);
-    page_begin(call, &out);
-    page_number(&out, "leafnodes", 0);
-    page_json(&out, "leafs", "[]");
+    LOCAL_PAGE(out);
+    json_put_number(&out, "leafnodes", 0);
+    json_put_value(&out, "leafs", span_of("[]"));
     page_send(call, &out);
 }
 
 static void gatewayz(struct web_call *call)
 {
-    LOCAL_BUF(out);
-    page_begin(call, &out);
-    page_json(&out, "outbound_gateways", "{}");
-    page_json(&out, "inbound_gateways", "{}");
+    LOCAL_PAGE(out);
+    json_put_value(&out, "outbound_gateways", span_of("{}"));
+    json_put_value(&out, "inbound_gateways", span_of("{}"));
     page_send(call, &out);
 }
 

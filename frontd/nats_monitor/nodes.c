@@ -57,54 +57,56 @@ uint64_t monitor_leader(const struct monitor *self)
     return self->frontd->peers->node_count <= 1 ? self->frontd->node : 0;
 }
 
-void monitor_put_meta(const struct monitor *self, struct buf *out, const char *name)
+void monitor_put_meta(const struct monitor *self, struct json_writer *out, const char *name)
 {
     uint64_t leader = monitor_leader(self);
     if (self->frontd->peers->node_count <= 1) {
         return;
     }
-    page_json(out, name, "{");
-    page_text(out, "name", span_of(NATS_CLUSTER_NAME));
-    if (leader != 0) {
-        page_node(out, "leader", leader);
-    }
-    page_number(out, "cluster_size", self->frontd->peers->node_count);
-    page_json(out, "replicas", "[");
-    VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
-        if (node.node != leader) {
-            page_json(out, NULL, "{");
-            page_node(out, "name", node.node);
-            page_json(out, "current", span_is(node.state, "up") ? "true" : "false");
-            bool answers = span_is(node.state, "up") || node.node == self->frontd->node;
-            page_json(out, "offline", answers ? "false}" : "true}");
+    JSON_OBJECT (out, name) {
+        page_text(out, "name", span_of(NATS_CLUSTER_NAME));
+        if (leader != 0) {
+            jet_server_put(out, "leader", leader);
+        }
+        json_put_number(out, "cluster_size", self->frontd->peers->node_count);
+        JSON_ARRAY (out, "replicas") {
+            VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
+                if (node.node != leader) {
+                    JSON_OBJECT (out, NULL) {
+                        jet_server_put(out, "name", node.node);
+                        json_put_flag(out, "current", span_is(node.state, "up"));
+                        bool answers = span_is(node.state, "up") || node.node == self->frontd->node;
+                        json_put_flag(out, "offline", !answers);
+                    }
+                }
+            }
         }
     }
-    buf_append_text(out, "]}");
 }
 
 /* KEDA looks for the leader of a consumer among these hosts, so our own is one of them. */
-void monitor_put_urls(const struct monitor *self, struct buf *out)
+void monitor_put_urls(const struct monitor *self, struct json_writer *out)
 {
     for (int is_socket = 0; self->status.size != 0 && is_socket <= 1; is_socket++) {
-        page_json(out, is_socket ? "ws_connect_urls" : "connect_urls", "[");
-        VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
-            if (!span_is(node.state, "down")) {
-                page_text(out, NULL, is_socket ? node.nats_websocket : node.nats);
+        JSON_ARRAY (out, is_socket ? "ws_connect_urls" : "connect_urls") {
+            VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
+                if (!span_is(node.state, "down")) {
+                    page_text(out, NULL, is_socket ? node.nats_websocket : node.nats);
+                }
             }
         }
-        buf_append_byte(out, ']');
     }
 }
 
-uint64_t monitor_put_routes(const struct monitor *self, struct buf *out)
+uint64_t monitor_put_routes(const struct monitor *self, struct json_writer *out)
 {
     uint64_t count = 0;
     VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
         if (node.node != self->frontd->node && span_is(node.state, "up")) {
-            page_json(out, NULL, "{");
-            page_number(out, "rid", node.node);
-            page_node(out, "remote_name", node.node);
-            buf_append_byte(out, '}');
+            JSON_OBJECT (out, NULL) {
+                json_put_number(out, "rid", node.node);
+                jet_server_put(out, "remote_name", node.node);
+            }
             count++;
         }
     }

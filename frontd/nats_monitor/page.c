@@ -5,7 +5,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/base/json.h"
 #include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
@@ -67,75 +66,45 @@ bool page_range_has(struct page_range self, uint64_t index)
 
 /* --- JSON --- */
 
-void page_json(struct buf *out, const char *name, const char *json)
-{
-    if (out->size != 0 && strchr("{[", out->data[out->size - 1]) == NULL) {
-        buf_append_text(out, ",\n"); /* scripts search these pages line by line */
-    }
-    if (name != NULL) {
-        buf_printf(out, "\"%s\": ", name);
-    }
-    buf_append_text(out, json);
-}
-
-void page_number(struct buf *out, const char *name, uint64_t number)
-{
-    page_json(out, name, "");
-    json_unsigned(out, number);
-}
-
-void page_text(struct buf *out, const char *name, struct span text)
+void page_text(struct json_writer *out, const char *name, struct span text)
 {
     if (text.size != 0) {
-        page_json(out, name, "");
-        json_quoted(out, text);
+        json_put_text(out, name, text);
     }
 }
 
-void page_time(struct buf *out, const char *name, uint64_t us)
-{
-    page_json(out, name, "\"");
-    jet_time_append(out, us);
-    buf_append_byte(out, '"');
-}
-
-void page_period(struct buf *out, const char *name, uint64_t from_us, uint64_t to_us)
+void page_period(struct json_writer *out, const char *name, uint64_t from_us, uint64_t to_us)
 {
     static const uint64_t units[] = {UINT64_C(365) * 86400, 86400, 3600, 60};
     uint64_t seconds = to_us > from_us ? (to_us - from_us) / 1000000 : 0;
     uint64_t rest = seconds;
-    page_json(out, name, "\"");
+    LOCAL_BUF(text);
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
         if (seconds >= units[i]) {
-            buf_printf(out, "%" PRIu64 "%c", rest / units[i], "ydhm"[i]);
+            buf_printf(&text, "%" PRIu64 "%c", rest / units[i], "ydhm"[i]);
             rest %= units[i];
         }
     }
-    buf_printf(out, "%" PRIu64 "s\"", rest);
+    buf_printf(&text, "%" PRIu64 "s", rest);
+    json_put_text(out, name, buf_span(&text));
 }
 
-void page_node(struct buf *out, const char *name, uint64_t node)
+void page_traffic(struct json_writer *out, const struct nats_traffic *traffic)
 {
-    page_json(out, name, STR_FORMAT(48, "\"" NATS_SERVER_PREFIX "%" PRIu64 "\"", node));
+    json_put_number(out, "in_msgs", traffic->in_messages);
+    json_put_number(out, "out_msgs", traffic->out_messages);
+    json_put_number(out, "in_bytes", traffic->in_bytes);
+    json_put_number(out, "out_bytes", traffic->out_bytes);
 }
 
-void page_traffic(struct buf *out, const struct nats_traffic *traffic)
+void page_send(struct web_call *call, const struct json_writer *members)
 {
-    page_number(out, "in_msgs", traffic->in_messages);
-    page_number(out, "out_msgs", traffic->out_messages);
-    page_number(out, "in_bytes", traffic->in_bytes);
-    page_number(out, "out_bytes", traffic->out_bytes);
-}
-
-void page_begin(const struct web_call *call, struct buf *out)
-{
-    buf_append_byte(out, '{');
-    page_text(out, "server_id", span_of(nats_server_id(call->frontd->nats)));
-    page_time(out, "now", clock_real_us());
-}
-
-void page_send(struct web_call *call, struct buf *out)
-{
-    buf_append_text(out, "}\n");
-    web_respond(call, 200, WEB_JSON, buf_span(out));
+    LOCAL_PAGE(page);
+    JSON_OBJECT (&page, NULL) {
+        page_text(&page, "server_id", span_of(nats_server_id(call->frontd->nats)));
+        jet_time_put(&page, "now", clock_real_us());
+        json_put_part(&page, members);
+    }
+    buf_append_byte(&page.text, '\n');
+    web_respond(call, 200, WEB_JSON, json_written(&page));
 }

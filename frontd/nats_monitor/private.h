@@ -3,6 +3,7 @@
 #define FRONTD_NATS_MONITOR_PRIVATE_H
 
 #include "common/gateways/jet_cluster.h"
+#include "common/gateways/jet_config.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/nats/figures.h"
@@ -39,17 +40,16 @@ struct page_range {
 struct page_range page_range_of(struct web_call *call);
 bool page_range_has(struct page_range self, uint64_t index);
 
-/* Append a member, after a comma if it needs one. `name` is NULL for an item of an array. */
-void page_json(struct buf *out, const char *name, const char *json);
-void page_number(struct buf *out, const char *name, uint64_t number);
-void page_text(struct buf *out, const char *name, struct span text); /* nothing if it is empty */
-void page_time(struct buf *out, const char *name, uint64_t us);
-void page_period(struct buf *out, const char *name, uint64_t from_us, uint64_t to_us);
-void page_node(struct buf *out, const char *name, uint64_t node);
-void page_traffic(struct buf *out, const struct nats_traffic *traffic);
-/* Open the page's object; close and send it. */
-void page_begin(const struct web_call *call, struct buf *out);
-void page_send(struct web_call *call, struct buf *out);
+/* Declare a writer for a part of a page. Scripts search the pages line by line. */
+#define LOCAL_PAGE(name)                                                                           \
+    LOCAL_JSON(name);                                                                              \
+    (name).has_lines = true
+/* Writes nothing if the text is empty. */
+void page_text(struct json_writer *out, const char *name, struct span text);
+void page_period(struct json_writer *out, const char *name, uint64_t from_us, uint64_t to_us);
+void page_traffic(struct json_writer *out, const struct nats_traffic *traffic);
+/* Send an object with the members that all pages have, and these. */
+void page_send(struct web_call *call, const struct json_writer *members);
 
 /* --- nodes.c --- */
 
@@ -59,11 +59,11 @@ void monitor_nodes_ask(struct monitor *self);
 bool monitor_nodes_are_due(const struct monitor *self);
 /* The node that leads the catalogue; 0: none is known. */
 uint64_t monitor_leader(const struct monitor *self);
-/* These append members: the state of the catalogue's replicas; the addresses of all gateways; and
+/* These write members: the state of the catalogue's replicas; the addresses of all gateways; and
  * items for the other nodes that are up, whose number is returned. */
-void monitor_put_meta(const struct monitor *self, struct buf *out, const char *name);
-void monitor_put_urls(const struct monitor *self, struct buf *out);
-uint64_t monitor_put_routes(const struct monitor *self, struct buf *out);
+void monitor_put_meta(const struct monitor *self, struct json_writer *out, const char *name);
+void monitor_put_urls(const struct monitor *self, struct json_writer *out);
+uint64_t monitor_put_routes(const struct monitor *self, struct json_writer *out);
 
 /* --- census.c: the streams with a replica on this node that the caller may see --- */
 
@@ -93,12 +93,13 @@ struct census_wish {
     bool configs;
     bool raft_groups;
     bool only_led;
-    /* `sums` may be NULL. `details` are the items of "account_details". */
-    void (*done)(struct web_call *call, const struct census_sums *sums, struct span details);
+    /* `details` are the items of "account_details". Both are NULL if the patience has ended. */
+    void (*done)(struct web_call *call, const struct census_sums *sums,
+                 const struct json_writer *details);
 };
 /* Also learns the state of the nodes. Uses `events` and `ud` of the call. */
 void census_begin(struct web_call *call, const struct census_wish *wish);
-void census_put_stats(struct buf *out, const struct census_sums *sums);
+void census_put_stats(struct json_writer *out, const struct census_sums *sums);
 
 /* --- the pages: health.c, server.c, clients.c --- */
 

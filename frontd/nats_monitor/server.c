@@ -22,54 +22,60 @@ enum {
     VARZ_PATIENCE_MS = 750, /* it also serves as a probe, which may wait for only a second */
 };
 
-static void put_jetstream_config(const struct frontd *frontd, struct buf *out)
+static void put_jetstream_config(const struct frontd *frontd, struct json_writer *out)
 {
-    page_json(out, "config", "{");
-    page_json(out, "max_memory", "-1");
-    page_json(out, "max_storage", "-1");
-    page_text(out, "domain", span_of(frontd->settings->nats_domain));
-    page_json(out, "sync_always", "true}");
+    JSON_OBJECT (out, "config") {
+        json_put_signed(out, "max_memory", -1);
+        json_put_signed(out, "max_storage", -1);
+        page_text(out, "domain", span_of(frontd->settings->nats_domain));
+        json_put_flag(out, "sync_always", true);
+    }
 }
 
-static void put_settings(const struct frontd *frontd, struct buf *out)
+static void put_settings(const struct frontd *frontd, struct json_writer *out)
 {
     const struct settings *settings = frontd->settings;
     struct span host = span_of(settings->listen_address);
-    page_node(out, "server_name", frontd->node);
+    jet_server_put(out, "server_name", frontd->node);
     page_text(out, "version", span_of(JET_VERSION));
-    page_number(out, "proto", 1);
-    page_json(out, "go", "\"\"");
+    json_put_number(out, "proto", 1);
+    json_put_string(out, "go", "");
     page_text(out, "host", host);
-    page_number(out, "port", listener_port(ports_listener(frontd, nats_module.name)));
+    json_put_number(out, "port", listener_port(ports_listener(frontd, nats_module.name)));
     page_text(out, "http_host", host);
-    page_number(out, "http_port", listener_port(ports_listener(frontd, nats_monitor_module.name)));
+    json_put_number(out, "http_port",
+                    listener_port(ports_listener(frontd, nats_monitor_module.name)));
     if (strcmp(settings->listen_local, "none") == 0) {
-        page_json(out, "auth_required", "true");
+        json_put_flag(out, "auth_required", true);
     }
     if (settings->nats_needs_tls) {
-        page_json(out, "tls_required", "true");
+        json_put_flag(out, "tls_required", true);
     }
-    page_number(out, "max_connections", settings->connections_max);
-    page_number(out, "max_subscriptions", settings->subscriptions_max);
-    page_number(out, "max_control_line", NATS_LINE_SIZE_MAX);
-    page_number(out, "max_payload", settings->record_bytes_max);
-    page_number(out, "ping_interval", NATS_PING_HEARTBEATS * settings->heartbeat_ms * 1000000);
-    page_number(out, "ping_max", NATS_PINGS_MAX);
-    page_json(out, "cluster",
-              frontd->peers->node_count > 1 ? "{\"name\": \"" NATS_CLUSTER_NAME "\"}" : "{}");
-    page_json(out, "gateway", "{}");
-    page_json(out, "leaf", "{}");
-    page_json(out, "mqtt", "{}");
-    page_json(out, "websocket", "{");
-    if (settings->nats_websocket.is_enabled) {
-        page_text(out, "host", host);
-        page_number(out, "port", listener_port(ports_listener(frontd, nats_websocket_module.name)));
+    json_put_number(out, "max_connections", settings->connections_max);
+    json_put_number(out, "max_subscriptions", settings->subscriptions_max);
+    json_put_number(out, "max_control_line", NATS_LINE_SIZE_MAX);
+    json_put_number(out, "max_payload", settings->record_bytes_max);
+    json_put_number(out, "ping_interval", NATS_PING_HEARTBEATS * settings->heartbeat_ms * 1000000);
+    json_put_number(out, "ping_max", NATS_PINGS_MAX);
+    JSON_OBJECT (out, "cluster") {
+        if (frontd->peers->node_count > 1) {
+            json_put_string(out, "name", NATS_CLUSTER_NAME);
+        }
     }
-    buf_append_byte(out, '}');
+    json_put_value(out, "gateway", span_of("{}"));
+    json_put_value(out, "leaf", span_of("{}"));
+    json_put_value(out, "mqtt", span_of("{}"));
+    JSON_OBJECT (out, "websocket") {
+        if (settings->nats_websocket.is_enabled) {
+            page_text(out, "host", host);
+            json_put_number(out, "port",
+                            listener_port(ports_listener(frontd, nats_websocket_module.name)));
+        }
+    }
 }
 
 /* `cpu` is the mean since the previous sample. */
-static void put_process(struct monitor *self, struct buf *out)
+static void put_process(struct monitor *self, struct json_writer *out)
 {
     struct timespec busy;
     uint64_t passed_us = clock_now_us() - self->sampled_us;
@@ -79,47 +85,47 @@ static void put_process(struct monitor *self, struct buf *out)
         self->busy_us = busy_us;
         self->sampled_us += passed_us;
     }
-    page_time(out, "start", self->start_us);
+    jet_time_put(out, "start", self->start_us);
     page_period(out, "uptime", self->start_us, clock_real_us());
-    page_number(out, "mem", daemon_rss_bytes());
-    page_number(out, "cores", (uint64_t) sysconf(_SC_NPROCESSORS_ONLN));
-    page_number(out, "cpu", self->busy_percent);
+    json_put_number(out, "mem", daemon_rss_bytes());
+    json_put_number(out, "cores", (uint64_t) sysconf(_SC_NPROCESSORS_ONLN));
+    json_put_number(out, "cpu", self->busy_percent);
 }
 
-static void varz_done(struct web_call *call, const struct census_sums *sums, struct span details)
+static void varz_done(struct web_call *call, const struct census_sums *sums,
+                      const struct json_writer *details)
 {
     bool sees_all = (call->session->who.verbs & ACCESS_OPERATE) != 0;
     struct nats_totals totals =
         nats_totals_of(call->frontd->nats, sees_all ? span_of("") : call->session->namespace_);
-    LOCAL_BUF(out);
-    LOCAL_BUF(routes);
+    LOCAL_PAGE(out);
+    LOCAL_PAGE(routes);
     uint64_t route_count = monitor_put_routes(call->part, &routes);
     (void) details;
-    page_begin(call, &out);
     put_settings(call->frontd, &out);
     put_process(call->part, &out);
     monitor_put_urls(call->part, &out);
-    page_number(&out, "connections", totals.connections);
-    page_number(&out, "total_connections", totals.connections + totals.closed);
-    page_number(&out, "routes", route_count);
-    page_number(&out, "remotes", route_count);
-    page_number(&out, "leafnodes", 0);
+    json_put_number(&out, "connections", totals.connections);
+    json_put_number(&out, "total_connections", totals.connections + totals.closed);
+    json_put_number(&out, "routes", route_count);
+    json_put_number(&out, "remotes", route_count);
+    json_put_number(&out, "leafnodes", 0);
     page_traffic(&out, &totals.traffic);
-    page_number(&out, "subscriptions", totals.subscriptions);
-    page_number(&out, "stale_connections", totals.stale);
-    page_number(&out, "slow_consumers", totals.slow);
-    page_json(&out, "slow_consumer_stats", "{");
-    page_number(&out, "clients", totals.slow);
-    buf_append_byte(&out, '}');
-    page_json(&out, "jetstream", "{");
-    put_jetstream_config(call->frontd, &out);
-    if (sums != NULL) {
-        page_json(&out, "stats", "{");
-        census_put_stats(&out, sums);
-        buf_append_byte(&out, '}');
+    json_put_number(&out, "subscriptions", totals.subscriptions);
+    json_put_number(&out, "stale_connections", totals.stale);
+    json_put_number(&out, "slow_consumers", totals.slow);
+    JSON_OBJECT (&out, "slow_consumer_stats") {
+        json_put_number(&out, "clients", totals.slow);
     }
-    monitor_put_meta(call->part, &out, "meta");
-    buf_append_byte(&out, '}');
+    JSON_OBJECT (&out, "jetstream") {
+        put_jetstream_config(call->frontd, &out);
+        if (sums != NULL) {
+            JSON_OBJECT (&out, "stats") {
+                census_put_stats(&out, sums);
+            }
+        }
+        monitor_put_meta(call->part, &out, "meta");
+    }
     page_send(call, &out);
 }
 
@@ -128,30 +134,30 @@ void monitor_varz(struct web_call *call)
     census_begin(call, &(struct census_wish){.patience_ms = VARZ_PATIENCE_MS, .done = varz_done});
 }
 
-static void jsz_done(struct web_call *call, const struct census_sums *sums, struct span details)
+static void jsz_done(struct web_call *call, const struct census_sums *sums,
+                     const struct json_writer *details)
 {
-    LOCAL_BUF(out);
+    LOCAL_PAGE(out);
     if (page_flag(call, "leader-only") && monitor_leader(call->part) != call->frontd->node) {
         web_fail(call, ERR_BAD_REQUEST, "leader-only: this node is not the leader");
         return;
     }
-    page_begin(call, &out);
     put_jetstream_config(call->frontd, &out);
     census_put_stats(&out, sums);
-    page_json(&out, "limits", "{}");
-    page_number(&out, "streams", sums->streams);
-    page_number(&out, "consumers", sums->consumers);
-    page_number(&out, "messages", sums->messages);
-    page_number(&out, "bytes", sums->file.used + sums->memory.used);
-    page_number(&out, "total", sums->accounts);
+    json_put_value(&out, "limits", span_of("{}"));
+    json_put_number(&out, "streams", sums->streams);
+    json_put_number(&out, "consumers", sums->consumers);
+    json_put_number(&out, "messages", sums->messages);
+    json_put_number(&out, "bytes", sums->file.used + sums->memory.used);
+    json_put_number(&out, "total", sums->accounts);
     if (sums->unavailable != 0) {
-        page_number(&out, "unavailable", sums->unavailable);
+        json_put_number(&out, "unavailable", sums->unavailable);
     }
     monitor_put_meta(call->part, &out, "meta_cluster");
-    if (details.size != 0) {
-        page_json(&out, "account_details", "[");
-        buf_append(&out, details);
-        buf_append_byte(&out, ']');
+    if (json_written(details).size != 0) {
+        JSON_ARRAY (&out, "account_details") {
+            json_put_part(&out, details);
+        }
     }
     page_send(call, &out);
 }
@@ -174,17 +180,18 @@ void monitor_jsz(struct web_call *call)
     census_begin(call, &wish);
 }
 
-static void routez_done(struct web_call *call, const struct census_sums *sums, struct span details)
+static void routez_done(struct web_call *call, const struct census_sums *sums,
+                        const struct json_writer *details)
 {
-    LOCAL_BUF(out);
+    LOCAL_PAGE(out);
     (void) sums;
     (void) details;
-    page_begin(call, &out);
-    page_node(&out, "server_name", call->frontd->node);
-    page_json(&out, "routes", "[");
-    uint64_t count = monitor_put_routes(call->part, &out);
-    buf_append_byte(&out, ']');
-    page_number(&out, "num_routes", count);
+    jet_server_put(&out, "server_name", call->frontd->node);
+    uint64_t count = 0;
+    JSON_ARRAY (&out, "routes") {
+        count = monitor_put_routes(call->part, &out);
+    }
+    json_put_number(&out, "num_routes", count);
     page_send(call, &out);
 }
 
