@@ -58,12 +58,17 @@ void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span bod
                answer, ud);
 }
 
-void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
-                  uint32_t type, struct span body, kafka_answer_fn *answer, void *ud)
+struct gateway_call *kafka_inner(struct kafka_call *call)
+{
+    return &open_call_of(call)->inner;
+}
+
+void kafka_await(struct kafka_call *call, struct gateway_frame *frame, const struct uuid *stream,
+                 kafka_answer_fn *answer, void *ud)
 {
     struct open_call *self = open_call_of(call);
     struct note *note = mem_copy(&(struct note){answer, ud, .call = self}, sizeof(*note));
-    gateway_ask(&self->inner, channel, 0, type, body)->note = note;
+    frame->note = note;
     if (kafka_is_in_cluster(call->frontd)) {
         note->stream = *stream;
         loop_timer_ensure(call->frontd->loop, &self->timer, LOOK_MS);
@@ -212,10 +217,16 @@ void kafka_call_free(struct open_call *self)
     mem_free(self);
 }
 
+static void go_on(struct gateway_call *inner)
+{
+    struct open_call *self = LIST_ENTRY(inner, struct open_call, inner);
+    self->next(&self->call);
+}
+
 void kafka_then(struct kafka_call *call, kafka_step_fn *next)
 {
     open_call_of(call)->next = next;
-    gateway_wake(open_call_of(call)->inner.client);
+    gateway_then(kafka_inner(call), go_on);
 }
 
 void kafka_write_owned(struct kafka_call *call, struct buf *bytes)

@@ -113,9 +113,11 @@ struct kafka_consumers {
 };
 /* Where the connection keeps it; NULL at first. */
 struct kafka_consumers **kafka_consumers_of(const struct kafka_call *call);
-/* Like kafka_ask, on a consumer's channel. The frame fails early if `stream` has no leader. */
-void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
-                  uint32_t type, struct span body, kafka_answer_fn *answer, void *ud);
+/* For the functions of gateway/consumer.h. Pass their frame to kafka_await at once. */
+struct gateway_call *kafka_inner(struct kafka_call *call);
+/* Treat the frame like one of kafka_ask. It fails early if `stream` has no leader. */
+void kafka_await(struct kafka_call *call, struct gateway_frame *frame, const struct uuid *stream,
+                 kafka_answer_fn *answer, void *ud);
 
 /* Zeroed memory that is freed with the call. A negative count is taken as 0. */
 void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size);

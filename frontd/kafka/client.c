@@ -196,12 +196,10 @@ static bool client_step(void *ud, struct span *input)
     if (self->gateway.queued_bytes != 0) {
         return kafka_pass_frame(self);
     }
-    if (first != NULL && first->next != NULL && list_is_empty(&first->inner.frames) &&
-        first->confirming == NULL) {
+    if (first != NULL && gateway_call_is_due(&first->inner) && first->confirming == NULL) {
         kafka_step_fn *next = first->next;
-        first->next = NULL;
-        next(&first->call);
-        if (first->next == next && list_is_empty(&first->inner.frames)) {
+        gateway_call_go_on(&first->inner);
+        if (first->next == next && gateway_call_is_due(&first->inner)) {
             conn_wake(conn); /* it has more to do: let other connections have their turn */
             return false;
         }

@@ -4,8 +4,8 @@
 #include "frontd/kafka_share/share_session.h"
 
 #include "common/base/minmax.h"
-#include "common/wire/fields.h"
 
+#include "frontd/kafka/partitions.h"
 #include "frontd/kafka_groups/group_settings.h"
 
 enum { EPOCH_OPENS = 0, EPOCH_CLOSES = -1, MEMBER_SIZE_MAX = 255 };
@@ -75,7 +75,7 @@ static void on_end(struct kafka_call *call)
     struct share_request *self = call->state;
     for (struct share_part *part = self->parts; part != NULL; part = part->next) {
         buf_release(&part->taken);
-        buf_release(&part->unseen);
+        verdicts_release(&part->verdicts);
         if (part->consumer != NULL) {
             part->consumer->part = NULL;
         }
@@ -160,7 +160,7 @@ static void part_resolve(struct share_request *self, struct share_part *part)
 static bool is_done_with(const struct share_request *self, const struct share_consumer *consumer)
 {
     uint64_t age_ms = loop_now_ms(self->call->frontd->loop) - consumer->locked_ms;
-    return consumer->channel == 0 || age_ms > lock_ms_of(group_of(self, consumer));
+    return consumer->inner.channel == 0 || age_ms > lock_ms_of(group_of(self, consumer));
 }
 
 /* Give each consumer that takes part in the request its share_part. */
@@ -210,12 +210,11 @@ static void pull(struct kafka_call *call)
 
 static void on_opened(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
-    struct share_request *self = call->state;
     struct share_part *part = ud;
     if (answer->error != 0) {
         part->error = share_error_of(answer->error);
         part->native.problem = kafka_keep(call, answer->detail);
-        share_consumer_close(self->session, part->consumer);
+        share_consumer_close(part->consumer);
     }
 }
 
@@ -225,14 +224,14 @@ static void open_consumer(struct share_request *self, struct share_part *part,
     struct share_consumer *consumer = part->consumer;
     struct span client = self->call->client_id;
     bool is_name = client.size != 0 && client.size <= MEMBER_SIZE_MAX && pb_is_text(client);
-    LOCAL_BUF(body);
-    VIEW_WRITE(&body, consume, .stream = group->stream, .group = self->group,
-               .consumer = is_name ? client : self->member, .takes_skips = true,
-               .stream_id = uuid_span(&consumer->stream),
-               .on_gap = RAILGUN__CONSUME__ON_GAP__GAP_FIRST);
-    share_consumer_open(self->session, consumer);
-    kafka_ask_on(self->call, consumer->channel, &consumer->stream, BODY(CONSUME), buf_span(&body),
-                 on_opened, part);
+    const struct gateway_membership membership = {.stream = group->stream,
+                                                  .stream_id = uuid_span(&consumer->stream),
+                                                  .group = self->group,
+                                                  .name = is_name ? client : self->member};
+    gateway_consumer_begin(&consumer->inner);
+    kafka_await(self->call,
+                gateway_consumer_open(&consumer->inner, kafka_inner(self->call), &membership),
+                &consumer->stream, on_opened, part);
 }
 
 /* Clients do not show the reason. */
@@ -267,7 +266,7 @@ static void open_consumers(struct kafka_call *call)
             part->error = KAFKA_NOT_LEADER_OR_FOLLOWER;
         } else if (part->error == 0) {
             part->max_failed = dlq_spec_view(group_spec_view(group->spec).dlq).max_failed;
-            if (part->consumer->channel == 0) {
+            if (part->consumer->inner.channel == 0) {
                 open_consumer(self, part, group);
             }
         }
@@ -281,38 +280,35 @@ static void on_acked(struct kafka_call *call, void *ud, const struct gateway_ans
 {
     struct share_part *part = ud;
     (void) call;
-    static_assert(ACK_OK__RESULTS == EXTEND_OK__RESULTS, "one reader");
     if (answer->error != 0) {
         part->ack_error = share_error_of(answer->error);
-        return;
-    }
-    VIEW_EACH (ack_result, result, ack_ok_view(answer->body).results) {
-        if (result.code != 0 && result.code != (uint32_t) -ERR_ALREADY) {
-            part->ack_error = KAFKA_INVALID_RECORD_STATE;
-        }
+    } else if (!verdicts_are_taken(answer)) {
+        part->ack_error = KAFKA_INVALID_RECORD_STATE;
     }
 }
 
-static void put_ack(struct buf *ack, struct buf *extend, uint8_t type, uint64_t first,
-                    uint64_t last)
+/* The offsets are Kafka's. */
+static void verdict_add(struct verdicts *verdicts, uint8_t type, uint64_t first, uint64_t last)
 {
-    static_assert(ACK__RANGES == EXTEND__RANGES, "one writer");
-    bool is_nack = type == RELEASE || type == REJECT;
-    struct buf *out = type == RENEW ? extend : ack;
-    size_t item = pb_begin(out, is_nack ? ACK__NACKS : ACK__RANGES);
-    if (is_nack) {
-        VIEW_WRITE(out, nack,
-                   WITH_MESSAGE(range, offset_range, .first = first + 1, .last = last + 1),
-                   WITH(delay_ms, 0), .reject = type == REJECT);
+    if (type == RELEASE) {
+        verdicts_retry(verdicts, first + 1, last + 1, 0);
+    } else if (type == REJECT) {
+        verdicts_reject(verdicts, first + 1, last + 1);
+    } else if (type == RENEW) {
+        verdicts_extend(verdicts, first + 1, last + 1);
     } else {
-        VIEW_WRITE(out, offset_range, .first = first + 1, .last = last + 1);
+        verdicts_accept(verdicts, first + 1, last + 1);
     }
-    pb_end(out, item);
 }
 
-/* Read a partition's batches into an Ack and an Extend. Returns false if they make no sense.
+static size_t verdicts_size(const struct share_part *part)
+{
+    return part->verdicts.ack.size + part->verdicts.extend.size;
+}
+
+/* Read a partition's batches of acknowledgements. Returns false if they make no sense.
  * A batch has one type for all its offsets, or one for each. */
-static bool acks_read(struct kafka_in *in, struct buf *ack, struct buf *extend)
+static bool acks_read(struct kafka_in *in, struct verdicts *verdicts)
 {
     bool is_valid = true;
     int64_t count = 0;
@@ -330,8 +326,8 @@ static bool acks_read(struct kafka_in *in, struct buf *ack, struct buf *extend)
         for (size_t from = 0, i = 0; is_valid && i < types.size; i++) {
             is_valid = types.data[i] <= RENEW;
             if (i + 1 == types.size || types.data[i + 1] != types.data[i]) {
-                put_ack(ack, extend, types.data[i], (uint64_t) first + from,
-                        size == 1 ? (uint64_t) last : (uint64_t) first + i);
+                verdict_add(verdicts, types.data[i], (uint64_t) first + from,
+                            size == 1 ? (uint64_t) last : (uint64_t) first + i);
                 from = i + 1;
             }
         }
@@ -343,28 +339,32 @@ static void acks_send(struct share_request *self, struct share_part *part)
 {
     struct kafka_call *call = self->call;
     struct share_consumer *consumer = part->consumer;
-    if (part->error != 0 || consumer == NULL || consumer->channel == 0) {
+    if (part->error != 0 || consumer == NULL || consumer->inner.channel == 0) {
         part->ack_error = part->error != 0 ? part->error : KAFKA_INVALID_RECORD_STATE;
         return;
     }
     /* With outdated settings, the group might discard what should become a dead letter. */
-    if (part->native.error != 0 && ack_view(part->ack).nacks.count != 0) {
+    if (part->native.error != 0 && verdicts_have_failures(&part->verdicts)) {
         part->ack_error = share_error_of(part->native.error);
         return;
     }
-    if (part->extend.size != 0) {
+    bool renews = part->verdicts.extend.size != 0;
+    if (renews) {
         if (str_is_any_case(group_setting(group_settings_of(call, self->group), SHARE_RENEWS),
                             "false")) {
             part->ack_error = KAFKA_INVALID_RECORD_STATE;
             return;
         }
         consumer->locked_ms = loop_now_ms(call->frontd->loop);
-        kafka_ask_on(call, consumer->channel, &consumer->stream, BODY(EXTEND), part->extend,
-                     on_acked, part);
     }
-    if (part->ack.size != 0) {
-        kafka_ask_on(call, consumer->channel, &consumer->stream, BODY(ACK), part->ack, on_acked,
-                     part);
+    gateway_consumer_adopt(&consumer->inner, &part->verdicts);
+    if (renews) {
+        kafka_await(call, gateway_consumer_extend(&consumer->inner, kafka_inner(call)),
+                    &consumer->stream, on_acked, part);
+    }
+    if (gateway_consumer_has_acks(&consumer->inner)) {
+        kafka_await(call, gateway_consumer_ack(&consumer->inner, kafka_inner(call)),
+                    &consumer->stream, on_acked, part);
     }
 }
 
@@ -372,9 +372,9 @@ static void acks_send(struct share_request *self, struct share_part *part)
 
 static void on_cancelled(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
-    const struct share_request *self = call->state;
+    (void) call;
     (void) answer;
-    share_consumer_close(self->session, ud);
+    share_consumer_close(ud);
 }
 
 /* The reply waits, so that the group can be deleted right after it. Unlike a server that stops,
@@ -382,12 +382,10 @@ static void on_cancelled(struct kafka_call *call, void *ud, const struct gateway
 static void close_session(struct kafka_call *call)
 {
     const struct share_request *self = call->state;
-    LOCAL_BUF(body);
-    VIEW_WRITE(&body, cancel, .count_failed = true);
     LIST_EACH (struct share_consumer, consumer, &self->session->consumers, link) {
-        if (consumer->channel != 0) {
-            kafka_ask_on(call, consumer->channel, &consumer->stream, BODY(CANCEL), buf_span(&body),
-                         on_cancelled, consumer);
+        if (consumer->inner.channel != 0) {
+            kafka_await(call, gateway_consumer_abandon(&consumer->inner, kafka_inner(call)),
+                        &consumer->stream, on_cancelled, consumer);
         }
     }
     kafka_then(call, reply);
@@ -398,7 +396,7 @@ static void acknowledge(struct kafka_call *call)
     struct share_request *self = call->state;
     find_lock_ms(self);
     for (struct share_part *part = self->parts; part != NULL; part = part->next) {
-        if (part->ack_error == 0 && part->ack.size + part->extend.size != 0) {
+        if (part->ack_error == 0 && verdicts_size(part) != 0) {
             acks_send(self, part);
         }
     }
@@ -410,7 +408,8 @@ static void acknowledge(struct kafka_call *call)
 static bool needs_group(const struct share_request *self, const struct share_part *part)
 {
     return part->error == 0 && part->consumer != NULL &&
-           (part->consumer->channel != 0 || (part->consumer->is_wanted && self->records_max != 0));
+           (part->consumer->inner.channel != 0 ||
+            (part->consumer->is_wanted && self->records_max != 0));
 }
 
 static void ensure_groups(struct kafka_call *call)
@@ -438,19 +437,16 @@ static bool parts_read(struct share_request *self)
         int64_t count = 0;
         KAFKA_READ(in, GET_BYTES(UUID, &topic), GET(ARRAY, &count));
         for (int64_t index = 0; count > 0 && !in->is_bad; count--) {
-            LOCAL_BUF(ack);
-            LOCAL_BUF(extend);
             KAFKA_READ(in, GET(I32, &index));
             struct share_part *part = part_add(self, topic, index);
-            if (!acks_read(in, &ack, &extend) || (extend.size != 0 && !self->renews)) {
+            if (!acks_read(in, &part->verdicts) ||
+                (part->verdicts.extend.size != 0 && !self->renews)) {
                 part->ack_error = KAFKA_INVALID_REQUEST;
             }
             KAFKA_READ(in, SKIP(TAGS));
-            has_acks |= ack.size + extend.size != 0;
-            VIEW_WRITE(&ack, ack, .sync = ack.size != 0);
+            has_acks |= verdicts_size(part) != 0;
             part->is_named = true;
-            part->ack = kafka_keep(self->call, buf_span(&ack));
-            part->extend = kafka_keep(self->call, buf_span(&extend));
+            kafka_call_count(self->call, verdicts_size(part));
         }
         KAFKA_READ(in, SKIP(TAGS));
     }

@@ -12,9 +12,9 @@
 
 #include "common/wire/fields.h"
 
+#include "frontd/gateway/walk.h"
 #include "frontd/kafka/partitions.h"
 #include "frontd/kafka/records.h"
-#include "frontd/stream/channel.h"
 
 enum {
     REPLY_BYTES_MAX = 4 << 20,
@@ -42,16 +42,17 @@ static uint64_t now_ms(const struct share_request *self)
 
 /* A record's last attempt is made alone. Otherwise a record that crashes its consumers would use up
  * the attempts of all that come with it. */
-static bool take(struct share_request *self, struct share_part *part, struct taken taken,
-                 struct span record, uint32_t failed)
+static bool take(struct share_request *self, struct share_part *part,
+                 const struct record_walk *walk, struct span record)
 {
+    uint32_t failed = walk->failed;
     bool is_alone = failed >= 2 && failed + 1 == part->max_failed;
     bool fits = self->count < self->records_max &&
                 (self->count == 0 ||
                  (!is_alone && (int64_t) (self->records.size + record.size) <= self->bytes_max));
     if (fits) {
-        taken.at = self->records.size;
-        taken.size = record.size;
+        struct taken taken = {walk->offset, walk->ts_us, walk->attempt, self->records.size,
+                              record.size};
         buf_append(&self->records, record);
         buf_append(&part->taken, span_make(&taken, sizeof(taken)));
         kafka_call_count(self->call, record.size + sizeof(taken));
@@ -65,49 +66,15 @@ static bool take(struct share_request *self, struct share_part *part, struct tak
     return fits;
 }
 
-static void put_unseen(struct buf *ack, struct range range)
-{
-    size_t nack = pb_begin(ack, ACK__NACKS);
-    VIEW_WRITE(ack, nack,
-               WITH_MESSAGE(range, offset_range, .first = range.first, .last = range.last),
-               .no_count = true, .unseen = true);
-    pb_end(ack, nack);
-}
-
 void share_pull_deliver(struct share_request *self, struct share_part *part,
                         const struct gateway_answer *frame)
 {
-    struct deliver_view deliver = deliver_view(frame->body);
-    struct taken taken = {.offset = deliver.base_offset - 1};
-    struct redelivered_view again = {0};
-    struct ranges *unseen = ranges_new();
-    struct batch_record record;
-    struct span item;
-    uint32_t count = 0;
-    for (struct span rest = frame->batch, at = rest; batch_next(&rest, &record) == 1; at = rest) {
-        uint64_t skip = 0;
-        struct view_list times = deliver.times;
-        taken.offset +=
-            deliver.skips.count != 0 && view_next_number(&deliver.skips, &skip) ? 1 + skip : 1;
-        if (view_next_bytes(&times, &item) && time_mark_view(item).after <= count) {
-            taken.stored_us = time_mark_view(item).ts_us;
-            deliver.times = times;
-        }
-        count++;
-        while (again.last < taken.offset && view_next_bytes(&deliver.redelivered, &item)) {
-            again = redelivered_view(item);
-        }
-        bool is_again = again.first <= taken.offset && taken.offset <= again.last;
-        taken.attempt = is_again ? again.attempt : 1;
-        at.size -= rest.size;
-        if (!take(self, part, taken, at, is_again ? again.failed : 0)) {
-            ranges_set(unseen, taken.offset, taken.offset, 0);
+    struct record_walk walk = record_walk_of(frame);
+    for (struct span at = walk.batch; record_walk_next(&walk); at = walk.batch) {
+        if (!take(self, part, &walk, span_make(at.data, at.size - walk.batch.size))) {
+            gateway_consumer_give_back(&part->consumer->inner, walk.offset, true);
         }
     }
-    RANGE_EACH (range, unseen) {
-        put_unseen(&part->unseen, range);
-    }
-    ranges_destroy(&unseen);
     kafka_hold_large(self->call, self->records.size);
     self->until_ms = min_u64(self->until_ms, now_ms(self) + self->lock_ms / 4);
     loop_timer_start(self->call->frontd->loop, &self->timer, 0);
@@ -117,25 +84,24 @@ void share_pull_deliver(struct share_request *self, struct share_part *part,
 
 static void on_pulled(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
-    struct share_request *self = call->state;
     struct share_part *part = ud;
     struct share_consumer *consumer = part->consumer;
+    (void) call;
     part->has_more = answer->error == 0 && pull_ok_view(answer->body).messages >= part->credit;
     part->credit = 0;
-    /* Only now: while it had credit, they would have come straight back. */
-    if (part->unseen.size != 0 && consumer->channel != 0) {
-        share_session_send(self->session, consumer->channel, BODY(ACK), buf_span(&part->unseen));
+    gateway_consumer_end_pull(&consumer->inner);
+    if (gateway_consumer_has_acks(&consumer->inner)) {
+        (void) gateway_consumer_ack(&consumer->inner, NULL);
     }
-    buf_reset(&part->unseen);
     if (answer->error != 0) {
         part->error = share_error_of(answer->error);
-        share_consumer_close(self->session, consumer);
+        share_consumer_close(consumer);
     }
 }
 
 static bool can_pull(const struct share_consumer *consumer)
 {
-    return consumer->is_wanted && consumer->channel != 0 && consumer->part->error == 0;
+    return consumer->is_wanted && consumer->inner.channel != 0 && consumer->part->error == 0;
 }
 
 static kafka_step_fn next_round;
@@ -148,13 +114,12 @@ static void pull(struct share_request *self, uint64_t count, uint64_t wait_ms)
     LIST_EACH (struct share_consumer, consumer, &self->session->consumers, link) {
         struct share_part *part = consumer->part;
         if (count != 0 && can_pull(consumer) && part->has_more) {
-            LOCAL_BUF(body);
             part->credit = max_u64(room / count--, 1);
             room -= min_u64(part->credit, room);
-            VIEW_WRITE(&body, pull, .messages = part->credit,
-                       .bytes = max_u64(bytes, PULL_BYTES_MIN), .wait_ms = (uint32_t) wait_ms);
-            kafka_ask_on(self->call, consumer->channel, &consumer->stream, BODY(PULL),
-                         buf_span(&body), on_pulled, part);
+            struct gateway_frame *frame =
+                gateway_consumer_pull(&consumer->inner, kafka_inner(self->call), part->credit,
+                                      max_u64(bytes, PULL_BYTES_MIN), (uint32_t) wait_ms);
+            kafka_await(self->call, frame, &consumer->stream, on_pulled, part);
         }
     }
     kafka_then(self->call, next_round);
@@ -223,8 +188,8 @@ static void hurry(struct wheel_timer *timer, void *ud)
         return;
     }
     for (const struct share_part *part = self->parts; part != NULL; part = part->next) {
-        if (part->credit != 0 && part->consumer->channel != 0) {
-            pull_end_now(session_find_channel(self->call->session, part->consumer->channel));
+        if (part->credit != 0) {
+            gateway_consumer_hurry(&part->consumer->inner);
         }
     }
     loop_timer_start(self->call->frontd->loop, timer, HURRY_MS);

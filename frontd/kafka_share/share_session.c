@@ -1,5 +1,4 @@
-/* share_session: see the header. Owns the consumers. Must never use a channel's number again soon:
- * frames of its last consumer may still come. */
+/* share_session: see the header. Owns the consumers. */
 #include "frontd/kafka_share/share_session.h"
 
 #include "common/base/invariant.h"
@@ -18,40 +17,20 @@ int share_error_of(int error)
                                                          : KAFKA_NOT_LEADER_OR_FOLLOWER;
 }
 
-void share_session_send(const struct share_session *self, uint32_t channel, uint32_t type,
-                        struct span body)
-{
-    struct gateway_client *client = self->session->outlet_ud;
-    gateway_send(client, channel, type == BODY(CANCEL) ? ++client->corr : 0, type, body);
-}
-
 /* --- consumers --- */
 
-void share_consumer_open(struct share_session *self, struct share_consumer *consumer)
+/* The records that it has taken for the present request are no longer locked. */
+static void drop_taken(const struct share_consumer *consumer)
 {
-    INVARIANT(consumer->channel == 0 && hash64_count(self->by_channel) < CHANNEL_MAX);
-    do {
-        self->last_channel = self->last_channel % CHANNEL_MAX + 1;
-    } while (hash64_get(self->by_channel, self->last_channel) != NULL);
-    consumer->channel = self->last_channel;
-    (void) hash64_put(self->by_channel, consumer->channel, consumer); /* the number is free */
-}
-
-static void forget_channel(struct share_session *self, struct share_consumer *consumer)
-{
-    (void) hash64_remove(self->by_channel, consumer->channel); /* returns the consumer */
-    consumer->channel = 0;
-    if (consumer->part != NULL) { /* these records are no longer locked */
+    if (consumer->part != NULL) {
         buf_reset(&consumer->part->taken);
     }
 }
 
-void share_consumer_close(struct share_session *self, struct share_consumer *consumer)
+void share_consumer_close(struct share_consumer *consumer)
 {
-    if (consumer->channel != 0) {
-        share_session_send(self, consumer->channel, BODY(CANCEL), span_of(""));
-        forget_channel(self, consumer);
-    }
+    gateway_consumer_close(&consumer->inner);
+    drop_taken(consumer);
 }
 
 static struct span key_span(const struct share_key *key)
@@ -73,6 +52,7 @@ struct share_consumer *share_session_add(struct share_session *self, const struc
         return NULL;
     }
     struct share_consumer *consumer = MEM_NEW(struct share_consumer);
+    consumer->inner.of = &self->channels;
     consumer->key = (struct share_key){*topic, index};
     list_push_back(&self->consumers, &consumer->link);
     const void *other = hash_put(self->by_key, key_span(&consumer->key), consumer);
@@ -83,7 +63,7 @@ struct share_consumer *share_session_add(struct share_session *self, const struc
 void share_session_remove(struct share_session *self, struct share_consumer *consumer)
 {
     INVARIANT(consumer->part == NULL);
-    share_consumer_close(self, consumer);
+    share_consumer_close(consumer);
     (void) hash_remove(self->by_key, key_span(&consumer->key)); /* returns the consumer */
     list_remove(&consumer->link);
     mem_free(consumer);
@@ -102,9 +82,9 @@ static void on_frame(struct kafka_consumers *base, const struct gateway_answer *
 {
     struct share_session *self = (struct share_session *) base;
     struct share_consumer *consumer =
-        frame->channel != 0 ? hash64_get(self->by_channel, frame->channel) : NULL;
+        (struct share_consumer *) gateway_consumers_find(&self->channels, frame->channel);
     if (frame->type == BODY(PING)) {
-        share_session_send(self, 0, BODY(PONG), frame->body);
+        gateway_send(self->channels.client, 0, 0, BODY(PONG), frame->body);
     } else if (frame->type == BODY(GO_AWAY)) {
         self->is_leaving = true;
         if (self->request != NULL) {
@@ -116,20 +96,20 @@ static void on_frame(struct kafka_consumers *base, const struct gateway_answer *
                consumer->part->credit != 0) {
         share_pull_deliver(self->request, consumer->part, frame);
     } else if (frame->type == BODY(DELIVER)) { /* nobody would get these records */
-        share_consumer_close(self, consumer);
+        share_consumer_close(consumer);
     } else if (frame->type == BODY(CANCEL)) {
-        forget_channel(self, consumer);
-    } else if (frame->type == BODY(GROUP_EVENT) && consumer->part != NULL &&
-               takes_back(frame->body)) {
-        buf_reset(&consumer->part->taken);
+        gateway_consumer_forget(&consumer->inner);
+        drop_taken(consumer);
+    } else if (frame->type == BODY(GROUP_EVENT) && takes_back(frame->body)) {
+        drop_taken(consumer);
     }
 }
 
 static void on_closed(struct kafka_consumers *base)
 {
     struct share_session *self = (struct share_session *) base;
+    gateway_consumers_release(&self->channels);
     hash_destroy_all(&self->by_key);
-    hash64_destroy(&self->by_channel);
     buf_release(&self->name);
     buf_release(&self->member);
     mem_free(self);
@@ -141,9 +121,10 @@ struct share_session *share_session_of(struct kafka_call *call)
     if (*place == NULL) {
         struct share_session *self = MEM_NEW(struct share_session);
         self->base = (struct kafka_consumers){on_frame, on_closed};
-        self->session = call->session;
         self->by_key = hash_new();
-        self->by_channel = hash64_new();
+        self->channels.client = call->session->outlet_ud;
+        self->channels.channel_count = CHANNEL_MAX;
+        gateway_consumers_init(&self->channels);
         list_init(&self->consumers);
         *place = &self->base;
     }

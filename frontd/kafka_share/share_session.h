@@ -5,6 +5,7 @@
 
 #include "common/run/log.h"
 
+#include "frontd/gateway/consumer.h"
 #include "frontd/kafka_share/share.h"
 
 struct share_key {
@@ -13,10 +14,10 @@ struct share_key {
 };
 
 struct share_consumer {
-    struct list link; /* the first one has the next turn */
+    struct gateway_consumer inner; /* the first member */
+    struct list link;              /* the first one has the next turn */
     struct share_key key;
     struct uuid stream;
-    uint32_t channel;        /* 0: it is closed */
     bool is_wanted;          /* otherwise it only stays for acknowledgements */
     uint64_t locked_ms;      /* when a lock was last begun or renewed */
     struct share_part *part; /* in the present request, or NULL */
@@ -24,14 +25,12 @@ struct share_consumer {
 
 struct share_session {
     struct kafka_consumers base;
-    struct session *session;
     struct buf name; /* of the group */
     struct buf member;
     int64_t epoch; /* of the next request; 0: there is no session */
     struct list consumers;
     struct hash *by_key;
-    struct hash64 *by_channel;
-    uint32_t last_channel;
+    struct gateway_consumers channels;
     struct log_limit log;
     bool wants_one;                /* the next record may be on its last attempt */
     bool is_leaving;               /* the gateway stops */
@@ -46,16 +45,14 @@ struct share_part {
     int64_t index;
     struct share_consumer *consumer; /* NULL: the session has none */
     struct share_native native;
-    struct span ack; /* these two: the bodies of frames, or empty */
-    struct span extend;
-    bool is_named; /* by the request */
+    struct verdicts verdicts; /* of the request, until they are sent */
+    bool is_named;            /* by the request */
     int error;
     int ack_error;
     uint32_t max_failed; /* of the native group */
     uint64_t credit;     /* of its open Pull */
     bool has_more;       /* its last Pull has used all credit */
     struct buf taken;    /* see share_pull.c */
-    struct buf unseen;   /* an Ack that returns what did not fit */
 };
 
 struct share_request {
@@ -99,13 +96,8 @@ struct share_consumer *share_session_add(struct share_session *self, const struc
                                          int64_t index);
 void share_session_remove(struct share_session *self, struct share_consumer *consumer);
 
-/* Give the consumer a channel, for a Consume. */
-void share_consumer_open(struct share_session *self, struct share_consumer *consumer);
 /* Its records go back to the group, and have not failed. */
-void share_consumer_close(struct share_session *self, struct share_consumer *consumer);
-/* Send a frame without waiting for an answer. */
-void share_session_send(const struct share_session *self, uint32_t channel, uint32_t type,
-                        struct span body);
+void share_consumer_close(struct share_consumer *consumer);
 /* The code for a partition's error. Clients end on most others. */
 int share_error_of(int error);
 

@@ -112,13 +112,29 @@ void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
     buf_release(body);
 }
 
-void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
-                  uint32_t type, struct span body, kafka_answer_fn *answer, void *ud)
+struct gateway_call *kafka_inner(struct kafka_call *call)
 {
-    const struct ask ask = {answer, ud, .pulls = type == BODY(PULL) ? channel : 0};
+    return &open_call_of(call)->inner;
+}
+
+/* The frame's corr is its channel. */
+struct gateway_frame *gateway_ask(struct gateway_call *call, uint32_t channel, uint64_t marks,
+                                  uint32_t type, struct span body)
+{
+    static struct gateway_frame frame;
     struct ack_view ack;
-    INVARIANT(channel != 0 && !uuid_is_nil(stream) && !call->in.is_bad);
+    INVARIANT(call != NULL && channel != 0 && marks == 0);
     INVARIANT(type != BODY(ACK) || (ack_view_check(body, &ack) == 0 && ack.sync));
+    frame = (struct gateway_frame){.corr = channel, .type = type};
+    return &frame;
+}
+
+void kafka_await(struct kafka_call *call, struct gateway_frame *frame, const struct uuid *stream,
+                 kafka_answer_fn *answer, void *ud)
+{
+    const struct ask ask = {answer, ud,
+                            .pulls = frame->type == BODY(PULL) ? (uint32_t) frame->corr : 0};
+    INVARIANT(!uuid_is_nil(stream) && !call->in.is_bad);
     buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
 }
 
@@ -142,6 +158,11 @@ struct channel *session_find_channel(const struct session *session, uint32_t num
 void pull_end_now(struct channel *channel)
 {
     INVARIANT(channel == NULL);
+}
+
+void channel_send(struct channel *self, uint16_t type, struct span meta)
+{
+    INVARIANT(self != NULL && type != 0 && meta.size != 0);
 }
 
 void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
