@@ -6,6 +6,7 @@
 #include "common/base/str.h"
 
 #include "frontd/jetstream/offline.h"
+#include "frontd/session/auth.h"
 
 /* --- frames and calls --- */
 
@@ -164,7 +165,8 @@ void jet_refuse_publish(struct jet *self, struct span to, struct span stream, en
     LOCAL_JSON(out);
     JSON_OBJECT (&out, NULL) {
         error_put(&out, self, code, text);
-        jet_name_put(&out, "stream", stream, false);
+        jet_name_put(&out, "stream", auth_sees(self->session, stream) ? stream : span_of(""),
+                     false);
         json_put_number(&out, "seq", 0);
     }
     jet_send(self, to, json_written(&out));

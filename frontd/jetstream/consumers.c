@@ -293,6 +293,8 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
     if (config.count != 0 && readers_is_reader(&config) &&
         may_consume(call)) { /* readers clean up */
         jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_confirm);
+    } else if (group == NULL && !jet_may_manage(call)) { /* a reader may come too late for that */
+        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
     } else {
         jet_ask(call, 0, BODY(DELETE), buf_span(&body), jet_confirm);
     }
