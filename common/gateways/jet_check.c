@@ -2,6 +2,8 @@
  * filter that it has. */
 #include "common/gateways/jet_check.h"
 
+#include <inttypes.h>
+
 #include "common/base/topic.h"
 
 #define NEEDS_LEVEL   JET_UNSUPPORTED " below cluster level 5"
@@ -10,11 +12,12 @@
 enum { DESCRIPTION_SIZE_MAX = 4096, REPLICAS_MAX = 5, WINDOW_MS = 120000 };
 enum { COMPARED_BYTES_MAX = 16 << 20 };
 
-static void refuse_if(struct jet_check *self, bool is_wrong, enum jet_code code, const char *text)
+static void refuse_if(struct jet_check *self, bool is_wrong, enum jet_refusal refusal,
+                      const char *hint)
 {
-    if (is_wrong && self->code == 0) {
-        self->code = code;
-        buf_printf(self->problem, "%s%s", code == JET_PEDANTIC ? "pedantic mode: " : "", text);
+    if (is_wrong && self->refusal == JET_ACCEPTED) {
+        self->refusal = refusal;
+        buf_append_text(self->hint, hint);
     }
 }
 
@@ -60,10 +63,13 @@ static void check_values(struct jet_check *self, enum gateway_kind kind,
     refuse_if(self, validity != JET_IS_VALID,
               validity == JET_IS_MALFORMED ? JET_BAD_JSON : JET_REFUSED, buf_text(&problem));
     refuse_if(self, jet_text(given, "description").size > DESCRIPTION_SIZE_MAX,
-              kind == GATEWAY_STREAM ? JET_REFUSED : JET_LONG_DESCRIPTION,
+              kind == GATEWAY_STREAM ? JET_LONG_STREAM_DESCRIPTION : JET_LONG_DESCRIPTION,
               "the description has more than 4096 bytes");
     if (corrected != NULL) {
-        refuse_if(self, true, JET_PEDANTIC, STR_FORMAT(64, "%s is too low", corrected));
+        bool is_limit = jet_setting_is_limit(kind, corrected);
+        refuse_if(self, true, JET_PEDANTIC,
+                  STR_FORMAT(128, "%s must %s: %s is too low", corrected,
+                             is_limit ? "be set to -1" : "not be negative", corrected));
     }
 }
 
@@ -77,7 +83,7 @@ void jet_check_stream(struct jet_check *self, struct jet_object *config)
     check_values(self, GATEWAY_STREAM, &given, config);
     refuse_if(self, is_other_name(jet_text(config, "name"), self->name), JET_OTHER_STREAM,
               "the subject of the request names another stream");
-    refuse_if(self, jet_number(config, "num_replicas") > REPLICAS_MAX, JET_REFUSED,
+    refuse_if(self, jet_number(config, "num_replicas") > REPLICAS_MAX, JET_TOO_MANY_REPLICAS,
               "a stream has at most 5 replicas");
     refuse_if(self, jet_ms(config, "duplicate_window") > WINDOW_MS_MAX, JET_REFUSED,
               "a duplicate_window above 30 days" JET_UNSUPPORTED);
@@ -88,11 +94,12 @@ void jet_check_stream(struct jet_check *self, struct jet_object *config)
         uint64_t age_ms = jet_ms(config, "max_age");
         refuse_if(self,
                   age_ms != 0 && age_ms < WINDOW_MS && jet_ms(config, "duplicate_window") == 0,
-                  JET_PEDANTIC, "the default duplicate_window is longer than max_age");
+                  JET_PEDANTIC_WINDOW, "the default duplicate_window is longer than max_age");
         refuse_if(self,
                   jet_number(config, "subject_delete_marker_ttl") != 0 &&
                       !(jet_flag(config, "allow_msg_ttl") && jet_flag(config, "allow_rollup_hdrs")),
-                  JET_REFUSED,
+                  jet_flag(config, "allow_msg_ttl") ? JET_MARKER_NEEDS_ROLLUP
+                                                    : JET_MARKER_NEEDS_TTL,
                   "subject_delete_marker_ttl needs allow_msg_ttl and allow_rollup_hdrs");
     }
 }
@@ -176,19 +183,43 @@ static void check_subjects(struct jet_check *self, const struct jet_object *conf
               JET_FILTERS_OVERLAP, "filter_subjects overlap: one of them includes another");
 }
 
+/* What does not fit the policy, in the words of nats-server; or NULL. */
+static const char *start_problem(const struct jet_object *config, struct span policy)
+{
+    bool has_sequence = jet_number(config, "opt_start_seq") != 0;
+    if (span_is(policy, "by_start_time")) {
+        return jet_time_read(jet_text(config, "opt_start_time")) == 0 ? "time is not set"
+               : has_sequence                                         ? "start sequence is also set"
+                                                                      : NULL;
+    }
+    if (has_sequence != span_is(policy, "by_start_sequence")) {
+        return has_sequence ? "sequence is also set" : "sequence is not set";
+    }
+    return jet_is_unused(jet_json(config, "opt_start_time")) ? NULL : "time is also set";
+}
+
+static void check_start(struct jet_check *self, const struct jet_object *config, struct span policy)
+{
+    const char *problem = start_problem(config, policy);
+    LOCAL_BUF(hint);
+    if (problem == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < policy.size; i++) {
+        buf_append_byte(&hint, policy.data[i] == '_' ? ' ' : policy.data[i]);
+    }
+    buf_printf(&hint, ", but optional start %s: ", problem);
+    buf_append_text(&hint, "deliver_policy does not fit opt_start_seq and opt_start_time");
+    refuse_if(self, true, JET_BAD_START, buf_text(&hint));
+}
+
 static void check_delivery(struct jet_check *self, const struct jet_object *config)
 {
     struct span policy = jet_text(config, "deliver_policy");
     struct span sampling = jet_text(config, "sample_freq");
     uint64_t percent = 0;
     bool has_rate = jet_number(config, "rate_limit_bps") != 0;
-    bool time_fits = span_is(policy, "by_start_time")
-                         ? jet_time_read(jet_text(config, "opt_start_time")) != 0
-                         : jet_is_unused(jet_json(config, "opt_start_time"));
-    refuse_if(self,
-              !time_fits || (jet_number(config, "opt_start_seq") != 0) !=
-                                span_is(policy, "by_start_sequence"),
-              JET_BAD_START, "deliver_policy does not fit opt_start_seq and opt_start_time");
+    check_start(self, config, policy);
     refuse_if(self,
               sampling.size != 0 &&
                   (str_to_u64(str_take(&sampling, '%'), &percent) != 0 || sampling.size != 0),
@@ -200,17 +231,27 @@ static void check_delivery(struct jet_check *self, const struct jet_object *conf
 
 /* Each of a stream's consumer_limits is also the default of its consumers. */
 static void apply_limit(struct jet_check *self, const struct jet_object *given, const char *name,
-                        enum jet_code code, struct buf *out)
+                        enum jet_refusal refusal, struct buf *out)
 {
     LOCAL_OBJECT(limits);
     (void) jet_object_read(&limits, self->limits); /* it is in normal form */
     uint64_t limit = jet_number(&limits, name);
     bool is_given = jet_number(given, name) != 0 || span_is(jet_json(given, name), "-1");
-    refuse_if(self, limit != 0 && jet_number(given, name) > limit, code,
-              STR_FORMAT(96, "%s exceeds the stream's consumer_limits", name));
+    LOCAL_BUF(shown);
+    if (refusal == JET_TOO_LONG_INACTIVE) {
+        jet_duration_append(&shown, jet_ms(&limits, name));
+    } else {
+        buf_printf(&shown, "%" PRIu64, limit);
+    }
+    refuse_if(
+        self, limit != 0 && jet_number(given, name) > limit, refusal,
+        STR_FORMAT(128, "%s: %s exceeds the stream's consumer_limits", buf_text(&shown), name));
     refuse_if(self, limit != 0 && !is_given && self->is_pedantic, JET_PEDANTIC,
-              STR_FORMAT(96, "the stream's consumer_limits would set %s", name));
-    if (!is_given && jet_json(&limits, name).size != 0 && self->code == 0) {
+              STR_FORMAT(160,
+                         "%s must be set if it's configured in stream limits: "
+                         "the stream's consumer_limits would set %s",
+                         name, name));
+    if (!is_given && jet_json(&limits, name).size != 0 && self->refusal == JET_ACCEPTED) {
         jet_config_set(out, name, limit != 0 ? (int64_t) limit : -1);
     }
 }
@@ -227,14 +268,15 @@ void jet_check_group(struct jet_check *self, struct buf *out)
     check_values(self, GATEWAY_GROUP, &given, &config);
     refuse_if(self,
               self->is_pedantic && first_ns != 0 && first_ns != jet_number(&config, "ack_wait"),
-              JET_PEDANTIC, "ack_wait differs from the first duration of backoff");
+              JET_PEDANTIC_BACKOFF, "ack_wait differs from the first duration of backoff");
     buf_append(out, self->json);
     apply_limit(self, &given, "max_ack_pending", JET_TOO_MANY_PENDING, out);
     apply_limit(self, &given, "inactive_threshold", JET_TOO_LONG_INACTIVE, out);
     check_subjects(self, &config);
     check_delivery(self, &config);
-    const char *fixed = self->is_update ? jet_fixed_setting(&config, self->name, self->old) : NULL;
-    if (fixed != NULL) {
-        refuse_if(self, true, JET_FIXED_SETTING, STR_FORMAT(64, "%s cannot be updated", fixed));
+    struct jet_fixed fixed =
+        self->is_update ? jet_fixed_setting(&config, self->name, self->old) : (struct jet_fixed){0};
+    if (fixed.name != NULL) {
+        refuse_if(self, true, fixed.refusal, STR_FORMAT(64, "%s cannot be updated", fixed.name));
     }
 }

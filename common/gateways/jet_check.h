@@ -1,4 +1,4 @@
-/* jet_check: refuses invalid configurations with the codes of nats-server. No I/O.
+/* jet_check: refuses invalid configurations as nats-server does. No I/O.
  *
  * nats-server also refuses settings that only have no effect, or that it cannot update. Earlier
  * releases have accepted those, so they stay valid. */
@@ -18,8 +18,8 @@ struct jet_check {
     bool is_update;
     bool is_pedantic;
     /* The result: */
-    enum jet_code code; /* 0: it is valid */
-    struct buf *problem;
+    enum jet_refusal refusal;
+    struct buf *hint;
 };
 /* Also reads the normal form into `config`. */
 void jet_check_stream(struct jet_check *self, struct jet_object *config);

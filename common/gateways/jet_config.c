@@ -26,9 +26,11 @@ enum { IN_FLIGHT_MAX = 1000000, DEDUP_MS = 120000, DEDUP_MS_MIN = 1000 };
 enum { DESCRIPTION_SIZE_MAX = 1024, RECORD_BYTES_MAX = 64 << 20, PER_KEY_MAX = INT32_MAX };
 enum { KEPT_SUBJECTS_SIZE_MAX = 4096 }; /* a longer list is kept only as matchers */
 
-static bool refuse(struct buf *problem, struct span name, const char *reason)
+static bool refuse(struct buf *problem, enum jet_refusal refusal, const char *name,
+                   const char *reason)
 {
-    buf_printf(problem, "%s%s", STR_ESCAPE(64, name), reason);
+    jet_description_append(problem, refusal, name);
+    buf_append_text(problem, reason);
     return false;
 }
 
@@ -356,14 +358,14 @@ bool jet_stream_spec_lower(struct buf *spec, struct buf *problem)
     struct stream_spec_view native = stream_spec_view(buf_span(spec));
     LOCAL_BUF(rest);
     if (native.table) {
-        return refuse(problem, span_of("a bucket, max_msgs_per_subject, a rollup or a TTL"),
+        return refuse(problem, JET_REFUSED, "a bucket, max_msgs_per_subject, a rollup or a TTL",
                       JET_NEEDS_LEVEL);
     }
     if (jet_traits_of(buf_span(spec)).is_sealed) {
-        return refuse(problem, span_of("sealed"), JET_NEEDS_LEVEL);
+        return refuse(problem, JET_REFUSED, "sealed", JET_NEEDS_LEVEL);
     }
     if (native.refuse_when_full && has_limit(&native)) {
-        return refuse(problem, span_of("discard new with a limit"), JET_NEEDS_LEVEL);
+        return refuse(problem, JET_REFUSED, "discard new with a limit", JET_NEEDS_LEVEL);
     }
     pb_append_without(&rest, buf_span(spec), STREAM_SPEC__REFUSE_WHEN_FULL);
     buf_reset(spec);
@@ -455,35 +457,45 @@ static void implied_put(struct json_writer *out, const struct jet_object *config
     }
 }
 
-/* Do the settings fit each other, and those of the specification `old`? */
+/* Do the settings fit each other, and those of `old`? It checks in the order of nats-server. */
 static bool stream_check(const struct jet_object *config, struct span old, struct buf *problem)
 {
-    static const char *const lasting[] = {"sealed", "deny_delete", "deny_purge", "allow_msg_ttl"};
+    static const struct jet_fixed lasting[] = {{"sealed", JET_STAYS_SEALED},
+                                               {"deny_delete", JET_KEEPS_DENY_DELETE},
+                                               {"deny_purge", JET_KEEPS_DENY_PURGE},
+                                               {"allow_msg_ttl", JET_KEEPS_TTL}};
     static const char *const limits[] = {"max_msgs", "max_bytes", "max_msgs_per_subject"};
     LOCAL_OBJECT(stored);
     jet_settings_read(&stored, GATEWAY_STREAM, old);
+    struct span retention = jet_text(config, "retention");
+    bool discards_new = span_is(jet_text(config, "discard"), "new");
+    if (jet_flag(config, "deny_purge") && jet_flag(config, "allow_rollup_hdrs")) {
+        return refuse(problem, JET_ROLLUP_NEEDS_PURGE, "deny_purge",
+                      " excludes rollups and delete markers");
+    }
+    if (jet_flag(config, "discard_new_per_subject") &&
+        (jet_number(config, "max_msgs_per_subject") == 0 || !discards_new)) {
+        return refuse(problem, discards_new ? JET_NEEDS_SUBJECT_LIMIT : JET_NEEDS_DISCARD_NEW,
+                      "discard_new_per_subject", " needs discard new and max_msgs_per_subject");
+    }
+    if (old.size != 0 && !may_have_retention(retention, old)) {
+        bool is_queue = span_is(retention, "workqueue") ||
+                        strcmp(retention_name(stream_spec_view(old).retention), "workqueue") == 0;
+        return refuse(problem, is_queue ? JET_FIXED_RETENTION : JET_REFUSED,
+                      "this change of retention", JET_UNSUPPORTED);
+    }
     for (size_t i = 0; i < sizeof(lasting) / sizeof(lasting[0]); i++) {
-        if (jet_flag(&stored, lasting[i]) && !jet_flag(config, lasting[i])) {
-            return refuse(problem, span_of(lasting[i]), " cannot be turned off");
+        if (jet_flag(&stored, lasting[i].name) && !jet_flag(config, lasting[i].name)) {
+            return refuse(problem, lasting[i].refusal, lasting[i].name, " cannot be turned off");
         }
     }
     for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++) {
         if (jet_flag(&stored, "sealed") &&
             jet_number(&stored, limits[i]) != jet_number(config, limits[i])) {
-            return refuse(problem, span_of(limits[i]), " of a sealed stream cannot be updated");
+            return refuse(problem, JET_REFUSED, limits[i], " of a sealed stream cannot be updated");
         }
     }
-    if (jet_flag(config, "deny_purge") && jet_flag(config, "allow_rollup_hdrs")) {
-        return refuse(problem, span_of("deny_purge"), " excludes rollups and delete markers");
-    }
-    if (jet_flag(config, "discard_new_per_subject") &&
-        (jet_number(config, "max_msgs_per_subject") == 0 ||
-         !span_is(jet_text(config, "discard"), "new"))) {
-        return refuse(problem, span_of("discard_new_per_subject"),
-                      " needs discard new and max_msgs_per_subject");
-    }
-    return old.size == 0 || may_have_retention(jet_text(config, "retention"), old) ||
-           refuse(problem, span_of("this change of retention"), JET_UNSUPPORTED);
+    return true;
 }
 
 bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struct span old,
@@ -506,7 +518,7 @@ bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struc
     (void) jet_object_read(&config, buf_span(&kept));
     if (is_valid && (!has_subjects || (subjects.size == 0 && old.size == 0 &&
                                        !jet_matcher_append(&subjects, name)))) {
-        is_valid = refuse(problem, span_of("subjects"), " has an invalid subject");
+        is_valid = refuse(problem, JET_BAD_SUBJECT, "subjects", " has an invalid subject");
     }
     is_valid = is_valid && stream_check(&config, old, problem);
     removal_fields(spec, &config, old);
@@ -610,22 +622,28 @@ static bool is_same_value(const struct jet_object *one, const struct jet_object 
     return span_equal(jet_json(one, name), jet_json(other, name));
 }
 
-const char *jet_fixed_setting(const struct jet_object *config, struct span name, struct span old)
+struct jet_fixed jet_fixed_setting(const struct jet_object *config, struct span name,
+                                   struct span old)
 {
-    static const char *const fixed[] = {"deliver_policy", "opt_start_seq", "opt_start_time",
-                                        "ack_policy",     "replay_policy", "deliver_subject"};
+    static const struct jet_fixed fixed[] = {{"deliver_policy", JET_FIXED_DELIVER_POLICY},
+                                             {"opt_start_seq", JET_FIXED_START_SEQUENCE},
+                                             {"opt_start_time", JET_FIXED_START_TIME},
+                                             {"ack_policy", JET_FIXED_ACK_POLICY},
+                                             {"replay_policy", JET_FIXED_REPLAY_POLICY}};
     LOCAL_OBJECT(stored);
     LOCAL_BUF(json);
-    const char *changed = NULL;
     jet_group_config(&json, name, old);
     (void) jet_object_read(&stored, buf_span(&json));
     for (size_t i = 0; i < sizeof(fixed) / sizeof(fixed[0]); i++) {
-        struct span was = jet_json(&stored, fixed[i]);
-        struct span is = jet_json(config, fixed[i]);
-        bool may_move = strcmp(fixed[i], "deliver_subject") == 0 && was.size != 0 && is.size != 0;
-        changed = is_same_value(&stored, config, fixed[i]) || may_move ? changed : fixed[i];
+        if (!is_same_value(&stored, config, fixed[i].name)) {
+            return fixed[i];
+        }
     }
-    return changed;
+    bool was_push = jet_json(&stored, "deliver_subject").size != 0;
+    if (was_push != (jet_json(config, "deliver_subject").size != 0)) {
+        return (struct jet_fixed){"deliver_subject", was_push ? JET_STAYS_PUSH : JET_STAYS_PULL};
+    }
+    return (struct jet_fixed){0};
 }
 
 /* An update keeps what JetStream cannot show: a limit for each member, and no deadline. */
@@ -681,15 +699,15 @@ bool jet_group_spec(struct buf *spec, struct span name, struct span json, struct
     bool is_valid = normal_append(&kept, GATEWAY_GROUP, json, &changes, problem);
     (void) jet_object_read(&config, buf_span(&kept));
     struct span to = jet_text(&config, "deliver_subject");
-    const char *fixed = old.size != 0 ? jet_fixed_setting(&config, name, old) : NULL;
+    const char *fixed = old.size != 0 ? jet_fixed_setting(&config, name, old).name : NULL;
     if (is_valid && !filter_append(&filter, &config, group_spec_view(old).filter)) {
-        is_valid = refuse(problem, span_of("the filter"), " has an invalid subject");
+        is_valid = refuse(problem, JET_BAD_SUBJECT, "the filter", " has an invalid subject");
     } else if (is_valid && topic_check(to) != NULL) {
-        is_valid = refuse(problem, span_of("deliver_subject"), " is invalid");
+        is_valid = refuse(problem, JET_REFUSED, "deliver_subject", " is invalid");
     } else if (is_valid && fixed != NULL) {
-        is_valid = refuse(problem, span_of(fixed), " cannot be updated");
+        is_valid = refuse(problem, JET_REFUSED, fixed, " cannot be updated");
     } else if (is_valid && old.size == 0 && !start_append(spec, &config)) {
-        is_valid = refuse(problem, span_of("deliver_policy"),
+        is_valid = refuse(problem, JET_REFUSED, "deliver_policy",
                           " does not fit opt_start_seq and opt_start_time");
     }
     limits_append(spec, &config, name, old);

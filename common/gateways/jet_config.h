@@ -11,6 +11,7 @@
 #include "common/base/str.h"
 #include "common/gateways/gateway_state.h"
 #include "common/gateways/jet_object.h"
+#include "common/gateways/jet_refusal.h"
 #include "common/gateways/jet_settings.h"
 
 #define JET_NEEDS_LEVEL JET_UNSUPPORTED " below cluster level 4"
@@ -68,8 +69,13 @@ typedef void jet_config_fn(struct buf *out, struct span name, struct span spec);
 bool jet_config_equal(jet_config_fn *show, struct span name, struct span spec, struct span other);
 /* Are their subjects also written in the same way, so that an update would change nothing? */
 bool jet_config_same(jet_config_fn *show, struct span name, struct span spec, struct span other);
-/* A setting that cannot change, and that differs between a normal form and a GroupSpec; or NULL. */
-const char *jet_fixed_setting(const struct jet_object *config, struct span name, struct span old);
+/* The first setting that cannot change, and that differs between a normal form and a GroupSpec. */
+struct jet_fixed {
+    const char *name; /* NULL: there is none */
+    enum jet_refusal refusal;
+};
+struct jet_fixed jet_fixed_setting(const struct jet_object *config, struct span name,
+                                   struct span old);
 
 /* A stream has an odd number of replicas, so an even number is rounded up. */
 static inline uint64_t jet_real_replicas(uint64_t num_replicas)

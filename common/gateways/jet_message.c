@@ -81,12 +81,18 @@ static struct span id_of(struct span value, uint8_t hash[SHA256_DIGEST_LENGTH])
                : span_make(SHA256(value.data, value.size, hash), SHA256_DIGEST_LENGTH);
 }
 
-void jet_wish_refuse(struct jet_wishes *self, enum jet_code code, struct span name,
-                     const char *text)
+void jet_wish_refuse(struct jet_wishes *self, enum jet_refusal refusal, const char *hint)
 {
-    self->code = code;
-    buf_set(&self->problem, name);
-    buf_append_text(&self->problem, text);
+    self->refusal = refusal;
+    buf_set(&self->hint, span_of(hint));
+}
+
+static void header_refuse(struct jet_wishes *self, enum jet_refusal refusal, struct span name,
+                          const char *reason)
+{
+    self->refusal = refusal;
+    buf_set(&self->hint, name);
+    buf_append_text(&self->hint, reason);
 }
 
 /* Of two headers with the same name, the first counts. */
@@ -118,9 +124,9 @@ static void ttl_read(struct jet_wishes *self, const struct jet_traits *traits, s
     uint64_t ms = str_to_u64(value, &seconds) == 0 ? min_u64(seconds, TTL_MS_MAX) * 1000
                                                    : jet_duration_ms(value);
     if (!traits->allows_ttl) {
-        jet_wish_refuse(self, JET_NO_TTL, span_of("per-message TTL"), " is disabled");
+        jet_wish_refuse(self, JET_NO_TTL, "");
     } else if (ms < TTL_MS_MIN && !str_is_any_case(value, "never")) {
-        jet_wish_refuse(self, JET_BAD_TTL, span_of("invalid per-message TTL"), "");
+        jet_wish_refuse(self, JET_BAD_TTL, "");
     }
     self->extras.has_ttl_ms = true;
     /* Only "never", which is 0, outlasts max_age. */
@@ -132,9 +138,9 @@ static void rollup_read(struct jet_wishes *self, const struct jet_traits *traits
     self->rolls_up_all = str_is_any_case(value, "all");
     self->extras.replaces = self->rolls_up_all || str_is_any_case(value, "sub");
     if (!traits->allows_rollup) {
-        jet_wish_refuse(self, JET_NO_ROLLUP, span_of("rollup"), " not permitted");
+        jet_wish_refuse(self, JET_NO_ROLLUP, "");
     } else if (!self->extras.replaces) {
-        jet_wish_refuse(self, JET_NO_ROLLUP, span_of("rollup"), " value invalid");
+        jet_wish_refuse(self, JET_BAD_ROLLUP, STR_FORMAT(80, "\"%s\"", STR_ESCAPE(64, value)));
     }
 }
 
@@ -150,7 +156,7 @@ static void wish_read(struct jet_wishes *self, const struct jet_traits *traits, 
         LOCAL_BUF(expected);
         jet_stream_name(&expected, value);
         if (!span_equal(buf_span(&expected), stream)) {
-            jet_wish_refuse(self, JET_WRONG_STREAM, span_of("expected stream"), " does not match");
+            jet_wish_refuse(self, JET_WRONG_STREAM, "");
         }
     } else if (span_is(name, JET_OF_SUBJECT) || span_is(name, JET_EXPECTED "Last-Msg-Id") ||
                span_is(name, JET_EXPECTED "Last-Sequence")) {
@@ -166,13 +172,13 @@ static void wish_read(struct jet_wishes *self, const struct jet_traits *traits, 
     } else if (span_is(name, "Nats-Rollup")) {
         rollup_read(self, traits, value);
     } else if (span_begins_with(name, span_of("Nats-Batch-"))) {
-        jet_wish_refuse(self, JET_NO_ATOMIC_BATCHES, name, ": an atomic batch" JET_UNSUPPORTED);
+        header_refuse(self, JET_NO_ATOMIC_BATCHES, name, ": an atomic batch" JET_UNSUPPORTED);
     } else if (span_begins_with(name, span_of("Nats-Schedule"))) {
-        jet_wish_refuse(self, JET_NO_SCHEDULES, name, ": a message schedule" JET_UNSUPPORTED);
+        header_refuse(self, JET_NO_SCHEDULES, name, ": a message schedule" JET_UNSUPPORTED);
     } else if (span_is(name, "Nats-Incr")) {
-        jet_wish_refuse(self, JET_NO_COUNTERS, name, ": a message counter" JET_UNSUPPORTED);
+        header_refuse(self, JET_NO_COUNTERS, name, ": a message counter" JET_UNSUPPORTED);
     } else if (span_begins_with(name, span_of(JET_EXPECTED))) {
-        jet_wish_refuse(self, JET_REFUSED, name, JET_UNSUPPORTED);
+        header_refuse(self, JET_REFUSED, name, JET_UNSUPPORTED);
     }
 }
 
@@ -219,7 +225,7 @@ void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, 
         struct span value;
         struct span name = header_take(&lines, &value);
         if (!pb_is_text(name)) {
-            jet_wish_refuse(self, JET_BAD_REQUEST, span_of("a header's name"), " is not UTF-8");
+            jet_wish_refuse(self, JET_BAD_REQUEST, "a header's name is not UTF-8");
         } else if (name.size != 0) {
             wish_read(self, traits, stream, name, value);
             batch_header_append(headers, name, value);

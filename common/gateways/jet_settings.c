@@ -409,7 +409,7 @@ enum jet_validity jet_settings_append(struct buf *out, enum gateway_kind kind, s
     LOCAL_BUF(names);
     LOCAL_JSON(normal);
     enum jet_validity result = jet_object_read(&object, json) ? JET_IS_VALID : JET_IS_MALFORMED;
-    buf_append_text(problem, result != JET_IS_VALID ? "invalid JSON" : "");
+    buf_append_text(problem, result != JET_IS_VALID ? "it is malformed or too long" : "");
     buf_append_text(&names, "pedantic"); /* belongs to the request */
     JSON_OBJECT (&normal, NULL) {
         for (const struct setting *setting = table_of(kind); setting->name != NULL; setting++) {
@@ -426,6 +426,15 @@ enum jet_validity jet_settings_append(struct buf *out, enum gateway_kind kind, s
     return result != JET_IS_VALID || jet_object_has_only(&object, buf_text(&names), problem)
                ? result
                : JET_IS_UNSUPPORTED;
+}
+
+bool jet_setting_is_limit(enum gateway_kind kind, const char *name)
+{
+    const struct setting *setting = table_of(kind);
+    while (setting->name != NULL && strcmp(setting->name, name) != 0) {
+        setting++;
+    }
+    return setting->type == LIMIT;
 }
 
 const char *jet_settings_corrected(enum gateway_kind kind, const struct jet_object *given)

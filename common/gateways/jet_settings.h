@@ -32,6 +32,8 @@ enum jet_validity jet_settings_append(struct buf *out, enum gateway_kind kind, s
                                       struct buf *problem);
 /* Has this setting any effect, beside the others? If not, it gets no default. */
 bool jet_setting_applies(const struct jet_object *config, struct span name);
+/* Does -1 mean "no limit" for this setting? */
+bool jet_setting_is_limit(enum gateway_kind kind, const char *name);
 /* The name of a negative setting that the normal form has differently; or NULL. */
 const char *jet_settings_corrected(enum gateway_kind kind, const struct jet_object *given);
 

@@ -24,12 +24,14 @@ int api_read(const natsMsg *message, struct jet_object *ret_answer, struct buf *
     LOCAL_OBJECT(error);
     bool is_good = jet_answer_read(ret_answer, api_payload(message)) && ret_answer->count != 0;
     is_good = jet_object_read(&error, jet_json(ret_answer, "error")) && is_good;
-    if (is_good && (error.count == 0 || jet_number(&error, "err_code") == JET_NO_MESSAGE)) {
+    if (is_good &&
+        (error.count == 0 || jet_number(&error, "err_code") == jet_err_code(JET_NO_MESSAGE))) {
         return 0;
     }
     buf_append_text(why, is_good ? "NATS: " : "NATS: a malformed answer");
     buf_append(why, jet_text(&error, "description"));
-    return jet_number(&error, "err_code") == JET_NO_STREAM ? ERR_NOT_FOUND : ERR_AGAIN;
+    return jet_number(&error, "err_code") == jet_err_code(JET_NO_STREAM) ? ERR_NOT_FOUND
+                                                                         : ERR_AGAIN;
 }
 
 int api_ask(natsConnection *connection, const char *what, const char *name, const char *body,

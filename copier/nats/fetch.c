@@ -37,7 +37,7 @@ static void record_append(const struct reader *self, uint64_t offset, struct spa
     wishes.extras.replaces &= self->traits.is_table;
     batch_extras_append(&headers, &wishes.extras);
     batch_append(&page->batch, payload, wishes.id, subject, buf_span(&headers));
-    buf_release(&wishes.problem);
+    buf_release(&wishes.hint);
 }
 
 /* --- single messages --- */

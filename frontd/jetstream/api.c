@@ -101,7 +101,7 @@ static void route_start(struct jet_call *call, const struct route *route, struct
     } else if (route->names >= STREAM && jet_find_stream(jet, stream) == NULL) {
         route_fail(call, ERR_NOT_FOUND, "");
     } else if (route->names == CONSUMER && call->group.size == 0) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
     } else if (!works_offline(route) && jet_refuse_offline(call)) {
         return;
     } else if (route->filtered != NULL) {
@@ -128,7 +128,7 @@ void jet_api(struct jet *self, struct span subject, const struct nats_message *m
         jet_audit_begin(call, message);
     }
     if (jet_level_is_too_low(message->headers)) {
-        jet_refuse(call, JET_LEVEL_TOO_LOW, "JetStream minimum api level required");
+        jet_refuse(call, JET_LEVEL_TOO_LOW, "");
     } else if (route != NULL) {
         size_t size = strlen(route->words);
         route_start(call, route, span_after(subject, size), message->payload);

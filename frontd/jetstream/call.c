@@ -1,6 +1,7 @@
 /* call: a request as a chain of frames, and the answers to the client. Owns the open calls. */
 #include "frontd/jetstream/member.h"
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -121,50 +122,30 @@ void jet_send_status(struct jet *self, struct span to, const char *status)
     }
 }
 
-static int status_of(enum jet_code code)
+static void error_put(struct json_writer *out, struct jet *self, enum jet_refusal refusal,
+                      const char *hint)
 {
-    static const struct {
-        int status;
-        int codes[8];
-    } rows[] = {
-        {404, {JET_NO_STREAM, JET_NO_CONSUMER, JET_NO_MESSAGE}},
-        {412, {JET_LEVEL_TOO_LOW}},
-        {500, {JET_NOT_DELETED, JET_NOT_PURGED, JET_NO_ROLLUP, JET_REFUSED}},
-        {500, {JET_FIXED_SETTING, JET_NOT_CLUSTERED, JET_STREAM_OFFLINE, JET_CONSUMER_OFFLINE}},
-        {503, {JET_UNAVAILABLE, JET_NOT_STORED, JET_NEEDS_CLUSTER}},
-    };
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        for (size_t k = 0; k < sizeof(rows[i].codes) / sizeof(int); k++) {
-            if (rows[i].codes[k] == (int) code) {
-                return rows[i].status;
-            }
-        }
-    }
-    return 400;
-}
-
-static void error_put(struct json_writer *out, struct jet *self, enum jet_code code,
-                      const char *text)
-{
-    if ((code == JET_NO_STREAM || code == JET_NO_CONSUMER) &&
+    if ((refusal == JET_NO_STREAM || refusal == JET_NO_CONSUMER) &&
         self->host->is_isolated(self->client)) {
         jet_note_miss(self);
-        code = JET_UNAVAILABLE;
-        text = "this node is cut off or outdated, and does not know the name";
+        refusal = JET_UNAVAILABLE;
+        hint = "this node is cut off or outdated, and does not know the name";
     }
+    LOCAL_BUF(description);
+    jet_description_append(&description, refusal, hint);
     JSON_OBJECT (out, "error") {
-        json_put_signed(out, "code", status_of(code));
-        json_put_number(out, "err_code", code);
-        json_put_string(out, "description", text);
+        json_put_number(out, "code", jet_status(refusal));
+        json_put_number(out, "err_code", jet_err_code(refusal));
+        json_put_text(out, "description", buf_span(&description));
     }
 }
 
-void jet_refuse_publish(struct jet *self, struct span to, struct span stream, enum jet_code code,
-                        const char *text)
+void jet_refuse_publish(struct jet *self, struct span to, struct span stream,
+                        enum jet_refusal refusal, const char *hint)
 {
     LOCAL_JSON(out);
     JSON_OBJECT (&out, NULL) {
-        error_put(&out, self, code, text);
+        error_put(&out, self, refusal, hint);
         jet_name_put(&out, "stream", auth_sees(self->session, stream) ? stream : span_of(""),
                      false);
         json_put_number(&out, "seq", 0);
@@ -172,20 +153,19 @@ void jet_refuse_publish(struct jet *self, struct span to, struct span stream, en
     jet_send(self, to, json_written(&out));
 }
 
-enum jet_code jet_code_of(int error, struct span detail, struct buf *text)
+enum jet_refusal jet_refusal_of(int error, struct span detail, struct buf *hint)
 {
     const struct err_info *info = err_find(error);
     if (error == ERR_NOT_FOUND || error == ERR_ENSURE_FIRST || error == ERR_STREAM_DELETED) {
-        buf_append_text(text, "stream not found");
         return JET_NO_STREAM;
     }
-    if (error == ERR_BAD_CONFIG && span_begins_with(detail, span_of("gateway: has "))) {
-        buf_append_text(text, "a configuration above 8 KiB, with its metadata," JET_UNSUPPORTED);
+    if (error == ERR_BAD_CONFIG && cause_is(CAUSE_GATEWAY_TOO_LARGE, detail)) {
+        buf_append_text(hint, "a configuration above 8 KiB, with its metadata," JET_UNSUPPORTED);
         return JET_REFUSED;
     }
-    gateway_error_text(text, error, detail);
+    gateway_error_text(hint, error, detail);
     if (error == ERR_BAD_CONFIG || error == ERR_IMMUTABLE) {
-        return strstr(buf_text(text), "overlap") != NULL ? JET_OVERLAP : JET_REFUSED;
+        return cause_is(CAUSE_SUBJECTS_OVERLAP, detail) ? JET_OVERLAP : JET_REFUSED;
     }
     if (error == ERR_TOO_LARGE) {
         return JET_TOO_LARGE;
@@ -208,31 +188,31 @@ static void answer_send(struct jet_call *call, const struct json_writer *members
 }
 
 /* Only an absent message may have the status 404: clients take it for an absent key. */
-static void status_append(struct buf *out, enum jet_code code, const char *text)
+static void status_append(struct buf *out, enum jet_refusal refusal, const char *hint)
 {
-    if (code == JET_NO_MESSAGE) {
+    if (refusal == JET_NO_MESSAGE) {
         buf_append_text(out, "404 Message Not Found");
-    } else if (code == JET_BAD_JSON) {
+    } else if (refusal == JET_BAD_JSON) {
         buf_append_text(out, "408 Malformed Request");
-    } else if (code == JET_LEVEL_TOO_LOW) {
+    } else if (refusal == JET_LEVEL_TOO_LOW) {
         buf_append_text(out, "412 Required Api Level");
-    } else if (code == JET_BAD_REQUEST || code == JET_REFUSED) {
+    } else if (refusal == JET_BAD_REQUEST || refusal == JET_REFUSED) {
         buf_append_text(out, "408 ");
-        nats_header_encode(out, span_of(text), false);
+        nats_header_encode(out, span_of(hint), false);
     } else {
         buf_append_text(out, "503");
     }
 }
 
-void jet_refuse(struct jet_call *call, enum jet_code code, const char *text)
+void jet_refuse(struct jet_call *call, enum jet_refusal refusal, const char *hint)
 {
     if (call->is_direct) {
         LOCAL_BUF(out);
-        status_append(&out, code, text);
+        status_append(&out, refusal, hint);
         jet_send_status(call->jet, buf_span(&call->reply), buf_text(&out));
     } else {
         LOCAL_JSON(out);
-        error_put(&out, call->jet, code, text);
+        error_put(&out, call->jet, refusal, hint);
         answer_send(call, &out, true);
     }
 }
@@ -245,9 +225,9 @@ bool jet_refuse_offline(struct jet_call *call)
     }
     if (call->group.size != 0 &&
         jet_find_group(call->jet, stream, buf_span(&call->group)) != NULL) {
-        jet_refuse(call, JET_CONSUMER_OFFLINE, "consumer is offline");
+        jet_refuse(call, JET_CONSUMER_OFFLINE, "");
     } else {
-        jet_refuse(call, JET_STREAM_OFFLINE, "stream is offline");
+        jet_refuse(call, JET_STREAM_OFFLINE, "");
     }
     return true;
 }
@@ -262,11 +242,11 @@ bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer)
                         answer->error == ERR_DENIED ? "403 no permission" : "503");
     } else if (answer->error == ERR_NOT_FOUND && call->group.size != 0 &&
                jet_find_stream(call->jet, buf_span(&call->stream)) != NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
     } else if (answer->error != 0) {
-        LOCAL_BUF(text);
-        enum jet_code code = jet_code_of(answer->error, answer->detail, &text);
-        jet_refuse(call, code, buf_text(&text));
+        LOCAL_BUF(hint);
+        enum jet_refusal refusal = jet_refusal_of(answer->error, answer->detail, &hint);
+        jet_refuse(call, refusal, buf_text(&hint));
     }
     return answer->error != 0;
 }
@@ -277,7 +257,7 @@ bool jet_request_read(struct jet_call *call, struct jet_object *request, struct 
     LOCAL_BUF(problem);
     bool is_valid = jet_object_read(request, json);
     if (!is_valid) {
-        jet_refuse(call, JET_BAD_JSON, "invalid JSON");
+        jet_refuse(call, JET_BAD_JSON, "");
     } else if (!jet_object_has_only(request, names, &problem)) {
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
         is_valid = false;

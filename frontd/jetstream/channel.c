@@ -146,7 +146,7 @@ static struct jet_member *member_after(struct jet_call *call, const struct gatew
     if (jet_has_failed(call, answer) && self != NULL) {
         jet_channel_lost(self, answer->error, answer->detail, true);
     } else if (answer->error == 0 && self == NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
     } else if (self != NULL && call->scan.offsets.size != 0) {
         self->lasts = call->scan.offsets;
         call->scan.offsets = (struct buf){0};
@@ -210,7 +210,7 @@ static void attached(struct jet_call *call, const struct gateway_answer *answer)
         self->group_id = group->group_id;
         if (!ok.created &&
             !jet_config_equal(jet_group_config, group->name, buf_span(&self->spec), group->spec)) {
-            jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE); /* another connection was faster */
+            jet_refuse(call, JET_NAME_IN_USE, ""); /* another connection was faster */
             jet_member_end(self, NULL);
             return;
         }
@@ -340,7 +340,7 @@ static void created_too(struct jet_call *call, const struct gateway_answer *answ
                          consume_ok_view(answer->body).spec)) {
         jet_consumer_info(call, (struct span){0});
     } else {
-        jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
+        jet_refuse(call, JET_NAME_IN_USE, "");
     }
 }
 

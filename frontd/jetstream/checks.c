@@ -14,10 +14,10 @@ bool jet_may_manage(const struct jet_call *call)
 
 static bool is_allowed(struct jet_call *call, const struct jet_check *check)
 {
-    if (check->code != 0) {
-        jet_refuse(call, check->code, buf_text(check->problem));
+    if (check->refusal != JET_ACCEPTED) {
+        jet_refuse(call, check->refusal, buf_text(check->hint));
     }
-    return check->code == 0;
+    return check->refusal == JET_ACCEPTED;
 }
 
 static uint64_t limit_of(const struct jet_object *stream, const char *name)
@@ -27,22 +27,23 @@ static uint64_t limit_of(const struct jet_object *stream, const char *name)
     return jet_number(&limits, name) != 0 ? jet_number(&limits, name) : UINT64_MAX;
 }
 
-static bool has_consumer_above(const struct jet_call *call, const char *name, uint64_t limit)
+static void consumers_above_append(struct buf *out, const struct jet_call *call, const char *name,
+                                   uint64_t limit)
 {
     const struct catalog_group *group = NULL;
     while ((group = jet_next_group(call->jet, buf_span(&call->stream), group)) != NULL) {
         LOCAL_OBJECT(config);
         jet_settings_read(&config, GATEWAY_GROUP, group->spec);
         if (jet_number(&config, name) > limit) {
-            return true;
+            buf_append_text(out, out->size != 0 ? ", " : "");
+            jet_show_name(out, group->name, true);
         }
     }
-    return false;
 }
 
-static bool refuse(struct jet_call *call, enum jet_code code, const char *text)
+static bool refuse(struct jet_call *call, enum jet_refusal refusal, const char *text)
 {
-    jet_refuse(call, code, text);
+    jet_refuse(call, refusal, text);
     return false;
 }
 
@@ -56,8 +57,13 @@ static bool allows_limit(struct jet_call *call, const struct jet_object *wanted,
     if (!jet_may_manage(call)) {
         return refuse(call, JET_BAD_REQUEST, "no permission: lower consumer_limits need manage");
     }
-    return !has_consumer_above(call, name, limit_of(wanted, name)) ||
-           refuse(call, JET_NOT_UPDATED, "a consumer exceeds these consumer_limits");
+    LOCAL_BUF(hint);
+    consumers_above_append(&hint, call, name, limit_of(wanted, name));
+    if (hint.size == 0) {
+        return true;
+    }
+    buf_append_text(&hint, ": a consumer exceeds these consumer_limits");
+    return refuse(call, JET_CONSUMERS_ABOVE, buf_text(&hint));
 }
 
 /* A consumer of a stream with limits has no dead letters, so what it gives up would be lost. */
@@ -88,19 +94,18 @@ static bool allows_placement(struct jet_call *call, const struct jet_object *wan
            (placement.count == 1 && span_is(jet_text(&placement, "cluster"), NATS_CLUSTER_NAME)) ||
            span_equal(json, jet_json(stored, "placement")) ||
            refuse(call, JET_TOO_FEW_NODES,
-                  "no suitable peers for placement: nodes have no tags, and the only cluster "
-                  "is " NATS_CLUSTER_NAME);
+                  "nodes have no tags, and the only cluster is " NATS_CLUSTER_NAME);
 }
 
 bool jet_stream_allows(struct jet_call *call, struct span json, bool is_update)
 {
     LOCAL_BUF(name);
-    LOCAL_BUF(problem);
+    LOCAL_BUF(hint);
     jet_show_name(&name, buf_span(&call->stream), false);
     struct jet_check check = {.name = buf_span(&name),
                               .json = json,
                               .has_level = jet_has_level(call->jet, CLUSTER_LEVEL_FIVE),
-                              .problem = &problem};
+                              .hint = &hint};
     LOCAL_OBJECT(wanted);
     LOCAL_OBJECT(stored);
     jet_check_stream(&check, &wanted);
@@ -137,7 +142,7 @@ bool jet_consumer_allows(struct jet_call *call, const struct jet_object *request
         jet_find_group(call->jet, buf_span(&call->stream), buf_span(&call->group));
     LOCAL_OBJECT(stream);
     LOCAL_BUF(name);
-    LOCAL_BUF(problem);
+    LOCAL_BUF(hint);
     jet_stream_settings(call, &stream);
     jet_show_name(&name, buf_span(&call->group), true);
     struct jet_check check = {
@@ -148,7 +153,7 @@ bool jet_consumer_allows(struct jet_call *call, const struct jet_object *request
         .old = old != NULL ? old->spec : span_of(""),
         .is_update = old != NULL && !span_is(jet_text(request, "action"), "create"),
         .is_pedantic = jet_flag(request, "pedantic"),
-        .problem = &problem,
+        .hint = &hint,
     };
     jet_check_group(&check, config);
     /* earlier releases have stored consumers with two names */

@@ -70,7 +70,7 @@ static void update_if_unbound(struct jet_call *call, const struct gateway_answer
         return;
     }
     if (group == NULL || jet_is_bound(describe_ok_view(answer->body).group, jet_member_of(call))) {
-        jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
+        jet_refuse(call, JET_NAME_IN_USE, "");
     } else {
         update(call, group, self->spec, updated);
     }
@@ -148,16 +148,16 @@ static void create(struct jet_call *call, struct span json, struct span action, 
         if (changes_nothing(call, json, action, buf_span(&name), buf_span(&spec))) {
             jet_consumer_info(call, (struct span){0});
         } else if (span_is(action, "create")) {
-            jet_refuse(call, JET_CONSUMER_EXISTS, "consumer already exists");
+            jet_refuse(call, JET_CONSUMER_EXISTS, "");
         } else if (!may_update) {
-            jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
+            jet_refuse(call, JET_NAME_IN_USE, "");
         } else if (jet_retention_allows(call, &spec, group->spec)) {
             update_check(call, group, buf_span(&spec));
         }
     } else if (span_is(action, "update")) {
-        jet_refuse(call, JET_NOTHING_TO_UPDATE, "consumer does not exist");
+        jet_refuse(call, JET_NOTHING_TO_UPDATE, "");
     } else if (!has_room(call)) {
-        jet_refuse(call, JET_TOO_MANY_CONSUMERS, "maximum consumers limit reached");
+        jet_refuse(call, JET_TOO_MANY_CONSUMERS, "");
     } else if (jet_retention_allows(call, &spec, span_of(""))) {
         if (member != NULL) { /* of a group that was deleted */
             jet_member_end(member, JET_DELETED);
@@ -256,7 +256,7 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
     LOCAL_BUF(name);
     LOCAL_BUF(spec);
     if (group == NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
         return;
     }
     if (jet_request_read(call, &request, json, "pause_until")) {
@@ -294,7 +294,7 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
         may_consume(call)) { /* readers clean up */
         jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_confirm);
     } else if (group == NULL && !jet_may_manage(call)) { /* a reader may come too late for that */
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
     } else {
         jet_ask(call, 0, BODY(DELETE), buf_span(&body), jet_confirm);
     }

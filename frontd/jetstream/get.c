@@ -44,7 +44,7 @@ static void got(struct jet_call *call, const struct gateway_answer *answer)
     if (answer->error == 0 && record_walk_next(&walk)) {
         (call->is_direct ? jet_direct_send : json_answer)(call, jet_state(call, &job), &walk);
     } else if (answer->error == ERR_OUT_OF_RANGE || !jet_has_failed(call, answer)) {
-        jet_refuse(call, JET_NO_MESSAGE, "no message found");
+        jet_refuse(call, JET_NO_MESSAGE, "");
     }
 }
 
@@ -190,7 +190,7 @@ static bool request_read(struct jet_call *call, struct jet_object *request, stru
     }
     for (size_t i = 0; i < request->count; i++) {
         if (!member_read(self, &request->members[i])) {
-            jet_refuse(call, JET_BAD_JSON, "invalid JSON: a member has the wrong type");
+            jet_refuse(call, JET_BAD_JSON, "a member has the wrong type");
             return false;
         }
     }
@@ -202,7 +202,7 @@ static bool request_read(struct jet_call *call, struct jet_object *request, stru
     return true;
 }
 
-/* `key` is the end of the request's own subject. Returns NULL, or the reason for a refusal. */
+/* `key` is the end of the request's own subject. Returns NULL, or the hint of a refusal. */
 static const char *problem_of(struct jet_call *call, const struct jet_object *request,
                               struct span key)
 {
@@ -217,7 +217,7 @@ static const char *problem_of(struct jet_call *call, const struct jet_object *re
         return subjects + starts == 0 ? "Empty Request" : conflicts ? "Bad Request" : NULL;
     }
     bool wants_many = self->batch != 0 || self->bytes_max != 0 || self->kind == GET_MULTI;
-    return subjects + starts == 0 || conflicts || wants_many ? "bad request" : NULL;
+    return subjects + starts == 0 || conflicts || wants_many ? "" : NULL;
 }
 
 /* Choose the kind for a request with at most one subject. Returns false after a refusal. */
@@ -235,7 +235,7 @@ static bool subject_read(struct jet_call *call, const struct jet_object *request
     }
     subject_add(self, subject);
     if (self->matchers.size == 0) {
-        jet_refuse(call, JET_NO_MESSAGE, "no message found");
+        jet_refuse(call, JET_NO_MESSAGE, "");
     } else if (self->has_comma && topic_has_wildcard(buf_span(&self->matchers))) {
         jet_refuse(call, JET_REFUSED, "a subject with a wildcard and a comma" JET_UNSUPPORTED);
     } else {
@@ -255,7 +255,7 @@ void jet_get(struct jet_call *call, struct span json, struct span subject)
     struct span time = jet_text(&request, self->kind == GET_MULTI ? "up_to_time" : "start_time");
     self->bytes_max = self->bytes_max != 0 ? self->bytes_max : BATCH_BYTES_DEFAULT;
     if (problem != NULL) {
-        jet_refuse(call, JET_BAD_REQUEST, problem);
+        jet_refuse(call, call->is_direct ? JET_BAD_REQUEST : JET_BAD_CHOICE, problem);
     } else if (self->kind == GET_MULTI && self->matchers.size == 0) {
         jet_send_status(call->jet, buf_span(&call->reply), "404 No Results");
     } else if (self->kind != GET_MULTI && !subject_read(call, &request, subject)) {

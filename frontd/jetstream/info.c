@@ -216,7 +216,7 @@ void jet_consumer_described(struct jet_call *call, const struct gateway_answer *
     }
     /* An in-memory group outlasts a crashed gateway for a while, but nobody can pull from it. */
     if (call->take_item == NULL && jet_group_of(call) == NULL && jet_member_of(call) == NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
         return;
     }
     buf_set(&self->info, describe_ok_view(answer->body).group);

@@ -421,23 +421,6 @@ void jet_member_output(struct jet_member *self, const struct gateway_answer *ans
     }
 }
 
-/* Append a duration as Go writes it. */
-static void duration_append(struct buf *out, uint64_t ms)
-{
-    enum { SECOND_MS = 1000, MINUTE_MS = 60 * SECOND_MS, HOUR_MS = 60 * MINUTE_MS };
-    if (ms >= HOUR_MS) {
-        buf_printf(out, "%" PRIu64 "h", ms / HOUR_MS);
-    }
-    if (ms >= MINUTE_MS) {
-        buf_printf(out, "%" PRIu64 "m", ms % HOUR_MS / MINUTE_MS);
-    }
-    if (ms >= SECOND_MS) {
-        buf_printf(out, "%gs", (double) (ms % MINUTE_MS) / SECOND_MS);
-    } else {
-        buf_printf(out, "%" PRIu64 "ms", ms);
-    }
-}
-
 /* Appends a status if the request is refused. */
 static void pull_read(const struct jet_member *self, struct span json, struct jet_pull *pull,
                       struct buf *status)
@@ -466,7 +449,7 @@ static void pull_read(const struct jet_member *self, struct span json, struct je
         buf_printf(status, "409 Exceeded MaxRequestBatch of %" PRIu64, self->max_batch);
     } else if (self->max_expires_ms != 0 && expires_ms > self->max_expires_ms) {
         buf_append_text(status, "409 Exceeded MaxRequestExpires of ");
-        duration_append(status, self->max_expires_ms);
+        jet_duration_append(status, self->max_expires_ms);
     } else if (self->max_bytes != 0 && pull->bytes > self->max_bytes) {
         buf_printf(status, "409 Exceeded MaxRequestMaxBytes of %" PRIu64, self->max_bytes);
     } else if (jet_number(&request, "min_pending") != 0 ||

@@ -21,12 +21,10 @@
 #include "frontd/jetstream/scan.h"
 #include "frontd/switch/screen.h"
 
-#define JET_DELETED   "409 Consumer Deleted"
-#define JET_PUSHER    "nats push" /* begins the name of a member that serves a subscription */
-#define JET_IN_USE    "consumer name already in use"
-#define JET_IS_SEALED "invalid operation on sealed stream"
-#define JET_TOO_FEW   "too many nodes are down or out of reach"
-#define JET_CLOSING   "the server closes this connection; the request may still take effect"
+#define JET_DELETED "409 Consumer Deleted"
+#define JET_PUSHER  "nats push" /* begins the name of a member that serves a subscription */
+#define JET_TOO_FEW "too many nodes are down or out of reach"
+#define JET_CLOSING "the server closes this connection; the request may still take effect"
 
 enum { JET_NS_PER_US = 1000 };
 
@@ -132,11 +130,11 @@ void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done);
 void jet_send(struct jet *self, struct span to, struct span payload);
 /* `status` is the rest of the first line, and perhaps headers, without the last line end. */
 void jet_send_status(struct jet *self, struct span to, const char *status);
-void jet_refuse_publish(struct jet *self, struct span to, struct span stream, enum jet_code code,
-                        const char *text);
-/* Translate a native error, and append its text. */
-enum jet_code jet_code_of(int error, struct span detail, struct buf *text);
-void jet_refuse(struct jet_call *call, enum jet_code code, const char *text);
+void jet_refuse_publish(struct jet *self, struct span to, struct span stream,
+                        enum jet_refusal refusal, const char *hint);
+/* Translate a native error, and append the hint. */
+enum jet_refusal jet_refusal_of(int error, struct span detail, struct buf *hint);
+void jet_refuse(struct jet_call *call, enum jet_refusal refusal, const char *hint);
 /* If the answer is an Error, tell the client. */
 bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer);
 /* Refuses the request and returns true, if its stream is offline. */

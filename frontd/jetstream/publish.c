@@ -2,6 +2,7 @@
  * client. Owns the purges of rollups. */
 #include "frontd/jetstream/publish.h"
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
@@ -22,35 +23,34 @@ static struct span subject_of(const struct gateway_results *result)
 
 /* --- answers --- */
 
-/* Clients know these failures by nats-server's codes and words. Returns 0 for all others. */
-static enum jet_code failure_of(const struct gateway_results *result, struct buf *text)
+/* The failures that only a publish has. Returns JET_ACCEPTED for all others. */
+static enum jet_refusal failure_of(const struct gateway_results *result, struct buf *text)
 {
     const struct error_view *error = &result->error;
     struct expect_view expect = expect_view(result->expect);
     bool needs_new_subject = (result->marks & MARK_NEEDS_NEW_SUBJECT) != 0;
     if (error->has_key_offset && (needs_new_subject || error->code == -ERR_QUOTA)) {
-        buf_append_text(text, "maximum messages per subject exceeded");
-        return JET_NOT_STORED;
+        return JET_FULL_SUBJECT;
     }
     if (error->code == -ERR_QUOTA) {
-        LOCAL_BUF(detail);
-        gateway_error_text(&detail, ERR_QUOTA, error->detail);
-        const char *said = buf_text(&detail);
-        buf_append_text(text, strstr(said, "max_records") != NULL ? "maximum messages exceeded"
-                              : strstr(said, "max_bytes") != NULL ? "maximum bytes exceeded"
-                                                                  : said);
+        if (cause_is(CAUSE_FULL_OF_RECORDS, error->detail)) {
+            return JET_TOO_MANY_MESSAGES;
+        }
+        if (cause_is(CAUSE_FULL_OF_BYTES, error->detail)) {
+            return JET_TOO_MANY_BYTES;
+        }
+        gateway_error_text(text, ERR_QUOTA, error->detail);
         return JET_NOT_STORED;
     }
     if (error->code != -ERR_WRONG_OFFSET) {
-        return 0;
+        return JET_ACCEPTED;
     }
     if (!error->has_key_offset && (expect.has_last_id || expect.has_and_last_id) &&
         (!expect.has_and_next_offset || expect.and_next_offset == error->next_offset)) {
-        buf_append_text(text, "wrong last msg ID: ");
         buf_append(text, error->last_id);
         return JET_WRONG_LAST_ID;
     }
-    buf_printf(text, "wrong last sequence: %" PRIu64,
+    buf_printf(text, "%" PRIu64,
                error->has_key_offset ? error->key_offset : error->next_offset - 1);
     return JET_WRONG_SEQUENCE;
 }
@@ -60,9 +60,10 @@ static void failure_tell(struct jet *self, const struct gateway_results *result)
     int error = -(int) result->error.code;
     LOCAL_BUF(text);
     if ((result->marks & MARK_HAS_REPLY) != 0) {
-        enum jet_code code = failure_of(result, &text);
-        code = code != 0 ? code : jet_code_of(error, result->error.detail, &text);
-        jet_refuse_publish(self, subject_of(result), result->stream, code, buf_text(&text));
+        enum jet_refusal refusal = failure_of(result, &text);
+        refusal =
+            refusal != JET_ACCEPTED ? refusal : jet_refusal_of(error, result->error.detail, &text);
+        jet_refuse_publish(self, subject_of(result), result->stream, refusal, buf_text(&text));
     } else {
         gateway_error_text(&text, error, result->error.detail);
         self->host->refuse(self->client, subject_of(result), buf_text(&text));
@@ -202,14 +203,16 @@ void jet_store(struct jet *self, struct span stream, const struct nats_message *
     struct jet_wishes wishes = {0};
     bool has_reply = message->reply.size != 0;
     jet_wishes_read(&wishes, self, stream, message);
-    if (wishes.code != 0 && has_reply) {
-        jet_refuse_publish(self, message->reply, stream, wishes.code, buf_text(&wishes.problem));
-    } else if (wishes.code != 0) {
-        self->host->refuse(self->client, message->subject, buf_text(&wishes.problem));
+    if (wishes.refusal != JET_ACCEPTED && has_reply) {
+        jet_refuse_publish(self, message->reply, stream, wishes.refusal, buf_text(&wishes.hint));
+    } else if (wishes.refusal != JET_ACCEPTED) {
+        LOCAL_BUF(text);
+        jet_description_append(&text, wishes.refusal, buf_text(&wishes.hint));
+        self->host->refuse(self->client, message->subject, buf_text(&text));
     } else {
         add(self, stream, message, &wishes);
     }
-    buf_release(&wishes.problem);
+    buf_release(&wishes.hint);
 }
 
 /* --- life cycle --- */

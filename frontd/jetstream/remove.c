@@ -30,15 +30,14 @@ static void removal_release(void *state)
 static const struct jet_job job = {sizeof(struct removal), removal_release};
 
 /* Returns false after a refusal. */
-static bool may_remove(struct jet_call *call, const char *denial, enum jet_code code,
-                       const char *text)
+static bool may_remove(struct jet_call *call, const char *denial, enum jet_refusal refusal)
 {
     LOCAL_OBJECT(config);
     jet_stream_settings(call, &config);
     if (jet_flag(&config, "sealed")) {
-        jet_refuse(call, JET_SEALED, JET_IS_SEALED);
+        jet_refuse(call, JET_SEALED, "");
     } else if (jet_flag(&config, denial)) {
-        jet_refuse(call, code, text);
+        jet_refuse(call, refusal, "");
     } else {
         return true;
     }
@@ -132,10 +131,10 @@ void jet_stream_purge(struct jet_call *call, struct span json)
     struct span given = jet_json(&request, "filter");
     bool is_key = topic_check_subject(subject) == NULL;
     if (before != 0 && keep != 0) {
-        jet_refuse(call, JET_BAD_REQUEST, "seq and keep exclude each other");
+        jet_refuse(call, JET_BAD_CHOICE, "seq and keep exclude each other");
         return;
     }
-    if (!may_remove(call, "deny_purge", JET_NOT_PURGED, "stream purge not permitted")) {
+    if (!may_remove(call, "deny_purge", JET_DENIES_PURGE)) {
         return;
     }
     if (subject.size == 0 && (given.size == 0 || text_is_among(given, "null \"\""))) {
@@ -159,7 +158,7 @@ void jet_stream_purge(struct jet_call *call, struct span json)
 static void dead_found(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (answer->error == ERR_OUT_OF_RANGE) {
-        jet_refuse(call, JET_NOT_DELETED, "no message found");
+        jet_refuse(call, JET_NOTHING_TO_DELETE, "");
     } else if (!jet_has_failed(call, answer)) {
         jet_dead_remove_found(call, jet_confirm);
     }
@@ -170,9 +169,11 @@ static void message_removed(struct jet_call *call, const struct gateway_answer *
     const struct removal *self = jet_state(call, &job);
     if (self->count != 0) {
         jet_confirm(call, answer);
+    } else if (answer->error == ERR_OUT_OF_RANGE) {
+        jet_refuse(call, JET_BEYOND_END, "no message found");
     } else if (!jet_dead_exists(call->jet, buf_span(&call->stream)) ||
                !jet_dead_find(call, self->offset, dead_found)) {
-        jet_refuse(call, JET_NOT_DELETED, "no message found");
+        jet_refuse(call, JET_NOTHING_TO_DELETE, "");
     }
 }
 
@@ -181,12 +182,12 @@ void jet_message_delete(struct jet_call *call, struct span json)
     struct removal *self = jet_state(call, &job);
     LOCAL_OBJECT(request);
     if (!jet_request_read(call, &request, json, "seq no_erase") ||
-        !may_remove(call, "deny_delete", JET_NOT_DELETED, "message delete not permitted")) {
+        !may_remove(call, "deny_delete", JET_DENIES_DELETE)) {
         return;
     }
     self->offset = jet_number(&request, "seq");
     if (self->offset == 0) {
-        jet_refuse(call, JET_BAD_REQUEST, "a sequence is needed");
+        jet_refuse(call, JET_BAD_CHOICE, "a sequence is needed");
         return;
     }
     VIEW_WRITE(

@@ -163,7 +163,7 @@ static bool hand_over(struct jet_call *call, const struct stream_info_view *info
         }
     }
     if (!has_follower) {
-        jet_refuse(call, JET_TOO_FEW_NODES, "the preferred server is no follower of this stream");
+        jet_refuse(call, JET_NO_SUCCESSOR, "the preferred server is no follower of this stream");
     }
     if (body.size == 0) {
         return !has_follower;
@@ -212,13 +212,13 @@ void jet_step_down(struct jet_call *call, struct span json)
         jet_refuse(call, JET_REFUSED, "a step-down" JET_UNSUPPORTED " below cluster level 5");
     } else if (call->group.size != 0 &&
                jet_find_group(call->jet, buf_span(&call->stream), buf_span(&call->group)) == NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
     } else if (jet_request_read(call, &request, json, "placement") &&
                jet_request_read(call, &placement, jet_json(&request, "placement"),
                                 "preferred cluster")) {
         struct span cluster = jet_text(&placement, "cluster");
         if (cluster.size != 0 && !span_is(cluster, NATS_CLUSTER_NAME)) {
-            jet_refuse(call, JET_TOO_FEW_NODES, "there is no such cluster");
+            jet_refuse(call, JET_NO_SUCCESSOR, "there is no such cluster");
             return;
         }
         self->preferred = jet_keep(call, jet_text(&placement, "preferred"));

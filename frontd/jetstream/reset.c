@@ -38,7 +38,7 @@ static void start_found(struct jet_call *call, const struct gateway_answer *answ
     }
     struct read_ok_view page = read_ok_view(answer->body);
     if (self->to < (page.count != 0 ? page.base_offset : page.next_offset)) {
-        jet_refuse(call, JET_BAD_RESET, "invalid reset: below start time");
+        jet_refuse(call, JET_BAD_RESET, "below start time");
     } else {
         move(call);
     }
@@ -61,7 +61,7 @@ static void first_job_found(struct jet_call *call, const struct gateway_answer *
     }
     if (self->to > (call->scan.count != 0 ? call->scan.first : call->scan.end)) {
         jet_refuse(call, JET_BAD_RESET,
-                   "invalid reset: a work queue would lose the skipped jobs; purge them first");
+                   "a work queue would lose the skipped jobs; purge them first");
     } else {
         move(call);
     }
@@ -98,11 +98,11 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     } else if (span_is(policy, "by_start_time")) {
         start_find(call, jet_time_read(jet_text(&config, "opt_start_time")));
     } else if (self->to < jet_number(&config, "opt_start_seq")) {
-        jet_refuse(call, JET_BAD_RESET, "invalid reset: below start seq");
+        jet_refuse(call, JET_BAD_RESET, "below start seq");
     } else if (policy.size == 0 || span_is(policy, "all") || span_is(policy, "by_start_sequence")) {
         move_without_loss(call, &info);
     } else {
-        jet_refuse(call, JET_BAD_RESET, "invalid reset: not allowed");
+        jet_refuse(call, JET_BAD_RESET, "not allowed");
     }
 }
 

@@ -77,12 +77,12 @@ bool jet_may_roll_up(const struct jet *self, struct span stream)
 
 /* --- the body of a request to create a consumer --- */
 
-static bool refuse(struct jet_call *call, enum jet_code code, const char *text)
+static bool refuse(struct jet_call *call, enum jet_refusal refusal, const char *text)
 {
     struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, buf_span(&call->stream),
                               buf_span(&call->group)};
     audit_denial(call->jet->session, &wish, text);
-    jet_refuse(call, code, text);
+    jet_refuse(call, refusal, text);
     return false;
 }
 
@@ -135,7 +135,7 @@ bool jet_consumer_agrees(struct jet_call *call, struct span json, struct span fi
     }
     if (!jet_object_read(&request, json) ||
         !jet_object_read(&config, jet_json(&request, "config"))) {
-        jet_refuse(call, JET_BAD_JSON, "invalid JSON");
+        jet_refuse(call, JET_BAD_JSON, "");
         return false;
     }
     if (is_durable && jet_text(&config, "durable_name").size == 0) {

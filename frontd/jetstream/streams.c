@@ -1,9 +1,8 @@
 /* streams: the requests that create, update and delete a stream. */
 #include "frontd/jetstream/private.h"
 
+#include "common/base/causes.h"
 #include "common/base/name.h"
-
-#define STREAM_EXISTS "stream name already in use with a different configuration"
 
 struct change {
     struct span spec; /* the StreamSpec that the client wants */
@@ -30,7 +29,7 @@ static void ensured(struct jet_call *call, const struct gateway_answer *answer)
     struct span stream = buf_span(&call->stream); /* another client may just have created it */
     if (result == RAILGUN__ENSURE_OK__RESULT__DIFFERS &&
         !jet_config_equal(jet_stream_config, stream, self->spec, jet_spec_of(call->jet, stream))) {
-        jet_refuse(call, JET_STREAM_EXISTS, STREAM_EXISTS);
+        jet_refuse(call, JET_STREAM_EXISTS, "");
     } else if (result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the stream has just been changed by somebody else");
     } else if (jet_dead_exists(call->jet, buf_span(&call->stream))) {
@@ -60,11 +59,13 @@ static bool fit_to_level(const struct jet *jet, struct buf *spec, struct buf *pr
 static bool name_is_valid(const struct jet_call *call, struct buf *problem)
 {
     const char *reason = name_check(buf_span(&call->stream));
-    if (reason != NULL && strstr(reason, "character") != NULL) {
+    if (reason != NULL && cause_is(CAUSE_BAD_CHARACTER, span_of(reason))) {
         reason = "it must be UTF-8 without white space and . * > / \\ \", and not just #";
     }
     if (reason != NULL) {
-        buf_printf(problem, "invalid stream name: %s", reason);
+        bool is_long = call->stream.size > NAME_SIZE_MAX;
+        jet_description_append(problem, is_long ? JET_LONG_STREAM_NAME : JET_BAD_STREAM_NAME,
+                               STR_FORMAT(160, "invalid stream name: %s", reason));
     }
     return reason == NULL;
 }
@@ -98,7 +99,7 @@ static void ensure(struct jet_call *call, struct span json, bool is_update)
     }
     VIEW_WRITE(&spec, stream_spec, .replicas = replicas.count);
     if (!is_update && jet_traits_of(buf_span(&spec)).is_sealed) {
-        jet_refuse(call, JET_REFUSED, "a new stream cannot be sealed");
+        jet_refuse(call, JET_NEW_IS_SEALED, "a new stream cannot be sealed");
     } else if (old != NULL && !(is_update && renews_queue(call, buf_span(&spec), old)) &&
                (is_update ? jet_config_same : jet_config_equal)(jet_stream_config, buf_span(&name),
                                                                 buf_span(&spec), old->spec)) {

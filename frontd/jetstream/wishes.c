@@ -12,8 +12,8 @@ static void wildcards_read(struct jet_wishes *self, struct jet *jet)
     struct span subject = self->expect.key;
     buf_reset(&jet->text);
     if (!jet_matcher_append(&jet->text, subject) || span_find(subject, ',') != subject.size) {
-        jet_wish_refuse(self, JET_BAD_REQUEST, span_of(JET_OF_SUBJECT "-Subject"),
-                        " is not valid, or has both a wildcard and a comma");
+        jet_wish_refuse(self, JET_BAD_REQUEST,
+                        JET_OF_SUBJECT "-Subject is not valid, or has both a wildcard and a comma");
     }
     self->expect.filter = buf_span(&jet->text);
     self->expect.key = (struct span){0};
@@ -41,11 +41,10 @@ static void key_wishes_finish(struct jet_wishes *self, struct jet *jet)
     const struct jet_traits *traits = &jet->traits;
     struct expect_view *expect = &self->expect;
     if (expect->has_key_offset && !jet_has_tables(jet)) {
-        jet_wish_refuse(self, JET_REFUSED, span_of(JET_OF_SUBJECT), JET_NEEDS_LEVEL);
+        jet_wish_refuse(self, JET_REFUSED, JET_OF_SUBJECT JET_NEEDS_LEVEL);
     }
     if (expect->key.size != 0 && !expect->has_key_offset) {
-        jet_wish_refuse(self, JET_NO_EXPECTED_SEQUENCE, span_of("missing sequence"),
-                        " for expected last sequence per subject");
+        jet_wish_refuse(self, JET_NO_EXPECTED_SEQUENCE, "");
     }
     bool expects_new = expect->has_key_offset && expect->key_offset == 0 && expect->key.size == 0;
     if (expect->key.size != 0 && topic_check_subject(expect->key) != NULL) {
@@ -69,21 +68,20 @@ static void sizes_check(struct jet_wishes *self, const struct jet *jet,
     struct batch_limits limits = batch_limits_default();
     uint64_t bytes_max = jet->traits.message_bytes_max;
     if (bytes_max != 0 && message->headers.size + message->payload.size > bytes_max) {
-        jet_wish_refuse(self, JET_TOO_LARGE, span_of("message size"), " exceeds maximum allowed");
+        jet_wish_refuse(self, JET_TOO_LARGE, "");
     }
     if (message->headers.size > UINT16_MAX) {
-        jet_wish_refuse(self, JET_HEADERS_TOO_LARGE, span_of("header size"),
-                        " exceeds maximum allowed of 64k");
+        jet_wish_refuse(self, JET_HEADERS_TOO_LARGE, "");
     } else if ((self->header_count > limits.headers_max ||
                 self->header_bytes > limits.header_bytes_max) &&
                catalog_mode(jet->frontd->catalog)->level < CLUSTER_LEVEL_FOUR) {
-        jet_wish_refuse(self, JET_TOO_LARGE, span_of("more than 32 headers, or 16 KiB of them,"),
-                        " need cluster level 4");
+        jet_wish_refuse(self, JET_TOO_LARGE,
+                        "more than 32 headers, or 16 KiB of them, need cluster level 4");
     }
     /* an earlier gateway would deliver the message with another subject */
     if (!jet_has_level(jet, CLUSTER_LEVEL_FIVE) && topic_check(message->subject) != NULL) {
-        jet_wish_refuse(self, JET_BAD_REQUEST, span_of("a subject over 255 bytes or 16 words"),
-                        " needs cluster level 5");
+        jet_wish_refuse(self, JET_BAD_REQUEST,
+                        "a subject over 255 bytes or 16 words needs cluster level 5");
     }
 }
 
@@ -95,32 +93,33 @@ void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span strea
     key_wishes_finish(self, jet);
     sizes_check(self, jet, message);
     if (is_fast_batch(message->reply)) {
-        jet_wish_refuse(self, JET_NO_FAST_BATCHES, span_of("a fast batch"), JET_UNSUPPORTED);
+        jet_wish_refuse(self, JET_NO_FAST_BATCHES, "a fast batch" JET_UNSUPPORTED);
     }
     struct rules_wish purge = {ACCESS_MANAGE, RULES_STREAM, stream, {0}};
-    if (self->rolls_up_all && self->code == 0 && !auth_may(jet->session, &purge)) {
+    if (self->rolls_up_all && self->refusal == JET_ACCEPTED && !auth_may(jet->session, &purge)) {
         audit_denial(jet->session, &purge, "Nats-Rollup: all needs manage");
-        jet_wish_refuse(self, JET_NO_ROLLUP, span_of("no permission"),
-                        ": Nats-Rollup: all needs manage, like a purge");
-    } else if (self->rolls_up_all && self->code == 0 && !jet_may_roll_up(jet, stream)) {
+        jet_wish_refuse(self, JET_MAY_NOT_ROLL_UP,
+                        "no permission: Nats-Rollup: all needs manage, like a purge");
+    } else if (self->rolls_up_all && self->refusal == JET_ACCEPTED &&
+               !jet_may_roll_up(jet, stream)) {
         audit_denial(jet->session, &purge, "Nats-Rollup: all would remove other subjects");
-        jet_wish_refuse(self, JET_NO_ROLLUP, span_of("no permission"),
-                        ": Nats-Rollup: all needs all subjects of the stream, or its purge");
+        jet_wish_refuse(
+            self, JET_MAY_NOT_ROLL_UP,
+            "no permission: Nats-Rollup: all needs all subjects of the stream, or its purge");
     }
     if (jet->traits.is_sealed) {
-        jet_wish_refuse(self, JET_SEALED, span_of(JET_IS_SEALED), "");
+        jet_wish_refuse(self, JET_SEALED, "");
     }
     const struct catalog_stream *found = self->id.size != 0 ? jet_find_stream(jet, stream) : NULL;
     if (found != NULL && !catalog_stream_has_dedup(found)) {
-        jet_wish_refuse(self, JET_REFUSED, span_of("Nats-Msg-Id"),
-                        " needs a stream that was created with deduplication");
+        jet_wish_refuse(self, JET_REFUSED,
+                        "Nats-Msg-Id needs a stream that was created with deduplication");
     }
     struct rules_wish topic = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
     /* storing needs no right for the topic, but a deny rule counts; the second call logs it */
     if (jet->session->who.rules != NULL && !subject_rights_stand_alone(jet->session) &&
         !rules_allow(jet->session->who.rules, ACCESS_PUB, &topic, NULL) &&
         !auth_allows_topic(jet->session, ACCESS_PUB, message->subject)) {
-        jet_wish_refuse(self, JET_BAD_REQUEST, span_of("no permission"),
-                        ": a rule denies this subject");
+        jet_wish_refuse(self, JET_BAD_REQUEST, "no permission: a rule denies this subject");
     }
 }

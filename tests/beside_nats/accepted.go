@@ -11,6 +11,7 @@ import (
 )
 
 const (
+	description = "error.description"
 	whileAbsent = ", while it is absent"
 	noTime      = "0001-01-01T00:00:00Z"
 )
@@ -48,6 +49,18 @@ func isPaddingOfError(e event, path string) bool {
 		slices.Contains([]string{"0", "false", "null", noTime}, e.theirs[path])
 }
 
+var (
+	// Programs compare the whole descriptions of these errors.
+	withoutHint = []int{10013, 10014, 10026, 10037, 10058, 10059, 10060, 10070, 10071, 10077,
+		10109, 10110, 10148, 10149, 10165, 10166}
+	wordsOfGo = regexp.MustCompile(`^(invalid JSON|failed to parse [a-z ]*): .*`)
+)
+
+func hasTheirWords(e event, path string) bool {
+	return path == description && !slices.Contains(withoutHint, e.ours.number("error.err_code")) &&
+		strings.HasPrefix(e.ours[path], wordsOfGo.ReplaceAllString(e.theirs[path], "$1")+": ")
+}
+
 var isOffline = fields(`replicas\.\d\.offline`, anyValue)
 
 var emptySetting = regexp.MustCompile(`^sources=|:\[\]|placement|pause_until`)
@@ -62,12 +75,14 @@ func isLess(ours, theirs string) bool {
 }
 
 // theyRefuse accepts that Railgun takes a setting if nats-server's error has one of these texts.
-// The request must then succeed, unless it conflicts with what exists.
+// The request must then succeed, unless it conflicts with what exists, or has a second mistake
+// with the same code.
 func theyRefuse(patterns ...string) rule {
 	texts := regexp.MustCompile(strings.Join(patterns, "|"))
-	return func(e event, _ string) bool {
-		return texts.MatchString(e.theirs["error.description"]) &&
-			(e.ours.ok() && e.ours.has("config") || e.ours["error.err_code"] == conflictOf(e.what))
+	return func(e event, path string) bool {
+		return texts.MatchString(e.theirs[description]) &&
+			(e.ours.ok() && e.ours.has("config") || path == description ||
+				e.ours["error.err_code"] == conflictOf(e.what))
 	}
 }
 
@@ -119,14 +134,15 @@ func isRegrouping(e event, path string) bool {
 func weRefuse(pattern string) rule {
 	texts := regexp.MustCompile(pattern)
 	return func(e event, _ string) bool {
-		return e.theirs.ok() && texts.MatchString(e.ours["error.description"])
+		return e.theirs.ok() && texts.MatchString(e.ours[description])
 	}
 }
 
 // The rows of the manual's table that the stories meet. manual.go has those that they avoid.
 var accepted = map[string][]rule{
-	"names and texts": {
-		fields(`error\.description|id|nuid|pause_remaining`, bothHave),
+	"hints": {hasTheirWords},
+	"names": {
+		fields(`id|nuid|pause_remaining`, bothHave),
 		fields(`cluster\.(name|leader|replicas\.\d\.(name|peer|active))`, bothHave),
 		fields(`replicas\.\d\.(current|lag)`, anyValue),
 		// On a busy machine, a replica may be silent for a while. These requests cannot wait.

@@ -72,6 +72,8 @@ func (f facts) add(path string, value any) {
 		if path == "message.hdrs" { // nats.go sends headers in any order
 			headers, err := nats.DecodeHeadersMsg(must(base64.StdEncoding.DecodeString(value)))
 			f.add("message.headers", parse([]byte(text(must(headers, err)))))
+		} else if path == description {
+			f[path] = value
 		} else {
 			f[path] = plain(value)
 		}

@@ -32,7 +32,7 @@ var (
 var plots = map[string]func(*story){
 	"streams": streamSettings, "consumers": consumerSettings, "messages": messageStory,
 	"jobs": jobStory, "buckets": bucketStory, "objects": objectStory,
-	"crew": crewStory, "deadlines": deadlineStory, "keys": keyStory,
+	"crew": crewStory, "deadlines": deadlineStory, "keys": keyStory, "refusals": refusalStory,
 }
 
 func option(name, usual string) int { return must(strconv.Atoi(cmp.Or(os.Getenv(name), usual))) }

@@ -43,15 +43,15 @@ static void check_refusals(struct span json)
 {
     LOCAL_BUF(problem);
     LOCAL_BUF(completed);
-    struct jet_check stream = {.name = span_of("n"), .json = json, .problem = &problem};
+    struct jet_check stream = {.name = span_of("n"), .json = json, .hint = &problem};
     struct jet_check group = stream;
     LOCAL_OBJECT(normal);
     jet_check_stream(&stream, &normal);
-    INVARIANT((stream.code != 0) == (problem.size != 0));
+    INVARIANT((stream.refusal != JET_ACCEPTED) == (problem.size != 0));
     buf_reset(&problem);
     group.limits = span_of("{\"max_ack_pending\":5}");
     jet_check_group(&group, &completed);
-    INVARIANT((group.code != 0) == (problem.size != 0));
+    INVARIANT((group.refusal != JET_ACCEPTED) == (problem.size != 0));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

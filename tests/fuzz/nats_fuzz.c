@@ -40,9 +40,12 @@ static void check_wishes(const struct nats_message *message)
     struct jet_wishes wishes = {0};
     LOCAL_BUF(fields);
     jet_headers_read(&wishes, &traits, span_of("s"), message->headers, message->payload, &fields);
-    INVARIANT((wishes.code != 0) == (wishes.problem.size != 0) && wishes.conditions <= 3);
+    LOCAL_BUF(description);
+    jet_description_append(&description, wishes.refusal, buf_text(&wishes.hint));
+    INVARIANT((wishes.refusal != JET_ACCEPTED) == (description.size != 0) &&
+              wishes.conditions <= 3);
     (void) jet_level_is_too_low(message->headers);
-    buf_release(&wishes.problem);
+    buf_release(&wishes.hint);
 }
 
 /* A folded subject comes back, and reaches each subscription that matches it. */
