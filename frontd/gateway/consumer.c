@@ -1,4 +1,4 @@
-/* consumer: see the header. Owns the channels' numbers, and the verdicts that are not sent yet. Must
+/* consumer: see the header. Owns the channels' numbers, and the unsent verdicts. Must
  * never acknowledge a record that was given back. */
 #include "frontd/gateway/consumer.h"
 

@@ -51,7 +51,7 @@ void gateway_consumers_release(struct gateway_consumers *self);
 /* NULL if the channel is closed: its frames are then to be dropped. */
 struct gateway_consumer *gateway_consumers_find(const struct gateway_consumers *self,
                                                 uint32_t channel);
-/* A number that is not in use. They take turns, because frames of a closed channel may still come. */
+/* A number that is not in use. They take turns: frames of a closed channel may still come. */
 uint32_t gateway_consumers_next_channel(struct gateway_consumers *self);
 
 /* --- a consumer --- */
@@ -99,7 +99,7 @@ void gateway_consumer_drain(const struct gateway_consumer *self);
 /* Leave the group, and count the records that it holds as failed. Close it after the answer. */
 struct gateway_frame *gateway_consumer_abandon(const struct gateway_consumer *self,
                                                struct gateway_call *call);
-/* Leave the group, if it has a channel, and forget that. Its records go back, and have not failed. */
+/* Cancel and forget its channel, if it has one. Its records go back, and have not failed. */
 void gateway_consumer_close(struct gateway_consumer *self);
 /* The session has ended the channel. What was not sent is dropped. */
 void gateway_consumer_forget(struct gateway_consumer *self);

@@ -137,7 +137,7 @@ void gateway_call_end(struct gateway_call *call);
 struct gateway_frame *gateway_ask(struct gateway_call *call, uint32_t channel, uint64_t marks,
                                   uint32_t type, struct span body);
 /* The same without a copy. gateway_begin_owned leaves room for the frame's head in an empty buffer,
- * and the caller appends the message. gateway_ask_owned takes the buffer, unless memory is short. */
+ * and the caller appends the message. gateway_ask_owned takes it, unless memory is short. */
 void gateway_begin_owned(struct buf *body);
 struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint32_t type, struct buf *body);
 /* Send nothing, but wait for a gateway_deliver with the corr of the result. */

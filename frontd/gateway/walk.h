@@ -1,4 +1,4 @@
-/* walk: the records of a Deliver or a ReadOk, each with its offset, time and attempt. A walk borrows
+/* walk: the records of a Deliver or a ReadOk, each with its offset, time and attempt. It borrows
  * the answer's bytes, and allocates nothing.
  *
  *     for (struct record_walk walk = record_walk_of(answer); record_walk_next(&walk);) {
