@@ -137,13 +137,9 @@ bool client_ca_is_shown(const struct tls *tls)
     return tls != NULL && tls->is_open && SSL_get0_peer_certificate(tls->ssl) != NULL;
 }
 
-int client_ca_verify(struct tls *tls, time_t now, uint64_t *ret_expiry_s, const char **ret_why)
+/* Returns X509_V_OK, or why these authorities do not vouch for the client. */
+static int verify_by(X509_STORE *store, struct tls *tls, time_t now, uint64_t *ret_expiry_s)
 {
-    X509_STORE *store = tls->context->client_ca->store;
-    INVARIANT(client_ca_is_shown(tls));
-    if (store == NULL) {
-        return ERR_AGAIN;
-    }
     X509_STORE_CTX *check = X509_STORE_CTX_new();
     bool is_ready = check != NULL &&
                     X509_STORE_CTX_init(check, store, SSL_get0_peer_certificate(tls->ssl),
@@ -166,12 +162,56 @@ int client_ca_verify(struct tls *tls, time_t now, uint64_t *ret_expiry_s, const 
         int trusted = X509_STORE_CTX_get_num_untrusted(check); /* the first one from the file */
         tls->authority = sk_X509_value(chain, trusted < sk_X509_num(chain) ? trusted : 0);
         (void) X509_up_ref(tls->authority); /* cannot fail */
-    } else {
-        *ret_why = X509_verify_cert_error_string(X509_STORE_CTX_get_error(check));
     }
+    int flaw = X509_STORE_CTX_get_error(check);
     X509_STORE_CTX_free(check);
     ERR_clear_error();
-    return is_valid ? 0 : ERR_AUTH_FAILED;
+    return is_valid ? X509_V_OK : flaw != X509_V_OK ? flaw : X509_V_ERR_UNSPECIFIED;
+}
+
+static int verify_by_one(X509 *authority, struct tls *tls, time_t now, uint64_t *ret_expiry_s)
+{
+    X509_STORE *store = X509_STORE_new();
+    bool is_ready = store != NULL && X509_STORE_add_cert(store, authority) == 1;
+    INVARIANT(is_ready);
+    int flaw = verify_by(store, tls, now, ret_expiry_s);
+    X509_STORE_free(store);
+    return flaw;
+}
+
+/* Does one of the client's certificates have an issuer of this name? */
+static bool names_issuer(const struct tls *tls, const X509_NAME *name)
+{
+    const STACK_OF(X509) *chain = SSL_get_peer_cert_chain(tls->ssl);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        if (X509_NAME_cmp(X509_get_issuer_name(sk_X509_value(chain, i)), name) == 0) {
+            return true;
+        }
+    }
+    return X509_NAME_cmp(X509_get_issuer_name(SSL_get0_peer_certificate(tls->ssl)), name) == 0;
+}
+
+int client_ca_verify(struct tls *tls, time_t now, uint64_t *ret_expiry_s, const char **ret_why)
+{
+    const struct client_ca *self = tls->context->client_ca;
+    INVARIANT(client_ca_is_shown(tls));
+    if (self->store == NULL) {
+        return ERR_AGAIN;
+    }
+    int flaw = verify_by(self->store, tls, now, ret_expiry_s);
+    /* OpenSSL builds one chain, by names, and checks its signatures afterwards. So an authority can
+     * hide another one of the same name. */
+    for (int i = 0; flaw != X509_V_OK && i < sk_X509_num(self->authorities); i++) {
+        X509 *one = sk_X509_value(self->authorities, i);
+        if (names_issuer(tls, X509_get_subject_name(one))) {
+            int other = verify_by_one(one, tls, now, ret_expiry_s);
+            flaw = other == X509_V_OK || flaw == X509_V_ERR_CERT_SIGNATURE_FAILURE ? other : flaw;
+        }
+    }
+    if (flaw != X509_V_OK) {
+        *ret_why = X509_verify_cert_error_string(flaw);
+    }
+    return flaw == X509_V_OK ? 0 : ERR_AUTH_FAILED;
 }
 
 bool client_ca_is_withdrawn(struct tls *tls, time_t now)

@@ -149,6 +149,10 @@ static bool take_request(struct kafka_client *self, struct span *input)
         conn_fail(self->gateway.conn, ERR_AUTH_FAILED, NULL);
         return false;
     }
+    if (needs_login(header.key) && auth_has_expired(self->gateway.session)) {
+        self->is_leaving = true; /* KIP-368: open requests still get their replies */
+        return false;
+    }
     self->last_key = header.key;
     struct kafka_call *call = &kafka_call_new(self)->call;
     if (self->login == LOGIN_EXPECTS_BYTES) {
@@ -338,7 +342,8 @@ static void client_tick(struct wheel_timer *timer, void *ud)
 void kafka_begin(void *kafka, struct session *session)
 {
     static const struct gateway_protocol protocol = {
-        .outlet = {GATEWAY_OUTLET("kafka"), .checks_limits = true, .knows_packed = true},
+        .outlet = {GATEWAY_OUTLET("kafka"), .checks_limits = true, .knows_packed = true,
+                   .checks_expiry = true},
         .conn = {client_input, client_end, client_last, .on_room = client_wake, client_closed},
         .step = client_step,
         .steps_max = STEPS_PER_TURN,

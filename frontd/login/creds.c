@@ -57,7 +57,7 @@ static bool keeps_to(const char *name, const json_t *value, const struct creds_u
         return is_empty(value) || lists_text(value, use->is_websocket ? "WEBSOCKET" : "STANDARD");
     }
     if (strcmp(name, "payload") == 0 && limit > 0) {
-        return (uint64_t) limit >= use->payload_max;
+        return true; /* it becomes the limit of the connection */
     }
     return limit == -1 || (is_empty(value) && !json_is_object(value));
 }
@@ -190,6 +190,8 @@ static bool read_claims(const json_t *claims, bool is_version_1, const struct cr
                    str_escape(span_of(broken), name, sizeof(name)));
         return false;
     }
+    json_int_t payload_max = json_integer_value(json_object_get(nats, "payload"));
+    self->payload_max = payload_max > 0 ? (uint64_t) payload_max : UINT64_MAX;
     self->is_bearer = json_is_true(json_object_get(nats, "bearer_token"));
     return true;
 }

@@ -9,7 +9,6 @@
 /* The login for which the file must be good. */
 struct creds_use {
     uint64_t now_us;
-    uint64_t payload_max; /* of the gateway */
     bool is_websocket;
 };
 
@@ -25,6 +24,7 @@ struct creds {
     char key[NKEY_SIZE + 1]; /* of the file's user */
     bool is_bearer;          /* it needs no signed nonce */
     uint64_t expires_us;     /* 0: never */
+    uint64_t payload_max;    /* UINT64_MAX: no limit */
     struct span claims;      /* these three are parts of the JWT */
     struct span signed_part;
     struct span signature;

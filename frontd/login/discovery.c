@@ -3,12 +3,16 @@
 #include "frontd/login/discovery.h"
 
 #include <curl/curl.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <jansson.h>
+#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
 #include "common/run/address.h"
+#include "common/store/fs.h"
 
 enum { ANSWER_MS_MAX = 10000, HTTP_OK = 200, SHOWN_SIZE = 200 };
 
@@ -48,16 +52,38 @@ static struct place place_of(const char *text)
     return place;
 }
 
+static bool is_safe(const char *url)
+{
+    struct place place = place_of(url);
+    return place.is_https || place.is_loopback;
+}
+
+const char *discovery_file(const struct oidc_settings *settings)
+{
+    static const char *const schemes[] = {"file://", "file:", ""};
+    size_t i = 0;
+    while (!span_begins_with(span_of(settings->keys), span_of(schemes[i]))) {
+        i++;
+    }
+    const char *path = settings->keys + strlen(schemes[i]);
+    return path[0] == '/' ? path : NULL;
+}
+
 int discovery_check(const struct oidc_settings *settings, struct buf *problem)
 {
-    struct place place = place_of(settings->issuer);
+    bool has_issuer = settings->issuer[0] != '\0';
+    bool has_keys = settings->keys[0] != '\0'; /* then the issuer is only a name */
     bool has_audience = settings->audience[strspn(settings->audience, ", ")] != '\0';
-    if (settings->issuer[0] == '\0' && !has_audience) {
+    if (!has_issuer && !has_keys && !has_audience) {
         return 0;
     }
-    if ((!place.is_https && !place.is_loopback) || strpbrk(settings->issuer, "?#") != NULL) {
+    if (!has_issuer ||
+        (!has_keys && (!is_safe(settings->issuer) || strpbrk(settings->issuer, "?#") != NULL))) {
         buf_append_text(problem, "oidc.issuer: must be like https://login.example/path, without a "
                                  "user or a query; http:// is only for loopback addresses");
+    } else if (has_keys && discovery_file(settings) == NULL && !is_safe(settings->keys)) {
+        buf_append_text(problem, "oidc.keys: must be an absolute path, or an https:// URL without "
+                                 "a user; http:// is only for loopback addresses");
     } else if (!has_audience) {
         buf_append_text(problem, "oidc.audience: is missing; it keeps out the tokens that the "
                                  "issuer has made for other services");
@@ -188,10 +214,33 @@ static bool get(struct transfer *self, const char *url, struct buf *out)
     return code == CURLE_OK && status == HTTP_OK;
 }
 
+/* --- the key set --- */
+
+/* Follows symbolic links, and never waits for the writer of a pipe. */
+static bool load(const char *path, struct buf *out, struct buf *problem)
+{
+    uint8_t *room = buf_reserve(out, DISCOVERY_BYTES_MAX + 1);
+    LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    ssize_t size = fd >= 0 ? read(fd, room, DISCOVERY_BYTES_MAX + 1) : -1;
+    if (size < 0 || size > DISCOVERY_BYTES_MAX) {
+        const char *cause = size < 0 ? strerror(errno) : "it is larger than 1 MiB";
+        buf_printf(problem, "oidc.keys: cannot read %s: %s", STR_ESCAPE(SHOWN_SIZE, span_of(path)),
+                   cause);
+        return false;
+    }
+    buf_advance(out, (size_t) size);
+    return true;
+}
+
 bool discovery_fetch(const struct oidc_settings *settings, const atomic_bool *is_stopping,
                      struct buf *key_set, struct buf *problem)
 {
     struct transfer transfer = {settings, is_stopping, problem};
+    if (settings->keys[0] != '\0') {
+        const char *path = discovery_file(settings);
+        return path != NULL ? load(path, key_set, problem)
+                            : get(&transfer, settings->keys, key_set);
+    }
     LOCAL_BUF(document_url);
     LOCAL_BUF(document);
     LOCAL_BUF(keys_url);

@@ -1,5 +1,5 @@
-/* discovery: fetches an issuer's key set, from the address in its discovery document (OpenID
- * Connect Discovery 1.0, section 4). @thread any */
+/* discovery: fetches an issuer's key set, from oidc.keys or else from the address in its discovery
+ * document (OpenID Connect Discovery 1.0, section 4). @thread any */
 #ifndef FRONTD_LOGIN_DISCOVERY_H
 #define FRONTD_LOGIN_DISCOVERY_H
 
@@ -13,6 +13,9 @@ enum { DISCOVERY_BYTES_MAX = 1 << 20 }; /* of each answer */
 
 /* Returns 0, or ERR_BAD_CONFIG with the reason in `problem`. */
 int discovery_check(const struct oidc_settings *settings, struct buf *problem);
+
+/* The path in oidc.keys; NULL if that names no file. */
+const char *discovery_file(const struct oidc_settings *settings);
 
 /* Append the address of the key set, or else the problem. */
 bool discovery_read(const char *issuer, struct span document, struct buf *url, struct buf *problem);

@@ -16,7 +16,7 @@
 #include "frontd/login/kept_keys.h"
 
 enum {
-    PAUSE_MS = 10000, /* after a failure, and between fetches for unknown keys */
+    PAUSE_MS = 10000, /* after a failure, and between fetches from a file or for unknown keys */
     PROBLEM_SIZE = 400,
 };
 
@@ -63,11 +63,14 @@ static void fetch_run(void *ud)
     }
     fetched->keys = jwt_keys_new(buf_span(&key_set));
     if (fetched->keys == NULL) {
-        buf_printf(&fetched->problem, "jwks_uri has no key set of at most %d keys", JWT_KEYS_MAX);
+        buf_printf(&fetched->problem, "%s has no key set of at most %d keys",
+                   self->settings->keys[0] != '\0' ? "oidc.keys" : "jwks_uri", JWT_KEYS_MAX);
         return;
     }
     if (jwt_keys_count(fetched->keys) == 0) { /* even an empty set replaces the old keys */
-        buf_append_text(&fetched->problem, "it has no key for RS256 (2048 to 8192 bits) or ES256");
+        buf_append_text(
+            &fetched->problem,
+            "it has no signing key with RSA (2048 to 8192 bits), P-256, P-384 or P-521");
     }
     fetched->at_us = clock_real_us();
     fetched->save_error = kept_keys_save(self->frontd, buf_span(&key_set), fetched->at_us);
@@ -134,8 +137,9 @@ static void fetch_done(void *ud)
     buf_reset(&self->fetched.problem);
     self->ended++;
     self->failed += has_failed;
+    bool is_soon = has_failed || discovery_file(self->settings) != NULL;
     self->due_ms = loop_now_ms(self->frontd->loop) +
-                   min_u64(self->settings->refresh_ms, has_failed ? PAUSE_MS : UINT64_MAX);
+                   min_u64(self->settings->refresh_ms, is_soon ? PAUSE_MS : UINT64_MAX);
     self->is_wanted = false; /* logins that still miss a key say so again */
     fetch_plan(self);
     frontd_retry(self->frontd);

@@ -16,15 +16,33 @@
 enum {
     RSA_BITS_MIN = 2048, /* RFC 7518, 3.3 */
     RSA_BITS_MAX = 8192,
-    ES256_SIGNATURE_CHARS = 86,
     GUESSES_MAX = 8,           /* keys that are tried although the token does not name them */
     SKEW_S = 30,               /* by which clocks may differ */
     LIFE_S_MAX = 3650 * 86400, /* Kafka's Java client counts a lifetime in nanoseconds */
 };
 
+static const struct algorithm {
+    const char *name;
+    const char *curve; /* NULL: it uses RSA */
+    cjose_jwk_ec_curve curve_id;
+    size_t curve_bytes;
+} ALGORITHMS[] = {
+    {.name = "RS256"},
+    {.name = "RS384"},
+    {.name = "RS512"},
+    {.name = "PS256"},
+    {.name = "PS384"},
+    {.name = "PS512"},
+    {"ES256", "P-256", CJOSE_JWK_EC_P_256, 32},
+    {"ES384", "P-384", CJOSE_JWK_EC_P_384, 48},
+    {"ES512", "P-521", CJOSE_JWK_EC_P_521, 66},
+};
+enum { ALGORITHM_COUNT = sizeof(ALGORITHMS) / sizeof(ALGORITHMS[0]) };
+
 struct key {
     char *id; /* "": none */
-    const char *algorithm;
+    bool serves[ALGORITHM_COUNT];
+    size_t signature_bytes;
     cjose_jwk_t *jwk;
 };
 
@@ -76,14 +94,14 @@ static cjose_jwk_t *import_rsa(const json_t *key)
     return jwk;
 }
 
-static cjose_jwk_t *import_p256(const json_t *key)
+static cjose_jwk_t *import_point(const json_t *key, cjose_jwk_ec_curve curve)
 {
     LOCAL_BUF(x);
     LOCAL_BUF(y);
     read_number(key, "x", &x);
     read_number(key, "y", &y);
     const cjose_jwk_ec_keyspec spec = {
-        .crv = CJOSE_JWK_EC_P_256, .x = x.data, .xlen = x.size, .y = y.data, .ylen = y.size};
+        .crv = curve, .x = x.data, .xlen = x.size, .y = y.data, .ylen = y.size};
     return cjose_jwk_create_EC_spec(&spec, NULL);
 }
 
@@ -94,19 +112,32 @@ static bool permits(const json_t *key, const char *name, const char *purpose)
     return value == NULL || json_is_null(value) || has_text(value, span_of(purpose));
 }
 
-static void add_key(struct jwt_keys *self, const json_t *key)
+static bool is_key_for(const json_t *key, const struct algorithm *algorithm)
 {
-    bool is_rsa = span_is(jwt_text(key, "kty"), "RSA");
-    bool is_p256 = span_is(jwt_text(key, "kty"), "EC") && span_is(jwt_text(key, "crv"), "P-256");
-    const char *algorithm = is_rsa ? "RS256" : "ES256";
-    if ((!is_rsa && !is_p256) || !permits(key, "alg", algorithm) || !permits(key, "use", "sig") ||
-        !permits(key, "key_ops", "verify")) {
+    return span_is(jwt_text(key, "kty"), algorithm->curve != NULL ? "EC" : "RSA") &&
+           (algorithm->curve == NULL || span_is(jwt_text(key, "crv"), algorithm->curve)) &&
+           permits(key, "alg", algorithm->name) && permits(key, "use", "sig") &&
+           permits(key, "key_ops", "verify");
+}
+
+static void add_key(struct jwt_keys *self, const json_t *json)
+{
+    struct key key = {0};
+    const struct algorithm *served = NULL;
+    for (size_t i = 0; i < ALGORITHM_COUNT; i++) {
+        key.serves[i] = is_key_for(json, &ALGORITHMS[i]);
+        served = key.serves[i] ? &ALGORITHMS[i] : served;
+    }
+    if (served == NULL) {
         return;
     }
-    cjose_jwk_t *jwk = is_rsa ? import_rsa(key) : import_p256(key);
-    struct span id = jwt_text(key, "kid");
-    if (jwk != NULL) {
-        self->items[self->count++] = (struct key){mem_text(id.data, id.size), algorithm, jwk};
+    key.jwk = served->curve != NULL ? import_point(json, served->curve_id) : import_rsa(json);
+    if (key.jwk != NULL) {
+        struct span id = jwt_text(json, "kid");
+        key.id = mem_text(id.data, id.size);
+        key.signature_bytes = served->curve != NULL ? 2 * served->curve_bytes
+                                                    : cjose_jwk_get_keysize(key.jwk, NULL) / 8;
+        self->items[self->count++] = key;
     }
 }
 
@@ -154,15 +185,32 @@ static bool is_other_type(struct span type)
            !str_is_any_case(type, "application/at+jwt");
 }
 
+/* Returns NULL if it is not accepted. */
+static const struct algorithm *algorithm_of(const json_t *header)
+{
+    for (size_t i = 0; i < ALGORITHM_COUNT; i++) {
+        if (span_is(jwt_text(header, "alg"), ALGORITHMS[i].name)) {
+            return &ALGORITHMS[i];
+        }
+    }
+    return NULL;
+}
+
+static bool encodes(struct span base64, size_t bytes)
+{
+    return base64.size == (4 * bytes + 2) / 3;
+}
+
 static const char *form_problem(const json_t *header, const json_t *claims, struct span signature)
 {
-    bool is_es256 = span_is(jwt_text(header, "alg"), "ES256");
+    const struct algorithm *algorithm = algorithm_of(header);
+    bool has_curve = algorithm != NULL && algorithm->curve != NULL;
     if (!json_is_object(header) || !json_is_object(claims) || !jwt_part_is_valid(signature) ||
-        (is_es256 && signature.size != ES256_SIGNATURE_CHARS)) {
+        (has_curve && !encodes(signature, 2 * algorithm->curve_bytes))) {
         return "the token is no signed JWT";
     }
-    if (!is_es256 && !span_is(jwt_text(header, "alg"), "RS256")) {
-        return "the token's algorithm is neither RS256 nor ES256";
+    if (algorithm == NULL) {
+        return "the token's algorithm is not RS, PS or ES with 256, 384 or 512";
     }
     if (json_object_get(header, "crit") != NULL) {
         return "the token needs an extension (crit)";
@@ -207,9 +255,11 @@ static const char *claims_problem(const struct jwt_question *question, const jso
     return NULL;
 }
 
-/* Where the token or a key has no ID, only the signature shows whether they belong together. */
-static int verify(const struct jwt_question *question, const json_t *header)
+/* Where the token or a key has no ID, only the signature shows whether they belong together.
+ * cjose must get only signatures of the key's size: it does not check that in every version. */
+static int verify(const struct jwt_question *question, const json_t *header, struct span signature)
 {
+    ptrdiff_t algorithm = algorithm_of(header) - ALGORITHMS;
     struct span id = jwt_text(header, "kid");
     cjose_jws_t *jws =
         cjose_jws_import((const char *) question->token.data, question->token.size, NULL);
@@ -219,7 +269,7 @@ static int verify(const struct jwt_question *question, const json_t *header)
         const struct key *key = &question->keys->items[i];
         bool is_named = id.size != 0 && span_is(id, key->id);
         bool may_fit = id.size == 0 || key->id[0] == '\0';
-        if (span_is(jwt_text(header, "alg"), key->algorithm) &&
+        if (key->serves[algorithm] && encodes(signature, key->signature_bytes) &&
             (is_named || (may_fit && guesses++ < GUESSES_MAX)) &&
             cjose_jws_verify(jws, key->jwk, NULL)) {
             result = 0;
@@ -241,7 +291,7 @@ int jwt_check(const struct jwt_question *question, struct jwt_answer *answer)
     if (answer->problem != NULL) {
         return ERR_AUTH_FAILED;
     }
-    int result = verify(question, header);
+    int result = verify(question, header, rest);
     if (result == 0) {
         buf_append(&answer->subject, jwt_text(claims, question->settings->subject_claim));
     }

@@ -1,5 +1,5 @@
 /* jwt: checks a signed token (RFC 7519, 7515 and 8725) against a set of public keys (RFC 7517).
- * Only RS256 and ES256 are accepted. @thread any */
+ * Only signatures with RSA and ECDSA are accepted. @thread any */
 #ifndef FRONTD_LOGIN_JWT_H
 #define FRONTD_LOGIN_JWT_H
 

@@ -7,6 +7,7 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/rand.h"
 
 #include "frontd/session/proof.h"
@@ -19,6 +20,7 @@ struct nkey_proof {
     struct buf jwt;
     struct creds_use use;
     struct creds_responses *responses;
+    uint64_t *payload_max;
 };
 
 void nkey_make_nonce(char ret_nonce[NKEY_NONCE_SIZE + 1])
@@ -84,6 +86,7 @@ static int check_file(struct proof *proof, struct session *session, struct prove
     if (result == 0 && !creds_read_permissions(&creds, &proved->narrowing, self->responses)) {
         return refuse(proved, "the file's permissions are malformed, or more than 1,000");
     }
+    *self->payload_max = min_u64(*self->payload_max, creds.payload_max);
     return result;
 }
 
@@ -103,6 +106,7 @@ void nkey_offer(struct session *session, const struct nkey_login *login)
     self->proof =
         (struct proof){.check = login->jwt.size != 0 ? check_file : check_key, .destroy = destroy};
     self->responses = login->responses;
+    self->payload_max = login->payload_max;
     self->use = login->use;
     buf_append(&self->nonce, login->nonce);
     buf_append(&self->signature, login->signature);

@@ -17,6 +17,7 @@ struct nkey_login {
     struct span jwt; /* if it is not empty, `key` does not count */
     struct creds_use use;
     struct creds_responses *responses; /* gets those of the file; must outlive the proof */
+    uint64_t *payload_max;             /* is lowered to that of the file; must outlive it, too */
 };
 
 /* Offer the session a proof with copies of these texts (proof.h). */

@@ -158,7 +158,7 @@ static void send_info(struct nats_client *self)
                "\"version\":\"" JET_VERSION "\",\"proto\":1,\"go\":\"\",\"headers\":true,"
                "\"jetstream\":true,"
                "\"max_payload\":%" PRIu64 ",\"client_id\":%" PRIu64 ",\"port\":%u,\"host\":",
-               self->nats->id, frontd->node, self->nats->payload_max, session->publisher,
+               self->nats->id, frontd->node, self->payload_max, session->publisher,
                listener_port(ports_listener(frontd, module->name)));
     json_quoted(&line, span_of(frontd->settings->listen_address));
     buf_append_text(&line, ",\"client_ip\":");
@@ -186,6 +186,7 @@ static void send_info(struct nats_client *self)
         }
     }
     buf_append_text(&line, "]}\r\n");
+    self->told_payload_max = self->payload_max;
     send_text(self, buf_text(&line));
 }
 
@@ -205,8 +206,9 @@ static bool offer_proof(struct nats_client *self, const struct nats_options *opt
             .signature = options->signature,
             .key = options->nkey,
             .jwt = options->jwt,
-            .use = {clock_real_us(), self->nats->payload_max, self->socket != NULL},
+            .use = {clock_real_us(), self->socket != NULL},
             .responses = &self->responses,
+            .payload_max = &self->payload_max,
         };
         nkey_offer(self->gateway.session, &login);
         return true;
@@ -329,6 +331,9 @@ static bool take(struct nats_client *self, const struct nats_command *command)
         break;
     case NATS_PING:
         send_text(self, "PONG\r\n");
+        if (self->options.takes_info && self->told_payload_max != self->payload_max) {
+            send_info(self); /* clients expect nothing before their first PONG */
+        }
         return true;
     case NATS_CONNECT:
         break;
@@ -350,7 +355,7 @@ static size_t take_command(struct nats_client *self, struct span *input)
 {
     struct nats_command command;
     self->pings = 0;
-    int result = nats_parse(*input, self->nats->payload_max, &command);
+    int result = nats_parse(*input, self->payload_max, &command);
     if (result == ERR_INCOMPLETE &&
         (self->is_logged_in || command.op == NATS_CONNECT || command.size <= NATS_LINE_SIZE_MAX)) {
         return command.size;
@@ -548,6 +553,7 @@ void nats_client_begin(struct session *session, struct nats_socket *socket, bool
     };
     struct nats_client *self = MEM_NEW(struct nats_client);
     self->nats = session->frontd->nats;
+    self->payload_max = self->nats->payload_max;
     self->socket = socket;
     self->needs_token = needs_token;
     if (needs_nonce(session->frontd)) {

@@ -59,6 +59,8 @@ struct nats_client {
     struct nats_figures figures;
     struct list of_account;
 
+    uint64_t payload_max;             /* the gateway's, unless its login has a lower one */
+    uint64_t told_payload_max;        /* by the last INFO */
     struct creds_responses responses; /* of its login */
     struct nats_answers *answers;     /* NULL: it has no special right to answer */
 

@@ -53,13 +53,18 @@ static bool is_over(uint64_t expires_us)
     return expires_us != 0 && clock_real_us() >= expires_us;
 }
 
+bool auth_has_expired(const struct session *session)
+{
+    return is_over(session->who.expires_us);
+}
+
 static void expiry_visit(void *ud, struct conn *conn)
 {
     const struct session *session = conn_ud(conn);
-    if (is_over(session->who.expires_us)) {
-        conn_fail(conn, ERR_AUTH_EXPIRED, NULL);
-    } else {
+    if (!auth_has_expired(session)) {
         auth_expect(ud, session->who.expires_us);
+    } else if (!session->outlet->checks_expiry) {
+        conn_fail(conn, ERR_AUTH_EXPIRED, NULL);
     }
 }
 
@@ -208,13 +213,14 @@ static void identity_take(struct session *session, struct credential *credential
     take_rights(session, credential->user);
 }
 
-/* Whose is the credential of this login now? NULL: it was revoked or replaced. */
+/* Whose is the credential of this login, even if it has expired? NULL: revoked or replaced. */
 static const Railgun__User *identity_user(const struct identity *who, const struct users *users)
 {
     const Railgun__UserToken *token = NULL;
     const Railgun__UserBinding *binding = NULL;
     if (who->binding == NULL) {
-        return users_find_token(users, span_of(who->token_id), clock_real_us(), &token);
+        uint64_t at_us = is_over(who->expires_us) ? who->expires_us - 1 : clock_real_us();
+        return users_find_token(users, span_of(who->token_id), at_us, &token);
     }
     const Railgun__User *user = users_find_binding(users, span_of(who->binding), &binding);
     bool holds =
@@ -394,7 +400,7 @@ static void auth_visit(void *ud, struct conn *conn)
         conn_fail(conn, ERR_GOING_AWAY, OUTDATED);
         return;
     }
-    if (is_over(who->expires_us)) {
+    if (auth_has_expired(session) && !session->outlet->checks_expiry) {
         conn_fail(conn, ERR_AUTH_EXPIRED, NULL);
         return;
     }

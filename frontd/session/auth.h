@@ -24,6 +24,8 @@ int auth_greet(struct session *session, const Railgun__Hello *hello, const char 
 /* Replace the token by another one of the same user, or take a new proof of the same binding.
  * Returns like auth_greet. */
 int auth_renew(struct session *session, const Railgun__Auth *auth);
+/* For protocols with `checks_expiry` (outlet.h). Other connections end at that moment. */
+bool auth_has_expired(const struct session *session);
 /* Free the identity and the proof of a session that ends. */
 void auth_release(struct session *session);
 

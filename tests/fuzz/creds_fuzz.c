@@ -11,7 +11,7 @@ static void try_jwt(struct span jwt)
 {
     struct creds creds;
     LOCAL_BUF(why);
-    if (creds_read(jwt, &(struct creds_use){.payload_max = 1024}, &creds, &why)) {
+    if (creds_read(jwt, &(struct creds_use){0}, &creds, &why)) {
         INVARIANT(nkey_kind(span_of(creds.issuer)) == 'A' && nkey_kind(span_of(creds.key)) == 'U');
         INVARIANT(!nkey_has_signed(span_of(creds.key), creds.signed_part, creds.signature));
         struct rules *rules = NULL;

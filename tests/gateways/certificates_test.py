@@ -202,6 +202,18 @@ def test_the_port_for_browsers_asks_for_no_certificate(node: Node) -> None:
     assert not asks((node.dir / "run/frontd-0.address").read_text().strip())
 
 
+def test_authorities_may_have_the_same_name(node: Node) -> None:
+    def log_in(by: str) -> bool:
+        return Nats(node, context_of(issue("heir", "/CN=heir", by))).is_in()
+
+    bind(node, "heir", "CN=heir")
+    issue("third", "/CN=Same", "third", AUTHORITY)
+    issue("sub3", "/CN=Team", "second", AUTHORITY)
+    issue("sub4", "/CN=Same", "root", AUTHORITY)
+    assert all(log_in(by) for by in ("first", "second", "sub3", "sub4"))
+    assert not log_in("third")
+
+
 def test_authorities_change_without_a_restart(node: Node) -> None:
     bind(node, "moving", "CN=moving")
     issue("branch", "/CN=Branch", "twin", AUTHORITY)
@@ -224,7 +236,9 @@ if __name__ == "__main__":
     for root, title in ("root", "Corp"), ("twin", "Corp"), ("kept", "Partner"):
         issue(root, f"/CN={title}", root, AUTHORITY)
     issue("server", "/CN=node", "root", "subjectAltName=DNS:localhost,IP:127.0.0.1")
-    trust("root", "kept")
+    for root in "first", "second":
+        issue(root, "/CN=Same", root, AUTHORITY)
+    trust("root", "kept", "first", "second")
     settings = {"CERTIFICATE": "server.pem", "KEY": "server.key", "CLIENT_CA": TRUSTED.name}
     for setting, file in settings.items():
         os.environ[f"RAILGUN_FRONTD_TLS_{setting}"] = str(FILES / file)

@@ -13,7 +13,7 @@ from typing import Any
 import confluent_kafka  # type: ignore[import]
 import kafka  # type: ignore[import]
 from gateway_node import HERE, PATIENCE, Node, build_dir, main, newest_kafka_python, run, wait_for
-from kafka.protocol import admin  # type: ignore[import]
+from kafka.protocol import admin, fetch  # type: ignore[import]
 from kafka_test import stored
 from kafka_wire_test import Client
 from oidc_issuer import Issuer, Key, Proxy, encode
@@ -107,6 +107,11 @@ def test_it_needs_an_issuer_with_safe_settings(node: Node) -> None:
         assert "oidc.issuer" in problem(url)
     assert "oidc.audience" in problem("https://a.example", "audience=,")
     assert "oidc.keep" in problem("https://a.example", "keep=1h")
+    for keys in "/a", "file:/a", "file:///a", "https://a.example/keys?b":
+        assert not problem("any name", f"keys={keys}")
+        assert "oidc.issuer" in problem("", f"keys={keys}")
+    for keys in "a", "file://a/b", "http://a.example":
+        assert "oidc.keys" in problem("https://a.example", f"keys={keys}")
 
 
 def test_with_the_manuals_recipe_librdkafka_outlives_its_first_token(_: Node) -> None:
@@ -212,10 +217,71 @@ def test_a_connection_lasts_as_long_as_its_newest_token(_: Node) -> None:
             client = Client(node)
             assert [outcome(begin(client, each)) for each in (token, other)] == ["ok", "refused"]
         wait_for_log(node, 'offered="oidc:shop@clients"')
-        assert is_closed(idle)
+        wait_for(lambda: login(node, short) != "ok")
+        assert is_closed(idle.send(admin.ListGroupsRequest[0]()))
+        assert renewed.send(admin.ListGroupsRequest[0]()).receive().error_code == 0
         assert outcome(begin(renewed, token)) == "ok"
         node.adminctl("user", "unbind", "shop", "oidc:a,b")
         assert is_closed(renewed)
+
+
+def test_after_its_token_a_connection_finishes_its_work_and_may_log_in_again(_: Node) -> None:
+    with Issuer() as issuer, node_for(issuer) as node:
+        node.adminctl("user", "add", "reader", "--role", "read")
+        node.adminctl("user", "bind", "reader", "oidc:reader")
+        waits = fetch.FetchRequest[4](-1, PATIENCE * 1000, 1, 999, 0, [("orders", [(0, 0, 999)])])
+        for life_s in 2, 8, 20:  # a busy machine needs longer to log in
+            short = issuer.token(sub="reader", exp=time.time() + life_s)
+            working, idle = Client(node), Client(node)
+            if outcome(begin(working, short)) == "ok":
+                working.send(waits)
+                if outcome(begin(idle, short)) == "ok":
+                    break
+        wait_for(lambda: login(node, short) != "ok")
+        node.adminctl("user", "add", "other", "--role", "read")  # all logins are checked again
+        node.adminctl("pub", "orders", "apple")
+        assert working.receive().topics[0][1][0][1] == 0
+        assert outcome(begin(working, issuer.token(sub="reader"))) == "ok"
+        assert b"apple" in working.send(waits).receive().topics[0][1][0][-1]
+        node.adminctl("user", "unbind", "reader", "oidc:reader")
+        assert is_closed(idle)
+
+
+def test_all_algorithms_work_with_keys_from_a_url(_: Node) -> None:
+    free, fixed = Key("free", 2048), Key("fixed", 2048, alg="PS384")
+    curves = [Key(str(bits), bits) for bits in (256, 384, 521)]
+    with (
+        Issuer(free, fixed, *curves) as issuer,
+        node_for(issuer, keys=issuer.document["jwks_uri"], refresh="100ms") as node,
+    ):
+        tokens = [key.sign(issuer.claims()) for key in curves]
+        for name in "RS256", "RS384", "RS512", "PS256", "PS384", "PS512":
+            free.header["alg"] = fixed.header["alg"] = name
+            tokens.append(free.sign(issuer.claims()))
+            assert (login(node, fixed.sign(issuer.claims())) == "ok") == (name == "PS384")
+        for token in tokens:
+            header, claims, signature = token.split(".")
+            assert login(node, token) == "ok", token
+            assert login(node, f"{header}.{encode(issuer.claims(a=1))}.{signature}") == "refused"
+            assert login(node, f"{header}.{claims}.{signature[:4]}") == "refused"
+        assert set(issuer.asked) == {"/keys"}
+
+
+def test_keys_come_from_a_file_that_may_change(other: Node) -> None:
+    file, link = other.dir / "keys.json", other.dir / "keys-link"
+    link.symlink_to(file)
+    with Issuer() as issuer, node_for(issuer, keys=f"file://{link}", refresh="100ms") as node:
+        old, second = issuer.token(), Key("second")
+        assert login(node, old) == "closed"
+        wait_for_log(node, "oidc.keys: cannot read")
+        file.write_text(json.dumps({"keys": [issuer.keys[0].entry]}))
+        wait_for(lambda: login(node, old) == "ok")
+        file.write_text("cut")
+        wait_for_log(node, "oidc.keys has no key set")
+        assert login(node, old) == "ok"
+        file.write_text(json.dumps({"keys": [second.entry]}))
+        wait_for(lambda: login(node, old) == "refused")
+        assert login(node, second.sign(issuer.claims())) == "ok" and not issuer.asked
 
 
 def test_an_unknown_key_is_fetched_seldom_and_delays_nobody_else(_: Node) -> None:

@@ -96,7 +96,7 @@ def test_no_restriction_is_passed_over(node: Node) -> None:
         "src": ["10.0.0.0/8"],
         "times": [{"start": "08:00:00", "end": "17:00:00"}],
         "subs": 5,
-        "payload": 100,
+        "payload": 0,
         "proxy_required": True,
         "allowed_connection_types": ["WEBSOCKET"],
         "pub": {"deny": "a"},
@@ -106,6 +106,16 @@ def test_no_restriction_is_passed_over(node: Node) -> None:
     for name, value in restrictions.items():
         assert with_file(node, account, **{name: value}).ask() == REFUSED, name
     assert not with_file(node, account, allowed_connection_types=["STANDARD"], payload=2**30).ask()
+
+
+def test_the_payload_limit_of_a_file_is_that_of_its_connection(node: Node) -> None:
+    account = bound(node, NKey("A", 15))
+    client = with_file(node, account, payload=3)
+    said = client.ask("PUB a 3\r\nabc\r\n") + client.ask() + client.ask()
+    assert said.count('"max_payload":3,') == 1 and "-ERR" not in said
+    assert "Maximum Payload" in client.ask("PUB a 4\r\n")
+    assert with_file(node, account).ask("PUB a 4\r\nabcd\r\n") == ""
+    assert "Maximum Payload" in with_file(node, account, payload=2**30).ask("PUB a 99999999\r\n")
 
 
 def test_a_file_only_narrows_the_rights_of_its_user(node: Node) -> None:

@@ -12,8 +12,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
+from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa, utils
-from cryptography.hazmat.primitives.hashes import SHA256
 from gateway_node import PATIENCE
 
 
@@ -27,28 +27,34 @@ def encode(value: bytes | int | dict[str, Any]) -> str:
 
 
 class Key:
-    """A key for ES256, or with `bits` for RS256. `members` go into its entry in the key set."""
+    """A key on a curve, or from 1024 bits on for RSA. `members` go into the key set."""
 
-    def __init__(self, name: str, bits: int = 0, **members: object) -> None:
+    def __init__(self, name: str, bits: int = 256, **members: object) -> None:
         self.private: Any
-        self.header = {"alg": "RS256" if bits else "ES256", "kid": name}
-        if bits:
+        self.header = {"alg": "RS256" if bits >= 1024 else f"ES{min(bits, 512)}", "kid": name}
+        if bits >= 1024:
             self.private = rsa.generate_private_key(65537, bits)
             numbers = self.private.public_key().public_numbers()
             public = {"kty": "RSA", "n": encode(numbers.n), "e": encode(numbers.e)}
         else:
-            self.private = ec.generate_private_key(ec.SECP256R1())
+            self.private = ec.generate_private_key(getattr(ec, f"SECP{bits}R1")())
             numbers = self.private.public_key().public_numbers()
-            public = {"kty": "EC", "crv": "P-256", "x": encode(numbers.x), "y": encode(numbers.y)}
+            point = {"x": encode(numbers.x), "y": encode(numbers.y)}
+            public = {"kty": "EC", "crv": f"P-{bits}", **point}
         self.entry: dict[str, object] = {"kid": name, **public, **members}
 
     def sign(self, claims: bytes | dict[str, Any], **header: object) -> str:
         text = f"{encode({**self.header, **header})}.{encode(claims)}"
-        if self.header["alg"] == "RS256":
-            signature = self.private.sign(text.encode(), padding.PKCS1v15(), SHA256())
+        family, digest = self.header["alg"][:2], getattr(hashes, f"SHA{self.header['alg'][2:]}")()
+        if family == "RS":
+            signature = self.private.sign(text.encode(), padding.PKCS1v15(), digest)
+        elif family == "PS":
+            salted = padding.PSS(padding.MGF1(digest), digest.digest_size)
+            signature = self.private.sign(text.encode(), salted, digest)
         else:
-            pair = utils.decode_dss_signature(self.private.sign(text.encode(), ec.ECDSA(SHA256())))
-            signature = b"".join(number.to_bytes(32, "big") for number in pair)
+            pair = utils.decode_dss_signature(self.private.sign(text.encode(), ec.ECDSA(digest)))
+            size = (self.private.key_size + 7) // 8
+            signature = b"".join(number.to_bytes(size, "big") for number in pair)
         return f"{text}.{encode(signature)}"
 
 
