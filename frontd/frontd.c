@@ -580,6 +580,17 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
                           passwords_lost_logins(self->passwords));
 }
 
+static void frontd_list_files(const void *values, struct buf *out)
+{
+    const struct settings *settings = values;
+    const char *files[] = {settings->tls_certificate, settings->tls_key, settings->tls_client_ca,
+                           settings->oidc.ca_file, discovery_file(&settings->oidc)};
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        buf_append_text(out, or_empty(files[i]));
+        buf_append_byte(out, '\0');
+    }
+}
+
 const struct daemon_program frontd_program = {
     .name = "frontd",
     .purpose = "Terminates client connections and passes their requests to the other daemons.",
@@ -590,6 +601,7 @@ const struct daemon_program frontd_program = {
     .stop = frontd_stop,
     .reload = frontd_reload,
     .report = frontd_report,
+    .list_files = frontd_list_files,
     .handlers =
         {
             .on_up = frontd_on_up,

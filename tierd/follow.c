@@ -1,6 +1,7 @@
 /* follow: see the header. */
 #include "tierd/follow.h"
 
+#include "common/daemon/envelope.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/tier.view.h"
@@ -51,8 +52,9 @@ static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_messa
 {
     struct follow *self = ud;
     self->request = 0;
-    if (outcome == BUS_OK && reply->status == 0) {
-        use(self, reply->meta);
+    LOCAL_SECRET(settings);
+    if (outcome == BUS_OK && reply->status == 0 && envelope_take(reply->meta, &settings)) {
+        use(self, buf_span(&settings));
     } else {
         loop_timer_start(self->loop, &self->again, AGAIN_MS);
     }

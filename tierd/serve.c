@@ -4,6 +4,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
+#include "common/daemon/envelope.h"
 #include "common/run/log.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
@@ -293,7 +294,11 @@ static int read_request(const struct bus_message *message, struct job *job)
     int error;
     if (job->kind == JOB_CHECK) {
         struct store_address_view store;
-        error = serve_read_address(message->meta, &store, &job->credentials, &job->cache);
+        LOCAL_SECRET(address);
+        if (!envelope_take(message->meta, &address)) {
+            return ERR_TIER_UNAVAILABLE;
+        }
+        error = serve_read_address(buf_span(&address), &store, &job->credentials, &job->cache);
         name = store.address;
         job->address = name.size != 0 ? mem_text(name.data, name.size) : NULL;
         job->only_reads = store.only_read;

@@ -18,6 +18,7 @@
 #include "common/daemon/core.h"
 #include "common/daemon/disk.h"
 #include "common/daemon/disk_notes.h"
+#include "common/daemon/isolation.h"
 #include "common/daemon/mesh_metrics.h"
 #include "common/daemon/monitor.h"
 #include "common/daemon/report.h"
@@ -512,6 +513,7 @@ static void daemon_prepare_process(void)
     signals_ignore_stray();
     loop_block_signals();
     core_without_secrets();
+    isolation_hide_memory(); /* afterwards, only root can change the filter for core files */
     disk_protect();
     /* The loop's thread allocates and ZeroMQ's thread frees, so an arena for each thread would only
      * waste memory. */
@@ -582,8 +584,7 @@ static int daemon_run(struct daemon_context *self)
     wheel_timer_init(&self->watchdog_timer, daemon_on_watchdog, self);
     wheel_timer_init(&self->started_timer, daemon_on_started, self);
     sd_open(&self->sd);
-    int rc = disk_notes_guard(self->conf->data_dir);
-    rc = rc == 0 ? daemon_open_bus(self) : rc;
+    int rc = daemon_open_bus(self);
     if (rc == 0) {
         metrics_source(self->metrics, put_metrics, self);
         mesh_metrics_add(self->metrics, self->bus, self->name);
@@ -645,6 +646,23 @@ static int daemon_check_limits(const struct daemon_context *self)
     return exit_code;
 }
 
+/* Returns 0, or an exit code. Call it before there are threads, which would not be confined. */
+static int daemon_take_folders(const struct daemon_context *self)
+{
+    if (disk_notes_guard(self->conf->data_dir) != 0) {
+        return DAEMON_EXIT_FAILED;
+    }
+    if (isolation_is_on() && self->program->list_files != NULL) {
+        LOCAL_BUF(files);
+        self->program->list_files(self->values, &files);
+        isolation_confine(&(struct isolation_needs){.run_dir = self->conf->run_dir,
+                                                    .data_dir = self->conf->data_dir,
+                                                    .config_path = self->args.config_path,
+                                                    .files = buf_span(&files)});
+    }
+    return 0;
+}
+
 /* Read and check the configuration. Returns an exit code if nothing else is to be done, otherwise
  * -1. */
 static int daemon_configure(struct daemon_context *self)
@@ -676,8 +694,9 @@ int daemon_main(int argc, char **argv, const struct daemon_program *program)
             (void) snprintf(self.name, sizeof(self.name), "%s-%" PRIu64, program->name,
                             self.conf->instance);
             daemon_apply_log_level(&self);
+            exit_code = daemon_take_folders(&self);
             log_start_writer();
-            exit_code = daemon_check_limits(&self);
+            exit_code = exit_code == 0 ? daemon_check_limits(&self) : exit_code;
             exit_code = exit_code == 0 ? daemon_run(&self) : exit_code;
         }
         conf_release(program->table, self.values);

@@ -1,6 +1,7 @@
 /* disk: see the header. Writes only the mark. */
 #include "common/daemon/disk.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -19,7 +20,9 @@ int disk_mark_read(const char *folder, struct disk_mark *ret_mark)
     LOCAL_BUF(text);
     struct disk_mark mark = {0};
     uint64_t port = 0;
-    int error = fs_load(folder, DISK_MARK_FILE, MARK_SIZE_MAX, &text);
+    const char *path = STR_FORMAT(PATH_MAX, "%s/" DISK_MARK_FILE, folder);
+    int error =
+        fs_read_file(AT_FDCWD, path, MARK_SIZE_MAX, &text); /* frontd cannot open the folder */
     if (error != 0) {
         return error;
     }
@@ -78,7 +81,8 @@ bool disk_is_there(const char *folder, const struct uuid *id, struct buf *why)
         buf_printf(why, "cannot be read: " DISK_MARK_FILE ": %s", err_reason(error));
     } else if (!uuid_equal(&mark.id, id)) {
         buf_printf(why, "has another node of the machine %s: disks may be swapped", mark.machine);
-    } else if (mark.port != 0 && !disk_is_joining(folder) && !has(folder, "data/raftd/node-key")) {
+    } else if (mark.port != 0 && !disk_is_joining(folder) && !has(folder, "data/raftd/node-key") &&
+               errno != EACCES) { /* it is hidden from frontd */
         buf_append_text(why, "has lost its data: data/raftd/node-key is missing");
     } else {
         return true;
@@ -212,11 +216,17 @@ int disk_configure(const struct conf_table *table, void *values, struct buf *pro
     return self.error;
 }
 
-void disk_protect(void)
+const char *disk_folder(void)
 {
     const char *given = getenv(DISK_VARIABLE);
     const char *colon = given != NULL ? strchr(given, ':') : NULL;
-    if (colon != NULL) {
-        fs_never_make(STR_FORMAT(PATH_MAX, "%s/data", colon + 1));
+    return colon != NULL ? colon + 1 : NULL;
+}
+
+void disk_protect(void)
+{
+    const char *folder = disk_folder();
+    if (folder != NULL) {
+        fs_never_make(STR_FORMAT(PATH_MAX, "%s/data", folder));
     }
 }

@@ -46,6 +46,8 @@ bool disk_is_empty(const char *folder);
 /* If DISK_VARIABLE is set: check the disk, and change a daemon's settings for it. Returns 0, or an
  * error with the reason in `problem`. */
 int disk_configure(const struct conf_table *table, void *values, struct buf *problem);
+/* The folder in DISK_VARIABLE, or NULL. */
+const char *disk_folder(void);
 /* Keep this daemon from creating its folders again after the disk was unmounted. */
 void disk_protect(void);
 

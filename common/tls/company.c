@@ -37,7 +37,9 @@ bool company_file_read(const char *setting, const char *path, struct buf *out, s
     struct stat status;
     const char *cause = NULL;
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0 || fstat(fd, &status) < 0) {
+    if (fd < 0 && errno == EACCES && access(path, R_OK) == 0) {
+        cause = "a sandbox forbids it; if its folder is new, restart frontd";
+    } else if (fd < 0 || fstat(fd, &status) < 0) {
         cause = strerror(errno);
     } else if (!S_ISREG(status.st_mode)) {
         cause = "it is not a regular file";

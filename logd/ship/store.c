@@ -3,6 +3,7 @@
 
 #include <openssl/crypto.h>
 
+#include "common/daemon/envelope.h"
 #include "common/wire/tier.view.h"
 #include "logd/ship/ship.h"
 #include "logd/stream/body.h"
@@ -156,14 +157,15 @@ static void on_settings(void *ud, enum bus_outcome outcome, const struct bus_mes
     struct logd *logd = self->logd;
     uint64_t before_us = self->changed_us;
     self->request = 0;
-    if (outcome != BUS_OK || reply->status != 0) {
+    LOCAL_SECRET(meta);
+    if (outcome != BUS_OK || reply->status != 0 || !envelope_take(reply->meta, &meta)) {
         /* an older raftd does not know the request */
         if (outcome == BUS_OK && reply->status != ERR_UNKNOWN_FRAME) {
             loop_timer_start(logd->loop, &self->again, AGAIN_MS);
         }
         return;
     }
-    struct store_settings_view settings = store_settings_view(reply->meta);
+    struct store_settings_view settings = store_settings_view(buf_span(&meta));
     if (settings.master_key.size == CHUNK_KEY_BYTES &&
         settings.old_keys.size % CHUNK_KEY_BYTES == 0) {
         take_keys(self, settings.master_key, settings.old_keys);

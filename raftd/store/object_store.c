@@ -12,6 +12,8 @@
 #include "common/base/rand.h"
 #include "common/base/str.h"
 #include "common/bus/nodes.h"
+#include "common/daemon/envelope.h"
+#include "common/daemon/isolation.h"
 #include "common/run/log.h"
 #include "common/run/small_file.h"
 #include "common/wire/bus.pb-c.h"
@@ -285,6 +287,32 @@ static void make_cache_key(const ProtobufCBinaryData *master_key, uint8_t out[CA
                    sizeof(purpose) - 1, out, NULL) != NULL);
 }
 
+/* Append a secret for a daemon of this node, whose name proves nothing. Without isolation, all can
+ * read our files anyway. The bus admits an older daemon only until the level is raised. */
+static int wrap_secret(const struct object_store *self, const struct bus_link *link,
+                       struct span secret, struct buf *out)
+{
+    if (secret.size == 0 || !isolation_is_on() || bus_link_level(link) < ENVELOPE_LEVEL) {
+        buf_append(out, secret);
+        return 0;
+    }
+    int error = envelope_seal(self->data_dir, secret, out);
+    if (error == ERR_STORAGE_FULL) { /* only uploads may free the disk */
+        log_warn("the keys of the object store are passed on unencrypted",
+                 "to=%s dir=\"%s\" reason=\"the disk is full\"", bus_link_name(link),
+                 self->data_dir);
+        buf_append(out, secret);
+        return 0;
+    }
+    if (error != 0) {
+        log_error(
+            "the keys of the object store cannot be passed on",
+            "to=%s dir=\"%s\" error=%s remedy=\"delete envelope-key there, or mend the disk\"",
+            bus_link_name(link), self->data_dir, err_name(error));
+    }
+    return error;
+}
+
 /* What this daemon needs: tierd the address and its keys, logd the address and the master key. */
 void object_store_give(struct object_store *self, const struct bus_link *link,
                        const struct bus_message *message)
@@ -322,7 +350,14 @@ void object_store_give(struct object_store *self, const struct bus_link *link,
         given.max_lag_ms = self->max_lag_ms;
     }
     scan_pack(&meta, &given.base);
-    bus_answer(self->bus, message->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_STORE, buf_span(&meta));
+    LOCAL_SECRET(wrapped);
+    int error = wrap_secret(self, link, buf_span(&meta), &wrapped);
+    if (error != 0) {
+        (void) bus_reply_error(self->bus, message->ticket, error, NULL); /* it asks again */
+        return;
+    }
+    bus_answer(self->bus, message->ticket, RAILGUN__BUS_TYPE__BUS_CATALOG_STORE,
+               buf_span(&wrapped));
 }
 
 /* --- the operator --- */
@@ -606,8 +641,12 @@ void object_store_describe(const struct object_store *self, bool with_key, const
 
 int object_store_check(struct object_store *self, struct span address, bus_done_fn *done, void *ud)
 {
-    const struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_CHECK, .meta = address};
-    return object_store_ask(self, &out, done, ud);
+    LOCAL_SECRET(meta);
+    const struct bus_link *link = find_tierd(self);
+    int error = link != NULL ? wrap_secret(self, link, address, &meta) : ERR_CLOSED;
+    const struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_TIER_CHECK,
+                                     .meta = buf_span(&meta)};
+    return error != 0 ? error : object_store_ask(self, &out, done, ud);
 }
 
 int object_store_ask(struct object_store *self, const struct bus_outgoing *out, bus_done_fn *done,
