@@ -8,69 +8,31 @@
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/bus/presence.h"
-#include "common/gateways/kafka_topic.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
-#include "raftd/health/reasons.h"
+#include "raftd/health/half_done.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
 
 #define TEXT(span) (int) (span).size, (span).size != 0 ? (const char *) (span).data : ""
 
-enum { CATALOG = 0, VOTERS = 3, HALF_DONE_MS = 30000 };
-enum health_wait {
-    HEALTH_WAIT_LEADER,
-    HEALTH_WAIT_FREEZE,
-    HEALTH_WAIT_PROMOTE,
-    HEALTH_WAIT_RESTORE,
-    HEALTH_WAITS
-};
+enum { CATALOG = 0, VOTERS = 3 };
 
 static const char BLOCKED_REMEDY[] =
     "wait if a node is catching up; otherwise check the disks of the nodes, and their links, also "
     "whether they lose large packets (MTU)";
-
-struct decision {
-    const struct health_input *input;
-    const struct reports *reports;
-    const struct health_memory *before;
-    struct health_memory after;
-    struct reasons *reasons;
-    uint32_t leaderless;
-    uint32_t incomplete;
-    bool *is_catching_up;             /* for each report */
-    uint32_t full[CLUSTER_NODES_MAX]; /* the nodes whose logd has a full disk */
-    size_t full_count;
-};
 
 void health_memory_release(struct health_memory *self)
 {
     hash64_destroy_all(&self->since_ms);
 }
 
-/* Remember that something is so for this group. Returns for how long it has been. */
-static uint64_t lasted_ms(struct decision *self, enum health_wait wait, uint64_t group)
-{
-    uint64_t key = group * HEALTH_WAITS + wait;
-    const uint64_t *known =
-        self->before->since_ms != NULL ? hash64_get(self->before->since_ms, key) : NULL;
-    uint64_t since_ms = known != NULL ? *known : self->input->now_ms;
-    if (hash64_get(self->after.since_ms, key) == NULL) { /* so it cannot fail */
-        (void) hash64_put(self->after.since_ms, key, mem_copy(&since_ms, sizeof(since_ms)));
-    }
-    return self->input->now_ms - since_ms;
-}
-
 /* This group has no leader. Returns the state that follows from how long that lasts. */
 static enum health_state lacks_leader(struct decision *self, uint64_t group)
 {
-    return lasted_ms(self, HEALTH_WAIT_LEADER, group) >= HEALTH_ELECTION_MS ? HEALTH_NO_QUORUM
-                                                                            : HEALTH_DEGRADED;
-}
-
-static struct reason about(enum reason_kind kind, uint32_t node)
-{
-    return (struct reason){.kind = kind, .state = HEALTH_DEGRADED, .node = node};
+    return decision_lasted_ms(self, HEALTH_WAIT_LEADER, group) >= HEALTH_ELECTION_MS
+               ? HEALTH_NO_QUORUM
+               : HEALTH_DEGRADED;
 }
 
 static bool has_pair(const struct reports *reports, const struct replica_voters *voters)
@@ -277,20 +239,6 @@ static void add_push_lost(struct decision *self, const struct catalog_stream *st
     }
 }
 
-/* A source of Kafka or NATS counts as frozen whenever it is idle. */
-static void check_frozen_source(struct decision *self, const struct catalog_stream *mirror,
-                                const struct catalog_stream *copy)
-{
-    struct span from = span_of(spec_text(&mirror->spec, SPEC_STREAM_MIRROR_FROM));
-    if (span_begins_with(from, span_of("railgun://")) &&
-        lasted_ms(self, HEALTH_WAIT_PROMOTE, mirror->log_group) >= HALF_DONE_MS) {
-        reasons_add(self->reasons, about(REASON_PROMOTE_OPEN, 0),
-                    "copies such as %s are not promoted, and their source is frozen: neither site "
-                    "takes records",
-                    copy->key);
-    }
-}
-
 static void check_mirror(struct decision *self, uint32_t node, const struct catalog_stream *stream,
                          const struct daemon_problem_view *problem)
 {
@@ -311,7 +259,7 @@ static void check_mirror(struct decision *self, uint32_t node, const struct cata
         reasons_add(self->reasons, about(REASON_MIRROR_STOPPED, 0),
                     "mirror '%.*s' has stopped (%s): %.*s", TEXT(name), stream->key, TEXT(why));
     } else if (problem->kind == RAILGUN__DAEMON_PROBLEM__KIND__MIRROR_FROZEN) {
-        check_frozen_source(self, mirror, stream);
+        half_done_check_frozen_source(self, mirror, stream);
     } else if (problem->number > mirror->spec.numbers[SPEC_STREAM_MIRROR_MAX_LAG]) {
         reasons_add(self->reasons, about(REASON_MIRROR_BEHIND, node),
                     "mirror '%.*s' is %" PRIu64 " s behind (%s)", TEXT(name),
@@ -704,65 +652,6 @@ static void check_stream(struct decision *self, const struct catalog_stream *str
     self->leaderless++;
 }
 
-/* --- commands that are left half done --- */
-
-/* adminctl takes their steps, and may have given up or lost its terminal. Only a person can decide
- * whether to go on. */
-static void check_freeze(struct decision *self, const struct catalog_stream *stream)
-{
-    if (stream->spec.numbers[SPEC_STREAM_FROZEN] == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING &&
-        lasted_ms(self, HEALTH_WAIT_FREEZE, stream->log_group) >= HALF_DONE_MS) {
-        reasons_add_stream(self->reasons, about(REASON_FREEZE_OPEN, 0),
-                           "half frozen: publishers go on, but consumers get nothing", stream->key);
-    }
-}
-
-/* Streams may be promoted one by one, but the partitions of a topic belong together. Frozen ones
- * are on their way back to being copies. */
-static void check_promotion(struct decision *self, const struct catalog_stream *stream)
-{
-    struct span topic;
-    const struct catalog_stream *first = kafka_partition_of(span_of(stream->key), &topic) != 0
-                                             ? catalog_find_stream(self->input->catalog, topic)
-                                             : NULL;
-    if (first != NULL && first->deleted_us == 0 &&
-        spec_is_copied(&first->spec) != spec_is_copied(&stream->spec) &&
-        !spec_is_frozen(&first->spec) && !spec_is_frozen(&stream->spec) &&
-        lasted_ms(self, HEALTH_WAIT_PROMOTE, first->log_group) >= HALF_DONE_MS) {
-        reasons_add(self->reasons, about(REASON_PROMOTE_OPEN, 0),
-                    "only some partitions of %s are promoted: the others take no records",
-                    first->key);
-    }
-}
-
-static bool is_restoring(const struct catalog_stream *stream)
-{
-    return stream->deleted_us == 0 && stream->spec.numbers[SPEC_STREAM_RESTORING] != 0;
-}
-
-/* A restore fills one stream after the other, so it goes on while any of them changes. */
-static void check_restores(struct decision *self)
-{
-    uint64_t sum = 0;
-    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
-        if (is_restoring(stream)) {
-            struct stream_state state;
-            reports_stream(self->reports, stream, &state);
-            const uint64_t sizes[] = {state.bytes, state.uploaded_bytes, stream->group_count};
-            sum += hash_bytes(span_make(sizes, sizeof(sizes)), stream->log_group);
-        }
-    }
-    if (sum == 0 || lasted_ms(self, HEALTH_WAIT_RESTORE, sum) < HALF_DONE_MS) {
-        return;
-    }
-    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
-        if (is_restoring(stream)) {
-            reasons_add_stream(self->reasons, about(REASON_RESTORE_OPEN, 0),
-                               "closed by a restore that does not go on", stream->key);
-        }
-    }
-}
-
 /* --- the verdict --- */
 
 /* Clients may have saved its certificate on its first day, and that is valid for ten years. */
@@ -815,11 +704,11 @@ static void check_all(struct decision *self)
     WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
         if (stream->deleted_us == 0) {
             check_stream(self, stream);
-            check_freeze(self, stream);
-            check_promotion(self, stream);
+            half_done_check_freeze(self, stream);
+            half_done_check_promotion(self, stream);
         }
     }
-    check_restores(self);
+    half_done_check_restores(self);
 }
 
 void health_decide(const struct health_input *input, struct health_memory *memory, struct buf *out)

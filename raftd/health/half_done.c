@@ -1,0 +1,76 @@
+/* half_done: see the header. Must not report a command that has only just begun. */
+#include "raftd/health/half_done.h"
+
+#include "common/gateways/kafka_topic.h"
+#include "raftd/spec/mirror.h"
+
+enum { HALF_DONE_MS = 30000 };
+
+/* A source of Kafka or NATS counts as frozen whenever it is idle. */
+void half_done_check_frozen_source(struct decision *self, const struct catalog_stream *mirror,
+                                   const struct catalog_stream *copy)
+{
+    struct span from = span_of(spec_text(&mirror->spec, SPEC_STREAM_MIRROR_FROM));
+    if (span_begins_with(from, span_of("railgun://")) &&
+        decision_lasted_ms(self, HEALTH_WAIT_PROMOTE, mirror->log_group) >= HALF_DONE_MS) {
+        reasons_add(self->reasons, about(REASON_PROMOTE_OPEN, 0),
+                    "copies such as %s are not promoted, and their source is frozen: neither site "
+                    "takes records",
+                    copy->key);
+    }
+}
+
+void half_done_check_freeze(struct decision *self, const struct catalog_stream *stream)
+{
+    if (stream->spec.numbers[SPEC_STREAM_FROZEN] == RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING &&
+        decision_lasted_ms(self, HEALTH_WAIT_FREEZE, stream->log_group) >= HALF_DONE_MS) {
+        reasons_add_stream(self->reasons, about(REASON_FREEZE_OPEN, 0),
+                           "half frozen: publishers go on, but consumers get nothing", stream->key);
+    }
+}
+
+/* Streams may be promoted one by one, but the partitions of a topic belong together. Frozen ones
+ * are on their way back to being copies. */
+void half_done_check_promotion(struct decision *self, const struct catalog_stream *stream)
+{
+    struct span topic;
+    const struct catalog_stream *first = kafka_partition_of(span_of(stream->key), &topic) != 0
+                                             ? catalog_find_stream(self->input->catalog, topic)
+                                             : NULL;
+    if (first != NULL && first->deleted_us == 0 &&
+        spec_is_copied(&first->spec) != spec_is_copied(&stream->spec) &&
+        !spec_is_frozen(&first->spec) && !spec_is_frozen(&stream->spec) &&
+        decision_lasted_ms(self, HEALTH_WAIT_PROMOTE, first->log_group) >= HALF_DONE_MS) {
+        reasons_add(self->reasons, about(REASON_PROMOTE_OPEN, 0),
+                    "only some partitions of %s are promoted: the others take no records",
+                    first->key);
+    }
+}
+
+static bool is_restoring(const struct catalog_stream *stream)
+{
+    return stream->deleted_us == 0 && stream->spec.numbers[SPEC_STREAM_RESTORING] != 0;
+}
+
+/* A restore fills one stream after the other, so it goes on while any of them changes. */
+void half_done_check_restores(struct decision *self)
+{
+    uint64_t sum = 0;
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
+        if (is_restoring(stream)) {
+            struct stream_state state;
+            reports_stream(self->reports, stream, &state);
+            const uint64_t sizes[] = {state.bytes, state.uploaded_bytes, stream->group_count};
+            sum += hash_bytes(span_make(sizes, sizeof(sizes)), stream->log_group);
+        }
+    }
+    if (sum == 0 || decision_lasted_ms(self, HEALTH_WAIT_RESTORE, sum) < HALF_DONE_MS) {
+        return;
+    }
+    WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self->input->catalog) {
+        if (is_restoring(stream)) {
+            reasons_add_stream(self->reasons, about(REASON_RESTORE_OPEN, 0),
+                               "closed by a restore that does not go on", stream->key);
+        }
+    }
+}
