@@ -11,6 +11,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/chunk/relatives.h"
+#include "common/wire/store_wishes.h"
 
 #include "adminctl/repair/histories.h"
 #include "adminctl/repair/lost_groups.h"
@@ -382,10 +383,12 @@ static void choose(struct repair *self, struct census *census,
         /* the same copy of the disks may have been repaired before */
         WITH(count, (uint32_t) max_u64(choice->count, store != NULL ? store->repairs + 1 : 0)),
         WITH(with_store, store != NULL),
-        .has_revision = store == NULL && !census->gives_store_up, /* no store is set */
         WITH(fresh, choice->report == NULL ||
                         (store != NULL && store->kind == RAILGUN__STORE_VERDICT__KIND__DIFFERENT)),
     };
+    if (store == NULL && !census->gives_store_up) {
+        repair_set_lacks_store(&repair);
+    }
     Railgun__CatalogReplicas message = {
         MESSAGE(catalog_replicas), .survivor = &survivor, .repair = &repair,
         .n_groups = min_u64(groups->count, LOST_GROUPS_AT_ONCE), .groups = groups->items};

@@ -2,6 +2,8 @@
  * one. */
 #include "common/wire/scan.h"
 
+#include "common/wire/store_wishes.h"
+
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
 #include "adminctl/base/typed.h"
@@ -23,7 +25,7 @@ static const struct option_spec store_take_over_specs[] = {
 static int look_first(struct ctl *ctl, const char *url, Railgun__Cluster request)
 {
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
-    request.has_accept_loss = true; /* with an explicit false, raftd does not take over yet */
+    take_over_set_only_prepares(&request);
     int result = store_use(ctl, url, &request, &answer);
     if (result != 0) {
         return result;

@@ -13,6 +13,7 @@
 #include "common/base/name.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/message.h"
+#include "common/wire/store_wishes.h"
 #include "raftd/catalog/private.h"
 
 /* --- as a message --- */
@@ -240,8 +241,7 @@ void catalog_apply_repair(struct catalog *self, const Railgun__CatalogReplicas *
     next.report = next.repair.term << 32; /* reports of lost leaders are old now */
     next.repair.incarnation = next.incarnation;
     next.repair.replicas = catalog_stream_replicas_due(stream);
-    /* The command asks for none if no store is set: such a repair gives up nothing of a store. */
-    next.repair.revision = message->repair->has_revision ? 0 : self->applied + 1;
+    next.repair.revision = repair_lacks_store(message->repair) ? 0 : self->applied + 1;
     next.repair.is_pending = true;
     if (stream->placement == NULL) {
         stream->placement = MEM_NEW(struct catalog_placement);

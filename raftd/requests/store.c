@@ -12,6 +12,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
+#include "common/wire/store_wishes.h"
 #include "common/wire/tier.view.h"
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
@@ -227,7 +228,7 @@ static int begin_check(struct raftd *self, struct call *call, const Railgun__Sto
     check->raftd = self;
     check->ticket = call->ticket;
     check->takes_over = request->take_over;
-    check->only_prepares = request->has_accept_loss && !request->accept_loss;
+    check->only_prepares = take_over_only_prepares(request);
     buf_append(&check->master_keys, span_make(request->master_key.data, request->master_key.len));
     if (address != NULL) { /* a copy, because the request is about to be freed */
         scan_pack(&meta, &address->base);
