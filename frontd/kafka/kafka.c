@@ -3,6 +3,7 @@
 
 #include "common/base/str.h"
 
+#include "frontd/kafka/refused.h"
 #include "frontd/kafka/room.h"
 
 enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };
@@ -90,7 +91,7 @@ static const struct kafka_api *find_api(struct kafka_call *call, int64_t key)
             }
         }
     }
-    return NULL;
+    return kafka_refused_api(key);
 }
 
 void kafka_dispatch(struct kafka_call *call)

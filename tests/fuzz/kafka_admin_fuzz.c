@@ -18,6 +18,7 @@
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/fetch.h"
 #include "frontd/kafka/producers.h"
+#include "frontd/kafka/refused.h"
 #include "frontd/kafka/replicas.h"
 #include "frontd/kafka_admin/kafka_admin.h"
 #include "frontd/kafka_admin/private.h"
@@ -671,6 +672,10 @@ static const struct kafka_api *api_of(const struct kafka_part *part, uint8_t kin
                                           kafka_describe_partitions};
     if (kind == UINT8_MAX) {
         return &page;
+    }
+    const struct kafka_api *refused = kafka_refused_api(kind - 192);
+    if (refused != NULL) {
+        return refused;
     }
     return kind >= 128 ? &own[kind % (sizeof(own) / sizeof(own[0]))]
                        : &part->apis[kind % part->api_count];

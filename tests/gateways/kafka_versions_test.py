@@ -180,6 +180,20 @@ def test_internal_topics_are_never_created_and_a_leftover_can_go(node: Node) -> 
     assert client.receive().topic_error_codes == [(names[0], 0)] and errors(client) == [3, 3, 0]
 
 
+def test_a_request_that_is_not_listed_gets_an_error_if_its_form_is_known(node: Node) -> None:
+    client, refusal = Client(node), b"\0\x23"
+    entity, change = b"\2\5user\4ann\0", b"\2\5rate" + bytes(10)
+    reply = ask(client, 49, 1, b"\3" + (entity + change + b"\0") * 2 + b"\0")
+    assert reply.count(refusal) == reply.count(b"quota set`" + entity + b"\0") == 2
+    partition = b"\2\2t\2\0\0\0\7"
+    reply = ask(client, 34, 2, b"\2\2/" + partition + b"\0\0")
+    assert reply == bytes(4) + partition + refusal + bytes(3)
+    assert ask(client, 57, 0, bytes(4) + b"\1")[4:6] == refusal
+    for key, size in (38, 35), (39, 15), (40, 15), (41, 8):
+        reply = ask(client, key, 2, b"\1" + bytes(8))
+        assert (reply[:2], len(reply)) == (refusal, size)
+
+
 def test_sarama(node: Node) -> None:
     node.go("kafka_sarama.go", "kafka", "--debian")
 
