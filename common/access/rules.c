@@ -7,6 +7,7 @@
 #include "common/access/reserved.h"
 #include "common/access/rule.h"
 #include "common/access/rule_names.h"
+#include "common/access/rules_groups.h"
 #include "common/access/rules_upgrade.h"
 #include "common/base/mem.h"
 #include "common/base/topic.h"
@@ -598,14 +599,31 @@ static void search_in_any_stream(void *ud, const struct rule *rule, bool covers_
     }
 }
 
-uint32_t rules_group_verbs(const struct rules *self, struct span group)
+static void search_named_groups(void *ud, const struct rule *rule, bool covers_all_streams)
+{
+    if (rule->has_group || covers_all_streams) {
+        search_in_any_stream(ud, rule, covers_all_streams);
+    }
+}
+
+static uint32_t group_verbs(const struct rules *self, struct span group, group_visit_fn *visit)
 {
     LOCAL_BUF(room);
     struct search search = {.rules = base_of(self), .group = group_names_of(group, &room)};
     if (topic_check_matcher(group) == NULL && rules_stream_verbs(self) != 0) {
-        group_index_find(search.rules->groups, &search.group, search_in_any_stream, &search);
+        group_index_find(search.rules->groups, &search.group, visit, &search);
     }
     return search.allowed;
+}
+
+uint32_t rules_group_verbs(const struct rules *self, struct span group)
+{
+    return group_verbs(self, group, search_in_any_stream);
+}
+
+uint32_t rules_named_group_verbs(const struct rules *self, struct span group)
+{
+    return group_verbs(self, group, search_named_groups);
 }
 
 uint32_t rules_open_txn_verbs(const struct rules *self, uint32_t verbs)

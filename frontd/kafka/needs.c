@@ -2,6 +2,7 @@
 #include "frontd/kafka/needs.h"
 
 #include "common/access/acls.h"
+#include "common/access/rules_groups.h"
 #include "common/access/rules_upgrade.h"
 
 #include "frontd/kafka/topics.h"
@@ -159,18 +160,23 @@ int64_t kafka_cluster_operations(const struct kafka_call *call)
 
 /* --- groups --- */
 
+bool kafka_may_where_used(const struct kafka_call *call, enum kafka_need need, struct span group)
+{
+    const struct catalog_group **all =
+        catalog_find_groups(call->frontd->catalog, call->session->namespace_, group);
+    bool may = false;
+    for (size_t i = 0; !may && all[i] != NULL; i++) {
+        may = !kafka_is_reserved(all[i]->stream) && kafka_may_in(call, need, all[i]->stream, group);
+    }
+    mem_free(all);
+    return may;
+}
+
 static bool may_in_a_stream(struct kafka_call *call, enum kafka_need need, struct span group)
 {
     const struct catalog *catalog = call->frontd->catalog;
-    const struct catalog_group **likely =
-        catalog_find_groups(catalog, call->session->namespace_, group);
     const struct catalog_stream *stream = NULL;
-    bool may = false;
-    for (size_t i = 0; !may && likely[i] != NULL; i++) {
-        may = !kafka_is_reserved(likely[i]->stream) &&
-              kafka_may_in(call, need, likely[i]->stream, group);
-    }
-    mem_free(likely);
+    bool may = kafka_may_where_used(call, need, group);
     if (call->looks >= LOOKS_MAX) {
         return may;
     }
@@ -183,15 +189,18 @@ static bool may_in_a_stream(struct kafka_call *call, enum kafka_need need, struc
     return may;
 }
 
+typedef uint32_t group_verbs_fn(const struct rules *rules, struct span group);
+
 /* The stream need not exist, since a consumer may start before its topic. But if something denies
  * the group anywhere, only a stream can show that a right is left. Earlier rules need a stream. */
-bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span group)
+static bool may_group(struct kafka_call *call, enum kafka_need need, struct span group,
+                      group_verbs_fn *verbs_of)
 {
     const struct identity *who = &call->session->who;
     if (kafka_may_in(call, need, span_of("#"), group)) {
         return true;
     }
-    uint32_t given = (who->verbs | rules_group_verbs(who->rules, group)) & NEEDS[need].verbs;
+    uint32_t given = (who->verbs | verbs_of(who->rules, group)) & NEEDS[need].verbs;
     for (uint32_t verbs = rules_are_earlier(who->rules) ? 0 : given; verbs != 0;
          verbs &= verbs - 1) {
         const struct rules_wish wish =
@@ -207,6 +216,16 @@ bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span 
     const struct rules_wish by_acl =
         with_operation(need, wish_of(need, ONLY_ACLS, span_of("#"), group));
     return (given != 0 || auth_may(call->session, &by_acl)) && may_in_a_stream(call, need, group);
+}
+
+bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span group)
+{
+    return may_group(call, need, group, rules_group_verbs);
+}
+
+bool kafka_may_by_name(struct kafka_call *call, enum kafka_need need, struct span group)
+{
+    return may_group(call, need, group, rules_named_group_verbs);
 }
 
 bool kafka_allows_group(struct kafka_call *call, enum kafka_need need, struct span group)

@@ -53,9 +53,15 @@ bool kafka_may_topic(const struct kafka_call *call, enum kafka_need need, struct
 bool kafka_allows_topic(const struct kafka_call *call, enum kafka_need need, struct span topic,
                         int64_t partition);
 
-/* For a group as such, the right in one stream is enough. */
+/* Could the user have this right for the group in some stream? That is enough to join it, and for
+ * requests that then check each partition. */
 bool kafka_may_group(struct kafka_call *call, enum kafka_need need, struct span group);
 bool kafka_allows_group(struct kafka_call *call, enum kafka_need need, struct span group);
+/* The same, but not by a rule that names only some streams and no group. Only this gives a right to
+ * what belongs to no stream: the group's name, members and settings. */
+bool kafka_may_by_name(struct kafka_call *call, enum kafka_need need, struct span group);
+/* Has the user this right in a stream that has the group? */
+bool kafka_may_where_used(const struct kafka_call *call, enum kafka_need need, struct span group);
 
 /* Alter on the cluster gives this right, unless a rule denies it or an ACL denies All. */
 bool kafka_may_by_cluster(const struct kafka_call *call, enum kafka_need need, struct span stream);

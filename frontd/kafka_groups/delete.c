@@ -113,14 +113,15 @@ static bool is_in_others_stream(const struct kafka_call *call, struct span nativ
 }
 
 /* For a user who may delete the group only in some streams. */
-static bool may_delete(const struct kafka_call *call, const struct known_group *group)
+static bool may_delete(struct kafka_call *call, const struct known_group *group)
 {
     for (const struct partition *each = group->positions.first; each != NULL; each = each->next) {
         if (!kafka_allows_in(call, NEED_DELETE, each->stream, group->name)) {
             return false;
         }
     }
-    return group->positions.first != NULL || !is_in_others_stream(call, group->name);
+    return group->positions.first != NULL || (kafka_may_by_name(call, NEED_DELETE, group->name) &&
+                                              !is_in_others_stream(call, group->name));
 }
 
 void groups_delete(struct kafka_call *call)
@@ -138,7 +139,7 @@ void groups_delete(struct kafka_call *call)
         deletion->group =
             deletion->error == 0 ? groups_take(call, &known, deletion->name, native) : NULL;
         if (deletion->error == 0 && deletion->group == NULL) {
-            deletion->error = KAFKA_GROUP_ID_NOT_FOUND;
+            deletion->error = groups_why_missing(&known, native);
         } else if (deletion->error == 0 &&
                    (deletion->group->members != NULL || share_has_members(call, deletion->name))) {
             deletion->error = KAFKA_NON_EMPTY_GROUP;

@@ -5,8 +5,11 @@
 #include "common/access/acls.h"
 #include "common/gateways/kafka_group.h"
 
+#include "frontd/kafka_groups/group_settings.h"
+#include "frontd/kafka_groups/mixed.h"
 #include "frontd/kafka_groups/share_members.h"
 #include "frontd/kafka_groups/share_type.h"
+#include "frontd/kafka_groups/topic_walk.h"
 #include "frontd/session/pushes.h"
 
 /* In order of stream, so that the partitions of a topic follow each other. */
@@ -33,6 +36,25 @@ static void positions_find(struct kafka_call *call, struct known_group *self,
     mem_free(all);
 }
 
+/* Does a member subscribe to a topic in which the user may see the group? `group` may be NULL. */
+static bool reads_own_topic(struct kafka_call *call, const struct kafka_group *group,
+                            struct span native)
+{
+    if (group == NULL || !kafka_may_group(call, NEED_SEE_GROUP, native)) {
+        return false;
+    }
+    LIST_EACH (const struct kafka_member, member, &group->members, link) {
+        struct span topics = mixed_subscription(member->join.protocols[0].bytes).topics;
+        for (struct topic_walk walk = topic_walk_of(topics); topic_walk_next_name(&walk);) {
+            const struct catalog_stream *first = kafka_first_stream(call, walk.name);
+            if (first != NULL && kafka_may_in(call, NEED_SEE_GROUP, first->name, native)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Returns NULL if the user may use no such group. */
 static struct known_group *known_find(struct kafka_call *call, struct known_groups *known,
                                       struct span name, struct span native)
@@ -47,9 +69,11 @@ static struct known_group *known_find(struct kafka_call *call, struct known_grou
         (void) hash_put(known->by_native, native, group);
         positions_find(call, group, known);
         group->is_share = members == NULL && share_exists(call, name, native);
-        group->is_usable = group->positions.first != NULL ||
-                           ((members != NULL || group->past.is_recent || group->is_share) &&
-                            (known->sees_all || kafka_may_group(call, NEED_SEE_GROUP, native)));
+        bool exists = members != NULL || group->past.is_recent || group->is_share;
+        group->is_of_others = exists && !known->sees_all &&
+                              !kafka_may_by_name(call, NEED_SEE_GROUP, native) &&
+                              !reads_own_topic(call, members, native);
+        group->is_usable = group->positions.first != NULL || (exists && !group->is_of_others);
     }
     group->members = members;
     return group->is_usable ? group : NULL;
@@ -63,6 +87,13 @@ const struct known_group *groups_take(struct kafka_call *call, struct known_grou
         group->is_usable = false;
     }
     return group;
+}
+
+int groups_why_missing(const struct known_groups *known, struct span native)
+{
+    const struct known_group *group = hash_get(known->by_native, native);
+    return group != NULL && group->is_of_others ? KAFKA_GROUP_AUTHORIZATION_FAILED
+                                                : KAFKA_GROUP_ID_NOT_FOUND;
 }
 
 /* Find the groups that have a roster. Load those of this broker whose members have not come here
@@ -246,9 +277,8 @@ int64_t groups_operations(struct kafka_call *call, struct span native)
     return 1 << ACL_DESCRIBE | (kafka_may_group(call, NEED_CONSUME, native) ? 1 << ACL_READ : 0) |
            (kafka_may_group(call, NEED_SEE_GROUP_SETTINGS, native) ? 1 << ACL_DESCRIBE_CONFIGS
                                                                    : 0) |
-           (kafka_may_in(call, NEED_DELETE, span_of("#"), native) ? 1 << ACL_DELETE : 0) |
-           (kafka_may_in(call, NEED_CONFIGURE_GROUP, span_of("#"), native) ? 1 << ACL_ALTER_CONFIGS
-                                                                           : 0);
+           (kafka_may_by_name(call, NEED_DELETE, native) ? 1 << ACL_DELETE : 0) |
+           (group_settings_may_change(call, native) ? 1 << ACL_ALTER_CONFIGS : 0);
 }
 
 static void describe(struct kafka_call *call, bool is_classic)
@@ -273,6 +303,9 @@ static void describe(struct kafka_call *call, bool is_classic)
                                           : is_classic ? known_find(call, &known, name, native)
                                                        : groups_take(call, &known, name, native);
         group = group != NULL && group->is_share ? NULL : group;
+        if (group != NULL && group->members != NULL && group->is_of_others) {
+            error = KAFKA_GROUP_AUTHORIZATION_FAILED; /* the user may see only its positions */
+        }
         if (is_classic) {
             classic_write(call, name, group, error);
         } else {

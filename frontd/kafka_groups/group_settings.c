@@ -1,5 +1,5 @@
 /* group_settings: see the header. Workers apply the settings with the server's rights, so this file
- * must refuse what their author could not do to the native groups. */
+ * must refuse what their author could not do, or note who it was (authors.h). */
 #include "frontd/kafka_groups/group_settings.h"
 
 #include <ctype.h>
@@ -8,6 +8,7 @@
 #include "common/base/minmax.h"
 #include "common/gateways/kafka_group.h"
 
+#include "frontd/kafka_groups/authors.h"
 #include "frontd/kafka_groups/groups.h"
 #include "frontd/kafka_groups/share_type.h"
 
@@ -168,14 +169,37 @@ void group_settings_put(struct span name, struct span stored, struct buf *spec)
 
 /* --- requests about them --- */
 
+bool group_settings_may_change(struct kafka_call *call, struct span native)
+{
+    return authors_have_level(call)
+               ? kafka_may_by_name(call, NEED_CONFIGURE_GROUP, native)
+               : kafka_may_in(call, NEED_CONFIGURE_GROUP, span_of("#"), native);
+}
+
+/* The owner of a stream can create a group of any name there. That must not show it the dead-letter
+ * topic of others. */
+static bool may_see(struct kafka_call *call, struct span name, struct span native)
+{
+    LOCAL_BUF(settings);
+    if (group_settings_read(call, name, &settings) == 0 || settings.size == 0) {
+        return kafka_may_group(call, NEED_SEE_GROUP_SETTINGS, native);
+    }
+    struct span topic = label_of(buf_span(&settings), SHARE_DEAD_TOPIC);
+    return kafka_may_by_name(call, NEED_SEE_GROUP_SETTINGS, native) ||
+           (kafka_may_where_used(call, NEED_SEE_GROUP_SETTINGS, native) &&
+            (kafka_topic_problem(topic) != NULL || kafka_may_topic(call, NEED_SEE, topic, 0)));
+}
+
 int group_settings_check(struct kafka_call *call, struct span name, bool changes)
 {
     struct span native = groups_native_name(call, name);
     if (name.size == 0 || name.size > INT16_MAX) {
         return KAFKA_INVALID_REQUEST;
     }
-    bool may = changes ? kafka_allows_in(call, NEED_CONFIGURE_GROUP, span_of("#"), native)
-                       : kafka_allows_group(call, NEED_SEE_GROUP_SETTINGS, native);
+    bool may = changes ? group_settings_may_change(call, native) : may_see(call, name, native);
+    /* the right in all streams includes both, so this only writes to the audit log */
+    may = may || kafka_allows_in(call, changes ? NEED_CONFIGURE_GROUP : NEED_SEE_GROUP_SETTINGS,
+                                 span_of("#"), native);
     return may ? 0 : KAFKA_GROUP_AUTHORIZATION_FAILED;
 }
 
@@ -193,13 +217,24 @@ uint64_t group_settings_read(struct kafka_call *call, struct span name, struct b
     return entry != NULL ? entry->version : 0;
 }
 
-static struct span stored_of(struct span settings, bool is_share, struct buf *out)
+static void stored_append(struct span settings, bool is_share, struct buf *out)
 {
     label_append(out, "", span_of(KAFKA_GROUP_TYPE), span_of(is_share ? "share" : "any"));
     for (struct span name, value; label_next(&settings, &name, &value);) {
         label_append(out, KAFKA_GROUP_PREFIX, name, value);
     }
-    return buf_span(out);
+}
+
+static bool may_send(struct kafka_call *call, struct span name, struct span topic)
+{
+    struct span native = groups_native_name(call, name);
+    if (call->session->who.rules == NULL) {
+        return true;
+    }
+    return kafka_allows_topic(call, NEED_WRITE, topic, 0) &&
+           (authors_have_level(call)
+                ? kafka_allows_group(call, NEED_CONSUME, native)
+                : kafka_allows_in(call, NEED_CONSUME_ALL, span_of("#"), native));
 }
 
 static const char *dead_topic_problem(struct kafka_call *call, struct span name, struct span topic)
@@ -207,11 +242,7 @@ static const char *dead_topic_problem(struct kafka_call *call, struct span name,
     if (kafka_topic_problem(topic) != NULL || span_begins_with(topic, span_of("__"))) {
         return SHARE_DEAD_TOPIC ": no topic for dead letters can have this name";
     }
-    bool may =
-        kafka_allows_topic(call, NEED_CREATE, topic, 0) &&
-        (call->session->who.rules == NULL ||
-         (kafka_allows_topic(call, NEED_WRITE, topic, 0) &&
-          kafka_allows_in(call, NEED_CONSUME_ALL, span_of("#"), groups_native_name(call, name))));
+    bool may = kafka_allows_topic(call, NEED_CREATE, topic, 0) && may_send(call, name, topic);
     if (!may) {
         return SHARE_DEAD_TOPIC ": the user may not send this group's records there";
     }
@@ -227,7 +258,8 @@ static const char *dead_topic_problem(struct kafka_call *call, struct span name,
 const char *group_settings_problem(struct kafka_call *call, struct span name, struct span settings)
 {
     LOCAL_BUF(room);
-    struct span stored = stored_of(settings, false, &room);
+    stored_append(settings, false, &room);
+    struct span stored = buf_span(&room);
     struct span topic = group_setting(stored, SHARE_DEAD_TOPIC);
     struct span reset;
     uint64_t age_ms = 0;
@@ -298,8 +330,10 @@ void group_settings_store(struct kafka_call *call, struct span name, struct span
                           uint64_t version, kafka_answer_fn *answer, void *ud)
 {
     LOCAL_BUF(room);
-    bool is_share = share_is_native(entry_of(call, groups_native_name(call, name)));
-    store(call, name, stored_of(settings, is_share, &room), version, answer, ud);
+    struct span native = groups_native_name(call, name);
+    stored_append(settings, share_is_native(entry_of(call, native)), &room);
+    authors_note(call, native, &room);
+    store(call, name, buf_span(&room), version, answer, ud);
 }
 
 static void on_marked(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
@@ -321,12 +355,13 @@ void group_settings_mark_share(struct kafka_call *call, struct span name, bool i
     if (share_is_native(entry_of(call, native)) == is_share) {
         return;
     }
-    if (!kafka_may_in(call, NEED_DELETE, span_of("#"), native)) {
+    if (!kafka_may_by_name(call, NEED_DELETE, native)) {
         *error = is_share ? *error : KAFKA_GROUP_AUTHORIZATION_FAILED;
     } else {
         uint64_t version = group_settings_read(call, name, &settings);
-        store(call, name, stored_of(buf_span(&settings), is_share, &room), version, on_marked,
-              error);
+        stored_append(buf_span(&settings), is_share, &room);
+        authors_keep(call, native, &room);
+        store(call, name, buf_span(&room), version, on_marked, error);
     }
 }
 
@@ -343,7 +378,7 @@ size_t group_settings_list(struct kafka_call *call)
         LOCAL_BUF(settings);
         kafka_group_name(&name, entry->name, entry->spec);
         if (group_settings_read(call, buf_span(&name), &settings) != 0 && settings.size != 0 &&
-            kafka_may_group(call, NEED_SEE_GROUP_SETTINGS, entry->name)) {
+            may_see(call, buf_span(&name), entry->name)) {
             KAFKA_WRITE(&call->out, PUT_BYTES(STRING, buf_span(&name)), PUT(I8, RESOURCE_GROUP),
                         PUT_TAGS());
             count++;

@@ -43,6 +43,7 @@ void group_settings_put(struct span name, struct span stored, struct buf *spec);
 
 /* --- requests about them --- */
 
+bool group_settings_may_change(struct kafka_call *call, struct span native);
 /* Returns an error unless the user may see, or change, the group's settings. */
 int group_settings_check(struct kafka_call *call, struct span name, bool changes);
 /* Append them to `settings`. Returns their version; 0: there are none. */

@@ -41,7 +41,8 @@ struct known_group {
     const struct kafka_group *members; /* NULL: it has none */
     struct partitions positions;       /* those that the user may use */
     bool is_share;
-    bool is_usable; /* by this user, and it is not taken yet */
+    bool is_of_others; /* the user has no right to its name, nor in a topic that members read */
+    bool is_usable;    /* by this user, and it is not taken yet */
 };
 /* The groups that one step of a request has looked up. Destroy the table in that step; its values
  * are freed with the call. */
@@ -54,6 +55,8 @@ struct known_groups {
  * before: a short request could name a large group again and again. */
 const struct known_group *groups_take(struct kafka_call *call, struct known_groups *known,
                                       struct span name, struct span native);
+/* The error for a deletion, after groups_take has returned NULL. */
+int groups_why_missing(const struct known_groups *known, struct span native);
 /* These three take NULL. The last returns the message for an error in describing the group. */
 bool groups_is_incremental(const struct known_group *group);
 struct span groups_protocol_type(const struct known_group *group);

@@ -66,6 +66,7 @@ void offsets_delete(struct kafka_call *call)
     struct known_groups known = {.by_native = hash_new(), .needs_one_position = true};
     known.sees_all = error == 0 && kafka_may_in(call, NEED_DELETE, span_of("#"), native);
     const struct known_group *group = error == 0 ? groups_take(call, &known, name, native) : NULL;
+    error = error == 0 && group == NULL ? groups_why_missing(&known, native) : error;
     hash_destroy(&known.by_native);
     error = error == 0 && (group == NULL || group->is_share) ? KAFKA_GROUP_ID_NOT_FOUND : error;
     if (error == 0 && group->members != NULL && !span_is(groups_protocol_type(group), "consumer")) {

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 
+#include "frontd/kafka_groups/authors.h"
 #include "frontd/kafka_groups/group_settings.h"
 #include "frontd/session/auth.h"
 
@@ -79,13 +80,17 @@ static void ensure(struct kafka_call *call, struct share_native *self,
     const struct catalog_group *old =
         catalog_find_group(call->frontd->catalog, stream, self->group);
     struct span old_spec = old != NULL ? old->spec : span_of("");
-    struct span wanted = group_settings_of(call, self->group);
     LOCAL_BUF(spec);
     LOCAL_BUF(lines);
     LOCAL_BUF(body);
-    put_limits(old_spec, wanted, &spec);
+    const char *problem = authors_settings_in(call, stream, self->group, &lines);
+    if (problem != NULL) {
+        fail(call, self, ERR_DENIED, span_of(problem));
+        return;
+    }
+    put_limits(old_spec, buf_span(&lines), &spec);
     /* A stream that was restored without the settings keeps what it has. */
-    if (share_is_native(old) && (spec.size == 0 || wanted.size == 0)) {
+    if (share_is_native(old) && (spec.size == 0 || lines.size == 0)) {
         return;
     }
     if (!share_is_native(old) && (old == NULL) != (start.size != 0)) {
@@ -93,7 +98,6 @@ static void ensure(struct kafka_call *call, struct share_native *self,
         return;
     }
     const struct span type = span_of("share");
-    buf_append(&lines, wanted);
     label_replace(&lines, span_of(KAFKA_GROUP_TYPE), &type);
     group_settings_put(self->name, buf_span(&lines), &spec);
     buf_append(&spec, old == NULL ? start : span_of(""));

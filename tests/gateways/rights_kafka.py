@@ -104,6 +104,18 @@ def joins(verb: str) -> Need:
     return lambda rights, t: any(rights.may(verb, "stream", name, t.group) for name in NAMES)
 
 
+def by_name(*verbs: str) -> Need:
+    """A rule that names only some streams and no group does not count."""
+
+    def need(rights: Rights, target: Target) -> bool:
+        allows = [each for each in rights.rules if each.allows]
+        named = Rights(rights.roles, tuple(it for it in allows if it.group or it.pattern == "#"))
+        uses = either(*map(joins, verbs))
+        return uses(named, target) and uses(rights, target)
+
+    return need
+
+
 def uses_id(wanted: str, *verbs: str) -> Need:
     """An ID that nobody has reserved is open to users with one of these verbs for some stream."""
 
@@ -239,8 +251,7 @@ row("74, ListConfigResources", 1, sees, "name", lambda t: ([TOPIC],))
 row("33, AlterConfigs", 2, stream("ensure"), FIRST, lambda t: ([(TOPIC, t.name, [])], NO))
 row("44, IncrementalAlterConfigs", 1, both(stream("ensure"), stream("manage")), FIRST,
     lambda t: ([(TOPIC, t.name, [("retention.ms", NO, "3600000")])], NO), after=forget_settings)
-row("44, of a group", 1, lambda rights, t: rights.may("manage", "stream", "#", t.group), FIRST,
-    lambda t: ([(GROUP, t.group, [])], YES))
+row("44, of a group", 1, by_name("manage"), FIRST, lambda t: ([(GROUP, t.group, [])], YES))
 row("44, of brokers", 1, lambda rights, _: rights.may("ensure", "stream", "#"), FIRST,
     lambda t: ([(BROKER, "", [])], YES))
 
@@ -256,7 +267,8 @@ row("76, ShareGroupHeartbeat", 1, MEMBER, WHOLE, lambda t: (t.group, "m", -1, NU
 row("15, DescribeGroups", 5, describes, FIRST, lambda t: ([t.group], NO))
 row("69, ConsumerGroupDescribe", 1, describes, FIRST, lambda t: ([t.group], NO))
 row("77, ShareGroupDescribe", 1, SEES_GROUP, FIRST, lambda t: ([t.group], NO))
-row("16, ListGroups", 3, SEES_GROUP, "group", lambda t: (), before=Link.classic)
+row("16, ListGroups", 3, either(SEES_POSITION, by_name("consume", "manage")), "group",
+    lambda t: (), before=Link.classic)
 row("8, OffsetCommit", 8, group("consume"), PARTITION, commit_of, before=Link.classic)
 row("9, OffsetFetch", 6, SEES_POSITION, "4 [ s [ 16 s e", lambda t: (t.group, parts(t)))
 row("9, of all topics", 6, SEES_POSITION, "name", lambda t: (t.group, NULL), before=Link.classic)
