@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <stdio.h>
 
+#include "common/base/causes.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/gateways/gateway_state.h"
@@ -37,7 +38,7 @@ static int ensure(struct ctl *ctl, const char *stream, Railgun__Ensure *request,
     LOCAL_MESSAGE(Railgun__Error, refusal);
     int error = ASK_QUIETLY(ctl, request, ret_answer, &refusal);
     if (error == ERR_BAD_CONFIG && request->stream->subjects != NULL && refusal != NULL &&
-        refusal->detail != NULL && strstr(refusal->detail, "overlap") != NULL) {
+        refusal->detail != NULL && cause_is(CAUSE_SUBJECTS_OVERLAP, span_of(refusal->detail))) {
         ctl_note("stream '%s' gets no subjects, because another stream has some of them", stream);
         request->stream->subjects = NULL;
         SCAN_FREE(&refusal);

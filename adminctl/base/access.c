@@ -7,6 +7,7 @@
 
 #include "common/access/roles.h"
 #include "common/access/users.h"
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
@@ -165,7 +166,7 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
 {
     LOCAL_MESSAGE(Railgun__Error, refusal);
     int error = ASK_QUIETLY(ctl, request, NULL, &refusal);
-    if (refusal != NULL && strcmp(or_empty(refusal->detail), "op: this is no change") == 0) {
+    if (refusal != NULL && cause_is(CAUSE_UNKNOWN_CHANGE, span_or_empty(refusal->detail))) {
         return ctl_fail_with(ERR_UNSUPPORTED, "a node has an older version",
                              "upgrade all nodes, then run `adminctl cluster upgrade`", "cannot %s",
                              what);

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "client/base/url.h"
+#include "common/base/causes.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
@@ -224,7 +225,7 @@ static const char *remedy_of(int error)
 /* Does the detail of NOT_FOUND say only that something does not exist? */
 static bool is_vague(const char *detail)
 {
-    return strstr(detail, "no such ") != NULL || strncmp(detail, "there is no ", 12) == 0;
+    return cause_is(CAUSE_MISSING, span_of(detail)) || cause_is(CAUSE_THERE_IS_NO, span_of(detail));
 }
 
 int ctl_fail_with(int error, const char *detail, const char *remedy, const char *format, ...)
@@ -250,7 +251,7 @@ int ctl_fail_with(int error, const char *detail, const char *remedy, const char 
         remedy = buf_text(&list);
     } else if (remedy == NULL && error == ERR_STREAM_DELETED) {
         remedy = "`adminctl stream ls --deleted` shows until when `stream undelete` brings it back";
-    } else if (strstr(buf_text(&cause), "'>' alone is no word") != NULL) {
+    } else if (cause_is(CAUSE_NATS_WILDCARD, buf_span(&cause))) {
         remedy = "in a matcher, write '*.#' for the '>' of NATS";
     }
     buf_printf(&message, ": %s (%d): %s", err_name(error), error < 0 ? -error : error,
@@ -339,17 +340,18 @@ static int fail_to_find(const struct ctl *ctl)
 static const char *refusal_remedy(const struct ctl *ctl, const char *server, const char *detail)
 {
     bool is_file = strncmp(server, "file:", 5) == 0;
-    if (strstr(detail, "unencrypted") != NULL) {
+    if (cause_is(CAUSE_UNENCRYPTED, span_of(detail))) {
         return "use the whole connection string, which ends with ca= and the pin";
     }
-    if (strstr(detail, "another cluster") != NULL) {
+    if (cause_is(CAUSE_OTHER_CLUSTER, span_of(detail))) {
         return "compare ca= with the pins that `adminctl cert ls` shows on a node";
     }
-    if (strstr(detail, "expired") != NULL || strstr(detail, "yet valid") != NULL) {
+    if (cause_is(CAUSE_EXPIRED, span_of(detail)) ||
+        cause_is(CAUSE_NOT_YET_VALID, span_of(detail))) {
         return "check the clocks of this machine and of the node: date; if the node has a "
                "certificate of your company, renew it";
     }
-    if (strstr(detail, "certificate") != NULL) {
+    if (cause_is(CAUSE_CERTIFICATE, span_of(detail))) {
         return "ca=system: the certificate must name this host, and be of an authority that this "
                "machine knows; SSL_CERT_FILE names others";
     }
@@ -366,9 +368,9 @@ static const char *refusal_remedy(const struct ctl *ctl, const char *server, con
 /* Is it worth asking which protocol the port speaks? */
 static bool may_be_wrong_port(const struct ctl *ctl, int error, const char *detail)
 {
-    return !uses_dir(ctl) && error != ERR_USAGE && strstr(detail, "cannot be resolved") == NULL &&
-           strstr(detail, strerror(ECONNREFUSED)) == NULL &&
-           (error != ERR_AUTH_FAILED || strstr(detail, "TLS") != NULL);
+    return !uses_dir(ctl) && error != ERR_USAGE && !cause_is(CAUSE_UNRESOLVED, span_of(detail)) &&
+           !cause_is(CAUSE_PORT_CLOSED, span_of(detail)) &&
+           (error != ERR_AUTH_FAILED || cause_is(CAUSE_TLS, span_of(detail)));
 }
 
 static int fail_to_connect(const struct ctl *ctl, int error, const char *server)
@@ -390,7 +392,7 @@ static int fail_to_connect(const struct ctl *ctl, int error, const char *server)
         remedy = "adminctl does not speak NATS, Kafka or HTTP: give HOST:7470";
     } else if (error == ERR_CLOSED && is_named) {
         remedy = "check its address and the network, or choose another one: `adminctl context ls`";
-    } else if (error == ERR_CLOSED && strstr(detail, strerror(ECONNREFUSED)) != NULL) {
+    } else if (error == ERR_CLOSED && cause_is(CAUSE_PORT_CLOSED, span_of(detail))) {
         detail = "nobody answers there";
         remedy =
             find_default_node(".", path) != NULL
@@ -505,7 +507,7 @@ int ctl_open(const struct ctl *ctl, struct rg_client **ret_client)
         result = connect_as_owner(ctl, server, &options, ret_client);
     } else if (result < 0 && ctl->dir != NULL && node_owner(ctl->dir) != 0 &&
                (result == ERR_GOING_AWAY ||
-                strstr(rg_last_error(NULL), strerror(ECONNREFUSED)) != NULL)) {
+                cause_is(CAUSE_PORT_CLOSED, span_of(rg_last_error(NULL))))) {
         /* a node that was removed has closed its port */
         result = connect_as_owner(ctl, server, &options, ret_client) == 0 ? 0 : result;
     }

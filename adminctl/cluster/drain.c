@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
@@ -30,18 +31,18 @@ enum {
 static const char *remedy_for(const Railgun__Cluster *request, const char *detail,
                               const char *if_needed)
 {
-    if (strstr(detail, "not enough nodes of the cluster") != NULL) {
+    if (cause_is(CAUSE_TOO_FEW_NODES, span_of(detail))) {
         return "this needs a majority of the catalogue's voters: start them, or ask a node that "
                "reaches them. If most are lost for good: adminctl cluster recover";
     }
-    if (strstr(detail, "streams need their replicas on node") != NULL) {
+    if (cause_is(CAUSE_REPLICAS_NEEDED, span_of(detail))) {
         return "replicas move only while the node runs: start it if it is down. If it is lost for "
                "good, add --accept-loss, then: adminctl stream repair --all";
     }
-    if (strstr(detail, "would have no majority, because") == NULL) {
+    if (!cause_is(CAUSE_MAJORITY_NEEDED, span_of(detail))) {
         return NULL;
     }
-    if (strstr(detail, "is not replaced yet") == NULL) {
+    if (!cause_is(CAUSE_NOT_REPLACED, span_of(detail))) {
         return if_needed;
     }
     return request->op == RAILGUN__CLUSTER__OP__DRAIN_NODE

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/causes.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -50,7 +51,7 @@ static bool ends_the_stage(int error, const char *detail)
 {
     switch (error) {
     case RG_ERR_FENCED: /* the target has a fence; otherwise another member has become active */
-        return strstr(detail, "output to '") != NULL;
+        return cause_is(CAUSE_OF_OUTPUT, span_of(detail));
     case RG_ERR_AUTH_FAILED:
     case RG_ERR_BAD_CONFIG:
     case RG_ERR_BAD_REQUEST:

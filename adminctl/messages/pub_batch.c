@@ -7,6 +7,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
@@ -281,9 +282,7 @@ void pub_batches(struct pub *self, struct lines *lines, size_t lines_max, pub_se
 /* Remove "message 2 of the batch: " from the text, because the line number is shown. */
 static const char *detail_of_record(const char *detail)
 {
-    static const char head[] = " of the batch: ";
-    const char *found = strstr(detail, head);
-    detail = found != NULL ? found + strlen(head) : detail;
+    detail = cause_skip(CAUSE_OF_RECORD, detail);
     /* leave out this text: it does not say what the limit is */
     return strcmp(detail, err_text(ERR_TOO_LARGE)) == 0 ? NULL : detail;
 }

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
@@ -564,7 +565,7 @@ static bool subjects_overlap(struct span ones, struct span others)
 static void tell_overlaps(const struct planfile *file, const struct step *steps)
 {
     for (size_t i = 0; i < file->count; i++) {
-        bool is_open = strstr(step_detail(&steps[i]), "overlap") != NULL;
+        bool is_open = cause_is(CAUSE_SUBJECTS_OVERLAP, span_of(step_detail(&steps[i])));
         for (size_t k = 0; is_open && k < file->count; k++) {
             if (k != i &&
                 subjects_overlap(subjects_of(&file->objects[i]), subjects_of(&file->objects[k]))) {

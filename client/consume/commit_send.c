@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
@@ -221,8 +222,9 @@ static int note_result(const struct commit_frame *frame)
     if (fault.record != ABSENT && COMMIT_COUNT(frame->calls, struct commit_call) == 1) {
         (void) snprintf(record, sizeof(record), ", message %u", (unsigned) fault.record); /* fits */
     }
-    return error_note(call->result, "output to '%s'%s: %.*s", frame->outputs[fault.output].stream,
-                      record, (int) detail.size, (const char *) detail.data);
+    return error_note(call->result, PHRASE_OF_OUTPUT "%s'%s: %.*s",
+                      frame->outputs[fault.output].stream, record, (int) detail.size,
+                      (const char *) detail.data);
 }
 
 int commit_frame_result(const struct commit_frame *frame)

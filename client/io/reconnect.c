@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
@@ -88,8 +89,8 @@ static int reconnect_try(struct rg_client *self, size_t index)
     address_print(target, self->address, sizeof(self->address));
     if (self->login.token != NULL && self->login.ca == NULL && !address_is_here(target)) {
         reconnect_note(self, ERR_AUTH_FAILED,
-                       "a token is not sent unencrypted to another machine: use the connection "
-                       "string with ca=");
+                       "a token is not sent " PHRASE_UNENCRYPTED " to another machine: "
+                       "use the connection string with ca=");
         return ERR_AUTH_FAILED;
     }
     int fd =
@@ -131,7 +132,7 @@ static bool reconnect_resolve(struct rg_client *self)
     if (result < 0) {
         reconnect_note(self, ERR_CLOSED, rg_error_text(result));
     } else if (self->targets.count == 0) {
-        reconnect_note(self, ERR_CLOSED, "the name cannot be resolved");
+        reconnect_note(self, ERR_CLOSED, "the name " PHRASE_UNRESOLVED);
     }
     return true;
 }

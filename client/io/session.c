@@ -3,6 +3,7 @@
  * order from the server. */
 #include <stdio.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -83,7 +84,7 @@ static int session_hello_ok(struct rg_client *client, const Railgun__HelloOk *ok
     }
     if (is_learned && reach_is_foreign(&client->scout.reach, &reach, client->login.token)) {
         (void) snprintf(client->last_detail, sizeof(client->last_detail),
-                        "a node of another cluster is at this address now");
+                        "a node of " PHRASE_OTHER_CLUSTER " is at this address now");
         return ERR_AUTH_FAILED;
     }
     session_take_limits(client, ok);

@@ -2,6 +2,7 @@
  * lost. Must report every record exactly once. */
 #include <string.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
@@ -250,7 +251,7 @@ void pack_note_refusal(const struct pack *pack)
             continue;
         }
         struct span why = one.detail.size > 0 ? one.detail : span_of(rg_error_text(code));
-        (void) error_note(code, "message %u of the batch: %.*s", one.record, (int) why.size,
+        (void) error_note(code, "message %u" PHRASE_OF_RECORD "%.*s", one.record, (int) why.size,
                           (const char *) why.data);
         return;
     }

@@ -1,6 +1,8 @@
 /* name: see the header. */
 #include "common/base/name.h"
 
+#include "common/base/causes.h"
+
 const char *name_check(struct span name)
 {
     static const char reserved[] = "_sys";
@@ -23,7 +25,7 @@ const char *name_check(struct span name)
         } else if (name_byte_is_allowed(name.data[i])) {
             word_is_empty = false;
         } else {
-            return "character not allowed: use letters, digits, '_', '-' and '.'";
+            return PHRASE_BAD_CHARACTER ": use letters, digits, '_', '-' and '.'";
         }
     }
     if (word_is_empty) {

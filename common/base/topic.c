@@ -2,6 +2,7 @@
  * allocates nothing. */
 #include "common/base/topic.h"
 
+#include "common/base/causes.h"
 #include "common/base/invariant.h"
 #include "common/base/json.h"
 #include "common/base/name.h"
@@ -16,13 +17,13 @@ static const char *word_check(struct span word, bool may_be_wildcard)
         return may_be_wildcard ? NULL : "only matchers may have wildcards";
     }
     if (word.size == 1 && word.data[0] == '>') {
-        return "'>' alone is no word";
+        return PHRASE_NATS_WILDCARD;
     }
     for (size_t i = 0, size = 1; i < word.size; i += size) {
         uint8_t byte = word.data[i];
         size = byte < 0x80 ? 1 : utf8_size(span_after(word, i));
         if (size == 0 || byte <= ' ' || byte == 0x7f || (byte == 0xc2 && word.data[i + 1] < 0xa0)) {
-            return "character not allowed: use UTF-8 without spaces and control characters";
+            return PHRASE_BAD_CHARACTER ": use UTF-8 without spaces and control characters";
         }
     }
     return NULL;

@@ -1,6 +1,7 @@
 /* record_json: see the header. Reading never allocates. */
 #include "common/show/record_json.h"
 
+#include "common/base/causes.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
@@ -130,7 +131,7 @@ static bool take_value(struct parser *self, bool is_base64, struct span *ret_val
         return parser_fail(self, "it has a field twice, or a header with both name and key");
     }
     if (self->at < self->end && *self->at != '"') {
-        return parser_fail(self, "payload, id, key and headers must be texts");
+        return parser_fail(self, PHRASE_BAD_PAYLOAD ", id, key and headers must be texts");
     }
     struct text value = is_base64 ? parser_base64(self) : parser_text(self);
     *ret_value = (struct span){value.data, value.size};
@@ -293,7 +294,7 @@ static void take_record(struct parser *from, struct record_json_header *headers,
         }
     }
     if (record.extras.is_null && record.payload.size != 0) {
-        (void) parser_fail(parser, "with is_null, the payload must be empty");
+        (void) parser_fail(parser, "with is_null, the " PHRASE_BAD_PAYLOAD " must be empty");
     } else if (record.extras.is_null) {
         record.payload = span_of("");
     }
@@ -334,7 +335,7 @@ const char *record_json_parse_many(uint8_t *line, size_t size, struct record_jso
                                    "own, which ends with \\n or \\r\\n");
     }
     if (parser->problem == NULL && ret_record->payload.data == NULL) {
-        (void) parser_fail(parser, "it has no payload");
+        (void) parser_fail(parser, "it has no " PHRASE_BAD_PAYLOAD);
     }
     return parser->problem;
 }

@@ -9,6 +9,7 @@
 
 #include <openssl/err.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
@@ -286,7 +287,7 @@ static const char *session_objection(const struct tls *self, long verified)
                                          sizeof(name));
     }
     if (verified == X509_V_ERR_APPLICATION_VERIFICATION) {
-        return "it is of another cluster, or its authority was retired";
+        return "it is of " PHRASE_OTHER_CLUSTER ", or its authority was retired";
     }
     if (verified == X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN &&
         strcmp(name, AUTHORITY_NODE_NAME) == 0) {
@@ -306,11 +307,12 @@ static int session_failed(struct tls *self)
     unsigned long code = ERR_peek_last_error();
     const char *reason = ERR_reason_error_string(code);
     if (!self->is_open && verified != X509_V_OK) {
-        (void) snprintf(self->problem, sizeof(self->problem), "the server's certificate: %s",
+        (void) snprintf(self->problem, sizeof(self->problem),
+                        "the server's " PHRASE_CERTIFICATE ": %s",
                         session_objection(self, verified));
         return ERR_AUTH_FAILED;
     }
-    (void) snprintf(self->problem, sizeof(self->problem), "TLS: %s",
+    (void) snprintf(self->problem, sizeof(self->problem), PHRASE_TLS ": %s",
                     reason != NULL ? reason : "the connection was closed");
     return ERR_PROTOCOL;
 }

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/minmax.h"
@@ -101,7 +102,7 @@ bool api_lines_record(struct api_lines *self, size_t size_max, const char *setti
     if (why != NULL) {
         api_lines_refuse(self, ERR_BAD_REQUEST, why);
     }
-    if (why != NULL && strstr(why, "payload") != NULL) {
+    if (why != NULL && cause_is(CAUSE_BAD_PAYLOAD, span_of(why))) {
         buf_append_text(&self->problem, ". A line is like {\"payload\": \"TEXT\"}; "
                                         "jq -c '{payload: tojson}' wraps your own objects");
     }

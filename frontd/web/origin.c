@@ -7,6 +7,7 @@
 #include <arpa/inet.h>
 #include <strings.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 
@@ -150,14 +151,14 @@ void web_allow_origin(struct web_client *self)
     }
 }
 
-/* The dashboard shows this text, which it knows by "may not call". */
+/* The dashboard shows this text. */
 static void refuse_page(struct web_call *call, struct span origin, const char *host)
 {
     char texts[2][ADVERTISE_HOST_SIZE];
     LOCAL_BUF(detail);
     buf_printf(&detail,
-               "pages of %s may not call %s: add their origin to http.origins, or let the proxy "
-               "pass on the header Host with its port",
+               "pages of %s " PHRASE_FOREIGN_ORIGIN " %s: add their origin to http.origins, "
+               "or let the proxy pass on the header Host with its port",
                str_escape(origin, texts[0], sizeof(texts[0])),
                str_escape(span_of(host), texts[1], sizeof(texts[1])));
     web_fail(call, ERR_DENIED, buf_text(&detail));

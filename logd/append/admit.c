@@ -3,6 +3,7 @@
  * long as an entry in flight could change the result. */
 #include "logd/append/private.h"
 
+#include "common/base/causes.h"
 #include "common/packed/packed.h"
 #include "logd/stream/body.h"
 #include "logd/keys/key_search.h"
@@ -313,11 +314,11 @@ static const char *find_limit(const struct publish *publish, struct growth kept)
     }
     if (spec->refuse_when_full && spec->max_records != 0 && publish->growth.records != 0 &&
         kept.records + more.records > spec->max_records) {
-        return "max_records: the stream is full";
+        return PHRASE_FULL_OF_RECORDS ": the stream is full";
     }
     if (spec->refuse_when_full && spec->max_bytes != 0 && publish->growth.bytes != 0 &&
         kept.bytes + more.bytes > spec->max_bytes) {
-        return "max_bytes: the stream is full";
+        return PHRASE_FULL_OF_BYTES ": the stream is full";
     }
     return publish->growth.records != 0 && !table_has_room(stream, more.records) ? NO_KEY_MEMORY
                                                                                  : NULL;

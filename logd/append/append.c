@@ -7,6 +7,7 @@
 #include "logd/append/append.h"
 
 #include "common/base/bytes.h"
+#include "common/base/causes.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_txn.h"
 #include "logd/append/private.h"
@@ -613,7 +614,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     uint32_t record;
     error = publish_check_batch(logd, publish, &record);
     if (error != 0) {
-        const char *detail = STR_FORMAT(160, "record %" PRIu32 " of the batch: %s", record,
+        const char *detail = STR_FORMAT(160, "record %" PRIu32 PHRASE_OF_RECORD "%s", record,
                                         err_text(error)); /* a long text is truncated */
         publish->ticket = 0; /* answered below: the message is not held */
         publish_refuse(self, publish, NULL);

@@ -1,6 +1,7 @@
 /* append_screen: checks the message IDs of a batch and removes duplicates before it is proposed, so
  * that the log never holds a record twice. New IDs are remembered with the offsets their records
  * will get; if the batch is not proposed, they are removed again. */
+#include "common/base/causes.h"
 #include "common/base/search.h"
 #include "logd/append/private.h"
 
@@ -280,7 +281,7 @@ static enum publish_step screen_stop(struct screen *self, int error, uint64_t ho
     if (self->error.has_record) {
         char detail[160];
         (void) snprintf(
-            detail, sizeof(detail), "record %" PRIu32 " of the batch: %s", self->error.record,
+            detail, sizeof(detail), "record %" PRIu32 PHRASE_OF_RECORD "%s", self->error.record,
             self->error.detail != NULL ? self->error.detail : err_text(self->error.error));
         self->error.detail = detail; /* a long text is truncated */
         publish_refuse(self->append, publish, &self->error);

@@ -2,6 +2,7 @@
  * change of leader only if it is idempotent. */
 #include "raftd/base/to_leader.h"
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
@@ -133,7 +134,7 @@ static void leader_look(struct wheel_timer *timer, void *ud)
         }
         /* the asker may be gone */
         (void) bus_reply_error(self->bus, passed->ticket, ERR_NO_QUORUM,
-                               "not enough nodes of the cluster are reachable");
+                               PHRASE_TOO_FEW_NODES " are reachable");
         passed_end(passed);
     }
 }

@@ -2,6 +2,7 @@
  * or a setting: commands contain all of these, so that all replicas do the same. */
 #include "raftd/catalog/private.h"
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
 #include "common/base/invariant.h"
@@ -294,7 +295,7 @@ const char *catalog_subjects_problem(const struct catalog *self, struct span nam
 {
     struct span subjects = span_of(spec_text(spec, SPEC_STREAM_SUBJECTS));
     return subject_index_overlaps(self->subjects, stream, namespace_, subjects)
-               ? "subjects: they overlap with those of another stream"
+               ? "subjects: they " PHRASE_SUBJECTS_OVERLAP " with those of another stream"
                : NULL;
 }
 

@@ -5,6 +5,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 
@@ -84,7 +85,7 @@ bool catalog_needs_node(const struct catalog *self, uint32_t node, struct buf *r
     WALK_EACH (const struct catalog_stream, stream, catalog_next_stream, self) {
         if (!can_spare(self, stream, node) && ++count <= NAMED_MAX) {
             if (count == 1) {
-                buf_printf(reason, "streams need their replicas on node %" PRIu32, node);
+                buf_printf(reason, PHRASE_REPLICAS_NEEDED " %" PRIu32, node);
             }
             buf_printf(reason, "%s%s%s", count == 1 ? ": " : ", ", stream->key,
                        stream->deleted_us != 0 ? " (deleted)" : "");

@@ -1,5 +1,6 @@
 /* spare: see the header. Computes values, and changes nothing. */
 #include "raftd/health/spare.h"
+#include "common/base/causes.h"
 #include "common/base/search.h"
 #include "common/wire/machines.h"
 
@@ -151,26 +152,25 @@ static enum spare spare_for_catalog(const struct reports *reports, uint32_t node
                                                                      : SPARE_NO;
 }
 
+/* Append what follows "because". */
 static void put_obstacle(const struct reports *reports, struct obstacle obstacle, bool is_catalog,
                          struct buf *reason)
 {
     uint32_t node = obstacle.node;
     const struct report *report = reports_find(reports, node);
     if (node == 0) {
-        buf_append_text(reason, ", because voters are being added or elected");
+        buf_append_text(reason, " voters are being added or elected");
     } else if (obstacle.unreached != 0) {
-        buf_printf(reason, ", because node %" PRIu32 " cannot reach node %" PRIu32, node,
+        buf_printf(reason, " node %" PRIu32 " cannot reach node %" PRIu32, node,
                    obstacle.unreached);
     } else if (report == NULL) {
-        buf_printf(reason, ", because node %" PRIu32 " was removed and is not replaced yet", node);
+        buf_printf(reason, " node %" PRIu32 " was removed and " PHRASE_NOT_REPLACED, node);
     } else if (is_catalog && !report->is_up && reports_reach(reports, node, span_of("raftd-0"))) {
-        buf_printf(reason, ", because node %" PRIu32 " cannot reach node %" PRIu32, reports->own,
-                   node);
+        buf_printf(reason, " node %" PRIu32 " cannot reach node %" PRIu32, reports->own, node);
     } else if (!is_up(report, is_catalog)) {
-        buf_printf(reason, ", because %s of node %" PRIu32 " is down",
-                   is_catalog ? "raftd" : "logd", node);
+        buf_printf(reason, " %s of node %" PRIu32 " is down", is_catalog ? "raftd" : "logd", node);
     } else {
-        buf_printf(reason, ", because node %" PRIu32 " is %s", node,
+        buf_printf(reason, " node %" PRIu32 " is %s", node,
                    report->is_drained ? "drained" : "not caught up");
     }
 }
@@ -207,10 +207,10 @@ enum spare spare_node(const struct catalog *catalog, const struct reports *repor
     }
     if (for_catalog > worst) {
         worst = for_catalog;
-        buf_append_text(reason, "the catalogue would have no majority");
+        buf_append_text(reason, "the catalogue " PHRASE_MAJORITY_NEEDED);
         put_obstacle(reports, voter, true, reason);
     } else if (worst != SPARE_YES) {
-        buf_printf(reason, "%" PRIu64 " stream%s (%s%s) would have no majority", count,
+        buf_printf(reason, "%" PRIu64 " stream%s (%s%s) " PHRASE_MAJORITY_NEEDED, count,
                    count == 1 ? "" : "s", buf_text(&names), count > NAMED_MAX ? ", ..." : "");
         put_obstacle(reports, obstacle, false, reason);
     }

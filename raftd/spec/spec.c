@@ -349,7 +349,7 @@ static int spec_check_text(const struct spec *self, unsigned field, struct buf *
     } else if (self->kind == SPEC_STREAM && field == SPEC_STREAM_SUBJECTS) {
         reason = subjects_check(span_of(text));
     }
-    if (strlen(text) > row->max) {
+    if (strlen(text) > row->max) { /* for `gateway`, this begins with PHRASE_GATEWAY_TOO_LARGE */
         buf_printf(problem, "%s: has %zu bytes; the maximum is %" PRIu64, row->path, strlen(text),
                    row->max);
         return ERR_BAD_CONFIG;

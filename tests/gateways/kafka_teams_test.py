@@ -27,8 +27,8 @@ def applied(node: Node, group: str, topic: str) -> tuple[str, int]:
     worker = Worker(Client(node), group).join(topic)
     assert worker.fetch() == [] and worker.errors == [], worker.errors
     worker.close()
-    dlq = json.loads(node.adminctl("group", "info", topic, group, "-o", "json"))["spec"]["dlq"]
-    return dlq.get("stream") or "", dlq["max_failed"]
+    spec = json.loads(node.adminctl("group", "info", topic, group, "-o", "json"))["spec"]
+    return spec.get("dlq.stream") or "", spec["dlq.max_failed"]
 
 
 def listed(client: Client) -> set[str]:

@@ -121,6 +121,8 @@ case ${LINT_ONLY:-all} in all | fast)
     run symbols sh $here/symbols.sh "$build"
     refuses fields "are stale" stale_fields
     run named_tests named_tests
+    run causes python3 $here/causes.py
+    refuses causes "decides by wording" python3 $here/causes.py $here/bad/common/base/bad.c
     run protocol python3 $here/protocol.py
     refuses protocol "lacks the frame ..Access" sh -c "grep -v Access docs/reference/protocol.md | python3 $here/protocol.py /dev/stdin"
     # shellcheck disable=SC2046 # a list of files

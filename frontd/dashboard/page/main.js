@@ -153,6 +153,8 @@ function showDashboard(user, signal) {
   showView(menu, main, view.signal);
 }
 
+const PHRASE_FOREIGN_ORIGIN = "may not call"; // as in common/base/causes.h
+
 async function start() {
   const signal = restart();
   try {
@@ -161,7 +163,7 @@ async function start() {
     login.user = user;
     showDashboard(user, signal);
   } catch (error) {
-    const isOrigin = error instanceof Refusal && error.detail.includes("may not call");
+    const isOrigin = error instanceof Refusal && error.detail.includes(PHRASE_FOREIGN_ORIGIN);
     if (error instanceof Refusal && [401, 403].includes(error.status) && !isOrigin) {
       login.user = undefined;
       return showLogin(login.token() === null ? "" : "The node has refused this token.");

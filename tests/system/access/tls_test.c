@@ -301,7 +301,7 @@ TEST_WITHIN(an_expired_certificate_is_replaced_without_a_restart, 60)
     struct node *node = company_start(0, system);
     ck_assert_int_eq(setenv("SSL_CERT_FILE", node_path(node, "company.pem", path), 1), 0);
     ck_assert_int_eq(NODE_CTL(node, &said, "--server", system, "stream", "ls"), 6);
-    ck_assert_ptr_nonnull(strstr(buf_text(&said.err), "check the clocks"));
+    ck_assert_ptr_nonnull(strstr(buf_text(&said.err), "check the clocks")); /* CAUSE_EXPIRED */
     ck_assert(node_logged(node, NODE_FRONTD, "own.pem expired at"));
     ck_assert(!node_logged(node, NODE_FRONTD, "is in use"));
     ck_assert(WAIT_FOR(health_blames_certificate(node), LONG));

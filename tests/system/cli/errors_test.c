@@ -106,7 +106,7 @@ TEST_WITHIN(an_error_names_its_own_cause_and_the_next_command, 60)
         {"-s http://localhost:7470 stream ls", "not of the form host:port"},
         {"-s 7470 stream ls", "not of the form host:port"},
         {"-s 127.0.0.1:7470:1 stream ls", "not of the form host:port"},
-        /* 64 letters are too long for a host name, so no name server is asked */
+        /* 64 letters are too long for a host name, so no name server is asked: CAUSE_UNRESOLVED */
         {"-s $(printf '%064d' 0 | tr 0 a) stream ls", "the name cannot be resolved"},
         {"-d $D/none stream ls", "adminctl up --detach --dir '"},
     };
@@ -121,7 +121,7 @@ TEST_WITHIN(an_error_names_its_own_cause_and_the_next_command, 60)
         ck_assert_msg(process_complained(&said, slips[i][1]), "%s: %s", slips[i][0],
                       buf_text(&said.err));
     }
-    /* a port that is reserved, but nobody listens there */
+    /* a port that is reserved, but nobody listens there: CAUSE_PORT_CLOSED */
     int held = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     ck_assert_int_eq(bind(held, (const struct sockaddr *) &nobody, size), 0);
     ck_assert_int_eq(getsockname(held, (struct sockaddr *) &nobody, &size), 0);

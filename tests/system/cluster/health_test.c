@@ -162,8 +162,9 @@ TEST_WITHIN(a_removal_says_that_streams_are_left_with_too_few_replicas, 180)
                   cluster_said(c, "Run the command again"));
     EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "3", "--accept-loss") == 0 &&
                   cluster_said(c, "1 stream has too few"));
-    EXPECT(c, CLUSTER_CTL(c, 0, "node", "drain", "2") == UNAVAILABLE &&
-                  cluster_said(c, "has replaced it"));
+    EXPECT(c,
+           CLUSTER_CTL(c, 0, "node", "drain", "2") == UNAVAILABLE &&
+               cluster_said(c, "has replaced it")); /* CAUSE_MAJORITY_NEEDED, CAUSE_NOT_REPLACED */
     cluster_resume(c, 3, "logd-0");
 }
 

@@ -140,6 +140,7 @@ TEST_WITHIN(the_source_of_a_move_is_named_and_cannot_be_removed_while_it_is_down
                         cluster_said(&cluster, "only replica on node 3 (no answer)")),
                        LONG));
     ck_assert_int_ne(cluster_shell(&cluster, 0, "$A node remove 3 --yes 3 --timeout 20s"), 0);
+    /* CAUSE_REPLICAS_NEEDED */
     ck_assert(cluster_said(&cluster, "streams need their replicas on node 3: default/s"));
     RUN(&cluster, 0,
         "until $A --timeout 11s stream info s 2>&1 | grep 'when its move has ended'; do :; done");

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
 
 #include "tests/unit/client/fake.h"
@@ -62,6 +63,7 @@ TEST(a_token_is_not_sent_unencrypted_to_another_machine)
     struct rg_client *client = NULL;
     ck_assert_int_eq(rg_connect("railgun://secret@192.0.2.1:7470", NULL, &client), ERR_AUTH_FAILED);
     ck_assert_ptr_nonnull(strstr(rg_last_error(NULL), "ca="));
+    ck_assert(cause_is(CAUSE_UNENCRYPTED, span_of(rg_last_error(NULL))));
     ck_assert_ptr_null(strstr(rg_last_error(NULL), "secret"));
 }
 

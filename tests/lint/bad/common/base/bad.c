@@ -6,7 +6,8 @@ int bad(char *out, const char *in)
 {
   int *p = 0;
   strcpy(out, in);
-  if (out[0])
+  const char *detail = in;
+  if (strstr(detail, "words"))
       return *p;
   return 0; 
 }
