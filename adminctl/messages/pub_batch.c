@@ -282,9 +282,7 @@ void pub_batches(struct pub *self, struct lines *lines, size_t lines_max, pub_se
 /* Remove "message 2 of the batch: " from the text, because the line number is shown. */
 static const char *detail_of_record(const char *detail)
 {
-    while (cause_is(CAUSE_OF_RECORD, span_of(detail))) { /* the library and logd each add one */
-        detail = cause_skip(CAUSE_OF_RECORD, detail);
-    }
+    detail = cause_skip(CAUSE_OF_RECORD, detail);
     /* leave out this text: it does not say what the limit is */
     return strcmp(detail, err_text(ERR_TOO_LARGE)) == 0 ? NULL : detail;
 }

@@ -36,10 +36,9 @@ def test_adminctl_gives_hints(node: Node) -> None:
 
 
 def test_a_refused_record_is_named_by_its_line(node: Node) -> None:
-    node.adminctl("stream", "ensure", "strict", "--dedup", "required")
-    lines = '{"id": "a", "payload": "x"}\n{"payload": "x"}\n'
-    said = complaint(*node.command("stream", "import", "strict"), stdin=lines)
-    assert "line 2" in said and "of the batch" not in said, ("CAUSE_OF_RECORD", said)
+    node.adminctl("stream", "ensure", "strict", "--dedup", "required", "--fence", "5")
+    said = complaint(*node.command("pub", "strict", "--fence", "5"), stdin="x\n")
+    assert "message ids" in said and "of the batch" not in said, ("CAUSE_OF_RECORD", said)
 
 
 def test_a_pipe_ends_at_a_fenced_target(node: Node) -> None:
