@@ -69,7 +69,7 @@ static void nack_handle(struct groups *self, struct member *member, const struct
                               .is_unseen = said->unseen,
                               .has_delay = said->has_delay_ms,
                               .delay_ms = said->delay_ms};
-    if (!is_request || member->share.is_jetstream) {
+    if (!is_request || member_has_rule(member, RULE_SHORTENS_DELAYS)) {
         /* this nack cannot be refused: use at most the longest delay */
         nack.delay_ms =
             min_u64(nack.delay_ms, group_replicated(member->hosted->group)->limits.delay_ms_max);
@@ -78,7 +78,7 @@ static void nack_handle(struct groups *self, struct member *member, const struct
     group_blame(member->hosted->group, said->reason, span_of(member->name));
     if (said->reject) {
         reject_range(self, member, range, is_request);
-    } else if (member->share.is_jetstream && said->no_count) { /* the gateway may only guess */
+    } else if (said->no_count && member_has_rule(member, RULE_MAY_GUESS_HELD)) {
         for (struct range held; held_next(member, &range.first, range.last, &held);) {
             nack_range(self, member, &nack, held);
         }
@@ -212,7 +212,7 @@ void member_handle_ack(struct member *member, struct bus_message *message)
     groups_tick(self, member->hosted);
     ack_results_reset(&self->results);
     ack_walk(self, member, &ack, message->is_request);
-    if (member->share.is_jetstream) {
+    if (member_has_rule(member, RULE_NUMBERS_DELIVERIES)) {
         counts_take(member, &ack);
     }
     group_blame(member->hosted->group, (struct span){0}, (struct span){0});

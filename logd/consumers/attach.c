@@ -105,11 +105,12 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     member->counts_remaining = attach->ask.counts_remaining;
     member->share.is_jetstream = attach->ask.has_strict_deadlines ? attach->ask.strict_deadlines
                                                                   : attach->ask.counts_remaining;
-    if (member->share.is_jetstream) { /* max_in_flight keeps the order during delays */
+    if (member_has_rule(member, RULE_DELAYED_ARE_IN_FLIGHT)) {
         group_count_delayed(hosted->group);
-        if (logd_has_level(logd, CLUSTER_LEVEL_FIVE)) {
-            group_begin_counting(hosted->group);
-        }
+    }
+    if (member_has_rule(member, RULE_NUMBERS_DELIVERIES) &&
+        logd_has_level(logd, CLUSTER_LEVEL_FIVE)) {
+        group_begin_counting(hosted->group);
     }
     group_member_set_standing(hosted->group, &member->share, attach->ask.priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));

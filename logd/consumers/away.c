@@ -203,8 +203,8 @@ static void absence_end(struct member *member)
 
 void away_begin(struct member *member)
 {
-    /* By JetStream's rules, the messages of a member that has left wait for their deadline. */
-    if (member->token == 0 || member->share.is_jetstream || ranges_total(member->share.held) == 0) {
+    if (member->token == 0 || member_has_rule(member, RULE_KEEPS_DEADLINES) ||
+        ranges_total(member->share.held) == 0) {
         member_destroy(&member, false);
         return;
     }
@@ -347,8 +347,9 @@ static bool may_go_on(const struct member *member, const struct comeback_view *c
     if (!state->limits.is_exclusive) {
         return true;
     }
-    /* A push that has missed an event would take a loss for the work of its filter. */
-    bool may_miss_loss = state->limits.is_push && state->filter != NULL && state->gap_records != 0;
+    /* A member that has missed an event would take a loss for the work of its filter. */
+    bool may_miss_loss = member_has_rule(member, RULE_EXPLAINS_GAPS) && state->filter != NULL &&
+                         state->gap_records != 0;
     return comeback->epoch == member->share.standing.epoch && !may_miss_loss &&
            (comeback->held.count != 0 || comeback->has_reports);
 }

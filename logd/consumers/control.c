@@ -72,8 +72,8 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
 static void control_empty_note(struct hosted *hosted)
 {
     LOCAL_BUF(note);
-    const struct group_state *state = group_replicated(hosted->group);
-    if (group_note(hosted->group).size != 0 && !state->limits.is_push) {
+    if (group_note(hosted->group).size != 0 &&
+        !group_has_rule(hosted->group, NULL, RULE_NOTE_IS_REPORT)) {
         pb_append_bytes(&note, GROUP_NOTE__TEXT, span_of(""));
         groups_keep(hosted->groups, 0, &note);
         group_set_note(hosted->group, buf_span(&note));
@@ -144,8 +144,8 @@ static bool control_resume(struct groups *self, struct hosted *hosted,
                            const struct control *control)
 {
     struct group_numbers numbers = group_numbers(hosted->group);
-    /* A push ends its back-off. Without a delay, this would repeat an open request. */
-    if (group_replicated(hosted->group)->limits.is_push && numbers.delayed != 0) {
+    /* Without a delay, this would repeat an open request. */
+    if (group_has_rule(hosted->group, NULL, RULE_RESUME_ENDS_DELAYS) && numbers.delayed != 0) {
         (void) group_release_range(hosted->group, 0, 1, GROUP_OFFSET_MAX);
     }
     if (control->ask.accept_loss) {

@@ -110,7 +110,7 @@ static struct deadletter_origin origin_of(const struct groups *groups, struct ho
         .stream = stream_name(groups->stream),
         .group = span_of(group_replicated(hosted->group)->name),
         .stream_id = span_of(room->id),
-        .is_share = group_replicated(hosted->group)->limits.is_share,
+        .has_kafka_headers = group_replicated(hosted->group)->limits.is_share,
         .stream_spec = entry_config_view(buf_span(&groups->stream->config)).spec,
         .group_spec = buf_span(&group_replicated(hosted->group)->spec),
     };
@@ -496,9 +496,8 @@ uint64_t deadletter_move(struct groups *groups, struct hosted *hosted, uint64_t 
         return now_ms + RETRY_MS_MIN; /* the dead-letter stream may be deleted by now */
     }
     struct forward_target dlq = dlq_find(groups, hosted);
-    /* A share group may use an ordinary topic. After a crash, that may get a copy twice. */
-    bool is_share = group_replicated(hosted->group)->limits.is_share;
-    if (is_share ? !dlq_exists(&dlq) || dlq.here == groups->stream : !dlq_has_ids(&dlq)) {
+    bool needs_no_ids = group_has_rule(hosted->group, NULL, RULE_DLQ_NEEDS_NO_IDS);
+    if (needs_no_ids ? !dlq_exists(&dlq) || dlq.here == groups->stream : !dlq_has_ids(&dlq)) {
         move_failed(groups, hosted, dlq_exists(&dlq) ? ERR_BAD_CONFIG : ERR_NOT_FOUND);
     } else if (!move_begin(groups, hosted, dlq)) {
         return UINT64_MAX;

@@ -44,7 +44,7 @@ struct deadletter_origin {
     struct span stream; /* name of the stream */
     struct span group;
     struct span stream_id;   /* the stream's ID as text */
-    bool is_share;           /* copies also get Kafka's headers */
+    bool has_kafka_headers;  /* the copies have them beside ours */
     struct span stream_spec; /* these two may note the names that Kafka clients use */
     struct span group_spec;
 };

@@ -121,7 +121,7 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     struct span value;
     while (batch_header_next(&rest, &name, &value) == 1) {
         if (!is_ours(name) &&
-            !(origin->is_share && span_begins_with(name, span_of(KAFKA_PREFIX)))) {
+            !(origin->has_kafka_headers && span_begins_with(name, span_of(KAFKA_PREFIX)))) {
             batch_header_append(&headers, name, value);
         }
     }
@@ -134,7 +134,7 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     put_number(&headers, "rg-dlq-attempts", letters->attempts);
     put_text(&headers, "rg-dlq-last-error", span_or_empty(letters->error));
     put_text(&headers, "rg-dlq-consumer", span_or_empty(letters->consumer));
-    if (origin->is_share) {
+    if (origin->has_kafka_headers) {
         put_for_kafka(&headers, origin, letters, offset);
     }
     read.replaces = read.has_ttl_ms = false; /* these are about the table that it comes from */

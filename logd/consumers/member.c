@@ -83,6 +83,11 @@ void member_link(struct member *self, struct bus_link *link, uint64_t consumer, 
     INVARIANT(hash_put(all->by_key, key_span(&self->key), self) == NULL);
 }
 
+bool member_has_rule(const struct member *self, enum group_rule rule)
+{
+    return group_has_rule(self->hosted->group, &self->share, rule);
+}
+
 static void member_leave(struct member *self, bool is_lost)
 {
     struct hosted *hosted = self->hosted;
@@ -90,7 +95,8 @@ static void member_leave(struct member *self, bool is_lost)
     away_forget(self);
     self->hosted = NULL;
     groups_tick(self->groups, hosted);
-    if (self->share.is_jetstream && ranges_total(self->share.held) != 0) {
+    if (group_has_rule(hosted->group, &self->share, RULE_KEEPS_DEADLINES) &&
+        ranges_total(self->share.held) != 0) {
         hosted->freeze.left_until_ms =
             groups_now_ms(self->groups) + group_replicated(hosted->group)->limits.ack_wait_ms;
     }

@@ -98,4 +98,7 @@ static inline int member_tell(const struct member *self, uint16_t type, struct s
     return bus_event(self->link, &out);
 }
 
+/* It must still be in its group. */
+bool member_has_rule(const struct member *self, enum group_rule rule);
+
 #endif

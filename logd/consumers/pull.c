@@ -56,7 +56,7 @@ void groups_append_remaining(struct groups *self, const struct group_page *page,
                          groups_count_ahead(self, hosted, at) +
                              group_unseen_from(hosted->group, next));
     }
-    if (member->share.is_jetstream) {
+    if (member_has_rule(member, RULE_NUMBERS_DELIVERIES)) {
         VIEW_WRITE(&self->meta, deliver, .sequence = group_next_sequence(hosted->group));
         hosted->delivered_us = stream_wall_us(self->stream);
     }
@@ -89,7 +89,8 @@ uint64_t groups_hand_spent(struct groups *self, struct hosted *hosted)
     }
     MEMBER_EACH (hosted->group, share) {
         /* an event that had to wait behind others might be joined with them */
-        while (share->is_jetstream && member_of(share)->link != NULL && !share->is_blocked) {
+        while (group_has_rule(hosted->group, share, RULE_TAKES_SPENT) &&
+               member_of(share)->link != NULL && !share->is_blocked) {
             if (left == 0 || !group_hand_spent(hosted->group, share, left, &spent)) {
                 return left == 0 ? groups_now_ms(self) + SPENT_TURN_MS : UINT64_MAX;
             }

@@ -134,7 +134,7 @@ void group_give_back(struct group *self, struct group_member *member, uint64_t f
 void group_take_back(struct group *self, struct group_member *member, uint64_t first, uint64_t last,
                      uint64_t avoid)
 {
-    if (self->state.limits.is_push) {
+    if (group_has_rule(self, member, RULE_UNDOES_ATTEMPTS)) {
         group_count_try(self, first, last, -1, 0);
     }
     group_give_back(self, member, first, last, false, avoid);
@@ -234,7 +234,8 @@ static void group_do(struct group *self, struct group_member *member, const stru
         }
         break;
     case GROUP_REJECT:
-        if (!self->state.limits.dlq.is_on && !self->state.limits.is_share) {
+        if (!self->state.limits.dlq.is_on &&
+            !group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ)) {
             ack_results_add(results, first, last, ERR_BAD_CONFIG);
             break;
         }

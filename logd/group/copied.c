@@ -5,6 +5,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
 #include "logd/group/patch.h"
+#include "logd/group/rules.h"
 
 /* The log group of a dead-letter stream that this cluster lacks. No stream has it. */
 #define DLQ_MISSING (UINT64_MAX / 2)
@@ -36,7 +37,8 @@ static void translate_note(struct group_state *self, uint64_t ahead_us)
 {
     struct group_note_view note = group_note_view(buf_span(&self->note));
     struct buf bytes = {0};
-    if (self->limits.is_push) { /* the receiver's position may lie beyond the copy's end */
+    if ((group_rules(&self->limits, NULL) & RULE_NOTE_IS_REPORT) != 0) {
+        /* the receiver's position may lie beyond the copy's end */
         VIEW_WRITE(&bytes, group_note, WITH_MESSAGE(push, push_report, .foreign = true),
                    .accepted_gap = note.accepted_gap);
     } else {

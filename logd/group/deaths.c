@@ -86,8 +86,8 @@ static void die_alike(struct group *self, uint64_t first, uint64_t last, uint32_
 void deaths_die(struct group *self, uint64_t first, uint64_t last, uint32_t reason)
 {
     const struct group_limits *limits = &self->state.limits;
-    if (limits->is_share && !limits->dlq.is_on && !self->deaths.expects_stream &&
-        reason != RAILGUN__DEAD__REASON__NONE) {
+    if (group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ) && !limits->dlq.is_on &&
+        !self->deaths.expects_stream && reason != RAILGUN__DEAD__REASON__NONE) {
         self->deaths.discarded += range_length(first, last);
         group_count_as_acked(self, first, last);
         group_head_moved(self);
@@ -126,7 +126,8 @@ uint64_t deaths_part(const struct group *self, uint64_t first, uint64_t last, ui
 {
     const struct group_dlq_limits *limits = &self->state.limits.dlq;
     *ret_dies = false;
-    if (!(limits->is_on || self->state.limits.is_share) || limits->max_failed == 0) {
+    if (!(limits->is_on || group_has_rule(self, NULL, RULE_DISCARDS_WITHOUT_DLQ)) ||
+        limits->max_failed == 0) {
         return last;
     }
     uint64_t until;

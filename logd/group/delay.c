@@ -43,7 +43,7 @@ void group_do_nack(struct group *self, struct group_member *member, const struct
                    uint64_t first, uint64_t last)
 {
     uint64_t at = first;
-    if (nack->is_unseen && self->state.limits.is_push) {
+    if (nack->is_unseen && group_has_rule(self, member, RULE_UNDOES_ATTEMPTS)) {
         group_count_try(self, first, last, -1, 0);
     }
     while (at <= last) {

@@ -445,11 +445,9 @@ bool group_page_fits(struct group *self, const struct group_page *page, uint32_t
 {
     struct group_member *member = page->member;
     INVARIANT(count > 0 && count <= page->records_max);
-    /* A member of a share group may renew its locks for ever. A JetStream client must be told that
-     * the record is too large. */
     if (bytes <= (uint64_t) member->credit_bytes ||
-        (count == 1 && (ranges_total(member->held) == 0 || self->state.limits.is_share ||
-                        member->is_jetstream))) {
+        (count == 1 && (ranges_total(member->held) == 0 ||
+                        group_has_rule(self, member, RULE_MAY_EXCEED_CREDIT)))) {
         return true;
     }
     member->need_bytes = bytes;

@@ -45,6 +45,7 @@
 #include "logd/group/deaths.h"
 #include "logd/group/exclusive.h"
 #include "logd/group/dues.h"
+#include "logd/group/rules.h"
 #include "logd/group/state.h"
 #include "logd/group/suspects.h"
 
@@ -73,7 +74,7 @@ struct group_member {
      * which could free a key too early. */
     bool is_stale;
     bool is_transactional;          /* its acks are never cumulative; the caller sets this */
-    bool is_jetstream;              /* it follows JetStream's rules; the caller sets this */
+    bool is_jetstream;              /* chooses its rules (rules.h); the caller sets this */
     bool tells_busy;                /* see group_set_busy; the caller sets this */
     bool is_busy;                   /* its program asks for no messages */
     struct group_standing standing; /* the member's role in an exclusive group */

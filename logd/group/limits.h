@@ -26,10 +26,8 @@ enum group_on_crash { GROUP_CRASH_ISOLATE, GROUP_CRASH_COUNT, GROUP_CRASH_IGNORE
 struct group_limits {
     bool is_exclusive;
     bool is_relaxed; /* exclusive groups: ORDER_RELAXED */
-    bool is_push;
     bool is_keyed;
-    /* Kafka's rules: each delivery that ends without an acknowledgement has failed. Without a
-     * dead-letter stream, a message is discarded instead of becoming a dead letter. */
+    bool is_push; /* these two choose its rules (rules.h) */
     bool is_share;
     bool has_gaps; /* it is keyed or has a filter: deliveries have `skips` */
     uint64_t in_flight_max;

@@ -48,7 +48,8 @@ enum group_reopened group_reopen(struct group *self, struct ranges *offsets)
     const struct dead_list *dying = &self->state.dead.dying;
     struct range run;
     group_start(self);
-    if (self->state.limits.is_push && ranges_lowest(offsets, &run) && run.first < self->cursor) {
+    if (group_has_rule(self, NULL, RULE_EXPLAINS_GAPS) && ranges_lowest(offsets, &run) &&
+        run.first < self->cursor) {
         ranges_set(offsets, run.first, self->cursor - 1, 0); /* its receiver must see no gaps */
     }
     remove_letters(offsets, dying);

@@ -62,7 +62,7 @@ static void search_again(struct group *self)
 
 void suspects_expire(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
 {
-    if (member->is_jetstream || self->state.limits.is_push || self->state.limits.is_share) {
+    if (group_has_rule(self, member, RULE_DEADLINE_IS_FAILURE)) {
         group_give_back(self, member, first, last, true, member->number);
     } else if (is_excused(self, member)) {
         group_take_back(self, member, first, last, member->number);
@@ -72,13 +72,13 @@ void suspects_expire(struct group *self, struct group_member *member, uint64_t f
     }
 }
 
-/* --- JetStream's rules --- */
+/* --- deadlines that outlast their member --- */
 
 /* Late acknowledgements need a shared group (claim.c). */
 static bool keeps_deadlines(const struct group *self, const struct group_member *member)
 {
-    return member->is_jetstream && self->state.limits.ack_wait_ms != 0 && self->keys == NULL &&
-           !self->exclusive.is_on;
+    return group_has_rule(self, member, RULE_KEEPS_DEADLINES) &&
+           self->state.limits.ack_wait_ms != 0 && self->keys == NULL && !self->exclusive.is_on;
 }
 
 /* The failure is counted now, because only counters and delays are replicated. An acknowledgement
@@ -109,13 +109,12 @@ void group_keep_deadlines(struct group *self, uint64_t held_ms)
 void suspects_leave(struct group *self, struct group_member *member, bool is_lost)
 {
     struct range held;
-    /* The end of a pushd says nothing about the records that it held. */
-    is_lost = is_lost && !self->state.limits.is_push;
+    is_lost = is_lost && !group_has_rule(self, member, RULE_LOSS_IS_EXCUSED);
     if (keeps_deadlines(self, member)) {
         delay_until_deadline(self, member, 0);
     }
-    /* A share group has no suspects: all that a lost member held has failed. */
-    while (self->state.limits.is_share && is_lost && ranges_lowest(member->held, &held)) {
+    while (group_has_rule(self, member, RULE_LOSS_IS_FAILURE) && is_lost &&
+           ranges_lowest(member->held, &held)) {
         group_give_back(self, member, held.first, held.last, true, 0);
     }
     if (is_lost && !is_excused(self, member) && ranges_count(member->held) != 0) {

@@ -26,8 +26,7 @@
  * empty. Several leases may belong to one process, so their messages get their last attempts one
  * after another.
  *
- * Members that follow JetStream's rules are different: each delivery counts, and their messages
- * wait for the deadline even when the member is gone. */
+ * Some rules of rules.h decide without suspects. */
 #ifndef LOGD_GROUP_SUSPECTS_H
 #define LOGD_GROUP_SUSPECTS_H
 
@@ -110,7 +109,7 @@ uint32_t group_page_isolate_ms(const struct group *self, const struct group_page
 void group_set_busy(struct group *self, struct group_member *member, bool is_busy,
                     uint64_t at_work);
 void group_set_in_handler(struct group *self, struct group_member *member, bool is_in_handler);
-/* The leader will change: delay what members with JetStream's rules have held for `held_ms`. */
+/* The leader will change: delay what members that keep deadlines have held for `held_ms`. */
 void group_keep_deadlines(struct group *self, uint64_t held_ms);
 uint64_t group_suspect_count(const struct group *self);
 

@@ -1,6 +1,8 @@
 #include "tests/unit/logd/group/model.h"
 
+#include "common/gateways/kafka_share.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/client.view.h"
 
 const uint64_t model_backoff[BACKOFF_STEPS] = {5, 20, 100};
 
@@ -24,10 +26,20 @@ struct group_state model_state(const struct model *model)
     spec.backoff_ms = steps;
     uint8_t bytes[128];
     size_t size = railgun__group_spec__pack(&spec, bytes);
+    LOCAL_BUF(all);
+    buf_append(&all, span_make(bytes, size));
+    if (model->kinds.is_push) {
+        VIEW_WRITE(&all, group_spec, WITH_MESSAGE(push, push_spec, .url = span_of("http://a")));
+    } else if (model->kinds.is_share) {
+        VIEW_WRITE(&all, group_spec, .gateway = span_of(KAFKA_GROUP_TYPE "=share"),
+                   WITH_MESSAGE(dlq, dlq_spec, WITH(max_failed, 0)));
+    } else if (model->kinds.natives != 0) { /* this model has no suspects */
+        VIEW_WRITE(&all, group_spec, .on_crash = GROUP_CRASH_IGNORE);
+    }
     struct group_state state;
     group_state_init(&state, GROUP_ID);
     group_state_seek(&state, model->floor_first);
-    AGREE_EQ(group_state_configure(&state, span_of("g"), span_make(bytes, size)), 0);
+    AGREE_EQ(group_state_configure(&state, span_of("g"), buf_span(&all)), 0);
     return state;
 }
 

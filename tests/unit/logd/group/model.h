@@ -31,6 +31,7 @@ struct offset {
     uint64_t since;  /* HELD: the time of the delivery */
     struct group_tries tries;
     bool durable; /* acknowledged in the replicated state */
+    bool has_durable_tries;
     struct group_tries durable_tries;
     /* until when the message is delayed in the replicated state; 0: not delayed */
     uint64_t durable_due;
@@ -50,7 +51,15 @@ struct proposed {
     uint32_t paused;
 };
 
+/* Which rows of logd/group/rules.c meet. The model knows by itself what they mean. */
+struct kinds {
+    bool is_push;
+    bool is_share;
+    unsigned natives; /* so many members; the others are JetStream's */
+};
+
 struct model {
+    struct kinds kinds;
     struct prng prng;
     struct group *group;
     struct group_member members[MEMBERS];

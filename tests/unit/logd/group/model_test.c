@@ -1,6 +1,6 @@
 /* A group compared with a simple model that stores the state of each offset, after each of many
  * random events: members, deliveries, acknowledgements, entries, crashes. A failure prints the
- * seed. The members follow JetStream's rules; suspects_test.c has the model for the others. */
+ * seed. It runs each row of rules.c, but suspects have their model in crashes_test.c. */
 #include "tests/unit/logd/group/model.h"
 
 #include <stdio.h>
@@ -49,6 +49,16 @@ static void give_back(struct model *model, uint64_t i, bool failed, uint64_t avo
     }
 }
 
+/* For a push, such a delivery was no attempt. */
+static void take_back(struct model *model, uint64_t i, uint64_t avoid)
+{
+    give_back(model, i, false, avoid);
+    if (model->kinds.is_push) {
+        model->offsets[i].tries.attempt--;
+        model->tries_new[i] = true;
+    }
+}
+
 /* Make due messages ready. */
 static void ripen(struct model *model)
 {
@@ -72,7 +82,7 @@ static void step_join(struct model *model, unsigned member)
             }
         }
         group_join(model->group, &model->members[member], ++model->number_last);
-        model->members[member].is_jetstream = true;
+        model->members[member].is_jetstream = member >= model->kinds.natives;
         model->here[member] = true;
         group_tick(model->group, model->real_ms, model->now_ms);
         ripen(model);
@@ -85,15 +95,21 @@ static void step_leave(struct model *model, unsigned member)
     if (!model->here[member]) {
         return;
     }
-    group_leave(model->group, &model->members[member], wait != 0 && below(model, 2) == 0);
+    bool keeps_deadlines = wait != 0 && model->members[member].is_jetstream;
+    bool is_lost = (keeps_deadlines || model->kinds.natives != 0) && below(model, 2) == 0;
+    group_leave(model->group, &model->members[member], is_lost);
     model->here[member] = false;
     for (uint64_t i = 1; i <= OFFSETS; i++) {
         struct offset *offset = &model->offsets[i];
         if (offset->where != HELD || offset->member != member) {
             continue;
         }
-        give_back(model, i, wait != 0, 0);
-        if (wait != 0) {
+        if (keeps_deadlines || (is_lost && model->kinds.is_share)) {
+            give_back(model, i, true, 0);
+        } else {
+            take_back(model, i, 0);
+        }
+        if (keeps_deadlines) {
             offset->where = DELAYED;
             offset->due += offset->since + wait - model->now_ms;
             model->delayed_new[i] = true;
@@ -225,7 +241,7 @@ static void step_deliver(struct model *model)
     uint64_t held = model_held(model, index, false);
     int64_t credit = page.member->credit_bytes;
     /* JetStream's gateway needs a record that is too large, to end the pull with a status. */
-    bool takes_one = held == 0 || page.member->is_jetstream;
+    bool takes_one = held == 0 || page.member->is_jetstream || model->kinds.is_share;
     bool fits = bytes <= (uint64_t) credit || (takes_one && count == 1);
     AGREE_EQ(group_page_fits(model->group, &page, count, bytes), fits);
     if (!fits) {
@@ -270,7 +286,7 @@ static int expected_error(const struct model *model, unsigned member, uint64_t i
 static void do_offset(struct model *model, unsigned member, enum group_verb verb, uint64_t i)
 {
     struct offset *offset = &model->offsets[i];
-    if (verb == GROUP_ACK) {
+    if (verb == GROUP_ACK || (verb == GROUP_REJECT && model->kinds.is_share)) {
         offset->where = ACKED;
         offset->tries = (struct group_tries){0};
         model->acked_new[i] = true;
@@ -317,7 +333,8 @@ static void step_handle(struct model *model, unsigned member, enum group_verb ve
     }
     for (uint64_t i = first; i <= last; i++) {
         int error = expected_error(model, member, i);
-        errors[i] = error == 0 && verb == GROUP_REJECT ? ERR_BAD_CONFIG : error;
+        bool is_refused = verb == GROUP_REJECT && !model->kinds.is_share;
+        errors[i] = error == 0 && is_refused ? ERR_BAD_CONFIG : error;
         if (error == 0 && verb == GROUP_DELAY) {
             do_nack(model, member, &nack, i);
         } else if (error == 0) {
@@ -376,7 +393,8 @@ static void step_tick(struct model *model)
             AGREE(wait != 0 && model->offsets[i].where == HELD);
             AGREE(model->offsets[i].member == member);
             AGREE(model->offsets[i].since + wait <= model->now_ms);
-            give_back(model, i, true, model->members[member].number);
+            give_back(model, i, expired.member->is_jetstream || model->kinds.is_share,
+                      expired.member->number);
         }
     }
     for (uint64_t i = 1; i <= OFFSETS; i++) {
@@ -410,7 +428,7 @@ static void step_release(struct model *model, unsigned member)
     for (uint64_t i = first; i <= last && i <= OFFSETS; i++) {
         struct offset *offset = &model->offsets[i];
         if (offset->where == HELD && (is_all || offset->member == member)) {
-            give_back(model, i, false, model->members[offset->member].number);
+            take_back(model, i, model->members[offset->member].number);
             released++;
         } else if (offset->where == DELAYED && is_all) {
             give_back(model, i, false, 0);
@@ -521,11 +539,13 @@ static void step_apply(struct model *model)
         struct offset *offset = &model->offsets[i];
         if (entry->seek != 0) {
             offset->durable = i < entry->seek;
+            offset->has_durable_tries = false;
             offset->durable_tries = (struct group_tries){0};
             offset->durable_due = 0;
         }
         offset->durable = offset->durable || entry->acked[i];
         if (entry->tried[i]) {
+            offset->has_durable_tries = true;
             offset->durable_tries = entry->tries[i];
             offset->durable_due = 0;
         }
@@ -550,7 +570,7 @@ static void model_forget(struct model *model)
         bool is_known = !offset->durable && i <= model->durable_delivered;
         offset->where = offset->durable ? ACKED : is_known ? READY : NEW;
         offset->tries = (struct group_tries){.attempt = is_known ? 1 : 0};
-        if (is_known && offset->durable_tries.attempt > 0) {
+        if (is_known && offset->has_durable_tries) {
             offset->tries = offset->durable_tries;
         }
         if (is_known && offset->durable_due != 0) {
@@ -648,10 +668,11 @@ static void step(struct model *model)
     }
 }
 
-static void run(uint64_t seed)
+static void run(uint64_t seed, struct kinds kinds)
 {
     struct model *model = MEM_NEW(struct model);
     prng_init(&model->prng, seed);
+    model->kinds = kinds;
     model->end = 1;
     model->first = 1;
     model->real_ms = 1700000000000 + below(model, 1000);
@@ -665,7 +686,7 @@ static void run(uint64_t seed)
                                           .member_in_flight_max = 1 + below(model, 60),
                                           .holes_max = 1 + below(model, 12),
                                           .delayed_max = 1 + below(model, 30),
-                                          .ack_wait_ms = below(model, 2) * 50};
+                                          .ack_wait_ms = kinds.is_push ? 0 : below(model, 2) * 50};
     model->durable_delivered = model->floor_first;
     struct group_state state = model_state(model);
     model->group = group_new(&state);
@@ -684,6 +705,18 @@ TEST_WITHIN(a_group_agrees_with_a_model_that_knows_each_offset, 60)
     uint64_t seed = test_seed();
     unsigned rounds = test_slowness() > 1 ? 60 : 300;
     for (unsigned i = 0; i < rounds; i++) {
-        run(seed + i);
+        run(seed + i, (struct kinds){0});
+    }
+}
+
+TEST_WITHIN(each_kind_of_group_agrees_with_the_model_with_each_kind_of_member, 60)
+{
+    uint64_t seed = test_seed();
+    unsigned rounds = test_slowness() > 1 ? 12 : 60;
+    for (unsigned i = 0; i < rounds; i++) {
+        unsigned natives = 1 + i % MEMBERS;
+        run(seed + i, (struct kinds){.natives = natives});
+        run(seed + i, (struct kinds){.is_push = true, .natives = natives});
+        run(seed + i, (struct kinds){.is_share = true, .natives = natives});
     }
 }
