@@ -14,6 +14,7 @@
 #include "common/wire/mirror.h"
 #include "common/wire/mirror_problem.h"
 #include "common/wire/scan.h"
+#include "copier/due.h"
 #include "copier/entries.h"
 
 enum {
@@ -131,7 +132,7 @@ static bool is_promoted(const struct source_list *self, const struct list_item_v
 {
     return item->copy_of.size == 0 &&
            span_equal(copy_info_view(item->copy).mirror, self->mirror.name) &&
-           (item->frozen == 0 || !self->mirror.type->is_railgun);
+           (item->frozen == 0 || !self->mirror.type->can_freeze);
 }
 
 /* Without IDs, only a shorter stream is known to be another one. */
@@ -182,7 +183,7 @@ static uint64_t activity_of(const struct source_list *self, const struct round *
 {
     uint64_t states = min_u64(self->mirror.jobs / QUIET_STATE_STREAMS, QUIET_STATES_MAX);
     states = min_u64(states, self->spec->max_lag_ms * 1000 / 2 / STATE_US);
-    return entry->source.activity != 0 || self->mirror.type->is_railgun || states <= 1
+    return entry->source.activity != 0 || self->mirror.type->shows_activity || states <= 1
                ? entry->source.activity
                : round->since_us / (states * STATE_US) + 1;
 }
@@ -205,8 +206,8 @@ static bool entry_is_due(const struct source_list *self, const struct entry *ent
     }
     uint64_t quiet_us = entry_is_quiet(entry) ? (uint64_t) self->mirror.jobs * QUIET_IDLE_US : 0;
     uint64_t idle_us = max_u64(IDLE_US, quiet_pause_us(self, quiet_us, QUIET_IDLE_US_MAX));
-    return (sight->end != 0 && sight->end != copy->next) || copy->attempt.state.end != 0 ||
-           sight->since_us >= copy->sight.since_us + idle_us || fill_needs_state(copy, sight);
+    return (sight->end != 0 && sight->end != copy->next) || copy->attempt.has_state ||
+           sight->since_us >= copy->sight.since_us + idle_us || due_has_state(copy, sight);
 }
 
 /* Does the list show what the stream here does not show yet? A promotion must not miss it. */
@@ -377,7 +378,7 @@ static void round_run(struct source_list *self, struct round *round)
            thread_start_masked(&thread, work, self) == 0) {
         self->threads++;
     }
-    if (round->has_source && round->own.has_name && mirror->type->is_railgun) {
+    if (round->has_source && round->own.has_name && mirror->type->listed != NULL) {
         uint64_t until_us =
             client_now_us() + min_u64(max_u64(ROUND_US, round->streams * STREAM_US), RETRY_US_MAX);
         round->lacks_outcomes =

@@ -4,6 +4,7 @@
 #include <poll.h>
 
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
@@ -107,7 +108,7 @@ static int do_job(struct copy *self)
         /* A split ends with the source's stream. */
         return copy_tell(self, (struct copy_view){WITH(source_end, 0), WITH(warning, span_of(""))});
     }
-    if (job == JOB_WATCH && !self->mirror->type->is_railgun) {
+    if (job == JOB_WATCH && !self->mirror->type->can_take_over) {
         return watch_turn(self);
     }
     int result = attempt_begin(self);
@@ -129,17 +130,34 @@ static int do_job(struct copy *self)
     return result;
 }
 
-void copy_turn(struct copy *self)
+/* What holds between two turns. */
+static void copy_invariant(const struct copy *self)
 {
-    buf_reset(&self->why);
-    self->has_diverged = false;
-    int result = do_job(self);
+    const struct attempt *attempt = &self->attempt;
+    INVARIANT(attempt->has_state == (attempt->state.end != 0));
+    if (self->failures != 0) { /* nothing that was read outlives an error */
+        INVARIANT(attempt->reader == NULL);
+    }
+    if (attempt->has_agreed) {
+        INVARIANT(attempt->reader != NULL);
+    }
+    if (attempt->has_state || attempt->has_sample || attempt->may_rest || self->is_behind) {
+        INVARIANT(attempt->has_agreed);
+    }
+    if (attempt->has_state) {
+        INVARIANT(attempt->state_failing_s == 0);
+        INVARIANT(!attempt->may_rest);
+    }
+    if (attempt->has_sample) {
+        INVARIANT(attempt->sampler != NULL);
+    }
+}
+
+static void turn_failed(struct copy *self, int result)
+{
     bool is_orphaned = self->sight.is_unlisted && self->why.size != 0 && /* the source says so */
                        (result == ERR_NOT_FOUND || result == ERR_STREAM_DELETED);
-    self->failures = result != 0 ? self->failures + 1 : 0;
-    if (site_explain(result, "at this site", &self->why) == 0) {
-        return;
-    }
+    (void) site_explain(result, "at this site", &self->why); /* returns `result` */
     if (is_orphaned) {
         buf_set(&self->why,
                 span_of("the source no longer has it. If that is intended, delete the copy"));
@@ -156,6 +174,18 @@ void copy_turn(struct copy *self)
                                             .orphaned = is_orphaned,
                                             .diverged = self->has_diverged});
     }
+}
+
+void copy_turn(struct copy *self)
+{
+    buf_reset(&self->why);
+    self->has_diverged = false;
+    int result = do_job(self);
+    self->failures = result != 0 ? self->failures + 1 : 0;
+    if (result != 0) {
+        turn_failed(self, result);
+    }
+    copy_invariant(self);
 }
 
 struct span copy_problem(struct buf *why)

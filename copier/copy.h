@@ -53,14 +53,16 @@ struct attempt {
     struct reader *reader;
     uint64_t connection;
     struct source_info info; /* after the last page */
-    uint64_t agreed_us;      /* when the histories were compared on this connection, or 0 */
+    bool has_agreed;         /* the histories were found equal on this connection, */
+    uint64_t agreed_us;      /* last at this time */
     uint64_t compared;       /* hash of what the source showed at the last search for an anchor */
     bool is_passed;          /* the source has removed records that the copy lacks */
     uint64_t settings;       /* hash of those that the copy has */
     uint64_t first;          /* the first offset that the copy was told */
 
-    struct source_state state; /* waits for its records, unless its end is 0 */
-    struct sight state_sight;  /* before it was read */
+    bool has_state; /* it was read, and is not stored yet: see enum fill_phase */
+    struct source_state state;
+    struct sight state_sight; /* before it was read */
     uint64_t state_due_us;
     bool may_rest; /* the copy has all of the last state, and only activity calls for another */
     unsigned state_failing_s; /* each failure in a row adds its duration, at least a second */
@@ -80,7 +82,8 @@ struct attempt {
     struct sight goal;   /* the copy was complete then, once it reaches that end */
     uint64_t verify_end; /* the copy's end when `sampler` was opened */
     struct reader *sampler;
-    struct page sample; /* records that wait to be verified, unless `from` is 0 */
+    bool has_sample; /* these records are verified when the next state is stored */
+    struct page sample;
 };
 
 struct copy {
@@ -147,8 +150,11 @@ void attempt_close_reader(const struct copy *self, struct reader **reader);
 /* --- fill.c: JOB_FILL --- */
 
 int fill_turn(struct copy *self);
-/* Would a turn with this sight read a state? */
-bool fill_needs_state(const struct copy *self, const struct sight *sight);
+
+/* --- progress.c --- */
+
+/* Tell logd when the copy was last complete, and what hinders it. */
+int progress_report(struct copy *self, bool has_compared);
 
 /* --- put.c: stores in the copy what fill.c has read and checked --- */
 

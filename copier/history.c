@@ -52,9 +52,8 @@ static int check_anchor(struct copy *self, const struct page *anchor, bool has_n
     LOCAL_PAGE(ours, page_offset(anchor, 0));
     int result =
         history_read_copy(self, (struct read_view){.max_records = 1}, ours.from + 1, &ours);
-    /* A compacted Railgun stream may remove a record before those that it has displaced. */
     bool may_lack = ours.from <= self->info.skipped ||
-                    (self->mirror->type->is_railgun && settings_are_keyed(self));
+                    (self->mirror->type->compacts_out_of_order && settings_are_keyed(self));
     bool is_same = ours.count != 0 ? page_has_same(anchor, 0, &ours, 0) : may_lack;
     if (has_new_id) {
         is_same &= span_equal(buf_span(&anchor->records), buf_span(&ours.records));
@@ -96,37 +95,38 @@ int history_check(struct copy *self, const struct page *page)
 {
     struct attempt *attempt = &self->attempt;
     const struct source_info *info = &attempt->info;
-    bool is_railgun = self->mirror->type->is_railgun;
+    const struct source_type *type = self->mirror->type;
     uint64_t now_us = max_u64(self->sight.stamp_us, self->info.now_us);
-    bool is_kafka = self->mirror->type->is_kafka;
-    if (is_kafka && !page->has_level_5) { /* a copier of 0.3.0 would miss the ID, and stop */
+    if (type->id_needs_level_5 && !page->has_level_5) {
         buf_reset(&attempt->info.id);
     }
     attempt->is_passed = self->next > 1 && info->first > self->next;
     struct span id = info->id.size != 0 ? self->info.source_id : span_of("");
     bool has_new_id = id.size != 0 && !span_equal(id, buf_span(&info->id));
-    if (has_new_id && (is_railgun || is_kafka || info->end < self->next)) {
+    if (has_new_id && (type->id_is_stable || info->end < self->next)) {
         return diverge(self, REPLACED);
     }
     if (info->end < self->next) {
         return diverge(self, "the source is shorter than the copy");
     }
-    if (!is_railgun && info->end < page->next) { /* else it would seem shorter next time */
+    if (!type->id_proves_history &&
+        info->end < page->next) { /* else it would seem shorter next time */
         buf_append_text(&self->why, "a former leader has answered at the source");
         return ERR_AGAIN;
     }
     /* On the way back, a Railgun source is known by its fork before the copy has noted its ID. */
-    if (attempt->is_passed && !is_railgun && id.size == 0 &&
+    if (attempt->is_passed && !type->id_proves_history && id.size == 0 &&
         now_us > self->info.agreed_us + PASSED_US_MAX) {
         return diverge(self, "the source has no record of the copy any more, so it may be new");
     }
-    if (is_railgun && attempt->agreed_us != 0) {
+    if (type->id_proves_history && attempt->has_agreed) {
         return 0;
     }
     if (is_as_compared(self, page)) {
         if (has_new_id) { /* an anchor has overruled it */
             buf_set(&attempt->info.id, id);
         }
+        attempt->has_agreed = true;
         attempt->agreed_us = client_now_us();
         return 0;
     }
@@ -142,11 +142,12 @@ int history_check(struct copy *self, const struct page *page)
     } else if (result == 0 && page->next > page->from) {
         result = check_page(self, page);
     }
-    if (is_railgun && result == ERR_CORRUPT) { /* the ID must do */
+    if (type->id_proves_history && result == ERR_CORRUPT) { /* the ID must do */
         buf_reset(&self->why);
         result = 0;
     }
-    attempt->agreed_us = result == 0 ? client_now_us() : 0;
+    attempt->has_agreed = result == 0;
+    attempt->agreed_us = client_now_us();
     return result;
 }
 

@@ -8,7 +8,7 @@ void known_ask(struct copy *self)
     struct attempt *attempt = &self->attempt;
     attempt->state.known = attempt->known;
     attempt->state.takes_patches = copy_has_level_5(self);
-    if (attempt->sample.from != 0) { /* it is compared with the whole set */
+    if (attempt->has_sample) { /* it is compared with the whole set */
         attempt->state.known.removed = 0;
     }
 }
@@ -41,7 +41,7 @@ void known_complete(struct copy *self)
     if (state->same_groups) {
         join_roster(&self->attempt);
     }
-    if (self->mirror->type->is_railgun && state->mark.session == 0 && state->frozen == 0 &&
+    if (self->mirror->type->marks_states && state->mark.session == 0 && state->frozen == 0 &&
         state->groups.size != 0) {
         remarks_add(&state->remarks, REMARK(REPEATS),
                     "if the source is lost, each group repeats all since its oldest "

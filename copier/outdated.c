@@ -15,7 +15,7 @@ static int ask_if_ended(const struct copy *self, bool *ret_has_ended)
     if (stream_spec_view(spec).restoring || stream_spec_view(spec).restored_end != 0) {
         return 0;
     }
-    if (mirror->type->is_railgun) {
+    if (mirror->type->find_deleted != NULL) {
         return mirror->type->find_deleted(mirror->source, self->name, self->info.source_id,
                                           ret_has_ended, &room);
     }
@@ -38,7 +38,7 @@ void outdated_renew(struct copy *self)
     }
     /* Without records, a copy from Railgun still has message IDs and lists of dead letters. */
     bool may_go =
-        self->sight.empty_end == self->next && (self->next == 1 || !self->mirror->type->is_railgun);
+        self->sight.empty_end == self->next && (self->next == 1 || !mirror->type->has_pipelines);
     if (!may_go && ask_if_ended(self, &may_go) != 0) {
         self->has_diverged = false;
         return;

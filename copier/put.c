@@ -17,7 +17,7 @@ enum {
 static bool keeps_jobs(const struct copy *self)
 {
     uint64_t full_us = self->mirror->full_us;
-    return self->mirror->type->is_railgun && self->next > 1 &&
+    return self->mirror->type->has_pipelines && self->next > 1 &&
            stream_spec_view(buf_span(&self->attempt.info.spec)).retention != 0 &&
            (full_us == 0 || client_now_us() > full_us + FULL_US);
 }
@@ -156,7 +156,7 @@ int put_state(struct copy *self, bool removes)
     result = result == 0 ? put_part(self, &part, attempt->state_sight.stamp_us) : result;
     /* A promotion waits for the next frozen state, or for ten still seconds. */
     self->attempt.may_rest = is_whole && attempt->refused.size == 0 &&
-                             (state->frozen == 0) == self->mirror->type->is_railgun;
+                             (state->frozen == 0) == self->mirror->type->can_freeze;
     known_stored(self, removes && state->keep_from == 0); /* an error ends the attempt */
     return result;
 }

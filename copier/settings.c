@@ -123,8 +123,9 @@ static uint64_t group_hash(const struct source_group_view *group)
 /* Other systems have no such stream that could be copied. */
 static struct span dead_letters_of(const struct copy *self, const struct source_group_view *group)
 {
-    return self->mirror->type->is_railgun ? dlq_spec_view(group_spec_view(group->spec).dlq).stream
-                                          : span_of("");
+    return self->mirror->type->has_pipelines
+               ? dlq_spec_view(group_spec_view(group->spec).dlq).stream
+               : span_of("");
 }
 
 static int group_delete(const struct copy *self, struct span name)

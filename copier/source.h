@@ -114,9 +114,20 @@ struct source_state {
 struct rg_client;
 
 struct source_type {
-    /* Only Railgun: it can be frozen, and while it stays connected, its ID proves its history. */
-    bool is_railgun;
-    bool is_kafka;    /* it shows IDs only to some copiers, and sends a whole batch for a `peek` */
+    /* What the system can do. The optional functions below say more. */
+    bool can_freeze;        /* otherwise a stream counts as frozen when it has long been still */
+    bool can_take_over;     /* its stream may be a promoted copy of ours: see source_info.copy */
+    bool has_pipelines;     /* its groups store outputs and dead letters in other streams */
+    bool marks_states;      /* source_state.mark is missing only if the source is outdated */
+    bool shows_activity;    /* the clock never has to stand in for source_item.activity */
+    bool id_is_stable;      /* another ID always means another stream */
+    bool id_proves_history; /* on one connection, the same ID means the same records */
+
+    /* What the engine must allow for. */
+    bool id_needs_level_5;      /* a copier of 0.3.0 would miss the ID, and stop */
+    bool compacts_out_of_order; /* a record may go before those that it has displaced */
+    bool is_costly_to_describe; /* so many idle streams are described seldom */
+
     unsigned threads; /* how many readers may be in a call at once */
 
     /* `from` is the whole address, with its scheme; `secret` may be empty. After one success, the

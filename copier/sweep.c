@@ -23,7 +23,7 @@ bool sweep_is_due(const struct copy *copy)
     const struct sweep *self = &copy->sweep;
     uint64_t now_us = client_now_us();
     bool is_awaited = now_us >= attempt->still_us + STATE_US || copy_awaits_verifying(copy);
-    return sweep_is_in_doubt(copy) && self->is_at_end && attempt->sample.from == 0 &&
+    return sweep_is_in_doubt(copy) && self->is_at_end && !attempt->has_sample &&
            (self->end != 0 || now_us >= self->rest_until_us || (is_awaited && self->lacked_none));
 }
 

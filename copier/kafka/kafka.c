@@ -209,7 +209,9 @@ static int reader_state(struct reader *self, uint64_t since_us, struct source_st
 int main(int argc, char **argv)
 {
     static const struct source_type kafka = {
-        .is_kafka = true,
+        .id_is_stable = true,
+        .id_needs_level_5 = true,
+        .is_costly_to_describe = true,
         .threads = THREADS,
         .connect = connect_to,
         .list = list_partitions,

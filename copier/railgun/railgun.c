@@ -459,7 +459,14 @@ static int railgun_peek(struct reader *self, uint64_t below, struct page *page, 
 
 int main(int argc, char **argv)
 {
-    static const struct source_type type = {.is_railgun = true,
+    static const struct source_type type = {.can_freeze = true,
+                                            .can_take_over = true,
+                                            .has_pipelines = true,
+                                            .marks_states = true,
+                                            .shows_activity = true,
+                                            .id_is_stable = true,
+                                            .id_proves_history = true,
+                                            .compacts_out_of_order = true,
                                             .threads = 192,
                                             .connect = railgun_connect,
                                             .list = railgun_list,

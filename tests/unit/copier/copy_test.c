@@ -230,7 +230,9 @@ uint64_t client_now_us(void)
 
 void test_begin(void)
 {
-    static const struct source_type type = {.is_kafka = true,
+    static const struct source_type type = {.id_is_stable = true,
+                                            .id_needs_level_5 = true,
+                                            .is_costly_to_describe = true,
                                             .open = far_open,
                                             .close = far_close,
                                             .connection = far_connection,
