@@ -117,6 +117,30 @@ int fetch_one(struct reader *self, uint64_t below, struct page *page, struct buf
     return get(self, &(struct range){page->next, below - 1, 0}, 1, page, why);
 }
 
+int fetch_check(struct reader *self, const struct offset_set *offsets, struct buf *why)
+{
+    struct range ranges[WINDOW_MAX];
+    struct range run;
+    int result = 0;
+    for (uint64_t at = 1; result == 0 && offset_set_find_from(offsets, at, &run);) {
+        LOCAL_PAGE(found, at);
+        size_t count = 0;
+        do {
+            ranges[count++] = (struct range){run.first, run.first, 0};
+            at = run.first + 1;
+        } while (count < WINDOW_MAX && offset_set_find_from(offsets, at, &run));
+        self->is_fresh = false;
+        result = get(self, ranges, count, &found, why);
+        for (size_t i = 0; result == 0 && i < count; i++) {
+            uint32_t index = page_find(&found, ranges[i].first);
+            if (index == found.count || page_offset(&found, index) != ranges[i].first) {
+                (void) offset_set_add(&self->removed, ranges[i].first, ranges[i].first);
+            }
+        }
+    }
+    return result;
+}
+
 /* Ask for each of the next sequences below the end, and for the first message after them. */
 static int get_window(struct reader *self, size_t bytes_max, struct page *page, struct buf *why)
 {
@@ -282,6 +306,9 @@ int fetch_page(struct reader *self, size_t bytes_max, struct page *page, struct 
         if (gap.first <= gap.last) {
             (void) offset_set_add(&self->removed, gap.first, gap.last);
         }
+    }
+    if (result == 0) {
+        keys_note(self, page);
     }
     return result;
 }

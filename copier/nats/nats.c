@@ -4,10 +4,6 @@
 
 enum {
     THREADS = 16,
-    LISTED_MAX = 4000000, /* nats-server cuts off a client rather than send it 64 MiB */
-    LISTED_PER_READ = 20, /* so many sequences in a list cost as much as reading a message */
-    SEARCH_BYTES = 4 << 20,
-    SEARCH_PAUSE = 10, /* times as long as the search took */
     HELD_US = 7000000, /* until the next state */
 };
 
@@ -30,6 +26,7 @@ static void reader_close(struct reader *self)
     buf_release(&self->remarks);
     consumers_release(&self->consumers);
     offset_set_release(&self->removed);
+    keys_release(&self->keys);
     mem_free(self);
 }
 
@@ -37,11 +34,6 @@ static void reader_close(struct reader *self)
 static uint64_t reader_connection(struct reader *self)
 {
     return connection_losses(self->connection);
-}
-
-static uint64_t expected(const struct reader *self)
-{
-    return stream_kept(self, self->first, self->end);
 }
 
 /* A promotion needs a copy that ends where its last state ends. So a stream to which the server
@@ -66,7 +58,7 @@ static int reader_describe(struct reader *self, struct source_info *ret_info, st
 {
     int result = self->is_fresh ? 0 : stream_ask(self, false, why);
     self->is_fresh = false;
-    if (result == 0 && expected(self) < self->messages) {
+    if (result == 0 && stream_kept(self, self->first, self->end) < self->messages) {
         buf_append_text(why, "NATS counts messages that it does not send: they may be damaged");
         return ERR_CORRUPT;
     }
@@ -76,23 +68,6 @@ static int reader_describe(struct reader *self, struct source_info *ret_info, st
     ret_info->may_id_move = !self->keeps_created;
     ret_info->end = min_u64(self->end, held_end(self));
     ret_info->first = min_u64(self->first, ret_info->end);
-    return result;
-}
-
-/* A bucket with one old key has a list of all revisions since. Then reading it finds the gaps. */
-static int search_removed(struct reader *self, struct buf *why)
-{
-    uint64_t began_us = client_now_us();
-    uint64_t count = self->end - self->first - self->messages;
-    bool is_short = count <= LISTED_MAX && count / LISTED_PER_READ <= self->messages;
-    int result = is_short ? stream_ask(self, true, why) : 0;
-    uint64_t end = expected(self) > self->messages ? self->end : 0;
-    for (uint64_t at = self->first; result == 0 && at < min_u64(end, self->end);) {
-        LOCAL_PAGE(page, at);
-        result = fetch_page(self, SEARCH_BYTES, &page, why);
-        at = page.next;
-    }
-    self->search_due_us = began_us + SEARCH_PAUSE * (client_now_us() - began_us);
     return result;
 }
 
@@ -128,9 +103,9 @@ static int reader_state(struct reader *self, uint64_t since_us, struct source_st
                           &missing, why);
         result = result == 0 ? stream_ask(self, false, why) : result;
     }
-    if (result == 0 && expected(self) > self->messages &&
+    if (result == 0 && removed_are_unknown(self) &&
         (self->end == self->state_end || since_us >= self->search_due_us)) {
-        result = search_removed(self, why);
+        result = removed_search(self, why);
     }
     if (result == 0) {
         result = consumers_add(self, buf_span(&items), buf_span(&missing), ret_state, why);

@@ -36,6 +36,13 @@ struct source {
     bool may_not_ask_names;
 };
 
+/* Only keys.c changes it. */
+struct keys {
+    struct key_item *items; /* by offset; some may be gone */
+    size_t count, capacity;
+    uint64_t end; /* each message below it has an item */
+};
+
 struct reader {
     natsConnection *connection;
     struct buf name; /* as at the source */
@@ -55,6 +62,8 @@ struct reader {
     uint64_t window;    /* how many messages to get at once without it */
 
     struct offset_set removed; /* as far as it is known */
+    uint64_t searched_end;     /* the stream's end at the last full search for them */
+    struct keys keys;
     uint64_t state_end;
     uint64_t search_due_us; /* for removed messages, while the stream is busy */
     uint64_t clients_end;   /* of the last state that had new messages from clients */
@@ -121,11 +130,26 @@ int stream_ask(struct reader *self, bool lists_removed, struct buf *why);
 /* How many messages it has from `first` to before `end`, if the reader knows of all removals. */
 uint64_t stream_kept(const struct reader *self, uint64_t first, uint64_t end);
 
+/* --- keys.c --- */
+bool keys_are_kept(const struct reader *reader);
+/* A page that begins beyond keys.end is ignored. */
+void keys_note(struct reader *reader, const struct page *page);
+/* Add the messages that those from `from` to before reader.end have probably displaced. */
+void keys_find_displaced(const struct reader *reader, uint64_t from, struct offset_set *displaced);
+void keys_release(struct keys *self);
+
 /* --- fetch.c: `read` and `peek` of source.h --- */
 int fetch_page(struct reader *self, size_t bytes_max, struct page *page, struct buf *why);
 int fetch_one(struct reader *self, uint64_t below, struct page *page, struct buf *why);
+/* Ask for each of these messages, and add the missing ones to `removed`. */
+int fetch_check(struct reader *self, const struct offset_set *offsets, struct buf *why);
 /* Delete the reader's consumer. */
 void fetch_end(struct reader *self);
+
+/* --- removed.c --- */
+/* Did the last stream_ask count fewer messages than `removed` leaves? */
+bool removed_are_unknown(const struct reader *self);
+int removed_search(struct reader *self, struct buf *why);
 
 /* --- events.c: advisories and markers, which the server writes by itself --- */
 bool events_have_subject(struct span subject);

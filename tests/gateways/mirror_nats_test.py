@@ -115,6 +115,39 @@ def test_a_rollup_hides_no_message_of_another_subject(new: Node) -> None:
     new.adminctl("mirror", "delete", "roll", "--yes", "roll")
 
 
+def test_a_few_changes_need_no_search_of_a_whole_bucket(new: Node) -> None:
+    def delete(seq: int) -> None:
+        assert old.api("STREAM.MSG.DELETE.aged", {"seq": seq, "no_erase": True})["success"]
+        wait_for(lambda: state(copy, "aged") == state(old, "aged"))
+
+    def searches() -> int:
+        old.request("$JS.API.INFO", "")
+        return sum("deleted_details" in request.payload for request in old.others)
+
+    with nats_server() as address:
+        old, copy = Peer(address), Peer(new.address("nats"))
+        config = {"name": "aged", "subjects": ["aged.*"], "storage": "memory"}
+        config_of_keys = {"max_msgs_per_subject": 2, "allow_rollup_hdrs": True}
+        old.api("STREAM.CREATE.aged", {**config, **config_of_keys})
+        for i in range(8000):
+            old.send(f"PUB aged.{i // 2 if i < 1000 else 'beat'} 1\r\nv")
+        old.request("aged.beat", "v")
+        mirror(new, "aged", address)
+        wait_for(lambda: state(copy, "aged") == state(old, "aged"))
+        old.send("SUB $JS.API.STREAM.INFO.aged asked")
+        old.request("aged.3", "displaces one")
+        old.request("aged.7", "displaces both", "Nats-Rollup: sub\r\n")
+        old.request("aged.beat", "displaces a new one")
+        wait_for(lambda: state(copy, "aged") == state(old, "aged"))
+        delete(8001)  # only a state brings this to the copy
+        assert searches() == 0
+        old.request("aged.9", "hides no other removal")
+        delete(100)
+        assert searches() != 0
+        assert messages(copy, "aged") == messages(old, "aged")
+    new.adminctl("mirror", "delete", "aged", "--yes", "aged")
+
+
 def test_a_consumer_without_acknowledgements_keeps_its_start(new: Node) -> None:
     with nats_server() as address:
         old, copy = Peer(address), Peer(new.address("nats"))
