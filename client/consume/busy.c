@@ -104,9 +104,7 @@ void busy_announce(struct rg_consumer *self, uint64_t offset)
 static void try_again(struct rg_consumer *self)
 {
     self->busy.awaits_turn = false;
-    consumer_wake(self);
-    consumer_schedule(self);
-    client_wake(self->client);
+    consumer_look_again(self);
 }
 
 void busy_reset(struct rg_consumer *self)

@@ -193,6 +193,8 @@ void consumer_schedule(struct rg_consumer *self);
 void consumer_tell(struct rg_consumer *self, struct rg_event event, struct span detail);
 /* Tell the thread that pulls that there may be a message. */
 void consumer_wake(struct rg_consumer *self);
+/* The same for whichever thread pulls or pushes. */
+void consumer_look_again(struct rg_consumer *self);
 void delivery_free(struct delivery *delivery);
 
 /* --- role.c; lock held --- */

@@ -134,9 +134,7 @@ uint64_t consumer_drain_check(struct rg_consumer *self, uint64_t now_us)
     }
     if (now_us >= self->idle_check_us) { /* only the program can show that it still waits */
         self->idle_check_us = now_us + IDLE_CHECK_US;
-        consumer_wake(self);
-        consumer_schedule(self);
-        client_wake(self->client);
+        consumer_look_again(self);
     }
     return self->idle_check_us;
 }

@@ -66,6 +66,13 @@ void consumer_wake(struct rg_consumer *self)
     }
 }
 
+void consumer_look_again(struct rg_consumer *self)
+{
+    consumer_wake(self);
+    consumer_schedule(self);
+    client_wake(self->client);
+}
+
 void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), void *ud)
 {
     if (consumer != NULL && !consumer->client->is_forked) {

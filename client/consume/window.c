@@ -142,9 +142,7 @@ static void revoke_done(struct call *call)
     self->window.is_revoked = call->result == 0;
     self->window.granted = call->result == 0 ? 0 : self->window.granted;
     slice_release(&call->ret_body);
-    consumer_wake(self);
-    consumer_schedule(self);
-    client_wake(self->client);
+    consumer_look_again(self);
 }
 
 /* All credit ends with a Pull. Only its answer shows how much is left, so it has no time limit. */
