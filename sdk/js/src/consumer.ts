@@ -15,9 +15,11 @@ import { Activity, awaiters } from "./idle.js";
 import { Jobs } from "./jobs.js";
 import type { Link } from "./link.js";
 import { Message, type NackOptions, byOffset } from "./message.js";
+import { Patience, drainLimitMs } from "./patience.js";
 import { decodeBatch, wireStart } from "./records.js";
 import type { Session } from "./session.js";
 import type { NextOptions } from "./source.js";
+import { Standing } from "./standing.js";
 import { type Amount, WINDOW_MAX, Window } from "./window.js";
 
 /** A pull waits at least so long for its turn, since the one before it may end at once. */
@@ -26,10 +28,6 @@ const TURN_MS = 250;
 const STALL_MS = 30000;
 /** How long a consumer tries to return to its messages. */
 const AWAY_MS = 15000;
-/** In a drain, finished jobs wait about so long for a node that was stopped. */
-const DRAIN_AWAY_MS = 600000;
-/** The default of `drainTimeoutMs`. With it, only the time counts in which the program is idle. */
-const DRAIN_MS = 30000;
 
 /**
  * Deadlines (`ackWaitMs`) of the messages that it holds are extended by the library. `close` gives
@@ -59,17 +57,10 @@ export class Consumer extends Channel<Message> {
   #group: string | undefined;
   #streamId: Uint8Array | undefined;
   #spec: wire.GroupSpec = {};
-  #epoch: bigint | undefined;
-  #isActive = false;
-  #comeback: wire.Comeback = {};
-  /** Names its member at the server, to which it can return. */
-  #token: bigint | undefined;
+  readonly #standing = new Standing(() => this.session.platform.random());
   /** It is not attached, but may keep what the program has taken. "down" is not told yet. */
   #away: { until: number; detail: string } | undefined;
   #takenAt = 0;
-  #identity: bigint | undefined;
-  /** If the event loop is blocked until then, the server may rightly take the program for hung. */
-  #hungAt = Infinity;
   /** Since then, the program has left messages waiting. */
   #stillSince = 0;
   /** When the server was asked to end the credit; 0: it has answered. Until then, all goes back. */
@@ -111,7 +102,7 @@ export class Consumer extends Channel<Message> {
     this.#committer = new Committer(session, {
       route: () => {
         this.#flush();
-        return this.link && { link: this.link, channel: this.number, epoch: this.#epoch };
+        return this.link && { link: this.link, channel: this.number, epoch: this.#standing.epoch };
       },
       isStrict: () => this.#isStrict,
       isAway: () => this.#away !== undefined,
@@ -154,7 +145,8 @@ export class Consumer extends Channel<Message> {
       overdue: (message) => {
         this.#deadlines.fail([message], false);
         if (timeoutMs < Infinity) queueMicrotask(() => this.session.report(message.signal.reason));
-        if (this.#isActive && this.hand.held.size === 0) this.#recall(); // a standby may do better
+        // A standby may do better.
+        if (this.#standing.isActive && this.hand.held.size === 0) this.#recall();
       },
     }, handler, places, Math.min(timeoutMs, this.#deadlines.workMs));
     let working: Promise<void> | undefined;
@@ -167,7 +159,7 @@ export class Consumer extends Channel<Message> {
       });
     };
     return this.session.platform.drainOnSigterm?.(work, () => {
-      const limitMs = this.#drainLimitMs;
+      const limitMs = drainLimitMs(this.#spec);
       if (limitMs < Infinity) void this.session.clock.sleep(limitMs).then(() => jobs.abandon());
       return Promise.allSettled([this.drain(), working]);
     }) ?? work();
@@ -342,9 +334,7 @@ export class Consumer extends Channel<Message> {
   /** @internal */
   override pump(): void {
     const waitMs = this.#spec.ackWaitMs ?? 0;
-    const now = performance.now();
-    if (now > this.#hungAt) this.#identity = undefined;
-    this.#hungAt = now + waitMs + 2 * (this.link?.hello.heartbeatMs ?? Infinity);
+    this.#standing.beat(waitMs + 2 * (this.link?.hello.heartbeatMs ?? Infinity));
     this.#checkAway();
     super.pump();
     this.#busy.turn.tick();
@@ -363,34 +353,24 @@ export class Consumer extends Channel<Message> {
 
   // --- leaving ---
 
-  get #drainLimitMs(): number {
-    const { drainTimeoutMs } = this.#spec;
-    return drainTimeoutMs && drainTimeoutMs !== DRAIN_MS ? drainTimeoutMs : Infinity;
-  }
-
   /**
    * Leaves the group gently: loops end, and messages that you have taken can still be acknowledged.
    * Resolves when they are, or after `timeoutMs` (default: the group's, if it has set one). Without
    * a limit, it gives up when for 30 s no handler or loop body has run, and nothing was settled.
    */
   async drain(timeoutMs?: number): Promise<void> {
-    const until = performance.now() + positive("timeoutMs", timeoutMs, this.#drainLimitMs);
-    const last = { workedAt: performance.now(), held: this.hand.held.size };
-    const leftMs = () => (until < Infinity ? until : last.workedAt + DRAIN_MS) - performance.now();
-    let activeAt = performance.now(); // when it last had work or a server
+    const limitMs = positive("timeoutMs", timeoutMs, drainLimitMs(this.#spec));
+    const patience = new Patience(limitMs, this.hand.held.size);
     this.#endLoops({});
-    while (this.outlastsEnd && (this.link || this.#away) && leftMs() > 0) {
-      this.#beginDrain(Math.min(Math.max(Math.ceil(until - performance.now()), 1), 2 ** 32 - 1));
-      await this.change(Math.min(leftMs(), TICK_MS));
-      this.#activity.drains.set(last, awaiters());
+    while (this.outlastsEnd && (this.link || this.#away) && patience.leftMs > 0) {
+      this.#beginDrain(patience.serverMs);
+      await this.change(Math.min(patience.leftMs, TICK_MS));
+      this.#activity.drains.set(patience, awaiters());
       const handlers = this.#runs.reduce((sum, jobs) => sum + jobs.running, 0);
-      const isWorking = this.#activity.isWorking(handlers) || this.hand.held.size !== last.held;
-      if (isWorking || !this.#away) activeAt = performance.now();
-      if (isWorking || (this.#away && performance.now() < activeAt + DRAIN_AWAY_MS)) {
-        Object.assign(last, { workedAt: performance.now(), held: this.hand.held.size });
-      }
+      const isWorking = this.#activity.isWorking(handlers);
+      patience.note({ isWorking, isAway: this.#away !== undefined, held: this.hand.held.size });
     }
-    this.#activity.drains.delete(last);
+    this.#activity.drains.delete(patience);
     await this.#awaitReturn(0);
     await this.close();
   }
@@ -455,7 +435,7 @@ export class Consumer extends Channel<Message> {
   protected request(): wire.Frame {
     const { mode, filter, strict, priority, ephemeral, transactional, ...options } = this.#options;
     const hasSpec = mode !== undefined || filter !== undefined;
-    const comeback = { ...this.#comeback, token: this.#token, ...this.hand.claim() };
+    const comeback = { ...this.#standing.comeback, ...this.hand.claim() };
     return { consume: {
       stream: this.#stream, streamId: this.#streamId, group: this.#group,
       consumer: options.name ?? this.session.options.name,
@@ -464,7 +444,7 @@ export class Consumer extends Channel<Message> {
       spec: hasSpec ? { ...wireMode(mode), filter } : undefined,
       strict: hasSpec && strict && !this.wasAttached,
       comeback: this.wasAttached ? comeback : undefined,
-      identity: this.#identity ??= this.session.platform.random() | 1n,
+      identity: this.#standing.identity,
       credit: options.onDemand || this.end ? undefined : this.#window.open(),
       takesSkips: true, tellsBusy: true, returns: true, priority, ephemeral, transactional,
     } };
@@ -481,7 +461,7 @@ export class Consumer extends Channel<Message> {
     this.#streamId ??= ok.streamId?.slice();
     this.#group ??= ok.group;
     this.#resumeAfter(ok.floor ?? 0n);
-    this.#token = ok.token;
+    this.#standing.token = ok.token;
     if (!ok.kept) this.hand.forgetDone();
     if (this.#away && ok.kept) {
       this.#away = undefined;
@@ -503,9 +483,7 @@ export class Consumer extends Channel<Message> {
   /** @internal */
   protected detached(error: RailgunError, cancel?: wire.Cancel): void {
     if (cancel?.code === Code.EPHEMERAL_LOST) this.#resumeAfter(cancel.lastOffset ?? 0n);
-    if (this.#epoch) {
-      this.#comeback = { epoch: this.#isActive ? this.#epoch : 0n, planned: this.#isMoving };
-    }
+    this.#standing.detached(this.#isMoving);
     if (cancel?.drain && !this.#isMoving) this.outlastsEnd = false; // its own drain is over
     // A node that was stopped may take long to start. But a standby elsewhere does not wait.
     const mayBeReplaced = this.#spec.mode === "exclusive" && this.session.addresses.length > 1;
@@ -515,7 +493,7 @@ export class Consumer extends Channel<Message> {
     this.takeAll();
     this.#window.ended();
     const count = this.hand.claim().held.length;
-    if (this.#token && this.#mayReturn && !this.hand.isRewinding
+    if (this.#standing.token && this.#mayReturn && !this.hand.isRewinding
       && error.code !== Code.STALE_DELIVERY && count > 0 && count <= 2 * RANGES_IN_FRAME) {
       this.#away = { until: this.session.clock.deadline(awayMs), detail: error.cause };
     } else {
@@ -533,8 +511,9 @@ export class Consumer extends Channel<Message> {
         "the server was lost during the drain, so finished jobs will run again"));
     }
     this.hand.loseAll();
-    this.#epoch = this.#away = undefined;
-    this.#isActive = this.outlastsEnd = false;
+    this.#standing.lose();
+    this.#away = undefined;
+    this.outlastsEnd = false;
     this.changed();
     if (!this.end) notify(this.#options.onEvent, { type: "down", detail });
   }
@@ -591,11 +570,10 @@ export class Consumer extends Channel<Message> {
     this.changed();
   }
 
-  #event({ type, range, epoch, count, detail, token, isWithdrawn }: wire.GroupEvent): void {
-    this.#token = token ?? this.#token;
-    if (type === "active") this.#epoch = epoch;
+  #event(event: wire.GroupEvent): void {
+    const { type, range, epoch, count, detail, isWithdrawn } = event;
+    this.#standing.note(event);
     if (type === "active" || type === "standby") {
-      this.#isActive = type === "active";
       this.#window.becomeExclusive(); // the mode may have been changed
     }
     if (type === "seek") this.#seeks++;
@@ -647,7 +625,7 @@ export class Consumer extends Channel<Message> {
     const { link, number: channel } = this;
     if (!link || (this.hand.isRewinding && !this.#isDraining)) return;
     for (const ack of this.hand.takeReports()) {
-      link.send({ channel, ack: { ...ack, epoch: this.#epoch } });
+      link.send({ channel, ack: { ...ack, epoch: this.#standing.epoch } });
       link.unconfirmed = true;
     }
   };
@@ -670,11 +648,11 @@ export class Consumer extends Channel<Message> {
     const isAckedHere = state === "acked" && message.channel === channel
       && ![...this.hand.held.list(), ...this.queue].some((newer) => newer?.offset === offset);
     if (!link || (state !== "held" && (options || !isAckedHere))) {
-      const isFenced = link && this.#spec.mode === "exclusive" && !this.#isActive;
+      const isFenced = link && this.#spec.mode === "exclusive" && !this.#standing.isActive;
       throw new RailgunError(isFenced ? Code.FENCED : Code.NOT_DELIVERED,
         `offset ${offset} was given back or taken back, and is delivered again`);
     }
-    const ack: wire.Ack = { sync: true, epoch: this.#epoch };
+    const ack: wire.Ack = { sync: true, epoch: this.#standing.epoch };
     if (options) {
       ack.nacks = this.hand.takeNack(message, options);
     } else {
