@@ -77,6 +77,7 @@ struct source_object {
     PyObject *weak_references;
     struct source *source;
     struct list taken; /* struct record, by offset; only if an ack includes earlier messages */
+    struct list jobs;  /* struct record, between rg_job_begin and rg_job_end */
 };
 
 struct record {
@@ -90,7 +91,8 @@ struct record {
     PyObject *raw;                /* NULL: it has no headers */
     struct source_object *source; /* only in a Message */
     struct list of_taken;
-    bool is_job;     /* between rg_job_begin and rg_job_end */
+    struct list of_jobs;
+    uintptr_t taker; /* of a job: the `id` of the thread or task that is in its `with` block */
     bool is_syncing; /* in ack_sync */
     bool is_settled;
     bool is_returned; /* given back or taken back: its offset may stand for a new delivery now */
@@ -179,6 +181,8 @@ PyObject *fields_to(const struct field *fields, const void *data);
 PyObject *record_new(const struct rg_record *record, struct source_object *consumer);
 /* Is it given back, taken back or delivered again? Its consumer must be open. */
 bool message_is_stale(const struct record *self);
+/* End the jobs of this thread or task. Returns whether one of them is not settled. */
+bool messages_end_jobs(struct source_object *consumer, const PyObject *taker);
 /* `nack` NULL: acknowledge. Does nothing if it is settled or stale. */
 PyObject *message_settle(PyObject *object, const struct rg_nack *nack);
 /* Returns NULL and sets an exception if it is closed. */

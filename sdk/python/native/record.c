@@ -58,6 +58,7 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     self->failed = record->failed;
     self->source = (struct source_object *) Py_XNewRef((PyObject *) consumer);
     list_init(&self->of_taken);
+    list_init(&self->of_jobs);
     struct rg_consumer *member = consumer != NULL ? source_consumer(consumer) : NULL;
     self->stamp = member != NULL ? consumer_stamp(member) : 0;
     if (member != NULL && consumer_is_cumulative(member)) {
@@ -75,10 +76,22 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
 
 static void job_end(struct record *self)
 {
-    if (self->is_job) {
-        self->is_job = false;
+    if (list_is_linked(&self->of_jobs)) {
+        list_remove(&self->of_jobs);
         rg_job_end(source_consumer_if_open(self->source));
     }
+}
+
+bool messages_end_jobs(struct source_object *consumer, const PyObject *taker)
+{
+    bool has_open = false;
+    LIST_EACH (struct record, job, &consumer->jobs, of_jobs) {
+        if (job->taker == (uintptr_t) taker) {
+            has_open |= !job->is_settled;
+            job_end(job);
+        }
+    }
+    return has_open;
 }
 
 static void record_dealloc(PyObject *object)
@@ -192,11 +205,30 @@ static PyObject *message_nack(PyObject *object, PyObject *arguments, PyObject *k
     return message_settle(object, &nack);
 }
 
+/* Returns NULL after an exception, such as that of a signal's handler. */
+static PyObject *current_taker(void)
+{
+    static PyObject *function;
+    if (function == NULL) {
+        PyObject *failures = PyImport_ImportModule("railgun._failures");
+        function = failures != NULL ? PyObject_GetAttrString(failures, "current_taker") : NULL;
+        Py_XDECREF(failures);
+        PyErr_Clear(); /* imports fail while the interpreter ends */
+    }
+    return function != NULL ? PyObject_CallNoArgs(function) : Py_NewRef(Py_None);
+}
+
 static PyObject *message_enter(PyObject *object, PyObject *Py_UNUSED(nothing))
 {
     struct record *self = (struct record *) object;
-    if (!self->is_job && !self->is_settled) {
-        self->is_job = true;
+    PyObject *taker = current_taker();
+    if (taker == NULL) {
+        return NULL;
+    }
+    self->taker = (uintptr_t) taker;
+    Py_DECREF(taker);
+    if (!list_is_linked(&self->of_jobs) && !self->is_settled) {
+        list_push_back(&self->source->jobs, &self->of_jobs);
         rg_job_begin(source_consumer_if_open(self->source));
     }
     return Py_NewRef(object);

@@ -197,6 +197,7 @@ static struct source_object *source_opening(struct link *link, PyObject *owner)
         self->link = (struct link *) Py_NewRef((PyObject *) link);
         self->owner = Py_NewRef(owner);
         list_init(&self->taken);
+        list_init(&self->jobs);
         self->source = MEM_NEW(struct source);
         self->source->hub = link->hub;
         (void) pthread_rwlock_init(&self->source->use, NULL); /* cannot fail */
@@ -497,6 +498,16 @@ static PyObject *source_has_in_hand(PyObject *object, PyObject *Py_UNUSED(nothin
         consumer_has_in_hand(source_consumer_if_open((struct source_object *) object)));
 }
 
+static PyObject *source_has_jobs(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    return PyBool_FromLong(!list_is_empty(&((struct source_object *) object)->jobs));
+}
+
+static PyObject *source_end_jobs(PyObject *object, PyObject *taker)
+{
+    return PyBool_FromLong(messages_end_jobs((struct source_object *) object, taker));
+}
+
 static PyObject *source_expects(PyObject *object, PyObject *Py_UNUSED(nothing))
 {
     struct rg_consumer *consumer = source_consumer_if_open((struct source_object *) object);
@@ -582,6 +593,8 @@ static PyMethodDef methods[] = {
     {"drain", source_drain, METH_O, NULL},
     {"is_strict", source_is_strict, METH_NOARGS, NULL},
     {"has_in_hand", source_has_in_hand, METH_NOARGS, NULL},
+    {"has_jobs", source_has_jobs, METH_NOARGS, NULL},
+    {"end_jobs", source_end_jobs, METH_O, NULL},
     {"expects", source_expects, METH_NOARGS, NULL},
     {"has_ended", source_has_ended, METH_NOARGS, NULL},
     {"set_failed", source_set_failed, METH_O, NULL},

@@ -81,6 +81,8 @@ class Source:
     def is_strict(self) -> bool: ...
     def expects(self) -> float: ...  # for so many seconds, more may be on its way
     def has_in_hand(self) -> bool: ...
+    def has_jobs(self) -> bool: ...  # a job is an open `with message:`
+    def end_jobs(self, taker: object, /) -> bool: ...  # was one of them not settled?
     def has_ended(self) -> bool: ...  # unlike `take`, it does not count as waiting for the end
     def set_failed(self, value: bool, /) -> None: ...  # closing with a message in hand is a crash
     def close(self) -> None: ...  # slow

@@ -438,9 +438,12 @@ class Consumer(Source[Message]):
             await self._session.sleep(DRAIN_SECONDS)
         awaits_caller = own and id(caller) not in self._turned_away
         if self._turned_away and not self._has_failed and not awaits_caller:
+            is_in_job = self._source.end_jobs(caller)  # then the drain cannot end by itself
             try:
                 while await self._receive(0) is None and not self._has_ended:
                     await self._session.sleep(DRAIN_SECONDS)
+                    if is_in_job and not self._source.has_jobs():
+                        break
             except Error as error:  # it has ended in any case
                 if error.code == TIMEOUT:
                     log.warning("railgun: %s: finished jobs may run again: %s", self._name, error)

@@ -76,6 +76,41 @@ def test_closing_after_a_drained_loop_waits_for_tasks(stream: Stream, closed: st
     assert stream.group_info("g").lag == 0
 
 
+def test_closing_inside_a_job_does_not_wait_for_that_job(stream: Stream) -> None:
+    stream.publish("x")
+    consumer = stream.consume("g")
+    message = take(consumer)
+    consumer.drain()
+    assert not list(consumer)
+    with pytest.raises(railgun.Error, match="closed"), message:  # too late to acknowledge it
+        consumer.close()
+    with stream.consume("g") as consumer:
+        assert take(consumer).failed == 0
+
+
+@pytest.mark.parametrize("closed", ["consumer", "client"])
+def test_closing_inside_a_job_waits_for_other_jobs(stream: Stream, closed: str) -> None:
+    async def main() -> None:
+        async def handle(message: railgun.Message) -> None:
+            with message:
+                for _ in range(20):
+                    await ours.info()
+
+        async with aio.connect() as client:
+            ours = client.stream(stream.name)
+            consumer = await ours.consume("g", prefetch=2)
+            task = asyncio.create_task(handle(await anext(consumer)))
+            with pytest.raises(railgun.Error, match="closed"), await anext(consumer):
+                consumer.drain()
+                assert not [message async for message in consumer]
+                await (consumer.close() if closed == "consumer" else client.close())
+            await task
+    stream.publish_batch(["a", "b"])
+    asyncio.run(main())
+    with stream.consume("g") as again:
+        assert take(again).text == "b"
+
+
 @pytest.mark.parametrize("consumers", [1, 100])
 def test_waiting_pulls_delay_nothing_else(stream: Stream, consumers: int,
                                           monkeypatch: pytest.MonkeyPatch) -> None:
