@@ -134,7 +134,7 @@ static bool take_place(struct chunk_file *file, struct span *rest)
         .sum = {numbers[SUM_SIZE], numbers[SUM_RECORDS], numbers[SUM_IS_ENCODED] != 0},
     };
     file->bytes += numbers[STORED_BYTES];
-    file->raw_bytes = file->all_raw_bytes += place.raw_bytes;
+    file->baseline_bytes = file->all_raw_bytes += place.raw_bytes;
     file->heads_bytes = numbers[POSITION] + numbers[HEAD_BYTES];
     places_add(file->chunks, places_of(file->chunks, &stream), &place);
     return true;

@@ -66,7 +66,8 @@ uint64_t places_kept(const struct chunk_place *place)
 
 bool places_is_wasteful(const struct chunk_file *file)
 {
-    return file->had_waste && !file->is_evicted && file->kept * 7 < file->raw_bytes * KEPT_SEVENTHS;
+    return file->had_waste && !file->is_evicted &&
+           file->kept * 7 < file->baseline_bytes * KEPT_SEVENTHS;
 }
 
 void places_set_kept(struct chunk_file *file, uint64_t before, uint64_t after)

@@ -20,8 +20,9 @@ struct chunk_file {
     uint64_t bytes;
     uint64_t heads_bytes;
     uint64_t all_raw_bytes; /* of all records, before compression */
-    /* the same; but after chunks_find_rests has visited some, `rest` */
-    uint64_t raw_bytes;
+    /* What `kept` and `rest` are compared with: all_raw_bytes, until chunks_find_rests has visited
+     * some records. From then on, the `rest` of that time. */
+    uint64_t baseline_bytes;
     uint64_t kept;   /* raw bytes of its places, without their waste; see places_set_kept */
     uint64_t rest;   /* used by chunks_find_rests: how many of these bytes are needed */
     uint32_t places; /* how many places of streams are in this file; it is deleted at 0 */

@@ -192,10 +192,10 @@ static uint64_t bytes_from(const struct place_list *list, const struct chunk_pla
 static void choose_file(struct chunk_file *file, uint64_t *bytes)
 {
     if (!file->is_joined && !file->is_damaged && file->rest != 0 &&
-        file->rest < file->raw_bytes / 2 && *bytes + file->rest <= REST_BYTES &&
+        file->rest < file->baseline_bytes / 2 && *bytes + file->rest <= REST_BYTES &&
         !places_is_evicted(file)) {
         file->is_joined = true;
-        file->raw_bytes = file->rest;
+        file->baseline_bytes = file->rest;
         *bytes += file->rest;
     }
 }
