@@ -103,9 +103,9 @@ struct witness {
     unsigned count;
 };
 
-static void witness_open(struct witness *self, const struct node *node)
+static void witness_open(struct witness *self, const struct node *node, const char *namespace_)
 {
-    const struct rg_options options = {.namespace_ = "witness"};
+    const struct rg_options options = {.namespace_ = namespace_};
     *self = (struct witness){0};
     ck_assert_int_eq(rg_connect(node_plain_address(node), &options, &self->client), RG_OK);
     ck_assert_int_eq(rg_subscribe(self->client, NULL, &self->subscription), RG_OK);
@@ -250,7 +250,7 @@ TEST_WITHIN(values_at_a_limit_are_accepted_and_values_above_it_refused, 60)
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     struct witness witness;
     struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
-    witness_open(&witness, node);
+    witness_open(&witness, node, "witness");
     check_messages(raw);
     witness_look(&witness);
     check_frames(node, raw);
@@ -334,11 +334,10 @@ TEST_WITHIN(frames_at_random_disturb_nobody_and_the_sums_hold, 90)
     struct prng prng;
     struct process said CLOSED_BY(process_release) = {0};
     struct witness witness;
-    witness_open(&witness, node);
+    witness_open(&witness, node, "witness");
     /* The random subscriptions may all end before a message arrives. This one stays. */
-    struct witness listener = {0};
-    ck_assert_int_eq(rg_connect(node_plain_address(node), NULL, &listener.client), RG_OK);
-    ck_assert_int_eq(rg_subscribe(listener.client, NULL, &listener.subscription), RG_OK);
+    struct witness listener;
+    witness_open(&listener, node, NULL);
     witness_look(&listener);
     prng_init(&prng, 20261121);
     for (unsigned i = 0; i < CONNECTIONS; i++) {

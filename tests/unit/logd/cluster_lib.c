@@ -199,7 +199,7 @@ void trio_tell(struct trio *self, unsigned number)
     }
 }
 
-static void tell_all(struct trio *self)
+void trio_tell_all(struct trio *self)
 {
     for (unsigned i = 0; i < self->count; i++) {
         trio_tell(self, i);
@@ -265,7 +265,7 @@ static void on_catalog(void *ud, struct node *node, const struct bus_message *me
         .status = self->is_deleted ? ERR_NOT_FOUND : take_report(&self->replicas, message->meta)};
     ck_assert_int_eq(bus_reply(node->raft, message->ticket, &out), 0);
     if (!self->is_deleted) {
-        tell_all(self);
+        trio_tell_all(self);
     }
 }
 
@@ -292,13 +292,13 @@ void trio_place(struct trio *self, const uint32_t *incarnations)
         (void) raft_members_put(&replicas->members, (struct raft_id){1, 1}, RAFT_VOTER, 1);
     }
     replicas->is_settled = false;
-    tell_all(self);
+    trio_tell_all(self);
 }
 
 void trio_delete(struct trio *self)
 {
     self->is_deleted = true;
-    tell_all(self);
+    trio_tell_all(self);
 }
 
 static bool is_settled(void *ud)

@@ -68,7 +68,8 @@ void trio_kill(struct trio *self, unsigned number, unsigned writes);
 void trio_place(struct trio *self, const uint32_t *incarnations);
 void trio_settle(struct trio *self);
 void trio_tell(struct trio *self, unsigned number); /* tell one node what the catalogue says */
-void trio_delete(struct trio *self);                /* the catalogue deletes the stream for good */
+void trio_tell_all(struct trio *self);
+void trio_delete(struct trio *self); /* the catalogue deletes the stream for good */
 
 void trio_turn(void *ud); /* runs one turn of all nodes */
 void trio_run_until(struct trio *self, node_until_fn *is_true, void *ud);

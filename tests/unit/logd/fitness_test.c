@@ -316,9 +316,7 @@ static void lag_beside_purged_stream(struct disks *self, bool is_empty)
     trio_kill(&self->trio, 0, 0);
     self->leader = trio_leader(&self->trio);
     trio_start(&self->trio, 0);
-    for (unsigned i = 0; i < TRIO; i++) {
-        trio_tell(&self->trio, i);
-    }
+    trio_tell_all(&self->trio);
     catalog_stream_append(&node->changes, NODE_STREAM, 1, (struct span){0});
     node_run_until(node, node_is_ready, node);
     trio_agree(&self->trio);
