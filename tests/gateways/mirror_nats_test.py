@@ -126,9 +126,9 @@ def test_a_few_changes_need_no_search_of_a_whole_bucket(new: Node) -> None:
 
     with nats_server() as address:
         old, copy = Peer(address), Peer(new.address("nats"))
-        config = {"name": "aged", "subjects": ["aged.*"], "storage": "memory"}
-        config_of_keys = {"max_msgs_per_subject": 2, "allow_rollup_hdrs": True}
-        old.api("STREAM.CREATE.aged", {**config, **config_of_keys})
+        config: dict[str, Any] = {"name": "aged", "subjects": ["aged.*"], "storage": "memory"}
+        config |= {"max_msgs_per_subject": 2, "allow_rollup_hdrs": True}
+        old.api("STREAM.CREATE.aged", config)
         for i in range(8000):
             old.send(f"PUB aged.{i // 2 if i < 1000 else 'beat'} 1\r\nv")
         old.request("aged.beat", "v")
