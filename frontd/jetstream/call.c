@@ -1,27 +1,15 @@
 /* call: a request as a chain of frames, and the answers to the client. Owns the open calls. */
 #include "frontd/jetstream/member.h"
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
-#include "common/base/json.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 
 #include "frontd/jetstream/offline.h"
+#include "frontd/session/auth.h"
 
 /* --- frames and calls --- */
-
-static void pause_end(struct wheel_timer *timer, void *ud)
-{
-    struct jet_call *call = ud;
-    struct gateway_answer answer = {.corr = call->corr};
-    (void) timer;
-    if (call->is_in_vain) {
-        call->is_in_vain = false;
-        answer.type = BODY(ERROR);
-        answer.error = ERR_NO_QUORUM;
-    }
-    gateway_deliver(call->jet->client, &answer);
-}
 
 static void on_answer(struct gateway_call *inner, void *note, const struct gateway_answer *answer)
 {
@@ -40,10 +28,13 @@ struct jet_call *jet_call_new(struct jet *jet, struct span reply)
     struct jet_call *call = MEM_NEW(struct jet_call);
     gateway_call_begin(&call->inner, jet->client, on_answer);
     call->jet = jet;
-    list_init(&call->link);
-    wheel_timer_init(&call->timer, pause_end, call);
     buf_append(&call->reply, reply);
     return call;
+}
+
+struct jet_call *jet_call_of(const struct gateway_frame *frame)
+{
+    return frame->call->on_answer == on_answer ? (struct jet_call *) frame->call : NULL;
 }
 
 void jet_call_leave(struct jet_call *call)
@@ -51,21 +42,17 @@ void jet_call_leave(struct jet_call *call)
     if (!list_is_empty(&call->inner.frames)) {
         return;
     }
-    struct jet_member *member = hash64_get(call->jet->channels, call->channel);
+    struct jet_member *member = jet_member_at(call->jet, call->channel);
     if (member != NULL && member->is_new) {
         member->is_new = false;
         jet_advise_member(member, CATALOG_CREATED);
         jet_member_wake(member);
     }
-    struct buf *bufs[] = {&call->reply, &call->stream,        &call->group,     &call->items,
-                          &call->data,  &call->info,          &call->scan.read, &call->scan.offsets,
-                          &call->spec,  &call->census.filter, &call->audit};
-    for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
-        buf_release(bufs[i]);
-    }
-    hash_destroy_all(&call->scan.subjects);
-    list_remove(&call->link);
-    wheel_cancel(loop_wheel(call->jet->frontd->loop), &call->timer);
+    buf_release(&call->reply);
+    buf_release(&call->stream);
+    buf_release(&call->group);
+    jet_scan_release(&call->scan);
+    jet_states_release(call);
     gateway_call_end(&call->inner);
     mem_free(call);
 }
@@ -79,15 +66,21 @@ static bool is_in_vain(struct jet_call *call, uint32_t type)
                            : jet_is_unavailable(call->jet, buf_span(&call->stream)));
 }
 
+bool jet_ask_begin(struct jet_call *call, uint32_t type, jet_done_fn *done)
+{
+    call->done = done;
+    if (is_in_vain(call, type)) {
+        jet_note_miss(call->jet);
+        (void) gateway_pause(&call->inner, 0, ERR_NO_QUORUM);
+        return false;
+    }
+    return true;
+}
+
 static void ask(struct jet_call *call, uint32_t channel, uint64_t marks, uint32_t type,
                 struct span body, jet_done_fn *done)
 {
-    call->is_in_vain = is_in_vain(call, type);
-    if (call->is_in_vain) {
-        jet_note_miss(call->jet);
-        jet_pause(call, 0, done);
-    } else {
-        call->done = done;
+    if (jet_ask_begin(call, type, done)) {
         (void) gateway_ask(&call->inner, channel, marks, type, body);
     }
 }
@@ -106,8 +99,7 @@ void jet_ask_own(struct jet_call *call, uint32_t type, struct span body, jet_don
 void jet_pause(struct jet_call *call, uint64_t ms, jet_done_fn *done)
 {
     call->done = done;
-    call->corr = gateway_expect(&call->inner, 0)->corr;
-    loop_timer_start(call->jet->frontd->loop, &call->timer, ms);
+    (void) gateway_pause(&call->inner, ms, 0);
 }
 
 /* --- answers --- */
@@ -130,68 +122,50 @@ void jet_send_status(struct jet *self, struct span to, const char *status)
     }
 }
 
-static int status_of(enum jet_code code)
+static void error_put(struct json_writer *out, struct jet *self, enum jet_refusal refusal,
+                      const char *hint)
 {
-    static const struct {
-        int status;
-        int codes[8];
-    } rows[] = {
-        {404, {JET_NO_STREAM, JET_NO_CONSUMER, JET_NO_MESSAGE}},
-        {412, {JET_LEVEL_TOO_LOW}},
-        {500, {JET_NOT_DELETED, JET_NOT_PURGED, JET_NO_ROLLUP, JET_REFUSED}},
-        {500, {JET_FIXED_SETTING, JET_NOT_CLUSTERED, JET_STREAM_OFFLINE, JET_CONSUMER_OFFLINE}},
-        {503, {JET_UNAVAILABLE, JET_NOT_STORED, JET_NEEDS_CLUSTER}},
-    };
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        for (size_t k = 0; k < sizeof(rows[i].codes) / sizeof(int); k++) {
-            if (rows[i].codes[k] == (int) code) {
-                return rows[i].status;
-            }
-        }
-    }
-    return 400;
-}
-
-/* Begin an answer with the member "error". */
-static void error_append(struct buf *out, struct jet *self, enum jet_code code, const char *text)
-{
-    if ((code == JET_NO_STREAM || code == JET_NO_CONSUMER) &&
+    if ((refusal == JET_NO_STREAM || refusal == JET_NO_CONSUMER) &&
         self->host->is_isolated(self->client)) {
         jet_note_miss(self);
-        code = JET_UNAVAILABLE;
-        text = "this node is cut off or outdated, and does not know the name";
+        refusal = JET_UNAVAILABLE;
+        hint = "this node is cut off or outdated, and does not know the name";
     }
-    buf_printf(out, "{\"error\":{\"code\":%d,\"err_code\":%d,\"description\":", status_of(code),
-               (int) code);
-    json_quoted(out, span_of(text));
-    buf_append_byte(out, '}');
+    LOCAL_BUF(description);
+    jet_description_append(&description, refusal, hint);
+    JSON_OBJECT (out, "error") {
+        json_put_number(out, "code", jet_status(refusal));
+        json_put_number(out, "err_code", jet_err_code(refusal));
+        json_put_text(out, "description", buf_span(&description));
+    }
 }
 
-void jet_refuse_publish(struct jet *self, struct span to, struct span stream, enum jet_code code,
-                        const char *text)
+void jet_refuse_publish(struct jet *self, struct span to, struct span stream,
+                        enum jet_refusal refusal, const char *hint)
 {
-    LOCAL_BUF(out);
-    error_append(&out, self, code, text);
-    buf_append_text(&out, ",\"stream\":\"");
-    jet_show_name(&out, stream, false);
-    buf_append_text(&out, "\",\"seq\":0}");
-    jet_send(self, to, buf_span(&out));
+    LOCAL_JSON(out);
+    JSON_OBJECT (&out, NULL) {
+        error_put(&out, self, refusal, hint);
+        jet_name_put(&out, "stream", auth_sees(self->session, stream) ? stream : span_of(""),
+                     false);
+        json_put_number(&out, "seq", 0);
+    }
+    jet_send(self, to, json_written(&out));
 }
 
-enum jet_code jet_code_of(int error, struct span detail, struct buf *text)
+enum jet_refusal jet_refusal_of(int error, struct span detail, struct buf *hint)
 {
     const struct err_info *info = err_find(error);
     if (error == ERR_NOT_FOUND || error == ERR_ENSURE_FIRST || error == ERR_STREAM_DELETED) {
-        buf_append_text(text, "stream not found");
         return JET_NO_STREAM;
     }
-    if (error == ERR_BAD_CONFIG && span_begins_with(detail, span_of("gateway: has "))) {
-        buf_append_text(text, "a configuration above 8 KiB, with its metadata," JET_UNSUPPORTED);
+    if (error == ERR_BAD_CONFIG && cause_is(CAUSE_GATEWAY_TOO_LARGE, detail)) {
+        buf_append_text(hint, "a configuration above 8 KiB, with its metadata," JET_UNSUPPORTED);
         return JET_REFUSED;
     }
-    gateway_error_text(text, error, detail);
+    gateway_error_text(hint, error, detail);
     if (error == ERR_BAD_CONFIG || error == ERR_IMMUTABLE) {
-        return strstr(buf_text(text), "overlap") != NULL ? JET_OVERLAP : JET_REFUSED;
+        return cause_is(CAUSE_SUBJECTS_OVERLAP, detail) ? JET_OVERLAP : JET_REFUSED;
     }
     if (error == ERR_TOO_LARGE) {
         return JET_TOO_LARGE;
@@ -199,43 +173,47 @@ enum jet_code jet_code_of(int error, struct span detail, struct buf *text)
     return info != NULL && info->class_ == ERR_CLASS_REJECT ? JET_BAD_REQUEST : JET_UNAVAILABLE;
 }
 
-/* Close the object of an answer, and send it. */
-static void answer_end(struct jet_call *call, struct buf *out, bool is_error)
+static void answer_send(struct jet_call *call, const struct json_writer *members, bool is_error)
 {
-    if (call->type != NULL) {
-        buf_printf(out, ",\"type\":\"io.nats.jetstream.api.v1.%s_response\"", call->type);
+    LOCAL_JSON(out);
+    JSON_OBJECT (&out, NULL) {
+        json_put_part(&out, members);
+        if (call->type != NULL) {
+            json_put_string(&out, "type",
+                            STR_FORMAT(96, "io.nats.jetstream.api.v1.%s_response", call->type));
+        }
     }
-    buf_append_byte(out, '}');
-    jet_send(call->jet, buf_span(&call->reply), buf_span(out));
-    jet_audit_end(call, buf_span(out), is_error);
+    jet_send(call->jet, buf_span(&call->reply), json_written(&out));
+    jet_audit_end(call, json_written(&out), is_error);
 }
 
 /* Only an absent message may have the status 404: clients take it for an absent key. */
-static void status_append(struct buf *out, enum jet_code code, const char *text)
+static void status_append(struct buf *out, enum jet_refusal refusal, const char *hint)
 {
-    if (code == JET_NO_MESSAGE) {
+    if (refusal == JET_NO_MESSAGE) {
         buf_append_text(out, "404 Message Not Found");
-    } else if (code == JET_BAD_JSON) {
+    } else if (refusal == JET_BAD_JSON) {
         buf_append_text(out, "408 Malformed Request");
-    } else if (code == JET_LEVEL_TOO_LOW) {
+    } else if (refusal == JET_LEVEL_TOO_LOW) {
         buf_append_text(out, "412 Required Api Level");
-    } else if (code == JET_BAD_REQUEST || code == JET_REFUSED) {
+    } else if (refusal == JET_BAD_REQUEST || refusal == JET_REFUSED) {
         buf_append_text(out, "408 ");
-        nats_header_encode(out, span_of(text), false);
+        nats_header_encode(out, span_of(hint), false);
     } else {
         buf_append_text(out, "503");
     }
 }
 
-void jet_refuse(struct jet_call *call, enum jet_code code, const char *text)
+void jet_refuse(struct jet_call *call, enum jet_refusal refusal, const char *hint)
 {
-    LOCAL_BUF(out);
     if (call->is_direct) {
-        status_append(&out, code, text);
+        LOCAL_BUF(out);
+        status_append(&out, refusal, hint);
         jet_send_status(call->jet, buf_span(&call->reply), buf_text(&out));
     } else {
-        error_append(&out, call->jet, code, text);
-        answer_end(call, &out, true);
+        LOCAL_JSON(out);
+        error_put(&out, call->jet, refusal, hint);
+        answer_send(call, &out, true);
     }
 }
 
@@ -247,9 +225,9 @@ bool jet_refuse_offline(struct jet_call *call)
     }
     if (call->group.size != 0 &&
         jet_find_group(call->jet, stream, buf_span(&call->group)) != NULL) {
-        jet_refuse(call, JET_CONSUMER_OFFLINE, "consumer is offline");
+        jet_refuse(call, JET_CONSUMER_OFFLINE, "");
     } else {
-        jet_refuse(call, JET_STREAM_OFFLINE, "stream is offline");
+        jet_refuse(call, JET_STREAM_OFFLINE, "");
     }
     return true;
 }
@@ -264,11 +242,11 @@ bool jet_has_failed(struct jet_call *call, const struct gateway_answer *answer)
                         answer->error == ERR_DENIED ? "403 no permission" : "503");
     } else if (answer->error == ERR_NOT_FOUND && call->group.size != 0 &&
                jet_find_stream(call->jet, buf_span(&call->stream)) != NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
     } else if (answer->error != 0) {
-        LOCAL_BUF(text);
-        enum jet_code code = jet_code_of(answer->error, answer->detail, &text);
-        jet_refuse(call, code, buf_text(&text));
+        LOCAL_BUF(hint);
+        enum jet_refusal refusal = jet_refusal_of(answer->error, answer->detail, &hint);
+        jet_refuse(call, refusal, buf_text(&hint));
     }
     return answer->error != 0;
 }
@@ -279,7 +257,7 @@ bool jet_request_read(struct jet_call *call, struct jet_object *request, struct 
     LOCAL_BUF(problem);
     bool is_valid = jet_object_read(request, json);
     if (!is_valid) {
-        jet_refuse(call, JET_BAD_JSON, "invalid JSON");
+        jet_refuse(call, JET_BAD_JSON, "");
     } else if (!jet_object_has_only(request, names, &problem)) {
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
         is_valid = false;
@@ -287,30 +265,21 @@ bool jet_request_read(struct jet_call *call, struct jet_object *request, struct 
     return is_valid;
 }
 
-void jet_info_done(struct jet_call *call)
+void jet_answer(struct jet_call *call, const struct json_writer *members)
 {
-    struct span rest = span_make(call->items.data, call->items.size);
-    struct span name = rest.size != 0 ? str_take(&rest, ' ') : rest;
-    bool is_first = call->data.size != 0 && strchr("[,", call->data.data[call->data.size - 1]);
-    if (name.size != 0) {
-        struct buf *next = call->lists_groups ? &call->group : &call->stream;
-        buf_set(next, name);
-        buf_consume(&call->items, call->items.size - rest.size);
-        buf_append_text(&call->data, is_first ? "" : ",");
-        call->describe_item(call, (struct span){0});
-        return;
+    if (call->take_item != NULL) {
+        call->take_item(call, members);
+    } else {
+        answer_send(call, members, false);
     }
-    call->data.size -= call->data.size != 0 && call->data.data[call->data.size - 1] == ',';
-    buf_append_text(&call->data, call->describe_item != NULL ? "]}" : "");
-    call->data.size--; /* the closing brace */
-    answer_end(call, &call->data, false);
 }
 
-void jet_deleted(struct jet_call *call, const struct gateway_answer *answer)
+void jet_confirm(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (!jet_has_failed(call, answer)) {
-        buf_append_text(&call->data, "{\"success\":true}");
-        jet_info_done(call);
+        LOCAL_JSON(out);
+        json_put_flag(&out, "success", true);
+        jet_answer(call, &out);
     }
 }
 

@@ -17,17 +17,15 @@ void jet_channel_close(struct jet_member *self, bool is_open)
 {
     jet_returns_flush(self);
     jet_acks_flush(self);
-    if (is_open && self->state != MEMBER_CLOSED) {
-        gateway_send(self->jet->client, self->channel, ++self->jet->client->corr, BODY(CANCEL),
-                     (struct span){0});
+    if (is_open) {
+        gateway_consumer_close(&self->consumer);
+    } else {
+        gateway_consumer_forget(&self->consumer);
     }
-    (void) hash64_remove(self->jet->channels, self->channel);
     self->state = MEMBER_CLOSED;
-    self->channel = 0;
     self->held_upto = 0;
     self->queued_pulls = 0;
     self->turn = TURN_UNKNOWN;
-    self->pull_corr = 0;
     self->served = NULL;
 }
 
@@ -35,7 +33,8 @@ void jet_channel_close(struct jet_member *self, bool is_open)
  * acknowledgements until then, and get their messages again. */
 bool jet_member_is_attached(struct jet_member *self)
 {
-    const struct channel *channel = session_find_channel(self->jet->session, self->channel);
+    const struct channel *channel =
+        session_find_channel(self->jet->session, self->consumer.channel);
     if (self->is_new) { /* the request that creates it finds it by its channel */
         return self->state >= MEMBER_OPEN && channel != NULL && channel->logd != NULL;
     }
@@ -64,9 +63,9 @@ void jet_member_end(struct jet_member *self, const char *status)
     jet_advise_member(self, CATALOG_DELETED);
     (void) hash_remove(self->jet->members, buf_span(&self->key));
     wheel_cancel(loop_wheel(self->jet->frontd->loop), &self->timer);
-    struct buf *bufs[] = {
-        &self->key,  &self->stream,          &self->group,         &self->spec,    &self->lasts,
-        &self->acks, &self->deliver_subject, &self->deliver_group, &self->backoff, &self->returns};
+    struct buf *bufs[] = {&self->key,           &self->stream, &self->group,
+                          &self->spec,          &self->lasts,  &self->deliver_subject,
+                          &self->deliver_group, &self->backoff};
     for (size_t i = 0; i < sizeof(bufs) / sizeof(bufs[0]); i++) {
         buf_release(bufs[i]);
     }
@@ -122,30 +121,32 @@ void jet_channel_lost(struct jet_member *self, int error, struct span detail, bo
 
 /* --- attaching --- */
 
-static void consume_ask(struct jet_call *call, struct jet_member *self, uint32_t channel,
-                        jet_done_fn *done)
+static void consume_ask(struct jet_call *call, struct jet_member *self,
+                        const struct gateway_consumer *consumer, jet_done_fn *done)
 {
-    LOCAL_BUF(body);
     LOCAL_BUF(name);
     jet_copies_name(self, &name);
-    VIEW_WRITE(&body, consume, WITH(stream, buf_span(&self->stream)),
-               WITH(group, self->is_unnamed ? span_of("") : buf_span(&self->group)),
-               .consumer = buf_span(&name),
-               .spec = self->is_new || self->is_in_memory ? buf_span(&self->spec) : span_of(""),
-               WITH(ephemeral, self->is_in_memory),
-               WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST), .takes_skips = true,
-               .counts_remaining = true, .strict_deadlines = true);
-    jet_ask(call, channel, BODY(CONSUME), buf_span(&body), done);
+    const struct gateway_membership membership = {
+        .stream = buf_span(&self->stream),
+        .group = self->is_unnamed ? span_of("") : buf_span(&self->group),
+        .name = buf_span(&name),
+        .spec = self->is_new || self->is_in_memory ? buf_span(&self->spec) : span_of(""),
+        .is_in_memory = self->is_in_memory,
+        .has_strict_deadlines = true,
+    };
+    if (jet_ask_begin(call, BODY(CONSUME), done)) {
+        (void) gateway_consumer_open(consumer, &call->inner, &membership);
+    }
 }
 
 /* The member that a step of attaching is for. Returns NULL if it has ended, or the step failed. */
 static struct jet_member *member_after(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    struct jet_member *self = jet_member_at(call->jet, call->channel);
     if (jet_has_failed(call, answer) && self != NULL) {
         jet_channel_lost(self, answer->error, answer->detail, true);
     } else if (answer->error == 0 && self == NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
     } else if (self != NULL && call->scan.offsets.size != 0) {
         self->lasts = call->scan.offsets;
         call->scan.offsets = (struct buf){0};
@@ -158,6 +159,12 @@ static bool is_watcher(const struct jet_member *self)
     return self->policy == ACK_NONE && self->has_flow_control &&
            self->settings.inactive_ttl_ms != 0 &&
            stream_spec_view(jet_spec_of(self->jet, buf_span(&self->stream))).table;
+}
+
+/* A user who may consume needs no right to read what the consumer would get. */
+static bool may_consume(const struct jet_member *self)
+{
+    return jet_may_consume(self->jet, buf_span(&self->stream), buf_span(&self->group));
 }
 
 static void count_take(struct jet_member *self, const struct jet_scan *scan)
@@ -174,7 +181,7 @@ static void opened(struct jet_call *call, const struct gateway_answer *answer)
     if (self == NULL) {
         return;
     }
-    if (call->scan.only_counts) {
+    if (call->scan.options.only_counts) {
         count_take(self, &call->scan);
     }
     self->state = MEMBER_OPEN;
@@ -203,7 +210,7 @@ static void attached(struct jet_call *call, const struct gateway_answer *answer)
         self->group_id = group->group_id;
         if (!ok.created &&
             !jet_config_equal(jet_group_config, group->name, buf_span(&self->spec), group->spec)) {
-            jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE); /* another connection was faster */
+            jet_refuse(call, JET_NAME_IN_USE, ""); /* another connection was faster */
             jet_member_end(self, NULL);
             return;
         }
@@ -217,13 +224,13 @@ static void attached(struct jet_call *call, const struct gateway_answer *answer)
         self->sequence = ok.acked_total;
     }
     if (!self->is_new && next < self->until && self->lasts.size == 0) {
-        call->scan.keeps_offsets = true;
-        call->scan.last_before = call->scan.before = self->until;
-        jet_scan(call, 0, self->settings.filter, true, opened);
+        JET_SCAN(call, opened, .filter = self->settings.filter, .is_last_per_key = true,
+                 .last_before = self->until, .before = self->until, .keeps_offsets = true,
+                 .needs_no_right = may_consume(self));
     } else if (!self->is_new && self->counted_end == 0 && next < ok.end_offset &&
                is_watcher(self)) {
-        call->scan.only_counts = true;
-        jet_scan(call, next, self->settings.filter, false, opened);
+        JET_SCAN(call, opened, .from = next, .filter = self->settings.filter, .only_counts = true,
+                 .needs_no_right = true);
     } else {
         opened(call, answer);
     }
@@ -237,44 +244,39 @@ static void start_found(struct jet_call *call, const struct gateway_answer *answ
     if (self == NULL) {
         return;
     }
-    if (call->scan.keeps_offsets && is_watcher(self)) {
+    if (call->scan.options.keeps_offsets && is_watcher(self)) {
         count_take(self, &call->scan);
     }
     start_at(self, self->starts_at_last && call->scan.last != 0 ? call->scan.last : first);
-    if (call->scan.keeps_offsets) {
+    if (call->scan.options.keeps_offsets) {
         LOCAL_BUF(spec);
         jet_group_until(&spec, buf_span(&self->spec), call->scan.end);
         jet_member_set_spec(self, buf_span(&spec));
     }
-    consume_ask(call, self, self->channel, attached);
+    consume_ask(call, self, &self->consumer, attached);
 }
 
 static void matches_counted(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (answer->error == ERR_OUT_OF_RANGE) { /* it starts in the future */
-        call->scan.end = call->scan.from;
+        call->scan.end = call->scan.page_from;
         start_found(call, &(struct gateway_answer){0});
     } else {
         start_found(call, answer);
     }
 }
 
-static uint32_t channel_next(struct jet *jet)
-{
-    return JET_NUMBERS_FROM + ++jet->last_channel % JET_NUMBERS_FROM;
-}
-
 static void channel_begin(struct jet_member *self, struct jet_call *call)
 {
     self->state = MEMBER_OPENING;
-    self->channel = call->channel = channel_next(self->jet);
-    (void) hash64_put(self->jet->channels, self->channel, self);
+    gateway_consumer_begin(&self->consumer);
+    call->channel = self->consumer.channel;
 }
 
 /* A group in memory ends with its stream's leader. A new one is made again at the next leader. */
 static void new_described(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct jet_member *self = hash64_get(call->jet->channels, call->channel);
+    struct jet_member *self = jet_member_at(call->jet, call->channel);
     if (answer->error != ERR_NOT_FOUND || self == NULL || !self->is_in_memory ||
         self->renewals++ == RENEWALS_MAX) {
         jet_consumer_described(call, answer);
@@ -282,7 +284,7 @@ static void new_described(struct jet_call *call, const struct gateway_answer *an
     }
     jet_channel_close(self, true);
     channel_begin(self, call);
-    consume_ask(call, self, self->channel, attached);
+    consume_ask(call, self, &self->consumer, attached);
 }
 
 void jet_channel_open(struct jet_member *self, struct jet_call *call)
@@ -291,7 +293,6 @@ void jet_channel_open(struct jet_member *self, struct jet_call *call)
         start_at(self, self->last_offset + 1);
     }
     struct span filter = self->settings.filter;
-    call->scan.is_own = jet_may_consume(self->jet, buf_span(&self->stream), buf_span(&self->group));
     channel_begin(self, call);
     self->is_pushing = self->deliver_subject.size != 0 && (self->is_new || self->pull_count != 0);
     struct stream_spec_view stream =
@@ -299,38 +300,55 @@ void jet_channel_open(struct jet_member *self, struct jet_call *call)
     struct start_view start = start_view(self->settings.start);
     bool needs_lasts = self->is_last_per_subject && !(stream.table && stream.per_key == 1);
     if (self->is_new && needs_lasts) {
-        call->scan.keeps_offsets = true;
-        jet_scan(call, 0, filter, true, start_found);
+        JET_SCAN(call, start_found, .filter = filter, .is_last_per_key = true,
+                 .keeps_offsets = true, .needs_no_right = may_consume(self));
     } else if (self->is_new && self->starts_at_last && filter.size != 0) {
-        jet_last_find(call, 0, filter, start_found);
+        struct jet_scan_options options = {.filter = filter, .needs_no_right = may_consume(self)};
+        jet_last_find(call, start_found, options);
     } else if (self->is_new && is_watcher(self) &&
                (start.at == RAILGUN__START__AT__AT_FIRST ||
                 start.at == RAILGUN__START__AT__AT_OFFSET)) {
-        call->scan.only_counts = true;
-        jet_scan(call, start.offset, filter, false, matches_counted);
+        JET_SCAN(call, matches_counted, .from = start.offset, .filter = filter, .only_counts = true,
+                 .needs_no_right = true);
     } else {
-        consume_ask(call, self, self->channel, attached);
+        consume_ask(call, self, &self->consumer, attached);
     }
 }
+
+/* A second request joins the group on a channel that belongs to no member, and leaves at once. */
+static struct gateway_consumer guest_of(const struct jet_call *call)
+{
+    return (struct gateway_consumer){.of = &call->jet->consumers, .channel = call->channel};
+}
+
+struct second_request {
+    struct span spec; /* the GroupSpec that it wants */
+};
+
+static const struct jet_job job = {sizeof(struct second_request), NULL};
 
 /* Even a refusal waits for the group, because clients then ask for its settings. */
 static void created_too(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct second_request *self = jet_state(call, &job);
     if (jet_has_failed(call, answer)) {
         return;
     }
-    gateway_send(call->jet->client, call->channel, ++call->jet->client->corr, BODY(CANCEL),
-                 (struct span){0});
-    if (jet_config_equal(jet_group_config, buf_span(&call->group), buf_span(&call->spec),
+    struct gateway_consumer guest = guest_of(call);
+    gateway_consumer_close(&guest);
+    if (jet_config_equal(jet_group_config, buf_span(&call->group), self->spec,
                          consume_ok_view(answer->body).spec)) {
         jet_consumer_info(call, (struct span){0});
     } else {
-        jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
+        jet_refuse(call, JET_NAME_IN_USE, "");
     }
 }
 
-void jet_member_create_too(struct jet_call *call, struct jet_member *member)
+void jet_member_create_too(struct jet_call *call, struct jet_member *member, struct span spec)
 {
-    call->channel = channel_next(call->jet);
-    consume_ask(call, member, call->channel, created_too);
+    struct second_request *self = jet_state(call, &job);
+    self->spec = jet_keep(call, spec);
+    call->channel = gateway_consumers_next_channel(&call->jet->consumers);
+    const struct gateway_consumer guest = guest_of(call);
+    consume_ask(call, member, &guest, created_too);
 }

@@ -3,25 +3,53 @@
 
 #include <inttypes.h>
 
-#include "common/base/json.h"
 #include "common/base/rand.h"
 #include "common/base/str.h"
 
-static void updated(struct jet_call *call, const struct gateway_answer *answer)
+#include "frontd/session/readers.h"
+
+struct creation {
+    struct span request; /* while the stream for dead letters is made */
+    bool has_ensured_dead;
+    struct span spec; /* the GroupSpec of an update, while it looks for a subscriber */
+};
+
+static const struct jet_job creation_job = {sizeof(struct creation), NULL};
+
+struct pausing {
+    struct json_writer answer;
+};
+
+static void pausing_release(void *state)
+{
+    struct pausing *self = state;
+    json_writer_release(&self->answer);
+}
+
+static const struct jet_job pausing_job = {sizeof(struct pausing), pausing_release};
+
+/* Returns false after a refusal. */
+static bool is_updated(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (jet_has_failed(call, answer)) {
-        return;
+        return false;
     }
     if (ensure_ok_view(answer->body).result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
         jet_refuse(call, JET_UNAVAILABLE, "the consumer has just been changed by somebody else");
-    } else if (call->data.size != 0) { /* a pause */
-        jet_info_done(call);
-    } else {
+        return false;
+    }
+    return true;
+}
+
+static void updated(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (is_updated(call, answer)) {
         jet_consumer_info(call, (struct span){0});
     }
 }
 
-static void update(struct jet_call *call, const struct catalog_group *group, struct span spec)
+static void update(struct jet_call *call, const struct catalog_group *group, struct span spec,
+                   jet_done_fn *done)
 {
     LOCAL_BUF(body);
     VIEW_WRITE(&body, ensure, WITH(kind, RAILGUN__KIND__KIND_GROUP),
@@ -29,34 +57,36 @@ static void update(struct jet_call *call, const struct catalog_group *group, str
                WITH(version, group->version + 1),
                WITH(mode, RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY), .allow_data_loss = true,
                .group_spec = spec);
-    jet_ask(call, 0, BODY(ENSURE), buf_span(&body), updated);
+    jet_ask(call, 0, BODY(ENSURE), buf_span(&body), done);
 }
 
 /* Workers that start together may each ask for a deliver_subject of their own. The others must be
  * refused, or the first would never get a message. */
 static void update_if_unbound(struct jet_call *call, const struct gateway_answer *answer)
 {
+    const struct creation *self = jet_state(call, &creation_job);
     const struct catalog_group *group = jet_group_of(call);
     if (jet_has_failed(call, answer)) {
         return;
     }
     if (group == NULL || jet_is_bound(describe_ok_view(answer->body).group, jet_member_of(call))) {
-        jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
+        jet_refuse(call, JET_NAME_IN_USE, "");
     } else {
-        update(call, group, buf_span(&call->spec));
+        update(call, group, self->spec, updated);
     }
 }
 
 static void update_check(struct jet_call *call, const struct catalog_group *group, struct span spec)
 {
+    struct creation *self = jet_state(call, &creation_job);
     LOCAL_OBJECT(wanted);
     LOCAL_OBJECT(stored);
     jet_settings_read(&wanted, GATEWAY_GROUP, spec);
     jet_settings_read(&stored, GATEWAY_GROUP, group->spec);
     if (span_equal(jet_text(&wanted, "deliver_subject"), jet_text(&stored, "deliver_subject"))) {
-        update(call, group, spec);
+        update(call, group, spec, updated);
     } else {
-        buf_append(&call->spec, spec);
+        self->spec = jet_keep(call, spec);
         jet_consumer_describe(call, update_if_unbound);
     }
 }
@@ -113,26 +143,26 @@ static void create(struct jet_call *call, struct span json, struct span action, 
                         &problem)) {
         jet_refuse(call, JET_REFUSED, buf_text(&problem));
     } else if (group == NULL && is_local && member->is_new) {
-        buf_append(&call->spec, buf_span(&spec));
-        jet_member_create_too(call, member);
+        jet_member_create_too(call, member, buf_span(&spec));
     } else if (group != NULL || is_local) {
         if (changes_nothing(call, json, action, buf_span(&name), buf_span(&spec))) {
             jet_consumer_info(call, (struct span){0});
         } else if (span_is(action, "create")) {
-            jet_refuse(call, JET_CONSUMER_EXISTS, "consumer already exists");
+            jet_refuse(call, JET_CONSUMER_EXISTS, "");
         } else if (!may_update) {
-            jet_refuse(call, JET_NAME_IN_USE, JET_IN_USE);
+            jet_refuse(call, JET_NAME_IN_USE, "");
         } else if (jet_retention_allows(call, &spec, group->spec)) {
             update_check(call, group, buf_span(&spec));
         }
     } else if (span_is(action, "update")) {
-        jet_refuse(call, JET_NOTHING_TO_UPDATE, "consumer does not exist");
+        jet_refuse(call, JET_NOTHING_TO_UPDATE, "");
     } else if (!has_room(call)) {
-        jet_refuse(call, JET_TOO_MANY_CONSUMERS, "maximum consumers limit reached");
+        jet_refuse(call, JET_TOO_MANY_CONSUMERS, "");
     } else if (jet_retention_allows(call, &spec, span_of(""))) {
         if (member != NULL) { /* of a group that was deleted */
             jet_member_end(member, JET_DELETED);
         }
+        readers_mark(call->jet->session, buf_span(&call->stream), buf_span(&call->group), &spec);
         jet_member_create(call, buf_span(&spec), is_in_memory);
     }
 }
@@ -142,23 +172,15 @@ static bool may_consume(const struct jet_call *call)
     return jet_may_consume(call->jet, buf_span(&call->stream), buf_span(&call->group));
 }
 
-/* Is it ephemeral, and without acknowledgements? */
-static bool is_reader(const struct jet_object *config)
-{
-    struct span policy = jet_text(config, "ack_policy");
-    return jet_text(config, "durable_name").size == 0 &&
-           (policy.size == 0 || span_is(policy, "none"));
-}
-
 /* An ordered pull consumer, NAME_1, need not be stored: its client asks for it after a reconnect,
  * and creates NAME_2. But meanwhile an interest stream would remove its records. A frozen stream
  * stores no consumer, but buckets are listed and watched through one. */
 static bool may_be_in_memory(const struct jet_call *call, const struct jet_object *config)
 {
     if (stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).frozen != 0) {
-        return is_reader(config);
+        return readers_is_reader(config);
     }
-    return is_reader(config) && jet_text(config, "deliver_subject").size == 0 &&
+    return readers_is_reader(config) && jet_text(config, "deliver_subject").size == 0 &&
            jet_number(config, "num_replicas") == 1 && !jet_retention_is_acked(call) &&
            jet_ordered_stem(jet_text(config, "name")).size != 0;
 }
@@ -180,16 +202,16 @@ static void keep_replicas(struct jet_call *call, struct buf *config)
 
 static void dead_ensured(struct jet_call *call, const struct gateway_answer *answer)
 {
-    struct buf json = call->spec;
-    call->spec = (struct buf){0};
+    struct creation *self = jet_state(call, &creation_job);
+    self->has_ensured_dead = true;
     if (!jet_has_failed(call, answer)) {
-        jet_consumer_create(call, buf_span(&json));
+        jet_consumer_create(call, self->request);
     }
-    buf_release(&json);
 }
 
 void jet_consumer_create(struct jet_call *call, struct span json)
 {
+    struct creation *self = jet_state(call, &creation_job);
     LOCAL_OBJECT(request);
     LOCAL_OBJECT(config);
     if (!jet_request_read(call, &request, json, "stream_name config action pedantic")) {
@@ -208,8 +230,8 @@ void jet_consumer_create(struct jet_call *call, struct span json)
         return;
     }
     if (jet_retention_is_acked(call) && jet_may_give_up(&config) && may_consume(call) &&
-        call->count++ == 0) { /* dead_ensured comes back here */
-        buf_append(&call->spec, json);
+        !self->has_ensured_dead) { /* dead_ensured comes back here */
+        self->request = jet_keep(call, json);
         jet_dead_ensure(call, false, dead_ensured);
     } else {
         keep_replicas(call, &settings);
@@ -218,14 +240,23 @@ void jet_consumer_create(struct jet_call *call, struct span json)
     }
 }
 
+static void paused(struct jet_call *call, const struct gateway_answer *answer)
+{
+    const struct pausing *self = jet_state(call, &pausing_job);
+    if (is_updated(call, answer)) {
+        jet_answer(call, &self->answer);
+    }
+}
+
 void jet_consumer_pause(struct jet_call *call, struct span json)
 {
+    struct pausing *self = jet_state(call, &pausing_job);
     const struct catalog_group *group = jet_group_of(call);
     LOCAL_OBJECT(request);
     LOCAL_BUF(name);
     LOCAL_BUF(spec);
     if (group == NULL) {
-        jet_refuse(call, JET_NO_CONSUMER, "consumer not found");
+        jet_refuse(call, JET_NO_CONSUMER, "");
         return;
     }
     if (jet_request_read(call, &request, json, "pause_until")) {
@@ -233,12 +264,10 @@ void jet_consumer_pause(struct jet_call *call, struct span json)
         uint64_t until_us = jet_time_read(until);
         jet_show_name(&name, group->name, true);
         jet_group_pause(&spec, buf_span(&name), group->spec, until_us != 0 ? until : span_of(""));
-        buf_append_byte(&call->data, '{');
-        jet_pause_append(&call->data, buf_span(&spec), false);
-        buf_append_text(&call->data, "\"pause_until\":");
-        json_quoted(&call->data, until_us != 0 ? until : span_of("0001-01-01T00:00:00Z"));
-        buf_append_byte(&call->data, '}');
-        update(call, group, buf_span(&spec));
+        jet_pause_put(&self->answer, buf_span(&spec), false);
+        json_put_text(&self->answer, "pause_until",
+                      until_us != 0 ? until : span_of("0001-01-01T00:00:00Z"));
+        update(call, group, buf_span(&spec), paused);
     }
 }
 
@@ -251,7 +280,7 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
     (void) json;
     if (member != NULL && member->is_in_memory) { /* it ends without its member */
         jet_member_end(member, JET_DELETED);
-        jet_deleted(call, &(struct gateway_answer){0});
+        jet_confirm(call, &(struct gateway_answer){0});
         return;
     }
     buf_reset(&call->jet->lost);
@@ -261,9 +290,12 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
     VIEW_WRITE(&body, delete, WITH(kind, RAILGUN__KIND__KIND_GROUP),
                WITH(name, buf_span(&call->stream)), WITH(group, buf_span(&call->group)));
     jet_settings_read(&config, GATEWAY_GROUP, group != NULL ? group->spec : span_of(""));
-    if (config.count != 0 && is_reader(&config) && may_consume(call)) { /* readers clean up */
-        jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_deleted);
+    if (config.count != 0 && readers_is_reader(&config) &&
+        may_consume(call)) { /* readers clean up */
+        jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_confirm);
+    } else if (group == NULL && !jet_may_manage(call)) { /* a reader may come too late for that */
+        jet_refuse(call, JET_NO_CONSUMER, "");
     } else {
-        jet_ask(call, 0, BODY(DELETE), buf_span(&body), jet_deleted);
+        jet_ask(call, 0, BODY(DELETE), buf_span(&body), jet_confirm);
     }
 }

@@ -5,13 +5,15 @@
 
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/readers.h"
 #include "frontd/session/spec_rights.h"
 #include "frontd/session/subject_rights.h"
 
 bool jet_may_consume(const struct jet *self, struct span stream, struct span group)
 {
     return auth_may(self->session,
-                    &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM, stream, group});
+                    &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM, stream, group}) ||
+           readers_allow(self->session, stream, group, span_of(""));
 }
 
 bool jet_may_request(const struct jet *self, const char *words, struct span shown)
@@ -75,12 +77,12 @@ bool jet_may_roll_up(const struct jet *self, struct span stream)
 
 /* --- the body of a request to create a consumer --- */
 
-static bool refuse(struct jet_call *call, enum jet_code code, const char *text)
+static bool refuse(struct jet_call *call, enum jet_refusal refusal, const char *text)
 {
     struct rules_wish wish = {ACCESS_CONSUME, RULES_STREAM, buf_span(&call->stream),
                               buf_span(&call->group)};
     audit_denial(call->jet->session, &wish, text);
-    jet_refuse(call, code, text);
+    jet_refuse(call, refusal, text);
     return false;
 }
 
@@ -96,9 +98,9 @@ static bool names_agree(struct jet_call *call, const struct jet_object *config)
                : refuse(call, JET_OTHER_DURABLE, "durable_name differs from the consumer's name");
 }
 
-static bool filters_agree(struct jet_call *call, const struct jet_object *config)
+static bool filters_agree(struct jet_call *call, const struct jet_object *config,
+                          struct span filter)
 {
-    struct span filter = buf_span(&call->info);
     LOCAL_TEXTS(others);
     if (filter.size == 0) {
         return true;
@@ -123,7 +125,8 @@ static bool may_give_up(struct jet_call *call, const struct jet_object *config)
            refuse(call, JET_BAD_REQUEST, "no permission: the stream for dead letters");
 }
 
-bool jet_consumer_agrees(struct jet_call *call, struct span json, bool is_durable)
+bool jet_consumer_agrees(struct jet_call *call, struct span json, struct span filter,
+                         bool is_durable)
 {
     LOCAL_OBJECT(request);
     LOCAL_OBJECT(config);
@@ -132,11 +135,12 @@ bool jet_consumer_agrees(struct jet_call *call, struct span json, bool is_durabl
     }
     if (!jet_object_read(&request, json) ||
         !jet_object_read(&config, jet_json(&request, "config"))) {
-        jet_refuse(call, JET_BAD_JSON, "invalid JSON");
+        jet_refuse(call, JET_BAD_JSON, "");
         return false;
     }
     if (is_durable && jet_text(&config, "durable_name").size == 0) {
         return refuse(call, JET_NOT_DURABLE, "this subject needs a durable_name");
     }
-    return names_agree(call, &config) && filters_agree(call, &config) && may_give_up(call, &config);
+    return names_agree(call, &config) && filters_agree(call, &config, filter) &&
+           may_give_up(call, &config);
 }

@@ -37,11 +37,18 @@ struct kafka_wanted {
     bool is_to_create;
 };
 
-/* Requests that another room handles. */
+/* What the rooms above this one keep between requests. */
+struct kafka_rooms {
+    struct group_namespaces *groups;
+    struct txn_tables *txn_tables;
+    struct hash64 *share_starts;
+};
+
+/* Requests that those rooms handle. */
 struct kafka_part {
     const struct kafka_api *apis;
     size_t api_count;
-    void *state; /* becomes call->part */
+    struct kafka_rooms rooms;
     /* Create the topics that are to be created, with kafka.partitions. Then call `next`. */
     void (*create)(struct kafka_call *call, struct kafka_wanted *topics, int64_t count,
                    kafka_step_fn *next);
@@ -54,7 +61,7 @@ struct kafka_call {
      * not has no rights: auth_may refuses all, and kafka_ask is answered with DENIED. */
     struct session *session;
     uint64_t connection; /* a random number for it */
-    void *part;
+    const struct kafka_rooms *rooms;
     struct span client_id; /* like all spans of `in`, valid until the call ends */
     struct kafka_in in;
     struct kafka_out out;
@@ -106,9 +113,11 @@ struct kafka_consumers {
 };
 /* Where the connection keeps it; NULL at first. */
 struct kafka_consumers **kafka_consumers_of(const struct kafka_call *call);
-/* Like kafka_ask, on a consumer's channel. The frame fails early if `stream` has no leader. */
-void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
-                  uint32_t type, struct span body, kafka_answer_fn *answer, void *ud);
+/* For the functions of gateway/consumer.h. Pass their frame to kafka_await at once. */
+struct gateway_call *kafka_inner(struct kafka_call *call);
+/* Treat the frame like one of kafka_ask. It fails early if `stream` has no leader. */
+void kafka_await(struct kafka_call *call, struct gateway_frame *frame, const struct uuid *stream,
+                 kafka_answer_fn *answer, void *ud);
 
 /* Zeroed memory that is freed with the call. A negative count is taken as 0. */
 void *kafka_new_array(struct kafka_call *call, int64_t count, size_t size);

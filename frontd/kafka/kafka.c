@@ -3,6 +3,7 @@
 
 #include "common/base/str.h"
 
+#include "frontd/kafka/refused.h"
 #include "frontd/kafka/room.h"
 
 enum { NEVER = INT16_MAX, PARTS = 2, TICK_MS = 1000 };
@@ -85,12 +86,12 @@ static const struct kafka_api *find_api(struct kafka_call *call, int64_t key)
     for (const struct kafka_part *part = parts; part < parts + PARTS; part++) {
         for (size_t i = 0; i < part->api_count; i++) {
             if (part->apis[i].key == key) {
-                call->part = part->state;
+                call->rooms = &part->rooms;
                 return &part->apis[i];
             }
         }
     }
-    return NULL;
+    return kafka_refused_api(key);
 }
 
 void kafka_dispatch(struct kafka_call *call)
@@ -168,7 +169,7 @@ struct kafka *kafka_new(struct frontd *frontd, struct owner *owner, const struct
     owner_on_end(owner, end_workers, self);
     struct metrics *metrics = daemon_metrics(frontd->context);
     self->frontd = frontd;
-    self->parts[0] = (struct kafka_part){apis, sizeof(apis) / sizeof(apis[0]), NULL, NULL};
+    self->parts[0] = (struct kafka_part){.apis = apis, .api_count = sizeof(apis) / sizeof(apis[0])};
     self->parts[1] = *more;
     list_init(&self->fetches.queue);
     self->missed = owner_hash64(owner, mem_free);

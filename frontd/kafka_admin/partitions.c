@@ -1,110 +1,10 @@
-/* partitions: lists of partitions, and the requests DeleteRecords and DescribeLogDirs. Must not
- * purge a stream for an offset beyond its end, nor one of a topic that is only compacted. */
+/* partitions: DeleteRecords and DescribeLogDirs. Must not purge a stream for an offset beyond its
+ * end, nor one of a topic that is only compacted. */
 #include "frontd/kafka_admin/private.h"
 
 #include <sys/statvfs.h>
 
 #include "frontd/kafka/replicas.h"
-
-struct partition *partitions_add(struct kafka_call *call, struct partitions *self,
-                                 struct span topic, int64_t index)
-{
-    const struct catalog_stream *stream = NULL;
-    struct partition *partition = KAFKA_NEW(call, 1, struct partition);
-    *partition = (struct partition){.topic = topic, .index = index, .number = -1};
-    partition->error = self->sees_all ? kafka_find_any_partition(call, topic, index, &stream)
-                                      : kafka_find_partition(call, topic, index, &stream);
-    if (partition->error == 0) {
-        partition->stream = kafka_keep(call, stream->name);
-        partition->id = stream->id;
-    }
-    *(self->last != NULL ? &self->last->next : &self->first) = partition;
-    self->last = partition;
-    return partition;
-}
-
-void partitions_add_stream(struct kafka_call *call, struct partitions *self,
-                           const struct catalog_stream *stream)
-{
-    struct span topic;
-    int64_t index = kafka_topic_of(stream, &topic);
-    struct partition *partition = partitions_add(call, self, kafka_keep(call, topic), index);
-    if (partition->error != 0) {
-        partition->error = 0;
-        partition->stream = kafka_keep(call, stream->name);
-        partition->id = stream->id;
-    }
-}
-
-void partitions_check(const struct kafka_call *call, struct partitions *self, enum kafka_need need,
-                      struct span group)
-{
-    for (struct partition *each = self->first; each != NULL; each = each->next) {
-        if (each->error == 0 && !kafka_allows_in(call, need, each->stream, group)) {
-            each->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
-        }
-    }
-}
-
-void partitions_add_all(struct kafka_call *call, struct partitions *self)
-{
-    for (const struct catalog_stream *first = kafka_next_topic(call, span_of("")); first != NULL;
-         first = kafka_next_topic(call, first->name)) {
-        struct span topic = kafka_keep(call, kafka_topic_name(first));
-        for (int64_t i = 0, count = kafka_partition_count(first); i < count; i++) {
-            (void) partitions_add(call, self, topic, i);
-        }
-    }
-}
-
-bool partitions_read(struct kafka_call *call, struct partitions *self, partition_read_fn *read)
-{
-    struct kafka_in *in = &call->in;
-    int64_t topics = 0;
-    KAFKA_READ(in, GET(ARRAY, &topics));
-    for (int64_t i = 0; i < topics && !in->is_bad; i++) {
-        struct span topic = {0};
-        int64_t count = 0;
-        KAFKA_READ(in, GET_BYTES(STRING, &topic), GET(ARRAY, &count));
-        for (int64_t j = 0; j < count && !in->is_bad; j++) {
-            int64_t index = 0;
-            KAFKA_READ(in, GET(I32, &index));
-            struct partition *partition = partitions_add(call, self, topic, index);
-            if (read != NULL) {
-                read(in, partition);
-            }
-        }
-        KAFKA_READ(in, SKIP(TAGS));
-    }
-    return topics >= 0;
-}
-
-void partitions_write(struct kafka_out *out, const struct partitions *self,
-                      partition_write_fn *write)
-{
-    size_t begin = kafka_begin_array(out);
-    int64_t topics = 0;
-    for (const struct partition *each = self->first; each != NULL; topics++) {
-        const struct partition *end = each;
-        int64_t count = 0;
-        for (; end != NULL && span_equal(end->topic, each->topic); end = end->next) {
-            count++;
-        }
-        KAFKA_WRITE(out, PUT_BYTES(STRING, each->topic), PUT(ARRAY, count));
-        for (; each != end; each = each->next) {
-            KAFKA_WRITE(out, PUT(I32, each->index));
-            write(out, each);
-            KAFKA_WRITE(out, PUT_TAGS());
-        }
-        KAFKA_WRITE(out, PUT_TAGS());
-    }
-    kafka_end_array(out, begin, topics);
-}
-
-void partition_write_error(struct kafka_out *out, const struct partition *partition)
-{
-    KAFKA_WRITE(out, PUT(I16, partition->error));
-}
 
 /* Describe each stream, then call `next`. call->state is the list. */
 static void describe_all(struct kafka_call *call, kafka_answer_fn *answer, kafka_step_fn *next)
@@ -112,7 +12,7 @@ static void describe_all(struct kafka_call *call, kafka_answer_fn *answer, kafka
     const struct partitions *list = call->state;
     for (struct partition *each = list->first; each != NULL; each = each->next) {
         if (each->error == 0 && !call->in.is_bad) {
-            admin_ask_about(call, BODY(DESCRIBE), each->stream, span_of(""), answer, each);
+            kafka_ask_about(call, BODY(DESCRIBE), each->stream, span_of(""), answer, each);
         }
     }
     kafka_then(call, next);
@@ -122,12 +22,12 @@ static void describe_all(struct kafka_call *call, kafka_answer_fn *answer, kafka
 
 static void purge_read(struct kafka_in *in, struct partition *partition)
 {
-    KAFKA_READ(in, GET(I64, &partition->number), SKIP(TAGS));
+    KAFKA_READ(in, GET(I64, &partition->offset), SKIP(TAGS));
 }
 
 static void purge_write(struct kafka_out *out, const struct partition *partition)
 {
-    KAFKA_WRITE(out, PUT(I64, partition->error == 0 ? partition->number : -1),
+    KAFKA_WRITE(out, PUT(I64, partition->error == 0 ? partition->offset : -1),
                 PUT(I16, partition->error));
 }
 
@@ -136,7 +36,7 @@ static void purge_done(struct kafka_call *call, void *ud, const struct gateway_a
     struct partition *partition = ud;
     (void) call;
     partition->error = kafka_error_of(answer->error);
-    partition->number = (int64_t) purge_ok_view(answer->body).first_offset - 1;
+    partition->offset = (int64_t) purge_ok_view(answer->body).first_offset - 1;
 }
 
 static void purge_begin(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
@@ -144,7 +44,7 @@ static void purge_begin(struct kafka_call *call, void *ud, const struct gateway_
     struct partition *partition = ud;
     struct stream_info_view info = stream_info_view(describe_ok_view(answer->body).stream);
     uint64_t end = info.next_offset;
-    uint64_t before = partition->number == -1 ? end : (uint64_t) partition->number + 1;
+    uint64_t before = partition->offset == -1 ? end : (uint64_t) partition->offset + 1;
     const struct catalog_stream *first = kafka_first_stream(call, partition->topic);
     partition->error = kafka_error_of(answer->error);
     if (partition->error == 0 && first != NULL && kafka_keeps_all(first)) {
@@ -177,17 +77,23 @@ void admin_delete_records(struct kafka_call *call)
 
 /* --- DescribeLogDirs --- */
 
+struct partition_size {
+    uint64_t bytes;
+};
+
 static void size_done(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
     struct partition *partition = ud;
-    (void) call;
+    struct partition_size *size = partition->state = KAFKA_NEW(call, 1, struct partition_size);
     partition->error = kafka_error_of(answer->error);
-    partition->number = (int64_t) stream_info_view(describe_ok_view(answer->body).stream).bytes;
+    size->bytes = stream_info_view(describe_ok_view(answer->body).stream).bytes;
 }
 
 static void size_write(struct kafka_out *out, const struct partition *partition)
 {
-    KAFKA_WRITE(out, PUT(I64, partition->number), PUT(I64, 0), PUT(I8, false));
+    const struct partition_size *size = partition->state; /* NULL: the request is malformed */
+    KAFKA_WRITE(out, PUT(I64, size != NULL ? (int64_t) size->bytes : -1), PUT(I64, 0),
+                PUT(I8, false));
 }
 
 static void disk_write(struct kafka_call *call)

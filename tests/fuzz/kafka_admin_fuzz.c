@@ -18,13 +18,15 @@
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/fetch.h"
 #include "frontd/kafka/producers.h"
+#include "frontd/kafka/refused.h"
 #include "frontd/kafka/replicas.h"
 #include "frontd/kafka_admin/kafka_admin.h"
-#include "frontd/kafka_admin/mixed.h"
-#include "frontd/kafka_admin/note.h"
 #include "frontd/kafka_admin/private.h"
-#include "frontd/kafka_admin/saved.h"
-#include "frontd/kafka_admin/share_session.h"
+#include "frontd/kafka_groups/mixed.h"
+#include "frontd/kafka_groups/saved.h"
+#include "frontd/kafka_offsets/note.h"
+#include "frontd/kafka_share/share_session.h"
+#include "frontd/kafka_txn/transactions.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/pushes.h"
@@ -111,13 +113,29 @@ void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
     buf_release(body);
 }
 
-void kafka_ask_on(struct kafka_call *call, uint32_t channel, const struct uuid *stream,
-                  uint32_t type, struct span body, kafka_answer_fn *answer, void *ud)
+struct gateway_call *kafka_inner(struct kafka_call *call)
 {
-    const struct ask ask = {answer, ud, .pulls = type == BODY(PULL) ? channel : 0};
+    return &open_call_of(call)->inner;
+}
+
+/* The frame's corr is its channel. */
+struct gateway_frame *gateway_ask(struct gateway_call *call, uint32_t channel, uint64_t marks,
+                                  uint32_t type, struct span body)
+{
+    static struct gateway_frame frame;
     struct ack_view ack;
-    INVARIANT(channel != 0 && !uuid_is_nil(stream) && !call->in.is_bad);
+    INVARIANT(call != NULL && channel != 0 && marks == 0);
     INVARIANT(type != BODY(ACK) || (ack_view_check(body, &ack) == 0 && ack.sync));
+    frame = (struct gateway_frame){.corr = channel, .type = type};
+    return &frame;
+}
+
+void kafka_await(struct kafka_call *call, struct gateway_frame *frame, const struct uuid *stream,
+                 kafka_answer_fn *answer, void *ud)
+{
+    const struct ask ask = {answer, ud,
+                            .pulls = frame->type == BODY(PULL) ? (uint32_t) frame->corr : 0};
+    INVARIANT(!uuid_is_nil(stream) && !call->in.is_bad);
     buf_append(&FAKE(call)->asks, span_make(&ask, sizeof(ask)));
 }
 
@@ -141,6 +159,11 @@ struct channel *session_find_channel(const struct session *session, uint32_t num
 void pull_end_now(struct channel *channel)
 {
     INVARIANT(channel == NULL);
+}
+
+void channel_send(struct channel *self, uint16_t type, struct span meta)
+{
+    INVARIANT(self != NULL && type != 0 && meta.size != 0);
 }
 
 void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,
@@ -643,12 +666,16 @@ static const struct kafka_api *api_of(const struct kafka_part *part, uint8_t kin
         {KEY_LIST_OFFSETS, 0, 9, 6, kafka_list_offsets},
         {KEY_OFFSET_FOR_LEADER_EPOCH, 0, 4, 4, kafka_offset_for_epoch},
         {KEY_METADATA, 0, 12, 9, kafka_metadata},
-        {22, 0, 5, 2, admin_init_producer_id},
+        {22, 0, 5, 2, txn_init_producer_id},
     };
     static const struct kafka_api page = {KEY_DESCRIBE_PARTITIONS, 0, 0, 0,
                                           kafka_describe_partitions};
     if (kind == UINT8_MAX) {
         return &page;
+    }
+    const struct kafka_api *refused = kafka_refused_api(kind - 192);
+    if (refused != NULL) {
+        return refused;
     }
     return kind >= 128 ? &own[kind % (sizeof(own) / sizeof(own[0]))]
                        : &part->apis[kind % part->api_count];
@@ -727,7 +754,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     INVARIANT(users_set(users_of(frontd.catalog), span_of("")) == 0);
     logd_reset();
     metrics = metrics_new();
-    const struct kafka_part *part = kafka_admin_new(&frontd);
+    struct kafka_part *part = kafka_admin_new(&frontd);
     uint64_t counter = 0;
     struct kafka kafka = {.frontd = &frontd,
                           .parts[1] = *part,
@@ -760,7 +787,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             .frontd = &frontd,
             .session = &session,
             .connection = 1U + (head[1] & 64),
-            .part = part->state,
+            .rooms = &part->rooms,
             .in = {.version = version, .is_flexible = is_flexible},
             .out = {.version = version, .is_flexible = is_flexible},
         };
@@ -772,14 +799,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
     }
     if (count != 0) {
-        group_move(admin_coordinator(&calls[0].open.call), span_make(data, size));
+        group_move(groups_coordinator(&calls[0].open.call), span_make(data, size));
     }
     session_change(&client, span_make(data, size));
     client_release(&client);
     buf_release(&kafka.scratch);
     metrics_destroy(&metrics);
     check_embedded(span_make(data, size));
-    kafka_admin_free(part->state); /* answers the joins that wait */
+    kafka_admin_free(part); /* answers the joins that wait */
     for (size_t i = 0; i < count; i++) {
         call_end(&calls[i]);
     }

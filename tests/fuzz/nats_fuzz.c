@@ -4,6 +4,7 @@
 #include "common/base/invariant.h"
 #include "common/base/topic.h"
 #include "common/gateways/folded.h"
+#include "common/gateways/push_copy.h"
 #include "common/gateways/jet_message.h"
 #include "common/wire/es.h"
 
@@ -39,9 +40,12 @@ static void check_wishes(const struct nats_message *message)
     struct jet_wishes wishes = {0};
     LOCAL_BUF(fields);
     jet_headers_read(&wishes, &traits, span_of("s"), message->headers, message->payload, &fields);
-    INVARIANT((wishes.code != 0) == (wishes.problem.size != 0) && wishes.conditions <= 3);
+    LOCAL_BUF(description);
+    jet_description_append(&description, wishes.refusal, buf_text(&wishes.hint));
+    INVARIANT((wishes.refusal != JET_ACCEPTED) == (description.size != 0) &&
+              wishes.conditions <= 3);
     (void) jet_level_is_too_low(message->headers);
-    buf_release(&wishes.problem);
+    buf_release(&wishes.hint);
 }
 
 /* A folded subject comes back, and reaches each subscription that matches it. */
@@ -61,6 +65,16 @@ static void check_folding(struct span subject, struct span pattern)
         INVARIANT(!nats_matches(pattern, subject) || subject.data[0] == '$' ||
                   topic_matches(buf_span(&matcher), message.topic));
     }
+}
+
+/* A copy comes back. A native publisher can put any bytes into its headers. */
+static void check_copy(const struct nats_message *message)
+{
+    LOCAL_BUF(fields);
+    struct push_copy copy;
+    push_copy_append(&fields, span_of("a"), message->payload, message->headers);
+    INVARIANT(push_copy_read(buf_span(&fields), &copy) && span_equal(copy.reply, message->payload));
+    INVARIANT(copy.sequence.size == 0 || (copy.stream.size != 0 && copy.consumer.size != 0));
 }
 
 static void check_subscription(const struct nats_command *command)
@@ -94,6 +108,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (command.op == NATS_PUB) {
             check_headers(command.message.headers);
             check_wishes(&command.message);
+            check_copy(&command.message);
             check_folding(command.message.subject, command.message.reply);
         } else if (command.op == NATS_SUB) {
             check_subscription(&command);
