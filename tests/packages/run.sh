@@ -77,6 +77,9 @@ try "the page that the units name is installed" \
 try "the node starts at boot, and its daemons do not run as root" \
     "systemctl is-enabled railgun.target; for unit in $units; do systemctl is-active \$unit; done;
      ! ps -o user= -C logd,frontd,routerd,raftd | grep -qv railgun"
+try "frontd sees neither the folder nor the memory of raftd" \
+    "test \$(stat -c %U /proc/\$(pgrep -x raftd)/mem) = root
+     test \$(nsenter -t \$(pgrep -x frontd) -m stat -c %a /var/lib/railgun/raftd) = 0"
 try "killed daemons start again" \
     "for unit in $units; do systemctl kill -s KILL \$unit; done; sleep 1; $wait_for adminctl read orders | grep -qx apple"
 try "daemons start in any order, and reload" \
