@@ -1,64 +1,68 @@
-# An image for each daemon, one for adminctl, and one for a whole node:
+# A whole node, for native, NATS and Kafka clients:
+#   docker build -f docker/Dockerfile -t railgun .
+# With --target, an image that starts one daemon, adminctl, or a node without options:
 #   docker build -f docker/Dockerfile --target frontd -t railgun/frontd .
 # docker/build.sh builds all of them.
 ARG DEBIAN=docker.io/library/debian:bookworm-slim
 FROM $DEBIAN AS build
 WORKDIR /src
 COPY tests/lib/deps.sh tests/lib/
-RUN apt-get update && apt-get install -y --no-install-recommends make python3-pip librdkafka-dev libnats-dev && sh tests/lib/deps.sh build
+RUN sh tests/lib/deps.sh dist
 COPY . .
-RUN make -j2 BUILD=release LIBRDKAFKA=bundled programs
+RUN make dist-folder \
+    && mv build/dist/railgun-*-linux-"$(uname -m)" /railgun \
+    && cp docker/start.sh /railgun/libexec/ \
+    && chmod -R a+rX /railgun
 
-# All images share this layer. With curl, the pods of the chart ask Kubernetes about themselves.
+# All images share these layers. With curl, the pods of the chart ask Kubernetes about themselves.
 FROM $DEBIAN AS base
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends \
-        ca-certificates curl libc-ares2 libcjose0 '^libconfig[0-9]+$' libcrypt1 libcurl4 libczmq4 libdb5.3 '^libhiredis[0-9.]+$' libhttp-parser2.9 libjansson4 liblz4-1 libmicrohttpd12 libpcre2-8-0 libprotobuf-c1 libsnappy1v5 libssl3 libwslay1 libxxhash0 libzmq5 libzstd1 zlib1g \
+    && apt-get install -y --no-install-recommends ca-certificates curl \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt /var/log/*.log /var/log/apt
-# Volumes that are mounted here belong to this user when they are new.
-RUN install -d -o 7470 -g 7470 -m 750 /run/railgun /var/lib/railgun
+COPY --from=build /railgun /opt/railgun
+# A new volume gets the owner and the mode of its folder. With group 0, any user can write to it.
+RUN ln -s /opt/railgun/bin/* /usr/bin/ \
+    && install -d -o 7470 -g 0 -m 770 /run/railgun /var/lib/railgun
 USER 7470:7470
 
-FROM base AS raftd
-COPY --from=build /src/build/release/bin/raftd /usr/bin/
+FROM base AS daemon
+# For adminctl. It drains or removes the node before Kubernetes stops it, and adds users.
+ENV RAILGUN_SERVER=unix:/run/railgun/clients-0.sock
+
+FROM daemon AS raftd
 ENTRYPOINT ["raftd"]
 
-FROM base AS tierd
-COPY --from=build /src/build/release/bin/tierd /usr/bin/
+FROM daemon AS tierd
 ENTRYPOINT ["tierd"]
 
-FROM base AS logd
-COPY --from=build /src/build/release/bin/logd /usr/bin/
+FROM daemon AS logd
 ENTRYPOINT ["logd"]
 
-FROM base AS routerd
-COPY --from=build /src/build/release/bin/routerd /usr/bin/
+FROM daemon AS routerd
 ENTRYPOINT ["routerd"]
 
-# pushd starts the copiers of mirrors.
-FROM base AS pushd
-USER 0:0
-RUN apt-get update && apt-get install -y --no-install-recommends librdkafka1 '^libnats[0-9.]+(t64)?$' \
-    && rm -rf /var/lib/apt/lists/* /var/cache/apt /var/log/*.log /var/log/apt
-USER 7470:7470
-COPY --from=build /src/build/release/bin/pushd /src/build/release/bin/railgun-copier* /usr/bin/
-COPY --from=build /src/build/release/lib/railgun /usr/lib/railgun
+FROM daemon AS pushd
 ENTRYPOINT ["pushd"]
 
-# adminctl drains or removes the node before Kubernetes stops it, and adds users.
-FROM base AS frontd
-COPY --from=build /src/build/release/bin/frontd /src/build/release/bin/adminctl /usr/bin/
-ENV RAILGUN_SERVER=unix:/run/railgun/clients-0.sock
+FROM daemon AS frontd
 EXPOSE 7470
 ENTRYPOINT ["frontd"]
 
-FROM pushd AS node
-COPY --from=build /src/build/release/bin/ /usr/bin/
+FROM base AS adminctl
+ENTRYPOINT ["adminctl"]
+
+FROM base AS node
 ENV RAILGUN_SERVER=unix:/var/lib/railgun/run/clients-0.sock
 # Outside the volume, so that a restarted container notices when the host has not mounted its disk.
 ENV XDG_STATE_HOME=/var/tmp
 ENTRYPOINT ["adminctl", "up", "--dir", "/var/lib/railgun"]
 
-FROM base AS adminctl
-COPY --from=build /src/build/release/bin/adminctl /usr/bin/
-ENTRYPOINT ["adminctl"]
+# The last stage is the default.
+FROM node AS railgun
+# Native clients and HTTP; NATS; Kafka for other containers; Kafka through a published port.
+EXPOSE 7470 4222 9092 19092
+VOLUME /var/lib/railgun
+# Reading the journal may take long. Only the supervisor knows of a gateway that is still to start.
+HEALTHCHECK --interval=5s --timeout=15s --start-period=10m \
+    CMD adminctl status && ! grep -qs '^settled = false' /var/lib/railgun/state
+ENTRYPOINT ["sh", "/opt/railgun/libexec/start.sh"]

@@ -13,6 +13,7 @@ x-daemon: &daemon
   security_opt: [no-new-privileges]
   stop_grace_period: 40s
   volumes: [run:/run/railgun, data:/var/lib/railgun]
+  environment: &isolated {RAILGUN_ISOLATED: "true"}
 services:
   raftd:
     <<: *daemon
@@ -39,10 +40,13 @@ services:
     # Change them in the file .env beside this one, which upgrades leave alone. With operator and
     # true, programs need neither a token nor TLS.
     environment: &clients
+      <<: *isolated
       RAILGUN_FRONTD_LISTEN_LOCAL: ${RAILGUN_FRONTD_LISTEN_LOCAL:-none}
       RAILGUN_FRONTD_INSECURE_LISTEN: ${RAILGUN_FRONTD_INSECURE_LISTEN:-false}
       RAILGUN_FRONTD_LISTEN_ADVERTISE: ${RAILGUN_FRONTD_LISTEN_ADVERTISE:-localhost}
     ports: ["127.0.0.1:7470:7470"]
+    # frontd reads what strangers send, so it does not get the volume with the keys and records.
+    volumes: &own [run:/run/railgun, frontd:/var/lib/railgun]
   # For NATS and Kafka clients: docker compose --profile gateway
   gateway:
     <<: *daemon
@@ -52,12 +56,14 @@ services:
     command: ["--instance=gateway", "--set=nats.enabled=true", "--set=kafka.enabled=true", "--set=listen.address=::"]
     environment: *clients
     ports: ["127.0.0.1:4222:4222", "127.0.0.1:9092:9092"]
+    volumes: *own
   pushd:
     <<: *daemon
     image: railgun/pushd
     build: {context: .., dockerfile: docker/Dockerfile, target: pushd}
     # To let pushes reach other containers, set it in .env to their network, such as 172.16.0.0/12.
     environment:
+      <<: *isolated
       RAILGUN_PUSHD_PUSH_ALLOW: ${RAILGUN_PUSHD_PUSH_ALLOW:-}
   adminctl:
     image: railgun/adminctl
@@ -72,3 +78,4 @@ services:
 volumes:
   run:
   data:
+  frontd:

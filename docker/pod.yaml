@@ -31,6 +31,10 @@ spec:
     - name: data
       persistentVolumeClaim:
         claimName: railgun-data
+    # frontd reads what strangers send, so it does not get the volume with the keys and records.
+    # What it keeps here, it can fetch again.
+    - name: railgun-frontd
+      emptyDir: {}
   containers:
     - name: raftd
       image: railgun/raftd:latest
@@ -47,6 +51,7 @@ spec:
         failureThreshold: 360
       resources:
         limits: {memory: 192Mi}
+      env: &isolated [{name: RAILGUN_ISOLATED, value: "true"}]
       securityContext: &secure
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -63,6 +68,7 @@ spec:
         failureThreshold: 6
       resources:
         limits: {memory: 1Gi}
+      env: *isolated
       securityContext: *secure
       volumeMounts: *volumes
     - name: logd
@@ -80,6 +86,7 @@ spec:
         failureThreshold: 360
       resources:
         limits: {memory: 640Mi}
+      env: *isolated
       securityContext: *secure
       volumeMounts: *volumes
     - name: routerd
@@ -93,6 +100,7 @@ spec:
         httpGet: {path: /readyz, port: 8472}
       resources:
         limits: {memory: 768Mi}
+      env: *isolated
       securityContext: *secure
       volumeMounts: *volumes
     - name: pushd
@@ -105,6 +113,7 @@ spec:
         failureThreshold: 6
       resources:
         limits: {memory: 1Gi}
+      env: *isolated
       securityContext: *secure
       volumeMounts: *volumes
     - name: frontd
@@ -126,8 +135,11 @@ spec:
         httpGet: {path: /readyz, port: 8470}
       resources:
         limits: {memory: 1Gi}
+      env: *isolated
       securityContext: *secure
-      volumeMounts: *volumes
+      volumeMounts: &own
+        - {name: run, mountPath: /run/railgun}
+        - {name: railgun-frontd, mountPath: /var/lib/railgun}
     # The gateway. Clients must reach the pod by the name railgun. For another name or address, add
     # --set=listen.advertise=HOST.
     #| - name: gateway
@@ -143,5 +155,6 @@ spec:
     #|     failureThreshold: 5
     #|     terminationGracePeriodSeconds: 1
     #|   resources: {limits: {memory: 1Gi}}
+    #|   env: *isolated
     #|   securityContext: *secure
-    #|   volumeMounts: *volumes
+    #|   volumeMounts: *own

@@ -80,6 +80,7 @@ spec:
   template:
     metadata:
       labels: {app: railgun}
+      annotations: {"eks.amazonaws.com/skip-containers":"frontd,gateway"}
     spec:
       # Other nodes take over first (60 s at most). Then frontd finishes its open work, and after it
       # the others: each for at most 30 s. Only a pod that is scaled away needs longer: it moves its
@@ -125,11 +126,16 @@ spec:
               # Starts raftd, before the other daemons of the pod.
               data=${POD_DATA:-/var/lib/railgun} run=${POD_RUN:-/run/railgun}
               account=${POD_ACCOUNT:-/var/run/secrets/kubernetes.io/serviceaccount}
-              # An earlier pod has removed this node (stop.sh), so this one joins as a new node.
+              # An earlier pod has removed this node (stop.sh), so this one joins as a new node. The mark is first
+              # copied out of the folder of frontd, because it must be the last thing to be deleted.
+              if [ -e "$data/frontd/scaled-away" ]; then
+                  touch "$data/removed" && sync "$data" || exit 1
+              fi
               if [ -e "$data/removed" ] && [ ! -e "$run/removed" ]; then
                   rm -rf "$data/raftd" "$data/logd" "$data/tierd" "$data/routerd" "$data/frontd" "$data/pushd" &&
                       sync "$data" && rm "$data/removed" && sync "$data" || exit 1
               fi
+              mkdir -p "$data/frontd" # else Kubernetes makes it, for root
               if [ -z "${RAILGUN_RAFTD_CLUSTER_ZONE:-}" ] && [ -n "${POD_MACHINE:-}" ]; then
                   RAILGUN_RAFTD_CLUSTER_ZONE=$(sed 's/^/Authorization: Bearer /' "$account/token" |
                       curl -fsS -m 10 --retry 3 --cacert "$account/ca.crt" -H @- \
@@ -155,6 +161,7 @@ spec:
               value: "3"
             - name: RAILGUN_RAFTD_CLUSTER_SECRET_FILE
               value: /etc/railgun/secret
+            - {name: RAILGUN_ISOLATED, value: "true"}
           livenessProbe:
             httpGet: {path: /livez, port: 8473}
             failureThreshold: 6
@@ -182,6 +189,8 @@ spec:
           restartPolicy: Always
           args:
             - "--set=http.address=::"
+          env:
+            - {name: RAILGUN_ISOLATED, value: "true"}
           livenessProbe:
             httpGet: {path: /livez, port: 8474}
             failureThreshold: 6
@@ -208,6 +217,8 @@ spec:
           restartPolicy: Always
           args:
             - "--set=http.address=::"
+          env:
+            - {name: RAILGUN_ISOLATED, value: "true"}
           livenessProbe:
             httpGet: {path: /livez, port: 8471}
             failureThreshold: 6
@@ -234,6 +245,8 @@ spec:
           restartPolicy: Always
           args:
             - "--set=http.address=::"
+          env:
+            - {name: RAILGUN_ISOLATED, value: "true"}
           livenessProbe:
             httpGet: {path: /livez, port: 8472}
             failureThreshold: 6
@@ -260,6 +273,8 @@ spec:
           restartPolicy: Always
           args:
             - "--set=http.address=::"
+          env:
+            - {name: RAILGUN_ISOLATED, value: "true"}
           livenessProbe:
             httpGet: {path: /livez, port: 8475}
             failureThreshold: 6
@@ -285,6 +300,8 @@ spec:
         - name: frontd
           image: railgun/frontd:latest
           args:
+            # Only its own folder of the volume is mounted there.
+            - --set=data_dir=/var/lib/railgun
             # All addresses, in IPv4 and IPv6.
             - "--set=http.address=::"
             - "--set=listen.address=::"
@@ -297,6 +314,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: RAILGUN_FRONTD_LISTEN_ADVERTISE
               value: $(POD_NAME).railgun-nodes.$(POD_NAMESPACE).svc
+            - {name: RAILGUN_ISOLATED, value: "true"}
           ports:
             - containerPort: 7470
           lifecycle:
@@ -322,7 +340,7 @@ spec:
                     while [ "${wanted:-0}" -ge 3 ] && [ "${POD_NAME##*-}" -ge "$wanted" ]; do
                         has_begun=yes
                         if ctl node remove --local --timeout 20s || ctl -o json cluster status | grep -q '"reason": "removed"'; then
-                            exec touch "$run/removed" "$data/removed"
+                            exec touch "$run/removed" "$data/scaled-away" # here, $data is the folder of frontd
                         fi
                         sleep 1
                         now=$(ask)
@@ -350,7 +368,8 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: run, mountPath: /run/railgun}
-            - {name: data, mountPath: /var/lib/railgun}
+            # frontd reads what strangers send, so it does not see the keys and records of the others.
+            - {name: data, mountPath: /var/lib/railgun, subPath: frontd}
   volumeClaimTemplates:
     - metadata:
         name: data

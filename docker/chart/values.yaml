@@ -101,3 +101,5 @@ anyUser: false
 extraEnv: []
 extraEnvFrom: []
 extraVolumeMounts: []
+# false: not for the frontds and the gateway. Set it if these three hold secrets of other daemons.
+frontdExtras: true

@@ -122,7 +122,13 @@ released=$TEST_DIR/released/docker/chart
 mkdir "$TEST_DIR/released"
 git archive 88a3927a docker/chart 2> /dev/null | tar -x -C "$TEST_DIR/released" 2> /dev/null ||
     { released=$new; echo "skipped: upgrades from 0.3.0, which need the history of git"; }
-objects() { helm template same "$@" | kubectl create --dry-run=client -o json -f - | jq -S .; }
+objects() { # without what has changed to keep frontd apart, which is checked below
+    helm template same "$@" | kubectl create --dry-run=client -o json -f - | jq -S '
+        del(.. | objects | select(.name == "no-token" or .name == "RAILGUN_ISOLATED")) |
+        del(.. | select(. == "--set=data_dir=/var/lib/railgun")) |
+        del(.. | objects | .subPath, .command, .["eks.amazonaws.com/skip-containers"]) |
+        del(.. | objects | (.env | select(. == [])), (.annotations | select(. == {})))'
+}
 most=nats=true,kafka=true,tlsSecret=own,readMachines=true,push.allow=10.0.0.0/8,memory.logd=2Gi,storeMaxLag=1m
 for values in replicas=3 push.enabled=false,access=read $most; do
     before=$(objects "$released" --set "$values") && diff - <(objects $new --set "$values") <<< "$before"
@@ -135,11 +141,11 @@ has() { # has KIND/NAME CONDITION: in it, pod is the template, and box(NAME) a c
 }
 step 'none false' install firm "$released" --set $most
 step 'none false' upgrade firm $new --reuse-values
-has sts/firm '.metadata.generation == 1'
+has sts/firm '.metadata.generation == 2'
 step 'none false' upgrade firm $new --reuse-values --values tests/pods/company.yaml
 step 'none false' upgrade firm $new --reuse-values
 while read -r object condition; do has "$object" "$condition"; done <<'EOF'
-sts/firm .metadata.generation == 2
+sts/firm .metadata.generation == 3
 sts/firm [boxes[].name][3:] == ["routerd", "routerd-1", "pushd", "frontd", "frontd-1", "frontd-2", "gateway"]
 sts/firm [boxes[].readinessProbe.httpGet.port][2:] == [9471, 8472, 8482, 8475, 8470, 8480, 8490, 8620]
 sts/firm [boxes[] | select(.lifecycle).name] == ["frontd"]
@@ -158,6 +164,11 @@ sts/firm pod | .imagePullSecrets == [{name: "first"}, {name: "second"}] and .nod
 sts/firm pod | .tolerations[0].tolerationSeconds == 0 and .affinity and .serviceAccountName == "streams"
 sts/firm .spec.template.metadata.labels == {app: "firm", team: "data", "cost-centre": "12345678"}
 sts/firm .spec.template.metadata.annotations["prometheus.io/scrape"] == "true"
+sts/firm pod | .shareProcessNamespace != true and .hostPID != true
+sts/firm boxes | all(any(.env[]; . == {name: "RAILGUN_ISOLATED", value: "true"}))
+sts/firm [pod.containers[].volumeMounts[] | select(.name == "data" or .name == "secret").subPath] | unique == ["frontd"]
+sts/firm [boxes[] | select(any(.volumeMounts[]; .name == "no-token")).name] == ["frontd-1", "frontd-2", "gateway"]
+sts/firm .spec.template.metadata.annotations["eks.amazonaws.com/skip-containers"] == "frontd,gateway,frontd-1,frontd-2"
 service/firm [.spec.ports[].targetPort] | sort == [4222, 7000, 9093]
 serviceaccount/streams .metadata.annotations["eks.amazonaws.com/role-arn"]
 rolebinding/firm .subjects[0].name == "streams"
@@ -166,7 +177,9 @@ EOF
 step 'none false' upgrade firm $new --reuse-values --set config.logd.http.port=9571
 step 'none false' upgrade firm $new --reuse-values --set serviceAccount.annotations.role=other
 step 'none false' upgrade firm $new --reset-then-reuse-values --set config.routerd.log_level=null
-has sts/firm '.metadata.generation == 5 and (box("routerd").args | length) == 1'
+has sts/firm '.metadata.generation == 6 and (box("routerd").args | length) == 1'
+step 'none false' upgrade firm $new --reuse-values --set frontdExtras=false
+has sts/firm 'box("tierd").envFrom and (pod.containers | tostring | test("envFrom|NUMBER|archive") | not)'
 step 'none false' upgrade firm $new --reset-values
 
 # --- the scripts of the pods, with the rights of their service account ---
@@ -182,12 +195,12 @@ helm install grown $new --set replicas=5,readMachines=true > /dev/null
 kubectl create token grown > "$pod/token"
 cp "$TEST_DIR/certs/apiserver.crt" "$pod/ca.crt"
 in_pod() { # in_pod NAME SCRIPT ARGUMENTS
-    PATH=$pod/bin:$PATH POD_NAME=$1 POD_NAMESPACE=default POD_DATA=$pod/data POD_RUN=$pod/run POD_ACCOUNT=$pod \
+    PATH=$pod/bin:$PATH POD_NAME=$1 POD_NAMESPACE=default POD_DATA=$pod/data${folder:-} POD_RUN=$pod/run POD_ACCOUNT=$pod \
         POD_API=${api:-https://127.0.0.1:6443} sh "docker/chart/files/$2.sh" "${@:3}" 2> /dev/null
 }
 stops() { # stops POD 'WHAT ADMINCTL IS TOLD' TEXT
     rm -f "$pod/run/said"
-    in_pod "$1" stop
+    folder=/frontd in_pod "$1" stop
     [ "$(paste -s -d ';' "$pod/run/said")" = "$2" ]
     report $? "$3: $(cat "$pod/run/said")"
 }
@@ -216,8 +229,11 @@ stops grown-3 "$remove" "a pod that is scaled away removes its node"
 in_pod grown-3 start > /dev/null && [ -d "$pod/data/logd" ]
 report $? "the pod that has removed its node does not join again"
 rm "$pod/run/removed"
-in_pod grown-3 start > /dev/null && [ -z "$(ls "$pod/data")" ]
+in_pod grown-3 start > /dev/null && [ "$(find "$pod/data" -mindepth 1)" = "$pod/data/frontd" ]
 report $? "the next pod of that name begins as a new node"
+mkdir "$pod/data/logd" && touch "$pod/data/removed"
+in_pod grown-3 start > /dev/null && [ "$(ls "$pod/data")" = frontd ]
+report $? "so does one whose node was removed with an earlier chart"
 
 echo '{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "m1", "labels": {"topology.kubernetes.io/zone": "west-1"}}}' |
     kubectl create -f - > /dev/null

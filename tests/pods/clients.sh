@@ -2,7 +2,7 @@
 # clients: Kafka and NATS clients use a gateway from another address, with a token and TLS.
 # Usage: clients.sh CONNECTION-STRING HOST BROKER... < CA-FILE
 # The brokers are what the gateway must name, as HOST:PORT.
-# HOSTS: lines that replace /etc/hosts.
+# HOSTS: lines that replace /etc/hosts. KAFKA_PORT: another port than 9092.
 set -euo pipefail
 if [ -n "${HOSTS:-}" ]; then
     # shellcheck disable=SC2016 # expanded by the inner shell
@@ -16,7 +16,7 @@ trap 'rm -r "$dir"' EXIT
 cat > "$dir/ca.pem"
 cc -o "$dir/jetstream" examples/nats/jetstream.c -lnats
 kafka() {
-    timeout 90 kcat -b "$host:9092" -X security.protocol=SASL_SSL -X sasl.mechanism=PLAIN -X sasl.username=any \
+    timeout 90 kcat -b "$host:${KAFKA_PORT:-9092}" -X security.protocol=SASL_SSL -X sasl.mechanism=PLAIN -X sasl.username=any \
         -X "sasl.password=$token" -X "ssl.ca.location=$dir/ca.pem" -X ssl.endpoint.identification.algorithm=https "$@"
 }
 names_brokers() {
@@ -29,4 +29,4 @@ kafka -G readers -X auto.offset.reset=earliest -c 100 -q handed | cmp - <(seq 10
 NATS_TOKEN=$token NATS_CA=$dir/ca.pem "$dir/jetstream" "$host:4222" handed workers 100 | cmp - <(seq 100)
 # Without a token, neither gets in.
 if NATS_CA=$dir/ca.pem "$dir/jetstream" "$host:4222" handed others 1 > /dev/null 2>&1; then exit 1; fi
-if timeout 90 kcat -b "$host:9092" -C -t handed -e > /dev/null 2>&1; then exit 1; fi
+if timeout 90 kcat -b "$host:${KAFKA_PORT:-9092}" -C -t handed -e > /dev/null 2>&1; then exit 1; fi

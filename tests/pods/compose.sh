@@ -1,6 +1,7 @@
 #!/bin/bash
 # compose: runs docker/compose-cluster.yaml with Docker Compose on podman, kills a node while the
-# cluster is used, and replaces all containers. Called by run.sh, inside its namespaces.
+# cluster is used, and replaces all containers. Then runs docker/compose.yaml.
+# Called by run.sh, inside its namespaces.
 # Prints what failed; ends with "N passed, N failed".
 set -uo pipefail
 if ! docker-compose version 2> /dev/null | grep -q 'Docker Compose'; then
@@ -15,7 +16,8 @@ wait_for() { for _ in $(seq 150); do "$@" > /dev/null 2>&1 && return; sleep 0.2;
 dir=$(mktemp -d)
 unset DOCKER_CONTEXT
 export DOCKER_HOST=unix://$dir/podman.sock
-compose() { timeout 200 docker-compose -p railgun-test -f docker/compose-cluster.yaml "$@" 2>> "$dir/log"; }
+file=docker/compose-cluster.yaml
+compose() { timeout 200 docker-compose -p railgun-test -f "$file" "$@" 2>> "$dir/log"; }
 inside() { compose exec -T node1 adminctl "$@" < /dev/null; }
 # As a program on this machine, through the published ports.
 ctl() { timeout 100 podman run --rm -i --network host -e RAILGUN_SERVER railgun/adminctl "$@"; }
@@ -43,6 +45,16 @@ compose start node1 && wait_for all_up
 report $? "the node is in the cluster again"
 compose down && compose up --detach --no-build && wait_for all_up && ctl read orders | cmp - <(seq 20000)
 report $? "new containers have the cluster and its records"
+[ "$failed" -eq 0 ] || compose logs --tail 5
+compose down --volumes
+
+file=docker/compose.yaml
+compose up --detach --no-build && wait_for compose exec -T frontd adminctl status < /dev/null &&
+    RAILGUN_SERVER=$(compose exec -T frontd adminctl user add shop --role admin < /dev/null) &&
+    ctl stream ensure orders > /dev/null
+report $? "a node with a container for each daemon works"
+compose exec -T frontd test ! -e /var/lib/railgun/raftd < /dev/null
+report $? "frontd does not see the files of raftd"
 [ "$failed" -eq 0 ] || { tail -n 5 "$dir/log"; compose logs --tail 5; }
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

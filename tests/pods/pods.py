@@ -2,6 +2,7 @@
 understands. Usage: pods.py FOLDER NAME-SERVER TAG. Writes them to FOLDER; the secret is in
 FOLDER/shared."""
 import copy
+import os
 import sys
 
 import yaml  # type: ignore[import]
@@ -23,6 +24,7 @@ for number in range(stateful_set["spec"]["replicas"]):
         for probe in ("livenessProbe", "readinessProbe", "startupProbe"):
             del container[probe]
         for mount in container["volumeMounts"]:
+            mount["name"] = mount.pop("subPath", mount["name"])  # older podmans ignore subPath
             mount["name"] += f"-{number}"  # podman's pods share volumes with the same name
         for item in container.get("env", []):
             if item.pop("valueFrom", None) == {"fieldRef": {"fieldPath": "spec.nodeName"}}:
@@ -32,9 +34,15 @@ for number in range(stateful_set["spec"]["replicas"]):
             value = item["value"].replace("$(POD_NAME)", name)
             item["value"] = value.replace("$(POD_NAMESPACE)", "default")
         container["env"] = variables
+    data = f"{folder}/data-{number}"
+    for path in data, data + "/frontd":
+        os.mkdir(path)
+        os.chown(path, 7470, 7470)
     spec["volumes"] = [
         {"name": f"run-{number}", "emptyDir": {}},
-        {"name": f"data-{number}", "persistentVolumeClaim": {"claimName": f"data-{name}"}},
+        {"name": f"data-{number}", "hostPath": {"path": data}},
+        {"name": f"frontd-{number}", "hostPath": {"path": data + "/frontd"}},
+        {"name": f"no-token-{number}", "emptyDir": {}},
         {"name": f"secret-{number}", "hostPath": {"path": folder + "/shared"}},
     ]
     spec["dnsConfig"] = {

@@ -1,9 +1,9 @@
 #!/bin/bash
 # run: builds the images of docker/, runs docker/pod.yaml with podman and publishes while a daemon
 # is killed, and lets NATS and Kafka clients in. Then three.sh runs the three pods of the chart,
-# and compose.sh the three nodes of docker/compose-cluster.yaml.
+# compose.sh the two files for Compose, and node.sh the default image.
 # Ends with "N passed, N failed". Skipped where podman cannot run.
-# BUILT=build/release/bin: put these programs into the images, instead of building them again.
+# BUILT=FOLDER: put this folder of `make dist` into the images, instead of building it again.
 # Everything runs in namespaces of its own and ends with this script; only the images stay.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
@@ -30,9 +30,9 @@ if [ "${1:-}" != inside ]; then
     printf 'FROM %s\nRUN apt-get update\n' $base | podman build $options - > "$work/build.log" 2>&1 ||
         skip "no image can be built here: $(tail -n 1 "$work/build.log")"
     if [ -n "${BUILT:-}" ]; then # this folder replaces the stage "build" of the Dockerfile
-        mkdir -p "$work/build/src/build/release/lib/railgun"
-        [ ! -d "$BUILT/../lib/railgun" ] || cp -r "$BUILT/../lib/railgun" "$work/build/src/build/release/lib/"
-        cp -r "$BUILT" "$work/build/src/build/release/bin"
+        mkdir "$work/build"
+        cp -a "$BUILT" "$work/build/railgun"
+        cp docker/start.sh "$work/build/railgun/libexec/"
         options="$options --build-context build=$work/build"
     fi
     BUILDER=podman DEBIAN=$base BUILD_OPTIONS=$options \
@@ -74,11 +74,12 @@ cat >> "$pod" <<'EOF'
       image: railgun/routerd:latest
       imagePullPolicy: Never
       args: [--instance=1, "--set=http.address=::"]
+      env: *isolated
       securityContext: *secure
       volumeMounts: *volumes
 EOF
 # shellcheck disable=SC2329 # called by the trap
-end() { podman kube down "$pod"; rm -f "$pod"; podman volume rm railgun-data; podman network rm -f pods; }
+end() { podman kube down "$pod"; rm -f "$pod"; podman volume rm railgun-data railgun-frontd; podman network rm -f pods; }
 trap 'end > /dev/null 2>&1' EXIT
 
 podman volume rm -f railgun-data > /dev/null 2>&1
@@ -114,9 +115,13 @@ for port in 8470 8471 8472 8473 8482 8620; do
 done
 ! get 10.77.0.11:8470 /api/streams | grep -q orders
 report $? "the dashboard shows nothing without a token"
+for container in frontd gateway; do
+    podman exec railgun-$container sh -c '[ ! -e /var/lib/railgun/raftd ] && ! grep -qs raftd /proc/[0-9]*/comm'
+    report $? "$container sees neither the files nor the process of raftd"
+done
 end > /dev/null 2>&1
 
-for script in "three.sh 4" "three.sh 6" compose.sh; do
+for script in "three.sh 4" "three.sh 6" compose.sh node.sh; do
     # shellcheck disable=SC2086 # several words
     three=$(bash tests/pods/$script)
     sed '$d' <<< "$three" # what failed

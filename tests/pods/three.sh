@@ -24,7 +24,7 @@ ctl() { # ctl NODE WORDS
 dir=$(mktemp -d)
 # shellcheck disable=SC2329 # called by the trap
 end() {
-    for i in 0 1 2; do podman kube down "$dir/railgun-$i.yaml"; podman volume rm "data-railgun-$i" "run-$i"; done
+    for i in 0 1 2; do podman kube down "$dir/railgun-$i.yaml"; podman volume rm "run-$i" "no-token-$i"; done
     podman network rm -f cluster
     kill "$names"
     rm -rf "$dir"
@@ -61,6 +61,14 @@ all_up() {
 }
 wait_for all_up
 report $? "three pods form a cluster"
+podman exec railgun-0-frontd sh -c '[ ! -e /var/lib/railgun/raftd ] && [ ! -e /etc/railgun/secret ] &&
+    [ -w /var/lib/railgun ] && ! grep -qs raftd /proc/[0-9]*/comm'
+report $? "frontd has its own folder, and sees nothing of raftd"
+for container in frontd tierd; do
+    podman exec railgun-0-$container adminctl doctor > "$dir/said" 2>&1
+    ! grep -E 'no node runs|^(daemon|port|permission)|ead-only|adminctl:' "$dir/said"
+    report $? "doctor works in the container $container"
+done
 login=$(podman exec railgun-0-frontd adminctl user add shop --role write,consume,admin 2> /dev/null)
 report $? "the first user can be added"
 ctl 1 stream ensure orders > /dev/null

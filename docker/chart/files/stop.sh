@@ -14,7 +14,7 @@ wanted=$(ask) has_begun=
 while [ "${wanted:-0}" -ge 3 ] && [ "${POD_NAME##*-}" -ge "$wanted" ]; do
     has_begun=yes
     if ctl node remove --local --timeout 20s || ctl -o json cluster status | grep -q '"reason": "removed"'; then
-        exec touch "$run/removed" "$data/removed"
+        exec touch "$run/removed" "$data/scaled-away" # here, $data is the folder of frontd
     fi
     sleep 1
     now=$(ask)

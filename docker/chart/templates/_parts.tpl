@@ -60,14 +60,20 @@ securityContext:
   capabilities: {drop: [ALL]}
 volumeMounts:
   - {name: run, mountPath: /run/railgun}
+  {{- if eq $daemon "frontd" }}
+  # frontd reads what strangers send, so it does not see the keys and records of the others.
+  - {name: data, mountPath: /var/lib/railgun, subPath: frontd}
+  {{- else }}
   - {name: data, mountPath: /var/lib/railgun}
+  {{- end }}
   {{- range $v.extraVolumeMounts }}
   - {{ toJson . }}
   {{- end }}
 {{- end }}
 
-{{- /* More items for a container's `env`. Kubernetes takes only texts. */}}
-{{- define "railgun.extraEnv" }}
+{{- /* The last items of each container's `env`. Kubernetes takes only texts. */}}
+{{- define "railgun.env" }}
+            - {name: RAILGUN_ISOLATED, value: "true"}
             {{- range .extraEnv }}
             {{- if kindIs "invalid" .value }}
             - {{ toJson . }}

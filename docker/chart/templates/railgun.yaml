@@ -136,9 +136,13 @@ spec:
       {{- with $account.annotations }}
         {{- $_ := include "railgun.texts" . | sha256sum | set $annotations "checksum/service-account" }}
       {{- end }}
-      {{- with $annotations }}
-      annotations: {{ include "railgun.texts" . }}
+      {{- /* No frontd needs that role. */}}
+      {{- $skipped := list "frontd" "gateway" }}
+      {{- range untilStep 1 ($v.frontds | int) 1 }}
+        {{- $skipped = print "frontd-" . | append $skipped }}
       {{- end }}
+      {{- $_ := join "," $skipped | dict "eks.amazonaws.com/skip-containers" | merge $annotations }}
+      annotations: {{ include "railgun.texts" $annotations }}
     spec:
       # Other nodes take over first (60 s at most). Then frontd finishes its open work, and after it
       # the others: each for at most 30 s. Only a pod that is scaled away needs longer: it moves its
@@ -189,6 +193,10 @@ spec:
       volumes:
         - name: run
           emptyDir: {}
+        {{- if or $v.nats $v.kafka (gt ($v.frontds | int) 1) }}
+        - name: no-token
+          emptyDir: {}
+        {{- end }}
         - name: secret
           secret: {secretName: {{ $v.secret | quote }}, defaultMode: 0440}
         {{- with $v.tlsSecret }}
@@ -267,10 +275,10 @@ spec:
           env:
             - name: RAILGUN_PUSHD_PUSH_ALLOW
               value: {{ $push.allow | quote }}
-          {{- else if $v.extraEnv }}
+          {{- else }}
           env:
           {{- end }}
-            {{- include "railgun.extraEnv" $v }}
+            {{- include "railgun.env" $v }}
           {{- include "railgun.probes" $port | nindent 10 }}
           {{- include "railgun.container" (list $v $daemon) | nindent 10 }}
             {{- if eq $daemon "raftd" }}
@@ -288,6 +296,10 @@ spec:
             {{- fail "with nats or kafka, frontds is at most 15" }}
           {{- end }}
           {{- $frontds = append $frontds (list "gateway" 15) }}
+        {{- end }}
+        {{- $frontdValues := $v }}
+        {{- if eq (toString $v.frontdExtras) "false" }}
+          {{- $frontdValues = omit $v "extraEnv" "extraEnvFrom" "extraVolumeMounts" }}
         {{- end }}
         {{- range $frontds }}
         {{- $role := index . 0 }}
@@ -319,6 +331,8 @@ spec:
             {{- else if $instance }}
             - --instance={{ $instance }}
             {{- end }}
+            # Only its own folder of the volume is mounted there.
+            - --set=data_dir=/var/lib/railgun
             # All addresses, in IPv4 and IPv6.
             - "--set=http.address=::"
             - "--set=listen.address=::"
@@ -343,7 +357,7 @@ spec:
             {{- include "railgun.address" $ | nindent 12 }}
             - name: RAILGUN_FRONTD_LISTEN_ADVERTISE
               value: $(POD_NAME).{{ $name }}-nodes.$(POD_NAMESPACE).svc
-            {{- include "railgun.extraEnv" $v }}
+            {{- include "railgun.env" $frontdValues }}
           {{- if eq $role "gateway" }}
           ports:
             - {containerPort: {{ $ports.nats }}}
@@ -377,7 +391,11 @@ spec:
                     {{- $.Files.Get "files/stop.sh" | trim | nindent 20 }}
           {{- include "railgun.probes" $port | nindent 10 }}
           {{- end }}
-          {{- include "railgun.container" (list $v $role) | nindent 10 }}
+          {{- include "railgun.container" (list $frontdValues $role) | nindent 10 }}
+            {{- if $instance }}
+            # Only the first frontd needs the token of the service account, for its preStop hook.
+            - {name: no-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            {{- end }}
             {{- if $v.tlsSecret }}
             - {name: tls, mountPath: /etc/railgun/tls, readOnly: true}
             {{- end }}

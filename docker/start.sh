@@ -1,0 +1,10 @@
+#!/bin/sh
+# start.sh: starts the node of the default image. Its arguments go to `adminctl up`.
+export RAILGUN_FRONTD_LISTEN_ADDRESS="${RAILGUN_FRONTD_LISTEN_ADDRESS:-::}"
+export RAILGUN_FRONTD_KAFKA_PUBLISHED_ENABLED="${RAILGUN_FRONTD_KAFKA_PUBLISHED_ENABLED:-true}"
+# Some ways to forward a port make strangers look like local programs, so these need a token, too.
+case $(echo "${RAILGUN_FRONTD_INSECURE_LISTEN:-}" | tr '[:upper:]' '[:lower:]') in
+true | yes | on) ;;
+*) export RAILGUN_FRONTD_LISTEN_LOCAL="${RAILGUN_FRONTD_LISTEN_LOCAL:-none}" ;;
+esac
+exec adminctl up --dir /var/lib/railgun --nats --kafka "$@"
