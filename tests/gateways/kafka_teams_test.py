@@ -1,97 +1,110 @@
-"""Teams that share a namespace see and configure only their own Kafka groups."""
+"""Teams that share a namespace: their transactions and groups, and rights that change."""
 
-import json
-
-from gateway_node import Node, main, wait_for
-from kafka.protocol.admin import DescribeGroupsRequest  # type: ignore[import]
+from confluent_kafka import Consumer  # type: ignore[import]
+from confluent_kafka import Producer as RealProducer
+from gateway_node import PATIENCE, Node, main
+from kafka.protocol import group  # type: ignore[import]
 from kafka_consumer_test import Member, create
-from kafka_share_client import Worker, ask, configure
-from kafka_wire_test import Client
+from kafka_share_client import ACCEPT, Worker
+from kafka_test import token_of
+from kafka_txn_test import Producer, read
+from kafka_wire_test import Client, batch, generations
+from rights_kafka import ask
 
-NOT_TOPIC, NOT_GROUP, BAD_CONFIG = 29, 30, 40
-DEAD = "errors_deadletterqueue_topic_name"
+
+def allow(*rules: str) -> list[str]:
+    return [f"--rule=allow {each}" for each in rules]
 
 
 def user(node: Node, name: str, *rules: str) -> Client:
-    options = [f"--rule={each}" for each in rules]
-    return Client(node).log_in(node.adminctl("user", "add", name, *options))
+    return Client(node).log_in(node.adminctl("user", "add", name, *allow(*rules)))
 
 
-def team(node: Node, name: str, *more: str) -> Client:
-    topics = f"allow pub,sub,ensure,manage stream:{name}-*"
-    return user(node, name, topics, f"allow consume,manage stream:{name}-*@{name}-*", *more)
+def test_a_producer_id_does_not_open_the_transaction_of_another_team(node: Node) -> None:
+    create(node, both=1)
+    red = Producer(node, "red-1", user(node, "red", "pub stream:both", "pub txn:red-*"))
+    blue = Producer(node, "blue-1", user(node, "blue", "pub stream:both"))
+    assert red.init() == blue.init() == 0
+    red.write(b"a", "both")
+    blue.id, blue.epoch, blue.sequences = red.id, red.epoch, dict(red.sequences)
+    for blue.name, error in ("blue-1", 48), ("red-1", 53), ("", 53):
+        assert blue.produce("both", b"?") == error and blue.end(False) != 0
+    assert red.end() == 0
+    assert blue.client.produce("both", batch(b"?", producer=red.id, epoch=9, sequence=0))[0] == 48
+    red.write(b"b", "both")
+    assert (red.end(), read(node, "both")) == (0, (2, 2, b"ab"))
 
 
-def applied(node: Node, group: str, topic: str) -> tuple[str, int]:
-    """Let a worker with all rights fetch. Return its dead-letter topic and delivery limit."""
-    worker = Worker(Client(node), group).join(topic)
-    assert worker.fetch() == [] and worker.errors == [], worker.errors
-    worker.close()
-    spec = json.loads(node.adminctl("group", "info", topic, group, "-o", "json"))["spec"]
-    return spec.get("dlq.stream") or "", spec["dlq.max_failed"]
+def test_a_new_reservation_stops_a_producer_that_has_the_id(node: Node) -> None:
+    create(node, taken=1)
+    early = Producer(node, "taken", user(node, "early", "pub stream:taken"))
+    assert early.init() == 0
+    early.write(b"a")
+    owner = Producer(node, "taken", user(node, "owner", "pub txn:taken"))
+    assert (early.produce("taken", b"b"), early.end(), owner.init()) == (53, 53, 0)
+    assert read(node, "taken") == (1, 1, b"")
 
 
-def listed(client: Client) -> set[str]:
-    return {each[0] for each in ask(client, "list", [], [])[1]}
+def test_members_may_join_before_their_topic_exists(node: Node) -> None:
+    client = user(node, "eager", "consume stream:later@eager-*")
+    assert client.join("eager-1") and Member(client, "eager-2", "a").beat(topics=["later"]) == 0
+    assert Worker(client, "eager-3").beat("later") == 0
 
 
-def described(client: Client, group: str) -> tuple[int, int]:
-    """Return the error and the number of members."""
-    found = client.send(DescribeGroupsRequest[0]([group])).receive().groups[0]
-    return found[0], len(found[-1])
+def test_a_deny_for_another_stream_leaves_the_groups_of_acls(node: Node) -> None:
+    create(node, granted=1)
+    root = Client(node).log_in(node.adminctl("user", "add", "chief", "--role=root"))
+    client = Client(node).log_in(node.adminctl("user", "add", "mixed", "--rule=deny sub stream:x"))
+    reading = [(kind, "granted", b"\3", "User:mixed", "*", b"\3\3") for kind in (b"\2", b"\3")]
+    ask(root, 30, 2, reading)
+    errors = [Member(client, name, "a").beat(topics=["granted"]) for name in ("granted", "g")]
+    assert errors == [0, 30]
 
 
-def test_settings_reach_only_the_topics_of_their_author(node: Node) -> None:
-    create(node, **{"red-jobs": 1, "red-secret": 1, "pay": 1})
-    red = team(node, "red", "deny sub stream:red-secret")
-    assert configure(red, "blue-app", share_delivery_count_limit=2) == NOT_GROUP
-    assert configure(red, "red-app", **{DEAD: "pay"}) == BAD_CONFIG
-    assert configure(red, "red-app", **{DEAD: "red-dead"}) == 0
-    assert applied(node, "red-app", "red-jobs") == ("red-dead", 5)
-    assert applied(node, "red-app", "pay") == applied(node, "red-app", "red-secret") == ("", 5)
-    assert configure(red, "red-app", share_delivery_count_limit=2) == 0
-    wait_for(lambda: applied(node, "red-app", "red-jobs") == ("red-dead", 2))
-    assert applied(node, "red-app", "pay") == ("", 5)
-    assert configure(Client(node), "red-app", share_delivery_count_limit=3) == 0
-    wait_for(lambda: applied(node, "red-app", "pay") == ("", 3))
+def test_what_is_open_follows_changed_rights(node: Node) -> None:
+    def errors() -> list[int]:
+        beat = group.HeartbeatRequest[0]("classic", generations[classic], classic)
+        fetched = client.ask_records(0, live=1).records()[0][0]
+        found = [client.send(beat).receive().error_code, member.beat(), worker.beat(), fetched]
+        return [*found, client.commit("classic", "live", 1, classic).error()]
+
+    create(node, live=1)
+    client = user(node, "live", "sub,consume stream:live")
+    classic, member = client.join("classic"), Member(client, "new", "a")
+    worker = Worker(client, "share").join("live")
+    assert member.beat(topics=["live"]) == 0 and worker.fetch() == []
+    node.adminctl("pub", "live", "x")
+    jobs = worker.take(1)
+    assert errors() == errors() == [0] * 5
+    node.adminctl("user", "set", "live", *allow("consume stream:live@other"))
+    assert errors() == [30, 30, 30, 29, 30] and worker.acknowledge(ACCEPT, *jobs) == [29]
+    node.adminctl("user", "set", "live", *allow("sub,consume stream:live"))
+    assert errors() == [0] * 5 and worker.take(1)[0][:2] == (0, 0)
+    client.ask_records(PATIENCE * 500, live=1)
+    node.adminctl("user", "set", "live", *allow("pub stream:live"))
+    node.adminctl("pub", "live", "secret")
+    assert client.records() == [(29, -1, [])]
 
 
-def test_no_group_begins_to_discard_because_its_author_is_deleted(node: Node) -> None:
-    create(node, **{"old-a": 1, "old-b": 1})
-    assert configure(team(node, "old"), "old-app", **{DEAD: "old-dead"}) == 0
-    assert applied(node, "old-app", "old-a") == ("old-dead", 5)
-    node.adminctl("user", "delete", "old", "--yes", "old")
-    assert applied(node, "old-app", "old-a") == ("old-dead", 5)
-    worker = Worker(Client(node), "old-app").join("old-b")
-    assert worker.fetch() == [] and worker.errors == [NOT_TOPIC]
-    assert configure(Client(node), "old-app", **{DEAD: "old-dead"}) == 0
-    assert applied(node, "old-app", "old-b") == ("old-dead", 5)
-
-
-def test_a_team_resets_and_deletes_its_share_group(node: Node) -> None:
-    create(node, **{"tan-jobs": 1})
-    tan = team(node, "tan")
-    assert ask(tan, "seek", "tan-app", [("tan-jobs", [(0, 0)])])[0] == 0
-    assert ask(tan, "forget", "tan-app", [("tan-jobs",)])[0] == 0 and listed(tan) == {"tan-app"}
-    assert ask(tan, "delete", ["tan-app"]) == ([("tan-app", 0)],) and not listed(tan)
-
-
-def test_a_rule_without_a_group_shows_only_the_groups_of_its_streams(node: Node) -> None:
-    create(node, mine=1, theirs=1)
-    users = [user(node, verb, f"allow {verb} stream:mine") for verb in ("consume", "manage")]
-    for group, topic in ("near", "mine"), ("far", "theirs"):
-        assert configure(Client(node), group, consumer_session_timeout_ms=3_600_000) == 0
-        assert Member(Client(node), group, "a").beat(topics=[topic]) == 0
-    assert configure(Client(node), "far", **{DEAD: "graves"}) == 0
-    applied(node, "shared", "theirs")
-    for client in users:
-        assert listed(client) == {"near"}
-        assert described(client, "near") == (0, 1) and described(client, "far") == (0, 0)
-        assert ask(client, "delete", ["far"]) == ([("far", NOT_GROUP)],)
-    node.adminctl("group", "ensure", "mine", "far")  # as the owner of that stream could
-    for client in users:
-        assert described(client, "far") == (NOT_GROUP, 0)
-        assert ask(client, "settings", [(32, "far", None)], 0, 0)[0][0][0] == NOT_GROUP
+def test_librdkafka_copies_in_a_transaction_with_the_least_rights(node: Node) -> None:
+    create(node, source=2, sink=2)
+    node.adminctl("pub", "source._p1", "x")
+    rules = "sub stream:source", "consume stream:source@copy", "pub stream:sink", "pub txn:copy"
+    login = {"bootstrap.servers": node.address("kafka"), "security.protocol": "SASL_PLAINTEXT"}
+    login |= {"sasl.mechanism": "PLAIN", "sasl.username": "copy"}
+    login |= {"sasl.password": token_of(node, "user", "add", "copy", *allow(*rules))}
+    producer = RealProducer({**login, "transactional.id": "copy"})
+    consumer = Consumer({**login, "group.id": "copy", "auto.offset.reset": "earliest"})
+    consumer.subscribe(["source"])
+    producer.init_transactions(PATIENCE)
+    producer.begin_transaction()
+    producer.produce("sink", consumer.poll(PATIENCE).value(), partition=1)
+    positions = consumer.position(consumer.assignment())
+    producer.send_offsets_to_transaction(positions, consumer.consumer_group_metadata(), PATIENCE)
+    producer.commit_transaction(PATIENCE)
+    assert consumer.committed(positions, PATIENCE)[1].offset == 1
+    assert node.adminctl("read", "sink._p1").split()[-1] == "x"
+    consumer.close()
 
 
 if __name__ == "__main__":
