@@ -27,12 +27,17 @@ LIBS := $(LIBS:-lcrypt=-l:libcrypt.a) $(B)/mk/dist/old_glibc.o -s -Wl,--gc-secti
     -Wl,--disable-new-dtags,-rpath,'$$ORIGIN/../lib/railgun'
 $(addprefix $(PROGRAM_DIR)/,$(PROGRAMS) $(call copier,$(SOURCES))): | $(B)/mk/dist/old_glibc.o
 endif
+# It uses the system's OpenSSL. A bundled one would replace that for the whole program of a user.
+$(B)/portable/librailgun.so.0: $(LIB_PARTS) client/railgun.map
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(LDFLAGS_ALL) -s -shared -Wl,-z,nodelete,-soname,$(@F),--version-script=client/railgun.map \
+	    -o $@ $(LIB_PARTS) -l:libprotobuf-c.a -lssl -lcrypto
 
 dist-sysroot:
 	@sh tests/lib/deps.sh dist $(IS_CROSS)
 	@sh mk/dist/sysroot.sh $(if $(filter x86_64,$(DIST_MACHINE)),amd64,arm64) $(SYSROOT)
 dist-folder: dist-sysroot
-	@$(DIST_MAKE) PORTABLE=1 LIBRDKAFKA=system $(call librdkafka,$(DIST_MACHINE)) programs lib
+	@$(DIST_MAKE) PORTABLE=1 LIBRDKAFKA=system $(call librdkafka,$(DIST_MACHINE)) programs $(DIST_BUILD)/portable/librailgun.so.0
 	@$(DIST_PYTHON) mk/dist/dist_folder.py $(DIST_FOLDER) $(DIST_BUILD) $(SYSROOT) $(call librdkafka,$(DIST_MACHINE)) $(MANUAL)
 dist: dist-folder ## build an archive and wheels that run on any recent Linux, in build/dist; ARCH=arm64: for that processor
 	@$(DIST_PYTHON) mk/dist/dist_pack.py $(DIST_FOLDER) $(DIST_BUILD) $(SYSROOT)

@@ -6,7 +6,6 @@ Usage: dist_folder.py FOLDER BUILD SYSROOT LIBRDKAFKA PAGE...
 import os
 import re
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 from urllib.parse import quote
@@ -50,9 +49,7 @@ def add_programs(folder: Path, build: Path) -> None:
     for name in STARTED_BY_USERS:
         put(folder / "bin" / name, script.replace("@name@", name).encode(), 0o755)
     library = folder / "lib/librailgun.so.0"
-    put(library, (build / "lib/librailgun.so").read_bytes())
-    subprocess.run([f"{machine}-linux-gnu-strip", library], check=True)
-    subprocess.run(["patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/railgun", library], check=True)
+    put(library, (build / "portable" / library.name).read_bytes())
     (folder / "lib/librailgun.so").symlink_to(library.name)
     put(folder / "include/railgun.h", Path("client/railgun.h").read_bytes())
 

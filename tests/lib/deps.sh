@@ -16,7 +16,7 @@ check-all) packages="$packages $tests" ;;
 lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy node-typescript" ;;
 deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf python3-pip librdkafka-dev libnats-dev" ;;
 dist) # its argument is the processor of a cross build
-    packages="$packages python3 python3-dev python3-pip librdkafka-dev libnats-dev mmdebstrap debian-archive-keyring patchelf"
+    packages="$packages python3 python3-dev python3-pip librdkafka-dev libnats-dev mmdebstrap debian-archive-keyring"
     packages="$packages ${2:+gcc-$(echo "$2" | tr _ -)-linux-gnu}"
     ;;
 qemu) packages="$packages $check qemu-user-static" ;;
