@@ -137,6 +137,10 @@ static void logd_fit_to_disk(struct logd_options *options)
 {
     struct journal_options *journal = &options->journal;
     uint64_t disk = small_disk_measure(options->data_dir);
+    if (disk >= MIB(208) && disk < SMALL_DISK_BYTES &&
+        small_disk_has_file(options->data_dir, MIB(64))) {
+        return; /* it has run with the defaults, which need so much */
+    }
     uint64_t batch = options->limits.batch_bytes_max;
     journal->file_bytes = small_disk_fit(disk, journal->file_bytes, MIB(64),
                                          4 * small_disk_fit(disk, batch, MIB(4), 0));

@@ -203,10 +203,13 @@ static int raftd_open(struct raftd *self)
     bool has_joined = self->has_identity && self->identity.contact.node != 0;
     const uint64_t usual = 8 << 20; /* the default of both sizes */
     uint64_t disk = small_disk_measure(self->conf->daemon.data_dir);
+    bool keeps = disk < SMALL_DISK_BYTES && small_disk_has_file(self->conf->daemon.data_dir, usual);
+    uint64_t least = keeps ? usual : 0;
     self->parts = (struct recovery){
         .data_dir = self->conf->daemon.data_dir,
         .cache_bytes = self->conf->db_cache_bytes,
-        .journal = {.file_bytes = small_disk_fit(disk, self->conf->journal_file_bytes, usual, 0),
+        .journal = {.file_bytes =
+                        small_disk_fit(disk, self->conf->journal_file_bytes, usual, least),
                     .reserve_bytes =
                         small_disk_fit(disk, self->conf->journal_reserve_bytes, usual, 0)},
         .handlers = raftd_log_handlers(self),

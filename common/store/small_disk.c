@@ -4,10 +4,12 @@
 #include <libgen.h>
 #include <limits.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/store/fs.h"
+#include "common/store/fs_list.h"
 
 enum {
     MIB = 1 << 20,
@@ -32,4 +34,16 @@ uint64_t small_disk_fit(uint64_t disk_bytes, uint64_t bytes, uint64_t usual, uin
         return bytes;
     }
     return max_u64(usual * disk_bytes / ROOMY_BYTES / MIB * MIB, max_u64(least, MIB));
+}
+
+bool small_disk_has_file(const char *data_dir, uint64_t bytes)
+{
+    struct stat info;
+    bool has = false;
+    struct fs_list files = fs_list_open(AT_FDCWD, STR_FORMAT(PATH_MAX, "%s/journal", data_dir));
+    while (!has && fs_list_next(&files)) {
+        has = fstatat(files.fd, files.name, &info, 0) == 0 && (uint64_t) info.st_size == bytes;
+    }
+    (void) fs_list_close(&files); /* a new node has no journal */
+    return has;
 }

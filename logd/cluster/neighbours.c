@@ -52,6 +52,7 @@ struct neighbours {
      * stream would have to wait for an election timeout without them. */
     struct buf early;
     struct buf meta; /* scratch */
+    bool has_warned_of_size;
 };
 
 static void on_timer(struct wheel_timer *timer, void *ud)
@@ -241,6 +242,12 @@ static bool receive(struct neighbours *self, struct span rest)
                 buf_reset(&self->early); /* older messages are useless by now */
             }
             put_message(&self->early, message);
+        } else if (error == ERR_TOO_LARGE && !self->has_warned_of_size) {
+            self->has_warned_of_size = true;
+            log_warn("a leader's batch is too large for this journal",
+                     "file_size=%" PRIu64 " action=\"the replica stays behind: give all nodes the "
+                     "same journal.file_size, which shrinks on small disks\"",
+                     logd->options.journal.file_bytes);
         }
         rest = span_make(message.data + message.size, rest.size - SIZE_BYTES - message.size);
     }

@@ -239,6 +239,25 @@ def test_a_node_on_a_small_disk_takes_more_than_the_disk_holds_over_time(_: Node
     node.folder.cleanup()
 
 
+def test_a_node_keeps_the_size_of_its_files_if_its_small_disk_holds_them(_: Node) -> None:
+    node = Node()
+    with mounted("-t", "tmpfs", "-o", "size=300M,mode=0700", "none", node.dir):
+        node.env["XDG_STATE_HOME"] = str(node.dir)
+        node.up()
+        node.adminctl("down")
+        subprocess.run(["mount", "-o", "remount,size=250M", node.dir], check=True)
+        node.up()
+        try:
+            node.adminctl("stream", "ensure", "logs")
+            lines = (random.Random(SEED).randbytes(50_000).hex() + "\n") * 200
+            command = node.command("pub", "logs")
+            subprocess.run(command, input=lines, text=True, capture_output=True, check=True)
+        finally:
+            node.adminctl("down")
+        assert 64 * MIB in [file.stat().st_size for file in node.dir.glob("data/logd/*/*.jnl")]
+    node.folder.cleanup()
+
+
 if __name__ == "__main__":
     tried = subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False)
     if "OWN_MOUNTS" not in os.environ and tried.returncode == 0:
