@@ -3,6 +3,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <openssl/ssl.h>
+
+#include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/gateways/jet_domain.h"
@@ -183,6 +186,22 @@ static int check_temporary(const struct ctl *ctl, const struct up_options *up)
                : 0;
 }
 
+/* The file may be meant for another OpenSSL than the bundled one. Then frontd could not start. */
+static int check_openssl(void)
+{
+    const char *file = getenv("OPENSSL_CONF");
+    if (file == NULL) {
+        return 0;
+    }
+    SSL_CTX *context = SSL_CTX_new(TLS_method());
+    if (context == NULL) {
+        return ctl_refuse(ERR_IO, "OpenSSL %s cannot use the settings in '%s': unset OPENSSL_CONF",
+                          OpenSSL_version(OPENSSL_VERSION_STRING), file);
+    }
+    SSL_CTX_free(context);
+    return 0;
+}
+
 static int cmd_up(struct ctl *ctl)
 {
     char dir[NODE_PATH_MAX] = SERVICES_DATA;
@@ -192,6 +211,7 @@ static int cmd_up(struct ctl *ctl)
     int result = check_options(ctl, &given_options);
     result = result == 0 ? check_temporary(ctl, &given_options) : result;
     result = result == 0 && given_disks.has_services ? check_services(ctl) : result;
+    result = result == 0 && !given_disks.has_services ? check_openssl() : result;
     if (result != 0) {
         return result;
     }

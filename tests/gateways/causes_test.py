@@ -129,6 +129,13 @@ def test_a_certificate_from_the_future_blames_the_clocks(node: Node) -> None:
     assert "check the clocks" in said, ("CAUSE_NOT_YET_VALID", said)
 
 
+def test_up_names_settings_that_openssl_cannot_use(node: Node) -> None:
+    file = FILES / "foreign.cnf"
+    file.write_text("config_diagnostics=1\nopenssl_conf=a\n[a]\nalg_section=b\n[b]\nunknown=yes\n")
+    said = complaint("env", f"OPENSSL_CONF={file}", *node.command("up", "--detach"))
+    assert f"'{file}': unset OPENSSL_CONF" in said and said.count("\n") == 1, said
+
+
 def test_a_node_without_the_voters_says_how_to_go_on(_: Node) -> None:
     with Node("--cluster-port", "22000") as first:
         token = first.adminctl("cluster", "token").strip()
