@@ -1,5 +1,13 @@
 #!/bin/sh
-# start.sh: starts the node of the default image. Its arguments go to `adminctl up`.
+# start.sh: starts the node of the default image. Its arguments go to `adminctl up`, unless they
+# begin with another command, or with an option for clients.
+case ${1:-} in
+[a-z]* | -[soN]* | --server* | --output* | --namespace* | --context* | --version)
+    own=/var/lib/railgun/run/clients-0.sock
+    [ -S $own ] || [ "${RAILGUN_SERVER:-}" != unix:$own ] || unset RAILGUN_SERVER
+    exec adminctl "$@"
+    ;;
+esac
 export RAILGUN_FRONTD_LISTEN_ADDRESS="${RAILGUN_FRONTD_LISTEN_ADDRESS:-::}"
 export RAILGUN_FRONTD_KAFKA_PUBLISHED_ENABLED="${RAILGUN_FRONTD_KAFKA_PUBLISHED_ENABLED:-true}"
 # Some ways to forward a port make strangers look like local programs, so these need a token, too.

@@ -44,6 +44,8 @@ report $? "so do native clients"
 ctl shop "$login" stream delete handed --yes handed > /dev/null &&
     HOSTS="$address railgun" beside bash tests/pods/clients.sh "$login" railgun railgun:9092 < "$dir/ca.pem"
 report $? "all three get in from another container"
+podman run --rm --no-healthcheck --network shop -e "RAILGUN_SERVER=$login" $image stream ls | grep -q handed
+report $? "with a command, the image is adminctl"
 # What it says about limits and the clock depends on the machine.
 inside doctor > "$dir/said" 2>&1
 ! grep -E 'no node runs|^(daemon|port|permission|cluster)|adminctl:' "$dir/said"
