@@ -97,8 +97,8 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
                                      "replace the files on node #, or set its clock if that is "
                                      "wrong; frontd reads them again by itself"},
     [REASON_ISSUER_UNREACHABLE] = {"issuer_unreachable", false,
-                                   "check the issuer, and oidc.issuer, oidc.ca_file and oidc.proxy "
-                                   "on node #; known keys serve only for oidc.keep"},
+                                   "check the issuer, and oidc.issuer, oidc.keys, oidc.ca_file and "
+                                   "oidc.proxy on node #; known keys serve only for oidc.keep"},
     [REASON_LOGINS_SLOW] = {"logins_slow", false,
                             "wait if many clients have just connected. Otherwise look for wrong "
                             "passwords in the gateway's log on node #, give it more processor "

@@ -172,15 +172,22 @@ static bool may_consume(const struct jet_call *call)
     return jet_may_consume(call->jet, buf_span(&call->stream), buf_span(&call->group));
 }
 
+static bool is_reader_without_acks(const struct jet_object *config)
+{
+    struct span policy = jet_text(config, "ack_policy");
+    return jet_text(config, "durable_name").size == 0 &&
+           (policy.size == 0 || span_is(policy, "none"));
+}
+
 /* An ordered pull consumer, NAME_1, need not be stored: its client asks for it after a reconnect,
  * and creates NAME_2. But meanwhile an interest stream would remove its records. A frozen stream
  * stores no consumer, but buckets are listed and watched through one. */
 static bool may_be_in_memory(const struct jet_call *call, const struct jet_object *config)
 {
     if (stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).frozen != 0) {
-        return readers_is_reader(config);
+        return is_reader_without_acks(config);
     }
-    return readers_is_reader(config) && jet_text(config, "deliver_subject").size == 0 &&
+    return is_reader_without_acks(config) && jet_text(config, "deliver_subject").size == 0 &&
            jet_number(config, "num_replicas") == 1 && !jet_retention_is_acked(call) &&
            jet_ordered_stem(jet_text(config, "name")).size != 0;
 }
@@ -290,8 +297,10 @@ void jet_consumer_delete(struct jet_call *call, struct span json)
     VIEW_WRITE(&body, delete, WITH(kind, RAILGUN__KIND__KIND_GROUP),
                WITH(name, buf_span(&call->stream)), WITH(group, buf_span(&call->group)));
     jet_settings_read(&config, GATEWAY_GROUP, group != NULL ? group->spec : span_of(""));
-    if (config.count != 0 && readers_is_reader(&config) &&
-        may_consume(call)) { /* readers clean up */
+    bool is_own = readers_allow(call->jet->session, buf_span(&call->stream), buf_span(&call->group),
+                                span_of(""));
+    if (is_own || (config.count != 0 && is_reader_without_acks(&config) &&
+                   may_consume(call))) { /* readers clean up */
         jet_ask_own(call, BODY(DELETE), buf_span(&body), jet_confirm);
     } else if (group == NULL && !jet_may_manage(call)) { /* a reader may come too late for that */
         jet_refuse(call, JET_NO_CONSUMER, "");

@@ -118,6 +118,9 @@ void jet_give_up(struct jet_member *self, uint64_t offset, uint64_t deliveries)
 
 static void pull_tell(struct jet *jet, const struct jet_pull *pull, const char *status)
 {
+    if (pull->is_push && strcmp(status, JET_DELETED) == 0) {
+        return; /* as in nats-server: some libraries would pass it on as an empty message */
+    }
     LOCAL_BUF(text);
     buf_append_text(&text, status);
     if (!pull->is_push && strcmp(status, JET_DELETED) != 0 && strcmp(status, JET_DRY) != 0) {

@@ -12,6 +12,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
+#include "common/base/text.h"
 #include "common/run/address.h"
 #include "common/store/fs.h"
 
@@ -221,7 +222,8 @@ static bool get(struct transfer *self, const char *url, struct buf *out)
 /* Follows symbolic links, and never waits for the writer of a pipe. */
 static bool load(const char *path, struct buf *out, struct buf *problem)
 {
-    uint8_t *room = buf_reserve(out, DISCOVERY_BYTES_MAX + 1);
+    LOCAL_BUF(file);
+    uint8_t *room = buf_reserve(&file, DISCOVERY_BYTES_MAX + 1);
     LOCAL_FD(fd, open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK));
     ssize_t size = fd >= 0 ? read(fd, room, DISCOVERY_BYTES_MAX + 1) : -1;
     if (size < 0 || size > DISCOVERY_BYTES_MAX) {
@@ -230,7 +232,7 @@ static bool load(const char *path, struct buf *out, struct buf *problem)
                    cause);
         return false;
     }
-    buf_advance(out, (size_t) size);
+    text_decode(span_make(room, (size_t) size), out);
     return true;
 }
 

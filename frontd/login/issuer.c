@@ -63,7 +63,8 @@ static void fetch_run(void *ud)
     }
     fetched->keys = jwt_keys_new(buf_span(&key_set));
     if (fetched->keys == NULL) {
-        buf_printf(&fetched->problem, "%s has no key set of at most %d keys",
+        buf_printf(&fetched->problem,
+                   "%s has no key set (JWKS): it must be JSON with a list of at most %d 'keys'",
                    self->settings->keys[0] != '\0' ? "oidc.keys" : "jwks_uri", JWT_KEYS_MAX);
         return;
     }

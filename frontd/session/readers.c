@@ -3,6 +3,7 @@
 #include "frontd/session/readers.h"
 
 #include "common/base/label.h"
+#include "common/gateways/jet_config.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 
@@ -16,18 +17,11 @@ static bool speaks_nats(const struct session *session)
     return strcmp(session->outlet->protocol, "nats") == 0;
 }
 
-bool readers_is_reader(const struct jet_object *config)
-{
-    struct span policy = jet_text(config, "ack_policy");
-    return jet_text(config, "durable_name").size == 0 &&
-           (policy.size == 0 || span_is(policy, "none"));
-}
-
 static bool is_spec_of_reader(struct span spec)
 {
     LOCAL_OBJECT(config);
     jet_settings_read(&config, GATEWAY_GROUP, spec);
-    return config.count != 0 && readers_is_reader(&config);
+    return config.count != 0 && jet_text(&config, "durable_name").size == 0;
 }
 
 static bool find_user(struct span spec, struct span *ret_user)

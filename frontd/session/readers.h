@@ -1,17 +1,14 @@
 /* readers: NATS libraries read a stream, watch a bucket or download an object through a consumer
- * whose name they draw. Such a *reader* has no durable name and no acknowledgements. Unless its
- * stream removes what is read, the right `sub` is enough for it.
+ * whose name they draw. Such a *reader* has no durable name. Unless its stream removes what is
+ * read, the right `sub` is enough for it.
  *
  * That right must not open the consumers of others. So a reader that is made without `consume` has
  * a label with its user's name. */
 #ifndef FRONTD_SESSION_READERS_H
 #define FRONTD_SESSION_READERS_H
 
-#include "common/gateways/jet_config.h"
-
 #include "frontd/session/session.h"
 
-bool readers_is_reader(const struct jet_object *config);
 /* Append the label to the GroupSpec of a new consumer, if the client needs it. */
 void readers_mark(const struct session *session, struct span stream, struct span group,
                   struct buf *spec);

@@ -284,6 +284,16 @@ def test_a_reset_moves_a_consumer_and_its_open_pulls(node: Node) -> None:
         assert admin.counts() == counts
 
 
+def test_a_deleted_push_consumer_sends_nothing(node: Node) -> None:
+    worker = Worker(node, "gone").create("a", deliver_subject="to-gone")
+    worker.send("SUB to-gone to-gone")
+    assert worker.receive("to-gone").status == ""
+    admin = Worker(node, "gone")
+    assert admin.api("CONSUMER.DELETE.gone.c")["success"]
+    admin.create("b", deliver_subject="to-gone")
+    assert worker.receive("to-gone").status == ""
+
+
 def test_a_reset_needs_the_right_to_manage(node: Node) -> None:
     worker = Worker(node, "right").create("aa")
     worker.answer(worker.take(2)[0], "+ACK")

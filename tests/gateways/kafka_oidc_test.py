@@ -274,12 +274,12 @@ def test_keys_come_from_a_file_that_may_change(other: Node) -> None:
         old, second = issuer.token(), Key("second")
         assert login(node, old) == "closed"
         wait_for_log(node, "oidc.keys: cannot read")
-        file.write_text(json.dumps({"keys": [issuer.keys[0].entry]}))
+        file.write_text(json.dumps({"keys": [issuer.keys[0].entry]}), "utf-8-sig")
         wait_for(lambda: login(node, old) == "ok")
         file.write_text("cut")
         wait_for_log(node, "oidc.keys has no key set")
         assert login(node, old) == "ok"
-        file.write_text(json.dumps({"keys": [second.entry]}))
+        file.write_text(json.dumps({"keys": [second.entry]}), "utf-16")
         wait_for(lambda: login(node, old) == "refused")
         assert login(node, second.sign(issuer.claims())) == "ok" and not issuer.asked
 

@@ -301,18 +301,22 @@ def test_sub_opens_only_a_users_own_readers(node: Node) -> None:
     succeed(free.request("r", "first"))
     for _ in range(2):
         assert "nats.reader" not in succeed(add_reader(ann, "R.stored"))
+    succeed(add_reader(ann, "R.acking", ack_policy="explicit"))
     succeed(add_reader(ann, "R.memory_1", name="memory_1", num_replicas=1))
     for answer in (
         add_reader(bob, "R.memory_1", name="memory_1", num_replicas=1),
         bob.api("CONSUMER.MSG.NEXT.R.stored"),
         bob.api("CONSUMER.DELETE.R.stored"),
         add_reader(bob, "R.durable", durable_name="durable"),
-        add_reader(bob, "R.acking", ack_policy="explicit"),
+        add_reader(bob, "R.durable", durable_name="durable", ack_policy="explicit"),
+        bob.api("CONSUMER.MSG.NEXT.R.acking"),
+        bob.api("CONSUMER.DELETE.R.acking"),
+        add_reader(bob, "I.acking", ack_policy="explicit"),
         add_reader(bob, "I.removing"),
     ):
         assert is_refusal(answer), answer
     assert not rights_native.Link(node, "").may("consume", {"stream": "R", "group": "stored"}, 1)
-    for name in "stored", "memory_1":
+    for name in "stored", "memory_1", "acking":
         assert ann.api(f"CONSUMER.MSG.NEXT.R.{name}").endswith("first")
         succeed(ann.api(f"CONSUMER.DELETE.R.{name}"))
     succeed(add_reader(ann, "R.watcher", deliver_subject="watched"))
