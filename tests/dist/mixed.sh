@@ -40,7 +40,7 @@ ok "it serves each protocol"
 
 stop 1
 start 1
-has_all
+has_all -d run
 ok "this machine opens the data of ARM64"
 
 on_arm start 2 --join "$(adminctl cluster token)" --timeout 2m
