@@ -13,7 +13,8 @@ dir=$(mktemp -d)
 remove() { podman rm --force --volumes --time 0 "$@" > /dev/null 2>&1; }
 start() { # start OPTIONS
     remove railgun
-    podman run --detach --name railgun --network "shop:ip=$address" "$@" $image > /dev/null 2> "$dir/log" ||
+    # One hardware address for all, because the neighbours remember that of the last container.
+    podman run --detach --name railgun --network "shop:ip=$address,mac=02:00:00:00:00:11" "$@" $image > /dev/null 2> "$dir/log" ||
         { cat "$dir/log"; return 1; }
     wait_for podman healthcheck run railgun || { podman logs --tail 5 railgun; return 1; }
 }
