@@ -215,9 +215,12 @@ def test_a_timeout_kills_a_greenlet(stream: Stream, start: Start) -> None:
 
 
 HELD = """
-import asyncio, signal, threading
+import asyncio, select, signal, threading
 def handle(message):
     print("begun")
+    # If a signal comes just before a system call, Python runs its handler only after that call.
+    while not select.select([0], [], [], 0.1)[0]:
+        pass
     os.read(0, 1)
 def run(**options):
     stream.consume("g").run(handle, **options)
