@@ -281,11 +281,12 @@ def test_a_worker_that_is_killed_in_its_drain_has_not_failed(node: Node, stream:
     node.adminctl("group", "ensure", stream.name, "g", "--on-crash", "count")
     stream.publish("x")
     worker = start("""
-import signal
+import select, signal
 consumer = stream.consume("g")
 signal.signal(signal.SIGTERM, lambda *_: consumer.drain())
 print(consumer.receive().text)
-sys.stdin.read()
+while not select.select([0], [], [], 0.1)[0]:  # a read could keep the handler from running
+    pass
 """ if program == "python" else """
 os.execlp("adminctl", "adminctl", "consume", stream.name, "-g", "g", "--exec",
           "echo x; while kill -0 $PPID; do sleep 0.1; done")
