@@ -45,7 +45,7 @@ static void link_probe(struct bus_link *link)
  * that of another connection by now, the session ends anyway. */
 static bool link_is_receiving(const struct bus_link *link)
 {
-    struct tcp_info info = {.tcpi_last_data_recv = UINT32_MAX}; /* qemu does not fill it in */
+    struct tcp_info info = {0};
     socklen_t size = sizeof(info);
     int unread = 0;
     return (ioctl(link->pulse.fd, FIONREAD, &unread) == 0 && unread > 0) ||

@@ -517,8 +517,27 @@ TEST(a_killed_process_on_another_node_is_noticed)
     expect_end_after(SIGKILL);
 }
 
+/* qemu does not say when a connection has last received bytes. The bus then keeps a silent
+ * session, because a large message may be on its way. */
+static bool skips_without_tcp_times(void)
+{
+    struct tcp_info info;
+    socklen_t size = sizeof(info);
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    ck_assert_int_eq(getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size), 0);
+    ck_assert_int_eq(close(fd), 0);
+    bool lacks_times = size <= offsetof(struct tcp_info, tcpi_last_data_recv);
+    if (lacks_times) {
+        test_skip("it needs the times of TCP_INFO");
+    }
+    return lacks_times;
+}
+
 TEST(a_suspended_process_on_another_node_is_noticed)
 {
+    if (skips_without_tcp_times()) {
+        return;
+    }
     expect_end_after(SIGSTOP);
 }
 
@@ -547,6 +566,9 @@ TEST(connections_between_nodes_end_when_nothing_that_was_sent_arrives_for_a_seco
 
 TEST(a_node_whose_threads_run_but_whose_loop_sends_nothing_loses_its_session)
 {
+    if (skips_without_tcp_times()) {
+        return;
+    }
     struct two two = {0};
     two_open(&two, "127.0.0.1");
     wheel_cancel(loop_wheel(two.loop), &two.server.side.bus->pulse.timer);
