@@ -345,7 +345,9 @@ TEST(an_answer_to_a_question_never_asked_is_dropped)
         bus_head_write(&head, frame);
         foreign_send(&self, frame, sizeof(frame), 0);
     }
-    run_for(self.pair.loop, 20);
+    while (foreign_stats(&self).late < 100) {
+        loop_turn(self.pair.loop);
+    }
     ck_assert_uint_eq(foreign_stats(&self).late, 100);
     ck_assert_uint_eq(self.pair.server.downs, 0);
     foreign_close(&self);
