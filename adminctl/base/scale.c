@@ -164,7 +164,7 @@ int scale_state_write(const char *dir, const struct scale_state *state, const ch
                (int) state->pid, state->wish.frontd, state->wish.routerd,
                state->is_settled ? "true" : "false");
     for (const char *at = state->failing; *at != 0; at++) {
-        bool is_plain = *at >= ' ' && *at != '"' && *at != '\\' && *at != 0x7f;
+        bool is_plain = *at >= ' ' && *at <= '~' && *at != '"' && *at != '\\';
         buf_append_byte(&text, is_plain ? (uint8_t) *at : *at == '"' ? '\'' : ' ');
     }
     buf_printf(&text, "\";\n%s", daemons);

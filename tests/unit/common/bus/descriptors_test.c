@@ -109,6 +109,10 @@ static void forbid_accept(void)
 
 TEST(libzmq_goes_on_when_the_system_forbids_a_connection)
 {
+    if (prctl(PR_GET_SECCOMP) < 0) {
+        test_skip("it needs seccomp, which qemu lacks");
+        return;
+    }
     forbid_accept();
     connect_while_few_are_free(20);
 }
