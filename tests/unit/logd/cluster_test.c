@@ -165,7 +165,9 @@ TEST_WITH(trio, the_last_node_stops_although_a_publish_has_no_majority)
     unsigned leader = trio_leader(trio);
     struct node *node = &trio->nodes[leader].node;
     publish_at(trio, leader, &answer);
-    node_run_until(node, has_a_publish, node); /* the others do not run */
+    while (!has_a_publish(node)) {
+        loop_turn(node->loop); /* the others must not run: they would store it */
+    }
     trio_kill(trio, (leader + 1) % TRIO, 0);
     trio_kill(trio, (leader + 2) % TRIO, 0);
     logd_drain(node->logd);
