@@ -23,10 +23,12 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/run/loop_chores.h"
 #include "common/run/vigil.h"
 #include "common/store/fs.h"
 
 enum { LOOP_EVENTS_MAX = 256, LOOP_WAIT_MS_MAX = 3600 * 1000 };
+enum { LOOP_SLICE_US_MIN = 1000, LOOP_SLICE_US_MAX = 5000 };
 
 enum loop_kind { LOOP_KIND_SIGNAL, LOOP_KIND_WAKE, LOOP_KIND_FD, LOOP_KIND_SOCKET };
 
@@ -78,6 +80,7 @@ struct loop {
     struct list fds;
     struct list sockets;
     struct list removed;
+    struct chores chores;
     struct loop_calls hooks;
     struct loop_calls deferred;
     struct loop_calls running; /* the deferred calls being made */
@@ -121,6 +124,7 @@ struct loop *loop_new(void)
     list_init(&self->fds);
     list_init(&self->sockets);
     list_init(&self->removed);
+    chores_init(&self->chores);
     self->signal_fd = -1;
     self->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     self->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
@@ -152,6 +156,7 @@ void loop_destroy(struct loop **self)
         return;
     }
     loop_run_deferred(loop); /* frees objects that were removed in the last turn */
+    chores_release(&loop->chores);
     loop_free_all(&loop->removed);
     loop_free_all(&loop->fds);
     loop_free_all(&loop->sockets);
@@ -386,6 +391,29 @@ static void loop_run_deferred(struct loop *self)
     self->running.count = 0;
 }
 
+/* --- chores --- */
+
+struct chores *loop_chores(struct loop *self)
+{
+    return &self->chores;
+}
+
+/* Returns true if there were any. */
+static bool loop_run_chores(struct loop *self)
+{
+    if (!chores_are_waiting(&self->chores)) {
+        return false;
+    }
+    uint64_t began_us = timesource_monotonic_us(timesource_system());
+    uint64_t share_us = (began_us - self->now_us) / 4;
+    for (uint64_t spent_us = 0; chores_are_waiting(&self->chores) && spent_us < LOOP_SLICE_US_MAX &&
+                                (spent_us < LOOP_SLICE_US_MIN || spent_us < share_us);) {
+        chores_step(&self->chores);
+        spent_us = timesource_monotonic_us(timesource_system()) - began_us;
+    }
+    return true;
+}
+
 /* --- signals and wake-ups --- */
 
 static void loop_signal_set(sigset_t *ret_set)
@@ -456,7 +484,7 @@ static void loop_take_wake(struct loop *self)
 
 static int loop_timeout_ms(const struct loop *self, bool sockets_ready)
 {
-    if (sockets_ready || self->deferred.count != 0) {
+    if (sockets_ready || self->deferred.count != 0 || chores_are_waiting(&self->chores)) {
         return 0;
     }
     uint64_t due_ms = wheel_next_due_ms(self->wheel);
@@ -500,6 +528,7 @@ void loop_turn(struct loop *self)
 {
     struct epoll_event events[LOOP_EVENTS_MAX];
 
+    struct chores *outer = chores_enter(&self->chores);
     bool sockets_ready = loop_ask_sockets(self);
     int timeout_ms = loop_timeout_ms(self, sockets_ready);
     int count = vigil_wait(&self->vigil, self->epoll_fd, events, LOOP_EVENTS_MAX, timeout_ms);
@@ -517,6 +546,7 @@ void loop_turn(struct loop *self)
     loop_call_fds(self, events, count);
     bool busy = loop_call_sockets(self) || count > 0;
     busy = wheel_run(self->wheel, loop_now_ms(self)) > 0 || busy;
+    busy = loop_run_chores(self) || busy;
     if (busy || self->deferred.count != 0) {
         for (size_t i = 0; i < self->hooks.count; i++) {
             self->hooks.entries[i].call(self->hooks.entries[i].ud);
@@ -524,6 +554,7 @@ void loop_turn(struct loop *self)
     }
     loop_run_deferred(self);
     loop_free_all(&self->removed);
+    (void) chores_enter(outer); /* returns our own */
 }
 
 void loop_stay_awake(struct loop *self, uint64_t window_us)
