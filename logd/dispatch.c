@@ -2,6 +2,7 @@
  * remembers which streams had members there: only these streams are told when the link gets credit
  * or is lost. */
 #include "common/bus/nodes.h"
+#include "common/run/turns.h"
 #include "logd/append/append.h"
 #include "logd/catalog/client.h"
 #include "logd/base/events.h"
@@ -52,6 +53,7 @@ static void dispatch_stream(struct logd *self, struct bus_link *link, struct bus
     unsigned flags = handler_of(message->type)->flags;
     struct stream *stream = streams_find(self, message->subject);
     bool is_publish = message->type == RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
+    turn_job_set_stream(message->subject);
     if ((stream == NULL || stream->follows) && removed_is_deleted(self, message->subject)) {
         *self->count.refused += is_publish;
         answer_status(self, message->ticket, ERR_STREAM_DELETED);

@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 #include "common/bus/bundle.h"
 #include "common/run/small_file.h"
+#include "common/run/turns.h"
 #include "common/store/lock.h"
 #include "common/store/steady.h"
 #include "logd/append/append.h"
@@ -178,6 +179,7 @@ static void logd_check_drained(struct logd *self)
 
 static void logd_turn_stream(struct logd *self, struct stream *stream)
 {
+    TURN_JOB("serving readers and groups, or removing records", .stream = stream->log_group);
     if (stream->has_fresh) {
         stream->has_fresh = false;
         readers_wake(stream);
@@ -205,6 +207,7 @@ static void logd_turn_stream(struct logd *self, struct stream *stream)
 
 static void logd_take_completions(struct logd *self)
 {
+    TURN_JOB("applying what the journal has stored");
     if (self->failed) {
         return;
     }
@@ -252,6 +255,7 @@ static void logd_tell_room(struct logd *self)
 /* Let streams with several replicas apply entries and send messages. */
 static void logd_turn_neighbours(struct logd *self)
 {
+    TURN_JOB("replicating");
     if (neighbours_turn(self->neighbours) && !self->failed) {
         streams_propose_configs(self);
         append_retry(self->append);
@@ -271,6 +275,7 @@ static void logd_send_now(struct logd *self)
 
 static void logd_turn_end(void *ud)
 {
+    TURN_JOB("writing the journal");
     struct logd *self = ud;
     if (self->failed || self->journal == NULL) {
         return;
@@ -332,6 +337,7 @@ static void logd_turn_end(void *ud)
 
 static void logd_age_caches(struct logd *self)
 {
+    TURN_JOB("freeing caches");
     self->idle_seconds++;
     unpacked_age(self->unpacked);
     if (self->idle_seconds % TAIL_IDLE_SECONDS == 0) {
@@ -736,6 +742,12 @@ static struct logd *logd_new(const struct logd_options *options)
     return self;
 }
 
+static struct span logd_path_of(void *ud, uint64_t log_group)
+{
+    const struct stream *stream = streams_find(ud, log_group);
+    return stream != NULL ? stream_path(stream) : span_of("");
+}
+
 int logd_open(const struct logd_options *options, struct logd **ret_logd)
 {
     struct logd *self = logd_new(options);
@@ -757,6 +769,7 @@ int logd_open(const struct logd_options *options, struct logd **ret_logd)
     metrics_source(options->metrics, put_metrics, self);
     (void) metrics_histogram(options->metrics, "railgun_journal_sync_seconds",
                              "Duration of each sync of the journal.", read_sync_times, self);
+    turns_name_streams(logd_path_of, self);
     loop_on_turn_end(self->loop, logd_turn_end, self);
     log_info("recovered", "streams=%zu ms=%" PRIu64, hash64_count(self->streams),
              (timesource_monotonic_us(self->time) - began_us) / 1000);

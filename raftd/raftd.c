@@ -9,6 +9,7 @@
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
 #include "common/run/owner.h"
+#include "common/run/turns.h"
 #include "common/store/small_disk.h"
 #include "common/store/steady.h"
 #include "raftd/base/proposals.h"
@@ -41,6 +42,7 @@ enum { RAFTD_HAND_OVER_MS = 3000 };
 
 static void raftd_on_log_ready(void *ud, unsigned events)
 {
+    TURN_JOB("changing the catalogue");
     (void) events;
     struct raftd *self = (struct raftd *) ud;
     catalog_log_poll(self->parts.log);
@@ -49,6 +51,7 @@ static void raftd_on_log_ready(void *ud, unsigned events)
 /* Start the write to disk first, and inform watchers while it runs. */
 static void raftd_on_turn_end(void *ud)
 {
+    TURN_JOB("changing the catalogue");
     struct raftd *self = (struct raftd *) ud;
     if (!self->is_failed) {
         generation_announce(self->generation);

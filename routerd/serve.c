@@ -10,6 +10,7 @@
 #include "common/bus/presence.h"
 #include "common/daemon/nodes.h"
 #include "common/run/log.h"
+#include "common/run/turns.h"
 #include "common/wire/bus.pb-c.h"
 
 enum { TRIM_MIN = 65536 }; /* below this peak of subscriptions, the system gets no memory back */
@@ -191,6 +192,7 @@ void serve_on_message(void *ud, struct bus_link *link, struct bus_message *messa
 
 static void serve_on_turn_end(void *ud)
 {
+    TURN_JOB("announcing changed subscriptions");
     struct serve *self = (struct serve *) ud;
     serve_now(self);
     if (router_turn_end(self->router)) {

@@ -7,6 +7,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/run/turns.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -454,6 +455,7 @@ int bus_reply_error(struct bus *self, uint64_t ticket, int error, const char *de
 void bus_link_deliver_reply(struct bus_link *link, const struct bus_head *head,
                             const struct bus_message *message)
 {
+    TURN_JOB("handling an answer", .bus_type = message->type);
     struct bus_call *call = bus_slots_get(&link->bus->calls, head->correlation);
     if (call == NULL || call->link != link) {
         link->bus->stats.late++;

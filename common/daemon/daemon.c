@@ -19,6 +19,7 @@
 #include "common/daemon/disk.h"
 #include "common/daemon/disk_notes.h"
 #include "common/daemon/isolation.h"
+#include "common/daemon/long_turns.h"
 #include "common/daemon/mesh_metrics.h"
 #include "common/daemon/monitor.h"
 #include "common/daemon/report.h"
@@ -30,6 +31,7 @@
 #include "common/run/signals.h"
 #include "common/run/threads.h"
 #include "common/daemon/sd.h"
+#include "common/run/turns.h"
 #include "common/wire/bus.pb-c.h"
 
 /*   STARTING --ready--> READY
@@ -65,6 +67,7 @@ struct daemon_context {
     struct bus *bus;
     struct metrics *metrics;
     struct monitor *monitor; /* NULL: no HTTP */
+    struct long_turns long_turns;
     struct sd sd;
     struct sm sm;
     int exit_code;
@@ -332,6 +335,7 @@ static void daemon_on_watchdog(struct wheel_timer *timer, void *ud)
 
 static void daemon_on_up(void *ud, struct bus_link *link)
 {
+    TURN_JOB("meeting another daemon");
     const struct daemon_context *self = ud;
     if (self->program->handlers.on_up != NULL) {
         self->program->handlers.on_up(self->self, link);
@@ -340,6 +344,7 @@ static void daemon_on_up(void *ud, struct bus_link *link)
 
 static void daemon_on_down(void *ud, struct bus_link *link)
 {
+    TURN_JOB("parting from another daemon");
     const struct daemon_context *self = ud;
     if (self->program->handlers.on_down != NULL) {
         self->program->handlers.on_down(self->self, link);
@@ -348,6 +353,7 @@ static void daemon_on_down(void *ud, struct bus_link *link)
 
 static void daemon_on_credit(void *ud, struct bus_link *link)
 {
+    TURN_JOB("sending what had to wait");
     const struct daemon_context *self = ud;
     if (self->program->handlers.on_credit != NULL) {
         self->program->handlers.on_credit(self->self, link);
@@ -456,6 +462,7 @@ static void daemon_put_metrics(void *ud, struct buf *out)
 
 static void daemon_on_message(void *ud, struct bus_link *link, struct bus_message *message)
 {
+    TURN_JOB("handling a message", .bus_type = message->type);
     struct daemon_context *self = ud;
     if (message->type == DAEMON_STATUS_TYPE && message->is_request) {
         daemon_answer_status(self, message);
@@ -587,6 +594,7 @@ static int daemon_run(struct daemon_context *self)
     int rc = daemon_open_bus(self);
     if (rc == 0) {
         metrics_source(self->metrics, put_metrics, self);
+        long_turns_start(&self->long_turns, self->metrics);
         mesh_metrics_add(self->metrics, self->bus, self->name);
         rc = loop_on_signals(self->loop, daemon_on_signal, self);
     }
@@ -613,6 +621,7 @@ static int daemon_run(struct daemon_context *self)
             (void) loop_run(self->loop);
         }
     }
+    turns_stop();
     /* Close the bus first, because its last callbacks need the program. */
     bus_close(&self->bus);
     if (self->program->stop != NULL) {

@@ -11,6 +11,7 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/run/address.h"
+#include "common/run/turns.h"
 #include "common/store/fs.h"
 
 enum {
@@ -98,6 +99,7 @@ static void http_run(void *ud)
 
 static void http_ready(void *ud, unsigned events)
 {
+    TURN_JOB("answering a request for metrics or health");
     (void) events;
     http_run(ud);
 }

@@ -24,6 +24,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/run/loop_chores.h"
+#include "common/run/turns.h"
 #include "common/run/vigil.h"
 #include "common/store/fs.h"
 
@@ -537,6 +538,7 @@ void loop_turn(struct loop *self)
         count = 0;
     }
     loop_refresh(self);
+    turns_begin(self->now_us);
     for (int i = 0; i < count; i++) {
         const struct loop_source *source = events[i].data.ptr;
         if (source->kind == LOOP_KIND_SIGNAL) {
@@ -554,6 +556,7 @@ void loop_turn(struct loop *self)
     }
     loop_run_deferred(self);
     loop_free_all(&self->removed);
+    turns_end();
     (void) chores_enter(outer); /* returns our own */
 }
 

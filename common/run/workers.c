@@ -14,6 +14,7 @@
 #include "common/base/thread.h"
 #include "common/run/loop.h"
 #include "common/run/threads.h"
+#include "common/run/turns.h"
 
 enum { DEFAULT_MAX = 4, BACKGROUND_NICE = 10, GROUP_BYTES = 1024, RETRY_WORKS = 256 };
 
@@ -168,6 +169,7 @@ static void start_thread(struct workers *self)
 
 static void on_finished(void *ud, unsigned events)
 {
+    TURN_JOB("finishing work of other threads");
     struct workers *self = ud;
     struct list due;
     eventfd_t count;

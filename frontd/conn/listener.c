@@ -17,6 +17,7 @@
 #include "common/run/log.h"
 #include "common/run/networks.h"
 
+#include "common/run/turns.h"
 #include "common/store/fs.h"
 #include "frontd/base/answer.h"
 #include "frontd/conn/run_files.h"
@@ -215,6 +216,7 @@ static bool listener_accept(struct listener *self)
 
 static void listener_readable(void *ud, unsigned events)
 {
+    TURN_JOB("accepting connections");
     (void) events;
     (void) listener_accept(ud); /* the other connections follow in the next turn */
 }

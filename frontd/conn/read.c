@@ -1,6 +1,7 @@
 /* read: the input of a connection: turns bytes into whole frames. A frame that arrives in one read
  * is not copied. Others are assembled in memory that grows with what has arrived, never with the
  * announced length. */
+#include "common/run/turns.h"
 #include "frontd/conn/private.h"
 
 #include "common/base/err.h"
@@ -398,6 +399,7 @@ static void conn_discard(struct conn *self)
 
 void conn_event(void *ud, unsigned events)
 {
+    TURN_JOB("serving clients");
     struct conn *self = ud;
     if ((events & LOOP_WRITE) != 0) {
         conn_touch(self); /* written at the end of the turn, with all other output */

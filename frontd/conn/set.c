@@ -1,5 +1,6 @@
 /* set: all connections of a frontd, and which of them write, go on or are freed in a turn. Must
  * never free a connection before the end of the turn in which it was closed. */
+#include "common/run/turns.h"
 #include "frontd/base/frontd.h"
 #include "frontd/conn/private.h"
 
@@ -7,6 +8,7 @@
 
 static void set_turn_end(void *ud)
 {
+    TURN_JOB("writing to clients");
     struct conn_set *self = ud;
     struct list due;
     wheel_cancel(loop_wheel(self->loop), &self->write_timer);

@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/bus/nodes.h"
+#include "common/run/turns.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -215,6 +216,7 @@ static void sample_take(struct sample *self, struct frontd *frontd)
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("collecting numbers for the dashboard");
     struct history *self = ud;
     struct frontd *frontd = self->frontd;
     if (frontd->listener == NULL) {

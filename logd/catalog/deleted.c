@@ -4,6 +4,7 @@
  * back. */
 #include "logd/catalog/deleted.h"
 
+#include "common/run/turns.h"
 #include "logd/catalog/forget.h"
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
@@ -91,6 +92,7 @@ static void forget_some(struct deleted *self)
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("removing deleted streams");
     struct deleted *self = ud;
     struct logd *logd = self->logd;
     if (logd->failed || logd->draining) {

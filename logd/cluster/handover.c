@@ -3,6 +3,7 @@
  * nodes. Must not stop deliveries while the next leader lags behind. */
 #include "logd/cluster/handover.h"
 
+#include "common/run/turns.h"
 #include "common/wire/catalog.view.h"
 #include "logd/cluster/fitness.h"
 #include "logd/cluster/heir.h"
@@ -229,6 +230,7 @@ static bool step(struct handover *self, struct stream *stream)
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("handing streams over");
     struct handover *self = ud;
     struct logd *logd = self->logd;
     unsigned leads = 0;

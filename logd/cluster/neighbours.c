@@ -6,6 +6,7 @@
 #include "common/base/bytes.h"
 #include "common/daemon/witness.h"
 #include "common/raft/node.h"
+#include "common/run/turns.h"
 #include "common/store/steady.h"
 #include "common/wire/neighbours.view.h"
 #include "logd/cluster/backlog.h"
@@ -57,6 +58,7 @@ struct neighbours {
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("replicating");
     (void) timer;
     const struct neighbours *self = ud;
     replica_set_advance(self->logd->replicas, loop_now_us(self->logd->loop));

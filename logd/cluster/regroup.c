@@ -3,6 +3,7 @@
  * node of the replica would remove its data, although the replica may already vote. */
 #include "logd/cluster/regroup.h"
 
+#include "common/run/turns.h"
 #include "common/wire/catalog.view.h"
 #include "logd/cluster/handover.h"
 #include "logd/cluster/replicas.h"
@@ -425,6 +426,7 @@ static void change_end(struct change *self)
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("moving replicas");
     struct regroup *self = ud;
     HASH64_EACH (struct change, change, self->changes) {
         if (!step(change)) {

@@ -2,6 +2,7 @@
  * Owns the run being written; its IDs stay in memory until it is complete. */
 
 #include "common/base/bytes.h"
+#include "common/run/turns.h"
 #include "common/store/bdb.h"
 #include "logd/base/core.h"
 #include "logd/ids/cold.h"
@@ -445,6 +446,7 @@ static bool database_turn(struct ids_pool *pool)
 
 bool ids_cold_turn(struct ids_pool *pool)
 {
+    TURN_JOB("moving message IDs to disk");
     bool is_busy = database_turn(pool);
     return ids_files_turn(pool->files) || is_busy;
 }

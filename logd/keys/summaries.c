@@ -5,6 +5,7 @@
 
 #include "common/base/rand.h"
 #include "common/base/search.h"
+#include "common/run/turns.h"
 #include "logd/keys/private.h"
 #include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
@@ -505,6 +506,7 @@ static void give_way(const struct logd *logd)
 
 static void on_tick(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("summarising keys");
     struct summaries_pool *pool = ud;
     struct list seen;
     uint64_t work = 0;

@@ -6,6 +6,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/str.h"
+#include "common/run/turns.h"
 #include "common/store/bdb.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
@@ -572,6 +573,7 @@ static int database_write_revision(struct database *self)
 
 int database_save(struct database *self, uint64_t now_ms)
 {
+    TURN_JOB("saving the database");
     struct list aside;
     if (database_is_dirty(self) &&
         !bdb_has_room(self->bdb, !database_has_saved(self, self->urgent_sweep))) {

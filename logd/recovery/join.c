@@ -4,6 +4,7 @@
 #include "logd/recovery/join.h"
 
 #include "common/chunk/writer.h"
+#include "common/run/turns.h"
 #include "logd/recovery/plan.h"
 #include "logd/stream/body.h"
 
@@ -239,6 +240,7 @@ void joiner_step(struct joiner *self, chunks_rest_fn *visit, void *ud)
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("joining chunks");
     (void) timer;
     struct joiner *self = ud;
     self->is_due = true;

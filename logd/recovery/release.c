@@ -3,6 +3,7 @@
  * release a file that is needed for replay, or to rebuild a lost database. */
 #include "logd/recovery/release.h"
 
+#include "common/run/turns.h"
 #include "logd/cluster/fetch.h"
 #include "logd/ids/ids.h"
 #include "logd/recovery/snapshot.h"
@@ -300,6 +301,7 @@ void release_look(struct release *self)
 
 static void release_on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("releasing journal files");
     (void) timer;
     release_look(ud);
 }

@@ -5,6 +5,7 @@
 
 #include <malloc.h>
 
+#include "common/run/turns.h"
 #include "common/store/bdb.h"
 #include "logd/chunk/chunks.h"
 #include "logd/chunk/job.h"
@@ -411,6 +412,7 @@ static void on_join_due(void *ud)
 
 void sealer_look(struct sealer *self)
 {
+    TURN_JOB("sealing");
     uint64_t since_ms = self->behind_ms != 0 ? self->behind_ms : loop_now_ms(self->logd->loop);
     self->behind_ms = is_behind(self->logd) ? since_ms : 0;
     if (self->logd->options.seals) {
@@ -752,6 +754,7 @@ static bool job_turn(struct sealer *self)
 
 bool sealer_turn(struct sealer *self)
 {
+    TURN_JOB("sealing");
     if (job_has_spare(self->logd->chunks)) { /* others make files, too */
         loop_timer_ensure(self->logd->loop, &self->rest_timer, REST_MS);
     }

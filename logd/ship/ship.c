@@ -2,6 +2,7 @@
  * work. */
 #include "logd/ship/ship.h"
 
+#include "common/run/turns.h"
 #include "common/wire/store_check.h"
 #include "logd/base/clocks.h"
 #include "logd/ship/audit.h"
@@ -107,6 +108,7 @@ static void look_at_round(struct shipper *self)
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("working with the object store");
     struct shipper *self = ud;
     struct logd *logd = self->logd;
     logd->needs_room = false;                          /* without a store */
@@ -127,6 +129,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
 
 void shipper_turn(struct shipper *self)
 {
+    TURN_JOB("working with the object store");
     auditor_turn(self->auditor); /* it may want a head */
     if (uploader_turn(self->uploader) && self->logd->needs_room) {
         evictor_look(self->evictor, recaller_lacks_room(self->recaller));

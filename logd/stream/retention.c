@@ -3,6 +3,7 @@
  * checked more often than options.retention_ms, unless a check could remove only a part. */
 #include "logd/stream/retention.h"
 
+#include "common/run/turns.h"
 #include "common/store/steady.h"
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
@@ -356,6 +357,7 @@ void retention_look(struct stream *stream)
 
 static void retention_on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("applying retention limits");
     (void) timer;
     struct retention *self = ud;
     struct logd *logd = self->logd;

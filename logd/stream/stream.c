@@ -3,6 +3,7 @@
  * tail, and its groups. Never answers requests. */
 #include "logd/stream/stream.h"
 
+#include "common/run/turns.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/stream/group_index.h"
 #include "logd/ids/import.h"
@@ -479,6 +480,7 @@ void stream_apply(void *group_ud, const struct journal_entry *entry, uint64_t po
                   uint32_t frame_bytes)
 {
     struct stream *self = group_ud;
+    TURN_JOB("applying a change of a stream", .stream = self->log_group);
     struct logd *logd = self->logd;
     if (entry->index <= self->applied_index) {
         /* The database contains this entry already; the replica has just learnt that it is

@@ -6,6 +6,7 @@
 #include "common/base/name.h"
 #include "common/base/rand.h"
 #include "common/gateways/jet_message.h"
+#include "common/run/turns.h"
 #include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
 #include "logd/stream/expiry.h"
@@ -535,6 +536,7 @@ static uint64_t scan_step(struct table *self)
 
 bool tables_turn(struct tables *self)
 {
+    TURN_JOB("building indexes of keys");
     note_disk(self);
     for (struct list *queue = self->queues; queue < self->queues + 2; queue++) {
         for (uint64_t bytes = 0; bytes < TURN_BYTES && !list_is_empty(queue);) {

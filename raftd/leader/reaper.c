@@ -2,6 +2,7 @@
  * when the command is applied, by the time in it. */
 #include "raftd/leader/reaper.h"
 
+#include "common/run/turns.h"
 #include "common/store/steady.h"
 #include "raftd/base/raftd.h"
 #include "raftd/store/catch_up.h"
@@ -21,6 +22,7 @@ struct reaper {
 
 static void reaper_on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("removing deleted streams");
     (void) timer;
     struct reaper *self = (struct reaper *) ud;
     uint64_t log_groups[REAPER_BATCH_MAX];

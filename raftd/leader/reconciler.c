@@ -6,6 +6,7 @@
 #include "common/base/minmax.h"
 #include "common/http/prometheus.h"
 #include "common/run/log.h"
+#include "common/run/turns.h"
 #include "common/wire/message.h"
 #include "raftd/base/raftd.h"
 #include "raftd/base/to_leader.h"
@@ -238,6 +239,7 @@ static void forget(struct reconciler *self)
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("planning where replicas belong");
     struct reconciler *self = ud;
     const struct cluster_table *table = catalog_nodes(raftd_catalog(self->raftd));
     if (!raftd_leads(self->raftd)) {

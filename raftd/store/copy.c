@@ -10,6 +10,7 @@
 #include "common/base/rand.h"
 #include "common/chunk/key.h"
 #include "common/chunk/stream_head.h"
+#include "common/run/turns.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/message.h"
@@ -303,6 +304,7 @@ void store_copy_doubt(struct store_copy *self)
 
 static void on_timer(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("copying the catalogue to the object store");
     struct store_copy *self = ud;
     uint64_t now_ms = loop_now_ms(self->loop);
     if (self->is_doubted && self->is_stored) {
