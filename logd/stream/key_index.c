@@ -1,17 +1,39 @@
-/* key_index: an array of records in order of offset, and slots with open addressing for the keys. A
- * removed record stays in the array until the array is full or mostly unused. Knows no stream. */
+/* key_index: an array of records in order of offset. A removed record stays in it until a sweep
+ * comes by. The system resizes a large array without copying it. Knows no stream. */
 #include "logd/stream/key_index.h"
 
+#include "common/base/chore.h"
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/search.h"
+#include "logd/stream/key_slots.h"
 
-enum { BLOCK_RECORDS = 128, SPARE_MIN = 8, PREFETCH_RECORDS = 16 };
+enum {
+    BLOCK_RECORDS = 128,
+    SPARE_MIN = 8,
+    PREFETCH_RECORDS = 16,
+    /* With these three, at most about a sixth of the used positions have removed records. */
+    SWEEP_RECORDS = 1024, /* in one step */
+    PUTS_PER_STEP = 32,
+    KEPT_PER_REMOVED = 6,   /* with fewer, a put begins a sweep */
+    SHRINK_RECORDS = 32768, /* in one step */
+};
 
-/* A slot has 1 + a position. Its other bits come from the hash, so a search seldom reads the record
- * of another key. */
-#define POSITION_MASK ((UINT32_C(1) << 28) - 1)
+enum kind { KIND_DEAD_VALUE, KIND_DEAD_TOMBSTONE, KIND_LIVE_TOMBSTONE, KIND_LIVE_VALUE };
+
+struct key_block {
+    uint64_t expires_ms; /* as that of the index */
+    uint64_t live_bytes;
+    uint32_t counts; /* of the kept records: one byte for each kind */
+};
+
+/* Masks for these counts. */
+#define KINDS(kind)     (UINT32_C(0xff) << 8 * (kind))
+#define KINDS_DEAD      (KINDS(KIND_DEAD_VALUE) | KINDS(KIND_DEAD_TOMBSTONE))
+#define KINDS_TOMBSTONE (KINDS(KIND_DEAD_TOMBSTONE) | KINDS(KIND_LIVE_TOMBSTONE))
+#define KINDS_ALL       UINT32_MAX
 
 struct key_hash key_hash(const uint64_t seeds[2], struct span key)
 {
@@ -25,104 +47,52 @@ static bool has_hash(const struct key_record *record, struct key_hash hash)
     return record->has_key && memcmp(&record->hash, &hash, sizeof(hash)) == 0;
 }
 
-static size_t slot_count(size_t capacity)
-{
-    return capacity + capacity / 2;
-}
-
 void key_index_release(struct key_index *self)
 {
-    mem_free(self->records);
-    mem_free(self->slots);
-    mem_free(self->blocks_ms);
+    chore_free(self->records, self->capacity * sizeof(*self->records));
+    mem_free(self->blocks);
+    key_slots_release(self);
     *self = (struct key_index){0};
 }
 
 uint64_t key_index_bytes(const struct key_index *self)
 {
-    return self->capacity * sizeof(*self->records) +
-           slot_count(self->capacity) * sizeof(*self->slots);
-}
-
-/* --- slots --- */
-
-static size_t slot_home(const struct key_index *self, struct key_hash hash)
-{
-    return (size_t) ((uint64_t) hash.words[0] * slot_count(self->capacity) >> 32);
-}
-
-static size_t slot_after(const struct key_index *self, size_t at)
-{
-    return at + 1 == slot_count(self->capacity) ? 0 : at + 1;
-}
-
-static uint32_t slot_make(struct key_hash hash, uint32_t position)
-{
-    return (hash.words[1] & ~POSITION_MASK) | (position + 1);
-}
-
-static uint32_t slot_position(uint32_t slot)
-{
-    return (slot & POSITION_MASK) - 1;
-}
-
-/* The first slot from `at` on that is free or may have the key. */
-static size_t slot_guess(const struct key_index *self, struct key_hash hash, size_t at)
-{
-    while (self->slots[at] != 0 && (self->slots[at] ^ hash.words[1]) > POSITION_MASK) {
-        at = slot_after(self, at);
-    }
-    return at;
-}
-
-/* The key's slot, or the free one where it belongs. */
-static size_t slot_find(const struct key_index *self, struct key_hash hash)
-{
-    size_t at = slot_guess(self, hash, slot_home(self, hash));
-    while (self->slots[at] != 0 &&
-           !has_hash(&self->records[slot_position(self->slots[at])], hash)) {
-        at = slot_guess(self, hash, slot_after(self, at));
-    }
-    return at;
-}
-
-/* Give a slot to a key that has none. */
-static void slot_fill(struct key_index *self, uint32_t position)
-{
-    size_t at = slot_home(self, self->records[position].hash);
-    while (self->slots[at] != 0) {
-        at = slot_after(self, at);
-    }
-    self->slots[at] = slot_make(self->records[position].hash, position);
-}
-
-static void slot_free(struct key_index *self, size_t at)
-{
-    self->slots[at] = 0;
-    for (at = slot_after(self, at); self->slots[at] != 0; at = slot_after(self, at)) {
-        uint32_t position = slot_position(self->slots[at]);
-        self->slots[at] = 0;
-        slot_fill(self, position);
-    }
+    return self->capacity * sizeof(*self->records) + key_slots_bytes(self);
 }
 
 void key_index_prefetch(const struct key_index *self, const struct key_record *records,
                         size_t count)
 {
-    for (size_t i = 0; i < count && self->keys != 0; i++) {
-        __builtin_prefetch(&self->slots[slot_home(self, records[i].hash)]);
+    for (size_t i = 0; i < count; i++) {
+        key_slots_prefetch(self, &records[i].hash);
     }
-    for (size_t i = 0; i < count && self->keys != 0; i++) {
-        struct key_hash hash = records[i].hash;
-        uint32_t slot = self->slots[slot_guess(self, hash, slot_home(self, hash))];
-        if (slot != 0) {
-            __builtin_prefetch(&self->records[slot_position(slot)].offset);
-            __builtin_prefetch(&self->records[slot_position(slot)].newer);
-        }
+    for (size_t i = 0; i < count; i++) {
+        key_slots_prefetch_record(self, &records[i].hash);
     }
 }
 
-/* --- changing --- */
+/* For a walk that changes the slots of the records that it passes. */
+static void prefetch_ahead(const struct key_index *self, size_t at)
+{
+    if (at + PREFETCH_RECORDS < self->used && self->records[at + PREFETCH_RECORDS].is_kept) {
+        key_slots_prefetch(self, &self->records[at + PREFETCH_RECORDS].hash);
+    }
+}
+
+static uint32_t position_at(const struct key_index *self, const struct key_record *record)
+{
+    return (uint32_t) (record - self->records);
+}
+
+/* --- blocks --- */
+
+/* What the record adds to the counts of its block. */
+static uint32_t count_of(const struct key_record *record)
+{
+    static const enum kind kinds[2][2] = {{KIND_LIVE_VALUE, KIND_LIVE_TOMBSTONE},
+                                          {KIND_DEAD_VALUE, KIND_DEAD_TOMBSTONE}};
+    return UINT32_C(1) << 8 * kinds[record->is_dead][record->is_tombstone];
+}
 
 static void keep_earlier(uint64_t *earliest_ms, uint64_t at_ms)
 {
@@ -131,58 +101,143 @@ static void keep_earlier(uint64_t *earliest_ms, uint64_t at_ms)
     }
 }
 
-static void note_expiry(struct key_index *self, uint32_t position)
+static inline void block_add(struct key_index *self, uint32_t position)
 {
-    keep_earlier(&self->blocks_ms[position / BLOCK_RECORDS], self->records[position].expires_ms);
-    keep_earlier(&self->expires_ms, self->records[position].expires_ms);
+    const struct key_record *record = &self->records[position];
+    struct key_block *block = &self->blocks[position / BLOCK_RECORDS];
+    block->counts += count_of(record);
+    block->live_bytes += record->is_dead ? 0 : record->size;
+    keep_earlier(&block->expires_ms, record->expires_ms);
 }
 
-/* Move the kept records to the front. The slots are then wrong. */
-static void close_gaps(struct key_index *self)
+static inline void block_subtract(struct key_index *self, uint32_t position)
 {
-    struct key_record *records = self->records;
-    uint32_t to = 0;
-    for (uint32_t from = 0; from < self->used; from++) {
-        if (records[from].is_kept) {
-            uint32_t newer = records[from].newer;
-            records[records[from].older].newer = to;
-            records[newer].older = to;
-            records[to++] = records[from];
+    const struct key_record *record = &self->records[position];
+    struct key_block *block = &self->blocks[position / BLOCK_RECORDS];
+    block->counts -= count_of(record);
+    block->live_bytes -= record->is_dead ? 0 : record->size;
+    block->expires_ms = block->counts != 0 ? block->expires_ms : 0;
+}
+
+/* The first kept record of these kinds from this position on, or NULL. */
+static struct key_record *find_from(const struct key_index *self, size_t at, uint32_t kinds)
+{
+    for (; at < self->used; at++) {
+        if ((self->blocks[at / BLOCK_RECORDS].counts & kinds) == 0) {
+            at |= BLOCK_RECORDS - 1;
+        } else if (self->records[at].is_kept && (count_of(&self->records[at]) & kinds) != 0) {
+            return &self->records[at];
         }
     }
-    self->used = to;
+    return NULL;
 }
 
-/* Leave room for a fifth more records. Without memory, there may be less room. */
-static void rebuild(struct key_index *self)
+/* The first position outside the gap whose offset is not lower. */
+static size_t position_of(const struct key_index *self, uint64_t from)
 {
-    size_t capacity = self->kept + self->kept / 5 + SPARE_MIN;
-    uint32_t *slots =
-        capacity < POSITION_MASK ? mem_try_new_array(slot_count(capacity), sizeof(*slots)) : NULL;
-    if (slots == NULL) {
+    bool is_moved = self->gap_first != 0 && self->records[self->gap_first - 1].offset >= from;
+    size_t first = is_moved ? 0 : self->gap_end;
+    size_t count = is_moved ? self->gap_first : self->used - first;
+    size_t at;
+    SEARCH_SORTED(at, count, self->records[first + at].offset < from);
+    return first + at;
+}
+
+/* --- memory --- */
+
+static size_t block_count(size_t capacity)
+{
+    return (capacity + BLOCK_RECORDS - 1) / BLOCK_RECORDS;
+}
+
+static size_t capacity_for(size_t used)
+{
+    return min_u64(used + used / 8 + SPARE_MIN, KEY_POSITIONS);
+}
+
+/* Without memory, it does not grow. */
+static void resize(struct key_index *self, size_t capacity)
+{
+    struct key_record *records = mem_try_resize(self->records, capacity, sizeof(*records));
+    if (records == NULL && capacity > self->capacity) {
         return;
     }
-    if (self->used != self->kept) {
-        close_gaps(self);
-    }
-    struct key_record *records = mem_try_resize(self->records, capacity, sizeof(*records));
     self->records = records != NULL ? records : self->records;
-    self->capacity = records != NULL ? (uint32_t) capacity : self->used;
-    mem_free(self->slots);
-    mem_free(self->blocks_ms);
-    self->slots = memset(slots, 0, slot_count(capacity) * sizeof(*slots));
-    self->blocks_ms = MEM_NEW_ARRAY(capacity / BLOCK_RECORDS + 1, uint64_t);
-    self->expires_ms = 0;
-    for (uint32_t i = 0; i < self->used; i++) {
-        if (i + PREFETCH_RECORDS < self->used) {
-            __builtin_prefetch(&slots[slot_home(self, self->records[i + PREFETCH_RECORDS].hash)]);
-        }
-        if (self->records[i].is_newest) {
-            slot_fill(self, i);
-        }
-        note_expiry(self, i);
+    self->blocks = mem_resize(self->blocks, block_count(capacity), sizeof(*self->blocks));
+    for (size_t i = block_count(self->capacity); i < block_count(capacity); i++) {
+        self->blocks[i] = (struct key_block){0};
+    }
+    self->capacity = (uint32_t) capacity;
+}
+
+static void move_record(struct key_index *self, uint32_t from, uint32_t to)
+{
+    struct key_record *records = self->records;
+    struct key_record *record = &records[to];
+    *record = records[from];
+    if (record->newer == from) {
+        record->older = record->newer = to;
+    } else {
+        records[record->older].newer = records[record->newer].older = to;
+    }
+    block_subtract(self, from);
+    block_add(self, to);
+    records[from].is_kept = false;
+    if (record->is_newest) {
+        key_slots_move(self, from, to);
     }
 }
+
+static void sweep_step(struct key_index *self)
+{
+    uint32_t end = (uint32_t) min_u64(self->gap_end + SWEEP_RECORDS, self->used);
+    uint32_t to = self->gap_first;
+    for (uint32_t from = self->gap_end; from < end; from++) {
+        prefetch_ahead(self, from);
+        if (self->records[from].is_kept && to++ != from) {
+            move_record(self, from, to - 1);
+        }
+    }
+    if (end == self->used) {
+        self->used = to;
+        to = end = 0;
+    }
+    self->gap_first = to;
+    self->gap_end = end;
+}
+
+static bool needs_sweep(const struct key_index *self, uint64_t kept_per_removed)
+{
+    return self->gap_end != 0 ||
+           self->used - self->kept >= self->kept / kept_per_removed + SPARE_MIN;
+}
+
+static bool is_too_large(const struct key_index *self)
+{
+    return capacity_for(self->used) + self->used / 4 + SPARE_MIN < self->capacity;
+}
+
+static void tidy(struct key_index *self, uint64_t kept_per_removed)
+{
+    if (needs_sweep(self, kept_per_removed)) {
+        sweep_step(self);
+    } else if (is_too_large(self)) {
+        resize(self,
+               self->capacity - min_u64(self->capacity - capacity_for(self->used), SHRINK_RECORDS));
+    }
+}
+
+bool key_index_is_untidy(const struct key_index *self)
+{
+    return needs_sweep(self, 2) || is_too_large(self);
+}
+
+void key_index_tidy(struct key_index *self)
+{
+    tidy(self, 2);
+}
+
+/* --- changing --- */
 
 static struct key_sum *sum_of(struct key_index *self, const struct key_record *record)
 {
@@ -196,6 +251,7 @@ static void sum_add(struct key_index *self, const struct key_record *record)
     struct key_sum *sum = sum_of(self, record);
     sum->records++;
     sum->bytes += record->size;
+    block_add(self, position_at(self, record));
 }
 
 static void sum_subtract(struct key_index *self, const struct key_record *record)
@@ -204,6 +260,7 @@ static void sum_subtract(struct key_index *self, const struct key_record *record
     INVARIANT(sum->records != 0);
     sum->records--;
     sum->bytes -= record->size;
+    block_subtract(self, position_at(self, record));
 }
 
 static void set_dead(struct key_index *self, const struct key_record *record, bool is_dead)
@@ -248,46 +305,45 @@ static void remove_record(struct key_index *self, struct key_record *record)
     if (!record->has_key) {
         return;
     }
-    size_t slot = slot_find(self, record->hash);
+    struct key_record *newest = record->is_newest ? record : key_slots_get(self, record->hash);
     struct key_record *older = &self->records[record->older];
     older->newer = record->newer;
     self->records[record->newer].older = record->older;
     self->deleted_keys -= record->is_newest && record->is_tombstone;
-    if (--self->records[slot_position(self->slots[slot])].count == 0) {
-        self->keys--;
-        slot_free(self, slot);
+    if (--newest->count == 0) {
+        key_slots_remove(self, position_at(self, record));
     } else if (record->is_newest) {
         older->is_newest = true;
         self->deleted_keys += older->is_tombstone;
         older->count = record->count;
-        self->slots[slot] = slot_make(record->hash, record->older);
+        key_slots_move(self, position_at(self, record), record->older);
     }
 }
 
 static void link_newest(struct key_index *self, uint32_t position)
 {
     struct key_record *record = &self->records[position];
-    uint32_t *slot = &self->slots[slot_find(self, record->hash)];
-    if (*slot != 0) {
-        struct key_record *older = &self->records[slot_position(*slot)];
+    struct key_record *older = key_slots_put(self, position);
+    if (older != NULL) {
         record->count += older->count;
-        record->older = slot_position(*slot);
+        record->older = position_at(self, older);
         record->newer = older->newer;
         self->records[record->newer].older = position;
         older->newer = position;
         older->is_newest = false;
         self->deleted_keys -= older->is_tombstone;
     }
-    self->keys += *slot == 0;
     self->deleted_keys += record->is_tombstone;
-    *slot = slot_make(record->hash, position);
 }
 
 bool key_index_put(struct key_index *self, const struct key_record *record, uint64_t per_key,
                    struct offset_set *displaced)
 {
+    if (self->used == self->capacity || self->used % PUTS_PER_STEP == 0) {
+        tidy(self, KEPT_PER_REMOVED);
+    }
     if (self->used == self->capacity) {
-        rebuild(self);
+        resize(self, capacity_for(self->used));
     }
     if (self->used == self->capacity) {
         return false;
@@ -303,7 +359,7 @@ bool key_index_put(struct key_index *self, const struct key_record *record, uint
     self->kept++;
     self->kept_bytes += own->size;
     sum_add(self, own);
-    note_expiry(self, position);
+    keep_earlier(&self->expires_ms, own->expires_ms);
     if (own->has_key) {
         link_newest(self, position);
     }
@@ -321,50 +377,57 @@ bool key_index_put(struct key_index *self, const struct key_record *record, uint
     return true;
 }
 
-static size_t position_of(const struct key_index *self, uint64_t from)
+uint64_t key_index_remove_some(struct key_index *self, uint64_t first, uint64_t last,
+                               uint64_t *budget)
 {
-    size_t at;
-    SEARCH_SORTED(at, self->used, self->records[at].offset < from);
-    return at;
+    if (self->used != 0 && first <= self->records[0].offset &&
+        last >= self->records[self->used - 1].offset) {
+        bool is_expiring = self->is_expiring;
+        key_index_release(self);
+        self->is_expiring = is_expiring;
+        return last + 1;
+    }
+    struct key_record *record = find_from(self, position_of(self, first), KINDS_ALL);
+    for (; record != NULL && record->offset <= last; --*budget) {
+        if (*budget == 0) {
+            return record->offset;
+        }
+        size_t at = position_at(self, record);
+        prefetch_ahead(self, at);
+        remove_record(self, record);
+        record = record->offset < last ? find_from(self, at + 1, KINDS_ALL) : NULL;
+    }
+    return last + 1;
 }
 
 void key_index_remove(struct key_index *self, uint64_t first, uint64_t last)
 {
-    for (size_t at = position_of(self, first); at < self->used && self->records[at].offset <= last;
-         at++) {
-        if (self->records[at].is_kept) {
-            remove_record(self, &self->records[at]);
-        }
-    }
-    if (self->kept + SPARE_MIN < self->capacity / 2) {
-        rebuild(self);
-    }
+    uint64_t budget = UINT64_MAX;
+    (void) key_index_remove_some(self, first, last, &budget); /* none is left */
 }
 
 /* --- finding --- */
 
-static const struct key_record *kept_from(const struct key_index *self, size_t at)
-{
-    while (at < self->used && !self->records[at].is_kept) {
-        at++;
-    }
-    return at < self->used ? &self->records[at] : NULL;
-}
-
 const struct key_record *key_index_at(const struct key_index *self, uint64_t from)
 {
-    return kept_from(self, position_of(self, from));
+    return find_from(self, position_of(self, from), KINDS_ALL);
 }
 
 const struct key_record *key_index_next(const struct key_index *self, const struct key_record *of)
 {
-    return kept_from(self, (size_t) (of - self->records) + 1);
+    return find_from(self, position_at(self, of) + 1, KINDS_ALL);
+}
+
+const struct key_record *key_index_next_dead(const struct key_index *self,
+                                             const struct key_record *after, bool only_values)
+{
+    return find_from(self, after != NULL ? position_at(self, after) + 1 : 0,
+                     only_values ? KINDS(KIND_DEAD_VALUE) : KINDS_DEAD);
 }
 
 const struct key_record *key_index_newest(const struct key_index *self, struct key_hash hash)
 {
-    uint32_t found = self->keys != 0 ? self->slots[slot_find(self, hash)] : 0;
-    return found != 0 ? &self->records[slot_position(found)] : NULL;
+    return key_slots_get(self, hash);
 }
 
 const struct key_record *key_index_newer(const struct key_index *self, const struct key_record *of)
@@ -397,14 +460,44 @@ const struct key_record *key_index_from(const struct key_index *self, struct key
     return record;
 }
 
+uint64_t key_index_deletions_end(const struct key_index *self, uint64_t first, uint64_t last)
+{
+    size_t lowest = position_of(self, first);
+    for (size_t at = position_of(self, last + 1); at-- > lowest;) {
+        const struct key_record *record = &self->records[at];
+        if ((self->blocks[at / BLOCK_RECORDS].counts & KINDS_TOMBSTONE) == 0) {
+            at -= at % BLOCK_RECORDS;
+        } else if (record->is_kept && record->is_tombstone && record->is_newest) {
+            return record->offset + 1;
+        }
+    }
+    return 0;
+}
+
+static bool reaches(struct key_sum sum, struct key_sum least)
+{
+    return sum.records >= least.records && sum.bytes >= least.bytes;
+}
+
 uint64_t key_index_offset_after(const struct key_index *self, struct key_sum least)
 {
-    uint64_t offset = 0;
     struct key_sum passed = {0};
-    for (const struct key_record *record = kept_from(self, 0);
-         record != NULL && (passed.records < least.records || passed.bytes < least.bytes);
-         record = key_index_next(self, record)) {
-        if (!record->is_dead) {
+    size_t at = 0;
+    least = reaches(self->live, least) ? least : self->live;
+    for (; at < self->used; at += BLOCK_RECORDS) {
+        const struct key_block *block = &self->blocks[at / BLOCK_RECORDS];
+        struct key_sum with = {passed.records + (block->counts >> 8 * KIND_LIVE_VALUE & 0xff) +
+                                   (block->counts >> 8 * KIND_LIVE_TOMBSTONE & 0xff),
+                               passed.bytes + block->live_bytes};
+        if (reaches(with, least)) {
+            break;
+        }
+        passed = with;
+    }
+    uint64_t offset = 0;
+    for (; at < self->used && !reaches(passed, least); at++) {
+        const struct key_record *record = &self->records[at];
+        if (record->is_kept && !record->is_dead) {
             passed.records++;
             passed.bytes += record->size;
             offset = record->offset + 1;
@@ -419,7 +512,7 @@ void key_index_visit_expired(struct key_index *self, uint64_t now_ms, key_index_
     bool goes_on = true;
     self->expires_ms = 0;
     for (uint32_t first = 0; first < self->used; first += BLOCK_RECORDS) {
-        uint64_t *block_ms = &self->blocks_ms[first / BLOCK_RECORDS];
+        uint64_t *block_ms = &self->blocks[first / BLOCK_RECORDS].expires_ms;
         if (!goes_on || *block_ms == 0 || *block_ms > now_ms) {
             keep_earlier(&self->expires_ms, *block_ms);
             continue;
@@ -428,7 +521,8 @@ void key_index_visit_expired(struct key_index *self, uint64_t now_ms, key_index_
         for (uint32_t i = first; i < first + BLOCK_RECORDS && i < self->used; i++) {
             const struct key_record *record = &self->records[i];
             if (record->is_kept && record->expires_ms != 0) {
-                note_expiry(self, i);
+                keep_earlier(block_ms, record->expires_ms);
+                keep_earlier(&self->expires_ms, record->expires_ms);
                 goes_on = goes_on && (record->expires_ms > now_ms || visit(ud, record));
             }
         }

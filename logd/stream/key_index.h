@@ -1,5 +1,6 @@
 /* key_index: the kept records of a stream, by offset and by key. It stores only a hash of each key.
- * A zeroed struct is empty. Pointers to records are valid until the next change.
+ * A zeroed struct is empty. Pointers to records are valid until the next change. The index grows,
+ * shrinks and is freed in small steps.
  *
  * A tombstone is *dead*, and so are the older records that go when it expires. If it never expires
  * and follows a live record, it is a part of the key's history, and *live* like all other records.
@@ -60,8 +61,13 @@ struct key_index {
     struct key_record *records;
     uint32_t used; /* includes records that are no longer kept */
     uint32_t capacity;
-    uint32_t *slots;     /* for each key, where its newest record is */
-    uint64_t *blocks_ms; /* like expires_ms, for each block of records */
+    struct key_block *blocks; /* what each 128 records contain, so that walks can skip them */
+    /* A sweep moves the kept records to the front. These positions lie between those that it has
+     * moved and the others. Both are 0 if there is no sweep. */
+    uint32_t gap_first;
+    uint32_t gap_end;
+    struct key_part *parts; /* see key_slots.h */
+    uint32_t part_count;
 };
 void key_index_release(struct key_index *self);
 uint64_t key_index_bytes(const struct key_index *self);
@@ -74,6 +80,13 @@ bool key_index_put(struct key_index *self, const struct key_record *record, uint
 void key_index_prefetch(const struct key_index *self, const struct key_record *records,
                         size_t count);
 void key_index_remove(struct key_index *self, uint64_t first, uint64_t last);
+/* The same, but each record lowers *budget, and it stops at 0. Emptying the index costs nothing.
+ * Returns the offset from which records are left to remove; last + 1 if none are. */
+uint64_t key_index_remove_some(struct key_index *self, uint64_t first, uint64_t last,
+                               uint64_t *budget);
+/* Can memory of removed records be freed? key_index_tidy takes one step, and so do some puts. */
+bool key_index_is_untidy(const struct key_index *self);
+void key_index_tidy(struct key_index *self);
 
 /* These return NULL if there is no such record. The first record from this offset on, and the one
  * after a record: */
@@ -86,6 +99,12 @@ const struct key_record *key_index_newer(const struct key_index *self, const str
 const struct key_record *key_index_older(const struct key_index *self, const struct key_record *of);
 const struct key_record *key_index_newest(const struct key_index *self, struct key_hash hash);
 
+/* The first dead record after `after`, which may be NULL. */
+const struct key_record *key_index_next_dead(const struct key_index *self,
+                                             const struct key_record *after, bool only_values);
+
+/* The offset after the last record in this range that tells of a deleted key; 0: none does. */
+uint64_t key_index_deletions_end(const struct key_index *self, uint64_t first, uint64_t last);
 /* The offset after the oldest live records that together reach this number and this size. */
 uint64_t key_index_offset_after(const struct key_index *self, struct key_sum least);
 

@@ -80,16 +80,13 @@ static uint64_t run_round(struct stream *stream, struct need need)
 {
     const struct key_index *index = table_peek(stream);
     LOCAL_OFFSET_SET(removed);
-    for (const struct key_record *record = key_index_at(index, 0);
-         record != NULL && removed.total < ROUND_RECORDS &&
-         !(is_met(need.any) && is_met(need.values));
-         record = key_index_next(index, record)) {
-        if (record->is_dead && (!record->is_tombstone || !is_met(need.any))) {
-            offset_set_add(&removed, record->offset, record->offset);
-            lower(&need.any, record);
-            if (!record->is_tombstone) {
-                lower(&need.values, record);
-            }
+    const struct key_record *record = NULL;
+    while (removed.total < ROUND_RECORDS && !(is_met(need.any) && is_met(need.values)) &&
+           (record = key_index_next_dead(index, record, is_met(need.any))) != NULL) {
+        offset_set_add(&removed, record->offset, record->offset);
+        lower(&need.any, record);
+        if (!record->is_tombstone) {
+            lower(&need.values, record);
         }
     }
     uint64_t forgotten_below = removal_forgotten_below(stream);

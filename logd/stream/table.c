@@ -1,11 +1,12 @@
 /* table: scans streams into their indexes, keeps these up to date, and counts their memory. An
  * index changes only when an entry is applied, so a scan must always find the same. Must never hand
- * out an index that lacks a readable record. */
+ * out an index that lacks a readable record, or has a removed one. */
 #include "logd/stream/table.h"
 
 #include "common/base/name.h"
 #include "common/base/rand.h"
 #include "common/gateways/jet_message.h"
+#include "common/run/loop_chores.h"
 #include "common/run/turns.h"
 #include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
@@ -18,7 +19,9 @@ enum {
     TURN_BYTES = 1 << 20,      /* scanned in one turn of the loop, for each queue */
     PAGE_BYTES_MIN = 16 << 10, /* a page counts at least so much */
     PENDING_MAX = 32,
-    DEAD_PARTS = 16, /* dead records may always take this part of memory.keys */
+    RECORD_BYTES_MIN = 64, /* a scanned record counts at least so much */
+    REMOVALS_MAX = 65536,  /* from an index between two of its chores */
+    DEAD_PARTS = 16,       /* dead records may always take this part of memory.keys */
     SHED_MS = 50,
     FULL_MS = 3000,        /* a disk that is full for so long needs the space of dead records */
     AGAIN_MS = 1000,       /* between two checks of a table that has a problem */
@@ -38,6 +41,9 @@ struct table {
     struct list of_queue;
     struct list of_dead;
     struct key_index index;
+    struct chore chore;          /* removes records from the index, and tidies it */
+    struct offset_set removed;   /* but still in the index. Until they are out, nothing is added */
+    uint64_t removals_left;      /* so many records may still leave the index at once */
     struct offset_set displaced; /* not hidden yet */
     struct offset_set damaged;   /* could not be scanned */
     uint64_t next;               /* the records below it are scanned */
@@ -189,7 +195,9 @@ static void forget_index(struct table *self)
 {
     self->stream->logd->listeners->readers_wake_watchers(self->stream, self->next);
     key_index_release(&self->index);
+    offset_set_release(&self->removed);
     offset_set_release(&self->damaged);
+    chore_stop(&self->chore);
     list_remove(&self->of_queue);
     count_records(self);
 }
@@ -249,6 +257,8 @@ struct tables *tables_new(struct logd *logd)
 
 /* --- beginning and ending --- */
 
+static chore_step_fn table_chore;
+
 static void table_begin(struct stream *stream)
 {
     struct tables *all = stream->logd->tables;
@@ -263,6 +273,8 @@ static void table_begin(struct stream *stream)
     ++*all->scans;
     stream->table = MEM_NEW(struct table);
     *stream->table = (struct table){.stream = stream, .share = share, .next = stream->first_offset};
+    stream->table->removals_left = REMOVALS_MAX;
+    chore_init(&stream->table->chore, table_chore, stream->table);
     list_init(&stream->table->of_queue);
     list_init(&stream->table->of_dead);
 }
@@ -364,6 +376,9 @@ static void put_pending(struct table *self)
         }
     }
     all->pending_count = 0;
+    if (key_index_is_untidy(&self->index)) {
+        chore_start(loop_chores(all->logd->loop), &self->chore);
+    }
     count_records(self);
 }
 
@@ -386,11 +401,16 @@ static void put_batch(struct table *self, struct span batch, uint64_t offset, ui
     }
 }
 
+static uint64_t scan_cost(struct span batch, uint64_t records)
+{
+    return max_u64(batch.size, records * RECORD_BYTES_MIN);
+}
+
 void table_add(struct stream *stream, const struct stored *stored)
 {
     struct table *self = stream->table;
-    if (self != NULL && self->next != stored->base) {
-        self->new_bytes += stored->batch.bytes.size;
+    if (self != NULL && (self->next != stored->base || self->removed.total != 0)) {
+        self->new_bytes += scan_cost(stored->batch.bytes, stored->count);
         stream->logd->listeners->readers_wake_watchers(stream, self->next);
     } else if (self != NULL) {
         if (stream->removal.forgetting_below > stored->base) { /* it concerns every key */
@@ -412,7 +432,9 @@ void table_remove(struct stream *stream, uint64_t first, uint64_t last)
 {
     struct table *self = stream->table;
     if (self != NULL && !self->is_hiding) {
-        key_index_remove(&self->index, first, last);
+        first = key_index_remove_some(&self->index, first, last, &self->removals_left);
+        offset_set_add(&self->removed, first, last);
+        chore_start(loop_chores(stream->logd->loop), &self->chore);
         count_records(self);
     }
 }
@@ -422,17 +444,11 @@ uint64_t table_deletions_end(const struct stream *stream, struct span offsets)
     LOCAL_OFFSET_SET(set);
     const struct key_index *index = table_peek(stream);
     uint64_t end = 0;
-    if (index == NULL || offset_set_read(&set, offsets) != 0) {
+    if (index == NULL || index->deleted_keys == 0 || offset_set_read(&set, offsets) != 0) {
         return 0;
     }
-    struct range run;
-    for (uint64_t from = 1; from != 0 && offset_set_find_from(&set, from, &run);) {
-        const struct key_record *record = key_index_at(index, run.first);
-        for (; record != NULL && record->offset <= run.last;
-             record = key_index_next(index, record)) {
-            end = record->is_tombstone && record->is_newest ? record->offset + 1 : end;
-        }
-        from = record != NULL ? record->offset : 0;
+    for (struct range run = {0}; offset_set_find_from(&set, run.last + 1, &run);) {
+        end = max_u64(end, key_index_deletions_end(index, run.first, run.last));
     }
     return end;
 }
@@ -456,9 +472,23 @@ void table_hide_displaced(struct stream *stream)
 
 /* --- scanning --- */
 
+static bool can_scan(const struct table *self)
+{
+    return self->stopped_at == 0 && self->removed.total == 0 &&
+           self->next < self->stream->next_offset;
+}
+
+/* Is the index behind the stream? */
 static bool is_scanning(const struct table *self)
 {
-    return self->stopped_at == 0 && self->next < self->stream->next_offset;
+    return self->removed.total != 0 || can_scan(self);
+}
+
+static void wake_waiting(struct stream *stream)
+{
+    stream->logd->tables->has_news = true;
+    stream->has_fresh = true;
+    logd_mark_dirty(stream->logd, stream);
 }
 
 /* Returns the cost in bytes, or 0 if nothing can be read now. */
@@ -473,7 +503,8 @@ static uint64_t scan_page(struct table *self)
     int error = self->next <= last ? ERR_REMOVED
                 : stream->txns.hidden_from != 0
                     ? ERR_OVERLOADED
-                    : stream_scan(stream, self->next, UINT32_MAX, TURN_BYTES, &page, &last);
+                    : stream_scan(stream, self->next, TURN_BYTES / RECORD_BYTES_MIN, TURN_BYTES,
+                                  &page, &last);
     bool is_late = self->stalled_ms != 0 && now_ms - self->stalled_ms >= REPAIR_WAIT_MS;
     if (error == 0) {
         for (struct page_walk walk = page_walk_begin(&page); page_walk_next(&walk);) {
@@ -481,7 +512,7 @@ static uint64_t scan_page(struct table *self)
         }
         put_pending(self);
         last = self->next + page.count - 1;
-        bytes = max_u64(bytes, page.batch.bytes.size);
+        bytes = max_u64(bytes, scan_cost(page.batch.bytes, page.count));
         stream_page_release(&page);
     } else if (error == ERR_CORRUPT ||
                (error == ERR_AGAIN && is_late && stream_is_corrupt(stream, self->next, &last))) {
@@ -504,7 +535,7 @@ static uint64_t scan_page(struct table *self)
 static void queue_scan(struct table *self)
 {
     struct logd *logd = self->stream->logd;
-    if (is_scanning(self) && !list_is_linked(&self->of_queue)) {
+    if (can_scan(self) && !list_is_linked(&self->of_queue)) {
         list_push_back(&logd->tables->queues[self->is_wanted], &self->of_queue);
         loop_wake(logd->loop);
     }
@@ -520,18 +551,38 @@ static uint64_t scan_step(struct table *self)
     uint64_t cost = 1;
     self->new_bytes = 0;
     list_remove(&self->of_queue);
-    while (is_scanning(self) && bytes < most && (cost = scan_page(self)) != 0) {
+    while (can_scan(self) && bytes < most && (cost = scan_page(self)) != 0) {
         bytes += cost;
     }
     table_hide_displaced(stream);
     if (!is_scanning(self)) {
-        stream->logd->tables->has_news = true;
-        stream->has_fresh = true;
-        logd_mark_dirty(stream->logd, stream);
+        wake_waiting(stream);
     } else if (cost != 0) {
         queue_scan(self);
     }
     return bytes;
+}
+
+static bool table_chore(void *ud)
+{
+    struct table *self = ud;
+    struct range run;
+    if (!offset_set_find_from(&self->removed, 0, &run)) {
+        self->removals_left = REMOVALS_MAX;
+        key_index_tidy(&self->index);
+        return key_index_is_untidy(&self->index);
+    }
+    uint64_t budget = CHORE_ITEMS;
+    uint64_t rest;
+    do {
+        rest = key_index_remove_some(&self->index, run.first, run.last, &budget);
+    } while (budget != 0 && offset_set_find_from(&self->removed, rest, &run));
+    offset_set_drop_below(&self->removed, rest);
+    count_records(self);
+    if (self->removed.total == 0) {
+        wake_waiting(self->stream); /* its turn begins the scan of what was published meanwhile */
+    }
+    return true;
 }
 
 bool tables_turn(struct tables *self)

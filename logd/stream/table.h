@@ -70,7 +70,8 @@ void table_hide_displaced(struct stream *stream);
 void table_turn(struct stream *stream);
 /* A batch was committed. */
 void table_add(struct stream *stream, const struct stored *stored);
-/* These records were removed or trimmed. */
+/* These records were removed or trimmed. Very many leave the index in slices, and meanwhile the
+ * table counts as scanning. */
 void table_remove(struct stream *stream, uint64_t first, uint64_t last);
 /* Forget the index. A leader scans again. */
 void table_drop(struct stream *stream);

@@ -216,6 +216,33 @@ TEST(table_answers_only_after_the_scan_of_a_new_leader)
     FINDS(get, "2");
 }
 
+static void put_thousands(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        ends(put_many(1000 * i, 1000), 0);
+    }
+}
+
+TEST(table_hides_its_index_until_a_large_removal_has_left_it)
+{
+    TABLE(.per_key = 2);
+    ends(put("a"), 0);
+    put_thousands(70);
+    ends(put("a"), 0);
+    removal_hide(led(), 2, 70002);
+    ck_assert_ptr_null(table_peek(led()));
+    ck_assert_int_eq(table_prepare_removal(led(), false), ERR_AGAIN);
+    uint64_t get = GET("k.69999");
+    ends(put("a"), 0); /* the removed record must not count for per_key */
+    ends(put_if("k.69998", 0), 0);
+    FINDS(get, "");
+    FINDS(ALL, "1 70003 70004");
+    while (key_index_is_untidy(table_peek(led()))) {
+        rig_settle();
+    }
+    ck_assert_uint_lt(key_index_bytes(table_peek(led())), 4096);
+}
+
 static void check_conditions(void)
 {
     uint64_t first = put_if("a", 0);
