@@ -466,7 +466,7 @@ static void catalog_take_group(struct catalog_client *self, struct span bytes, u
     }
     struct stream *stream = streams_find(self->logd, group.log_group);
     if (stream != NULL) {
-        group_index_put(self->logd->groups, group.group_id, stream, group.version);
+        group_index_put(self->logd->groups, group.group_id, stream, max_u64(group.version, 1));
     }
     if (stream != NULL && stream->groups != NULL && group.name.size != 0 &&
         groups_configure(stream->groups, group.group_id, group.name, group.spec, revision)) {

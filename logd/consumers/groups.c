@@ -7,6 +7,8 @@
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
 #include "logd/group/copied.h"
+#include "logd/stream/body.h"
+#include "logd/stream/group_index.h"
 #include "logd/stream/lead.h"
 
 static const struct groups_counters *counters_of(struct logd *logd)
@@ -518,6 +520,7 @@ int groups_save(struct groups *self, groups_save_fn *save, void *ud)
 void groups_unload(struct groups *self)
 {
     HASH64_EACH (struct hosted, hosted, self->hosted) {
+        group_index_unload(stream_logd(self->stream)->groups, group_replicated(hosted->group)->id);
         groups_dismiss(hosted, 0);
         groups_unhost(self, hosted);
     }

@@ -7,7 +7,7 @@
 
 struct placed {
     uint64_t group_id;
-    uint64_t version;
+    uint64_t version; /* 0: the catalogue has not named the group */
     struct stream *stream;
 };
 
@@ -37,6 +37,14 @@ void group_index_remove(struct hash64 *self, uint64_t group_id)
     if (placed != NULL) {
         placed->stream->groups_known--;
         mem_free(placed);
+    }
+}
+
+void group_index_unload(struct hash64 *self, uint64_t group_id)
+{
+    const struct placed *placed = hash64_get(self, group_id);
+    if (placed != NULL && placed->version == 0) {
+        group_index_remove(self, group_id);
     }
 }
 

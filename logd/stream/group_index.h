@@ -8,10 +8,12 @@
 struct hash64;
 struct stream;
 
-/* `version` is that of its settings in the catalogue; 0: not known. */
+/* `version` is that of its settings in the catalogue; 0: the group comes from the log. */
 void group_index_put(struct hash64 *self, uint64_t group_id, struct stream *stream,
                      uint64_t version);
 void group_index_remove(struct hash64 *self, uint64_t group_id);
+/* The stream's log no longer shows the group. It stays if the catalogue has named it. */
+void group_index_unload(struct hash64 *self, uint64_t group_id);
 /* returns NULL if there is none */
 struct stream *group_index_find(const struct hash64 *self, uint64_t group_id);
 uint64_t group_index_version(const struct hash64 *self, uint64_t group_id);

@@ -152,6 +152,8 @@ static void check_third(struct moving *self)
     ck_assert_uint_eq(third(self)->next_offset, self->count + 1);
     ck_assert_uint_eq(ids_count(third(self)->ids), self->count);
     ck_assert_uint_eq(groups_count(third(self)->groups), groups_count(leader(self)->groups));
+    /* Retention would wait for ever for a group that is deleted, but still counted. */
+    ck_assert_uint_eq(third(self)->groups_known, groups_count(third(self)->groups));
 }
 
 static bool has_gap(void *ud)
