@@ -142,7 +142,6 @@ static void changes_reply(struct kafka_call *call)
     KAFKA_WRITE(&call->out, PUT(ARRAY, all->count));
     for (int64_t i = 0; i < all->count; i++) {
         all->write(call, &all->items[i]);
-        KAFKA_WRITE(&call->out, PUT_TAGS());
     }
     kafka_reply(call);
 }
@@ -610,18 +609,26 @@ static void create_read(struct kafka_call *call, struct change *change)
 
 static void create_write(struct kafka_call *call, const struct change *change)
 {
-    int64_t factor = change->error == 0 ? change->factor : -1;
+    bool shows_settings =
+        change->error == 0 && kafka_allows_topic(call, NEED_SEE_SETTINGS, change->name, 0);
+    int64_t factor = shows_settings ? change->factor : -1;
     factor =
         factor != 0 ? factor : factor_shown(call->frontd, kafka_first_stream(call, change->name));
-    KAFKA_WRITE(&call->out, PUT_BYTES(STRING, change->name),
-                PUT_BYTES(UUID, change->id, .since = 7), PUT(I16, change->error),
-                PUT_BYTES(NULLABLE, change->message, .since = 1),
-                PUT(I32, change->error == 0 ? change->count : -1, .since = 5),
-                PUT(I16, factor, .since = 5));
-    if (change->error != 0 || call->out.bytes.size > KAFKA_REPLY_BYTES) {
-        KAFKA_WRITE(&call->out, PUT(ARRAY, change->error != 0 ? 0 : -1, .since = 5));
+    KAFKA_WRITE(
+        &call->out, PUT_BYTES(STRING, change->name), PUT_BYTES(UUID, change->id, .since = 7),
+        PUT(I16, change->error), PUT_BYTES(NULLABLE, change->message, .since = 1),
+        PUT(I32, shows_settings ? change->count : -1, .since = 5), PUT(I16, factor, .since = 5));
+    if (!shows_settings || call->out.bytes.size > KAFKA_REPLY_BYTES) {
+        KAFKA_WRITE(&call->out, PUT(ARRAY, shows_settings ? -1 : 0, .since = 5));
     } else if (call->out.version >= 5) {
         configs_write_created(call, change->settings, factor);
+    }
+    if (change->error == 0 && !shows_settings && call->out.is_flexible) {
+        /* one tagged field, with tag 0 and two bytes: why the settings are missing */
+        KAFKA_WRITE(&call->out, PUT(I8, 1), PUT(I8, 0), PUT(I8, 2),
+                    PUT(I16, KAFKA_TOPIC_AUTHORIZATION_FAILED));
+    } else {
+        KAFKA_WRITE(&call->out, PUT_TAGS());
     }
 }
 
@@ -699,7 +706,7 @@ static void grow_read(struct kafka_call *call, struct change *change)
 static void grow_write(struct kafka_call *call, const struct change *change)
 {
     KAFKA_WRITE(&call->out, PUT_BYTES(STRING, change->name), PUT(I16, change->error),
-                PUT_BYTES(NULLABLE, change->message));
+                PUT_BYTES(NULLABLE, change->message), PUT_TAGS());
 }
 
 static void grow_begin(struct kafka_call *call)
@@ -774,7 +781,7 @@ static void amend_read(struct kafka_call *call, struct change *change)
 static void alter_write(struct kafka_call *call, const struct change *change)
 {
     KAFKA_WRITE(&call->out, PUT(I16, change->error), PUT_BYTES(NULLABLE, change->message),
-                PUT(I8, change->resource), PUT_BYTES(STRING, change->name));
+                PUT(I8, change->resource), PUT_BYTES(STRING, change->name), PUT_TAGS());
 }
 
 static kafka_step_fn alter_begin;
@@ -846,7 +853,7 @@ static void delete_write(struct kafka_call *call, const struct change *change)
 {
     KAFKA_WRITE(&call->out, PUT_BYTES(NULLABLE, change->name),
                 PUT_BYTES(UUID, change->id, .since = 6), PUT(I16, change->error),
-                PUT_BYTES(NULLABLE, change->message, .since = 5));
+                PUT_BYTES(NULLABLE, change->message, .since = 5), PUT_TAGS());
 }
 
 static void delete_answer(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
