@@ -50,7 +50,7 @@ ours=$(git ls-files 'common/*.c' 'client/*.c' 'frontd/*.c' 'routerd/*.c' 'logd/*
 python=$(git ls-files '*.py' '*.pyi' | grep -Ev "^(tests/compat|$here/bad)/")
 scripts=$(chosen '*.sh' systemd/railgun-generator | grep -Ev "^(tests/compat/.*/make|$here/bad)/")
 # Large files first, so that all processors end together.
-tidy_all() { echo "$ours" | xargs -r ls -S | xargs -r -P "$(nproc)" -n 1 sh $here/clang-tidy.sh "$cache/tidy" "$gen"; }
+on_each_source() { echo "$ours" | xargs -r ls -S | xargs -r -P "$(nproc)" -n 1 "$@"; }
 has() { command -v "$1" > /dev/null || { echo "skipped $1: it is not installed"; false; }; }
 is_formatted_go() { ! gofmt -e -l "$@" 2>&1 | grep .; }
 vet_go() {
@@ -175,12 +175,11 @@ esac
 case ${LINT_ONLY:-all} in all | slow)
     [ -z "$release" ] || ours=$(echo "$ours" | grep -Fx "$(chosen_sources)")
     echo "analysing $(echo "$ours" | wc -w) files"
-    run clang-tidy tidy_all
+    run clang-tidy on_each_source sh $here/clang-tidy.sh "$cache/tidy" "$gen"
     refuses clang-tidy braces-around-statements clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
     refuses clang-tidy NullDereference clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
-    # shellcheck disable=SC2086 # a list of files
-    [ -z "$ours" ] || run cppcheck sh $here/cppcheck.sh $ours
-    refuses cppcheck nullPointer sh $here/cppcheck.sh $here/bad/common/base/bad.c
+    run cppcheck on_each_source sh $here/cppcheck.sh "$cache/cppcheck"
+    refuses cppcheck nullPointer sh $here/cppcheck.sh "$cache/cppcheck" $here/bad/common/base/bad.c
     ;;
 esac
 echo "lint: $passed passed, $failed failed"
