@@ -29,6 +29,9 @@ func (r *railgun) start() {
 		r.up(node, "--join "+r.ask("cluster token"))
 	}
 	r.awaitHealth()
+	if r.nodes > 1 { // a stream that moves shows one more replica, and a seed could not repeat that
+		r.ask("cluster set balance=off")
+	}
 }
 
 func (r *railgun) restart(nodes []int, kills bool) {
