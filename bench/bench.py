@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Measures Railgun beside its peers, with the same work, in turn, and prints Markdown tables.
 docs/reference/performance.md says how each row is measured. BENCH_DIR: where the servers keep
 their data (/var/tmp). BENCH_OUT: a JSON file for the runs of all comparisons.
@@ -22,6 +22,7 @@ import key_value
 import keyed_groups
 import machine
 import mirrors
+import neighbours
 import over_http
 import pages
 import partitions
@@ -40,6 +41,8 @@ ONE_NODE: Plan = {
     "limits": ("Bare limits", machine.bare_limits),
     "single": ("One record at a time", single_records.on_one_node),
     "batches": ("Batches", batches.on_one_node),
+    "neighbours": ("Beside large jobs", neighbours.on_one_node),
+    "neighbours3": ("Beside large jobs, three replicas", neighbours.on_three_nodes),
     "keys": ("Reads by key", by_key.on_one_node),
     "tables": ("Tables and key-value stores", key_value.on_one_node),
     "keyed": ("Keyed groups and filters", keyed_groups.on_one_node),

@@ -1,7 +1,7 @@
 # The benchmarks, which measure Railgun beside its peers in one run.
 .PHONY: bench bench-start bench-cluster bench-kafka bench-scale bench-nodes bench-moves bench-raft bench-tools
 
-BENCH    := python3 -B bench/bench.py
+BENCH    := /usr/bin/python3 -B bench/bench.py
 BENCH_CC  = $(CC) -std=c17 -D_GNU_SOURCE -O2 -g -Wall -Wextra -I. $(filter %.c,$^) -o $@
 
 bench: ## measure one node beside NATS, Valkey and Mosquitto; BENCH_ARGS=--help lists the options

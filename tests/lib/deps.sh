@@ -24,7 +24,7 @@ packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev 
 pods) packages="podman curl iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev" ;;
 caches) packages="$packages $check redis-server memcached" ;;
 java) packages="default-jdk-headless maven" ;;
-bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev libnats-dev librabbitmq-dev libnetfilter-queue-dev iptables iproute2 openssl python3 python3-kafka python3-confluent-kafka" ;;
+bench) packages="$packages procps nats-server redis-server mosquitto libmosquitto-dev golang-go golang-github-nats-io-go-nats-dev libraft-dev librdkafka-dev libnats-dev librabbitmq-dev libnetfilter-queue-dev iptables iproute2 kcat openssl python3 python3-kafka python3-confluent-kafka" ;;
 *) echo "usage: deps.sh build|demo|sdk|check|check-all|lint|deb|dist|qemu|packages|pods|caches|java|bench" >&2; exit 2 ;;
 esac
 # The folders that need packages from npm.

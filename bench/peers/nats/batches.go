@@ -22,7 +22,14 @@ func numberIn(m *nats.Msg) uint64 {
 }
 
 func publishAsync(js nats.JetStreamContext, number uint64) {
-	_, err := js.PublishAsync(*stream, payloadOf(number), nats.StallWait(time.Minute))
+	subject, options := *stream, []nats.PubOpt{nats.StallWait(time.Minute)}
+	if *keys {
+		subject += fmt.Sprint(".", number)
+	}
+	if *ids {
+		options = append(options, nats.MsgId(fmt.Sprint(number)))
+	}
+	_, err := js.PublishAsync(subject, payloadOf(number), options...)
 	must(err)
 }
 

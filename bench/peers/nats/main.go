@@ -36,6 +36,8 @@ var (
 	count    = flag.Int("count", 100000, "messages")
 	size     = flag.Int("size", 100, "bytes of a payload")
 	inflight = flag.Int("inflight", 4000, "publishes without an answer")
+	keys     = flag.Bool("keys", false, "publish: each message has its own subject, STREAM.NUMBER")
+	ids      = flag.Bool("ids", false, "publish: each message has an ID")
 	batch    = flag.Int("batch", 500, "messages of one fetch")
 	members  = flag.Int("members", 1, "consumers of the group")
 	subs     = flag.Int("subs", 1, "subscribers")
