@@ -4,7 +4,7 @@
 #   fast     all but clang-tidy and cppcheck
 #   slow     these two
 #   changed  the quick checks, for the files that `git diff HEAD` shows
-# With UNRELEASED=1, linters that judge a file or folder alone get only those changed since the last release.
+# With UNRELEASED=1, linters that judge a file alone get only those changed since the last release.
 set -u
 build=$1 gen=$2
 here=tests/lint
@@ -37,7 +37,16 @@ release=${UNRELEASED:+$(ls tests/compat | git rev-list --ignore-missing --max-co
 chosen() { # PATTERN...
     if [ -n "$release" ]; then git diff --name-only --diff-filter=d "$release" -- "$@"; else git ls-files "$@"; fi
 }
-is_chosen() { [ -n "$(chosen "$@")" ]; }
+# With UNRELEASED=1, a command is not repeated if it has passed with the same files.
+remembered() { # 'PATTERN...' COMMAND...
+    patterns=$1
+    shift
+    key=$({ echo "$@"; echo "$patterns $here" | xargs git ls-files -co --exclude-standard -- |
+        xargs sha1sum; } 2>&1 | sha1sum | cut -d' ' -f1)
+    [ -n "$release" ] && [ -e "$cache/passed/$key" ] && return
+    "$@" && mkdir -p "$cache/passed" && : > "$cache/passed/$key"
+}
+with_javascript() { remembered 'sdk/js *.js *.mjs *.ts *.json *.proto common/wire/*.txt common/base/err.*' "$@"; }
 # A header is analysed with its own source, or else with one that includes it.
 chosen_sources() {
     for file in $(chosen '*.[ch]'); do
@@ -121,7 +130,7 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses present "0.3.0. belongs" python3 -B $here/present.py $here/bad/bad.md
     run planted python3 tests/planted/planted.py
     refuses planted "has it 0 times" sh -c "cd $here/bad && python3 ../../planted/planted.py"
-    run headers sh $here/headers.sh "$gen"
+    run headers remembered '*.[ch] *.proto' sh $here/headers.sh "$gen"
     refuses headers "the guard should be" sh $here/headers.sh "$PWD/$gen" $here/bad
     run symbols sh $here/symbols.sh "$build"
     run glibc fits_old_glibc
@@ -136,15 +145,15 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses unused "'bad' is never used" python3 $here/unused.py $here/bad/common/base/bad.c
     run tidy sh $here/tidy.sh
     refuses tidy "use str_copy" sh $here/tidy.sh $here/bad
-    run clang-format sh -c "echo \"$sources\" | xargs -r clang-format --dry-run -Werror"
+    run clang-format remembered '*.[ch] *.java .clang-format' sh -c "echo \"$sources\" | xargs -r clang-format --dry-run -Werror"
     refuses clang-format "clang-formatted" clang-format --dry-run -Werror $here/bad/common/base/bad.c
-    run shellcheck shellcheck -x -S warning .ci/run $scripts
+    run shellcheck remembered '*.sh .ci systemd' shellcheck -x -S warning .ci/run $scripts
     refuses shellcheck SC2154 shellcheck -S warning $here/bad/bad.sh
     run mypy mypy --cache-dir "$cache/mypy" --strict $python
     run mypy-compat env MYPYPATH=tests/lib:tests/gateways:sdk/python mypy --cache-dir "$cache/mypy-compat" --strict \
         tests/compat/lib/*.py tests/compat/80771a3/answers.py tests/compat/316f691c/*.py
     refuses mypy no-untyped-def mypy --cache-dir "$cache/mypy-bad" --strict $here/bad/bad.py
-    run ruff node $here/ruff.mjs $python tests/compat/*/*.py
+    run ruff remembered '*.py *.pyi *.toml' node $here/ruff.mjs $python tests/compat/*/*.py
     refuses ruff "Undefined name" node $here/ruff.mjs $here/bad/bad.py
     # shellcheck disable=SC2046 # a list of files
     if has gofmt; then
@@ -162,13 +171,13 @@ case ${LINT_ONLY:-all} in all | fast)
         run javascript is_javascript $(chosen '*.js' | grep -v "^$here/bad/")
         refuses javascript SyntaxError is_javascript $here/bad/bad.js
     fi
-    ! is_chosen frontd/dashboard/page || run tsc tsc -p frontd/dashboard/page
-    ! is_chosen sdk/js || run sdk-js npm run --silent --prefix sdk/js lint
+    run tsc with_javascript tsc -p frontd/dashboard/page
+    run sdk-js with_javascript npm run --silent --prefix sdk/js lint
     # shellcheck disable=SC2046 # a list of files
-    run eslint eslint $(git ls-files '*.mjs' | grep -Ev "^(sdk/js|$here/bad)/")
+    run eslint with_javascript eslint $(git ls-files '*.mjs' | grep -Ev "^(sdk/js|$here/bad)/")
     refuses eslint no-undef eslint $here/bad/bad.mjs
-    ! is_chosen sdk/js 'tests/gateways/*js*' || run tsc-gateways npm run --silent --prefix tests/gateways check
-    ! is_chosen sdk/js examples/receiver || run tsc-receiver npm run --silent --prefix examples/receiver check
+    run tsc-gateways with_javascript npm run --silent --prefix tests/gateways check
+    run tsc-receiver with_javascript npm run --silent --prefix examples/receiver check
     refuses tsc "implicitly has" tsc --allowJs --checkJs --noEmit --strict --lib es5 $here/bad/untyped.js
     ;;
 esac
