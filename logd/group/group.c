@@ -389,13 +389,19 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
     } else {
         page.first = self->cursor;
         backlog = end - self->cursor;
-        count = min_u64(backlog, group_room(self));
+        count = backlog;
+    }
+    /* Without room, only a message that was delivered before may go. */
+    uint64_t until;
+    if (group_room(self) == 0 &&
+        group_tries_at(self, page.first, page.first, &until).attempt == 0) {
+        return false;
     }
     const struct group_member *member = page.member;
     /* Split a short backlog among all members that can take something. With a long one, give each
      * member full pages in turn. */
     count = min_u64(count, (backlog + self->ready_count - 1) / self->ready_count);
-    count = min_u64(count, self->state.limits.in_flight_max - group_in_flight(self));
+    count = min_u64(count, max_u64(group_room(self), 1));
     count =
         min_u64(count, self->state.limits.member_in_flight_max - group_member_in_flight(member));
     count = min_u64(count, member->credit_messages);

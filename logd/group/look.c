@@ -177,12 +177,12 @@ bool group_pending_list(struct group *self, uint64_t after, size_t max, group_pe
 
 bool group_is_standing_still(const struct group *self, uint64_t end)
 {
-    bool has_some = ranges_count(self->ready) > 0 ||
-                    (self->keys != NULL ? keys_want_scan(self, end)
-                                        : self->cursor < end && !self->is_full &&
-                                              !group_holds_up_new(self) && group_room(self) != 0);
+    bool has_some =
+        ranges_count(self->ready) > 0 ||
+        (self->keys != NULL ? keys_want_scan(self, end)
+                            : self->cursor < end && !self->is_full && !group_holds_up_new(self));
     if (!has_some || exclusive_waits(self) || self->paused != 0 || deaths_hold_up(self) ||
-        group_in_flight(self) >= self->state.limits.in_flight_max || !lineup_is_empty(self) ||
+        group_room(self) == 0 || !lineup_is_empty(self) ||
         (self->keys != NULL && keys_are_backed_up(self))) {
         return false;
     }

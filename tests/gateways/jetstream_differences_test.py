@@ -119,6 +119,22 @@ def test_a_held_message_outlasts_its_filter(node: Node) -> None:
         check_a_held_message_stays(Worker(node, retention))
 
 
+def test_the_older_jobs_of_a_new_filter_wait_for_a_delayed_one(node: Node) -> None:
+    worker = Worker(node, "older")
+    worker.api("STREAM.CREATE.older", {"subjects": ["older.*"], "retention": "workqueue"})
+    config = {"durable_name": "c", "ack_policy": "explicit", "filter_subject": "older.b"}
+    worker.api(f"CONSUMER.CREATE.{worker.key}", {"config": config})
+    for subject in "aaaab":
+        publish(worker, f"older.{subject}")
+    worker.answer(worker.take(1)[0], "+ACK")
+    change(worker, filter_subject="older.a", max_ack_pending=2, ack_wait=HOUR)
+    worker.answer(worker.take(1)[0], "-NAK 1h")
+    second = worker.take(1)[0]
+    assert not worker.pull(worker.key, 1, expires=HOUR // 10_000)
+    worker.answer(second, "+ACK")
+    assert worker.take(1)[0].seq == 3
+
+
 def test_a_consumer_whose_filter_is_removed_gets_all_subjects(node: Node) -> None:
     worker = Worker(node, "widened").create("ba", filter_subject="widened.a")
     worker.take(1)
