@@ -89,8 +89,9 @@ def read_arguments() -> tuple[argparse.Namespace, Plan]:
     plan = CLUSTER if arguments.cluster else ONE_NODE
     if arguments.rounds < 1:
         parser.error("--rounds is at least 1")
-    if arguments.write and (arguments.only or arguments.quick or arguments.against):
-        parser.error("--write needs a complete run")
+    if arguments.write and (arguments.quick or arguments.against
+                            or arguments.rounds < pages.ROUNDS_MIN):
+        parser.error(f"--write needs {pages.ROUNDS_MIN} full rounds beside the peers")
     if arguments.only:
         known = plan | ON_REQUEST
         if not set(arguments.only.split(",")) <= set(known):
@@ -112,7 +113,7 @@ def main() -> None:
         versions = machine.versions(settings, arguments.cluster)
         text += f"- Versions: {versions}\n- Rounds: {settings.rounds}\n"
     print(text, flush=True)
-    text += "\n"
+    text = heading = text + "\n"
     sections: dict[str, Section] = {}
     for name, (title, measure) in plan.items():
         began = time.monotonic()
@@ -121,11 +122,15 @@ def main() -> None:
         print(f"[{name}: {time.monotonic() - began:.0f} s]", file=sys.stderr)
         print(part, end="", flush=True)
         text += part
+        if arguments.write and arguments.only:
+            pages.write_one(title, heading + sections[name].text)
     if path := os.environ.get("BENCH_OUT"):
         with open(path, "w", encoding="utf-8") as file:
             json.dump({name: each.results.runs for name, each in sections.items()}, file, indent=1)
-    if arguments.write:
-        pages.write(text, sections, arguments.cluster)
+    if arguments.write and not arguments.only:
+        pages.write_all(text, arguments.cluster)
+    if arguments.write and arguments.cluster:
+        pages.write_headlines(sections)
 
 
 if __name__ == "__main__":

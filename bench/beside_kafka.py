@@ -53,6 +53,8 @@ def read_arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
     if min(arguments.rounds, arguments.mb, arguments.journal) < 1:
         parser.error("--rounds, --mb and --journal are at least 1")
+    if arguments.write and arguments.rounds < pages.ROUNDS_MIN:
+        parser.error(f"--write needs {pages.ROUNDS_MIN} rounds")
     return arguments
 
 

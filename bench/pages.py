@@ -9,6 +9,7 @@ from report import Section
 from single_records import JETSTREAM, WRITERS
 
 MANUAL, README = "docs/reference/performance.md", "README.md"
+ROUNDS_MIN = 3
 PROCESSOR_TABLE = re.compile(r"^\| processor µs a record.*\n(\|.*\n)+\n", re.MULTILINE)
 
 
@@ -31,11 +32,31 @@ def headline(load: str, ours: float, theirs: float) -> None:
         file.write(text)
 
 
-def write(text: str, sections: dict[str, Section], is_cluster: bool) -> None:
+def replace_section(text: str, title: str, body: str) -> str:
+    pattern = rf"(?ms)^### {re.escape(title)}\n.*?(?=^### |^<!-- end -->)"
+    text, count = re.subn(pattern, lambda _: f"### {title}\n\n{body}", text)
+    if count != 1:
+        sys.exit(f"{MANUAL} must have one section '{title}'")
+    return text
+
+
+def write_all(text: str, is_cluster: bool) -> None:
     replace(MANUAL, "bench-cluster" if is_cluster else "bench", PROCESSOR_TABLE.sub("", text))
-    if is_cluster:
-        rows = {f"publish and wait, {row}": ("single", row) for row in WRITERS}
-        rows[f"{batches.PUBLISH}, in batches"] = "batches", batches.PUBLISH
-        for load, (section, row) in rows.items():
+
+
+def write_one(title: str, body: str) -> None:
+    """The body names its machine, which may differ from that of the other sections."""
+    with open(MANUAL, encoding="utf-8") as file:
+        text = replace_section(file.read(), title, PROCESSOR_TABLE.sub("", body))
+    with open(MANUAL, "w", encoding="utf-8") as file:
+        file.write(text)
+
+
+def write_headlines(sections: dict[str, Section]) -> None:
+    """Takes the sections of a cluster's run."""
+    rows = {f"publish and wait, {row}": ("single", row) for row in WRITERS}
+    rows[f"{batches.PUBLISH}, in batches"] = "batches", batches.PUBLISH
+    for load, (section, row) in rows.items():
+        if section in sections:
             results = sections[section].results
             headline(load, results.median(row, OURS), results.median(row, JETSTREAM))

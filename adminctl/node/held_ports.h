@@ -1,6 +1,6 @@
-/* held_ports: free ports of 127.0.0.1, held until this process ends. The system gives them to
- * nobody who asks for a free port, but a daemon that names one can listen there, also again after a
- * restart. Both functions return 0 if there is none. */
+/* held_ports: free ports of 127.0.0.1, held until this process ends. The system does not hand them
+ * out as free ports. But a daemon can listen on one by its number, also again after a restart.
+ * Both functions return 0 if there is none. */
 #ifndef ADMINCTL_NODE_HELD_PORTS_H
 #define ADMINCTL_NODE_HELD_PORTS_H
 

@@ -1,5 +1,5 @@
-/* load: finds the chunk files, and takes their records into the lists (see chunks.h). A file's heads
- * are reduced to a *summary*, which the index keeps for the next start. */
+/* load: finds the chunk files, and takes their records into the lists (see chunks.h). A file's
+ * heads are reduced to a *summary*, which the index keeps for the next start. */
 #include <stdio.h>
 #include <stdlib.h>
 

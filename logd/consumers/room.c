@@ -4,7 +4,8 @@
  * - a gateway says that the group has no Kafka members;
  * - a Kafka commit has set its position, and nothing else has moved it since;
  * - the time that this commit has asked for is over;
- * - so is kafka.offsets_retention since the last member, and since that commit unless room is short;
+ * - so is kafka.offsets_retention since the last member, and since that commit unless room is
+ *   short;
  * - it has no native consumer, no unfinished message and no dead letter, and is not paused;
  * - the retention of its stream does not depend on groups.
  *

@@ -306,7 +306,7 @@ static void on_deleted(void *ud, enum bus_outcome outcome, const struct bus_mess
     on_done(self, error != ERR_NOT_FOUND ? error : 0);
 }
 
-/* The highest goes first: a reader of the list takes it as a gap if the next object begins later. */
+/* The highest goes first: a reader of the list sees a gap if the next object begins later. */
 static void judge_next(struct rewriter *self)
 {
     struct item *item = &self->items[self->unjudged - 1];

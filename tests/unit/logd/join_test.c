@@ -1,4 +1,4 @@
-/* Small chunks and objects are joined, and objects lose their removed records. No reader notices. */
+/* Small chunks and objects are joined, and objects lose removed records. No reader notices. */
 /* @rooms logd/recovery logd/ship logd/chunk */
 #include "logd/chunk/chunks.h"
 #include "logd/recovery/seal.h"
