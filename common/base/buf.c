@@ -10,9 +10,14 @@
 
 enum { BUF_CAPACITY_MIN = 64 };
 
+static inline bool has_room(const struct buf *self, size_t more)
+{
+    return self->capacity - self->size >= more && self->data != NULL;
+}
+
 uint8_t *buf_try_reserve(struct buf *self, size_t more)
 {
-    if (self->capacity - self->size >= more && self->data != NULL) {
+    if (has_room(self, more)) {
         return self->data + self->size;
     }
     if (more > SIZE_MAX / 2 - self->size) {
@@ -22,7 +27,8 @@ uint8_t *buf_try_reserve(struct buf *self, size_t more)
     size_t capacity = self->capacity + self->capacity / 2;
     capacity = max_u64(capacity, BUF_CAPACITY_MIN);
     capacity = max_u64(capacity, wanted);
-    uint8_t *data = mem_try_resize(self->data, capacity, 1);
+    uint8_t *data =
+        self->data != NULL ? mem_try_resize(self->data, capacity, 1) : mem_try_new(capacity);
     if (data == NULL) {
         return NULL;
     }
@@ -31,11 +37,17 @@ uint8_t *buf_try_reserve(struct buf *self, size_t more)
     return self->data + self->size;
 }
 
-uint8_t *buf_reserve(struct buf *self, size_t more)
+/* With -fPIC, the compiler inlines no public function. */
+static inline uint8_t *reserve(struct buf *self, size_t more)
 {
-    uint8_t *at = buf_try_reserve(self, more);
+    uint8_t *at = has_room(self, more) ? self->data + self->size : buf_try_reserve(self, more);
     INVARIANT(at != NULL);
     return at;
+}
+
+uint8_t *buf_reserve(struct buf *self, size_t more)
+{
+    return reserve(self, more);
 }
 
 void buf_advance(struct buf *self, size_t written)
@@ -47,7 +59,7 @@ void buf_advance(struct buf *self, size_t written)
 void buf_append(struct buf *self, struct span bytes)
 {
     if (bytes.size != 0) {
-        memcpy(buf_reserve(self, bytes.size), bytes.data, bytes.size);
+        memcpy(reserve(self, bytes.size), bytes.data, bytes.size);
         self->size += bytes.size;
     }
 }
@@ -65,7 +77,7 @@ void buf_append_text(struct buf *self, const char *text)
 
 void buf_append_byte(struct buf *self, uint8_t byte)
 {
-    *buf_reserve(self, 1) = byte;
+    *reserve(self, 1) = byte;
     self->size++;
 }
 
@@ -120,7 +132,9 @@ uint8_t *buf_detach(struct buf *self, size_t *ret_size)
 
 void buf_release(struct buf *self)
 {
-    mem_free(self->data);
+    if (self->data != NULL) {
+        mem_free(self->data);
+    }
     *self = (struct buf){0};
 }
 

@@ -160,17 +160,34 @@ static void subjects_put(struct json_writer *out, const char *name, struct span 
     }
 }
 
+/* The last `count` digits of the number, and the sign that follows them. */
+static void digits_append(struct buf *out, int number, size_t count, uint8_t sign)
+{
+    uint8_t *at = buf_reserve(out, count + 1);
+    for (size_t i = count; i != 0; i--, number /= 10) {
+        at[i - 1] = (uint8_t) ('0' + number % 10);
+    }
+    at[count] = sign;
+    buf_advance(out, count + 1);
+}
+
+/* Each direct get shows a time, and strftime and printf are slow. */
 void jet_time_append(struct buf *out, uint64_t us)
 {
     time_t seconds = (time_t) (us / 1000000);
     struct tm parts;
-    char text[40];
-    if (us == 0 || gmtime_r(&seconds, &parts) == NULL ||
-        strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &parts) == 0) {
+    if (us == 0 || gmtime_r(&seconds, &parts) == NULL) {
         buf_append_text(out, "0001-01-01T00:00:00Z");
-    } else {
-        buf_printf(out, "%s.%06" PRIu64 "Z", text, us % 1000000);
+        return;
     }
+    json_unsigned(out, (uint64_t) parts.tm_year + 1900);
+    buf_append_byte(out, '-');
+    digits_append(out, parts.tm_mon + 1, 2, '-');
+    digits_append(out, parts.tm_mday, 2, 'T');
+    digits_append(out, parts.tm_hour, 2, ':');
+    digits_append(out, parts.tm_min, 2, ':');
+    digits_append(out, parts.tm_sec, 2, '.');
+    digits_append(out, (int) (us % 1000000), 6, 'Z');
 }
 
 void jet_time_put(struct json_writer *out, const char *name, uint64_t us)

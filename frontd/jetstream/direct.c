@@ -3,6 +3,7 @@
 #include "frontd/jetstream/private.h"
 
 #include "common/base/err.h"
+#include "common/base/json.h"
 #include "common/base/key_filter.h"
 #include "common/base/minmax.h"
 #include "common/base/topic.h"
@@ -15,6 +16,7 @@ enum {
     KEPT_BYTES_MAX = 512 << 10,
     /* Each record grows by its headers, for which the session has reserved no room. */
     SENT_PAGE_RECORDS = 256,
+    USUAL_HEADER_BYTES = 256,
 };
 
 #define PROGRESS "Nats-Num-Pending: %" PRIu64 "\r\nNats-Last-Sequence: %" PRIu64
@@ -52,9 +54,14 @@ void jet_direct_send(struct jet_call *call, const struct jet_get *get,
     LOCAL_BUF(more);
     jet_show_name(&stream, buf_span(&call->stream), false);
     struct span subject = jet_subject_of(&walk->record, buf_span(&stream));
-    buf_printf(&more, "Nats-Stream: %s\r\nNats-Subject: ", buf_text(&stream));
+    (void) buf_reserve(&more, USUAL_HEADER_BYTES);
+    buf_append_text(&more, "Nats-Stream: ");
+    buf_append(&more, buf_span(&stream));
+    buf_append_text(&more, "\r\nNats-Subject: ");
     buf_append(&more, subject);
-    buf_printf(&more, "\r\nNats-Sequence: %" PRIu64 "\r\nNats-Time-Stamp: ", walk->offset);
+    buf_append_text(&more, "\r\nNats-Sequence: ");
+    json_unsigned(&more, walk->offset);
+    buf_append_text(&more, "\r\nNats-Time-Stamp: ");
     jet_time_append(&more, walk->ts_us);
     buf_append_text(&more, "\r\n");
     if (get->kind >= GET_BATCH) {

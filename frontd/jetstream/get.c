@@ -244,11 +244,11 @@ static bool subject_read(struct jet_call *call, const struct jet_object *request
     return false;
 }
 
-void jet_get(struct jet_call *call, struct span json, struct span subject)
+static void get_as_asked(struct jet_call *call, struct span json, struct span subject)
 {
     LOCAL_OBJECT(request);
     struct jet_get *self = jet_state(call, &job);
-    if (call->reply.size == 0 || !request_read(call, &request, json)) {
+    if (!request_read(call, &request, json)) {
         return;
     }
     const char *problem = problem_of(call, &request, subject);
@@ -264,5 +264,19 @@ void jet_get(struct jet_call *call, struct span json, struct span subject)
         time_find(call, time);
     } else {
         search(call);
+    }
+}
+
+void jet_get(struct jet_call *call, struct span json, struct span subject)
+{
+    if (call->reply.size == 0) {
+        return;
+    }
+    if (json.size == 0 && subject.size != 0 && topic_check_subject(subject) == NULL) {
+        /* the get of a bucket has no options */
+        JET_SCAN(call, got, .filter = subject, .is_subject = true, .needs_one = true,
+                 .is_last_per_key = true);
+    } else {
+        get_as_asked(call, json, subject);
     }
 }

@@ -8,7 +8,7 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/rgp/pass.h"
 
-/* Like a session_handler_fn, for a request that was decoded: frame->read is a Railgun__Read, and so
+/* Like a session_handler_fn, for a request that was decoded: frame->list is a Railgun__List, and so
  * on. The handler may change the request, which is freed when the handler returns. */
 typedef int request_handler_fn(struct session *self, const struct frame_view *view,
                                const Railgun__Frame *frame);
@@ -27,7 +27,6 @@ static inline struct es_limits message_limits(const struct frontd *frontd, uint6
 }
 
 request_handler_fn handle_auth;
-request_handler_fn handle_read;
 request_handler_fn handle_watch;
 request_handler_fn handle_consume;
 request_handler_fn handle_ensure;
@@ -52,6 +51,7 @@ session_handler_fn handle_hello;
 session_handler_fn handle_ping;
 session_handler_fn handle_pong;
 session_handler_fn handle_publish;
+session_handler_fn handle_read;
 session_handler_fn handle_credit;
 session_handler_fn handle_pull;
 session_handler_fn handle_ack;

@@ -65,7 +65,7 @@ static const struct frame_kind kinds[] = {
     [BODY(PUBLISH)] = {ACCESS_PUB, ABOUT_STREAM, .in_place = handle_publish},
     [BODY(ES_PUBLISH)] = {ACCESS_PUB, ABOUT_TOPICS, .in_place = handle_es_publish},
     [BODY(REQUEST)] = {ACCESS_PUB, ABOUT_TOPICS, .in_place = handle_request},
-    [BODY(READ)] = {ACCESS_SUB, ABOUT_STREAM, .handle = handle_read},
+    [BODY(READ)] = {ACCESS_SUB, ABOUT_STREAM, .in_place = handle_read},
     [BODY(READ_STATE)] = {ACCESS_SUB, ABOUT_STREAM,
                           .logd = {BUS(LOG_READ_STATE), BODY(READ_STATE_OK),
                                    .level = CLUSTER_LEVEL_FOUR, .is_safe = true}},

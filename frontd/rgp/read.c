@@ -6,9 +6,7 @@
 #include "common/base/minmax.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
-#include "common/wire/fields.h"
-#include "common/wire/pb.h"
-#include "common/wire/scan.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/session/shares.h"
 #include "frontd/stream/crowd.h"
@@ -24,21 +22,22 @@ enum {
 static request_done_fn read_done;
 
 /* The request keeps the Read. */
-static void read_send(struct request *request, const struct catalog_stream *stream)
+static void read_send(struct request *request, const struct catalog_stream *stream,
+                      uint32_t wait_ms)
 {
-    struct span read = buf_span(&request->keep);
     request->done = read_done;
     buf_reset(&request->meta);
-    to_logd_ask(request->frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_READ, stream, read,
-                read_view(read).wait_ms);
+    to_logd_ask(request->frontd->logd, request, RAILGUN__BUS_TYPE__BUS_LOG_READ, stream,
+                buf_span(&request->keep), wait_ms);
 }
 
 static void read_resume(struct request *request)
 {
-    const struct catalog_stream *stream = catalog_find_stream_id(
-        request->frontd->catalog, read_view(buf_span(&request->keep)).stream_id);
+    struct read_view read = read_view(buf_span(&request->keep));
+    const struct catalog_stream *stream =
+        catalog_find_stream_id(request->frontd->catalog, read.stream_id);
     if (request->session != NULL && stream != NULL) {
-        read_send(request, stream);
+        read_send(request, stream, read.wait_ms);
         return;
     }
     session_fail_request(request, ERR_STREAM_DELETED, NULL);
@@ -107,7 +106,7 @@ static void read_done(struct request *request, enum bus_outcome outcome,
 /* How large the page may be: as large as the client asks for, but at most half of a frame and half
  * of the output queue. A read that finds no room waits until half of the queue is free. A larger
  * page might not fit even then, and would wait for ever. */
-static uint64_t read_bytes(const struct settings *settings, const Railgun__Read *read)
+static uint64_t read_bytes(const struct settings *settings, const struct read_view *read)
 {
     uint64_t frame_half = settings->frame_bytes_max / 2;
     uint64_t queue_half = settings->outbound_bytes_max / 2 - READ_OVERHEAD_BYTES;
@@ -134,17 +133,34 @@ static bool session_has_reply_room(struct session *self, uint64_t bytes)
     return false;
 }
 
-int handle_read(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
+/* Only what this frontd knows of a Read is passed on, with each field once. */
+static void read_keep(struct request *request, struct read_view read,
+                      const struct catalog_stream *stream)
 {
-    Railgun__Read *read = frame->read;
+    struct start_view start = start_view(read.start);
+    read.start_view = read.has_start ? &start : NULL;
+    read.stream_id = uuid_span(&stream->id);
+    if (!request->session->outlet->knows_packed) {
+        read.has_packed_codecs = false;
+        read.packed_codecs = 0;
+    }
+    (void) read_view_write(&request->keep, &read);
+}
+
+int handle_read(struct session *self, const struct frame_view *view, struct payload *owner)
+{
     struct frontd *frontd = self->frontd;
     const struct catalog_stream *stream = NULL;
     struct request *request = NULL;
-    struct span pin = span_make(read->stream_id.data, read->stream_id.len);
-    uint64_t bytes = read_bytes(frontd->settings, read);
+    struct read_view read;
+    (void) owner;
 
+    if (read_view_check(view->body, &read) != 0) {
+        return ERR_PROTOCOL;
+    }
+    uint64_t bytes = read_bytes(frontd->settings, &read);
     int result =
-        session_find_stream(self, view, span_of_field(read->stream), pin, ERR_NOT_FOUND, &stream);
+        session_find_stream(self, view, read.stream, read.stream_id, ERR_NOT_FOUND, &stream);
     if (result == 0 && !to_logd_reaches(frontd->logd, stream) &&
         !to_logd_reaches_all(frontd->logd) &&
         self->reply_bytes >= frontd->settings->outbound_bytes_max / 2) {
@@ -165,16 +181,12 @@ int handle_read(struct session *self, const struct frame_view *view, const Railg
     request->answer = RAILGUN__FRAME__BODY_READ_OK; /* for rights_changed */
     request->reply_bytes = bytes + READ_OVERHEAD_BYTES;
     self->reply_bytes += request->reply_bytes;
-    read->has_max_bytes = true;
-    read->max_bytes = bytes;
-    read->wait_ms = (uint32_t) min_u64(read->wait_ms, READ_WAIT_MS_MAX);
-    read->has_stream_id = false;
-    read->has_packed_codecs = read->has_packed_codecs && self->outlet->knows_packed;
-    scan_pack(&request->keep, &read->base);
-    pb_append_bytes(&request->keep, READ__STREAM_ID, uuid_span(&stream->id));
+    read.max_bytes = bytes;
+    read.wait_ms = (uint32_t) min_u64(read.wait_ms, READ_WAIT_MS_MAX);
+    read_keep(request, read, stream);
     /* If the page is like the last one, it need not be read twice. */
-    if (read->wait_ms != 0 || !read_waits(request, self->page_bytes)) {
-        read_send(request, stream);
+    if (read.wait_ms != 0 || !read_waits(request, self->page_bytes)) {
+        read_send(request, stream, read.wait_ms);
     }
     return 0;
 }

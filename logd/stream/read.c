@@ -19,7 +19,7 @@ enum {
 void stream_page_release(struct stream_page *page)
 {
     slice_release(&page->batch);
-    *page = (struct stream_page){0};
+    memset(page, 0, offsetof(struct stream_page, times)); /* the times take 8 KiB */
 }
 
 void stream_page_append_times(const struct stream_page *page, struct buf *out, uint32_t number)

@@ -179,7 +179,8 @@ int single_read(struct stream *stream, uint64_t offset, struct stream_page *ret_
     const struct stored *stored = tail_find(&stream->tail, offset);
     bool is_near = stored != NULL && offset - stored->base <= WALK_RECORDS_MAX;
     const struct extent *extent = is_near ? NULL : cold_extent(&stream->extents, offset);
-    *ret_page = (struct stream_page){.base_offset = offset};
+    memset(ret_page, 0, offsetof(struct stream_page, times));
+    ret_page->base_offset = offset;
     if (is_near) {
         take_record(ret_page, stored->batch, stored->base, stored->ts_us);
     } else if (extent != NULL && !stream_is_corrupt(stream, offset, ret_corrupt_last)) {
