@@ -8,6 +8,7 @@
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/es.h"
 
 #include "frontd/session/inboxes.h"
 #include "frontd/switch/messages.h"
@@ -369,6 +370,27 @@ bool subscription_may_get(const struct subscription *self, struct span messages)
             sieve_passes(sieve, self->session, self->registration.exchange->name, messages));
 }
 
+/* Like run_take_one, with the following messages that no rule can tell from the first: they have
+ * its topic and key, and none has headers. */
+static struct run take_alike(const struct run *run, struct span *rest)
+{
+    struct es_limits limits = es_limits_accepted();
+    struct es_message first;
+    struct es_message next;
+    struct span after = *rest;
+    struct run part = run_take_one(run, rest);
+    if (rest->size == 0 || es_next(&after, &limits, &first) != 1 || first.headers != 0) {
+        return part;
+    }
+    while (es_next(&after, &limits, &next) == 1 && next.headers == 0 &&
+           span_equal(next.topic, first.topic) && span_equal(next.key, first.key)) {
+        part.messages.size += rest->size - after.size;
+        part.count++;
+        *rest = after;
+    }
+    return part;
+}
+
 struct run subscription_sort_out(const struct subscription *self, const struct run *run,
                                  struct span *rest)
 {
@@ -376,11 +398,12 @@ struct run subscription_sort_out(const struct subscription *self, const struct r
         rest->size = 0;
         return *run;
     }
-    struct run part = run_take_one(run, rest);
+    struct run part = take_alike(run, rest);
     part.is_barred = !subscription_may_get(self, part.messages);
     while (rest->size != 0 && subscription_may_get(self, *rest) != part.is_barred) {
-        part.messages.size += run_take_one(run, rest).messages.size;
-        part.count++;
+        struct run more = take_alike(run, rest);
+        part.messages.size += more.messages.size;
+        part.count += more.count;
     }
     return part;
 }
