@@ -166,6 +166,14 @@ def test_a_wildcard_leaves_out_denied_topics(node: Node) -> None:
     assert b"NO_RESPONDERS" in http(node, asker, "requests/e.pay", "").read()
 
 
+def test_a_denied_message_does_not_pass_with_its_neighbours(node: Node) -> None:
+    inbox = "_INBOX.0123456789abcdefghijkl"  # its subjects have one topic, and differ in their keys
+    token = user(node, "picky", "allow sub subject:>", f"deny sub subject:{inbox}.no")
+    reader = listen(node, token, inbox + ".*")
+    publish(Raw(node), *(f"{inbox}.{word}" for word in "no no a a a no a b b no no c".split()))
+    assert collect([reader], 7) == [[f"{inbox}.{word}" for word in "aaaabbc"]]
+
+
 def test_a_stream_cannot_store_a_wildcard_with_a_denied_topic(node: Node) -> None:
     rules = "allow ensure stream:all", "allow sub topic:s.#", "deny sub topic:s.pay"
     token = user(node, "keeper", *rules)
