@@ -20,6 +20,7 @@ struct piece {
     uint32_t at;    /* its distance from the beginning of the extent */
     uint32_t size;  /* 0: a packed batch, which is left to stream_read */
     uint32_t crc;
+    uint32_t rest; /* its distance from the end of its batch */
 };
 
 struct map {
@@ -89,7 +90,8 @@ static int map_on_frame(void *ud, const struct journal_entry *entry, uint64_t po
         for (uint64_t base = entry->base;
              batch_slice(rest, 0, UINT32_MAX, PIECE_BYTES, &part, &count) == 0; base += count) {
             map_add(map, (struct piece){base, entry->ts_us, end - (uint32_t) rest.size,
-                                        (uint32_t) part.size, crc32c_extend(0, part)});
+                                        (uint32_t) part.size, crc32c_extend(0, part),
+                                        (uint32_t) rest.size});
             rest = span_make(rest.data + part.size, rest.size - part.size);
         }
     }
@@ -148,7 +150,23 @@ static int take_from_frame(void *ud, const struct journal_entry *entry, uint64_t
     return page->count != 0;
 }
 
-static void read_piece(struct journal *journal, const struct map *map, struct stream_page *page)
+/* If the piece's batch is still in memory, that saves a system call. `stored` may be NULL. */
+static bool take_from_memory(struct stream_page *page, const struct piece *piece,
+                             const struct stored *stored)
+{
+    if (stored == NULL || stored->batch.bytes.size < piece->rest) {
+        return false;
+    }
+    struct span all = stored->batch.bytes;
+    struct span bytes = span_make(all.data + all.size - piece->rest, piece->size);
+    if (crc32c_extend(0, bytes) == piece->crc) {
+        take_record(page, (struct slice){stored->batch.owner, bytes}, piece->base, piece->ts_us);
+    }
+    return page->count != 0;
+}
+
+static void read_piece(struct journal *journal, const struct map *map, const struct stored *stored,
+                       struct stream_page *page)
 {
     size_t after;
     bool is_damaged;
@@ -162,6 +180,9 @@ static void read_piece(struct journal *journal, const struct map *map, struct st
     part.bytes = piece->size;
     if (piece->ts_us == 0) {
         (void) cold_walk(journal, &part, take_from_frame, page, &is_damaged); /* the page tells */
+        return;
+    }
+    if (take_from_memory(page, piece, stored)) {
         return;
     }
     struct payload *bytes = payload_new(piece->size);
@@ -184,7 +205,7 @@ int single_read(struct stream *stream, uint64_t offset, struct stream_page *ret_
     if (is_near) {
         take_record(ret_page, stored->batch, stored->base, stored->ts_us);
     } else if (extent != NULL && !stream_is_corrupt(stream, offset, ret_corrupt_last)) {
-        read_piece(stream->logd->journal, map_of(stream->logd, extent, offset), ret_page);
+        read_piece(stream->logd->journal, map_of(stream->logd, extent, offset), stored, ret_page);
     }
     return ret_page->count != 0 ? 0 : stream_read(stream, offset, 1, 1, ret_page, ret_corrupt_last);
 }
