@@ -83,6 +83,9 @@ void topics_build(struct frontd *frontd)
 
 void topics_destroy(struct frontd *frontd)
 {
+    if (frontd->topics_owner != NULL) {
+        subscriptions_free_orphans(frontd->subscriptions);
+    }
     owner_destroy(&frontd->topics_owner);
 }
 

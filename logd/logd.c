@@ -3,6 +3,7 @@
 
 #include "common/base/minmax.h"
 #include "common/bus/busy.h"
+#include "common/daemon/long_report.h"
 #include "common/run/workers.h"
 #include "common/store/bdb_room.h"
 #include "common/store/small_disk.h"
@@ -132,6 +133,16 @@ static void logd_tell_fail(void *ud, const char *event, const char *detail)
     daemon_fail(ud, event, detail);
 }
 
+static void logd_begin_report(void *ud, uint64_t ticket, struct span ask)
+{
+    reporter_begin(ud, ticket, ask);
+}
+
+static void logd_end_report(void *ud, uint64_t ticket, struct span fields)
+{
+    daemon_end_report(ud, ticket, fields);
+}
+
 /* A file holds four batches. If their limit has its default, it may shrink to 1 MiB for that. */
 static void logd_fit_to_disk(struct logd_options *options)
 {
@@ -205,6 +216,8 @@ static int logd_start(struct daemon_context *context, void **ret_self)
         return error;
     }
     *ret_self = logd;
+    daemon_use_long_reports(context, logd_begin_report,
+                            reporter_new(logd, logd_end_report, context));
     report_add_gauges(options.metrics, logd);
     if (daemon_http(context) != NULL) {
         http_handle(daemon_http(context), "/metrics/detailed", detailed_handle, logd);
@@ -238,7 +251,6 @@ int main(int argc, char **argv)
         .start = logd_start,
         .drain = logd_on_drain,
         .stop = logd_stop,
-        .report = report_write,
         .handlers =
             {
                 .on_up = logd_on_up,

@@ -5,6 +5,8 @@
 
 #include "common/daemon/report.h"
 #include "common/replica/voters.h"
+#include "common/run/loop_chores.h"
+#include "common/run/turns.h"
 #include "common/wire/report.view.h"
 #include "logd/base/clocks.h"
 #include "logd/chunk/chunks.h"
@@ -22,29 +24,48 @@
 #include "logd/stream/table.h"
 
 enum { MISSING_STREAMS_MAX = 8, STUCK_STREAMS_MAX = 100 }; /* that a report names */
+enum { REPORT_WITHIN_MS = 500 }; /* well before raftd takes logd for hung */
+
+struct reporter {
+    struct logd *logd;
+    reporter_done_fn *done;
+    void *ud;
+    struct list reports;
+};
+
+/* Problems of one kind. */
+struct findings {
+    uint64_t count;
+    struct buf named; /* fields of a DaemonReport */
+};
+
+struct report {
+    struct list link;
+    struct reporter *reporter;
+    struct chore chore;
+    uint64_t ticket;
+    struct buf ask;
+    uint64_t began_ms;
+    uint64_t *log_groups;
+    size_t count;
+    size_t next;
+    /* of the streams before `next`: */
+    struct buf streams; /* a StreamReports */
+    struct buf large_sets;
+    struct buf large_outputs;
+    struct findings hanging;
+    struct findings stuck;
+    struct findings pushes;
+    struct findings missing;
+    uint64_t unmended;
+    uint64_t stopped;
+    uint64_t leaving;
+};
 
 #define PUT_PROBLEM(out, name, ...)                                                                \
     VIEW_WRITE(out, daemon_report,                                                                 \
                WITH_MESSAGE(problems, daemon_problem,                                              \
                             WITH(kind, RAILGUN__DAEMON_PROBLEM__KIND__##name), __VA_ARGS__))
-
-/* A number that changes whenever a replica that is behind has got more. */
-static uint64_t read_progress(const struct stream *stream)
-{
-    struct raft_id id;
-    uint64_t lacks;
-    bool is_down;
-    uint64_t progress = stream->sent_bytes;
-    struct raft_members members;
-    (void) replica_members(stream->replica, &members); /* they need not be committed */
-    for (unsigned i = 0; replica_behind(stream->replica, i, &id, &lacks, &is_down); i++) {
-        const struct raft_member *member = raft_members_find(&members, id);
-        if (member != NULL && (member->set & RAFT_LEARNER) != 0) {
-            progress += replica_last_index(stream->replica) - lacks;
-        }
-    }
-    return progress;
-}
 
 /* At least so much of the stream's chunks here is in the object store. Nodes of release 0.4.0 would
  * copy it all. */
@@ -62,13 +83,13 @@ static uint64_t uploaded_bytes(const struct stream *stream)
     return bytes;
 }
 
-/* What the reconciler needs. */
-static void put_load(const struct stream *stream, struct buf *out)
+/* What the reconciler needs. `progress` changes whenever a replica that is behind has got more. */
+static void put_load(const struct stream *stream, uint64_t learned, struct buf *out)
 {
     VIEW_WRITE(out, stream_report,
                WITH(bytes, chunks_local_bytes(stream->logd->chunks, &stream->id) +
                                extents_live_bytes(&stream->extents)),
-               WITH(rate, stream_rate(stream)), WITH(progress, read_progress(stream)),
+               WITH(rate, stream_rate(stream)), WITH(progress, stream->sent_bytes + learned),
                .uploaded_bytes = uploaded_bytes(stream));
 }
 
@@ -82,20 +103,13 @@ static void put_disk(const struct logd *logd, struct buf *out)
     }
 }
 
-static bool is_learner(const struct replica *replica)
-{
-    struct raft_members members;
-    (void) replica_members(replica, &members); /* they need not be committed */
-    const struct raft_member *own = raft_members_find(&members, replica_id(replica));
-    return replica_is_member(replica) && (own == NULL || (own->set & RAFT_LEARNER) != 0);
-}
-
 static void put_stream(const struct stream *stream, struct span ask, struct buf *out)
 {
     struct replica_voters voters;
     struct raft_id leader = replica_leader(stream->replica);
     bool leads = stream_leads(stream);
-    if (!leads && is_learner(stream->replica)) {
+    replica_voters_read(stream->replica, &voters);
+    if (!leads && voters.is_learner) {
         VIEW_WRITE(out, stream_reports,
                    WITH_MESSAGE(streams, stream_report, WITH(log_group, stream->log_group),
                                 WITH(leader, 0)));
@@ -104,7 +118,6 @@ static void put_stream(const struct stream *stream, struct span ask, struct buf 
                    !view_has_number(report_ask_view(ask).silent, leader.node))) {
         return;
     }
-    replica_voters_read(stream->replica, &voters);
     size_t item = pb_begin(out, STREAM_REPORTS__STREAMS);
     VIEW_WRITE(out, stream_report, WITH(log_group, stream->log_group),
                WITH(term, replica_term(stream->replica)));
@@ -116,7 +129,7 @@ static void put_stream(const struct stream *stream, struct span ask, struct buf 
     if (!leads) {
         pb_append_varint(out, STREAM_REPORT__LEADER, leader.node);
     } else {
-        put_load(stream, out);
+        put_load(stream, voters.learned, out);
     }
     pb_end(out, item);
 }
@@ -138,26 +151,15 @@ static uint64_t count_missing(const struct stream *stream)
     return count_kept(stream, stream->ship.missing);
 }
 
-static uint64_t count_unmended(const struct logd *logd)
-{
-    uint64_t count = 0;
-    STREAM_EACH (logd, stream) {
-        count += stream_is_removed(stream) ? 0 : count_kept(stream, stream->ship.damaged);
-    }
-    return count;
-}
-
-static void put_missing(const struct logd *logd, struct buf *out)
+static void find_missing(const struct stream *stream, struct findings *found)
 {
     struct range range;
-    unsigned named = 0;
-    STREAM_EACH_WHILE (logd, stream, named < MISSING_STREAMS_MAX) {
-        if (count_missing(stream) != 0 && ranges_lowest(stream->ship.missing, &range)) {
-            PUT_PROBLEM(out, STORE_LOST, WITH(number, count_missing(stream)),
-                        WITH(log_group, stream->log_group), WITH(first, range.first),
-                        WITH(last, range.last));
-            named++;
-        }
+    if (found->count < MISSING_STREAMS_MAX && count_missing(stream) != 0 &&
+        ranges_lowest(stream->ship.missing, &range)) {
+        PUT_PROBLEM(&found->named, STORE_LOST, WITH(number, count_missing(stream)),
+                    WITH(log_group, stream->log_group), WITH(first, range.first),
+                    WITH(last, range.last));
+        found->count++;
     }
 }
 
@@ -167,78 +169,69 @@ static bool has_outputs_too_large(const struct stream *stream)
            store_max_lag_ms(shipper_store(stream->logd->shipper)) != 0;
 }
 
-static void put_large_outputs(const struct logd *logd, struct buf *out)
-{
-    STREAM_EACH (logd, stream) {
-        if (has_outputs_too_large(stream)) {
-            PUT_PROBLEM(out, OUTPUTS_TOO_LARGE, WITH(number, stream->outbox.bytes),
-                        WITH(log_group, stream->log_group));
-        }
-    }
-}
-
 /* Each snapshot of a stream has its whole removed set. */
-static void put_large_sets(const struct logd *logd, struct buf *out)
+static void put_large_set(const struct stream *stream, struct buf *out)
 {
     enum { LARGE_SET_BYTES = 16 << 20 };
-    STREAM_EACH (logd, stream) {
-        uint64_t bytes = stream_leads(stream) ? offset_set_bytes(removal_logged(stream)) : 0;
-        if (bytes > LARGE_SET_BYTES && !stream_is_gone(stream)) {
-            PUT_PROBLEM(out, LARGE_SET, WITH(number, bytes), WITH(log_group, stream->log_group));
-        }
+    uint64_t bytes = stream_leads(stream) ? offset_set_bytes(removal_logged(stream)) : 0;
+    if (bytes > LARGE_SET_BYTES && !stream_is_gone(stream)) {
+        PUT_PROBLEM(out, LARGE_SET, WITH(number, bytes), WITH(log_group, stream->log_group));
     }
 }
 
-/* Count the open transactions of Kafka's producers in the streams that this node leads. With
- * `only_late`, count those that their coordinator should have ended. `out` may be NULL. */
-static uint64_t put_transactions(const struct logd *logd, bool only_late, struct buf *out)
+/* Find the transactions of Kafka's producers that their coordinator should have ended. Returns the
+ * number of all open ones. Only the stream's leader counts them. */
+static uint64_t find_hanging(const struct stream *stream, struct findings *found)
 {
     enum { LATE_MS = 10000, NAMED_MAX = 5, ID_SHOWN_BYTES = 100 };
     uint64_t count = 0;
-    STREAM_EACH (logd, stream) {
-        LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
-            bool is_late =
-                stream_age_us(stream, each->ts_us) / 1000 > each->is.timeout_ms + LATE_MS;
-            if (stream_leads(stream) && !stream_is_gone(stream) && (is_late || !only_late) &&
-                ++count <= NAMED_MAX && out != NULL) {
-                struct span id =
-                    span_make(each->is.id.data, min_u64(each->is.id.size, ID_SHOWN_BYTES));
-                PUT_PROBLEM(out, TRANSACTION_HANGS, .number = 1, .log_group = stream->log_group,
-                            .cause = id);
-            }
+    if (list_is_empty(&stream->txns.open) || !stream_leads(stream) || stream_is_gone(stream)) {
+        return 0;
+    }
+    LIST_EACH (struct producer_txn, each, &stream->txns.open, node) {
+        bool is_late = stream_age_us(stream, each->ts_us) / 1000 > each->is.timeout_ms + LATE_MS;
+        if (is_late && found->count++ < NAMED_MAX) {
+            struct span id = span_make(each->is.id.data, min_u64(each->is.id.size, ID_SHOWN_BYTES));
+            PUT_PROBLEM(&found->named, TRANSACTION_HANGS, .number = 1,
+                        .log_group = stream->log_group, .cause = id);
         }
+        count++;
     }
     return count;
 }
 
-/* One problem for each of the first streams, and one with the number of the others. */
-static void put_stuck(const struct logd *logd, struct buf *out)
+static void find_pushes(const struct stream *stream, struct findings *found)
 {
-    const Railgun__DaemonProblem__Kind kind = RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT;
-    uint64_t count = 0;
-    STREAM_EACH (logd, stream) {
-        if (outputs_are_stuck(stream) && count++ < STUCK_STREAMS_MAX) {
-            VIEW_WRITE(out, daemon_report,
-                       WITH_MESSAGE(problems, daemon_problem, WITH(kind, kind), .number = 1,
-                                    WITH(log_group, stream->log_group)));
-        }
+    const char *name = NULL;
+    bool is_own = stream_takes_part(stream) && stream->groups != NULL && stream_leads(stream);
+    uint64_t lost = is_own ? groups_lost_by_pushes(stream->groups, &name) : 0;
+    if (lost != 0 && found->count++ < MISSING_STREAMS_MAX) {
+        PUT_PROBLEM(&found->named, PUSH_LOST, WITH(number, lost), WITH(cause, span_of(name)),
+                    WITH(log_group, stream->log_group));
     }
-    daemon_report_problem(out, kind, count > STUCK_STREAMS_MAX ? count - STUCK_STREAMS_MAX : 0);
 }
 
-/* One problem for each of the first streams that this logd leads. */
-static void put_pushes(const struct logd *logd, struct buf *out)
+static void report_visit(struct report *self, struct stream *stream)
 {
-    unsigned named = 0;
-    STREAM_EACH_WHILE (logd, stream, named < MISSING_STREAMS_MAX) {
-        const char *name = NULL;
-        bool is_own = stream_takes_part(stream) && stream->groups != NULL && stream_leads(stream);
-        uint64_t lost = is_own ? groups_lost_by_pushes(stream->groups, &name) : 0;
-        if (lost != 0) {
-            PUT_PROBLEM(out, PUSH_LOST, WITH(number, lost), WITH(cause, span_of(name)),
-                        WITH(log_group, stream->log_group));
-            named++;
-        }
+    if (!stream_is_removed(stream)) {
+        self->unmended += count_kept(stream, stream->ship.damaged);
+        self->stopped += stream_is_stopped(stream) && !stream_is_gone(stream);
+    }
+    self->leaving += leave_holds_node(stream);
+    put_large_set(stream, &self->large_sets);
+    if (has_outputs_too_large(stream)) {
+        PUT_PROBLEM(&self->large_outputs, OUTPUTS_TOO_LARGE, WITH(number, stream->outbox.bytes),
+                    WITH(log_group, stream->log_group));
+    }
+    if (outputs_are_stuck(stream) && self->stuck.count++ < STUCK_STREAMS_MAX) {
+        PUT_PROBLEM(&self->stuck.named, OUTPUTS_WAIT, .number = 1,
+                    WITH(log_group, stream->log_group));
+    }
+    (void) find_hanging(stream, &self->hanging); /* an open one is no problem */
+    find_pushes(stream, &self->pushes);
+    find_missing(stream, &self->missing);
+    if (stream_takes_part(stream)) {
+        put_stream(stream, buf_span(&self->ask), &self->streams);
     }
 }
 
@@ -252,10 +245,10 @@ static void put_tables(const struct logd *logd, struct buf *out)
     }
 }
 
-void report_write(void *ud, struct span ask, struct buf *out)
+static void report_write(const struct report *self, struct buf *out)
 {
     enum { SEAL_TOLERATED_S = 300 };
-    struct logd *logd = ud;
+    struct logd *logd = self->reporter->logd;
     uint64_t behind_s = seal_behind_s(logd);
     unsigned problems = fitness_problems(logd->fitness);
     uint64_t clock_s = (uint64_t) imaxabs(clocks_error_s(logd));
@@ -270,34 +263,102 @@ void report_write(void *ud, struct span ask, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__CLOCK,
                           clock_s > CLOCKS_TOLERATED_S ? clock_s : 0);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__DAMAGED, streams_lost_records(logd));
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__UNMENDED, count_unmended(logd));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__UNMENDED, self->unmended);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__STORE_BEHIND,
                           lag_overdue_s(logd->lag));
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__SEAL_BEHIND,
                           behind_s >= SEAL_TOLERATED_S ? behind_s : 0);
-    put_large_sets(logd, out);
-    put_large_outputs(logd, out);
-    (void) put_transactions(logd, true, out);
-    put_stuck(logd, out);
-    put_pushes(logd, out);
+    buf_append(out, buf_span(&self->large_sets));
+    buf_append(out, buf_span(&self->large_outputs));
+    buf_append(out, buf_span(&self->hanging.named));
+    buf_append(out, buf_span(&self->stuck.named));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT,
+                          self->stuck.count - min_u64(self->stuck.count, STUCK_STREAMS_MAX));
+    buf_append(out, buf_span(&self->pushes.named));
     (void) copy_report_write(logd, out); /* the problems have the lag, too */
     put_tables(logd, out);
-    uint64_t stopped = 0;
-    uint64_t leaving = 0;
-    put_missing(logd, out);
+    buf_append(out, buf_span(&self->missing.named));
     put_disk(logd, out);
-    size_t streams = pb_begin(out, DAEMON_REPORT__STREAMS);
-    STREAM_EACH (logd, stream) {
-        stopped +=
-            stream_is_stopped(stream) && !stream_is_removed(stream) && !stream_is_gone(stream);
-        leaving += leave_holds_node(stream);
-        if (stream_takes_part(stream)) {
-            put_stream(stream, ask, out);
+    pb_append_bytes(out, DAEMON_REPORT__STREAMS, buf_span(&self->streams));
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, self->stopped);
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING, self->leaving);
+}
+
+static void report_free(struct report *self)
+{
+    list_remove(&self->link);
+    chore_stop(&self->chore);
+    buf_release(&self->ask);
+    buf_release(&self->streams);
+    buf_release(&self->large_sets);
+    buf_release(&self->large_outputs);
+    buf_release(&self->hanging.named);
+    buf_release(&self->stuck.named);
+    buf_release(&self->pushes.named);
+    buf_release(&self->missing.named);
+    mem_free(self->log_groups);
+    mem_free(self);
+}
+
+/* If the chores get too little time, the steps become larger. */
+static bool report_step(void *ud)
+{
+    TURN_JOB("reporting the health of streams");
+    struct report *self = ud;
+    const struct reporter *reporter = self->reporter;
+    uint64_t spent_ms = loop_now_ms(reporter->logd->loop) - self->began_ms;
+    uint64_t end =
+        max_u64(self->next + REPORT_STEP_STREAMS, self->count * spent_ms / REPORT_WITHIN_MS);
+    while (self->next < min_u64(end, self->count)) {
+        struct stream *stream = streams_find(reporter->logd, self->log_groups[self->next++]);
+        if (stream != NULL) {
+            report_visit(self, stream);
         }
     }
-    pb_end(out, streams);
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, stopped);
-    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__LEAVING, leaving);
+    if (self->next < self->count) {
+        return true;
+    }
+    LOCAL_BUF(fields);
+    report_write(self, &fields);
+    reporter->done(reporter->ud, self->ticket, buf_span(&fields));
+    report_free(self);
+    return false;
+}
+
+void reporter_begin(struct reporter *self, uint64_t ticket, struct span ask)
+{
+    struct logd *logd = self->logd;
+    struct report *report = MEM_NEW(struct report);
+    report->reporter = self;
+    report->ticket = ticket;
+    report->began_ms = loop_now_ms(logd->loop);
+    buf_append(&report->ask, ask);
+    report->log_groups = MEM_NEW_ARRAY(hash64_count(logd->streams), uint64_t);
+    STREAM_EACH (logd, stream) {
+        report->log_groups[report->count++] = stream->log_group;
+    }
+    list_push_back(&self->reports, &report->link);
+    chore_init(&report->chore, report_step, report);
+    if (report_step(report)) {
+        chore_start(loop_chores(logd->loop), &report->chore);
+    }
+}
+
+static void reporter_on_end(void *ud)
+{
+    struct reporter *self = ud;
+    LIST_EACH (struct report, report, &self->reports, link) {
+        report_free(report);
+    }
+}
+
+struct reporter *reporter_new(struct logd *logd, reporter_done_fn *done, void *ud)
+{
+    struct reporter *self = OWNER_NEW(logd->owner, struct reporter);
+    *self = (struct reporter){.logd = logd, .done = done, .ud = ud};
+    list_init(&self->reports);
+    owner_on_end(logd->owner, reporter_on_end, self);
+    return self;
 }
 
 static void put_metrics(void *ud, const struct metrics_out *out)
@@ -308,13 +369,17 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     uint64_t too_large = 0;
     uint64_t replicas = 0;
     uint64_t leaders = 0;
+    uint64_t transactions = 0;
+    struct findings hanging = {0};
     STREAM_EACH (logd, stream) {
+        transactions += find_hanging(stream, &hanging);
         missing += count_missing(stream);
         stuck += outputs_are_stuck(stream);
         too_large += has_outputs_too_large(stream);
         replicas += stream_takes_part(stream);
         leaders += stream_takes_part(stream) && stream_leads(stream);
     }
+    buf_release(&hanging.named);
     metrics_put(out, "railgun_ship_missing_records", missing,
                 "Records that the object store has lost, and that were not uploaded again.");
     metrics_put(out, "railgun_seal_behind_seconds", seal_behind_s(logd),
@@ -325,9 +390,9 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Streams whose outputs a target has refused for 30 s.");
     metrics_put(out, "railgun_outbox_not_uploaded_streams", too_large,
                 "Streams with so many waiting outputs that the object store gets none of them.");
-    metrics_put(out, "railgun_open_transactions", put_transactions(logd, false, NULL),
+    metrics_put(out, "railgun_open_transactions", transactions,
                 "Open Kafka transactions, counted in each stream that this node leads.");
-    metrics_put(out, "railgun_hanging_transactions", put_transactions(logd, true, NULL),
+    metrics_put(out, "railgun_hanging_transactions", hanging.count,
                 "Those of them that are more than 10 s past their timeout.");
     LOCAL_BUF(problems);
     metrics_put(out, "railgun_mirror_lag_seconds",

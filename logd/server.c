@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 #include "common/bus/bundle.h"
 #include "common/run/small_file.h"
+#include "common/run/stint.h"
 #include "common/run/turns.h"
 #include "common/store/lock.h"
 #include "common/store/steady.h"
@@ -273,6 +274,12 @@ static void logd_send_now(struct logd *self)
     }
 }
 
+static void logd_turn_replicas(struct logd *self)
+{
+    TURN_JOB("replicating");
+    replica_set_turn(self->replicas);
+}
+
 static void logd_turn_end(void *ud)
 {
     TURN_JOB("writing the journal");
@@ -283,16 +290,22 @@ static void logd_turn_end(void *ud)
     /* First learn which streams this node no longer leads. If this process has hung, other nodes
      * may lead them now, and have acknowledgements that are unknown here. So nothing of these
      * streams may be delivered. */
-    replica_set_turn(self->replicas);
+    logd_turn_replicas(self);
     /* Handle only the streams that are dirty already. If others become dirty meanwhile, they wait
      * for the next turn. Otherwise this turn might never end. */
     struct list dirty;
     readers_turn(self->readers);
     read_rate_begin_turn(self->read_rate);
     list_take_all(&dirty, &self->dirty);
+    struct stint stint = stint_begin();
     LIST_POP_EACH (struct stream, stream, &dirty, dirty_link) {
         logd_turn_stream(self, stream);
+        if (!self->leaving && stint_is_over(stint)) {
+            break;
+        }
     }
+    list_move_all(&dirty, &self->dirty); /* those that are left come first in the next turn */
+    list_take_all(&self->dirty, &dirty);
     read_rate_end_turn(self->read_rate);
     self->counting_work = 0;
     if (tables_turn(self->tables)) {

@@ -9,7 +9,7 @@
 
 #include "routerd/router_private.h"
 
-enum { REAP_TURNS_MAX = 8 };
+enum { REAP_TURNS_MAX = 60 };
 
 struct one { /* a RouteSubscription */
     struct subscription_spec spec;

@@ -13,7 +13,7 @@
 
 #include "routerd/router_private.h"
 
-enum { WORK_MAX_DEFAULT = 30000 };
+enum { WORK_MAX_DEFAULT = 4000 };
 static_assert((int) TABLE_FRONTDS_MAX == (int) NUMBERS_MAX, "each number has its record");
 
 struct router *router_new(const struct router_options *options, const struct router_out *out,

@@ -192,7 +192,7 @@ void serve_on_message(void *ud, struct bus_link *link, struct bus_message *messa
 
 static void serve_on_turn_end(void *ud)
 {
-    TURN_JOB("announcing changed subscriptions");
+    TURN_JOB("changing subscriptions");
     struct serve *self = (struct serve *) ud;
     serve_now(self);
     if (router_turn_end(self->router)) {

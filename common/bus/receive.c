@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/run/stint.h"
 
 /* An automatic routing id: a zero, then the connection's number. */
 enum { BUS_ROUTE_SIZE = 5 };
@@ -563,7 +564,9 @@ static int receive_frames(struct bus_incoming *in, uint64_t size_max)
 
 static void receive(struct bus *self, struct bus_peer *peer, struct bus_path path, unsigned limit)
 {
-    for (unsigned count = 0; count < limit;) {
+    struct stint stint = stint_begin();
+    bool must_finish = limit > BUS_READ_MAX; /* the last messages of a connection that has ended */
+    for (unsigned count = 0; count < limit && (must_finish || !stint_is_over(stint));) {
         struct bus_incoming in = {.peer = peer, .path = path};
         (void) zmq_msg_init(&in.first); /* cannot fail */
         (void) zmq_msg_init(&in.second);

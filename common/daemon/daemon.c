@@ -19,6 +19,7 @@
 #include "common/daemon/disk.h"
 #include "common/daemon/disk_notes.h"
 #include "common/daemon/isolation.h"
+#include "common/daemon/long_report.h"
 #include "common/daemon/long_turns.h"
 #include "common/daemon/mesh_metrics.h"
 #include "common/daemon/monitor.h"
@@ -68,6 +69,8 @@ struct daemon_context {
     struct metrics *metrics;
     struct monitor *monitor; /* NULL: no HTTP */
     struct long_turns long_turns;
+    daemon_begin_report_fn *begin_report; /* NULL: reports are written at once */
+    void *report_ud;
     struct sd sd;
     struct sm sm;
     int exit_code;
@@ -439,8 +442,27 @@ void daemon_report(struct daemon_context *context, struct span ask, struct buf *
     }
 }
 
+void daemon_use_long_reports(struct daemon_context *context, daemon_begin_report_fn *begin,
+                             void *ud)
+{
+    context->begin_report = begin;
+    context->report_ud = ud;
+}
+
+void daemon_end_report(struct daemon_context *context, uint64_t ticket, struct span fields)
+{
+    LOCAL_BUF(meta);
+    daemon_report(context, span_of(""), &meta);
+    buf_append(&meta, fields);
+    bus_answer(context->bus, ticket, RAILGUN__BUS_TYPE__BUS_HEALTH_DAEMON, buf_span(&meta));
+}
+
 static void daemon_answer_report(struct daemon_context *self, const struct bus_message *message)
 {
+    if (self->begin_report != NULL) {
+        self->begin_report(self->report_ud, message->ticket, message->meta);
+        return;
+    }
     LOCAL_BUF(meta);
     daemon_report(self, message->meta, &meta);
     bus_answer(self->bus, message->ticket, message->type, buf_span(&meta));

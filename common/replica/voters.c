@@ -22,12 +22,20 @@ static bool is_caught_up(const struct replica *self, const struct raft_progress 
 void replica_voters_read(const struct replica *self, struct replica_voters *ret_voters)
 {
     struct raft_progress progress;
-    *ret_voters = (struct replica_voters){0};
-    for (unsigned i = 0;
-         self->core != NULL && self->core->raft != NULL && ret_voters->count < RAFT_MEMBERS_MAX &&
-         raft_progress_read(self->core->raft, i, &progress);
+    *ret_voters = (struct replica_voters){.is_learner = self->core != NULL};
+    for (unsigned i = 0; self->core != NULL && self->core->raft != NULL &&
+                         raft_progress_read(self->core->raft, i, &progress);
          i++) {
-        if (progress.departing || (progress.member.set & (RAFT_VOTER | RAFT_OLD)) == 0) {
+        if (progress.departing) {
+            continue;
+        }
+        bool learns = (progress.member.set & RAFT_LEARNER) != 0;
+        ret_voters->learned += learns ? progress.match : 0;
+        if (raft_id_equal(progress.member.id, self->core->id)) {
+            ret_voters->is_learner = learns;
+        }
+        if ((progress.member.set & (RAFT_VOTER | RAFT_OLD)) == 0 ||
+            ret_voters->count == RAFT_MEMBERS_MAX) {
             continue;
         }
         ret_voters->is_changing |= (progress.member.set & RAFT_OLD) != 0;

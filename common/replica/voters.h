@@ -16,6 +16,8 @@ struct replica_voters {
      * last ones. Only the leader knows this of others. */
     uint32_t caught_up;
     bool is_changing; /* there are old and new voters */
+    bool is_learner;  /* this replica; also if its group does not name it */
+    uint64_t learned; /* the sum of the learners' last indexes, as the leader knows them */
 };
 
 void replica_voters_read(const struct replica *self, struct replica_voters *ret_voters);

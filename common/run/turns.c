@@ -1,10 +1,11 @@
-/* turns: see the header. Owns one meter for each thread. Must never make a system call for each
- * small turn. The jobs are sampled: whichever runs when the coarse clock moves gets that time. */
+/* turns: see turns.h and stint.h. Owns one meter for each thread. Must never make a system call for
+ * each small turn. Jobs are sampled: whichever runs when the coarse clock moves gets that time. */
 #include "common/run/turns.h"
 
 #include <stdbool.h>
 
 #include "common/base/minmax.h"
+#include "common/run/stint.h"
 
 enum { READ_EVERY_US = 1000, SHARES_MAX = 32 };
 
@@ -24,6 +25,7 @@ static _Thread_local struct meter {
     uint64_t read_at_us; /* when `processor_us` was read */
     uint64_t processor_us;
     uint64_t charged_us; /* by the coarse clock: the time before is in `shares` */
+    uint64_t seen_us;    /* the newest reading of the processor time */
     struct turn_job job;
     size_t share_count;
     struct share shares[SHARES_MAX];
@@ -68,6 +70,7 @@ static void charge_job(void)
         return;
     }
     struct share *share = share_of(meter.job);
+    meter.seen_us = meter.options.processor_us();
     meter.charged_us += us;
     share->us += us;
     if (share->job.stream == meter.job.stream) {
@@ -99,6 +102,18 @@ void turn_job_set_stream(uint64_t log_group)
     meter.job.stream = log_group;
 }
 
+struct stint stint_begin(void)
+{
+    charge_job();
+    return (struct stint){meter.seen_us};
+}
+
+bool stint_is_over(struct stint self)
+{
+    charge_job();
+    return meter.seen_us - self.began_us >= STINT_US;
+}
+
 static struct turn_job longest_job(void)
 {
     struct share longest = {0};
@@ -116,6 +131,7 @@ static uint64_t read_processor(uint64_t now_us)
 {
     uint64_t used_us = meter.options.processor_us() - meter.processor_us;
     meter.processor_us += used_us;
+    meter.seen_us = meter.processor_us;
     meter.read_at_us = now_us;
     return used_us;
 }

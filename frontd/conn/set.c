@@ -20,6 +20,7 @@ static void set_turn_end(void *ud)
 
 void conn_set_bury(void *ud)
 {
+    TURN_JOB("closing connections");
     struct conn_set *self = ud;
     LIST_POP_EACH (struct conn, conn, &self->dead, of_dead) {
         list_remove(&conn->of_all);
@@ -34,6 +35,7 @@ void conn_set_bury(void *ud)
 
 static void set_resume_fire(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("serving clients");
     struct conn_set *self = ud;
     struct list due;
     (void) timer;

@@ -1,5 +1,6 @@
 /* client: see gateway.h. Owns the frames, and the start of an incomplete request. Must never pass a
  * frame from inside the outlet, nor allocate memory for a length that a peer only announced. */
+#include "common/run/stint.h"
 #include "frontd/gateway/gateway.h"
 
 #include "common/base/err.h"
@@ -46,11 +47,13 @@ void gateway_wake(struct gateway_client *self)
 
 bool gateway_work(struct gateway_client *self, struct span *input)
 {
+    enum { STEPS_PER_LOOK = 16 }; /* at the stint: a step may take less than 100 ns */
+    struct stint stint = stint_begin();
     unsigned left = self->protocol->steps_max;
     self->is_working = true;
     while (left != 0 && conn_state(self->conn) < CONN_CLOSING &&
            self->protocol->step(self, input)) {
-        left--;
+        left = left % STEPS_PER_LOOK == 1 && stint_is_over(stint) ? 0 : left - 1;
     }
     self->is_working = false;
     if (left == 0) {

@@ -1,6 +1,7 @@
 /* subscribe: SUB and UNSUB, and the way from EsDeliver to MSG and HMSG. Each SUB is a channel with
  * the policy WAIT. Owns the subscriptions. Frees them only in nats_subscriptions_sweep, because
  * they may end while messages are being written. */
+#include "common/base/chore.h"
 #include "frontd/nats/private.h"
 
 #include "common/access/overlap.h"
@@ -116,14 +117,37 @@ void nats_subscriptions_sweep(struct nats_client *self)
     }
 }
 
-void nats_subscriptions_free(struct nats_client *self)
+/* The subscriptions of a client that has left. */
+struct remains {
+    struct hash64 *by_channel;
+    size_t cursor;
+};
+
+static bool remains_free_some(void *ud)
 {
-    HASH64_EACH (struct nats_subscription, one, self->by_channel) {
+    struct remains *self = ud;
+    for (unsigned i = 0; i < CHORE_ITEMS; i++) {
+        struct nats_subscription *one = hash64_next(self->by_channel, &self->cursor);
+        if (one == NULL) {
+            hash64_destroy(&self->by_channel);
+            mem_free(self);
+            return false;
+        }
         subscription_free(one);
     }
-    hash64_destroy(&self->by_channel);
+    return true;
+}
+
+void nats_subscriptions_free(struct nats_client *self)
+{
     hash_destroy(&self->by_sid);
     hash_destroy(&self->by_subject);
+    if (self->by_channel != NULL) {
+        struct remains *remains = MEM_NEW(struct remains);
+        remains->by_channel = self->by_channel;
+        self->by_channel = NULL;
+        chore_discard(remains_free_some, remains);
+    }
 }
 
 /* --- commands --- */

@@ -121,6 +121,8 @@ void subscription_grant(struct subscription *self, uint64_t messages, uint64_t b
 void subscription_cancel(struct subscription *self);
 /* The connection is closed: remove its subscriptions. */
 void subscriptions_session_closed(struct session *session);
+/* If a closed session had very many, a chore unregisters them. Finish it before the routers end. */
+void subscriptions_free_orphans(struct subscriptions *self);
 /* The session has other rights: end the subscriptions that they do not allow, and give the others
  * new sieves. Messages that are queued for these stay. */
 void subscriptions_check_rights(struct session *session);

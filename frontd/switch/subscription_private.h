@@ -3,6 +3,7 @@
 #ifndef FRONTD_SWITCH_SUBSCRIPTION_PRIVATE_H
 #define FRONTD_SWITCH_SUBSCRIPTION_PRIVATE_H
 
+#include "common/base/chore.h"
 #include "common/base/hash.h"
 #include "common/base/wheel.h"
 
@@ -103,6 +104,8 @@ struct subscriptions {
     struct tombstone *tombstones; /* ring; NULL until needed */
     uint32_t next_tombstone;
     uint32_t sieve_count;
+    struct list orphans; /* detached, but still registered; by `of_session` */
+    struct chore orphans_chore;
     struct subscriptions_counts counts;
 };
 

@@ -9,6 +9,7 @@
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/bus/presence.h"
+#include "common/run/loop_chores.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/router.view.h"
@@ -34,6 +35,7 @@ enum {
 };
 
 static void pending_fire(struct wheel_timer *timer, void *ud);
+static bool orphans_free_some(void *ud);
 
 static void request_dropped(void *ud, unsigned origin, uint64_t request)
 {
@@ -45,6 +47,7 @@ static void subscriptions_end(void *ud)
 {
     struct subscriptions *self = ud;
     INVARIANT(self->counts.count == 0); /* all subscriptions were removed with their sessions */
+    INVARIANT(list_is_empty(&self->orphans));
     subscription_queue_pool_destroy(&self->pool);
     mem_free(self->tombstones);
     mem_free(self->slots);
@@ -62,6 +65,8 @@ struct subscriptions *subscriptions_new(struct owner *owner, struct frontd *fron
     self->id_base = ((uint64_t) instance << RANDOM_BITS | part) << 48 & ~WAIT_ID_BIT;
     self->generation_base = (uint32_t) (chance >> 32);
     list_init(&self->pendings);
+    list_init(&self->orphans);
+    chore_init(&self->orphans_chore, orphans_free_some, self);
     owner_timer(owner, &self->pending_timer, pending_fire, self);
     self->groups = owner_hash(owner, NULL);
     owner_on_end(owner, subscriptions_end, self);
@@ -397,15 +402,14 @@ void subscription_open(struct session *session, struct exchange *exchange,
     routers_add(session->frontd->routers, &self->registration);
 }
 
-void subscription_remove(struct subscription *self)
+/* Afterwards no message finds the subscription, and it counts for no limit of this frontd. */
+static void subscription_detach(struct subscription *self)
 {
-    struct frontd *frontd = self->session->frontd;
-    struct subscriptions *table = frontd->subscriptions;
+    struct subscriptions *table = self->session->frontd->subscriptions;
     self->state = SUBSCRIPTION_GONE;
     if (self->pending != NULL) {
         (void) pending_end(self); /* the caller has answered EsSubscribe */
     }
-    routers_remove(frontd->routers, &self->registration);
     subscription_allow_reroute(self);
     subscription_pass_on_queue(self);
     subscription_drop_queue(self);
@@ -414,10 +418,23 @@ void subscription_remove(struct subscription *self)
     slot_give(table, (uint32_t) self->registration.id & SLOT_MASK);
     table->counts.count--;
     self->registration.exchange->subscriptions--;
-    exchanges_unref(frontd->exchanges, &self->registration.exchange);
     subscription_use_sieve(self, NULL);
+    self->session = NULL;
+}
+
+static void subscription_free(struct frontd *frontd, struct subscription *self)
+{
+    exchanges_unref(frontd->exchanges, &self->registration.exchange);
     mem_free(self->credit);
     mem_free(self);
+}
+
+void subscription_remove(struct subscription *self)
+{
+    struct frontd *frontd = self->session->frontd;
+    routers_remove(frontd->routers, &self->registration);
+    subscription_detach(self);
+    subscription_free(frontd, self);
 }
 
 /* Answer EsSubscribe with an error and remove the subscription. */
@@ -455,11 +472,47 @@ void subscription_cancel(struct subscription *self)
     }
 }
 
+static bool orphans_free_some(void *ud)
+{
+    struct subscriptions *self = ud;
+    for (unsigned i = 0; i < CHORE_ITEMS && !list_is_empty(&self->orphans); i++) {
+        struct subscription *orphan =
+            LIST_ENTRY(list_pop_front(&self->orphans), struct subscription, of_session);
+        routers_remove(self->frontd->routers, &orphan->registration);
+        subscription_free(self->frontd, orphan);
+    }
+    return !list_is_empty(&self->orphans);
+}
+
+void subscriptions_free_orphans(struct subscriptions *self)
+{
+    chore_stop(&self->orphans_chore);
+    while (orphans_free_some(self)) {
+    }
+}
+
+/* May the routerds learn later that it has ended? Not if it would take messages or a place from
+ * others, or make their publishers wait. */
+static bool may_be_orphan(const struct subscription *self)
+{
+    return self->member == NULL && self->policy != SUBSCRIPTION_WAIT &&
+           self->registration.exchange->subscriptions_max == 0;
+}
+
 void subscriptions_session_closed(struct session *session)
 {
+    struct subscriptions *table = session->frontd->subscriptions;
+    hash64_destroy(&session->subscription_by_number); /* quicker than one by one */
     while (session->subscription_count != 0) {
-        subscription_remove(
-            LIST_ENTRY(session->subscriptions.next, struct subscription, of_session));
+        struct subscription *self =
+            LIST_ENTRY(session->subscriptions.next, struct subscription, of_session);
+        if (session->subscription_count > CHORE_ITEMS && may_be_orphan(self)) {
+            subscription_detach(self);
+            list_push_back(&table->orphans, &self->of_session);
+            chore_start(loop_chores(session->frontd->loop), &table->orphans_chore);
+        } else {
+            subscription_remove(self);
+        }
     }
 }
 
@@ -585,7 +638,9 @@ void subscriptions_on_rejected(void *subscriptions, struct registration *registr
     LOCAL_BUF(text);
     (void) subscriptions;
     buf_append(&text, detail);
-    subscription_end(self, error, buf_text(&text));
+    if (self->session != NULL) { /* not an orphan */
+        subscription_end(self, error, buf_text(&text));
+    }
 }
 
 void subscriptions_on_cut(void *subscriptions, uint32_t node, bool is_cut)

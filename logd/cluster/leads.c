@@ -3,9 +3,10 @@
 #include "logd/cluster/leads.h"
 
 #include "common/replica/voters.h"
+#include "common/run/loop_chores.h"
 #include "logd/stream/body.h"
 
-enum { LOOK_MS = 1000 };
+enum { LOOK_MS = 1000, LOOK_STEP_STREAMS = 256 };
 
 struct leads {
     struct logd *logd;
@@ -13,7 +14,17 @@ struct leads {
     struct hash64 *owed; /* a set of link ids: these links must get the whole list */
     struct hash64 *told; /* by log group: a hash of the last LogLead that had `in_sync` */
     uint64_t look_ms;    /* when to look at the replicas again */
+    struct chore look;
+    size_t look_cursor; /* 0: between looks */
 };
+
+static bool leads_look(void *ud);
+
+static void leads_on_end(void *ud)
+{
+    struct leads *self = ud;
+    chore_stop(&self->look);
+}
 
 struct leads *leads_new(struct logd *logd)
 {
@@ -22,6 +33,8 @@ struct leads *leads_new(struct logd *logd)
     self->owed = owner_hash64(logd->owner, NULL);
     self->told = owner_hash64(logd->owner, NULL);
     owner_buf(logd->owner, &self->changes);
+    chore_init(&self->look, leads_look, self);
+    owner_on_end(logd->owner, leads_on_end, self);
     return self;
 }
 
@@ -58,16 +71,23 @@ static void note_in_sync(struct leads *self, const struct stream *stream, struct
 }
 
 /* This needs no timer: the heartbeats of a cluster cause turns. */
-static void leads_look(struct leads *self)
+static bool leads_look(void *ud)
 {
+    struct leads *self = ud;
     LOCAL_BUF(item);
-    STREAM_EACH (self->logd, stream) {
+    for (unsigned i = 0; i < LOOK_STEP_STREAMS; i++) {
+        const struct stream *stream = hash64_resume(self->logd->streams, &self->look_cursor);
+        if (stream == NULL) {
+            self->look_cursor = 0;
+            return false;
+        }
         if (stream->term != 0 && stream_leads(stream)) {
             buf_reset(&item);
             put_stream(&item, stream, true, true);
             note_in_sync(self, stream, buf_span(&item));
         }
     }
+    return true;
 }
 
 static bool is_frontd(const struct bus_link *link)
@@ -102,9 +122,11 @@ static void leads_send_all(struct leads *self, struct bus_link *link)
 
 void leads_turn(struct leads *self)
 {
-    if (loop_now_ms(self->logd->loop) >= self->look_ms) {
+    if (loop_now_ms(self->logd->loop) >= self->look_ms && self->look_cursor == 0) {
         self->look_ms = loop_now_ms(self->logd->loop) + LOOK_MS;
-        leads_look(self);
+        if (leads_look(self)) {
+            chore_start(loop_chores(self->logd->loop), &self->look);
+        }
     }
     if (self->changes.size == 0) {
         return;

@@ -7,6 +7,7 @@
 #include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
+#include "common/run/turns.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -333,6 +334,7 @@ static void waiters_call(struct survey *self, uint64_t round, const struct repor
 
 static void on_settle(struct wheel_timer *timer, void *ud)
 {
+    TURN_JOB("judging the cluster's health");
     struct survey *self = ud;
     (void) timer;
     LIST_EACH (struct round, round, &self->rounds, link) {

@@ -1,4 +1,5 @@
 /* turns: the times of a turn, and its longest job. The tests move the clocks themselves. */
+#include "common/run/stint.h"
 #include "common/run/turns.h"
 
 #include "tests/lib/test.h"
@@ -73,7 +74,7 @@ TEST(small_turns_seldom_read_the_processor_time_and_do_not_add_up)
         turns_end();
         turns_begin(wall_us);
     }
-    ck_assert_uint_eq(reads, 10);
+    ck_assert_uint_le(reads, 13); /* for 10 ms, and the ticks of the coarse clock */
     ck_assert_uint_eq(last.processor_us, 10);
     turns_stop();
 }
@@ -117,4 +118,19 @@ TEST(the_longest_job_is_found_among_any_number_of_kinds)
     turns_end();
     ck_assert_uint_eq(last.job.bus_type, 100);
     turns_stop();
+}
+
+TEST(a_stint_ends_by_its_own_work_and_not_by_a_stall)
+{
+    begin_first_turn();
+    compute(100000);
+    struct stint stint = stint_begin();
+    wall_us += 8000000;
+    ck_assert(!stint_is_over(stint));
+    compute(STINT_US);
+    ck_assert(stint_is_over(stint));
+    turns_stop();
+    stint = stint_begin();
+    compute(100000);
+    ck_assert(!stint_is_over(stint));
 }

@@ -39,6 +39,11 @@ struct wheel *loop_wheel(struct loop *self)
     return self->wheel;
 }
 
+struct chores *loop_chores(struct loop *self)
+{
+    return &self->chores;
+}
+
 void loop_timer_start(struct loop *self, struct wheel_timer *timer, uint64_t in_ms)
 {
     wheel_add(self->wheel, timer, self->now_ms + in_ms);
@@ -66,6 +71,7 @@ void loop_defer_cancel(struct loop *self, loop_call_fn *call, const void *ud)
 void fake_loop_begin(struct loop *self, uint64_t now_ms)
 {
     *self = (struct loop){.now_ms = now_ms, .wheel = wheel_new(now_ms)};
+    chores_init(&self->chores);
 }
 
 void fake_loop_pass(struct loop *self, uint64_t ms)

@@ -4,6 +4,7 @@
 #define TESTS_UNIT_FRONTD_FAKES_LOOP_H
 
 #include "common/run/loop.h"
+#include "common/run/loop_chores.h"
 
 enum { FAKE_LOOP_CALLS_MAX = 256 };
 
@@ -20,6 +21,7 @@ struct loop {
     struct wheel *wheel;
     struct fake_calls deferred;
     struct fake_calls at_turn_end;
+    struct chores chores; /* the test takes their steps */
 };
 
 void fake_loop_begin(struct loop *self, uint64_t now_ms);

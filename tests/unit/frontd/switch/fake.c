@@ -605,6 +605,7 @@ void fake_stop(void)
     ck_assert_uint_eq(fake.exchange.queued, 0);
     ck_assert_uint_eq(fake.exchange.counts.matched,
                       fake.exchange.counts.delivered + fake.exchange.counts.dropped);
+    subscriptions_free_orphans(fake.frontd.subscriptions);
     owner_destroy(&fake.frontd.topics_owner);
     ck_assert_uint_eq(fake.exchange.references, 0);
     buf_release(&fake.frontd.scratch);

@@ -238,6 +238,29 @@ TEST(messages_queued_when_a_subscription_ends_count_as_dropped)
     ck_assert_uint_eq(fake.exchange.subscriptions, 0);
 }
 
+TEST(very_many_subscriptions_of_a_closed_session_are_unregistered_in_steps)
+{
+    struct subscriptions *table = fake.frontd.subscriptions;
+    struct conn *conn = fake_conn();
+    (void) fake_subscribe(conn, (struct fake_options){.number = 1, .group = "workers"});
+    uint64_t id = subscription_id(
+        fake_subscribe(conn, (struct fake_options){.number = 2, .is_unconfirmed = true}));
+    struct registration *unconfirmed = fake.last_added;
+    for (uint32_t number = 3; number < 4 * CHORE_ITEMS; number++) {
+        (void) fake_subscribe(conn, (struct fake_options){.number = number});
+    }
+    fake_close(&conn);
+    ck_assert_uint_eq(subscriptions_count(table).count, 0);
+    ck_assert_ptr_null(subscriptions_find(table, id));
+    ck_assert_uint_eq(fake.removed, CHORE_ITEMS + 1); /* a member of a group does not wait */
+    subscriptions_on_confirmed(table, unconfirmed);
+    subscriptions_on_rejected(table, unconfirmed, ERR_QUOTA, span_of("late"));
+    chores_step(&fake.loop.chores);
+    ck_assert_uint_eq(fake.removed, 2 * CHORE_ITEMS + 1);
+    subscriptions_free_orphans(table);
+    ck_assert_uint_eq(fake.removed, fake.added);
+}
+
 TEST(an_id_is_never_used_again)
 {
     uint64_t ids[100];
