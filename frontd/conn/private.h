@@ -25,7 +25,8 @@ struct conn_set {
     struct list parked; /* blocked, too: see conn_park */
     struct list resume; /* connections whose waiting frames go to the session in the next turn */
     struct wheel_timer resume_timer;
-    struct wheel_timer write_timer; /* runs while `dirty` is not empty */
+    struct list late;               /* dirty ones for which an earlier turn had no time */
+    struct wheel_timer write_timer; /* runs while `dirty` or `late` is not empty */
     struct list dead;               /* CLOSED connections, freed at the end of the turn */
 
     struct tls_context *tls; /* borrowed; NULL: there is no TLS */

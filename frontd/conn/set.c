@@ -1,20 +1,40 @@
 /* set: all connections of a frontd, and which of them write, go on or are freed in a turn. Must
  * never free a connection before the end of the turn in which it was closed. */
+#include "common/run/stint.h"
 #include "common/run/turns.h"
 #include "frontd/base/frontd.h"
 #include "frontd/conn/private.h"
 
 #include "common/base/mem.h"
 
+/* One message may go to thousands of clients. Only little output may wait for the next turn, or
+ * publishers would outrun their subscribers. */
+static void set_write(struct conn_set *self, struct list *conns)
+{
+    enum { LATE_BYTES_MAX = 4096 };
+    struct list due;
+    struct stint stint = stint_begin();
+    bool is_over = false;
+    list_take_all(&due, conns);
+    LIST_POP_EACH (struct conn, conn, &due, of_dirty) {
+        if (is_over && conn_takes_frames(conn) && conn_outbound_bytes(conn) < LATE_BYTES_MAX) {
+            list_push_back(&self->late, &conn->of_dirty);
+        } else {
+            conn_write(conn);
+            is_over = stint_is_over(stint);
+        }
+    }
+}
+
 static void set_turn_end(void *ud)
 {
     TURN_JOB("writing to clients");
     struct conn_set *self = ud;
-    struct list due;
     wheel_cancel(loop_wheel(self->loop), &self->write_timer);
-    list_take_all(&due, &self->dirty);
-    LIST_POP_EACH (struct conn, conn, &due, of_dirty) {
-        conn_write(conn);
+    set_write(self, &self->dirty);
+    if (!list_is_empty(&self->late)) {
+        loop_timer_start(self->loop, &self->write_timer, 0);
+        set_write(self, &self->late);
     }
 }
 
@@ -62,6 +82,7 @@ struct conn_set *conn_set_new(struct loop *loop, const struct conn_options *opti
     self->pool = outq_pool_new();
     list_init(&self->all);
     list_init(&self->dirty);
+    list_init(&self->late);
     list_init(&self->blocked);
     list_init(&self->parked);
     list_init(&self->resume);

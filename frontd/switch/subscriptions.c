@@ -492,11 +492,10 @@ void subscriptions_free_orphans(struct subscriptions *self)
 }
 
 /* May the routerds learn later that it has ended? Not if it would take messages or a place from
- * others, or make their publishers wait. */
+ * others, or if other frontds follow its load. */
 static bool may_be_orphan(const struct subscription *self)
 {
-    return self->member == NULL && self->policy != SUBSCRIPTION_WAIT &&
-           self->registration.exchange->subscriptions_max == 0;
+    return self->member == NULL && self->registration.exchange->subscriptions_max == 0;
 }
 
 void subscriptions_session_closed(struct session *session)

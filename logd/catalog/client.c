@@ -12,6 +12,7 @@
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/base/clocks.h"
+#include "logd/catalog/intake.h"
 #include "logd/consumers/remote.h"
 #include "logd/consumers/groups.h"
 #include "logd/txn/outputs.h"
@@ -38,6 +39,7 @@ struct catalog_client {
     struct catalog_progress *progress; /* in struct logd */
     struct deleted *deleted;
     struct grace *grace;
+    struct intake *intake;
     struct bus_peer *peer;
     struct bus_link *link; /* NULL: no session */
     uint64_t request;      /* the watch request in flight */
@@ -69,6 +71,8 @@ struct catalog_client {
 
 static void catalog_watch(struct catalog_client *self);
 static void catalog_on_later(struct wheel_timer *timer, void *ud);
+static void catalog_make_stream(void *ud, struct span bytes);
+static void catalog_apply(void *ud, struct span changes, size_t made);
 
 static void later_free(struct buf *told)
 {
@@ -135,6 +139,8 @@ struct catalog_client *catalog_client_new(struct logd *logd, const char *peer)
         .ud = logd,
     });
     self->deleted = deleted_new(logd);
+    self->intake =
+        intake_new(logd, (struct intake_events){catalog_make_stream, catalog_apply, self});
     self->peer = bus_connect(logd->bus, peer);
     self->grace = grace_new(logd, self->peer);
     owner_on_end(logd->workers, catalog_client_on_end, self);
@@ -155,7 +161,13 @@ void catalog_client_note_revision(struct catalog_client *self, uint64_t revision
 
 bool logd_catalog_is_stuck(const struct logd *self)
 {
-    return self->catalog != NULL && freshness_is_stuck(self->freshness);
+    return self->catalog != NULL && freshness_is_stuck(self->freshness) &&
+           !intake_is_busy(self->catalog->intake);
+}
+
+bool catalog_client_is_creating(const struct catalog_client *self, uint64_t log_group)
+{
+    return self != NULL && intake_holds(self->intake, log_group);
 }
 
 /* --- the watch --- */
@@ -243,6 +255,7 @@ static void catalog_watch(struct catalog_client *self)
     if (self->link == NULL || self->request != 0) {
         return;
     }
+    intake_finish(self->intake);
     self->progress->is_watching = false;
     self->progress->in_snapshot = false;
     struct buf *meta = &logd->scratch;
@@ -417,6 +430,11 @@ static void catalog_take_stream(struct catalog_client *self, struct span bytes)
         grace_look(self->grace);
     }
     INVARIANT_SLOW(stream_invariant(stream));
+}
+
+static void catalog_make_stream(void *ud, struct span bytes)
+{
+    catalog_take_stream(ud, bytes);
 }
 
 static void catalog_on_later(struct wheel_timer *timer, void *ud)
@@ -702,12 +720,25 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     if (self == NULL || link != self->link || !self->progress->is_watching) {
         return;
     }
-    struct logd *logd = self->logd;
     struct catalog_changes_view head;
     if (catalog_changes_view_read(changes, &head) != 0) {
         log_error("the catalogue's changes cannot be read", "action=\"ignored\"");
         return;
     }
+    if (!head.reset && !head.more && !self->progress->in_snapshot &&
+        intake_take(self->intake, changes)) {
+        catalog_client_note_revision(self, head.revision); /* so the catalogue is not complete */
+    } else {
+        intake_finish(self->intake);
+        catalog_apply(self, changes, 0);
+    }
+}
+
+static void catalog_apply(void *ud, struct span changes, size_t made)
+{
+    struct catalog_client *self = ud;
+    struct logd *logd = self->logd;
+    struct catalog_changes_view head = catalog_changes_view(changes);
     trim_before_deleting(logd, changes);
     if (head.reset) {
         catalog_begin_snapshot(self);
@@ -723,7 +754,9 @@ void catalog_client_on_changes(struct catalog_client *self, struct bus_link *lin
     nodes_learn(logd->bus, changes);
     neighbours_learn(logd->neighbours, changes);
     VIEW_EACH_ITEM (catalog_changes, item, &head) {
-        if (item.list == &head.streams) {
+        if (item.list == &head.streams && made != 0) {
+            made--;
+        } else if (item.list == &head.streams) {
             catalog_take_stream(self, item.bytes);
         } else if (item.list == &head.streams_deleted) {
             catalog_delete_stream(self, item.number);

@@ -26,6 +26,9 @@ uint64_t catalog_client_revision(const struct catalog_client *self);
  * the snapshot: such a snapshot must not delete streams. */
 void catalog_client_note_revision(struct catalog_client *self, uint64_t revision);
 
+/* Does the stream wait for the rest of the change that creates it? Accepts NULL. */
+bool catalog_client_is_creating(const struct catalog_client *self, uint64_t log_group);
+
 /* See logd_expire_group. */
 bool catalog_client_expire_group(struct logd *logd, struct stream *stream, uint64_t group_id,
                                  const char *name);

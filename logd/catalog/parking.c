@@ -99,6 +99,9 @@ static bool is_behind_after_stall(const struct parking *self)
 /* Must the request wait, although its stream is known? Those that only ask for numbers need not. */
 static bool must_hold(const struct stream *stream, const struct bus_message *message)
 {
+    if (catalog_client_is_creating(stream->logd->catalog, stream->log_group)) {
+        return !stream->logd->draining;
+    }
     return (logd_lacks_change(stream) || is_behind_after_stall(stream->logd->parking)) &&
            stream_leads(stream) && !stream->logd->draining &&
            message->type != RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO &&

@@ -52,6 +52,7 @@ struct neighbours {
     /* Messages for streams that the catalogue has not named here yet. They are kept, because a new
      * stream would have to wait for an election timeout without them. */
     struct buf early;
+    bool has_opened; /* a replica, since they were last tried */
     struct buf meta; /* scratch */
     bool has_warned_of_size;
 };
@@ -256,6 +257,19 @@ static bool receive(struct neighbours *self, struct span rest)
     return rest.size == 0;
 }
 
+/* Not for each replica that opens: thousands may do so in a row. */
+static void receive_early(struct neighbours *self)
+{
+    if (!self->has_opened) {
+        return;
+    }
+    self->has_opened = false;
+    struct buf early = self->early;
+    self->early = (struct buf){0};
+    (void) receive(self, buf_span(&early)); /* cannot fail: put_message wrote them */
+    buf_release(&early);
+}
+
 /* A peer may know the new level before this node's raftd does. Its entries must not get into a
  * journal that an older release would open. Returns false if logd ends. */
 static bool follow_level(struct logd *logd, struct span meta)
@@ -283,6 +297,7 @@ bool neighbours_receive(struct neighbours *self, struct bus_link *link,
         if (witness_admits(witness, link, message->subject) &&
             follow_level(self->logd, message->meta)) {
             times_receive(self->logd, bus_link_node(link), message->meta);
+            receive_early(self);
             *self->logd->count.unknown_events += !receive(self, message->body.bytes);
         }
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_STARTS && !message->is_request) {
@@ -319,15 +334,13 @@ void neighbours_on_down(struct neighbours *self, const struct bus_link *link)
 
 void neighbours_opened(struct neighbours *self)
 {
-    struct buf early = self->early;
-    self->early = (struct buf){0};
-    (void) receive(self, buf_span(&early)); /* cannot fail: put_message wrote them */
-    buf_release(&early);
+    self->has_opened = true;
 }
 
 bool neighbours_turn(struct neighbours *self)
 {
     struct logd *logd = self->logd;
+    receive_early(self);
     replica_set_turn(logd->replicas);
     HASH64_EACH (struct neighbour, neighbour, self->nodes) {
         neighbour_flush(neighbour, logd);

@@ -155,7 +155,7 @@ static uint64_t due_position(const struct logd *logd)
     }
     uint64_t seq = stats.first_seq;
     uint64_t bytes = journal_file_bytes(logd->journal, seq, last);
-    most = min_u64(most, most_for_extents(logd, bytes));
+    most = seq + 1 < last ? min_u64(most, most_for_extents(logd, bytes)) : most;
     while (bytes > most && seq + 1 < last) {
         bytes -= journal_file_bytes(logd->journal, seq, seq);
         seq++;

@@ -15,6 +15,7 @@
 #include "common/wire/frame.h"
 #include "common/wire/scan.h"
 
+#include "tests/lib/short_stints.h"
 #include "tests/lib/test.h"
 #include "tests/unit/frontd/clock_skip.h"
 
@@ -560,4 +561,46 @@ TEST(conn_keeps_a_peer_that_shows_signs_of_life)
     }
     ck_assert_ptr_nonnull(f.conn);
     ck_assert_int_eq(conn_state(f.conn), CONN_READY);
+}
+
+static void ignore_closed(void *ud)
+{
+    (void) ud;
+}
+
+static void send_zeros(struct conn *conn, size_t size)
+{
+    static const uint8_t zeros[8 * KIB];
+    conn_send(conn, &(struct span){zeros, size}, 1, NULL);
+}
+
+TEST(small_output_for_many_connections_takes_turns_and_holds_up_no_other)
+{
+    enum { MANY = 6 * SHORT_STINT_LOOKS };
+    static const struct conn_events ignored = {.on_closed = ignore_closed};
+    struct fixture f;
+    struct conn *conns[MANY];
+    int fds[MANY][2];
+    fixture_open(&f, NULL);
+    for (unsigned i = 0; i < MANY; i++) {
+        ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds[i]), 0);
+        conns[i] = conn_new(f.set, fds[i][0], &ignored, NULL);
+        send_zeros(conns[i], 10);
+    }
+    short_stints_start();
+    fixture_turn(&f);
+    send_zeros(f.conn, 10);
+    send_zeros(conns[MANY - 2], (size_t) 8 * KIB);
+    fixture_turn(&f);
+    ck_assert_uint_eq(conn_outbound_bytes(f.conn), 0);
+    ck_assert_uint_eq(conn_outbound_bytes(conns[MANY - 2]), 0);
+    ck_assert_uint_ne(conn_outbound_bytes(conns[MANY - 1]), 0);
+    while (conn_outbound_bytes(conns[MANY - 1]) != 0) {
+        loop_turn(f.loop); /* nothing else wakes it */
+    }
+    turns_stop();
+    fixture_close(&f);
+    for (unsigned i = 0; i < MANY; i++) {
+        (void) close(fds[i][1]);
+    }
 }

@@ -1,9 +1,11 @@
 /* Work for many streams is spread over turns, and misses none of them. */
 #include "common/run/loop_chores.h"
-#include "common/run/stint.h"
-#include "common/run/turns.h"
+#include "common/wire/fields.h"
 #include "common/wire/report.view.h"
+#include "logd/catalog/client.h"
+#include "logd/catalog/intake.h"
 #include "logd/report.h"
+#include "tests/lib/short_stints.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/node_lib.h"
 
@@ -56,25 +58,11 @@ TEST(a_report_of_many_streams_takes_steps_and_names_each_once)
     node_release(&node);
 }
 
-/* Time passes only when it is read. */
-static uint64_t read_clock(void)
-{
-    static uint64_t now_us;
-    now_us += STINT_US / 64;
-    return now_us;
-}
-
-static void ignore_turn(void *ud, const struct turn *turn)
-{
-    (void) ud;
-    (void) turn;
-}
-
 TEST(streams_that_a_turn_has_no_time_for_come_first_in_the_next)
 {
     struct node node;
     begin(&node);
-    turns_start(&(struct turns_options){read_clock, read_clock, read_clock, ignore_turn, NULL});
+    short_stints_start();
     const struct stream *last = node_stream(&node, NODE_STREAM + STREAMS - 1);
     unsigned turns = 0;
     do {
@@ -90,5 +78,87 @@ TEST(streams_that_a_turn_has_no_time_for_come_first_in_the_next)
     (void) node_publish(&node, NODE_STREAM, 1, 1, 10);
     node_run_until(&node, is_idle, &node);
     turns_stop();
+    node_end(&node);
+}
+
+/* --- a change that creates many --- */
+
+enum { FIRST_NEW = NODE_STREAM + 1, LAST_NEW = NODE_STREAM + INTAKE_STREAMS_MIN };
+
+/* Without a turn, so that the test takes the steps. */
+static void create(struct node *node, uint64_t first, uint64_t last)
+{
+    LOCAL_BUF(changes);
+    pb_append_varint(&changes, CATALOG_CHANGES__REVISION, ++node->revision);
+    for (uint64_t log_group = first; log_group <= last; log_group++) {
+        catalog_stream_append(&changes, log_group, 1, span_of(""));
+    }
+    WALK_EACH (struct bus_link, link, bus_link_next, node->bus) { /* only raftd's counts */
+        catalog_client_on_changes(node->logd->catalog, link, buf_span(&changes));
+    }
+}
+
+static void begin_creating(struct node *node)
+{
+    node_begin(node);
+    create(node, FIRST_NEW, LAST_NEW);
+    while (streams_find(node->logd, FIRST_NEW) == NULL) {
+        chores_step(loop_chores(node->loop));
+    }
+    ck_assert_uint_eq(hash64_count(node->logd->streams), 1 + INTAKE_STEP_STREAMS);
+    ck_assert_uint_lt(catalog_client_revision(node->logd->catalog), node->revision);
+    ck_assert(!logd_catalog_is_complete(node->logd));
+}
+
+TEST(new_streams_are_made_in_steps_and_wait_for_their_whole_change)
+{
+    struct node node;
+    struct list paused;
+    struct answer answer = {0};
+    struct slice batch = batch_make("r", 1, 1, 10);
+    begin_creating(&node);
+    list_take_all(&paused, &loop_chores(node.loop)->queue);
+    node_send(&node, RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH, FIRST_NEW, span_of(""), &batch, &answer);
+    (void) node_publish(&node, NODE_STREAM, 1, 1, 10);
+    ck_assert_uint_eq(*node.logd->count.parked, 1);
+    list_move_all(&loop_chores(node.loop)->queue, &paused);
+    node_wait(&node, &answer);
+    ck_assert_int_eq(answer.status, 0);
+    ck_assert(logd_catalog_is_complete(node.logd));
+    ck_assert_uint_eq(node_publish(&node, LAST_NEW, 1, 1, 10), 1);
+    answer_clear(&answer);
+    slice_release(&batch);
+    node_end(&node);
+}
+
+TEST(a_later_change_does_not_overtake_one_that_creates_many_streams)
+{
+    struct node node;
+    begin_creating(&node);
+    create(&node, LAST_NEW + 1, LAST_NEW + 1);
+    ck_assert_ptr_null(streams_find(node.logd, LAST_NEW + 1));
+    (void) node_publish(&node, LAST_NEW + 1, 1, 1, 10);
+    ck_assert_uint_eq(hash64_count(node.logd->streams), INTAKE_STREAMS_MIN + 2);
+    ck_assert_uint_eq(catalog_client_revision(node.logd->catalog), node.revision);
+    node_end(&node);
+}
+
+TEST(a_logd_that_ends_while_it_creates_streams_has_them_all_after_its_start)
+{
+    struct node node;
+    struct list paused;
+    begin_creating(&node);
+    list_take_all(&paused, &loop_chores(node.loop)->queue);
+    (void) node_publish(&node, NODE_STREAM, 1, 1, 10); /* the journal has the first streams */
+    list_move_all(&loop_chores(node.loop)->queue, &paused);
+    node_close(&node);
+    buf_reset(&node.changes);
+    snapshot_begin(&node.changes, node.revision, false);
+    for (uint64_t log_group = NODE_STREAM; log_group <= LAST_NEW; log_group++) {
+        catalog_stream_append(&node.changes, log_group, 1, span_of(""));
+    }
+    node_start(&node);
+    ck_assert_uint_eq(node_publish(&node, FIRST_NEW, 1, 1, 10), 1);
+    ck_assert_uint_eq(node_publish(&node, LAST_NEW, 1, 1, 10), 1);
     node_end(&node);
 }

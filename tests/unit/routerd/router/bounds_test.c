@@ -150,7 +150,9 @@ TEST(a_long_answer_comes_in_parts_and_waits_for_room)
     enum { SUBSCRIPTIONS = 5000, TOPICS = 200 };
     struct rig rig CLOSED_BY(rig_end);
     struct buf topics CLOSED_BY(buf_release) = {0};
-    open_with_one(&rig, NULL);
+    struct router_options options = rig_options();
+    options.work_max = 6 * SUBSCRIPTIONS; /* all change in one turn */
+    open_with_one(&rig, &options);
     for (uint64_t i = 0; i < SUBSCRIPTIONS; i++) {
         (void) rig_subscribe(&rig, 1, i, i, "ns", "#");
     }
