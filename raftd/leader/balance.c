@@ -13,6 +13,7 @@ enum {
     SOURCES = 8, /* for one move: so many of the heaviest nodes, and as many random ones */
     SAMPLE = 40, /* streams of each of them */
     LEADERS_MS = 30 * 1000, /* between two changes of leaders: the rates must be measured again */
+    BURST_MS = 180 * 1000,  /* see note_bursts; a rate shows a burst for up to a minute longer */
     BASE_RATE = 1024,       /* what each stream weighs on its leader beside its bytes per second */
     PAUSE_MS = 800,         /* see pause_nodes */
     PAUSES_MS_MAX = 30 * 60 * 1000, /* the sum of one pause for each replica of the mean node */
@@ -327,12 +328,29 @@ static void lead_elsewhere(struct plan *plan, struct plan_stream *stream)
     }
 }
 
+/* Publishers notice each change of a leader, and after a burst all would have to change back. So a
+ * node that leads no more streams than its share keeps them until its high rate has lasted. */
+static void note_bursts(struct plan *plan, double limit)
+{
+    double share = (double) plan->stream_count * (1 + GAP) / plan->staying + 1;
+    for (size_t i = 0; i < plan->node_count; i++) {
+        struct plan_node *node = &plan->nodes[i];
+        bool is_busy = lead_load(node) > limit && node->rate > (uint64_t) node->leads * BASE_RATE;
+        if (!is_busy || node->leads >= share) {
+            node->history->keeps_leads_until_ms = 0;
+        } else if (node->history->keeps_leads_until_ms == 0) {
+            node->history->keeps_leads_until_ms = plan->now_ms + plan_delay_ms(plan, BURST_MS);
+        }
+    }
+}
+
 static void spread_leaders(struct plan *plan)
 {
     double limit = 0;
     for (size_t i = 0; i < plan->node_count; i++) {
         limit += lead_load(&plan->nodes[i]) * (1 + GAP) / plan->staying;
     }
+    note_bursts(plan, limit);
     /* First the streams that are busy: fewer of them have to change. */
     const double least[] = {limit / 100, BASE_RATE, 0};
     size_t before = plan->change_count;
@@ -343,6 +361,7 @@ static void spread_leaders(struct plan *plan)
             if (rate >= least[round] && (round == 0 || rate < least[round - 1]) &&
                 stream->nodes[0] != PLAN_GONE &&
                 lead_load(&plan->nodes[stream->nodes[0]]) > limit &&
+                plan->now_ms >= plan->nodes[stream->nodes[0]].history->keeps_leads_until_ms &&
                 balance_may_move(plan, stream, 0)) {
                 lead_elsewhere(plan, stream);
             }

@@ -11,9 +11,10 @@
 enum { HISTORY_SLOTS = 6, HISTORY_SLOT_MS = 10 * 60 * 1000 };
 
 struct node_history {
-    uint64_t down_ms;        /* since it was last up for a while */
-    uint64_t up_ms;          /* since it was last down */
-    uint64_t rests_until_ms; /* after a move that evens out loads */
+    uint64_t down_ms;              /* since it was last up for a while */
+    uint64_t up_ms;                /* since it was last down */
+    uint64_t keeps_leads_until_ms; /* its high rate may be a burst; 0: it has none */
+    uint64_t rests_until_ms;       /* after a move that evens out loads */
     uint64_t turn; /* history.turns when it last got a new stream with one replica; 0: never */
     bool was_down;
     uint64_t freed[HISTORY_SLOTS]; /* bytes moved away, in each part of the last hour */

@@ -625,6 +625,21 @@ TEST_WITH(site, busy_streams_get_different_leaders)
     ck_assert_uint_eq(site->results[2].leads, 1);
 }
 
+TEST_WITH(site, only_a_rate_that_lasts_changes_leaders)
+{
+    add_nodes(site, 3);
+    struct plan_stream *busy = add_streams(site, 4, "012", GB);
+    add_streams(site, 4, "120", GB);
+    add_streams(site, 4, "201", GB);
+    for (int burst = 0; burst < 3; burst++) {
+        busy->rate = 0;
+        ck_assert_uint_eq(pass(site, MINUTE), 0);
+        busy->rate = 1000000;
+        ck_assert_uint_eq(pass(site, 2 * MINUTE), 0);
+    }
+    ck_assert_uint_eq(pass(site, 2 * MINUTE), 3);
+}
+
 TEST_WITH(site, with_balancing_off_neither_replicas_nor_leaders_move)
 {
     begin_quiet(site, 6);
