@@ -13,6 +13,7 @@
 #include "logd/append/private.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
+#include "logd/stream/read_rate.h"
 
 enum {
     APPEND_POOL_MAX = 1024,
@@ -675,6 +676,7 @@ bool append_applied(struct stream *stream, const struct journal_entry *entry)
     *logd->count.bytes += entry_plain_bytes(entry);
     if (publish->own == NULL) {
         histogram_add(logd->count.publish_latency, logd->durable_us - publish->arrived_us);
+        read_rate_note_publish(logd->read_rate, publish->arrived_us);
     }
     publish_answer(self, publish);
     if (list_is_empty(&stream->publishes)) {

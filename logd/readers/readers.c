@@ -381,6 +381,7 @@ void readers_wake(struct stream *stream)
             reader_keep(reader);
         }
     }
+    read_rate_end_readers(stream);
 }
 
 void readers_refuse(struct stream *stream, int error)

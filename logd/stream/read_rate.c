@@ -4,20 +4,38 @@
 
 #include "logd/records/unpacked.h"
 #include "logd/stream/body.h"
+#include "logd/stream/read_limit.h"
 #include "logd/stream/table.h"
+
+enum {
+    ACCOUNTS = 1024,             /* further streams share them */
+    EARNED_BYTES_MIN = 64 << 10, /* for a page */
+    EARNED_BYTES_MAX = 8 << 20,
+    TURN_BYTES_MAX = 4 << 20, /* with what streams have earned */
+    SAVED_MS = 20,            /* readers may make up for a pause of this length */
+};
+
+struct account {
+    uint64_t earned; /* bytes beyond the limit: see READ_RATE_TIMES */
+    uint64_t until_ms;
+};
 
 struct read_rate {
     struct logd *logd;
     struct list waiting; /* streams with readers or groups that need older records */
     struct stream *turn; /* may read although others wait; NULL: none */
+    bool is_page_owed;   /* to the groups of `turn` */
     bool is_lending;
     struct wheel_timer timer;
-    uint64_t new_ms;    /* when the last records were committed */
-    uint64_t new_bytes; /* committed since `filled_ms` */
-    uint64_t limited_until_ms;
-    uint64_t recent_bytes; /* committed in about READ_RATE_MS before `new_ms` */
+    struct read_limit limit;
+    uint64_t writers_until_ms;
     uint64_t filled_ms;
-    int64_t left; /* bytes that may be read now; a large page can make it negative */
+    int64_t left;              /* bytes that the limit allows now; a page can make it negative */
+    uint64_t turn_bytes;       /* of older records, in this turn of the loop */
+    uint64_t turn_us;          /* how long it took to read them */
+    uint64_t previous_turn_us; /* the same for the turn before */
+    uint64_t *slowed;
+    struct account accounts[ACCOUNTS]; /* by log group */
 };
 
 /* The timer only wakes the loop. */
@@ -32,85 +50,116 @@ struct read_rate *read_rate_new(struct logd *logd)
     struct read_rate *self = OWNER_NEW(logd->owner, struct read_rate);
     self->logd = logd;
     list_init(&self->waiting);
+    read_limit_init(&self->limit);
+    self->slowed = metrics_counter(logd->options.metrics, "railgun_reads_slowed_total",
+                                   "Times that reads of older records waited for publishers.");
     owner_timer(logd->owner, &self->timer, on_timer, self);
     return self;
 }
 
-void read_rate_note_new(struct read_rate *self, uint64_t bytes)
+static struct account *account_of(const struct stream *stream)
 {
-    uint64_t now_ms = loop_now_ms(self->logd->loop);
-    uint64_t passed_ms = min_u64(now_ms - self->new_ms, READ_RATE_MS);
-    self->recent_bytes = self->recent_bytes * (READ_RATE_MS - passed_ms) / READ_RATE_MS + bytes;
-    self->limited_until_ms = min_u64(max_u64(self->limited_until_ms, now_ms) + READ_RATE_BATCH_MS,
-                                     now_ms + READ_RATE_MS);
-    self->new_ms = now_ms;
-    self->new_bytes += bytes;
+    struct account *self = &stream->logd->read_rate->accounts[stream->log_group % ACCOUNTS];
+    self->earned = loop_now_ms(stream->logd->loop) < self->until_ms ? self->earned : 0;
+    return self;
 }
 
-static bool is_limited(const struct read_rate *self)
+void read_rate_note_new(const struct stream *stream, uint64_t bytes)
 {
-    return loop_now_ms(self->logd->loop) < self->limited_until_ms;
+    struct account *account = account_of(stream);
+    account->earned = min_u64(account->earned + bytes * READ_RATE_TIMES, EARNED_BYTES_MAX);
+    account->until_ms = loop_now_ms(stream->logd->loop) + READ_RATE_MS;
+    stream->logd->read_rate->writers_until_ms = account->until_ms;
+    read_limit_note_new(&stream->logd->read_rate->limit, bytes);
 }
 
-/* About what may be read in a millisecond. With smaller pages, a consumer that asks for one page at
- * a time would never catch up with a fast producer. */
-static uint64_t page_bytes(const struct read_rate *self)
+void read_rate_note_publish(struct read_rate *self, uint64_t arrived_us)
 {
-    return max_u64(READ_RATE_BYTES, self->recent_bytes * READ_RATE_TIMES / READ_RATE_MS);
+    uint64_t now_us = max_u64(self->logd->durable_us, loop_now_us(self->logd->loop));
+    read_limit_advance(&self->limit, loop_now_ms(self->logd->loop));
+    /* While the loop reads, publishes wait on the bus, where nobody measures it. */
+    read_limit_note_publish(&self->limit, now_us - arrived_us + self->previous_turn_us);
 }
 
 static bool has_writers(const struct read_rate *self)
 {
-    return self->new_ms != 0 && loop_now_ms(self->logd->loop) - self->new_ms < READ_RATE_MS;
+    return loop_now_ms(self->logd->loop) < self->writers_until_ms;
 }
 
 static bool has_left(struct read_rate *self)
 {
     uint64_t now_ms = loop_now_ms(self->logd->loop);
-    if (now_ms != self->filled_ms) {
-        int64_t most = 2 * (int64_t) page_bytes(self);
-        uint64_t passed_ms = now_ms - self->filled_ms;
-        self->left +=
-            (int64_t) (passed_ms < READ_RATE_MS ? passed_ms : READ_RATE_MS) * READ_RATE_BYTES;
-        self->left = self->left < most ? self->left : most;
-        self->left += passed_ms < READ_RATE_MS ? (int64_t) self->new_bytes * READ_RATE_TIMES : 0;
-        self->new_bytes = 0;
-        self->filled_ms = now_ms;
-    }
+    read_limit_advance(&self->limit, now_ms);
+    int64_t most = (int64_t) self->limit.bytes_per_ms * SAVED_MS;
+    uint64_t passed_ms = min_u64(now_ms - self->filled_ms, READ_RATE_MS);
+    self->left += (int64_t) (passed_ms * self->limit.bytes_per_ms);
+    self->left = self->left < most ? self->left : most;
+    self->filled_ms = now_ms;
     return self->left > 0;
+}
+
+static bool may_read(struct read_rate *self, const struct stream *stream)
+{
+    bool is_next = list_is_empty(&self->waiting) || self->turn == stream;
+    bool is_allowed =
+        has_left(self) && is_next && self->turn_bytes < read_limit_burst(&self->limit);
+    return is_allowed || self->is_lending || (self->is_page_owed && self->turn == stream) ||
+           (account_of(stream)->earned >= EARNED_BYTES_MIN && self->turn_bytes < TURN_BYTES_MAX);
+}
+
+static void count_page(struct read_rate *self, const struct stream *stream, uint64_t bytes)
+{
+    uint64_t earned = min_u64(account_of(stream)->earned, bytes);
+    account_of(stream)->earned -= earned;
+    self->is_page_owed = false;
+    self->turn_bytes += bytes;
+    self->left -= (int64_t) (bytes - earned);
+    read_limit_note_read(&self->limit, bytes - earned);
+}
+
+static int read_older(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
+                      uint64_t *ret_corrupt_last)
+{
+    struct cold *cold = stream->logd->cold;
+    struct cold_stream places = stream_places(stream);
+    ask.records_max = cold_prepare(cold, &places, ask.offset, ask.records_max, ask.bytes_max);
+    int error = stream_read_as(stream, ask, ret_page, ret_corrupt_last);
+    if (error == 0) {
+        cold_expect(cold, stream->log_group, ask.offset + ret_page->count);
+    }
+    return error;
 }
 
 int read_rate_read_as(struct stream *stream, struct stream_ask ask, struct stream_page *ret_page,
                       uint64_t *ret_corrupt_last)
 {
     struct read_rate *self = stream->logd->read_rate;
-    uint64_t offset = ask.offset;
     if (table_is_scanning(stream)) {
         return ERR_AGAIN;
     }
-    bool is_old = offset < stream->next_offset && tail_find(&stream->tail, offset) == NULL &&
-                  !offset_set_has(removal_hidden(stream), offset);
-    bool is_paced = is_old && is_limited(self);
-    if (is_paced && !self->is_lending &&
-        (!has_left(self) || (!list_is_empty(&self->waiting) && self->turn != stream))) {
+    if (ask.offset >= stream->next_offset || tail_find(&stream->tail, ask.offset) != NULL ||
+        offset_set_has(removal_hidden(stream), ask.offset)) {
+        return stream_read_as(stream, ask, ret_page, ret_corrupt_last);
+    }
+    if (!has_writers(self)) {
+        return read_older(stream, ask, ret_page, ret_corrupt_last);
+    }
+    if (!may_read(self, stream)) {
+        *self->slowed += self->left <= 0 && !list_is_linked(&stream->read_rate_link);
         list_push_once(&self->waiting, &stream->read_rate_link);
         return ERR_AGAIN;
     }
     /* Short pages delay new records less, but only if the cache can keep the rest of their
      * batch. */
-    if (is_old && has_writers(self) && !cold_is_crowded(self->logd->cold) &&
-        !unpacked_is_crowded(self->logd->unpacked)) {
-        ask.bytes_max = min_u64(ask.bytes_max, page_bytes(self));
+    if (!cold_is_crowded(self->logd->cold) && !unpacked_is_crowded(self->logd->unpacked)) {
+        uint64_t most = max_u64(read_limit_burst(&self->limit), account_of(stream)->earned);
+        ask.bytes_max = min_u64(ask.bytes_max, most);
     }
-    if (is_old) {
-        struct cold_stream places = stream_places(stream);
-        ask.records_max =
-            cold_prepare(self->logd->cold, &places, offset, ask.records_max, ask.bytes_max);
-    }
-    int error = stream_read_as(stream, ask, ret_page, ret_corrupt_last);
-    if (is_old && error == 0) {
-        cold_expect(self->logd->cold, stream->log_group, offset + ret_page->count);
-        self->left -= is_paced ? (int64_t) ret_page->batch.bytes.size : 0;
+    uint64_t began_us = timesource_monotonic_us(timesource_system());
+    int error = read_older(stream, ask, ret_page, ret_corrupt_last);
+    self->turn_us += timesource_monotonic_us(timesource_system()) - began_us;
+    if (error == 0) {
+        count_page(self, stream, ret_page->batch.bytes.size);
     }
     return error;
 }
@@ -137,7 +186,7 @@ void read_rate_lend(struct stream *stream, bool is_lending)
 
 void read_rate_begin_turn(struct read_rate *self)
 {
-    if (list_is_empty(&self->waiting) || (is_limited(self) && !has_left(self))) {
+    if (list_is_empty(&self->waiting) || (has_writers(self) && !has_left(self))) {
         return;
     }
     self->turn = LIST_ENTRY(list_pop_front(&self->waiting), struct stream, read_rate_link);
@@ -145,13 +194,22 @@ void read_rate_begin_turn(struct read_rate *self)
     logd_mark_dirty(self->logd, self->turn);
 }
 
+void read_rate_end_readers(const struct stream *stream)
+{
+    struct read_rate *self = stream->logd->read_rate;
+    self->is_page_owed = self->turn == stream;
+}
+
 void read_rate_end_turn(struct read_rate *self)
 {
     self->turn = NULL;
+    self->is_page_owed = false;
+    self->previous_turn_us = self->turn_us;
+    self->turn_us = self->turn_bytes = 0;
     if (list_is_empty(&self->waiting)) {
         return;
     }
-    if (!is_limited(self) || has_left(self)) {
+    if (!has_writers(self) || has_left(self)) {
         loop_wake(self->logd->loop);
     } else if (!wheel_timer_is_running(&self->timer)) {
         loop_timer_start(self->logd->loop, &self->timer, 1);

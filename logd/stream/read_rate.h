@@ -1,7 +1,6 @@
-/* read_rate: limits how fast clients read older records while others write new ones. Reading those
- * costs much processor time, in logd and in frontd, which would delay the new records. Without new
- * records there is no limit, and with rare ones hardly any. The limit grows with the rate of new
- * records, so that a consumer that has fallen behind catches up. */
+/* read_rate: shares the node between clients that read older records and those that write new ones.
+ * While there are new records, each turn of the loop reads only a few older ones, and the limit of
+ * read_limit.h holds. A stream's own new records earn it more, so that its consumers catch up. */
 #ifndef LOGD_STREAM_READ_RATE_H
 #define LOGD_STREAM_READ_RATE_H
 
@@ -15,16 +14,16 @@ struct stream_ask;
 struct stream_page;
 
 enum {
-    READ_RATE_BYTES = 40 << 10, /* of older records, in each millisecond */
-    READ_RATE_TIMES = 8,        /* ... and for each byte of new ones */
-    READ_RATE_BATCH_MS = 20,    /* each new batch lets the limit last so much longer */
-    READ_RATE_MS = 100,         /* ... but at most so long; until then, pages are short */
+    READ_RATE_TIMES = 4, /* bytes of older records that each new byte earns */
+    READ_RATE_MS = 1000, /* so long after the last new record, no read waits any more */
 };
 
 struct read_rate *read_rate_new(struct logd *logd);
 
 /* Records of this size were committed. */
-void read_rate_note_new(struct read_rate *self, uint64_t bytes);
+void read_rate_note_new(const struct stream *stream, uint64_t bytes);
+/* A client's publish is committed. `arrived_us`: from loop_now_us. */
+void read_rate_note_publish(struct read_rate *self, uint64_t arrived_us);
 
 /* Like stream_read. It also returns ERR_AGAIN if older records must wait: then the stream's readers
  * and groups are woken when it is the stream's turn. */
@@ -44,5 +43,7 @@ void read_rate_lend(struct stream *stream, bool is_lending);
 /* Call these before and after the readers and groups of all dirty streams are woken. */
 void read_rate_begin_turn(struct read_rate *self);
 void read_rate_end_turn(struct read_rate *self);
+/* The stream's readers have been woken. If it is its turn, its groups get a page too. */
+void read_rate_end_readers(const struct stream *stream);
 
 #endif

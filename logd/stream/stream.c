@@ -461,7 +461,7 @@ static void stream_apply_batch(struct stream *self, const struct journal_entry *
     stream_count_bytes(&self->rate, entry->ts_us, entry->payload.bytes.size);
     self->has_fresh = true;
     ends_note(self);
-    read_rate_note_new(self->logd->read_rate, entry_plain_bytes(entry));
+    read_rate_note_new(self, entry_plain_bytes(entry));
     if (self->retained != NULL) {
         retention_touch(self);
     }

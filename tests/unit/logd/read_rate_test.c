@@ -5,6 +5,7 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "logd/consumers/body.h"
+#include "logd/readers/readers.h"
 #include "logd/records/tail.h"
 #include "logd/stream/read_rate.h"
 #include "tests/lib/test.h"
@@ -24,6 +25,8 @@ static void begin(struct node *node)
         (void) node_publish(node, NODE_STREAM, 1 + i * RECORDS, RECORDS, 200);
         (void) node_publish(node, OTHER_STREAM, 1 + i * RECORDS, RECORDS, 200);
     }
+    node_stop(node); /* forget what the streams have earned, and how long they have waited */
+    node_start(node);
     tail_shrink(node->logd->tail, 0);
 }
 
@@ -39,7 +42,7 @@ static int read_from(struct stream *stream, uint64_t offset)
 /* Read older records until the others go first. */
 static void read_all_allowed(struct stream *stream)
 {
-    read_rate_note_new(stream->logd->read_rate, 1);
+    read_rate_note_new(stream, 1);
     unsigned reads = 0;
     while (read_from(stream, 1) == 0) {
         ck_assert_uint_lt(++reads, 10000);
@@ -70,16 +73,44 @@ TEST(reads_that_complete_a_delivery_do_not_wait)
     ck_assert_int_eq(read_from(stream, 1), ERR_AGAIN);
 }
 
-TEST(pages_of_older_records_grow_with_the_rate_of_new_ones)
+TEST(new_records_earn_older_ones_only_for_their_own_stream)
 {
     struct node node CLOSED_BY(node_end);
     struct stream_page page CLOSED_BY(stream_page_release) = {0};
     uint64_t corrupt;
     begin(&node);
-    read_rate_note_new(node.logd->read_rate, 10 << 20);
     struct stream *stream = node_stream(&node, NODE_STREAM);
+    read_all_allowed(stream);
+    read_rate_note_new(stream, 1 << 20);
+    ck_assert_int_eq(read_from(node_stream(&node, OTHER_STREAM), 1), ERR_AGAIN);
     ck_assert_int_eq(read_rate_read(stream, 1, RECORDS, 4 << 20, &page, &corrupt), 0);
     ck_assert_uint_eq(page.count, RECORDS);
+}
+
+TEST(readers_leave_a_page_for_the_groups_of_their_stream)
+{
+    struct node node CLOSED_BY(node_end);
+    begin(&node);
+    struct stream *stream = node_stream(&node, NODE_STREAM);
+    read_all_allowed(stream);
+    read_rate_begin_turn(node.logd->read_rate);
+    ck_assert_int_eq(read_from(stream, 1), ERR_AGAIN);
+    readers_wake(stream);
+    ck_assert_int_eq(read_from(stream, 1), 0);
+    ck_assert_int_eq(read_from(stream, 1), ERR_AGAIN);
+}
+
+TEST(beside_publishes_that_are_not_late_each_turn_reads_older_records)
+{
+    struct node node CLOSED_BY(node_end);
+    begin(&node);
+    struct stream *stream = node_stream(&node, NODE_STREAM);
+    for (unsigned i = 0; i < 20; i++) { /* no time passes */
+        read_all_allowed(stream);
+        read_rate_end_turn(node.logd->read_rate);
+        read_rate_begin_turn(node.logd->read_rate);
+        ck_assert_int_eq(read_from(stream, 1), 0);
+    }
 }
 
 static void on_time(struct wheel_timer *timer, void *ud)
@@ -105,9 +136,8 @@ TEST(a_rare_new_record_limits_older_ones_only_for_a_moment)
 {
     struct node node CLOSED_BY(node_end);
     begin(&node);
+    read_rate_note_new(node_stream(&node, NODE_STREAM), 1);
     let_pass(&node, READ_RATE_MS);
-    read_rate_note_new(node.logd->read_rate, 1);
-    let_pass(&node, READ_RATE_BATCH_MS);
     for (unsigned i = 0; i < 100; i++) {
         ck_assert_int_eq(read_from(node_stream(&node, NODE_STREAM), 1), 0);
     }
