@@ -3,15 +3,21 @@
  *
  * Slots are probed one after the other. A removed entry leaves a tombstone, unless the next slot is
  * free. So no entry ever moves during a walk. Tombstones disappear when the table is rebuilt.
+ * A large table is rebuilt gradually: each new entry moves a few others out of the *old* table.
  * A new table has only one slot, because many stay empty. */
 #include "common/base/hash.h"
 
 #include "common/base/bytes.h"
+#include "common/base/chore.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/rand.h"
 
-enum { HASH_CAPACITY_MIN = 8 };
+enum {
+    HASH_CAPACITY_MIN = 8,
+    HASH_SLOTS_AT_ONCE = 8192, /* emptied when a rebuild begins */
+    HASH_SLOTS_PER_PUT = 32,
+};
 
 __extension__ typedef unsigned __int128 hash_wide;
 
@@ -60,6 +66,18 @@ uint64_t hash_bytes(struct span key, uint64_t seed)
     return hash_fold(state ^ secret, key.size ^ seed ^ UINT64_C(0x4b33a62ed433d4a3));
 }
 
+/* A system call for each table would take longer than making it. */
+static uint64_t hash_new_seed(void)
+{
+    static _Thread_local uint64_t seeds[16];
+    static _Thread_local size_t left;
+    if (left == 0) {
+        entropy_fill(seeds, sizeof(seeds));
+        left = sizeof(seeds) / sizeof(seeds[0]);
+    }
+    return seeds[--left];
+}
+
 /* At most two thirds of the slots are taken, tombstones included; a rebuilt table is at most half
  * full. */
 static bool hash_is_full(size_t used, size_t capacity)
@@ -96,6 +114,8 @@ struct hash {
     size_t count; /* slots with a value */
     size_t used;  /* slots with a value or a tombstone */
     uint64_t seed;
+    struct hash *old; /* NULL: none. Its entries are not in `count` */
+    size_t emptied;   /* so many of its first slots have no value */
 };
 
 static bool hash_slot_is_free(const struct hash_slot *slot)
@@ -107,29 +127,30 @@ struct hash *hash_new(void)
 {
     struct hash *self = MEM_NEW(struct hash);
     self->slots = MEM_NEW(struct hash_slot);
-    self->seed = entropy_u64();
+    self->seed = hash_new_seed();
     return self;
 }
 
 void hash_destroy(struct hash **self)
 {
     if (*self != NULL) {
-        mem_free((*self)->slots);
+        hash_destroy(&(*self)->old);
+        chore_free((*self)->slots, ((*self)->mask + 1) * sizeof(struct hash_slot));
         MEM_FREE(*self);
     }
 }
 
 void hash_destroy_all(struct hash **self)
 {
-    for (size_t i = 0; *self != NULL && i <= (*self)->mask; i++) {
-        mem_free((*self)->slots[i].value);
+    HASH_EACH (void, value, *self) {
+        mem_free(value);
     }
     hash_destroy(self);
 }
 
 size_t hash_count(const struct hash *self)
 {
-    return self->count;
+    return self->count + (self->old != NULL ? self->old->count : 0);
 }
 
 static struct hash_slot *hash_find(const struct hash *self, struct span key, uint64_t code)
@@ -158,26 +179,44 @@ static struct hash_slot *hash_place(struct hash *self, uint64_t code)
     return &self->slots[i];
 }
 
-static void hash_rebuild(struct hash *self)
+/* Empty so many slots of the old table, if there is one. */
+static void hash_move(struct hash *self, size_t slots)
 {
-    struct hash_slot *old = self->slots;
-    size_t old_capacity = self->mask + 1;
-    size_t capacity = hash_capacity_for(self->count);
-
-    self->slots = MEM_NEW_ARRAY(capacity, struct hash_slot);
-    self->mask = capacity - 1;
-    self->used = 0;
-    for (size_t i = 0; i < old_capacity; i++) {
-        if (old[i].value != NULL) {
-            *hash_place(self, old[i].code) = old[i];
+    for (; self->old != NULL && slots != 0; slots--) {
+        struct hash_slot *slot = &self->old->slots[self->emptied++];
+        if (slot->value != NULL) {
+            *hash_place(self, slot->code) = *slot;
+            *slot = (struct hash_slot){.code = 1};
+            self->count++;
+            self->old->count--;
+        }
+        if (self->old->count == 0) {
+            hash_destroy(&self->old);
         }
     }
-    mem_free(old);
+}
+
+static void hash_rebuild(struct hash *self, size_t slots)
+{
+    hash_move(self, SIZE_MAX);
+    size_t capacity = hash_capacity_for(self->count);
+    self->old = mem_copy(self, sizeof(*self));
+    self->slots = MEM_NEW_ARRAY(capacity, struct hash_slot);
+    self->mask = capacity - 1;
+    self->count = self->used = self->emptied = 0;
+    hash_move(self, slots);
+}
+
+static inline struct hash_slot *hash_find_anywhere(const struct hash *self, struct span key,
+                                                   uint64_t code)
+{
+    struct hash_slot *slot = hash_find(self, key, code);
+    return slot == NULL && self->old != NULL ? hash_find(self->old, key, code) : slot;
 }
 
 void *hash_get(const struct hash *self, struct span key)
 {
-    const struct hash_slot *slot = hash_find(self, key, hash_bytes(key, self->seed));
+    const struct hash_slot *slot = hash_find_anywhere(self, key, hash_bytes(key, self->seed));
     return slot != NULL ? slot->value : NULL;
 }
 
@@ -185,15 +224,16 @@ void *hash_put(struct hash *self, struct span key, void *value)
 {
     INVARIANT(value != NULL);
     uint64_t code = hash_bytes(key, self->seed);
-    struct hash_slot *slot = hash_find(self, key, code);
+    struct hash_slot *slot = hash_find_anywhere(self, key, code);
     if (slot != NULL) {
         void *before = slot->value;
         slot->key = key; /* the old key points into the old value */
         slot->value = value;
         return before;
     }
-    if (hash_is_full(self->used, self->mask + 1)) {
-        hash_rebuild(self);
+    hash_move(self, HASH_SLOTS_PER_PUT);
+    if (hash_is_full(self->used + hash_count(self) - self->count, self->mask + 1)) {
+        hash_rebuild(self, HASH_SLOTS_AT_ONCE);
     }
     *hash_place(self, code) = (struct hash_slot){key, code, value};
     self->count++;
@@ -204,7 +244,7 @@ void *hash_remove(struct hash *self, struct span key)
 {
     struct hash_slot *slot = hash_find(self, key, hash_bytes(key, self->seed));
     if (slot == NULL) {
-        return NULL;
+        return self->old != NULL ? hash_remove(self->old, key) : NULL;
     }
     void *before = slot->value;
     size_t i = (size_t) (slot - self->slots);
@@ -223,8 +263,11 @@ void *hash_remove(struct hash *self, struct span key)
 
 void *hash_next(const struct hash *self, size_t *cursor)
 {
-    while (self != NULL && *cursor <= self->mask) {
-        void *value = self->slots[(*cursor)++].value;
+    size_t old_slots = self != NULL && self->old != NULL ? self->old->mask + 1 : 0;
+    while (self != NULL && *cursor <= old_slots + self->mask) {
+        size_t at = (*cursor)++;
+        void *value =
+            at < old_slots ? self->old->slots[at].value : self->slots[at - old_slots].value;
         if (value != NULL) {
             return value;
         }
@@ -234,16 +277,17 @@ void *hash_next(const struct hash *self, size_t *cursor)
 
 bool hash_shrink(struct hash *self)
 {
-    if (!hash_is_sparse(self->count, self->mask + 1)) {
+    if (!hash_is_sparse(hash_count(self), self->mask + 1)) {
         return false;
     }
-    hash_rebuild(self);
+    hash_rebuild(self, SIZE_MAX);
     return true;
 }
 
 size_t hash_memory(const struct hash *self)
 {
-    return sizeof(*self) + (self->mask + 1) * sizeof(struct hash_slot);
+    return sizeof(*self) + (self->mask + 1) * sizeof(struct hash_slot) +
+           (self->old != NULL ? hash_memory(self->old) : 0);
 }
 
 /* --- tables with 64-bit numbers as keys: the same algorithm, with the key in the slot --- */
@@ -261,7 +305,9 @@ struct hash64 {
     size_t used;
     uint64_t seed;
     uint64_t factor;
-    size_t base; /* cursors of hash64_resume below it are from before the last rebuild */
+    size_t base; /* cursors of hash64_resume below it are from tables that are gone */
+    struct hash64 *old;
+    size_t emptied;
 };
 
 static inline bool hash64_slot_is_free(const struct hash64_slot *slot)
@@ -278,30 +324,31 @@ struct hash64 *hash64_new(void)
 {
     struct hash64 *self = MEM_NEW(struct hash64);
     self->slots = MEM_NEW(struct hash64_slot);
-    self->seed = entropy_u64();
-    self->factor = entropy_u64() | UINT64_C(0x8000000000000001);
+    self->seed = hash_new_seed();
+    self->factor = hash_new_seed() | UINT64_C(0x8000000000000001);
     return self;
 }
 
 void hash64_destroy(struct hash64 **self)
 {
     if (*self != NULL) {
-        mem_free((*self)->slots);
+        hash64_destroy(&(*self)->old);
+        chore_free((*self)->slots, ((*self)->mask + 1) * sizeof(struct hash64_slot));
         MEM_FREE(*self);
     }
 }
 
 void hash64_destroy_all(struct hash64 **self)
 {
-    for (size_t i = 0; *self != NULL && i <= (*self)->mask; i++) {
-        mem_free((*self)->slots[i].value);
+    HASH64_EACH (void, value, *self) {
+        mem_free(value);
     }
     hash64_destroy(self);
 }
 
 size_t hash64_count(const struct hash64 *self)
 {
-    return self->count;
+    return self->count + (self->old != NULL ? self->old->count : 0);
 }
 
 static inline struct hash64_slot *hash64_find(const struct hash64 *self, uint64_t key)
@@ -329,41 +376,59 @@ static struct hash64_slot *hash64_place(struct hash64 *self, uint64_t key)
     return &self->slots[i];
 }
 
-static void hash64_rebuild(struct hash64 *self)
+/* Empty so many slots of the old table, if there is one. */
+static void hash64_move(struct hash64 *self, size_t slots)
 {
-    struct hash64_slot *old = self->slots;
-    size_t old_capacity = self->mask + 1;
-    size_t capacity = hash_capacity_for(self->count);
-
-    self->base += self->mask + 1;
-    self->slots = MEM_NEW_ARRAY(capacity, struct hash64_slot);
-    self->mask = capacity - 1;
-    self->used = 0;
-    for (size_t i = 0; i < old_capacity; i++) {
-        if (old[i].value != NULL) {
-            *hash64_place(self, old[i].key) = old[i];
+    for (; self->old != NULL && slots != 0; slots--) {
+        struct hash64_slot *slot = &self->old->slots[self->emptied++];
+        if (slot->value != NULL) {
+            *hash64_place(self, slot->key) = *slot;
+            *slot = (struct hash64_slot){.key = 1};
+            self->count++;
+            self->old->count--;
+        }
+        if (self->old->count == 0) {
+            self->base += self->old->mask + 1;
+            hash64_destroy(&self->old);
         }
     }
-    mem_free(old);
+}
+
+static void hash64_rebuild(struct hash64 *self, size_t slots)
+{
+    hash64_move(self, SIZE_MAX);
+    size_t capacity = hash_capacity_for(self->count);
+    self->old = mem_copy(self, sizeof(*self));
+    self->slots = MEM_NEW_ARRAY(capacity, struct hash64_slot);
+    self->mask = capacity - 1;
+    self->count = self->used = self->emptied = 0;
+    hash64_move(self, slots);
+}
+
+static inline struct hash64_slot *hash64_find_anywhere(const struct hash64 *self, uint64_t key)
+{
+    struct hash64_slot *slot = hash64_find(self, key);
+    return slot == NULL && self->old != NULL ? hash64_find(self->old, key) : slot;
 }
 
 void *hash64_get(const struct hash64 *self, uint64_t key)
 {
-    const struct hash64_slot *slot = hash64_find(self, key);
+    const struct hash64_slot *slot = hash64_find_anywhere(self, key);
     return slot != NULL ? slot->value : NULL;
 }
 
 void *hash64_put(struct hash64 *self, uint64_t key, void *value)
 {
     INVARIANT(value != NULL);
-    struct hash64_slot *slot = hash64_find(self, key);
+    struct hash64_slot *slot = hash64_find_anywhere(self, key);
     if (slot != NULL) {
         void *before = slot->value;
         slot->value = value;
         return before;
     }
-    if (hash_is_full(self->used, self->mask + 1)) {
-        hash64_rebuild(self);
+    hash64_move(self, HASH_SLOTS_PER_PUT);
+    if (hash_is_full(self->used + hash64_count(self) - self->count, self->mask + 1)) {
+        hash64_rebuild(self, HASH_SLOTS_AT_ONCE);
     }
     *hash64_place(self, key) = (struct hash64_slot){key, value};
     self->count++;
@@ -374,7 +439,7 @@ void *hash64_remove(struct hash64 *self, uint64_t key)
 {
     struct hash64_slot *slot = hash64_find(self, key);
     if (slot == NULL) {
-        return NULL;
+        return self->old != NULL ? hash64_remove(self->old, key) : NULL;
     }
     void *before = slot->value;
     size_t i = (size_t) (slot - self->slots);
@@ -392,8 +457,11 @@ void *hash64_remove(struct hash64 *self, uint64_t key)
 
 void *hash64_next(const struct hash64 *self, size_t *cursor)
 {
-    while (self != NULL && *cursor <= self->mask) {
-        void *value = self->slots[(*cursor)++].value;
+    size_t old_slots = self != NULL && self->old != NULL ? self->old->mask + 1 : 0;
+    while (self != NULL && *cursor <= old_slots + self->mask) {
+        size_t at = (*cursor)++;
+        void *value =
+            at < old_slots ? self->old->slots[at].value : self->slots[at - old_slots].value;
         if (value != NULL) {
             return value;
         }
@@ -411,14 +479,15 @@ void *hash64_resume(const struct hash64 *self, size_t *cursor)
 
 bool hash64_shrink(struct hash64 *self)
 {
-    if (!hash_is_sparse(self->count, self->mask + 1)) {
+    if (!hash_is_sparse(hash64_count(self), self->mask + 1)) {
         return false;
     }
-    hash64_rebuild(self);
+    hash64_rebuild(self, SIZE_MAX);
     return true;
 }
 
 size_t hash64_memory(const struct hash64 *self)
 {
-    return sizeof(*self) + (self->mask + 1) * sizeof(struct hash64_slot);
+    return sizeof(*self) + (self->mask + 1) * sizeof(struct hash64_slot) +
+           (self->old != NULL ? hash64_memory(self->old) : 0);
 }

@@ -13,6 +13,7 @@
 
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/ranges_walk.h"
 
 enum {
     RANGES_FANOUT = 32, /* ranges in a leaf, children in an inner node */
@@ -143,19 +144,31 @@ static bool cursor_next_leaf(struct cursor *self, const struct ranges *ranges)
     return true;
 }
 
-bool ranges_find_from(const struct ranges *self, uint64_t number, struct range *ret_range)
+const struct range *ranges_piece(const struct ranges *self, uint64_t from,
+                                 const struct range **ret_end)
 {
-    const struct leaf *leaf = ranges_leaf(self, number);
-    unsigned position = leaf_search(leaf, number);
+    const struct leaf *leaf = ranges_leaf(self, from);
+    unsigned position = leaf_search(leaf, from);
     if (position == leaf->count) {
         leaf = leaf->next;
         position = 0;
         if (leaf == NULL) {
-            return false;
+            return NULL;
         }
     }
-    *ret_range = leaf->items[position];
-    return true;
+    *ret_end = leaf->items + leaf->count;
+    return leaf->items + position;
+}
+
+__attribute__((flatten)) bool ranges_find_from(const struct ranges *self, uint64_t number,
+                                               struct range *ret_range)
+{
+    const struct range *end;
+    const struct range *found = ranges_piece(self, number, &end);
+    if (found != NULL) {
+        *ret_range = *found;
+    }
+    return found != NULL;
 }
 
 bool ranges_find(const struct ranges *self, uint64_t number, struct range *ret_range)

@@ -174,9 +174,24 @@ uint64_t offset_set_add(struct offset_set *self, uint64_t first, uint64_t last)
     return self->total - before;
 }
 
+static void copy_pages(struct offset_set *self, const struct offset_set *other)
+{
+    for (size_t i = 0; i < other->page_count; i++) {
+        struct offset_page page = other->pages[i];
+        if (page.runs != NULL) {
+            page.runs = mem_copy(page.runs, page.run_capacity * sizeof(*page.runs));
+        }
+        replace_pages(self, i, i, &page);
+    }
+}
+
 uint64_t offset_set_add_from(struct offset_set *self, const struct offset_set *other,
                              uint64_t first, uint64_t end)
 {
+    if (self->page_count == 0 && first == 0 && end == UINT64_MAX) {
+        copy_pages(self, other);
+        return self->total;
+    }
     uint64_t added = 0;
     for (struct range run; offset_set_find_from(other, first, &run) && run.first < end;
          first = run.last + 1) {
@@ -288,6 +303,28 @@ uint64_t offset_set_pass(const struct offset_set *self, uint64_t from, uint64_t 
 
 /* --- encoding --- */
 
+/* Encode the page's runs after *last and before `end`, without searching for each. Its last run is
+ * left out, because that may go on in the next page. */
+static void page_write(const struct offset_page *page, uint64_t *last, uint64_t end,
+                       size_t bytes_max, struct buf *out)
+{
+    enum { RUN_BYTES_MAX = 4 };
+    uint64_t previous = *last;
+    size_t i = find_run(page, previous + 1);
+    uint8_t *room = buf_reserve(out, (page->run_count - i) * RUN_BYTES_MAX + 1);
+    uint8_t *at = room;
+    for (; i + 1 < page->run_count && page->base + page->runs[i].last < end &&
+           (size_t) (at - room) < bytes_max;
+         i++) {
+        struct offset_run run = page->runs[i];
+        at = pb_put_varint(at, page->base + run.first - previous);
+        at = pb_put_varint(at, (uint64_t) run.last - run.first);
+        previous = page->base + run.last;
+    }
+    buf_advance(out, (size_t) (at - room));
+    *last = previous;
+}
+
 uint64_t offset_set_write(const struct offset_set *self, uint64_t first, uint64_t end,
                           size_t bytes_max, struct buf *out)
 {
@@ -302,6 +339,8 @@ uint64_t offset_set_write(const struct offset_set *self, uint64_t first, uint64_
         uint8_t *at = pb_put_varint(room, run.first - last);
         last = min_u64(run.last, end - 1);
         buf_advance(out, (size_t) (pb_put_varint(at, last - run.first) - room));
+        page_write(&self->pages[find_page(self, last)], &last, end,
+                   bytes_max - min_u64(bytes_max, out->size - begin), out);
     }
     return end;
 }

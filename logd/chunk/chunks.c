@@ -8,6 +8,7 @@
 #include "common/base/invariant.h"
 #include "common/base/rand.h"
 #include "common/base/search.h"
+#include "common/run/loop_chores.h"
 
 /* --- files --- */
 
@@ -15,6 +16,7 @@ int chunks_set_workers(struct chunks *self, struct loop *loop, unsigned count)
 {
     INVARIANT(self->workers == NULL && count != 0);
     self->worker_count = count;
+    self->chores = loop != NULL ? loop_chores(loop) : NULL;
     self->workers = workers_new(&(struct workers_options){
         .name = "seal", .count = count, .is_background = true, .loop = loop});
     self->urgent_workers =

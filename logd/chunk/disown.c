@@ -160,6 +160,9 @@ static bool is_done(const struct chunks *self, const struct uuid *stream, uint64
 static int step(struct chunks *self, const struct uuid *stream, uint64_t from)
 {
     struct place_list *list = places_get(self, stream);
+    if (places_delete_file(self)) {
+        return 0; /* its leftovers need no other ID */
+    }
     if (chunks_end(self, stream) <= from) {
         struct leftover *item = find_leftover(self, stream, from);
         const struct chunk_place *user = find_user(list, &item->address);

@@ -227,6 +227,8 @@ int chunks_open(const char *folder, const struct fs_ops *ops, struct chunks **re
     }
     self->place_lists = hash_new();
     self->leftovers = hash_new();
+    list_init(&self->unneeded);
+    chore_init(&self->deleting, places_delete_file, self);
     self->index = chunk_index_new(self->objects.dir_fd);
     self->reserve = fs_total_bytes(folder) / FREE_PARTS;
     self->reserve = self->reserve < FREE_BYTES ? self->reserve : FREE_BYTES;
@@ -264,6 +266,9 @@ void chunks_close(struct chunks **self)
 {
     if (*self == NULL) {
         return;
+    }
+    chore_stop(&(*self)->deleting);
+    while (places_delete_file(*self)) {
     }
     HASH_EACH (struct place_list, list, (*self)->place_lists) {
         for (size_t i = 0; i < list->count; i++) {

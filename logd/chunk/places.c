@@ -4,11 +4,15 @@
 
 #include "common/base/invariant.h"
 #include "common/base/search.h"
+#include "common/run/turns.h"
 #include "logd/chunk/private.h"
 
 /* A place keeps at least 7/8 of what waste.c has measured. So a file of which 4/7 seem kept is at
  * most half waste. */
 enum { KEPT_SEVENTHS = 4 };
+
+/* Deleting takes time for each file, and for each of its bytes in the system's cache. */
+enum { FILE_WORK = 128 << 10, WORK_AT_ONCE = 8 << 20 };
 
 uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole)
 {
@@ -19,15 +23,19 @@ void places_forget_file(struct chunks *self, struct chunk_file *file, bool is_de
 {
     leftovers_leave_file(file, is_deleted);
     self->files--;
-    self->bytes -= file->bytes;
     mem_free(file);
 }
 
-void places_leave_file(struct chunks *self, struct chunk_file *file)
+bool places_delete_file(void *chunks)
 {
-    if (--file->places != 0) {
-        return;
+    struct chunks *self = chunks;
+    if (list_is_empty(&self->unneeded)) {
+        self->deleted_work = 0;
+        return false;
     }
+    struct chunk_file *file = LIST_ENTRY(self->unneeded.next, struct chunk_file, of_unneeded);
+    TURN_JOB("deleting chunk files");
+    list_remove(&file->of_unneeded);
     int error = file->is_damaged ? 0 : objects_delete(&self->objects, file->name);
     if (error != 0) { /* the next start tries again */
         log_warn("a chunk file cannot be deleted", "file=%s error=%s", file->name,
@@ -36,6 +44,23 @@ void places_leave_file(struct chunks *self, struct chunk_file *file)
     chunk_index_remove(self->index, file->name);
     self->has_deleted = true;
     places_forget_file(self, file, error == 0 && !file->is_damaged);
+    return true;
+}
+
+void places_leave_file(struct chunks *self, struct chunk_file *file)
+{
+    if (--file->places != 0) {
+        return;
+    }
+    self->bytes -= file->bytes;
+    list_push_back(&self->unneeded, &file->of_unneeded);
+    if (self->chores != NULL) {
+        self->deleted_work += FILE_WORK + file->bytes;
+        chore_start(self->chores, &self->deleting);
+    }
+    if (self->deleted_work <= WORK_AT_ONCE) {
+        (void) places_delete_file(self); /* there is one */
+    }
 }
 
 void places_note_evicted(struct chunk_file *file)

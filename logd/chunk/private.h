@@ -2,6 +2,7 @@
 #ifndef LOGD_CHUNK_PRIVATE_H
 #define LOGD_CHUNK_PRIVATE_H
 
+#include "common/base/chore.h"
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/base/list.h"
@@ -17,6 +18,7 @@ struct chunk_file {
     char name[CHUNKS_NAME_BYTES]; /* a number and a random part; later files have higher numbers */
     struct chunks *chunks;
     struct list leftovers; /* see disown.c */
+    struct list of_unneeded;
     uint64_t bytes;
     uint64_t heads_bytes;
     uint64_t all_raw_bytes; /* of all records, before compression */
@@ -68,7 +70,13 @@ struct chunks {
     /* For job_hurry. A thread cannot raise its priority again, so these are other threads. */
     struct workers *urgent_workers;
     unsigned worker_count;
-    struct job *spare; /* has the buffers of the last job, for the next one */
+    /* Files without places, in the order in which they are deleted. They count in `files`, but not
+     * in `bytes`. To a start, they are like files whose deletion was not synced. */
+    struct list unneeded;
+    struct chores *chores; /* NULL: files are deleted at once */
+    struct chore deleting;
+    uint64_t deleted_work; /* since that chore has last ended */
+    struct job *spare;     /* has the buffers of the last job, for the next one */
 };
 
 /* --- places.c --- */
@@ -76,8 +84,10 @@ struct chunks {
 /* `bytes` times `part`, divided by `whole`; 0 if that is 0. */
 uint64_t places_share(uint64_t bytes, uint64_t part, uint64_t whole);
 void places_forget_file(struct chunks *self, struct chunk_file *file, bool is_deleted);
-/* One place of this file is no longer needed. If none is left, delete the file. */
+/* One place of this file is no longer needed. If none is left, the file is deleted soon. */
 void places_leave_file(struct chunks *self, struct chunk_file *file);
+/* The step of `deleting`: delete one unneeded file. Returns false if there was none. */
+bool places_delete_file(void *chunks);
 /* The first call looks at the file, because the index may have missed its eviction. */
 bool places_is_evicted(struct chunk_file *file);
 void places_note_evicted(struct chunk_file *file);

@@ -1,6 +1,7 @@
 /* counts: see the header. Owns group.counting. Must never settle a message. */
 #include "logd/group/counts.h"
 
+#include "common/base/ranges_walk.h"
 #include "logd/group/private.h"
 
 enum { FIRSTS_MAX = 65536 }; /* ranges; for further ones, floor_sequence is an estimate */
@@ -16,8 +17,8 @@ static void counting_begin(struct group *self, struct group_tally tally)
     RANGE_EACH (run, tally.firsts) {
         ranges_set(counting->tally.firsts, run.first, run.last, run.value);
     }
-    RANGE_EACH (run, self->tries) {
-        counts_tried(self, run.first, run.last, group_tries_unpack(run.value));
+    RANGE_WALK (run, self->tries) {
+        counts_tried(self, run->first, run->last, group_tries_unpack(run->value));
     }
     counts_judge_later(self, 1, GROUP_OFFSET_MAX);
 }
@@ -156,18 +157,18 @@ static void count_tries(const struct group *self, uint64_t clock_ms, uint64_t hi
 {
     const struct ranges *delayed = self->is_started ? self->delayed : self->state.delayed;
     uint64_t unseen_from = 0;
-    RANGE_EACH (run, self->is_started ? self->tries : self->state.attempts) {
-        struct group_tries tries = group_tries_unpack(run.value);
-        uint64_t count = range_length(run.first, run.last);
+    RANGE_WALK (run, self->is_started ? self->tries : self->state.attempts) {
+        struct group_tries tries = group_tries_unpack(run->value);
+        uint64_t count = range_length(run->first, run->last);
         uint64_t open = is_spent(self, tries)
-                            ? count_between(delayed, run.first, run.last + 1, clock_ms + 1)
+                            ? count_between(delayed, run->first, run->last + 1, clock_ms + 1)
                             : count;
         counts->spent += count - open;
         counts->redelivered += tries.attempt > 1 ? open : 0;
         if (tries.attempt == 0) {
             counts->unseen += open;
-            unseen_from = unseen_from != 0 ? unseen_from : run.first;
-            counts->offset = run.last >= highest ? unseen_from - 1 : counts->offset;
+            unseen_from = unseen_from != 0 ? unseen_from : run->first;
+            counts->offset = run->last >= highest ? unseen_from - 1 : counts->offset;
         }
     }
 }

@@ -2,6 +2,7 @@
  * times are replicated, and use a clock that nobody sets (stream_wait_ms). So delays outlive
  * members, leaders and crashes. */
 
+#include "common/base/ranges_walk.h"
 #include "common/wire/log.pb-c.h"
 #include "logd/group/private.h"
 
@@ -129,8 +130,8 @@ uint64_t group_last_due_ms(const struct group *self)
 {
     const struct ranges *delayed = self->is_started ? self->delayed : self->state.delayed;
     uint64_t due_ms = 0;
-    RANGE_EACH (range, delayed) {
-        due_ms = max_u64(due_ms, range.value);
+    RANGE_WALK (range, delayed) {
+        due_ms = max_u64(due_ms, range->value);
     }
     return due_ms;
 }

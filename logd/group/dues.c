@@ -2,6 +2,7 @@
 #include "logd/group/dues.h"
 
 #include "common/base/mem.h"
+#include "common/base/ranges_walk.h"
 
 enum { DUES_SPARE = 64 };
 
@@ -71,8 +72,8 @@ static void dues_pop(struct group_dues *self)
 void group_dues_rebuild(struct group_dues *self, const struct ranges *map)
 {
     self->count = 0;
-    RANGE_EACH (range, map) {
-        dues_push(self, (struct group_due){range.value >> self->shift, range.first});
+    RANGE_WALK (range, map) {
+        dues_push(self, (struct group_due){range->value >> self->shift, range->first});
     }
 }
 

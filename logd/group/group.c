@@ -4,6 +4,7 @@
 #include "logd/group/group.h"
 
 #include "common/base/mem.h"
+#include "common/base/ranges_walk.h"
 #include "logd/group/private.h"
 
 struct group *group_new(struct group_state *state)
@@ -77,8 +78,8 @@ struct group_state *group_replicated(struct group *self)
 static struct ranges *ranges_copy(const struct ranges *from)
 {
     struct ranges *copy = ranges_new();
-    RANGE_EACH (range, from) {
-        ranges_set(copy, range.first, range.last, range.value);
+    RANGE_WALK (range, from) {
+        ranges_set(copy, range->first, range->last, range->value);
     }
     return copy;
 }
@@ -90,9 +91,9 @@ static void group_start_delayed(struct group *self)
     if (self->clock_ms == 0) {
         return; /* group_tick was not called yet */
     }
-    RANGE_EACH (range, self->delayed) {
-        if (range.value > self->clock_ms + self->state.limits.delay_ms_max) {
-            ranges_set(self->delayed, range.first, range.last, self->clock_ms);
+    RANGE_WALK (range, self->state.delayed) {
+        if (range->value > self->clock_ms + self->state.limits.delay_ms_max) {
+            ranges_set(self->delayed, range->first, range->last, self->clock_ms);
         }
     }
 }
@@ -103,12 +104,21 @@ static void group_start_ready(struct group *self)
     if (self->cursor == self->floor + 1) {
         return;
     }
-    ranges_set(self->ready, self->floor + 1, self->cursor - 1, 0);
-    RANGE_EACH (range, self->acked) {
-        ranges_clear_range(self->ready, range.first, range.last);
+    uint64_t at = self->floor + 1;
+    const struct ranges *maps[2] = {self->acked, self->delayed};
+    const struct range *ends[2] = {NULL, NULL};
+    const struct range *next[2] = {ranges_piece(maps[0], at, &ends[0]),
+                                   ranges_piece(maps[1], at, &ends[1])};
+    while (next[0] != NULL || next[1] != NULL) {
+        size_t i = next[0] == NULL || (next[1] != NULL && next[1]->first < next[0]->first) ? 1 : 0;
+        if (at < next[i]->first) {
+            ranges_set(self->ready, at, next[i]->first - 1, 0);
+        }
+        at = max_u64(at, next[i]->last + 1);
+        next[i] = next[i] + 1 != ends[i] ? next[i] + 1 : ranges_piece(maps[i], at, &ends[i]);
     }
-    RANGE_EACH (range, self->delayed) {
-        ranges_clear_range(self->ready, range.first, range.last);
+    if (at < self->cursor) {
+        ranges_set(self->ready, at, self->cursor - 1, 0);
     }
     group_dues_rebuild(&self->ready_dues, self->ready);
     group_dues_rebuild(&self->delayed_dues, self->delayed);
@@ -154,9 +164,17 @@ void group_start(struct group *self)
     counts_start(self);
 }
 
+/* Would starting it again hold up the loop? */
+static bool is_large(const struct group *self)
+{
+    enum { RANGES_MAX = 1 << 17 };
+    return ranges_count(self->acked) + ranges_count(self->tries) + ranges_count(self->delayed) >
+           RANGES_MAX;
+}
+
 void group_rest(struct group *self)
 {
-    if (self->is_started && self->member_count == 0 && self->proposed == 0 &&
+    if (self->is_started && self->member_count == 0 && self->proposed == 0 && !is_large(self) &&
         !group_has_changes(self) && (self->keys == NULL || !keys_are_worth_keeping(self))) {
         group_stop(self);
     }

@@ -1,6 +1,7 @@
 /* group_keys: the queues of a keyed group's keys. Owns the table of keys. Must never make a message
  * ready while an earlier one of its key is unfinished. */
 
+#include "common/base/chore.h"
 #include "common/base/mem.h"
 #include "common/base/search.h"
 #include "logd/group/private.h"
@@ -11,6 +12,7 @@ enum {
     CHANGE_ROOM_BYTES = 128, /* leaves room in the entry for one more step, and for late acks */
     MESSAGE_BYTES = 32,      /* for the changes of one unfinished message */
     PREFETCH_AHEAD = 8,
+    WALK_AHEAD = 32,
 };
 
 /* --- the table --- */
@@ -72,6 +74,7 @@ struct key *keys_next(const struct group_keys *keys, const struct key *key)
     struct key *next = key != NULL ? key->next_by_hash : NULL;
     for (size_t i = key != NULL ? bucket_of(keys, key->hash) + 1 : 0;
          next == NULL && i < keys->buckets; i++) {
+        key_prefetch(keys->by_hash[(i + WALK_AHEAD) & (keys->buckets - 1)]);
         next = keys->by_hash[i];
     }
     return next;
@@ -158,15 +161,21 @@ void keys_start(struct group *self)
     ranges_clear(self->keys->behind_new);
 }
 
-void keys_destroy(struct group *self)
+static bool keys_free_some(void *ud)
 {
-    struct group_keys *keys = self->keys;
-    for (struct key *key = keys_next(keys, NULL), *next; key != NULL; key = next) {
-        next = keys_next(keys, key);
-        key_remove(self, key);
+    struct group_keys *keys = ud;
+    for (size_t i = 0; i < CHORE_ITEMS && keys->buckets != 0; i++) {
+        for (struct key *key = keys->by_hash[--keys->buckets], *next; key != NULL; key = next) {
+            next = key->next_by_hash;
+            mem_free(key->waiting);
+            mem_free(key);
+        }
     }
-    for (size_t i = 0; i < keys->spare_count; i++) {
-        mem_free(keys->spares[i]);
+    for (size_t i = 0; i < CHORE_ITEMS && keys->spare_count != 0; i++) {
+        mem_free(keys->spares[--keys->spare_count]);
+    }
+    if (keys->buckets != 0 || keys->spare_count != 0) {
+        return true;
     }
     mem_free(keys->spares);
     mem_free(keys->by_hash);
@@ -174,7 +183,14 @@ void keys_destroy(struct group *self)
     ranges_destroy(&keys->unread);
     ranges_destroy(&keys->said_done);
     ranges_destroy(&keys->behind_new);
-    MEM_FREE(self->keys);
+    mem_free(keys);
+    return false;
+}
+
+void keys_destroy(struct group *self)
+{
+    chore_discard(keys_free_some, self->keys);
+    self->keys = NULL;
 }
 
 /* --- queues --- */

@@ -3,6 +3,7 @@
 #include "common/base/search.h"
 
 #include "common/base/mem.h"
+#include "common/base/ranges_walk.h"
 #include "logd/group/private.h"
 
 enum { FULL_CHECK_MAX = 128 };
@@ -10,8 +11,8 @@ enum { FULL_CHECK_MAX = 128 };
 static uint64_t next_due_ms(const struct ranges *delayed)
 {
     uint64_t due_ms = 0;
-    RANGE_EACH (range, delayed) {
-        due_ms = due_ms == 0 || range.value < due_ms ? range.value : due_ms;
+    RANGE_WALK (range, delayed) {
+        due_ms = due_ms == 0 || range->value < due_ms ? range->value : due_ms;
     }
     return due_ms;
 }

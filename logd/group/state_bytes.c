@@ -5,26 +5,41 @@
 
 #include "common/base/err.h"
 #include "common/base/invariant.h"
+#include "common/base/ranges_walk.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 
 /* --- writing --- */
 
+_Static_assert(OFFSET_RANGE__FIRST == 1 && OFFSET_RANGE__LAST == 2 && ATTEMPT__FIRST == 1 &&
+                   ATTEMPT__LAST == 2 && ATTEMPT__ATTEMPT == 3 && ATTEMPT__FAILED == 4 &&
+                   DELAYED__FIRST == 1 && DELAYED__LAST == 2 && DELAYED__DUE_MS == 3,
+               "append_numbers counts the fields from 1");
+
+/* A state may have millions of these small messages, so they are written without a view. */
+static void append_numbers(struct buf *out, uint32_t number, const uint64_t *fields, size_t count)
+{
+    uint8_t *room = buf_reserve(out, (count + 1) * (PB_VARINT_SIZE_MAX + 1));
+    uint8_t *size = pb_put_varint(room, (uint64_t) number << 3 | PB_BYTES);
+    uint8_t *at = size + 1;
+    for (size_t i = 0; i < count; i++) {
+        *at = (uint8_t) ((i + 1) << 3 | PB_VARINT);
+        at = pb_put_varint(at + 1, fields[i]);
+    }
+    *size = (uint8_t) (at - size - 1);
+    buf_advance(out, (size_t) (at - room));
+}
+
 void group_attempt_append(struct buf *out, uint32_t number, uint64_t first, uint64_t last,
                           struct group_tries tries)
 {
-    size_t attempt = pb_begin(out, number);
-    VIEW_WRITE(out, attempt, WITH(first, first), WITH(last, last), WITH(attempt, tries.attempt),
-               WITH(failed, tries.failed));
-    pb_end(out, attempt);
+    append_numbers(out, number, (uint64_t[]){first, last, tries.attempt, tries.failed}, 4);
 }
 
 void group_delayed_append(struct buf *out, uint32_t number, uint64_t first, uint64_t last,
                           uint64_t due_ms)
 {
-    size_t delayed = pb_begin(out, number);
-    VIEW_WRITE(out, delayed, WITH(first, first), WITH(last, last), WITH(due_ms, due_ms));
-    pb_end(out, delayed);
+    append_numbers(out, number, (uint64_t[]){first, last, due_ms}, 3);
 }
 
 void group_state_encode(const struct group_state *self, struct buf *out)
@@ -35,16 +50,16 @@ void group_state_encode(const struct group_state *self, struct buf *out)
     if (floor < self->floor) {
         range_append(out, GROUP_STATE__ACKED, floor + 1, self->floor);
     }
-    RANGE_EACH (range, self->acked) {
-        range_append(out, GROUP_STATE__ACKED, range.first, range.last);
+    RANGE_WALK (range, self->acked) {
+        append_numbers(out, GROUP_STATE__ACKED, (uint64_t[]){range->first, range->last}, 2);
     }
-    RANGE_EACH (range, self->attempts) {
-        group_attempt_append(out, GROUP_STATE__ATTEMPTS, range.first, range.last,
-                             group_tries_unpack(range.value));
+    RANGE_WALK (range, self->attempts) {
+        group_attempt_append(out, GROUP_STATE__ATTEMPTS, range->first, range->last,
+                             group_tries_unpack(range->value));
     }
     pb_append_varint(out, GROUP_STATE__DELIVERED, self->delivered);
-    RANGE_EACH (range, self->delayed) {
-        group_delayed_append(out, GROUP_STATE__DELAYED, range.first, range.last, range.value);
+    RANGE_WALK (range, self->delayed) {
+        group_delayed_append(out, GROUP_STATE__DELAYED, range->first, range->last, range->value);
     }
     group_dead_encode(&self->dead, out);
     if (self->epoch.epoch != 0) {

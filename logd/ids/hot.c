@@ -4,6 +4,7 @@
  * entry does not change the table. Times and offsets are stored relative to their chunk. */
 #include "logd/ids/hot.h"
 
+#include "common/base/chore.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
@@ -22,6 +23,7 @@ enum {
     BUCKETS_PER_ID = 2,   /* with this ratio, three of five new IDs find an empty bucket */
     BUCKETS_SMALL = 8192, /* smaller tables are not worth releasing */
     SPLIT_AHEAD = 8,
+    SHRINK_IDS_MAX = 1 << 18, /* linking more anew would hold up the loop */
 };
 
 struct slot {
@@ -46,6 +48,7 @@ struct chunk {
     struct ids_bounds bounds;
     uint32_t count;
     uint32_t capacity;
+    uint32_t kept; /* its part of the queue's count */
     struct slot slots[];
 };
 
@@ -63,10 +66,14 @@ struct ids_hot {
     size_t memory;
 };
 
+static struct chunk *chunk_at(const struct ids_hot *self, uint64_t place)
+{
+    return self->ring[(place >> CHUNK_BITS) & (self->ring_size - 1)];
+}
+
 static struct slot *slot_at(const struct ids_hot *self, uint64_t place)
 {
-    struct chunk *chunk = self->ring[(place >> CHUNK_BITS) & (self->ring_size - 1)];
-    return &chunk->slots[place & (CHUNK_SLOTS - 1)];
+    return &chunk_at(self, place)->slots[place & (CHUNK_SLOTS - 1)];
 }
 
 static struct ids_key slot_key(const struct slot *slot)
@@ -154,7 +161,7 @@ static void chunk_free(struct ids_hot *self, uint64_t number)
 static void heads_free(struct ids_hot *self)
 {
     for (unsigned i = 0; i < self->segment_count; i++) {
-        MEM_FREE(self->segments[i]);
+        chore_free(self->segments[i], (HEADS_FIRST * sizeof(uint32_t)) << (i - (i != 0)));
     }
     self->memory -= self->buckets * sizeof(uint32_t);
     self->segment_count = 0;
@@ -279,7 +286,7 @@ static void heads_shrink(struct ids_hot *self)
     heads_free(self);
     heads_make(self, span * BUCKETS_PER_ID + HEADS_FIRST);
     for (uint64_t place = self->first; place < self->end; place++) {
-        const struct chunk *chunk = self->ring[(place >> CHUNK_BITS) & (self->ring_size - 1)];
+        const struct chunk *chunk = chunk_at(self, place);
         if ((place & (CHUNK_SLOTS - 1)) >= chunk->count) {
             place |= CHUNK_SLOTS - 1; /* skip the unused end of the chunk */
             continue;
@@ -327,7 +334,7 @@ static struct slot *hot_find(const struct ids_hot *self, const struct ids_key *k
 static struct ids_entry slot_read(const struct ids_hot *self, const struct slot *slot,
                                   uint64_t place)
 {
-    const struct chunk *chunk = self->ring[(place >> CHUNK_BITS) & (self->ring_size - 1)];
+    const struct chunk *chunk = chunk_at(self, place);
     return (struct ids_entry){
         .key = slot_key(slot),
         .payload = (uint64_t) slot->payload[1] << 32 | slot->payload[0],
@@ -376,7 +383,7 @@ static struct chunk *chunk_grow(struct ids_hot *self, struct chunk *old)
     self->memory += chunk_bytes(capacity) - (before != 0 ? chunk_bytes(before) : 0);
     chunk->capacity = capacity;
     if (before == 0) {
-        chunk->count = 0;
+        chunk->count = chunk->kept = 0;
         chunk->slab = NULL;
     }
     return chunk;
@@ -460,6 +467,7 @@ void ids_hot_put(struct ids_hot *self, const struct ids_entry *entry)
     slot->ts_us = (uint32_t) (entry->ts_us - chunk->ts_us);
     slot_link(self, slot, self->end);
     chunk->count++;
+    chunk->kept++;
     self->end++;
     self->count++;
 }
@@ -474,6 +482,7 @@ bool ids_hot_remove(struct ids_hot *self, const struct ids_key *key)
     slot->key[2] =
         0; /* keep the part that selects the bucket, because the entry stays in its chain */
     slot->key[3] = 0;
+    chunk_at(self, place)->kept--;
     self->count--;
     return true;
 }
@@ -501,6 +510,7 @@ void ids_hot_cut(struct ids_hot *self, uint64_t end)
         self->count--;
         self->end--;
         chunk->count--;
+        chunk->kept--;
         if (chunk->count == 0) {
             chunk_free(self, number);
         }
@@ -520,7 +530,7 @@ static void hot_settle(struct ids_hot *self)
         if (at < chunk->count && !slot_is_out(&chunk->slots[at])) {
             break;
         }
-        if (at < chunk->count) {
+        if (at < chunk->count && chunk->kept != 0) {
             self->first++;
         } else {
             self->first = (number + 1) << CHUNK_BITS;
@@ -530,7 +540,8 @@ static void hot_settle(struct ids_hot *self)
         }
     }
     if (self->first < self->end) {
-        if (self->buckets > BUCKETS_SMALL && (self->end - self->first) * 16 < self->buckets) {
+        uint64_t span = self->end - self->first;
+        if (self->buckets > BUCKETS_SMALL && span * 16 < self->buckets && span <= SHRINK_IDS_MAX) {
             heads_shrink(self);
         }
     } else if (self->buckets != 0) {
@@ -551,13 +562,20 @@ bool ids_hot_first(struct ids_hot *self, struct ids_entry *ret_entry)
 
 void ids_hot_pop_to(struct ids_hot *self, uint64_t place)
 {
+    for (uint64_t at = self->first, end; at < self->end; at = end) {
+        end = min_u64((at | (CHUNK_SLOTS - 1)) + 1, self->end);
+        if (end > place) {
+            break;
+        }
+        self->count -= chunk_at(self, at)->kept;
+        self->first = end;
+        chunk_free(self, at >> CHUNK_BITS);
+    }
     hot_settle(self);
     while (self->first < self->end && self->first < place) {
+        chunk_at(self, self->first)->kept--;
         self->count--;
         self->first++;
-        if ((self->first & (CHUNK_SLOTS - 1)) == 0 && self->first < self->end) {
-            chunk_free(self, (self->first >> CHUNK_BITS) - 1);
-        }
         hot_settle(self);
     }
 }
@@ -577,7 +595,7 @@ bool ids_hot_next(const struct ids_hot *self, uint64_t *cursor, struct ids_entry
 {
     uint64_t place = *cursor > self->first ? *cursor : self->first;
     while (place < self->end) {
-        const struct chunk *chunk = self->ring[(place >> CHUNK_BITS) & (self->ring_size - 1)];
+        const struct chunk *chunk = chunk_at(self, place);
         if ((place & (CHUNK_SLOTS - 1)) >= chunk->count) {
             place = (place | (CHUNK_SLOTS - 1)) + 1;
             continue;
@@ -599,7 +617,7 @@ bool ids_hot_next_bounds(const struct ids_hot *self, uint64_t *end, struct ids_b
     if (place >= self->end) {
         return false;
     }
-    *ret_bounds = self->ring[(place >> CHUNK_BITS) & (self->ring_size - 1)]->bounds;
+    *ret_bounds = chunk_at(self, place)->bounds;
     *end = (place | (CHUNK_SLOTS - 1)) + 1;
     return true;
 }

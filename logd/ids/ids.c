@@ -197,6 +197,18 @@ bool ids_oldest(struct ids *self, struct ids_entry *ret_entry)
     return ids_hot_first(self->hot, ret_entry);
 }
 
+/* Pop the oldest pieces of the queue, as far as all their entries are within these limits. */
+static void pop_pieces(struct ids *self, uint64_t newest_us, uint64_t highest)
+{
+    struct ids_bounds bounds;
+    uint64_t place = 0;
+    for (uint64_t end = 0; ids_hot_next_bounds(self->hot, &end, &bounds) &&
+                           bounds.newest_us <= newest_us && bounds.highest <= highest;) {
+        place = end;
+    }
+    ids_hot_pop_to(self->hot, place);
+}
+
 void ids_expire(struct ids *self, uint64_t ts_us)
 {
     uint64_t start_us = ids_window_start(self, ts_us);
@@ -207,6 +219,7 @@ void ids_expire(struct ids *self, uint64_t ts_us)
         *self->of.ts_us = ts_us; /* expired IDs stay expired, even if the clock is set back */
     }
     ids_cold_expire(self, start_us);
+    pop_pieces(self, start_us, UINT64_MAX);
     while (ids_hot_first(self->hot, &entry) && entry.ts_us <= start_us) {
         ids_hot_pop(self->hot);
     }
@@ -310,10 +323,13 @@ void ids_forget_below(struct ids *self, uint64_t offset)
     ids_spill_cancel(self);
     ids_cold_forget_below(self, offset);
     struct ids_entry entry;
-    uint64_t cursor = 0;
-    while (ids_hot_next(self->hot, &cursor, &entry)) {
-        if (entry.offset < offset) {
-            (void) ids_hot_remove(self->hot, &entry.key); /* cannot fail: the ID was just found */
+    struct ids_bounds bounds;
+    pop_pieces(self, UINT64_MAX, offset - 1);
+    for (uint64_t place = 0, end = 0; ids_hot_next_bounds(self->hot, &end, &bounds); place = end) {
+        while (bounds.lowest < offset && ids_hot_next(self->hot, &place, &entry) && place <= end) {
+            if (entry.offset < offset) {
+                (void) ids_hot_remove(self->hot, &entry.key); /* it was just found */
+            }
         }
     }
     (void) ids_hot_first(self->hot, &entry); /* releases the memory if no ID is left */

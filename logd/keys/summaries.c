@@ -5,6 +5,7 @@
 
 #include "common/base/rand.h"
 #include "common/base/search.h"
+#include "common/run/loop_chores.h"
 #include "common/run/turns.h"
 #include "logd/keys/private.h"
 #include "logd/records/unpacked.h"
@@ -23,6 +24,7 @@ enum {
     TICK_MS = 1000,
     TICK_PAGES = 1024, /* are rewritten at once */
     FILE_PAGES = 8,    /* a file counts as so many more */
+    DROPS_AT_ONCE = 16,
     BUSY_TICK_MS = 50,
     ERASE_MS = 3600 * 1000, /* so long may a file keep the key of a removed record */
     PAUSE_MS = 30000,
@@ -42,6 +44,10 @@ struct summaries_pool {
     struct list unsaved; /* the one that has waited longest is first */
     struct wheel_timer timer;
     struct wheel_timer erase_timer;
+    struct chore dropping;
+    struct shelved **dropped; /* of deleted streams */
+    size_t dropped_count;
+    size_t dropped_capacity;
     uint64_t seed;
     uint64_t disk_bytes_max;
     int64_t units;
@@ -564,11 +570,29 @@ static void release(struct summaries *self, void (*end_item)(struct shelved *ite
     mem_free(self);
 }
 
+static bool delete_dropped(void *ud)
+{
+    struct summaries_pool *pool = ud;
+    if (pool->dropped_count != 0) {
+        shelved_delete(pool->dropped[--pool->dropped_count]);
+    }
+    return pool->dropped_count != 0;
+}
+
 void summaries_drop(struct stream *stream)
 {
-    if (stream->summaries != NULL) {
-        release(stream->summaries, shelved_delete);
+    struct summaries *self = stream->summaries;
+    if (self == NULL) {
+        return;
     }
+    /* Only the files of a deleted stream may stay for a while: no start would use them. */
+    struct summaries_pool *pool = pool_of(self);
+    while (stream_is_deleted(stream) && self->count > DROPS_AT_ONCE) {
+        MEM_GROW(pool->dropped, pool->dropped_count, pool->dropped_capacity, 16);
+        pool->dropped[pool->dropped_count++] = self->items[--self->count];
+        chore_start(loop_chores(stream->logd->loop), &pool->dropping);
+    }
+    release(self, shelved_delete);
 }
 
 static void on_found(struct shelved *item)
@@ -632,6 +656,10 @@ static void on_end(void *ud)
             release(stream->summaries, shelved_free);
         }
     }
+    chore_stop(&pool->dropping);
+    while (delete_dropped(pool)) {
+    }
+    mem_free(pool->dropped);
     shelf_close(&pool->shelf);
     logd->summaries = NULL;
 }
@@ -650,6 +678,7 @@ void summaries_open(struct logd *logd)
     pool->refusals = metrics_counter(
         logd->options.metrics, "railgun_key_tables_dropped_total",
         "Searches whose summaries fitted neither on the disk nor into memory.keys.");
+    chore_init(&pool->dropping, delete_dropped, pool);
     list_init(&pool->changed);
     list_init(&pool->unsaved);
     owner_timer(logd->owner, &pool->timer, on_tick, pool);

@@ -17,6 +17,7 @@ enum {
     UNPACED_BYTES_MAX = 16 << 10, /* of such a record */
     JUMP_BYTES = 32 << 10,        /* a read after a jump counts so much more */
     COUNT_BYTES = 16,             /* a record that is counted without reading it */
+    INDEXED_BYTES = 2,            /* the same in the index of a table */
 };
 
 /* Does the filter match only the key with the same text? */
@@ -255,15 +256,17 @@ static int scan_index(struct scan *self, struct pick *pick, uint64_t *ret_corrup
          record = (key.size != 0 ? key_index_newer : key_index_next)(self->index, record)) {
         struct stream_page page;
         self->offset = record->offset;
+        if (!goes_on) {
+            return 0;
+        }
         if (search->only_counts) {
+            search->scanned += INDEXED_BYTES;
+            goes_on = !search_is_spent(search);
             if ((!search->last_per_key || is_last(self, record)) &&
                 !count_match(self, record->offset)) {
                 return 0;
             }
             continue;
-        }
-        if (!goes_on) {
-            return 0;
         }
         int error =
             key_record_bytes(record) <= UNPACED_BYTES_MAX

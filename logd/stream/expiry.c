@@ -17,6 +17,7 @@ enum {
     SAVES_PER_WAIT = 16,
     ROUND_RECORDS = 4096,
     ROUND_READ_BYTES = 4 << 20,
+    READ_BYTES_MIN = 4 << 10, /* a read counts at least so much */
     ROUND_BATCH_BYTES = 128 << 10,
 };
 
@@ -61,7 +62,7 @@ static int add_tombstone(struct round *self, const struct key_record *record)
         batch_append(&self->tombstones, (struct span){0}, (struct span){0}, walk.key,
                      buf_span(&extras));
     }
-    self->read_bytes += key_record_bytes(record);
+    self->read_bytes += max_u64(key_record_bytes(record), READ_BYTES_MIN);
     stream_page_release(&page);
     return 0;
 }

@@ -14,9 +14,9 @@ enum {
     BLOCK_RECORDS = 128,
     SPARE_MIN = 8,
     PREFETCH_RECORDS = 16,
-    /* With these three, at most about a sixth of the used positions have removed records. */
-    SWEEP_RECORDS = 1024, /* in one step */
-    PUTS_PER_STEP = 32,
+    /* With these three, at most about a fifth of the used positions have removed records. */
+    SWEEP_RECORDS = 8 * BLOCK_RECORDS, /* in one step */
+    PUTS_PER_STEP = 64,
     KEPT_PER_REMOVED = 6,   /* with fewer, a put begins a sweep */
     SHRINK_RECORDS = 32768, /* in one step */
 };
@@ -170,33 +170,48 @@ static void resize(struct key_index *self, size_t capacity)
     self->capacity = (uint32_t) capacity;
 }
 
-static void move_record(struct key_index *self, uint32_t from, uint32_t to)
+/* Move the kept records of the block that begins at `first`. Returns the position after them. */
+static uint32_t sweep_block(struct key_index *self, uint32_t first, uint32_t to)
 {
+    _Static_assert((int) BLOCK_RECORDS <= KEY_MOVES_MAX, "the slots of a block move together");
     struct key_record *records = self->records;
-    struct key_record *record = &records[to];
-    *record = records[from];
-    if (record->newer == from) {
-        record->older = record->newer = to;
-    } else {
-        records[record->older].newer = records[record->newer].older = to;
+    uint32_t end = (uint32_t) min_u64(first + BLOCK_RECORDS, self->used);
+    uint32_t from[BLOCK_RECORDS] = {0};
+    uint32_t count = 0;
+    for (uint32_t at = first; at < end; at++) {
+        from[count] = at;
+        count += records[at].is_kept;
     }
-    block_subtract(self, from);
-    block_add(self, to);
-    records[from].is_kept = false;
-    if (record->is_newest) {
-        key_slots_move(self, from, to);
+    if (to + count == end) {
+        return end; /* there is no gap yet */
     }
+    self->blocks[first / BLOCK_RECORDS] = (struct key_block){0};
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t at = to + i;
+        if (from[i] + BLOCK_RECORDS < self->used) {
+            __builtin_prefetch(&records[from[i] + BLOCK_RECORDS].count, 1);
+            __builtin_prefetch(&records[at + BLOCK_RECORDS], 1);
+        }
+        struct key_record record = records[from[i]];
+        records[from[i]].is_kept = false;
+        records[at] = record;
+        if (record.newer == from[i]) {
+            records[at].older = records[at].newer = at;
+        } else {
+            records[record.older].newer = records[record.newer].older = at;
+        }
+        block_add(self, at);
+    }
+    key_slots_move(self, from, to, count);
+    return to + count;
 }
 
 static void sweep_step(struct key_index *self)
 {
     uint32_t end = (uint32_t) min_u64(self->gap_end + SWEEP_RECORDS, self->used);
     uint32_t to = self->gap_first;
-    for (uint32_t from = self->gap_end; from < end; from++) {
-        prefetch_ahead(self, from);
-        if (self->records[from].is_kept && to++ != from) {
-            move_record(self, from, to - 1);
-        }
+    for (uint32_t first = self->gap_end; first < end; first += BLOCK_RECORDS) {
+        to = sweep_block(self, first, to);
     }
     if (end == self->used) {
         self->used = to;
@@ -316,7 +331,7 @@ static void remove_record(struct key_index *self, struct key_record *record)
         older->is_newest = true;
         self->deleted_keys += older->is_tombstone;
         older->count = record->count;
-        key_slots_move(self, position_at(self, record), record->older);
+        key_slots_move(self, (uint32_t[]){position_at(self, record)}, record->older, 1);
     }
 }
 

@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 
 enum { PART_KEYS = 4096, SLOTS_MIN = 8, PREFETCH_SLOTS = 32 };
+enum { PADDING_SLOTS = 3 }; /* always 0; key_slots_move looks at several slots without a branch */
 
 /* A slot has 1 + a position. Its other bits come from the hash, so a search seldom reads the record
  * of another key. A search ends at a slot with 0, and passes one that a key has left. */
@@ -44,7 +45,7 @@ static uint32_t highest_bit(uint32_t number)
     return UINT32_C(1) << (31 - __builtin_clz(number));
 }
 
-static struct key_part *part_of(const struct key_index *self, const struct key_hash *hash)
+static inline struct key_part *part_of(const struct key_index *self, const struct key_hash *hash)
 {
     uint32_t bit = highest_bit(self->part_count);
     uint32_t number = hash->words[2] & (2 * bit - 1);
@@ -93,7 +94,8 @@ static uint32_t *slot_find(const struct key_index *self, const struct key_part *
 }
 
 /* The first slot with this value on the key's way. There must be one. */
-static uint32_t *slot_with(const struct key_part *part, const struct key_hash *hash, uint32_t value)
+static inline uint32_t *slot_with(const struct key_part *part, const struct key_hash *hash,
+                                  uint32_t value)
 {
     uint32_t *slot = slot_home(part, hash);
     while (*slot != value) {
@@ -133,8 +135,9 @@ void key_slots_prefetch_record(const struct key_index *self, const struct key_ha
 
 static struct key_part part_for(uint32_t keys)
 {
-    uint32_t capacity = 2 * keys + SLOTS_MIN;
-    return (struct key_part){.slots = MEM_NEW_ARRAY(capacity, uint32_t), .capacity = capacity};
+    uint32_t capacity = keys * 9 / 5 + SLOTS_MIN;
+    return (struct key_part){.slots = MEM_NEW_ARRAY(capacity + PADDING_SLOTS, uint32_t),
+                             .capacity = capacity};
 }
 
 /* Give the keys of a former part to the present ones, and free it. */
@@ -155,6 +158,7 @@ static void part_dissolve(struct key_index *self, struct key_part old)
         *slot_with(part, hash, 0) = old.slots[i];
         part->keys++;
         part->taken++;
+        INVARIANT(part->taken < part->capacity); /* a random hash splits a part about evenly */
     }
     mem_free(old.slots);
 }
@@ -176,7 +180,7 @@ static void parts_split(struct key_index *self)
 {
     self->parts = mem_resize(self->parts, self->part_count + 1, sizeof(*self->parts));
     struct key_part *part = part_to_split(self);
-    self->parts[self->part_count++] = part_for(part->keys / 2); /* even all keys would fit */
+    self->parts[self->part_count++] = part_for(part->keys / 2);
     part_rebuild(self, part, part->keys / 2);
 }
 
@@ -205,7 +209,7 @@ struct key_record *key_slots_put(struct key_index *self, uint32_t position)
         return slot_record(self, previous);
     }
     part->keys++;
-    if (++part->taken > part->capacity / 4 * 3) {
+    if (++part->taken > part->capacity * 4 / 5) {
         part_rebuild(self, part, part->keys);
     }
     if (++self->keys > (uint64_t) self->part_count * PART_KEYS) {
@@ -214,10 +218,31 @@ struct key_record *key_slots_put(struct key_index *self, uint32_t position)
     return NULL;
 }
 
-void key_slots_move(struct key_index *self, uint32_t from, uint32_t to)
+/* In three loops, so that the processor fetches many slots at once. */
+void key_slots_move(struct key_index *self, const uint32_t *from, uint32_t to, uint32_t count)
 {
-    const struct key_hash *hash = &self->records[to].hash;
-    *slot_with(part_of(self, hash), hash, slot_make(hash, from)) = slot_make(hash, to);
+    const struct key_record *records = &self->records[to];
+    uint32_t *homes[KEY_MOVES_MAX];
+    INVARIANT(count <= KEY_MOVES_MAX);
+    if (self->keys == 0) {
+        return;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        homes[i] = slot_home(part_of(self, &records[i].hash), &records[i].hash);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        __builtin_prefetch(homes[i], 1);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (records[i].is_newest) {
+            const struct key_hash *hash = &records[i].hash;
+            uint32_t value = slot_make(hash, from[i]);
+            uint32_t *slot = homes[i];
+            slot += (slot[1] == value) + 2 * (slot[2] == value) + 3 * (slot[3] == value);
+            slot = *slot == value ? slot : slot_with(part_of(self, hash), hash, value);
+            *slot = slot_make(hash, to + i);
+        }
+    }
 }
 
 void key_slots_remove(struct key_index *self, uint32_t position)

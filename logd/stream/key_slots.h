@@ -14,8 +14,10 @@ uint64_t key_slots_bytes(const struct key_index *self);
 struct key_record *key_slots_get(const struct key_index *self, struct key_hash hash);
 /* The record becomes the newest of its key. Returns the previous one, or NULL. */
 struct key_record *key_slots_put(struct key_index *self, uint32_t position);
-/* The newest record of a key was at `from`, and is now at `to`. */
-void key_slots_move(struct key_index *self, uint32_t from, uint32_t to);
+/* The records from the position `to` on were at the positions in `from`. This concerns only those
+ * that are the newest of their keys. */
+enum { KEY_MOVES_MAX = 128 };
+void key_slots_move(struct key_index *self, const uint32_t *from, uint32_t to, uint32_t count);
 /* Forget the key of this newest record. */
 void key_slots_remove(struct key_index *self, uint32_t position);
 

@@ -567,6 +567,7 @@ static bool table_chore(void *ud)
 {
     struct table *self = ud;
     struct range run;
+    TURN_JOB("tidying an index of keys", .stream = self->stream->log_group);
     if (!offset_set_find_from(&self->removed, 0, &run)) {
         self->removals_left = REMOVALS_MAX;
         key_index_tidy(&self->index);

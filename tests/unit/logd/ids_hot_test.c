@@ -210,3 +210,24 @@ TEST(hundreds_of_thousands_of_ids_can_be_added_and_removed)
     ck_assert_uint_lt(ids_hot_memory(hot) / KEEP, 300); /* the memory of removed IDs was released */
     ids_hot_destroy(&hot);
 }
+
+TEST(whole_pieces_of_ids_leave_at_once_and_are_counted_right)
+{
+    enum { COUNT = 30000 };
+    struct ids_hot *hot CLOSED_BY(ids_hot_destroy) = ids_hot_new();
+    struct ids_entry entry;
+    uint64_t first = ids_hot_end(hot);
+    for (uint64_t i = 0; i < COUNT; i++) {
+        entry = (struct ids_entry){.key = spread_key_of(i), .offset = i + 1};
+        ids_hot_put(hot, &entry);
+        if (i % 2 == 1) {
+            (void) ids_hot_remove(hot, &entry.key);
+        }
+    }
+    for (uint64_t gone = 10; gone < COUNT; gone += 13000) {
+        ids_hot_pop_to(hot, first + gone);
+        ck_assert_uint_eq(ids_hot_count(hot), (COUNT - gone) / 2);
+        ck_assert(ids_hot_first(hot, &entry) && entry.offset == gone + 1);
+        ck_assert(ids_hot_find(hot, &entry.key, &entry));
+    }
+}

@@ -278,3 +278,42 @@ TEST(a_resumed_walk_misses_nothing_when_the_table_shrinks)
     }
     hash64_destroy(&table);
 }
+
+TEST(a_large_table_loses_nothing_while_it_is_rebuilt_gradually)
+{
+    enum { COUNT = 40000 };
+    static uint64_t numbers[COUNT];
+    struct hash *by_bytes = hash_new();
+    struct hash64 *by_number = hash64_new();
+    size_t wrong = 0;
+    size_t removed = 0;
+    size_t endings = 0;
+    for (uint64_t i = 0; i < COUNT; i++) {
+        size_t memory = hash_memory(by_bytes);
+        numbers[i] = i;
+        wrong += hash_put(by_bytes, span_make(&numbers[i], 8), &numbers[i]) != NULL;
+        wrong += hash64_put(by_number, i, &numbers[i]) != NULL;
+        endings += hash_memory(by_bytes) < memory; /* a later put has freed the old table */
+        uint64_t *older = &numbers[i / 2];
+        wrong += hash_put(by_bytes, span_make(older, 8), older) != older;
+        wrong += hash64_put(by_number, *older, older) != older;
+        wrong += hash_get(by_bytes, span_make(older, 8)) != hash64_get(by_number, *older);
+        if (i % 4 == 3) {
+            wrong += hash_remove(by_bytes, span_make(older, 8)) != older;
+            wrong += hash64_remove(by_number, *older) != older;
+            removed++;
+        }
+        size_t seen = 0;
+        HASH_EACH (const uint64_t, number, i % 500 == 0 ? by_bytes : NULL) {
+            seen += hash64_get(by_number, *number) == number;
+        }
+        HASH64_EACH (const uint64_t, number, i % 500 == 0 ? by_number : NULL) {
+            seen += hash_get(by_bytes, span_make(number, 8)) == number;
+        }
+        wrong += i % 500 == 0 && seen != 2 * (i + 1 - removed);
+        wrong += hash_count(by_bytes) + hash64_count(by_number) != 2 * (i + 1 - removed);
+    }
+    ck_assert(wrong == 0 && endings != 0);
+    hash_destroy(&by_bytes);
+    hash64_destroy(&by_number);
+}

@@ -76,6 +76,9 @@ TEST(an_offset_set_behaves_like_an_array_of_flags)
         }
         compare(&copy, &prng);
         ck_assert_uint_eq(offset_set_add_from(&copy, &set, 0, UINT64_MAX), 0);
+        LOCAL_OFFSET_SET(whole);
+        ck_assert_uint_eq(offset_set_add_from(&whole, &set, 0, UINT64_MAX), set.total);
+        ck_assert_uint_eq(offset_set_add_from(&whole, &set, 0, UINT64_MAX), 0);
     }
 }
 

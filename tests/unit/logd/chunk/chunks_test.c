@@ -445,3 +445,26 @@ TEST_WITH(node, disowning_keeps_the_earlier_records_of_a_chunk)
     ck_assert(chunks_is_evicted(node->chunks, &A, 19));
     ck_assert(has(node, &A, 20) && has(node, &A, 49) && has(node, &B, 9));
 }
+
+TEST(many_files_are_deleted_in_steps_and_disowning_waits_for_them)
+{
+    struct node node;
+    struct chores chores;
+    node_begin(&node);
+    chores_init(&chores);
+    node.chunks->chores = &chores;
+    for (uint64_t i = 1; i <= 70; i++) {
+        add_one(&node, &A, i, i + 1);
+    }
+    chunks_trim(node.chunks, &A, 71);
+    uint64_t files = chunks_files(node.chunks);
+    ck_assert(files > 1 && chunks_disk_bytes(node.chunks) == 0);
+    chores_step(&chores);
+    ck_assert_uint_eq(chunks_files(node.chunks), files - 1);
+    while (chunks_disown(node.chunks, &A, 1) == ERR_AGAIN) {
+    }
+    ck_assert_uint_eq(chunks_files(node.chunks), 0);
+    restart(&node);
+    ck_assert(!chores_are_waiting(&chores) && chunks_end(node.chunks, &A) == 0);
+    node_end(&node);
+}
