@@ -6,6 +6,8 @@
 
 #include "common/base/bytes.h"
 #include "common/base/str.h"
+#include "common/run/loop_chores.h"
+#include "common/run/stint.h"
 #include "common/run/turns.h"
 #include "common/store/bdb.h"
 #include "logd/cluster/removed.h"
@@ -19,7 +21,7 @@
 
 enum {
     STATE_STREAMS_PER_TXN = 128,
-    STATE_STREAMS_PER_SAVE = 1024,
+    STATE_STREAMS_PER_SAVE = 8 * STATE_STREAMS_PER_TXN,
     STATE_DROPS_PER_SAVE = 4096,
     STATE_KEY_SIZE = 16,
     STATE_HEAVY_BYTES = 1 << 20,  /* see database_pause */
@@ -50,7 +52,13 @@ struct database {
     struct buf value;
     struct buf forgotten;  /* keys of streams whose rows are to be deleted */
     uint64_t urgent_sweep; /* the last number that database_hurry has returned */
+    struct chore rest;     /* of a save that a turn had no time for */
+    /* how many more streams this save may take from unsaved_control and from `sweep` */
+    unsigned control_left;
+    unsigned sweep_left;
 };
+
+static bool database_save_rest(void *ud);
 
 static const char *const database_tables[] = {"streams", "groups", "applied",
                                               "idruns",  "ids", /* see ids/cold.h */
@@ -90,6 +98,7 @@ int database_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool
     struct database *self = MEM_NEW(struct database);
     self->logd = logd;
     list_init(&self->sweep);
+    chore_init(&self->rest, database_save_rest, self);
     char path[4100];
     /* cannot be cut off: data_dir has at most 4,000 characters */
     (void) snprintf(path, sizeof(path), "%s/db", dir);
@@ -127,6 +136,7 @@ void database_close(struct database **self)
     if (*self == NULL) {
         return;
     }
+    chore_stop(&(*self)->rest);
     bdb_close(&(*self)->bdb);
     buf_release(&(*self)->value);
     buf_release(&(*self)->forgotten);
@@ -498,6 +508,25 @@ static int database_save_list(struct database *self, struct list *unsaved, unsig
     return 0;
 }
 
+/* Save up to *left streams, a multiple of STATE_STREAMS_PER_TXN. What a stint has no time for is
+ * left to the chore. */
+static int database_save_stint(struct database *self, struct list *unsaved, unsigned *left,
+                               uint64_t now_ms)
+{
+    struct stint stint = stint_begin();
+    int error = 0;
+    for (bool is_over = false; error == 0 && *left != 0 && !list_is_empty(unsaved);
+         is_over = stint_is_over(stint)) {
+        if (is_over) {
+            chore_start(loop_chores(self->logd->loop), &self->rest);
+            break;
+        }
+        *left -= STATE_STREAMS_PER_TXN;
+        error = database_save_list(self, unsaved, STATE_STREAMS_PER_TXN, now_ms);
+    }
+    return error;
+}
+
 /* A partial sweep leaves out the streams that are not worth saving yet, so the saved position
  * stays. */
 static void database_begin_sweep(struct database *self)
@@ -571,7 +600,7 @@ static int database_write_revision(struct database *self)
     return 0;
 }
 
-int database_save(struct database *self, uint64_t now_ms)
+static int database_save_some(struct database *self, uint64_t now_ms)
 {
     TURN_JOB("saving the database");
     struct list aside;
@@ -586,7 +615,7 @@ int database_save(struct database *self, uint64_t now_ms)
     }
     list_init(&aside);
     database_set_aside(&self->logd->unsaved_control, now_ms, &aside);
-    error = database_save_list(self, &self->logd->unsaved_control, STATE_STREAMS_PER_SAVE, now_ms);
+    error = database_save_stint(self, &self->logd->unsaved_control, &self->control_left, now_ms);
     if (error == 0 && list_is_empty(&self->logd->unsaved_control)) {
         self->logd->unsaved_bytes = 0;
     }
@@ -600,12 +629,29 @@ int database_save(struct database *self, uint64_t now_ms)
         self->next_sweep_ms = now_ms + self->logd->options.checkpoint_ms;
     }
     if (error == 0 && self->is_sweeping) {
-        error = database_save_list(self, &self->sweep, STATE_STREAMS_PER_SAVE, now_ms);
+        error = database_save_stint(self, &self->sweep, &self->sweep_left, now_ms);
         if (error == 0 && list_is_empty(&self->sweep)) {
             error = database_end_sweep(self);
         }
     }
     return error;
+}
+
+static bool database_save_rest(void *ud)
+{
+    struct database *self = ud;
+    int error = self->logd->failed ? 0 : database_save_some(self, loop_now_ms(self->logd->loop));
+    if (error != 0) {
+        logd_fail(self->logd, "database failed", err_name(error));
+    }
+    return false; /* it was started again if more is left */
+}
+
+int database_save(struct database *self, uint64_t now_ms)
+{
+    self->control_left = STATE_STREAMS_PER_SAVE;
+    self->sweep_left = STATE_STREAMS_PER_SAVE;
+    return database_save_some(self, now_ms);
 }
 
 int database_save_all(struct database *self)

@@ -5,13 +5,13 @@
 #include "common/run/stint.h"
 #include "common/run/turns.h"
 
-enum { SHORT_STINT_LOOKS = 32 }; /* each look at a stint counts, and each begin and end of a job */
+static unsigned short_stints_looks;
 
 /* A look reads two clocks. */
 static inline uint64_t short_stints_read_us(void)
 {
     static uint64_t now_us;
-    now_us += STINT_US / (2 * SHORT_STINT_LOOKS) + 1;
+    now_us += STINT_US / (2 * short_stints_looks) + 1;
     return now_us;
 }
 
@@ -21,9 +21,10 @@ static inline void short_stints_ignore(void *ud, const struct turn *turn)
     (void) turn;
 }
 
-/* Until turns_stop. */
-static inline void short_stints_start(void)
+/* Until turns_stop, a stint ends after so many looks. The begin and end of a job count, too. */
+static inline void short_stints_start(unsigned looks)
 {
+    short_stints_looks = looks;
     turns_start(&(struct turns_options){short_stints_read_us, short_stints_read_us,
                                         short_stints_read_us, short_stints_ignore, NULL});
 }

@@ -576,7 +576,7 @@ static void send_zeros(struct conn *conn, size_t size)
 
 TEST(small_output_for_many_connections_takes_turns_and_holds_up_no_other)
 {
-    enum { MANY = 6 * SHORT_STINT_LOOKS };
+    enum { MANY = 24 };
     static const struct conn_events ignored = {.on_closed = ignore_closed};
     struct fixture f;
     struct conn *conns[MANY];
@@ -587,7 +587,7 @@ TEST(small_output_for_many_connections_takes_turns_and_holds_up_no_other)
         conns[i] = conn_new(f.set, fds[i][0], &ignored, NULL);
         send_zeros(conns[i], 10);
     }
-    short_stints_start();
+    short_stints_start(4);
     fixture_turn(&f);
     send_zeros(f.conn, 10);
     send_zeros(conns[MANY - 2], (size_t) 8 * KIB);

@@ -4,6 +4,7 @@
 #include "common/wire/report.view.h"
 #include "logd/catalog/client.h"
 #include "logd/catalog/intake.h"
+#include "logd/recovery/database.h"
 #include "logd/report.h"
 #include "tests/lib/short_stints.h"
 #include "tests/lib/test.h"
@@ -62,7 +63,7 @@ TEST(streams_that_a_turn_has_no_time_for_come_first_in_the_next)
 {
     struct node node;
     begin(&node);
-    short_stints_start();
+    short_stints_start(32);
     const struct stream *last = node_stream(&node, NODE_STREAM + STREAMS - 1);
     unsigned turns = 0;
     do {
@@ -78,6 +79,30 @@ TEST(streams_that_a_turn_has_no_time_for_come_first_in_the_next)
     (void) node_publish(&node, NODE_STREAM, 1, 1, 10);
     node_run_until(&node, is_idle, &node);
     turns_stop();
+    node_end(&node);
+}
+
+TEST(a_save_that_a_turn_has_no_time_for_goes_on_as_a_chore)
+{
+    struct node node;
+    begin(&node);
+    struct database *database = node.logd->database;
+    ck_assert_int_eq(database_save_all(database), 0);
+    STREAM_EACH (node.logd, stream) {
+        stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
+    }
+    uint64_t save = database_hurry(database);
+    short_stints_start(1);
+    turns_begin(short_stints_read_us());
+    ck_assert_int_eq(database_save(database, loop_now_ms(node.loop)), 0);
+    ck_assert(!database_has_saved(database, save));
+    while (!database_has_saved(database, save)) {
+        chores_step(loop_chores(node.loop));
+    }
+    turns_stop();
+    STREAM_EACH (node.logd, stream) {
+        ck_assert_int_eq(stream->unsaved, STREAM_SAVED);
+    }
     node_end(&node);
 }
 
