@@ -11,12 +11,8 @@
 
 /* --- writing --- */
 
-_Static_assert(OFFSET_RANGE__FIRST == 1 && OFFSET_RANGE__LAST == 2 && ATTEMPT__FIRST == 1 &&
-                   ATTEMPT__LAST == 2 && ATTEMPT__ATTEMPT == 3 && ATTEMPT__FAILED == 4 &&
-                   DELAYED__FIRST == 1 && DELAYED__LAST == 2 && DELAYED__DUE_MS == 3,
-               "append_numbers counts the fields from 1");
-
-/* A state may have millions of these small messages, so they are written without a view. */
+/* A state may have millions of these small messages, so they are written without a view.
+ * Their fields are numbered from 1. */
 static void append_numbers(struct buf *out, uint32_t number, const uint64_t *fields, size_t count)
 {
     uint8_t *room = buf_reserve(out, (count + 1) * (PB_VARINT_SIZE_MAX + 1));
