@@ -5,6 +5,7 @@
 
 #include <sys/socket.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -12,6 +13,10 @@
 
 /* An automatic routing id: a zero, then the connection's number. */
 enum { BUS_ROUTE_SIZE = 5 };
+
+/* After so long, a large message is the last one of a turn. Other threads can then go on with what
+ * was taken, such as the journal's writer, while the loop takes the next ones. */
+enum { LARGE_MESSAGES_US = 600 };
 
 /* One received message. */
 struct bus_incoming {
@@ -564,6 +569,7 @@ static int receive_frames(struct bus_incoming *in, uint64_t size_max)
 
 static void receive(struct bus *self, struct bus_peer *peer, struct bus_path path, unsigned limit)
 {
+    uint64_t until_us = clock_now_us() + LARGE_MESSAGES_US;
     struct stint stint = stint_begin();
     bool must_finish = limit > BUS_READ_MAX; /* the last messages of a connection that has ended */
     for (unsigned count = 0; count < limit && (must_finish || !stint_is_over(stint));) {
@@ -588,6 +594,9 @@ static void receive(struct bus *self, struct bus_peer *peer, struct bus_path pat
         count += in.bundled != 0 ? in.bundled : 1;
         if (rc == ERR_AGAIN) {
             loop_socket_is_empty(path.watch);
+            return;
+        }
+        if (in.has_second && !must_finish && clock_now_us() >= until_us) {
             return;
         }
     }

@@ -20,6 +20,8 @@
 
 enum { FS_NAME_MAX = 255, FS_FILE_MODE = 0600, FS_DIR_MODE = 0700, FS_READ_STEP = 64 << 10 };
 
+enum { FS_WRITE_STEP = 1 << 20 };
+
 /* Numbers of file systems, from statfs. */
 #define FS_BTRFS    0x9123683e
 #define FS_BCACHEFS 0xca451a4e
@@ -373,6 +375,22 @@ int fs_read_file(int dir_fd, const char *name, size_t size_max, struct buf *out)
     return error;
 }
 
+/* A sync would give the disk the whole file at once, and other syncs would wait behind it. So write
+ * a large file out in steps before. This makes nothing durable. Linux reports a failed write only
+ * once, so an error here counts, unless the call itself is not available. */
+static int write_out_in_steps(int fd, uint64_t size)
+{
+    unsigned flags = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+    for (uint64_t at = 0; at + FS_WRITE_STEP < size; at += FS_WRITE_STEP) {
+        if (sync_file_range(fd, (off_t) at, FS_WRITE_STEP, flags) != 0) {
+            return errno == ENOSYS || errno == EPERM || errno == EINVAL || errno == EOPNOTSUPP
+                       ? 0
+                       : err_from_errno(errno);
+        }
+    }
+    return 0;
+}
+
 int fs_write_file(const struct fs_ops *ops, int dir_fd, const char *name, struct span content)
 {
     return fs_write_parts(ops, dir_fd, name, &content, 1);
@@ -390,13 +408,18 @@ int fs_write_parts(const struct fs_ops *ops, int dir_fd, const char *name, const
     if (fd < 0) {
         return fd;
     }
+    uint64_t size = 0;
     struct iovec *vector = MEM_NEW_ARRAY(count, struct iovec);
     for (size_t i = 0; i < count; i++) { /* iovec has no const; pwritev does not write to it */
         memcpy(&vector[i].iov_base, &parts[i].data, sizeof(vector[i].iov_base));
         vector[i].iov_len = parts[i].size;
+        size += parts[i].size;
     }
     int error = fs_pwritev_all(ops, fd, vector, (int) count, 0);
     mem_free(vector);
+    if (error == 0) {
+        error = write_out_in_steps(fd, size);
+    }
     if (error == 0) {
         error = fs_sync(ops, fd);
     }

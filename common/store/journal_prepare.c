@@ -39,6 +39,7 @@ enum {
      * rate for records. */
     BULK_ROUND_BYTES = 48 << 10,
     BULK_LOOK_MS = 100,
+    FREE_STEP_BYTES = 4 << 20,
 };
 
 /* --- room --- */
@@ -252,9 +253,21 @@ int journal_prepare_file(struct journal *self, uint64_t bytes,
     return 0;
 }
 
+/* Free the space of a file whose removal is durable. A disk that is told to discard a whole file at
+ * once makes the writer's sync wait for that. If this fails, closing frees the rest. */
+static void free_in_steps(int fd)
+{
+    struct stat info;
+    off_t size = fstat(fd, &info) == 0 && info.st_nlink == 0 ? info.st_size : 0;
+    while (size > FREE_STEP_BYTES && ftruncate(fd, size - FREE_STEP_BYTES) == 0) {
+        size -= FREE_STEP_BYTES;
+    }
+}
+
 int journal_prepare_recycle(struct journal *self, const struct journal_file_header *header)
 {
     const char *name = JOURNAL_FILE_NAME(header->seq);
+    LOCAL_FD(fd, fs_open_file(NULL, self->dir_fd, name, O_WRONLY));
     int error = fs_unlink(self->ops, self->dir_fd, JOURNAL_INDEX_NAME(header->seq));
     unsigned slot = 0;
     while (slot < JOURNAL_SPARES_MAX && self->preparer.spares[slot]) {
@@ -274,7 +287,11 @@ int journal_prepare_recycle(struct journal *self, const struct journal_file_head
     }
     /* Sync after each removal: after a power loss, no file in the middle of the sequence may be
      * missing. */
-    return error == 0 ? fs_sync_dir(self->ops, self->dir_fd) : error;
+    error = error == 0 ? fs_sync_dir(self->ops, self->dir_fd) : error;
+    if (error == 0 && fd >= 0) {
+        free_in_steps(fd);
+    }
+    return error;
 }
 
 static bool is_remain(const char *name)

@@ -23,6 +23,10 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 
+/* After a large round, the owner's thread leaves so many to the writer, as after a slow sync. It
+ * has the next batches to check meanwhile. */
+enum { BULK_ROUNDS = 8 };
+
 void journal_writer_init(struct journal_writer *self)
 {
     self->file.fd = -1;
@@ -340,19 +344,20 @@ static int writer_place(struct journal *journal, struct journal_slot *slot)
     return 0;
 }
 
-/* Take blocks for one write from the work list. */
-static void writer_take_round(struct journal *journal, struct list *ret_round)
+/* Take blocks for one write from the work list. Returns their size. */
+static uint64_t writer_take_round(struct journal *journal, struct list *ret_round)
 {
     uint64_t bytes = 0;
     list_init(ret_round);
     while (bytes < journal->round_bytes_max) {
         struct list *node = list_pop_front(&journal->writer.work);
         if (node == NULL) {
-            return;
+            break;
         }
         bytes += LIST_ENTRY(node, struct journal_block, node)->bytes;
         list_push_back(ret_round, node);
     }
+    return bytes;
 }
 
 void journal_writer_round(struct journal *journal)
@@ -360,7 +365,10 @@ void journal_writer_round(struct journal *journal)
     struct journal_writer *self = &journal->writer;
     struct list round;
     uint64_t placed = 0;
-    writer_take_round(journal, &round);
+    if (writer_take_round(journal, &round) > JOURNAL_LENT_BYTES_MAX &&
+        atomic_load(&journal->slow_rounds) < BULK_ROUNDS) {
+        atomic_store(&journal->slow_rounds, BULK_ROUNDS);
+    }
     LIST_EACH (struct journal_block, block, &round, node) {
         for (unsigned i = 0; i < block->count; i++) {
             struct journal_slot *slot = &block->slots[i];

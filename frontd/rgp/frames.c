@@ -28,6 +28,7 @@
 #include "frontd/session/readers.h"
 #include "frontd/session/removal.h"
 #include "frontd/stream/channel.h"
+#include "frontd/stream/to_logd.h"
 #include "frontd/stream/watchers.h"
 #include "frontd/switch/inlet.h"
 #include "frontd/switch/subscription.h"
@@ -263,6 +264,7 @@ static void session_free(struct session *self)
     LIST_POP_EACH (struct request, request, &self->requests, of_session) {
         request->session = NULL;
     }
+    to_logd_flush(self);
     quotas_leave(self);
     hash64_destroy(&self->by_corr);
     hash64_destroy(&self->by_number);

@@ -148,6 +148,7 @@ static int txn_pass(struct session *self, const struct frame_view *view, struct 
     if (result != 0) {
         return result;
     }
+    to_logd_flush(self); /* the outputs come after the client's earlier publishes */
     self->catalog_mark = 0;
     request->answer = RAILGUN__FRAME__BODY_TXN_OK;
     request->publish_bytes = view->body.size;

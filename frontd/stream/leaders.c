@@ -242,29 +242,26 @@ static uint64_t leader_oldest(const struct leader *leader)
     return leader->last_publish;
 }
 
-void leaders_put_origin(struct buf *meta, uint64_t producer, uint64_t number, uint64_t oldest)
+void leaders_put_origin(struct buf *meta, struct leaders_origin origin)
 {
-    VIEW_WRITE(meta, log_publish, WITH(producer, producer), WITH(number, number),
-               WITH(oldest, oldest));
+    VIEW_WRITE(meta, log_publish, WITH(producer, origin.producer), WITH(number, origin.number),
+               WITH(oldest, origin.oldest));
 }
 
 void leaders_publish(struct leaders *self, struct request *request, const struct bus_outgoing *out,
-                     const struct publish_view *publish)
+                     struct leaders_origin origin, uint64_t timeout_ms)
 {
     struct buf *meta = &request->meta;
-    uint64_t producer = publish->producer;
-    uint64_t number = publish->number;
-    uint64_t oldest = publish->oldest;
-    if (producer == 0 || number == 0) {
+    if (origin.producer == 0 || origin.number == 0) {
         struct leader *leader = leader_of(self, out->subject);
-        producer = leader->producer;
-        number = request->publish = ++leader->last_publish;
-        oldest = leader_oldest(leader);
+        origin.producer = leader->producer;
+        origin.number = request->publish = ++leader->last_publish;
+        origin.oldest = leader_oldest(leader);
     }
     buf_append(meta, out->meta);
-    leaders_put_origin(meta, producer, number, oldest);
+    leaders_put_origin(meta, origin);
     pb_append_fixed64(meta, LOG_PUBLISH__TERM, 0); /* set when it is sent */
-    leaders_add(self, request, out, self->frontd->settings->request_timeout_ms, true);
+    leaders_add(self, request, out, timeout_ms, true);
 }
 
 /* --- time --- */

@@ -13,6 +13,12 @@
 #include "frontd/base/frontd.h"
 #include "frontd/base/upstream.h"
 
+struct leaders_origin { /* these fields of Publish */
+    uint64_t producer;
+    uint64_t number;
+    uint64_t oldest;
+};
+
 struct leaders;
 struct leaders *leaders_new(struct frontd *frontd);
 void leaders_destroy(struct leaders **self); /* open requests end with BUS_FAILED or BUS_UNKNOWN */
@@ -25,10 +31,10 @@ void leaders_ask(struct leaders *self, struct request *request, const struct bus
                  uint64_t timeout_ms, bool is_safe);
 /* Like leaders_ask, for a publish: it is stored once, however often it is sent. */
 void leaders_publish(struct leaders *self, struct request *request, const struct bus_outgoing *out,
-                     const struct publish_view *publish);
+                     struct leaders_origin origin, uint64_t timeout_ms);
 
 /* Append to a LogPublish the numbers by which the stream recognises it if it is sent again. */
-void leaders_put_origin(struct buf *meta, uint64_t producer, uint64_t number, uint64_t oldest);
+void leaders_put_origin(struct buf *meta, struct leaders_origin origin);
 
 /* The logd that leads the stream; NULL: it is not known. */
 struct upstream *leaders_find(const struct leaders *self, uint64_t log_group);

@@ -1,13 +1,19 @@
-/* to_logd: builds messages to logd and follows the links to all logds. Must never copy a batch. */
+/* to_logd: builds messages to logd and follows the links to all logds. Must never copy a large
+ * batch. */
 #include "frontd/stream/to_logd.h"
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/bus/nodes.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/run/log.h"
+#include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
+#include "common/wire/packed_summary.h"
+#include "common/wire/publish_reply.h"
 
 #include "frontd/catalog/peers.h"
 #include "frontd/stream/channel.h"
@@ -15,11 +21,17 @@
 #include "frontd/stream/ends.h"
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/majority.h"
+#include "frontd/stream/pacer.h"
 #include "frontd/stream/watchers.h"
 #include "frontd/stream/deletions.h"
 #include "frontd/stream/stored.h"
 
-enum { REPLICAS = 3 };
+enum {
+    REPLICAS = 3,
+    LIGHT_BYTES = 64 << 10, /* a client with no more open publishes never waits for its turn */
+    RECORD_BYTES = 256,     /* a record makes logd about as much work as so many bytes */
+    PACER_LOOK_MS = 10,
+};
 
 struct to_logd {
     struct frontd *frontd;
@@ -27,7 +39,41 @@ struct to_logd {
     size_t count;
     struct reach *reach;
     struct majority *majority;
+    struct pacer *pacer;
+    struct wheel_timer pacer_timer; /* makes turns while publishes wait */
 };
+
+/* A publish, from to_logd_publish until its outcome. */
+struct publishing {
+    struct paced paced;
+    struct request *request;
+    request_done_fn *done; /* these two were the request's */
+    void *ud;
+    uint64_t until_ms;
+    uint32_t home;
+    bool is_replicated;
+    bool is_again;
+    struct leaders_origin origin;
+    struct buf meta; /* while it waits; the request then has the batch */
+};
+
+static pacer_send_fn publishing_send_waiting;
+
+static void to_logd_turn_end(void *ud)
+{
+    const struct frontd *frontd = ud;
+    struct to_logd *self = frontd->logd;
+    if (self != NULL && pacer_waiting_bytes(self->pacer) != 0) {
+        pacer_run(self->pacer, loop_now_us(frontd->loop));
+        loop_timer_ensure(frontd->loop, &self->pacer_timer, PACER_LOOK_MS);
+    }
+}
+
+static void to_logd_on_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    to_logd_turn_end(ud);
+}
 
 static struct upstream *to_logd_add(struct to_logd *self)
 {
@@ -53,6 +99,9 @@ struct to_logd *to_logd_new(struct frontd *frontd)
     self->frontd = frontd;
     self->reach = reach_new(frontd);
     self->majority = majority_new(frontd);
+    self->pacer = pacer_new(publishing_send_waiting);
+    wheel_timer_init(&self->pacer_timer, to_logd_on_timer, frontd);
+    loop_on_turn_end(frontd->loop, to_logd_turn_end, frontd);
     (void) to_logd_add(self); /* becomes all[0] */
     return self;
 }
@@ -74,6 +123,8 @@ void to_logd_destroy(struct to_logd **self)
     for (size_t i = 0; i < logd->count; i++) {
         upstream_destroy(&logd->all[i]);
     }
+    wheel_cancel(loop_wheel(logd->frontd->loop), &logd->pacer_timer);
+    pacer_destroy(&logd->pacer);
     mem_free(logd->all);
     mem_free(logd);
 }
@@ -148,11 +199,15 @@ struct upstream *to_logd_of(const struct to_logd *self, const struct bus_link *l
     return NULL;
 }
 
+static bool was_elected(const struct to_logd *self, uint64_t log_group)
+{
+    return to_logd_has_replicas(self) && leaders_know(self->frontd->leaders, log_group);
+}
+
 /* Does one of several replicas lead the stream? */
 static bool has_leader(const struct to_logd *self, const struct catalog_stream *stream)
 {
-    return stream->is_replicated ||
-           (to_logd_has_replicas(self) && leaders_know(self->frontd->leaders, stream->log_group));
+    return stream->is_replicated || was_elected(self, stream->log_group);
 }
 
 struct upstream *to_logd_find(const struct to_logd *self, const struct catalog_stream *stream)
@@ -214,7 +269,11 @@ int to_logd_admit(struct session *session, const struct frame_view *view,
 {
     struct to_logd *self = session->frontd->logd;
     if (!has_shares(self, stream)) {
-        return to_logd_has_room(self) ? 0 : ERR_AGAIN;
+        /* Each answer lets its client try again. */
+        bool has_enough =
+            kind == SHARE_PUBLISHES && session->publish_bytes > LIGHT_BYTES &&
+            pacer_waiting_bytes(self->pacer) >= self->frontd->settings->parked_bytes_max;
+        return !has_enough && to_logd_has_room(self) ? 0 : ERR_AGAIN;
     }
     int result =
         shares_check(self->frontd->shares, session, stream, kind, to_logd_reaches(self, stream));
@@ -231,7 +290,124 @@ int to_logd_refuse(struct session *session, const struct frame_view *view,
                                "the stream does not answer, and too many requests wait for it");
 }
 
-/* --- requests --- */
+/* --- publishes --- */
+
+static void publishing_done(struct request *request, enum bus_outcome outcome,
+                            const struct bus_message *reply)
+{
+    struct publishing *self = request->ud;
+    /* Duplicates are answered without a sync, so their time says nothing. */
+    bool is_stored = outcome == BUS_OK && reply->status == 0 && !self->is_again &&
+                     publish_ok_view(reply->meta).count != 0;
+    if (is_stored && reply->subject == PUBLISH_REPLY_SHARED) {
+        pacer_note_shared(request->frontd->logd->pacer, loop_now_us(request->frontd->loop));
+    }
+    pacer_end(&self->paced, is_stored, loop_now_us(request->frontd->loop));
+    request->done = self->done;
+    request->ud = self->ud;
+    mem_free(self);
+    request->done(request, outcome, reply);
+}
+
+static void publishing_send(const struct publishing *self, struct buf *meta,
+                            const struct slice *batch)
+{
+    const struct frontd *frontd = self->request->frontd;
+    uint64_t timeout_ms = self->until_ms - loop_now_ms(frontd->loop);
+    bool is_led = self->is_replicated || was_elected(frontd->logd, self->paced.stream);
+    if (!is_led && self->origin.number != 0) {
+        /* A stream with one replica has no use for this yet. But it may have more replicas when the
+         * client sends the publish again. */
+        leaders_put_origin(meta, self->origin);
+    }
+    struct bus_outgoing out = {
+        .type = RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH,
+        .subject = self->paced.stream,
+        .meta = buf_span(meta),
+        .body = *batch,
+    };
+    loop_expect_pause(frontd->loop);
+    if (is_led) {
+        leaders_publish(frontd->leaders, self->request, &out, self->origin, timeout_ms);
+    } else {
+        upstream_ask(to_logd_at(frontd->logd, self->home), self->request, &out, timeout_ms);
+    }
+}
+
+/* A late publish is not sent: its client may have stored it through another node long ago. */
+static void publishing_send_waiting(struct paced *publish)
+{
+    struct publishing *self = LIST_ENTRY(publish, struct publishing, paced);
+    struct request *request = self->request;
+    struct buf meta = self->meta;
+    struct slice batch = request->body;
+    request->body = (struct slice){0};
+    if (loop_now_ms(request->frontd->loop) < self->until_ms) {
+        publishing_send(self, &meta, &batch);
+    } else {
+        publishing_done(request, BUS_FAILED, NULL);
+        frontd_request_end(request->frontd, request);
+    }
+    buf_release(&meta);
+    slice_release(&batch);
+}
+
+/* A logd has two paths, because a stream with several replicas also waits for other nodes. */
+static uint64_t path_of(const struct to_logd *self, const struct catalog_stream *stream)
+{
+    const struct upstream *logd = to_logd_find(self, stream);
+    if (logd == NULL || upstream_link(logd) == NULL) {
+        return PACER_NO_PATH;
+    }
+    return 2 * (uint64_t) upstream_node(logd) + (has_leader(self, stream) ? 2 : 1);
+}
+
+/* The first record stands for all. A rough figure suffices, because the allowance adapts. */
+static uint64_t work_of(struct span batch)
+{
+    struct span rest = batch;
+    struct batch_record first;
+    bool is_plain = !batch_is_packed(batch) && batch_next(&rest, &first) == 1;
+    uint64_t records = is_plain ? batch.size / max_u64(batch.size - rest.size, 16) : 0;
+    return batch.size + RECORD_BYTES * (records + 1);
+}
+
+/* Send the publish now, or in its client's turn. frontd's own publishes never wait. */
+static void publishing_begin(struct request *request, const struct catalog_stream *stream,
+                             const struct publish_view *publish, struct buf *meta,
+                             const struct slice *batch)
+{
+    const struct frontd *frontd = request->frontd;
+    const struct session *session = request->session;
+    struct to_logd *logd = frontd->logd;
+    struct publishing *self = MEM_NEW(struct publishing);
+    *self = (struct publishing){
+        .paced = {.client = session != NULL ? session->publisher : UINT64_MAX,
+                  .stream = stream->log_group,
+                  .bytes = work_of(batch->bytes),
+                  .memory_bytes = sizeof(*self) + sizeof(*request) + batch->bytes.size,
+                  .is_light = session == NULL || session->publish_bytes <= LIGHT_BYTES},
+        .request = request,
+        .done = request->done,
+        .ud = request->ud,
+        .until_ms = loop_now_ms(frontd->loop) + frontd->settings->request_timeout_ms,
+        .home = stream->home,
+        .is_replicated = stream->is_replicated,
+        .is_again = publish->again,
+        .origin = {publish->producer, publish->number, publish->oldest},
+    };
+    request->done = publishing_done;
+    request->ud = self;
+    if (pacer_add(logd->pacer, &self->paced, path_of(logd, stream), loop_now_us(frontd->loop),
+                  clock_real_us())) {
+        publishing_send(self, meta, batch);
+        return;
+    }
+    buf_append(&self->meta, buf_span(meta));
+    request->body = slice_ref(batch);
+    request_copy_body(request);
+    loop_timer_ensure(frontd->loop, &logd->pacer_timer, PACER_LOOK_MS);
+}
 
 void to_logd_publish(struct to_logd *self, struct request *request,
                      const struct catalog_stream *stream, const struct publish_view *publish,
@@ -265,30 +441,22 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     VIEW_WRITE(meta, log_publish, WITH(revision, catalog_revision(self->frontd->catalog)),
                WITH(stream_id, uuid_span(&stream->id)), .transactional = publish->transactional,
                .transaction_id = publish->transaction_id);
-    bool is_led = has_leader(self, stream);
-    if (!is_led && publish->number != 0) {
-        /* A stream with one replica has no use for this yet. But it may have more replicas when the
-         * client sends the publish again. */
-        leaders_put_origin(meta, publish->producer, publish->number, publish->oldest);
-    }
-    struct bus_outgoing out = {
-        .type = RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH,
-        .subject = stream->log_group,
-        .meta = buf_span(meta),
-        .body = *batch,
-    };
     if (has_shares(self, stream)) {
         shares_take(self->frontd->shares, request, stream, SHARE_PUBLISHES, batch->bytes.size);
     }
-    loop_expect_pause(self->frontd->loop);
-    if (is_led) {
-        leaders_publish(self->frontd->leaders, request, &out, publish);
-    } else {
-        upstream_ask(to_logd_at(self, stream->home), request, &out,
-                     self->frontd->settings->request_timeout_ms);
-    }
+    publishing_begin(request, stream, publish, meta, batch);
     buf_reset(meta);
 }
+
+void to_logd_flush(const struct session *session)
+{
+    const struct frontd *frontd = session->frontd;
+    if (session->publish_bytes != 0) {
+        pacer_flush(frontd->logd->pacer, session->publisher, 0, loop_now_us(frontd->loop));
+    }
+}
+
+/* --- other requests --- */
 
 /* May this request be sent twice without harm? */
 static bool is_safe(uint16_t type)
@@ -306,6 +474,10 @@ void to_logd_send(struct to_logd *self, struct request *request,
 {
     uint64_t timeout_ms = self->frontd->settings->request_timeout_ms + wait_ms;
     out->subject = stream->log_group;
+    if (request->session != NULL) {
+        pacer_flush(self->pacer, request->session->publisher, stream->log_group,
+                    loop_now_us(self->frontd->loop));
+    }
     reach_stream(self->reach, stream);
     if (has_shares(self, stream)) {
         shares_take(self->frontd->shares, request, stream, SHARE_QUESTIONS,

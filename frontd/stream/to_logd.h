@@ -60,10 +60,13 @@ int to_logd_admit(struct session *session, const struct frame_view *view,
 int to_logd_refuse(struct session *session, const struct frame_view *view,
                    const struct catalog_stream *stream, int error);
 
-/* Takes the request. The batch is not copied. */
+/* Takes the request. It may wait for its client's turn (pacer.h), but no later request of
+ * that client about the stream overtakes it. */
 void to_logd_publish(struct to_logd *self, struct request *request,
                      const struct catalog_stream *stream, const struct publish_view *publish,
                      const struct slice *batch);
+/* Send the client's publishes that wait for their turn. Call it also before the session ends. */
+void to_logd_flush(const struct session *session);
 /* Takes the request, which changes nothing or may be repeated. `wait_ms` is added to the request
  * timeout. */
 void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,

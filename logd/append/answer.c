@@ -3,8 +3,11 @@
  * committed. */
 #include "logd/append/private.h"
 
+#include "common/wire/publish_reply.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
+
+enum { SMALL_BYTES = 4 << 10, LATELY_MS = 100 };
 
 const struct publish_exception *publish_exceptions(const struct publish *publish, size_t *ret_count)
 {
@@ -52,6 +55,20 @@ static void publish_tell_own(struct append *self, struct publish *publish, int e
     mem_free(offsets);
 }
 
+void append_note_size(struct append *self, const struct bus_link *from, size_t bytes)
+{
+    if (bytes <= SMALL_BYTES) {
+        self->small_from = from;
+        self->small_until_ms = loop_now_ms(self->logd->loop) + LATELY_MS;
+    }
+}
+
+static bool has_small_neighbour(const struct append *self, const struct publish *publish)
+{
+    return self->small_from != publish->from &&
+           loop_now_ms(self->logd->loop) < self->small_until_ms;
+}
+
 void publish_answer(struct append *self, struct publish *publish)
 {
     struct logd *logd = self->logd;
@@ -65,6 +82,7 @@ void publish_answer(struct append *self, struct publish *publish)
         VIEW_WRITE(meta, publish_ok, WITH(base_offset, publish->base), WITH(count, publish->count),
                    WITH(ts_us, publish->ts_us),
                    .first_offset = publish->is_large ? publish->stream->first_offset : 0);
+        append_note_size(self, publish->from, publish->batch.bytes.size);
         size_t count;
         const struct publish_exception *exceptions = publish_exceptions(publish, &count);
         for (size_t i = 0; i < count; i++) {
@@ -75,6 +93,10 @@ void publish_answer(struct append *self, struct publish *publish)
         uint16_t type = RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
         if (publish->count == 0) { /* no entry has shown that this replica still leads */
             read_index_answer(publish->stream, publish->ticket, type, buf_span(meta), NULL);
+        } else if (has_small_neighbour(self, publish) && logd->bus != NULL) {
+            struct bus_outgoing out = {
+                .type = type, .subject = PUBLISH_REPLY_SHARED, .meta = buf_span(meta)};
+            (void) bus_reply(logd->bus, publish->ticket, &out); /* the sender may be gone */
         } else {
             answer_ok(logd, publish->ticket, type, buf_span(meta), NULL);
         }

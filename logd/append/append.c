@@ -662,6 +662,9 @@ bool append_applied(struct stream *stream, const struct journal_entry *entry)
 {
     struct logd *logd = stream->logd;
     struct append *self = logd->append;
+    if (stream->follows && self != NULL) {
+        append_note_size(self, NULL, entry->payload.bytes.size);
+    }
     if (list_is_empty(&stream->publishes)) {
         return false;
     }

@@ -80,8 +80,10 @@ struct append {
     unsigned pooled;
     struct ids_mark *marks; /* the marks of the current batch */
     uint32_t marks_room;
-    struct wheel_timer retry_timer; /* runs while publishes wait for a scan */
-    bool waits_for_ids;             /* a publish was held because of ids_pool_is_behind */
+    struct wheel_timer retry_timer;    /* runs while publishes wait for a scan */
+    bool waits_for_ids;                /* a publish was held because of ids_pool_is_behind */
+    const struct bus_link *small_from; /* of the last small publish; only compared */
+    uint64_t small_until_ms;
 };
 
 /* The result of trying to propose a publish. */
@@ -97,6 +99,8 @@ void publish_free(struct append *self, struct publish *publish);
 /* --- answer.c --- */
 const struct publish_exception *publish_exceptions(const struct publish *publish,
                                                    size_t *ret_count);
+/* A batch was stored; `from` is NULL if no frontd sent it here. See PUBLISH_REPLY_SHARED. */
+void append_note_size(struct append *self, const struct bus_link *from, size_t bytes);
 /* These functions free the publish: */
 void publish_answer(struct append *self, struct publish *publish);
 /* The publish was stored before: give the same answer again. */

@@ -369,6 +369,13 @@ int bus_event(struct bus_link *link, const struct bus_outgoing *out)
     return 0;
 }
 
+int bus_reply(struct bus *self, uint64_t ticket, const struct bus_outgoing *out)
+{
+    (void) self;
+    answer_ok(NULL, ticket, out->type, out->meta, NULL);
+    return 0;
+}
+
 void bus_message_hold(struct bus_message *message)
 {
     message->held = true;
