@@ -267,6 +267,20 @@ static void get_as_asked(struct jet_call *call, struct span json, struct span su
     }
 }
 
+static bool value_take(struct jet_call *call, const struct record_walk *walk)
+{
+    static const struct jet_get plain = {.kind = GET_LAST};
+    jet_direct_send(call, &plain, walk);
+    return false;
+}
+
+static void value_sought(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (call->scan.last == 0) {
+        got(call, answer);
+    }
+}
+
 void jet_get(struct jet_call *call, struct span json, struct span subject)
 {
     if (call->reply.size == 0) {
@@ -274,8 +288,8 @@ void jet_get(struct jet_call *call, struct span json, struct span subject)
     }
     if (json.size == 0 && subject.size != 0 && topic_check_subject(subject) == NULL) {
         /* the get of a bucket has no options */
-        JET_SCAN(call, got, .filter = subject, .is_subject = true, .needs_one = true,
-                 .is_last_per_key = true);
+        JET_SCAN(call, value_sought, .take = value_take, .filter = subject, .is_subject = true,
+                 .needs_one = true, .is_last_per_key = true);
     } else {
         get_as_asked(call, json, subject);
     }

@@ -48,7 +48,18 @@ static bool gets_from_table(struct jet *self, struct span rest)
     }
     buf_reset(&self->text);
     jet_stream_name(&self->text, str_take(&rest, '.'));
-    return stream_spec_view(jet_spec_of(self, buf_span(&self->text))).table;
+    const struct catalog_stream *stream = jet_find_stream(self, buf_span(&self->text));
+    if (stream == NULL) {
+        return false;
+    }
+    if (!uuid_equal(&stream->id, &self->table.id) || stream->version != self->table.version) {
+        if (!stream_spec_view(stream->spec).table) {
+            return false;
+        }
+        self->table.id = stream->id;
+        self->table.version = stream->version;
+    }
+    return true;
 }
 
 static bool pulls_offline(struct jet *self, struct span rest)

@@ -65,6 +65,10 @@ struct jet {
     bool refuses_ack;            /* the member that it waited for has ended */
     uint64_t hurry_until_ms; /* a wait for a channel was in vain: until then, others are short */
     uint64_t pull_count;     /* of all members */
+    struct {
+        struct uuid id;
+        uint64_t version;
+    } table; /* that of the last get, so that its settings need not be decoded again */
     struct jet_store store;
     struct hash *members;               /* by "STREAM.CONSUMER", as shown */
     struct gateway_consumers consumers; /* the same by channel */

@@ -17,6 +17,7 @@ enum {
     READ_WAITING_BYTES_MAX = 192 << 10,
     READ_OVERHEAD_BYTES = 64 << 10, /* other fields of a ReadOk */
     READ_WAIT_MS_MAX = 60000,
+    READ_USUAL_BYTES = 120, /* of a Read */
 };
 
 static request_done_fn read_done;
@@ -144,6 +145,7 @@ static void read_keep(struct request *request, struct read_view read,
         read.has_packed_codecs = false;
         read.packed_codecs = 0;
     }
+    (void) buf_reserve(&request->keep, READ_USUAL_BYTES);
     (void) read_view_write(&request->keep, &read);
 }
 

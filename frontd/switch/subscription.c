@@ -428,7 +428,7 @@ uint32_t subscription_offer(struct subscription *self, struct run *run)
     if (is_unwanted_echo(self, run) || is_late_request(self, run)) {
         return 0;
     }
-    if (is_checked(self)) {
+    if (is_checked(self) && (run->count != 1 || !subscription_may_get(self, run->messages))) {
         return offer_checked(self, run);
     }
     self->registration.exchange->counts.matched += run->count;

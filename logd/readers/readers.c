@@ -167,6 +167,27 @@ static int search_answer(struct reader *reader, uint64_t *ret_corrupt_last)
     return reader->waits_for_keys ? ERR_AGAIN : error;
 }
 
+/* Like search_answer, for a page without gaps. */
+static int plain_answer(struct reader *reader, uint64_t *ret_corrupt_last)
+{
+    struct stream_page page = {0};
+    if (!is_at_end(reader)) {
+        uint64_t left = search_end(&reader->search, reader->stream) - reader->offset;
+        struct stream_ask ask = {.offset = reader->offset,
+                                 .records_max = (uint32_t) min_u64(reader->records_max, left),
+                                 .bytes_max = reader->bytes_max,
+                                 .packed_codecs = reader->packed_codecs};
+        int error = read_rate_read_as(reader->stream, ask, &page, ret_corrupt_last);
+        if (error != 0) {
+            return error;
+        }
+    }
+    reader->offset += page.count;
+    read_answer_page(reader, &page);
+    stream_page_release(&page);
+    return 0;
+}
+
 /* Move the reader to the next kept record. Returns ERR_AGAIN if it must wait for one. */
 static int pass_removed(struct reader *reader)
 {
@@ -194,7 +215,6 @@ static bool has_gaps(const struct reader *reader)
 static bool read_answer(struct reader *reader)
 {
     struct stream *stream = reader->stream;
-    struct stream_page page = {0};
     uint64_t corrupt_last = 0;
     int error = table_is_too_large(stream) ? ERR_QUOTA : 0;
     reader->waits_for_keys = table_is_scanning(stream);
@@ -215,25 +235,11 @@ static bool read_answer(struct reader *reader)
     error = error == 0 ? pass_removed(reader) : error;
     if (error == 0 && !is_at_end(reader) && has_gaps(reader)) {
         error = search_answer(reader, &corrupt_last);
-        if (error == 0) {
-            return true;
-        }
-    } else if (error == 0 && !is_at_end(reader)) {
-        uint64_t left = search_end(&reader->search, stream) - reader->offset;
-        struct stream_ask ask = {.offset = reader->offset,
-                                 .records_max = (uint32_t) min_u64(reader->records_max, left),
-                                 .bytes_max = reader->bytes_max,
-                                 .packed_codecs = reader->packed_codecs};
-        error = read_rate_read_as(stream, ask, &page, &corrupt_last);
+    } else if (error == 0) {
+        error = plain_answer(reader, &corrupt_last);
     }
-    if (error == ERR_AGAIN) {
-        return false;
-    }
-    if (error == 0) {
-        reader->offset += page.count;
-        read_answer_page(reader, &page);
-        stream_page_release(&page);
-        return true;
+    if (error == 0 || error == ERR_AGAIN) {
+        return error == 0;
     }
     if (error == ERR_CORRUPT) {
         answer_corrupt(reader, corrupt_last);
