@@ -389,7 +389,7 @@ static bool outwait_bulk_locked(struct journal *self)
         uint64_t rounds = self->stats.rounds - self->preparer.seen_rounds;
         self->preparer.seen_bytes = self->stats.bytes;
         self->preparer.seen_rounds = self->stats.rounds;
-        if (bytes < (rounds + 1) * BULK_ROUND_BYTES) {
+        if (bytes < max_u64(rounds, 1) * BULK_ROUND_BYTES) {
             return true;
         }
         if (self->next_urgent || self->is_stopping_preparer || atomic_load(&self->is_full) ||

@@ -345,6 +345,9 @@ static void publishing_send_waiting(struct paced *publish)
     if (loop_now_ms(request->frontd->loop) < self->until_ms) {
         publishing_send(self, &meta, &batch);
     } else {
+        if (!self->is_replicated) { /* the error names it */
+            request->upstream = to_logd_known(request->frontd->logd, self->home);
+        }
         publishing_done(request, BUS_FAILED, NULL);
         frontd_request_end(request->frontd, request);
     }

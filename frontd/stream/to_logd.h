@@ -60,8 +60,8 @@ int to_logd_admit(struct session *session, const struct frame_view *view,
 int to_logd_refuse(struct session *session, const struct frame_view *view,
                    const struct catalog_stream *stream, int error);
 
-/* Takes the request. It may wait for its client's turn (pacer.h), but no later request of
- * that client about the stream overtakes it. */
+/* Takes the request. It may wait for its client's turn (pacer.h). Of that client's later
+ * requests about the stream, only those of its consumers, such as Ack, can overtake it. */
 void to_logd_publish(struct to_logd *self, struct request *request,
                      const struct catalog_stream *stream, const struct publish_view *publish,
                      const struct slice *batch);
