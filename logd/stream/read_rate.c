@@ -191,7 +191,8 @@ void read_rate_begin_turn(struct read_rate *self)
     }
     self->turn = LIST_ENTRY(list_pop_front(&self->waiting), struct stream, read_rate_link);
     self->turn->has_fresh = true;
-    logd_mark_dirty(self->logd, self->turn);
+    list_remove(&self->turn->dirty_link); /* a busy turn does not reach all dirty streams */
+    list_push_front(&self->logd->dirty, &self->turn->dirty_link);
 }
 
 void read_rate_end_readers(const struct stream *stream)
