@@ -3,6 +3,7 @@
 #include "frontd/kafka/records.h"
 
 #include "common/base/crc32c.h"
+#include "common/base/minmax.h"
 #include "common/base/err.h"
 #include "common/wire/fields.h"
 
@@ -271,6 +272,19 @@ static bool fits_batch(const struct open_batch *self, const struct kafka_page *p
            page->offset - self->first_offset < INT32_MAX;
 }
 
+/* Another thread has received the page, so it is seldom in this core's cache. Ask early for the
+ * memory that later records need. */
+static void prefetch(struct span rest, const struct buf *out, size_t bytes)
+{
+    enum { AHEAD_BYTES = 2048, LINE_BYTES = 64 };
+    size_t end = min_u64(AHEAD_BYTES + min_u64(bytes, AHEAD_BYTES),
+                         min_u64(rest.size, out->capacity - out->size));
+    for (size_t at = AHEAD_BYTES; at < end; at += LINE_BYTES) {
+        __builtin_prefetch(rest.data + at);
+        __builtin_prefetch(out->data + out->size + at, 1);
+    }
+}
+
 /* Write the records up to the next packed batch. */
 static void write_plain(struct kafka_page *page, struct buf *out)
 {
@@ -280,6 +294,7 @@ static void write_plain(struct kafka_page *page, struct buf *out)
         struct open_batch batch = begin_batch(page->offset, time_ms, out);
         batch.is_append_time = page->is_append_time;
         do {
+            prefetch(page->batch, out, record.raw.size);
             write_record(&record, page->offset - batch.first_offset, time_ms - batch.first_ms, out);
             batch.max_ms = time_ms > batch.max_ms ? time_ms : batch.max_ms;
             batch.last_offset = page->offset;
