@@ -298,9 +298,10 @@ static void logd_turn_end(void *ud)
     read_rate_begin_turn(self->read_rate);
     list_take_all(&dirty, &self->dirty);
     struct stint stint = stint_begin();
+    size_t served = 0; /* the first may be that of read_rate in every turn */
     LIST_POP_EACH (struct stream, stream, &dirty, dirty_link) {
         logd_turn_stream(self, stream);
-        if (!self->leaving && stint_is_over(stint)) {
+        if (++served > 1 && !self->leaving && stint_is_over(stint)) {
             break;
         }
     }
