@@ -370,25 +370,11 @@ bool subscription_may_get(const struct subscription *self, struct span messages)
             sieve_passes(sieve, self->session, self->registration.exchange->name, messages));
 }
 
-/* Like run_take_one, with the following messages that no rule can tell from the first: they have
- * its topic and key, and none has headers. */
-static struct run take_alike(const struct run *run, struct span *rest)
+/* No rule can tell such messages apart. */
+static bool are_alike(const struct es_message *one, const struct es_message *other)
 {
-    struct es_limits limits = es_limits_accepted();
-    struct es_message first;
-    struct es_message next;
-    struct span after = *rest;
-    struct run part = run_take_one(run, rest);
-    if (rest->size == 0 || es_next(&after, &limits, &first) != 1 || first.headers != 0) {
-        return part;
-    }
-    while (es_next(&after, &limits, &next) == 1 && next.headers == 0 &&
-           span_equal(next.topic, first.topic) && span_equal(next.key, first.key)) {
-        part.messages.size += rest->size - after.size;
-        part.count++;
-        *rest = after;
-    }
-    return part;
+    return one->headers == 0 && other->headers == 0 && span_equal(one->topic, other->topic) &&
+           span_equal(one->key, other->key);
 }
 
 struct run subscription_sort_out(const struct subscription *self, const struct run *run,
@@ -398,12 +384,20 @@ struct run subscription_sort_out(const struct subscription *self, const struct r
         rest->size = 0;
         return *run;
     }
-    struct run part = take_alike(run, rest);
+    struct run part = run_take_one(run, rest);
     part.is_barred = !subscription_may_get(self, part.messages);
-    while (rest->size != 0 && subscription_may_get(self, *rest) != part.is_barred) {
-        struct run more = take_alike(run, rest);
-        part.messages.size += more.messages.size;
-        part.count += more.count;
+    struct es_limits limits = es_limits_accepted();
+    struct es_message judged = {.headers = 1}; /* it is like no message */
+    struct es_message next;
+    for (struct span after = *rest; es_next(&after, &limits, &next) == 1; *rest = after) {
+        if (!are_alike(&judged, &next)) {
+            if (subscription_may_get(self, *rest) == part.is_barred) {
+                break;
+            }
+            judged = next;
+        }
+        part.messages.size += rest->size - after.size;
+        part.count++;
     }
     return part;
 }
