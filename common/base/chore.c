@@ -9,6 +9,7 @@
 #include "common/base/mem.h"
 
 enum { FREE_STEP_BYTES = 2 << 20 }; /* a multiple of every page size */
+enum { JOINING_BYTES = 2048 };
 
 static _Thread_local struct chores *entered;
 
@@ -41,6 +42,8 @@ struct discarded {
 static bool discarded_step(void *ud)
 {
     struct discarded *self = ud;
+    /* malloc joins small freed blocks only when a larger one is wanted, and then all at once. */
+    mem_free(mem_new(JOINING_BYTES));
     if (self->step(self->ud)) {
         return true;
     }

@@ -432,14 +432,15 @@ void group_keys_info(const struct group *self, struct group_keys_info *ret_info)
     for (key = keys_next(self->keys, NULL); key != NULL; key = keys_next(self->keys, key)) {
         struct range range;
         uint64_t until;
-        if (keys_is_blocked(self, key) && !ranges_find(self->ready, key->first, &range)) {
-            info_add(ret_info,
-                     &(struct group_blocked){
-                         .offset = key->first,
-                         .is_delayed = ranges_find(self->delayed, key->first, &range),
-                         .failed = group_tries_at(self, key->first, key->first, &until).failed,
-                         .waiting = key->end - key->at,
-                         .behind = key->behind});
+        struct group_blocked blocked = {
+            .offset = key->first, .waiting = key->end - key->at, .behind = key->behind};
+        bool is_among_worst = ret_info->blocked_count < GROUP_BLOCKED_MAX ||
+                              is_worse(&blocked, &ret_info->blocked[GROUP_BLOCKED_MAX - 1]);
+        if (is_among_worst && keys_is_blocked(self, key) &&
+            !ranges_find(self->ready, key->first, &range)) {
+            blocked.is_delayed = ranges_find(self->delayed, key->first, &range);
+            blocked.failed = group_tries_at(self, key->first, key->first, &until).failed;
+            info_add(ret_info, &blocked);
         }
     }
 }
