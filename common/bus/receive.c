@@ -572,7 +572,7 @@ static void receive(struct bus *self, struct bus_peer *peer, struct bus_path pat
     uint64_t until_us = clock_now_us() + LARGE_MESSAGES_US;
     struct stint stint = stint_begin();
     bool must_finish = limit > BUS_READ_MAX; /* the last messages of a connection that has ended */
-    for (unsigned count = 0; count < limit && (must_finish || !stint_is_over(stint));) {
+    for (unsigned count = 0; count < limit;) {
         struct bus_incoming in = {.peer = peer, .path = path};
         (void) zmq_msg_init(&in.first); /* cannot fail */
         (void) zmq_msg_init(&in.second);
@@ -596,7 +596,9 @@ static void receive(struct bus *self, struct bus_peer *peer, struct bus_path pat
             loop_socket_is_empty(path.watch);
             return;
         }
-        if (in.has_second && !must_finish && clock_now_us() >= until_us) {
+        /* No credit limits the bytes of replies: those that are not read pile up in memory. */
+        bool may_pause = !must_finish && (peer == NULL || in.head.kind == BUS_KIND_EVENT);
+        if (may_pause && (stint_is_over(stint) || (in.has_second && clock_now_us() >= until_us))) {
             return;
         }
     }
