@@ -27,7 +27,7 @@ static void purge_check(struct stream *stream, const struct purge_view *meta,
     } else if (stream_is_other(stream, meta->stream_id)) {
         *ret_error =
             (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
-    } else if (meta->keep != 0 && table_is_scanning(stream)) { /* displaced records would count */
+    } else if (meta->keep != 0 && table_lacks_records(stream)) { /* displaced ones would count */
         *ret_error = (struct answer_error){.error = ERR_OVERLOADED, .detail = TABLE_IS_SCANNING};
     } else if (meta->keep != 0 && table_is_too_large(stream)) {
         *ret_error = (struct answer_error){.error = ERR_QUOTA, .detail = TABLE_IS_TOO_LARGE};

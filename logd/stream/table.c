@@ -628,6 +628,11 @@ bool table_is_scanning(struct stream *stream)
            stream->table != NULL;
 }
 
+bool table_lacks_records(struct stream *stream)
+{
+    return table_is_scanning(stream) && stream->table->next < stream->next_offset;
+}
+
 bool table_is_too_large(struct stream *stream)
 {
     const struct key_index *index;

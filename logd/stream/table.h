@@ -33,6 +33,8 @@ int table_get(struct stream *stream, const struct key_index **ret_index);
 const struct key_index *table_peek(const struct stream *stream);
 /* Must readers wait, because displaced records are not known yet? */
 bool table_is_scanning(struct stream *stream);
+/* The same, but false if the index only has to drop removed records. */
+bool table_lacks_records(struct stream *stream);
 /* Has the scan stopped for lack of memory? Then any record may be a displaced one. */
 bool table_is_too_large(struct stream *stream);
 /* After table_get: find the first damaged records from `from` on, whose keys are unknown. */

@@ -243,6 +243,20 @@ TEST(table_hides_its_index_until_a_large_removal_has_left_it)
     ck_assert_uint_lt(key_index_bytes(table_peek(led())), 4096);
 }
 
+TEST(table_is_purged_again_during_a_large_removal)
+{
+    TABLE(.per_key = 1);
+    put_thousands(70);
+    ends(put("a b a"), 0);
+    removal_hide(led(), 1, 70000);
+    ck_assert(table_is_scanning(led()) && !table_lacks_records(led()));
+    LOCAL_BUF(purge);
+    VIEW_WRITE(&purge, purge, .keep = 1);
+    ends(rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_PURGE, RIG_STREAM, buf_span(&purge), NULL),
+         0);
+    FINDS(ALL, "70003");
+}
+
 static void check_conditions(void)
 {
     uint64_t first = put_if("a", 0);
