@@ -3,6 +3,7 @@
 
 #include "common/base/str.h"
 #include "common/gateways/gateway_state.h"
+#include "common/run/stint.h"
 #include "logd/consumers/dead_move.h"
 #include "logd/consumers/body.h"
 #include "logd/group/removed.h"
@@ -430,7 +431,7 @@ void groups_before_trim(struct groups *self)
 }
 
 /* Do all that is due in one group. Returns false if it must wait until records can be read. */
-static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
+static bool visit(struct groups *self, struct hosted *hosted, struct stint stint, unsigned *pages)
 {
     uint64_t end = stream_stable_offset(self->stream);
     bool is_readable = groups_may_read(self, hosted);
@@ -453,7 +454,9 @@ static bool visit(struct groups *self, struct hosted *hosted, unsigned *pages)
     do {
         while (is_readable && *pages < GROUPS_WAKE_PAGES &&
                page_next(self, hosted, end, &is_readable)) {
-            ++*pages;
+            /* a table's displaced records are gone by the next turn */
+            bool pauses = stint_is_over(stint) && !table_has_displaced(self->stream, 0);
+            *pages = pauses ? GROUPS_WAKE_PAGES : *pages + 1;
         }
     } while (!self->is_settling && is_readable &&
              groups_watch_turn(self, hosted, progress(self) != before, end));
@@ -477,11 +480,12 @@ void groups_wake(struct groups *self)
     unsigned pages = 0;
     self->deliver_more = false;
     agenda_collect(self);
+    struct stint stint = stint_begin(); /* with a filter, one page may scan many records */
     list_push_back(due, &end);
     while (due->next != &end && pages < GROUPS_WAKE_PAGES) {
         struct hosted *hosted = LIST_ENTRY(due->next, struct hosted, item.node);
         agenda_remove(self, hosted);
-        if (!visit(self, hosted, &pages) || pages >= GROUPS_WAKE_PAGES) {
+        if (!visit(self, hosted, stint, &pages) || pages >= GROUPS_WAKE_PAGES) {
             agenda_add(self, hosted);
         }
         agenda_visited(self, hosted);

@@ -222,17 +222,22 @@ bool summary_next_offset(struct summary_walk *self)
 
 uint64_t summary_last_offset(struct summary_walk *self, const struct kept *kept)
 {
-    uint64_t offsets[SUMMARY_CONTENT_BYTES];
-    size_t count = 0;
+    struct span offsets = self->offsets;
+    uint64_t before = self->offset;
+    uint64_t last = 0;
     while (summary_next_offset(self)) {
-        offsets[count++] = self->offset;
+        last = self->offset < kept->end ? self->offset : last;
     }
-    for (size_t i = 0; i < count; i++) {
-        if (kept_has(kept, offsets[count - 1 - i])) {
-            return offsets[count - 1 - i];
-        }
+    if (last == 0 || kept_has(kept, last)) {
+        return last;
     }
-    return 0;
+    self->offsets = offsets; /* walk again, and check each */
+    self->offset = before;
+    last = 0;
+    while (summary_next_offset(self)) {
+        last = kept_has(kept, self->offset) ? self->offset : last;
+    }
+    return last;
 }
 
 static bool seek_from(struct summary_walk *self, struct summary *summary, size_t page,

@@ -2,6 +2,7 @@
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "tests/lib/short_stints.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/consumers/talk.h"
 
@@ -70,6 +71,24 @@ TEST(each_kind_of_filter_gets_its_record_at_once)
         (void) talk_expect_deliver(&talk_front, 10 * i, 10 * i, 1);
     }
     ck_assert_uint_eq(talk_info(GROUP_INFO__LAG), 0);
+}
+
+TEST(groups_that_a_turn_has_no_time_for_are_served_in_the_next_ones)
+{
+    enum { GROUPS = 20 };
+    for (uint64_t i = 1; i <= GROUPS; i++) {
+        attach(i, i, NULL);
+    }
+    short_stints_start(1);
+    turns_begin(short_stints_read_us());
+    publish(1);
+    ck_assert_uint_lt(fake_counter("railgun_group_delivered_records_total"), GROUPS / 2);
+    for (unsigned i = 0; i < GROUPS; i++) {
+        fake.now_ms++;
+        fake_turn();
+    }
+    turns_stop();
+    ck_assert_uint_eq(fake_counter("railgun_group_delivered_records_total"), GROUPS);
 }
 
 TEST(records_that_cannot_be_read_yet_are_not_passed)

@@ -316,6 +316,13 @@ uint64_t removal_kept(const struct stream *stream, uint64_t first, uint64_t end)
     return first < end ? end - first : 0;
 }
 
+bool table_has_displaced(const struct stream *stream, uint64_t from)
+{
+    (void) stream;
+    (void) from;
+    return false;
+}
+
 bool table_is_scanning(struct stream *stream)
 {
     (void) stream;
