@@ -41,7 +41,8 @@ chosen() { # PATTERN...
 remembered() { # 'PATTERN...' COMMAND...
     patterns=$1
     shift
-    key=$({ echo "$@"; echo "$patterns $here" | xargs git ls-files -co --exclude-standard -- |
+    key=$({ echo "$@"; dpkg-query -W gcc 'clang*' shellcheck node-typescript
+        echo "$patterns $here" | xargs git ls-files -co --exclude-standard -- |
         xargs sha1sum; } 2>&1 | sha1sum | cut -d' ' -f1)
     [ -n "$release" ] && [ -e "$cache/passed/$key" ] && return
     "$@" && mkdir -p "$cache/passed" && : > "$cache/passed/$key"
