@@ -14,6 +14,7 @@
 #include "common/wire/scan.h"
 
 #include "frontd/stream/channel.h"
+#include "frontd/stream/to_logd.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/to_raftd.h"
@@ -126,6 +127,7 @@ int handle_ack(struct session *self, const struct frame_view *view, struct paylo
     if (ack_view_check(view->body, &ack) != 0) {
         return ERR_PROTOCOL;
     }
+    to_logd_flush(self); /* the client's earlier publishes may be the results of these messages */
     if (view->corr != 0) {
         return consumer_pass(self, view, RAILGUN__BUS_TYPE__BUS_LOG_ACK,
                              RAILGUN__FRAME__BODY_ACK_OK, ack.sync ? sync_done : report_done);

@@ -477,8 +477,9 @@ void to_logd_send(struct to_logd *self, struct request *request,
 {
     uint64_t timeout_ms = self->frontd->settings->request_timeout_ms + wait_ms;
     out->subject = stream->log_group;
-    if (request->session != NULL) {
-        pacer_flush(self->pacer, request->session->publisher, stream->log_group,
+    if (request->session != NULL) { /* only a read may pass publishes, and only to other streams */
+        bool is_read = out->type == RAILGUN__BUS_TYPE__BUS_LOG_READ;
+        pacer_flush(self->pacer, request->session->publisher, is_read ? stream->log_group : 0,
                     loop_now_us(self->frontd->loop));
     }
     reach_stream(self->reach, stream);

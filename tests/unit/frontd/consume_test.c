@@ -101,6 +101,24 @@ TEST_WITH(client, consume_attaches_delivers_and_acknowledges)
     SCAN_FREE(&frame);
 }
 
+TEST_WITH(client, an_ack_does_not_pass_publishes_that_wait_for_their_turn)
+{
+    struct front *front = client->front;
+    client_consume(client, 3, 2, "billing", 50, 10000);
+    Railgun__Frame *frame = client_expect(client, BODY(CONSUME_OK), 2);
+    SCAN_FREE(&frame);
+    deliver(front, 1, 5, 100);
+    expect_deliver(client, 3, 1, 5);
+    front->hold_publishes = true;
+    for (unsigned i = 0; i < 30; i++) {
+        client_publish(client, "orders", 10 + i, 500, 100);
+    }
+    send_ack(client, 3, 0, 5);
+    FRONT_UNTIL(front, front->seen.acks_oneway == 1);
+    ck_assert_uint_eq(front->seen.publishes, 30);
+    front_release_publishes(front);
+}
+
 /* logd refuses an Ack with too many ranges. If the client got no error, it would believe that the
  * messages are acknowledged, and they would stay with this consumer. */
 TEST_WITH(client, an_unanswered_ack_with_too_many_ranges_ends_the_connection)
