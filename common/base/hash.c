@@ -4,7 +4,7 @@
  * Slots are probed one after the other. A removed entry leaves a tombstone, unless the next slot is
  * free. So no entry ever moves during a walk. Tombstones disappear when the table is rebuilt.
  * A large table is rebuilt gradually: each new entry moves a few others out of the *old* table.
- * A new table has only one slot, because many stay empty. */
+ * Many tables stay empty, so all new ones share a single slot, which is never written. */
 #include "common/base/hash.h"
 
 #include "common/base/bytes.h"
@@ -125,8 +125,9 @@ static bool hash_slot_is_free(const struct hash_slot *slot)
 
 struct hash *hash_new(void)
 {
+    static struct hash_slot always_free;
     struct hash *self = MEM_NEW(struct hash);
-    self->slots = MEM_NEW(struct hash_slot);
+    self->slots = &always_free;
     self->seed = hash_new_seed();
     return self;
 }
@@ -135,7 +136,9 @@ void hash_destroy(struct hash **self)
 {
     if (*self != NULL) {
         hash_destroy(&(*self)->old);
-        chore_free((*self)->slots, ((*self)->mask + 1) * sizeof(struct hash_slot));
+        if ((*self)->mask != 0) {
+            chore_free((*self)->slots, ((*self)->mask + 1) * sizeof(struct hash_slot));
+        }
         MEM_FREE(*self);
     }
 }
@@ -322,8 +325,9 @@ static inline size_t hash64_home(const struct hash64 *self, uint64_t key)
 
 struct hash64 *hash64_new(void)
 {
+    static struct hash64_slot always_free;
     struct hash64 *self = MEM_NEW(struct hash64);
-    self->slots = MEM_NEW(struct hash64_slot);
+    self->slots = &always_free;
     self->seed = hash_new_seed();
     self->factor = hash_new_seed() | UINT64_C(0x8000000000000001);
     return self;
@@ -333,7 +337,9 @@ void hash64_destroy(struct hash64 **self)
 {
     if (*self != NULL) {
         hash64_destroy(&(*self)->old);
-        chore_free((*self)->slots, ((*self)->mask + 1) * sizeof(struct hash64_slot));
+        if ((*self)->mask != 0) {
+            chore_free((*self)->slots, ((*self)->mask + 1) * sizeof(struct hash64_slot));
+        }
         MEM_FREE(*self);
     }
 }
