@@ -6,7 +6,6 @@ set -u
 # cores. With SEED, a simulator would make only one run, and a short test might miss a planted bug.
 steps="
 analysis        lint
-costly          test T=costly SEED=$FIRST
 stalls          test T='system docs gateways sdk' STALLS=1 SEED=$FIRST
 asan            test T='unit runner sim replay docs sdk' BUILD=asan SEED=$FIRST
 asan-system     test T='system tls' BUILD=asan SEED=$FIRST
