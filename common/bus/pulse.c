@@ -1,4 +1,4 @@
-/* pulse: a daemon is alive if its loop answers. Once a second, the loop sends a PROBE in each direct
+/* pulse: a daemon is alive if its loop answers. Each second, the loop sends a PROBE in each direct
  * session, and ends those that have been silent for some rounds. Relayed sessions end with their
  * carriers. Must never blame a peer for the time in which this process stood still.
  *

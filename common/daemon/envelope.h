@@ -1,6 +1,6 @@
 /* envelope: carries a secret from raftd to a daemon of its node. A program on the bus can claim any
  * name, or take the place of a socket. So the secret is encrypted with a key in raftd's folder, and
- * opening it needs access to that folder. An envelope does not prove who has sent it.
+ * opening it needs access to that folder. An envelope does not identify its sender.
  *
  * Format: a NUL, with which no protobuf message begins; the folder, with a NUL; a nonce of 12
  * bytes; the tag; and the secret in AES-256-GCM. */

@@ -21,7 +21,7 @@ struct replica_voters {
 };
 
 void replica_voters_read(const struct replica *self, struct replica_voters *ret_voters);
-/* After replica_behind: how long has that member not answered? 0: not known, or nothing was asked. */
+/* After replica_behind: how long has that member not answered? 0: not known, or not asked. */
 uint64_t replica_silent_us(const struct replica *self, unsigned i);
 
 #endif

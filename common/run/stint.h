@@ -4,7 +4,7 @@
  *     while (take_next() && !stint_is_over(stint)) {
  *
  * The caller must go on in the next turn. A stint counts processor time, so a daemon that has stood
- * still catches up as usual. Work that need not begin in this turn is a chore (common/base/chore.h).
+ * still catches up as usual. Work that need not begin in this turn is a chore (chore.h).
  * Only the stints of a measured turn (turns.h) end. */
 #ifndef COMMON_RUN_STINT_H
 #define COMMON_RUN_STINT_H

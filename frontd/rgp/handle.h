@@ -13,8 +13,8 @@
 typedef int request_handler_fn(struct session *self, const struct frame_view *view,
                                const Railgun__Frame *frame);
 
-/* The limits of an ephemeral message of this size at most. One from NATS may exceed it, because NATS
- * counts neither subjects nor our encoding. Earlier releases drop one with many headers. */
+/* The limits of an ephemeral message of this size at most. One from NATS may exceed it, because
+ * NATS counts neither subjects nor our encoding. Earlier releases drop one with many headers. */
 enum { GATEWAY_OVERHEAD_MAX = 1 << 20 };
 static inline struct es_limits message_limits(const struct frontd *frontd, uint64_t bytes,
                                               bool is_from_nats)

@@ -23,7 +23,7 @@ enum {
     BUCKETS_PER_ID = 2,   /* with this ratio, three of five new IDs find an empty bucket */
     BUCKETS_SMALL = 8192, /* smaller tables are not worth releasing */
     SPLIT_AHEAD = 8,
-    SHRINK_IDS_MAX = 1 << 18, /* linking more anew would hold up the loop */
+    SHRINK_IDS_MAX = 1 << 18, /* with more IDs, shrinking would hold up the loop */
 };
 
 struct slot {

@@ -501,8 +501,8 @@ static bool is_whole_chunk(const struct chunk_place *place, uint64_t first, uint
            place->raw_bytes >= COPIED_BYTES_MIN;
 }
 
-/* Leave the reading of the next records before `end` to the workers. Returns false if the loop has to
- * read them. */
+/* Leave the reading of the next records before `end` to the workers. Returns false if the loop has
+ * to read them. */
 static bool hand_over(struct sealer *self, const struct stream *stream, uint64_t end)
 {
     const struct logd *logd = self->logd;
