@@ -18,6 +18,10 @@ enum { BUS_ROUTE_SIZE = 5 };
  * was taken, such as the journal's writer, while the loop takes the next ones. */
 enum { LARGE_MESSAGES_US = 600 };
 
+/* One socket carries the replication and the requests of all other nodes. A turn may take at least
+ * so much from it: otherwise, requests would pile up there whenever turns are long. */
+enum { NODES_TURN_BYTES = 512 << 10, NODES_TURN_MESSAGES = 1024 };
+
 /* One received message. */
 struct bus_incoming {
     struct bus_peer *peer; /* NULL: received through a listener */
@@ -572,6 +576,11 @@ static void receive(struct bus *self, struct bus_peer *peer, struct bus_path pat
     uint64_t until_us = clock_now_us() + LARGE_MESSAGES_US;
     struct stint stint = stint_begin();
     bool must_finish = limit > BUS_READ_MAX; /* the last messages of a connection that has ended */
+    uint64_t until_bytes = 0;
+    if (peer == NULL && path.is_tcp) {
+        until_bytes = self->stats.received_bytes + NODES_TURN_BYTES;
+        limit = NODES_TURN_MESSAGES;
+    }
     for (unsigned count = 0; count < limit;) {
         struct bus_incoming in = {.peer = peer, .path = path};
         (void) zmq_msg_init(&in.first); /* cannot fail */
@@ -598,7 +607,8 @@ static void receive(struct bus *self, struct bus_peer *peer, struct bus_path pat
         }
         /* No credit limits the bytes of replies: those that are not read pile up in memory. */
         bool may_pause = !must_finish && (peer == NULL || in.head.kind == BUS_KIND_EVENT);
-        if (may_pause && (stint_is_over(stint) || (in.has_second && clock_now_us() >= until_us))) {
+        bool has_much = in.has_second && self->stats.received_bytes >= until_bytes;
+        if (may_pause && (stint_is_over(stint) || (has_much && clock_now_us() >= until_us))) {
             return;
         }
     }

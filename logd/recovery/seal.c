@@ -15,6 +15,7 @@
 #include "logd/recovery/plan.h"
 #include "logd/recovery/survey.h"
 #include "logd/stream/body.h"
+#include "logd/stream/read_rate.h"
 #include "logd/stream/trim.h"
 
 enum {
@@ -70,7 +71,8 @@ struct sealer {
     bool destroys;          /* some replace the last copy of their records on this disk */
     uint64_t save;          /* of database_hurry, for which the job waits; 0: none */
     struct wheel_timer rest_timer;
-    uint64_t behind_ms; /* since when the journal has been far too large; 0: it is not */
+    struct wheel_timer pace_timer; /* while it runs, the next job waits */
+    uint64_t behind_ms;            /* since when the journal has been far too large; 0: it is not */
 };
 
 static void on_surveyed(void *ud);
@@ -95,6 +97,13 @@ static void on_rest_timer(struct wheel_timer *timer, void *ud)
     }
 }
 
+/* The timer only wakes the loop. */
+static void on_pace_timer(struct wheel_timer *timer, void *ud)
+{
+    (void) timer;
+    (void) ud;
+}
+
 struct sealer *sealer_new(struct logd *logd)
 {
     struct sealer *self = OWNER_NEW(logd->owner, struct sealer);
@@ -102,6 +111,7 @@ struct sealer *sealer_new(struct logd *logd)
     self->survey = survey_new(logd, on_surveyed, self);
     self->joiner = joiner_new(logd, on_join_due, self);
     owner_timer(logd->owner, &self->rest_timer, on_rest_timer, self);
+    owner_timer(logd->owner, &self->pace_timer, on_pace_timer, self);
     owner_on_end(logd->workers, sealer_on_end, self);
     return self;
 }
@@ -704,6 +714,34 @@ static int save_removals(struct sealer *self)
     return error != 0 || database_has_saved(logd->database, self->save) ? error : ERR_AGAIN;
 }
 
+/* Does the disk, an upload or a stream's removal wait for the end of this round? */
+static bool is_awaited(const struct sealer *self)
+{
+    const struct logd *logd = self->logd;
+    uint64_t free_bytes = 0;
+    for (size_t i = 0; i < self->count; i++) {
+        if (!stream_may_seal(self->due[i].stream)) {
+            return true;
+        }
+    }
+    STREAM_EACH (logd, stream) {
+        if (stream->ship.upto > stream->extents.first_offset) {
+            return true;
+        }
+    }
+    return logd->needs_room || fs_free_bytes(logd->dir_fd, &free_bytes) != 0 ||
+           free_bytes < chunks_reserve(logd->chunks) + 2 * journal_goal(logd);
+}
+
+/* A low priority is not enough: it counts neither for the disk nor against other services. */
+static void pace_next_job(struct sealer *self)
+{
+    uint64_t ms = read_rate_seal_ms(self->logd->read_rate, job_bytes(self->job));
+    if (ms != 0 && !self->thins && !is_awaited(self)) {
+        loop_timer_start(self->logd->loop, &self->pace_timer, ms);
+    }
+}
+
 static int start_job(struct sealer *self)
 {
     uint64_t planned = 0;
@@ -719,6 +757,8 @@ static int start_job(struct sealer *self)
     if (error == 0) {
         if (is_behind(self->logd)) {
             job_hurry(self->job);
+        } else {
+            pace_next_job(self);
         }
         job_start(self->job);
     }
@@ -727,7 +767,8 @@ static int start_job(struct sealer *self)
 
 static bool job_turn(struct sealer *self)
 {
-    if (self->job == NULL || (self->is_running && !job_is_done(self->job))) {
+    if (self->job == NULL ||
+        (self->is_running ? !job_is_done(self->job) : wheel_timer_is_running(&self->pace_timer))) {
         return false;
     }
     if (self->is_running) {

@@ -6,6 +6,7 @@
 #ifndef LOGD_STREAM_READ_LIMIT_H
 #define LOGD_STREAM_READ_LIMIT_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum {
@@ -27,6 +28,7 @@ struct read_limit {
     uint64_t new_per_ms;   /* the limit is at least half of it */
     uint64_t usual_us;
     uint64_t slack_us; /* a publish may wait so much longer than usual */
+    bool is_busy;      /* publishes follow each other without a pause */
     struct read_period period;
 };
 
@@ -38,5 +40,8 @@ void read_limit_note_new(struct read_limit *self, uint64_t bytes);
 void read_limit_note_read(struct read_limit *self, uint64_t bytes);
 /* How much may be read at once, so that a publish behind it is not late. */
 uint64_t read_limit_burst(const struct read_limit *self);
+/* Over how much time the sealing of so many bytes should be spread. On a busy node, sealing is only
+ * a little faster than new records come. */
+uint64_t read_limit_seal_ms(const struct read_limit *self, uint64_t bytes);
 
 #endif

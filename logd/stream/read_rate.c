@@ -81,6 +81,12 @@ void read_rate_note_publish(struct read_rate *self, uint64_t arrived_us)
     read_limit_note_publish(&self->limit, now_us - arrived_us + self->previous_turn_us);
 }
 
+uint64_t read_rate_seal_ms(struct read_rate *self, uint64_t bytes)
+{
+    read_limit_advance(&self->limit, loop_now_ms(self->logd->loop));
+    return read_limit_seal_ms(&self->limit, bytes);
+}
+
 static bool has_writers(const struct read_rate *self)
 {
     return loop_now_ms(self->logd->loop) < self->writers_until_ms;

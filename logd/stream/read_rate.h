@@ -24,6 +24,8 @@ struct read_rate *read_rate_new(struct logd *logd);
 void read_rate_note_new(const struct stream *stream, uint64_t bytes);
 /* A client's publish is committed. `arrived_us`: from loop_now_us. */
 void read_rate_note_publish(struct read_rate *self, uint64_t arrived_us);
+/* See read_limit_seal_ms. */
+uint64_t read_rate_seal_ms(struct read_rate *self, uint64_t bytes);
 
 /* Like stream_read. It also returns ERR_AGAIN if older records must wait: then the stream's readers
  * and groups are woken when it is the stream's turn. */

@@ -40,10 +40,40 @@ static uint64_t run(struct model *self, unsigned periods, uint64_t wanted)
 
 TEST(a_few_milliseconds_more_slow_readers_only_if_publishes_are_frequent)
 {
-    struct model rare = {.publishes = 8, .wait_us = 1000, .spare = SPARE};
+    struct model rare = {.publishes = 5, .wait_us = 1000, .spare = SPARE}; /* pauses for 5 ms */
     struct model frequent = {.publishes = 100, .wait_us = 1000, .spare = SPARE};
     ck_assert_uint_eq(run(&rare, 100, WANTED), WANTED);
     ck_assert_uint_lt(run(&frequent, 100, WANTED), 2 * SPARE);
+}
+
+TEST(a_writer_that_waits_for_each_answer_keeps_most_of_its_rate_whatever_came_before)
+{
+    for (unsigned flood_periods = 1; flood_periods < 100; flood_periods += 49) {
+        struct model model = {.publishes = 500, .wait_us = 30000, .spare = SPARE};
+        (void) run(&model, flood_periods, 0);
+        model.wait_us = 200;
+        unsigned sum = 0;
+        for (unsigned i = 0; i < 200; i++) {
+            model.publishes = model.limit.bytes_per_ms > SPARE ? 18 : 120;
+            (void) run(&model, 1, WANTED);
+            sum += model.publishes;
+        }
+        ck_assert_uint_gt(sum / 200, 90);
+    }
+}
+
+TEST(sealing_is_slowed_only_on_a_busy_node_and_stays_faster_than_new_records)
+{
+    struct model rare = {.publishes = 8, .wait_us = 1000, .new_per_ms = SPARE};
+    struct model busy = {.publishes = 500, .wait_us = 20000, .new_per_ms = SPARE};
+    uint64_t bytes = UINT64_C(1000) * SPARE;
+    (void) run(&rare, 100, 0);
+    (void) run(&busy, 100, 0);
+    ck_assert_uint_eq(read_limit_seal_ms(&rare.limit, bytes), 0);
+    ck_assert_uint_gt(read_limit_seal_ms(&busy.limit, bytes), 500);
+    ck_assert_uint_lt(read_limit_seal_ms(&busy.limit, bytes), 1000);
+    read_limit_advance(&busy.limit, busy.now_ms + 1000);
+    ck_assert_uint_eq(read_limit_seal_ms(&busy.limit, bytes), 0);
 }
 
 TEST(readers_get_about_what_a_busy_node_can_spare)
