@@ -279,7 +279,9 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
         entry.log_group == 0) {
         return ERR_PROTOCOL;
     }
-    struct span founder = view_last_bytes(entry.founders);
+    struct view_list founders = entry.founders;
+    struct span first; /* it leads a new stream */
+    bool has_founder = view_next_bytes(&founders, &first);
     *ret_view = (struct catalog_stream){
         .namespace_ = entry.has_namespace_ ? entry.namespace_ : span_of(NAME_NAMESPACE),
         .name = entry.name,
@@ -289,7 +291,7 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
         .spec = entry.spec,
         .message = message,
         .deleted_us = entry.deleted_us,
-        .home = founder.size != 0 ? catalog_replica_view(founder).node : CLUSTER_FOUNDER,
+        .home = has_founder ? catalog_replica_view(first).node : CLUSTER_FOUNDER,
         /* The founders are the first replicas. If more were added later, `report` is set. */
         .is_replicated = entry.report != 0 || entry.founders.count > 1,
         .is_mirror = stream_spec_view(entry.spec).has_mirror,

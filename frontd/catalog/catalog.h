@@ -25,7 +25,7 @@ struct catalog_stream {
     struct span spec;    /* StreamSpec message bytes */
     struct span message; /* the whole CatalogStream */
     uint64_t deleted_us; /* 0 if not deleted */
-    uint32_t home;       /* the node of its replica, unless `is_replicated` */
+    uint32_t home;       /* the node of its only replica, or of its first leader */
     bool is_replicated;  /* it has several replicas, one of which leads */
     bool is_mirror;      /* it stands for a mirror, and lists leave it out */
     size_t group_count;
