@@ -5,6 +5,7 @@
 #include "common/bus/busy.h"
 #include "common/daemon/long_report.h"
 #include "common/run/workers.h"
+#include "common/run/time_slice.h"
 #include "common/store/bdb_room.h"
 #include "common/store/small_disk.h"
 #include "logd/base/core.h"
@@ -259,5 +260,6 @@ int main(int argc, char **argv)
                 .on_credit = logd_on_credit,
             },
     };
+    time_slice_set(TIME_SLICE_SHORT);
     return daemon_main(argc, argv, &program);
 }

@@ -14,6 +14,7 @@
 #include "common/base/thread.h"
 #include "common/run/loop.h"
 #include "common/run/threads.h"
+#include "common/run/time_slice.h"
 #include "common/run/turns.h"
 
 enum { DEFAULT_MAX = 4, BACKGROUND_NICE = 10, GROUP_BYTES = 1024, RETRY_WORKS = 256 };
@@ -138,6 +139,7 @@ static struct work *take_work(struct workers *self)
 static void *thread_main(void *ud)
 {
     struct workers *self = ud;
+    time_slice_set(TIME_SLICE_LONG);
     if (self->options.is_background) {
         (void) setpriority(PRIO_PROCESS, 0, BACKGROUND_NICE); /* of this thread only */
     }

@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/base/thread.h"
+#include "common/run/time_slice.h"
 
 enum { NICE = 10 };
 
@@ -18,6 +19,7 @@ void task_run(struct task *self)
 static void *run(void *ud)
 {
     (void) setpriority(PRIO_PROCESS, 0, NICE); /* of this thread only */
+    time_slice_set(TIME_SLICE_LONG);
     task_run(ud);
     return NULL;
 }
