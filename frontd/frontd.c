@@ -22,6 +22,7 @@
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
 #include "common/run/side_files.h"
+#include "common/run/time_slice.h"
 #include "common/wire/bus.pb-c.h"
 
 #include "frontd/catalog/catalog.h"
@@ -215,6 +216,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Memory for frames of clients that are incomplete or wait to be passed on.");
     metrics_put(out, "railgun_outbound_bytes", conn_set_outbound_bytes(self->conns),
                 "Output that waits for slow clients.");
+    metrics_put(out, "railgun_publishes_waiting_bytes", to_logd_waiting_bytes(self->logd),
+                "Bulk publishes that wait for their turn, because logd is busy.");
     metrics_put(out, "railgun_requests_parked",
                 leaders_waiting_count(self->leaders) + upstreams_sum(self, upstream_parked_count),
                 "Requests that wait for logd or raftd to return.");
@@ -614,5 +617,6 @@ const struct daemon_program frontd_program = {
 
 int main(int argc, char **argv)
 {
+    time_slice_set(TIME_SLICE_SHORT);
     return daemon_main(argc, argv, &frontd_program);
 }

@@ -10,7 +10,7 @@ enum {
     BYTES_MAX = 256 << 20,
     LIGHT_US = 10000000, /* so long a light client is expected back */
     SPAN_US = 10000000,
-    SLOW_BYTES_PER_US = 40,
+    FIXED_BYTES = 256 << 10, /* most disks write about so much in the time of an empty sync */
     PERIOD_US_MIN = 1 << 18, /* between two probes */
     PERIOD_PROBES = 100,
     TOOK_US_MAX = 1000000,
@@ -58,8 +58,7 @@ void allowance_init(struct allowance *self, struct allowances *all)
 void allowance_note_answer(struct allowance *self, uint64_t bytes, uint64_t took_us,
                            uint64_t now_us)
 {
-    least_time_note(&self->all->quickest, took_us, now_us);
-    least_time_note(&self->fixed, took_us - min_u64(took_us, bytes / SLOW_BYTES_PER_US), now_us);
+    least_time_note(&self->all->fixed, took_us * FIXED_BYTES / (FIXED_BYTES + bytes), now_us);
 }
 
 void allowance_note_probe(struct allowance *self, uint64_t took_us)
@@ -72,8 +71,7 @@ static uint64_t goal_us(const struct allowance *self, uint64_t now_us)
 {
     struct goal goal =
         now_us < self->all->light_until_us ? with_light_clients : without_light_clients;
-    uint64_t fixed_us = max_u64(lower_of(self->fixed.us), lower_of(self->all->quickest.us));
-    return max_u64(max_u64(goal.least_us, goal.times_fixed * fixed_us),
+    return max_u64(max_u64(goal.least_us, goal.times_fixed * lower_of(self->all->fixed.us)),
                    goal.percent_of_probe * lower_of(self->probe_us) / 100);
 }
 

@@ -18,17 +18,16 @@ struct least_time {
 
 /* What all paths know together, because they share disks and links. Begins as zeros. */
 struct allowances {
-    struct least_time quickest; /* answer */
-    uint64_t light_client;      /* the last one */
+    struct least_time fixed; /* the part of an answer's time that its size cannot explain */
+    uint64_t light_client;   /* the last one */
     uint64_t light_until_us;
 };
 
 struct allowance {
     struct allowances *all;
     uint64_t bytes;
-    struct least_time fixed; /* the part of an answer's time that its size cannot explain */
-    uint64_t probe_us[2];    /* the last two; 0: none */
-    uint64_t asked_wall_us;  /* the last call of allowance_wants_probe */
+    uint64_t probe_us[2];   /* the last two; 0: none */
+    uint64_t asked_wall_us; /* the last call of allowance_wants_probe */
 };
 
 /* A client publishes. `is_light`: it has little open. */

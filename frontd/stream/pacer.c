@@ -5,6 +5,7 @@
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 
 #include "frontd/stream/allowance.h"
 
@@ -12,6 +13,8 @@ enum {
     PATIENCE_MS = 50,
     PATIENCE_BYTES_PER_MS = 5000, /* a busy machine needs longer for a large batch */
     PATIENCE_MS_MAX = 500,
+    USUAL_TIMES = 4,
+    USUAL_US_MAX = 500000,
     TURN_BYTES = 128 << 10,
     FLIGHT_MIN = 2, /* publishes of any size: one travels while the other is written */
 };
@@ -34,6 +37,7 @@ struct pacer_path {
     uint64_t flight_count;
     uint64_t flight_bytes;
     uint64_t oldest_since_us; /* since when the first of `flight` is the first */
+    uint64_t usual_us;        /* of the last answers to publishes that count */
     enum probe probe;
 };
 
@@ -99,11 +103,12 @@ static struct pacer_path *path_of_stream(const struct pacer *self, uint64_t stre
 }
 
 /* Has the oldest publish been without an answer for too long? The cause may be in its stream alone,
- * so other streams wait only briefly. */
+ * so other streams wait only briefly. A long queue is no stall: sending more would keep it long. */
 static bool path_is_stalled(const struct pacer *self, const struct pacer_path *path,
                             uint64_t now_us)
 {
-    uint64_t waited_ms = (now_us - path->oldest_since_us) / 1000;
+    uint64_t due_us = path->oldest_since_us + USUAL_TIMES * path->usual_us;
+    uint64_t waited_ms = now_us > due_us ? (now_us - due_us) / 1000 : 0;
     const struct paced *oldest = LIST_ENTRY(path->flight.next, struct paced, link);
     uint64_t own_count = path_of_stream(self, oldest->stream) == path ? 1 : 0;
     return waited_ms >= PATIENCE_MS_MAX ||
@@ -148,6 +153,9 @@ void pacer_end(struct paced *publish, bool is_stored, uint64_t now_us)
     }
     if (path == NULL || publish->flight_bytes == 0) {
         return;
+    }
+    if (is_stored) {
+        path->usual_us = (3 * path->usual_us + min_u64(took_us, USUAL_US_MAX)) / 4;
     }
     if (is_stored && path->probe == PROBE_SENT) {
         allowance_note_probe(&path->allowance, took_us);

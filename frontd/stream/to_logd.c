@@ -451,6 +451,11 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     buf_reset(meta);
 }
 
+uint64_t to_logd_waiting_bytes(const struct to_logd *self)
+{
+    return pacer_waiting_bytes(self->pacer);
+}
+
 void to_logd_flush(const struct session *session)
 {
     const struct frontd *frontd = session->frontd;

@@ -67,6 +67,8 @@ void to_logd_publish(struct to_logd *self, struct request *request,
                      const struct slice *batch);
 /* Send the client's publishes that wait for their turn. Call it also before the session ends. */
 void to_logd_flush(const struct session *session);
+/* The memory of all publishes that wait for their turn. */
+uint64_t to_logd_waiting_bytes(const struct to_logd *self);
 /* Takes the request, which changes nothing or may be repeated. `wait_ms` is added to the request
  * timeout. */
 void to_logd_ask(struct to_logd *self, struct request *request, uint16_t type,

@@ -131,6 +131,24 @@ TEST(a_path_that_does_not_answer_holds_up_nothing_else)
     finish();
 }
 
+/* Such a queue is left after an election, during which nothing was held back. */
+TEST(a_long_queue_that_moves_is_not_filled_again)
+{
+    begin();
+    for (uint64_t i = 0; i < 64; i++) {
+        (void) add(1, 1 + i % STREAMS, PATH, BATCH_BYTES); /* it may wait */
+    }
+    pacer_flush(model.pacer, 1, 0, model.now_us);
+    for (uint64_t i = 1; i < 16; i++) {
+        model.now_us += 200000;
+        ck_assert(i == 1 || !add(1, 1 + i % STREAMS, PATH, BATCH_BYTES));
+        pacer_run(model.pacer, model.now_us);
+        ck_assert_uint_eq(pacer_waiting_bytes(model.pacer), (i - 1) * BATCH_BYTES);
+        answer(LIST_ENTRY(model.sent.next, struct item, link));
+    }
+    finish();
+}
+
 struct machine {
     uint64_t sync_us;
     uint64_t bytes_per_us;
