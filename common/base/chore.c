@@ -39,11 +39,18 @@ struct discarded {
     void *ud;
 };
 
+/* malloc joins small freed blocks only when a larger one is wanted. If nobody asked for one between
+ * the steps, it would later join millions in one turn. */
+static void join_freed_blocks(void)
+{
+    void *larger = mem_new(JOINING_BYTES);
+    mem_free(larger);
+}
+
 static bool discarded_step(void *ud)
 {
     struct discarded *self = ud;
-    /* malloc joins small freed blocks only when a larger one is wanted, and then all at once. */
-    mem_free(mem_new(JOINING_BYTES));
+    join_freed_blocks();
     if (self->step(self->ud)) {
         return true;
     }

@@ -1,6 +1,6 @@
 /* bdb: one Berkeley DB environment for derived state. Owns the directory (by its lock), the
  * environment, the tables and at most one transaction. The environment is private to the process
- * and has no lock subsystem: one thread uses it, one transaction at a time. After the first
+ * and has no lock subsystem: it has one thread and one transaction at a time. After the first
  * unexpected error, all calls fail. After damage it leaves a mark in the directory, so that the
  * next start begins with an empty database.
  *
@@ -56,6 +56,8 @@ struct bdb {
     DB_ENV *env;
     struct list tables; /* list of bdb_table.link */
     struct bdb_txn *txn;
+    void (*finish)(void *ud); /* NULL: it is not lent */
+    void *finish_ud;
     bool poisoned;
     char problem[BDB_PROBLEM_MAX]; /* the library's last message */
 };
@@ -563,6 +565,7 @@ void bdb_close(struct bdb **self)
     if (bdb == NULL) {
         return;
     }
+    bdb_take_back(bdb);
     bdb_abort(&bdb->txn);
     (void) bdb_checkpoint(bdb); /* if this fails, the next recovery only takes longer */
     bdb_env_close(bdb);
@@ -590,8 +593,30 @@ struct bdb_table *bdb_table(struct bdb *self, const char *name)
 
 /* --- transactions --- */
 
+void bdb_lend(struct bdb *self, void (*finish)(void *ud), void *ud)
+{
+    INVARIANT(self->finish == NULL && self->txn != NULL);
+    self->finish = finish;
+    self->finish_ud = ud;
+}
+
+bool bdb_is_lent(const struct bdb *self)
+{
+    return self->finish != NULL;
+}
+
+void bdb_take_back(struct bdb *self)
+{
+    if (self->finish != NULL) {
+        self->finish(self->finish_ud);
+        self->finish = NULL;
+        INVARIANT(self->txn == NULL);
+    }
+}
+
 int bdb_begin(struct bdb *self, struct bdb_txn **ret_txn)
 {
+    bdb_take_back(self);
     INVARIANT(self->txn == NULL); /* without a lock subsystem only one transaction is safe */
 
     if (self->poisoned) {
@@ -665,6 +690,7 @@ void bdb_abort(struct bdb_txn **txn)
 
 int bdb_get(struct bdb_table *table, struct bdb_txn *txn, struct span key, struct buf *out)
 {
+    bdb_take_back(table->bdb);
     if (table->bdb->poisoned) {
         return ERR_POISONED;
     }
@@ -711,6 +737,7 @@ int bdb_delete(struct bdb_table *table, struct bdb_txn *txn, struct span key)
 int bdb_walk(struct bdb_table *table, struct span prefix, bdb_visit_fn *visit, void *ud)
 {
     struct bdb *self = table->bdb;
+    bdb_take_back(self);
     if (self->poisoned) {
         return ERR_POISONED;
     }
@@ -743,7 +770,7 @@ int bdb_walk(struct bdb_table *table, struct span prefix, bdb_visit_fn *visit, v
     return error != 0 ? error : closed;
 }
 
-int bdb_checkpoint(struct bdb *self)
+static int bdb_write_checkpoint(struct bdb *self)
 {
     if (self->poisoned) {
         return ERR_POISONED;
@@ -758,6 +785,19 @@ int bdb_checkpoint(struct bdb *self)
     error = bdb_check(self, self->env->log_archive(self->env, NULL, DB_ARCH_REMOVE));
     bdb_room_take(self->dir); /* if the reserved space was released, the disk may have room again */
     return error;
+}
+
+int bdb_checkpoint(struct bdb *self)
+{
+    bdb_take_back(self);
+    return bdb_write_checkpoint(self);
+}
+
+int bdb_commit_durably(struct bdb_txn **txn)
+{
+    struct bdb *self = (*txn)->bdb;
+    int error = bdb_commit(txn);
+    return error == 0 ? bdb_write_checkpoint(self) : error;
 }
 
 bool bdb_has_room(const struct bdb *self, bool is_urgent)

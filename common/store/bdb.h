@@ -38,6 +38,16 @@ struct bdb_table *bdb_table(struct bdb *self, const char *name);
 int bdb_begin(struct bdb *self, struct bdb_txn **ret_txn);
 int bdb_commit(struct bdb_txn **txn); /* the commit is not synced to the disk */
 void bdb_abort(struct bdb_txn **txn); /* accepts NULL */
+/* bdb_commit, and then bdb_checkpoint. */
+int bdb_commit_durably(struct bdb_txn **txn);
+
+/* Leave the open transaction to another thread, which may put and delete, and must end it. `finish`
+ * returns when it has. */
+void bdb_lend(struct bdb *self, void (*finish)(void *ud), void *ud);
+bool bdb_is_lent(const struct bdb *self);
+/* Call `finish` if the database is lent. All calls that read or write do this first, unless they
+ * need a transaction. */
+void bdb_take_back(struct bdb *self);
 
 /* Replace the content of `out` by the value. `txn` may be NULL; uncommitted changes of an open
  * transaction are visible in any case. Returns 0, or ERR_NOT_FOUND if the key is absent. */

@@ -10,7 +10,7 @@
 
 enum {
     COUNTED_MAX = 10000, /* beyond these two, the pending messages of a subject are estimated */
-    COUNTED_PAGES = 4,
+    COUNTED_PAGES = 16,
     SUBJECTS_MAX = 1024, /* as in nats-server */
     TOO_NEW_BYTES_MAX = 4 << 10,
     KEPT_BYTES_MAX = 512 << 10,

@@ -8,6 +8,7 @@
 #include "logd/catalog/forget.h"
 #include "logd/cluster/replicas.h"
 #include "logd/cluster/removed.h"
+#include "logd/recovery/database.h"
 #include "logd/stream/body.h"
 
 enum {
@@ -66,7 +67,8 @@ static void step(struct stream *stream, uint64_t waited_ms)
         int error = stream_take_config(stream, buf_span(&packed));
         INVARIANT(error == 0); /* cannot fail: the configuration was read before */
         stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
-    } else if (is_due && (stream->unsaved == STREAM_SAVED || is_erased(stream))) {
+    } else if (is_due &&
+               (is_erased(stream) || database_has_stream(stream->logd->database, stream))) {
         place_give_up(stream);
     }
 }

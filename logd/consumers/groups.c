@@ -6,6 +6,7 @@
 #include "logd/consumers/body.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
+#include "logd/consumers/saved.h"
 #include "logd/group/copied.h"
 #include "logd/stream/body.h"
 #include "logd/stream/group_index.h"
@@ -515,6 +516,11 @@ int groups_save(struct groups *self, groups_save_fn *save, void *ud)
         list_remove(&hosted->unsaved);
     }
     return 0;
+}
+
+struct buf *groups_saved_state(struct groups *self)
+{
+    return &self->meta;
 }
 
 void groups_unload(struct groups *self)

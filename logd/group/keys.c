@@ -12,7 +12,7 @@ enum {
     CHANGE_ROOM_BYTES = 128, /* leaves room in the entry for one more step, and for late acks */
     MESSAGE_BYTES = 32,      /* for the changes of one unfinished message */
     PREFETCH_AHEAD = 8,
-    WALK_AHEAD = 32,
+    SLAB_KEYS_MAX = 1024,
 };
 
 /* --- the table --- */
@@ -69,32 +69,32 @@ struct key *keys_find(const struct group_keys *keys, uint64_t hash)
     return key;
 }
 
-struct key *keys_next(const struct group_keys *keys, const struct key *key)
-{
-    struct key *next = key != NULL ? key->next_by_hash : NULL;
-    for (size_t i = key != NULL ? bucket_of(keys, key->hash) + 1 : 0;
-         next == NULL && i < keys->buckets; i++) {
-        key_prefetch(keys->by_hash[(i + WALK_AHEAD) & (keys->buckets - 1)]);
-        next = keys->by_hash[i];
-    }
-    return next;
-}
-
 static void table_resize(struct group_keys *keys, size_t buckets)
 {
-    struct group_keys old = *keys;
+    chore_free(keys->by_hash, keys->buckets * sizeof(struct key *));
+    chore_free(keys->by_first, keys->buckets * sizeof(struct key *));
     keys->buckets = buckets;
     keys->by_hash = MEM_NEW_ARRAY(buckets, struct key *);
     keys->by_first = MEM_NEW_ARRAY(buckets, struct key *);
-    for (struct key *key = keys_next(&old, NULL), *next; key != NULL; key = next) {
-        next = keys_next(&old, key);
+    KEY_EACH (key, keys) {
+        INVARIANT(!key->is_spare); /* there have never been more keys */
         link_by_hash(keys, key);
         if (key->first != 0) {
             link_by_first(keys, key);
         }
     }
-    mem_free(old.by_hash);
-    mem_free(old.by_first);
+}
+
+static struct key *slab_take(struct group_keys *keys)
+{
+    if (keys->slab == NULL || keys->slab->used == keys->slab->capacity) {
+        size_t capacity = min_u64(keys->count / 8 + 2, SLAB_KEYS_MAX);
+        struct key_slab *slab = mem_new(sizeof(*slab) + capacity * sizeof(struct key));
+        slab->older = keys->slab;
+        slab->capacity = capacity;
+        keys->slab = slab;
+    }
+    return &keys->slab->keys[keys->slab->used++];
 }
 
 struct key *keys_get(struct group *self, uint64_t hash)
@@ -110,7 +110,7 @@ struct key *keys_get(struct group *self, uint64_t hash)
     if (keys->spare_count > PREFETCH_AHEAD) {
         key_prefetch(keys->spares[keys->spare_count - PREFETCH_AHEAD]);
     }
-    key = keys->spare_count > 0 ? keys->spares[--keys->spare_count] : MEM_NEW(struct key);
+    key = keys->spare_count > 0 ? keys->spares[--keys->spare_count] : slab_take(keys);
     *key = (struct key){.hash = hash};
     link_by_hash(keys, key);
     return key;
@@ -126,7 +126,8 @@ static void key_remove(struct group *self, struct key *key)
     }
     *link = key->next_by_hash;
     keys->count--;
-    MEM_FREE(key->waiting);
+    mem_free(key->waiting);
+    *key = (struct key){.is_spare = true};
     MEM_GROW(keys->spares, keys->spare_count, keys->spare_capacity, 16);
     keys->spares[keys->spare_count++] = key;
 }
@@ -164,17 +165,15 @@ void keys_start(struct group *self)
 static bool keys_free_some(void *ud)
 {
     struct group_keys *keys = ud;
-    for (size_t i = 0; i < CHORE_ITEMS && keys->buckets != 0; i++) {
-        for (struct key *key = keys->by_hash[--keys->buckets], *next; key != NULL; key = next) {
-            next = key->next_by_hash;
-            mem_free(key->waiting);
-            mem_free(key);
+    for (size_t freed = 0; freed < CHORE_ITEMS && keys->slab != NULL;) {
+        struct key_slab *slab = keys->slab;
+        for (size_t i = 0; i < slab->used; i++, freed++) {
+            mem_free(slab->keys[i].waiting);
         }
+        keys->slab = slab->older;
+        mem_free(slab);
     }
-    for (size_t i = 0; i < CHORE_ITEMS && keys->spare_count != 0; i++) {
-        mem_free(keys->spares[--keys->spare_count]);
-    }
-    if (keys->buckets != 0 || keys->spare_count != 0) {
+    if (keys->slab != NULL) {
         return true;
     }
     mem_free(keys->spares);
@@ -328,14 +327,13 @@ void keys_set_behind(struct group *self, struct key *key, uint64_t offset)
 void keys_trim(struct group *self, uint64_t last)
 {
     struct group_keys *keys = self->keys;
-    struct key *key;
     if (last <= keys->trimmed) {
         return;
     }
     keys->trimmed = last;
     keys->page_at = 0;
     keys->behind_lowest = max_u64(keys->behind_lowest, last + 1);
-    for (key = keys_next(keys, NULL); key != NULL; key = keys_next(keys, key)) {
+    KEY_EACH (key, keys) {
         if (key->behind != 0 && key->behind <= last) {
             /* This needs no log entry: the trim raises the replicated offsets, too. */
             struct range unproposed;
@@ -422,14 +420,13 @@ static void info_add(struct group_keys_info *info, const struct group_blocked *b
 
 void group_keys_info(const struct group *self, struct group_keys_info *ret_info)
 {
-    const struct key *key;
     *ret_info = (struct group_keys_info){0};
     if (self->keys == NULL) {
         return;
     }
     ret_info->keys = self->keys->count;
     ret_info->waiting = self->keys->waiting;
-    for (key = keys_next(self->keys, NULL); key != NULL; key = keys_next(self->keys, key)) {
+    KEY_EACH (key, self->keys) {
         struct range range;
         uint64_t until;
         struct group_blocked blocked = {
@@ -449,11 +446,14 @@ bool keys_invariant(const struct group *self)
 {
     const struct group_keys *keys = self->keys;
     struct group_keys sum = {0};
-    const struct key *key;
-    for (key = keys_next(keys, NULL); key != NULL; key = keys_next(keys, key)) {
+    KEY_EACH (key, keys) {
+        if (key->is_spare) {
+            continue;
+        }
         bool is_sound = key->first == 0 ? key->behind != 0 && key->at == key->end
                                         : !group_is_settled(self, key->first);
-        if (!is_sound || (key->behind != 0 && key->behind < keys->behind_lowest)) {
+        if (!is_sound || keys_find(keys, key->hash) != key ||
+            (key->behind != 0 && key->behind < keys->behind_lowest)) {
             return false;
         }
         sum.waiting += key->end - key->at;

@@ -17,9 +17,26 @@ struct key {
     uint32_t end;
     uint64_t behind;       /* as in behind.h; 0: it is not behind */
     struct list of_behind; /* linked while it is behind */
-    bool is_served;        /* the second scan resumes its messages */
-    bool is_busy;          /* it has fallen behind although it was not blocked */
+    bool is_spare;
+    bool is_served; /* the second scan resumes its messages */
+    bool is_busy;   /* it has fallen behind although it was not blocked */
 };
+
+/* Keys lie side by side, so that a walk over a million takes milliseconds. A spare one has no first
+ * message, no queue, and is not behind. */
+struct key_slab {
+    struct key_slab *older;
+    size_t used;
+    size_t capacity;
+    struct key keys[];
+};
+
+/* Visit all keys, also the spare ones. Add none meanwhile. `break` does not end the walk. */
+#define KEY_EACH(item, table)                                                                      \
+    for (struct key_slab *item##_slab = (table)->slab; item##_slab != NULL;                        \
+         item##_slab = item##_slab->older)                                                         \
+        for (struct key *item = item##_slab->keys; item != item##_slab->keys + item##_slab->used;  \
+             item++)
 
 struct group_keys {
     /* Most keys come and go with each message. Chains in two arrays of buckets take half the time
@@ -28,7 +45,8 @@ struct group_keys {
     struct key **by_first; /* the keys that have a first message, by its offset */
     size_t buckets;        /* a power of two */
     size_t count;
-    struct key **spares; /* unused keys; an array, so that the next ones can be prefetched */
+    struct key_slab *slab; /* the newest; NULL: none */
+    struct key **spares;   /* unused keys; an array, so that the next ones can be prefetched */
     size_t spare_count;
     size_t spare_capacity;
     struct ranges *unread;    /* pending messages whose keys are not known yet */
@@ -60,8 +78,6 @@ void keys_start(struct group *self);
 void keys_destroy(struct group *self);
 /* Returns NULL if there is no such key. */
 struct key *keys_find(const struct group_keys *keys, uint64_t hash);
-/* Returns the key after `key` (NULL: the first), or NULL at the end. Add none during a walk. */
-struct key *keys_next(const struct group_keys *keys, const struct key *key);
 /* Returns the key, which is added if it is new. */
 struct key *keys_get(struct group *self, uint64_t hash);
 /* Add a message to the key's queue. Returns true if it is the first: the caller makes it ready. */

@@ -55,9 +55,8 @@ static uint64_t make_room(struct group *self)
     uint64_t window = group_window(self);
     uint64_t most = keys_changes_max(self) / 2;
     uint64_t passed = 0;
-    for (struct key *key = keys_next(keys, NULL); key != NULL && passed < most;
-         key = keys_next(keys, key)) {
-        uint64_t waiting = key->end - key->at;
+    KEY_EACH (key, keys) {
+        uint64_t waiting = passed < most ? key->end - key->at : 0;
         if (waiting > 0 && keys_is_blocked(self, key)) {
             passed += pass_key(self, key, most - passed);
         } else if (waiting > 1 && waiting >= window / 4 &&

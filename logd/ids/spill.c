@@ -428,9 +428,10 @@ static bool database_turn(struct ids_pool *pool)
         !bdb_has_room(pool->bdb, is_urgent)) {
         return false;
     }
-    if (pool->spill != NULL) {
+    bool is_free = !bdb_is_lent(pool->bdb); /* otherwise its return wakes the loop */
+    if (is_free && pool->spill != NULL) {
         error = spill_step(pool, blocks);
-    } else if (!list_is_empty(&pool->drops)) {
+    } else if (is_free && !list_is_empty(&pool->drops)) {
         error = drop_step(pool);
     }
     if (error != 0) {
@@ -441,7 +442,7 @@ static bool database_turn(struct ids_pool *pool)
         pool->wants_spill = false;
         (void) pool_begin_spill(pool); /* fails if there are too few IDs */
     }
-    return pool->spill != NULL || !list_is_empty(&pool->drops);
+    return is_free && (pool->spill != NULL || !list_is_empty(&pool->drops));
 }
 
 bool ids_cold_turn(struct ids_pool *pool)

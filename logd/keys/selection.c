@@ -18,6 +18,7 @@ enum {
     NEAR_BYTES = 64 << 10,
     READ_NEARS_MAX = 16,
     KEY_WORK = 32,
+    FILTER_WORK = 96,
     SEEK_WORK = 4096,
     COSTLY_WORK = 64 << 10,
     FILL_WORK_MAX = 16 << 20, /* in case the disk breaks each new summary */
@@ -126,13 +127,16 @@ struct choice {
     struct summary *summary; /* NULL: the draft */
     struct selection *made;
     struct kept kept;
-    uint64_t lookups;  /* that it takes to learn that a key has no later record */
-    bool checks_later; /* otherwise the last record of each entry is chosen */
+    uint64_t lookups;             /* that it takes to learn that a key has no later record */
+    bool checks_later;            /* otherwise the last record of each entry is chosen */
+    struct candidate *candidates; /* the last records of their keys in the summary */
+    size_t count;
+    size_t capacity;
+    struct buf keys;
 };
 
 static bool may_match(struct choice *self, struct span key)
 {
-    self->query->work += KEY_WORK;
     if (self->key.size != 0 && !span_equal(key, self->key)) {
         return false;
     }
@@ -140,6 +144,7 @@ static bool may_match(struct choice *self, struct span key)
         self->made->is_exact = false; /* only the record has the whole key */
         return true;
     }
+    self->query->work += self->query->filter != NULL ? FILTER_WORK : 0;
     return key_filter_matches(self->query->filter, key);
 }
 
@@ -149,21 +154,84 @@ static bool has_later(struct choice *self, struct span key, uint64_t from)
     return key_search_has(self->stream, key, from, self->kept.end);
 }
 
-static void choose_in_entry(struct choice *self, struct summary_walk *walk)
+static void choose_all_in_entry(struct choice *self, struct summary_walk *walk)
 {
     self->query->work += walk->offsets.size;
-    if (self->query->last_count == 0) {
-        while (summary_next_offset(walk)) {
-            choose(self->made, walk->offset);
-        }
+    while (summary_next_offset(walk)) {
+        choose(self->made, walk->offset);
+    }
+}
+
+static void choose_last_in_entry(struct choice *self, struct summary_walk *walk)
+{
+    self->query->work += walk->offsets.size;
+    uint64_t last = summary_last_offset(walk, &self->kept);
+    if (last == 0 || last >= self->made->end || !may_match(self, walk->key)) {
         return;
     }
-    uint64_t last = summary_last_offset(walk, &self->kept);
-    uint64_t later = summary_may_go_on(walk) ? last + 1 : self->summary->end;
-    if (last != 0 && last < self->made->end &&
-        !(self->checks_later && has_later(self, walk->key, later))) {
+    if (self->checks_later && !summary_may_go_on(walk)) {
+        MEM_GROW(self->candidates, self->count, self->capacity, 16);
+        self->candidates[self->count++] = (struct candidate){
+            summary_hash(walk->key), last, (uint32_t) self->keys.size, (uint32_t) walk->key.size};
+        buf_append(&self->keys, walk->key);
+    } else if (!self->checks_later || !has_later(self, walk->key, last + 1)) {
         choose(self->made, last);
     }
+}
+
+static struct span key_of(const struct choice *self, const struct candidate *candidate)
+{
+    return span_make(self->keys.data + candidate->key_at, candidate->key_size);
+}
+
+/* Drop the candidates whose keys have a kept record in this summary. */
+static void drop_outdated(struct choice *self, struct summary *later)
+{
+    struct candidate *items = self->candidates;
+    size_t left = 0;
+    for (size_t at = 0; at < self->count; at++) {
+        size_t absent = summary_first_possible(later, items + at, self->count - at);
+        memmove(items + left, items + at, absent * sizeof(*items));
+        left += absent;
+        at += absent;
+        if (at < self->count) {
+            items[left] = items[at];
+            left += summary_newest(later, key_of(self, &items[at]), &self->kept) == 0;
+        }
+    }
+    self->count = left;
+}
+
+static int compare_hashes(const void *a, const void *b)
+{
+    const struct candidate *one = a;
+    const struct candidate *other = b;
+    return (one->hash > other->hash) - (one->hash < other->hash);
+}
+
+/* Each later summary is asked for all candidates at once, so its Bloom filter is read in order. */
+static void choose_candidates(struct choice *self)
+{
+    const struct summaries *of = self->stream->summaries;
+    size_t left = 0;
+    self->query->work += self->count * self->lookups * KEY_WORK;
+    for (size_t i = 0; i < self->count; i++) {
+        self->candidates[left] = self->candidates[i];
+        left += draft_newest(&of->draft, key_of(self, &self->candidates[i]), &self->kept) == 0;
+    }
+    self->count = left;
+    sort_items(self->candidates, self->count, sizeof(*self->candidates), compare_hashes);
+    for (size_t i = of->count - 1; self->count != 0 && &of->items[i]->summary != self->summary;
+         i--) {
+        if (of->items[i]->summary.first < self->kept.end) {
+            drop_outdated(self, &of->items[i]->summary);
+        }
+    }
+    for (size_t i = 0; i < self->count; i++) {
+        choose(self->made, self->candidates[i].offset);
+    }
+    MEM_FREE(self->candidates);
+    buf_release(&self->keys);
 }
 
 /* Look at the key `text`, or at all that begin with it. */
@@ -177,8 +245,11 @@ static void choose_among(struct choice *self, struct span text, bool is_whole)
     for (bool has = summary_seek(&walk, self->summary, text);
          has && (is_whole ? span_equal : span_begins_with)(walk.key, text);
          has = summary_next(&walk)) {
-        if (may_match(self, walk.key)) {
-            choose_in_entry(self, &walk);
+        self->query->work += KEY_WORK;
+        if (self->query->last_count != 0) {
+            choose_last_in_entry(self, &walk);
+        } else if (may_match(self, walk.key)) {
+            choose_all_in_entry(self, &walk);
         }
     }
 }
@@ -204,7 +275,7 @@ static void choose_by_keys(struct choice *self)
         return;
     }
     /* With many matchers, it is cheaper to look at each key once. */
-    uint64_t work_max = self->query->work + self->summary->records * KEY_WORK;
+    uint64_t work_max = self->query->work + self->summary->records * (KEY_WORK + FILTER_WORK);
     for (bool goes_on = true; goes_on && rest.size != 0;) {
         size_t size = self->query->work < work_max ? span_find(rest, ',') : 0;
         goes_on = choose_for_matcher(self, str_trim(span_make(rest.data, size)));
@@ -236,6 +307,7 @@ static void choose_in_summary(struct choice *self)
     MEM_FREE(made->bits);
     self->checks_later = true;
     choose_by_keys(self);
+    choose_candidates(self);
 }
 
 /* Some bytes with which all matching keys begin, also folded ones. */
@@ -264,6 +336,7 @@ static void choose_in_draft(struct choice *self, const struct draft *draft)
             self->query->work += KEY_WORK / 4;
             continue;
         }
+        self->query->work += KEY_WORK;
         if (may_match(self, key) &&
             (self->query->last_count == 0 || !has_later(self, key, offset + 1))) {
             choose(self->made, offset);

@@ -20,12 +20,13 @@ enum {
     FILL_BYTES = 1 << 20,
     FILL_PAGE_BYTES = 256 << 10,
     FILL_PAGE_WORK = 4096,
-    DISK_PARTS = 20, /* streams that nobody has asked stop at this part of the disk */
+    FILL_KEY_WORK = 128, /* for sorting and joining */
+    DISK_PARTS = 20,     /* streams that nobody has asked stop at this part of the disk */
     TICK_MS = 1000,
-    TICK_PAGES = 1024, /* are rewritten at once */
-    FILE_PAGES = 8,    /* a file counts as so many more */
+    TICK_PAGES = 128, /* are rewritten at once */
+    FILE_PAGES = 8,   /* a file counts as so many more */
     DROPS_AT_ONCE = 16,
-    BUSY_TICK_MS = 50,
+    BUSY_TICK_MS = 5,
     ERASE_MS = 3600 * 1000, /* so long may a file keep the key of a removed record */
     PAUSE_MS = 30000,
     CALM_MS = 600 * 1000, /* so long without a pause, and the next one is short again */
@@ -409,7 +410,7 @@ int summaries_fill(struct summaries *self, uint64_t from, uint64_t end, uint64_t
     }
     self->fills++;
     ++*pool->fills;
-    *work += draft_memory(&draft);
+    *work += draft_memory(&draft) + draft.key_count * FILL_KEY_WORK;
     *pool->read_bytes += draft.record_bytes;
     take_draft(self, &draft, has_unlogged(stream, from, draft.end));
     return 0;

@@ -45,7 +45,7 @@ struct mark {
     uint64_t bits;
 };
 
-static struct mark mark_of(const struct summary *self, uint64_t hash)
+static inline struct mark mark_of(const struct summary *self, uint64_t hash)
 {
     uint64_t word = (hash >> 32) * (self->pages - self->key_pages) * PAGE_WORDS >> 32;
     struct mark mark = {self->key_pages + (uint32_t) (word / PAGE_WORDS), word % PAGE_WORDS * 8, 0};
@@ -261,14 +261,27 @@ bool summary_seek(struct summary_walk *self, struct summary *summary, struct spa
     return seek_from(self, summary, page != 0 ? page - 1 : 0, key);
 }
 
-bool summary_may_have(struct summary *self, uint64_t hash)
+size_t summary_first_possible(struct summary *self, const struct candidate *items, size_t count)
 {
     if (self->pages == self->key_pages) {
-        return self->pages != 0;
+        return self->pages != 0 ? 0 : count;
     }
-    struct mark mark = mark_of(self, hash);
-    struct span page = page_of(self, mark.page);
-    return page.size != 0 && (bytes_get_u64(page.data + mark.at) & mark.bits) == mark.bits;
+    struct span page = {0};
+    uint32_t number = UINT32_MAX;
+    for (size_t i = 0; i < count; i++) {
+        struct mark mark = mark_of(self, items[i].hash);
+        page = mark.page == number ? page : page_of(self, mark.page);
+        number = mark.page;
+        if (page.size != 0 && (bytes_get_u64(page.data + mark.at) & mark.bits) == mark.bits) {
+            return i;
+        }
+    }
+    return count;
+}
+
+bool summary_may_have(struct summary *self, uint64_t hash)
+{
+    return summary_first_possible(self, &(struct candidate){.hash = hash}, 1) == 0;
 }
 
 uint64_t summary_newest(struct summary *self, struct span key, const struct kept *kept)

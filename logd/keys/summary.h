@@ -81,6 +81,15 @@ uint64_t summary_last_offset(struct summary_walk *self, const struct kept *kept)
 bool summary_may_go_on(const struct summary_walk *self);
 
 bool summary_may_have(struct summary *self, uint64_t hash);
+/* A record, with its key in a buffer of the caller. */
+struct candidate {
+    uint64_t hash;
+    uint64_t offset;
+    uint32_t key_at;
+    uint32_t key_size;
+};
+/* The index of the first one whose key it may have, or `count`. It is fast if the hashes rise. */
+size_t summary_first_possible(struct summary *self, const struct candidate *items, size_t count);
 /* The offset of the key's last kept record; 0: none. */
 uint64_t summary_newest(struct summary *self, struct span key, const struct kept *kept);
 

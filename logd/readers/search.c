@@ -254,7 +254,7 @@ static int scan_index(struct scan *self, struct pick *pick, uint64_t *ret_corrup
                       : key_index_at(self->index, self->offset);
     for (bool goes_on = true; record != NULL && record->offset < self->end;
          record = (key.size != 0 ? key_index_newer : key_index_next)(self->index, record)) {
-        static _Thread_local struct stream_page page; /* on the stack, 8 KiB would be cleared */
+        struct stream_page page __attribute__((uninitialized)); /* saves clearing 8 KiB */
         self->offset = record->offset;
         if (!goes_on) {
             return 0;

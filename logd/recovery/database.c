@@ -12,17 +12,18 @@
 #include "common/store/bdb.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
+#include "logd/consumers/saved.h"
 #include "logd/stream/group_index.h"
 #include "logd/ids/import.h"
 #include "logd/ids/origins.h"
 #include "logd/stream/peaks.h"
 #include "logd/stream/rereader.h"
+#include "logd/recovery/db_writer.h"
 #include "logd/recovery/release.h"
 
 enum {
     STATE_STREAMS_PER_TXN = 128,
     STATE_STREAMS_PER_SAVE = 8 * STATE_STREAMS_PER_TXN,
-    STATE_DROPS_PER_SAVE = 4096,
     STATE_KEY_SIZE = 16,
     STATE_HEAVY_BYTES = 1 << 20,  /* see database_pause */
     STATE_LIGHT_BYTES = 1024,     /* a save of this size is always worth it */
@@ -30,9 +31,13 @@ enum {
     STATE_PARTIAL_SWEEPS_MAX = 9, /* in a row */
 };
 
+/* A save goes through these stages. Each step hands at most one transaction to the writer. */
+enum stage { STAGE_IDLE, STAGE_CONTROL, STAGE_REVISION, STAGE_SWEEP, STAGE_CHECKPOINT };
+
 struct database {
     struct logd *logd;
     struct bdb *bdb;
+    struct db_writer *writer;
     struct bdb_table *streams;
     struct bdb_table *groups;
     struct bdb_table *applied;
@@ -52,10 +57,10 @@ struct database {
     struct buf value;
     struct buf forgotten;  /* keys of streams whose rows are to be deleted */
     uint64_t urgent_sweep; /* the last number that database_hurry has returned */
-    struct chore rest;     /* of a save that a turn had no time for */
-    /* how many more streams this save may take from unsaved_control and from `sweep` */
-    unsigned control_left;
-    unsigned sweep_left;
+    struct chore rest;     /* goes on with the save when a transaction is written */
+    enum stage stage;
+    unsigned streams_left; /* that this stage may still save */
+    uint64_t began_ms;     /* of this save */
 };
 
 static bool database_save_rest(void *ud);
@@ -77,12 +82,11 @@ static int database_get_number(struct database *self, const char *name, uint64_t
     return error;
 }
 
-static int database_put_number(struct database *self, struct bdb_txn *txn, const char *name,
-                               uint64_t number)
+static void database_put_number(struct database *self, const char *name, uint64_t number)
 {
     uint8_t bytes[8];
     bytes_put_u64(bytes, number);
-    return bdb_put(self->applied, txn, span_of(name), span_make(bytes, sizeof(bytes)));
+    db_writer_put(self->writer, self->applied, span_of(name), span_make(bytes, sizeof(bytes)));
 }
 
 /* Without a database, logd could not start, and so could never make room. */
@@ -105,6 +109,10 @@ int database_open(struct logd *logd, const char *dir, uint64_t cache_bytes, bool
     int error = bdb_open(path, cache_bytes, database_tables, ret_rebuilt, &self->bdb);
     while (error == ERR_STORAGE_FULL && give_room(dir)) {
         error = bdb_open(path, cache_bytes, database_tables, ret_rebuilt, &self->bdb);
+    }
+    if (error == 0) {
+        self->writer = db_writer_new(self->bdb, logd->loop, &self->rest);
+        error = self->writer != NULL ? 0 : ERR_NO_MEMORY;
     }
     if (error == 0) {
         self->streams = bdb_table(self->bdb, "streams");
@@ -136,6 +144,7 @@ void database_close(struct database **self)
     if (*self == NULL) {
         return;
     }
+    db_writer_destroy(&(*self)->writer);
     chore_stop(&(*self)->rest);
     bdb_close(&(*self)->bdb);
     buf_release(&(*self)->value);
@@ -169,13 +178,15 @@ struct span database_suspects(struct database *self)
     return error == 0 ? buf_span(&self->value) : (struct span){0}; /* they are only hints */
 }
 
-static int database_put_suspects(struct database *self, struct bdb_txn *txn)
+static void database_put_suspects(struct database *self)
 {
     LOCAL_BUF(suspects);
     rereader_save(self->logd->rereader, &suspects);
-    return suspects.size != 0
-               ? bdb_put(self->applied, txn, span_of("suspects"), buf_span(&suspects))
-               : bdb_delete(self->applied, txn, span_of("suspects"));
+    if (suspects.size != 0) {
+        db_writer_put(self->writer, self->applied, span_of("suspects"), buf_span(&suspects));
+    } else {
+        db_writer_delete(self->writer, self->applied, span_of("suspects"));
+    }
 }
 
 /* --- loading --- */
@@ -317,18 +328,28 @@ void database_forget(struct database *self, uint64_t log_group)
     buf_advance(&self->forgotten, sizeof(log_group));
 }
 
-uint64_t database_hurry(struct database *self)
+static uint64_t database_demand_sweep(struct database *self)
 {
     self->is_hurried = true;
     self->next_sweep_ms = 0;
-    logd_start_saving(self->logd);
     self->urgent_sweep = self->sweeps_begun + 1;
     return self->urgent_sweep;
+}
+
+uint64_t database_hurry(struct database *self)
+{
+    logd_start_saving(self->logd);
+    return database_demand_sweep(self);
 }
 
 bool database_has_saved(const struct database *self, uint64_t number)
 {
     return self->sweeps_done >= number;
+}
+
+bool database_has_stream(struct database *self, const struct stream *stream)
+{
+    return stream->unsaved == STREAM_SAVED && db_writer_finish(self->writer) == 0;
 }
 
 bool database_is_dirty(const struct database *self)
@@ -342,60 +363,50 @@ bool database_is_dirty(const struct database *self)
 
 struct database_group_save {
     struct database *database;
-    struct bdb_txn *txn;
-    uint64_t log_group;
+    struct stream *stream;
 };
 
 static int database_save_group(void *ud, uint64_t group_id, bool dropped, struct span value)
 {
     struct database_group_save *save = ud;
     uint8_t key[STATE_KEY_SIZE];
-    bytes_put_big_u64(key, save->log_group);
+    bytes_put_big_u64(key, save->stream->log_group);
     bytes_put_big_u64(key + 8, group_id);
     struct span key_span = span_make(key, sizeof(key));
-    return dropped ? bdb_delete(save->database->groups, save->txn, key_span)
-                   : bdb_put(save->database->groups, save->txn, key_span, value);
-}
-
-static int database_collect_key(void *ud, struct span key, struct span value)
-{
-    (void) value;
-    buf_append(ud, key);
+    if (dropped) {
+        db_writer_delete(save->database->writer, save->database->groups, key_span);
+    } else if (value.size >= STATE_HEAVY_BYTES) {
+        db_writer_move(save->database->writer, save->database->groups, key_span,
+                       groups_saved_state(save->stream->groups));
+    } else {
+        db_writer_put(save->database->writer, save->database->groups, key_span, value);
+    }
     return 0;
 }
 
-/* Delete all groups of a stream. */
-static int database_drop_groups(struct database *self, struct bdb_txn *txn, struct span prefix)
+static int database_drop_group(void *ud, struct span key, struct span value)
 {
-    LOCAL_BUF(keys);
-    int error = bdb_walk(self->groups, prefix, database_collect_key, &keys);
-    for (size_t at = 0; error == 0 && at + STATE_KEY_SIZE <= keys.size; at += STATE_KEY_SIZE) {
-        error = bdb_delete(self->groups, txn, span_make(keys.data + at, STATE_KEY_SIZE));
-    }
-    return error;
+    struct database *self = ud;
+    (void) value;
+    db_writer_delete(self->writer, self->groups, key);
+    return 0;
 }
 
-/* Delete the rows of at most `most` forgotten streams. */
-static int database_drop_forgotten(struct database *self, unsigned most)
+/* Delete the rows of some forgotten streams. */
+static int database_drop_forgotten(struct database *self)
 {
     struct buf *keys = &self->forgotten;
-    for (; most > 0 && keys->size != 0; most--) {
-        struct bdb_txn *txn = NULL;
+    int error = 0;
+    for (unsigned i = 0; error == 0 && i < STATE_STREAMS_PER_TXN && keys->size != 0; i++) {
         keys->size -= sizeof(uint64_t);
         struct span key = span_make(keys->data + keys->size, sizeof(uint64_t));
-        int error = bdb_begin(self->bdb, &txn);
-        error = error == 0 ? database_drop_groups(self, txn, key) : error;
-        error = error == 0 ? bdb_delete(self->streams, txn, key) : error;
-        error = error == 0 ? bdb_commit(&txn) : error;
-        if (error != 0) {
-            bdb_abort(&txn);
-            return error;
-        }
+        error = bdb_walk(self->groups, key, database_drop_group, self);
+        db_writer_delete(self->writer, self->streams, key);
     }
     if (keys->size == 0) {
         buf_release(keys);
     }
-    return 0;
+    return error == 0 ? db_writer_start(self->writer, false) : error;
 }
 
 void database_encode_stream(const struct stream *stream, struct buf *out)
@@ -427,7 +438,7 @@ void database_encode_stream(const struct stream *stream, struct buf *out)
     producer_txns_save(stream, out);
 }
 
-static int database_save_stream(struct database *self, struct bdb_txn *txn, struct stream *stream)
+static int database_save_stream(struct database *self, struct stream *stream)
 {
     uint8_t key[8];
     bytes_put_big_u64(key, stream->log_group);
@@ -446,13 +457,14 @@ static int database_save_stream(struct database *self, struct bdb_txn *txn, stru
     if (stream->ids != NULL) {
         pb_append_varint(value, STREAM_STATE__IDS_FROM, ids_from(stream->ids));
     }
-    int error = bdb_put(self->streams, txn, span_make(key, sizeof(key)), buf_span(value));
-    if (error == 0 && (stream_is_deleted(stream) || stream->groups_replaced)) {
+    db_writer_put(self->writer, self->streams, span_make(key, sizeof(key)), buf_span(value));
+    int error = 0;
+    if (stream_is_deleted(stream) || stream->groups_replaced) {
         stream->groups_replaced = false;
-        error = database_drop_groups(self, txn, span_make(key, sizeof(key)));
+        error = bdb_walk(self->groups, span_make(key, sizeof(key)), database_drop_group, self);
     }
     if (error == 0 && stream->groups != NULL) {
-        struct database_group_save save = {self, txn, stream->log_group};
+        struct database_group_save save = {self, stream};
         error = groups_save(stream->groups, database_save_group, &save);
     }
     return error;
@@ -479,51 +491,41 @@ static void database_set_aside(struct list *unsaved, uint64_t now_ms, struct lis
     }
 }
 
-/* Save at most `most` streams from the front of the list. */
-static int database_save_list(struct database *self, struct list *unsaved, unsigned most,
-                              uint64_t now_ms)
-{
-    while (most > 0 && !list_is_empty(unsaved)) {
-        struct bdb_txn *txn = NULL;
-        int error = bdb_begin(self->bdb, &txn);
-        for (unsigned i = 0;
-             error == 0 && i < STATE_STREAMS_PER_TXN && most > 0 && !list_is_empty(unsaved); i++) {
-            struct stream *stream = LIST_ENTRY(unsaved->next, struct stream, unsaved_link);
-            list_remove(&stream->unsaved_link);
-            stream->unsaved = STREAM_SAVED;
-            stream->in_sweep = false;
-            error = database_save_stream(self, txn, stream);
-            database_pause(self, stream, now_ms);
-            most--;
-        }
-        if (error == 0) {
-            error = bdb_commit(&txn);
-        }
-        if (error != 0) {
-            bdb_abort(&txn);
-            return error;
-        }
-        (*self->logd->count.saves)++;
-    }
-    return 0;
-}
-
-/* Save up to *left streams, a multiple of STATE_STREAMS_PER_TXN. What a stint has no time for is
- * left to the chore. */
-static int database_save_stint(struct database *self, struct list *unsaved, unsigned *left,
-                               uint64_t now_ms)
+/* Save some streams from the front of the list. */
+static int database_save_list(struct database *self, struct list *unsaved)
 {
     struct stint stint = stint_begin();
-    int error = 0;
-    for (bool is_over = false; error == 0 && *left != 0 && !list_is_empty(unsaved);
-         is_over = stint_is_over(stint)) {
-        if (is_over) {
-            chore_start(loop_chores(self->logd->loop), &self->rest);
+    unsigned count = 0;
+    LIST_POP_EACH (struct stream, stream, unsaved, unsaved_link) {
+        stream->unsaved = STREAM_SAVED;
+        stream->in_sweep = false;
+        int error = database_save_stream(self, stream);
+        if (error != 0) {
+            return error;
+        }
+        database_pause(self, stream, self->began_ms);
+        if (--self->streams_left == 0 || ++count == STATE_STREAMS_PER_TXN || stint_is_over(stint)) {
             break;
         }
-        *left -= STATE_STREAMS_PER_TXN;
-        error = database_save_list(self, unsaved, STATE_STREAMS_PER_TXN, now_ms);
     }
+    (*self->logd->count.saves)++;
+    return db_writer_start(self->writer, false);
+}
+
+static int database_save_control(struct database *self)
+{
+    struct list *unsaved = &self->logd->unsaved_control;
+    struct list aside;
+    list_init(&aside);
+    database_set_aside(unsaved, self->began_ms, &aside);
+    int error = list_is_empty(unsaved) ? 0 : database_save_list(self, unsaved);
+    if (list_is_empty(unsaved)) {
+        self->logd->unsaved_bytes = 0;
+    }
+    if (list_is_empty(unsaved) || self->streams_left == 0) {
+        self->stage = STAGE_REVISION;
+    }
+    list_move_all(unsaved, &aside);
     return error;
 }
 
@@ -546,93 +548,83 @@ static void database_begin_sweep(struct database *self)
     }
     bool is_partial = !list_is_empty(sources[0]) || !list_is_empty(sources[1]);
     self->partial_sweeps = is_partial ? self->partial_sweeps + 1 : 0;
-    self->sweep_position = is_partial ? self->saved_position : self->logd->applied_position;
-}
-
-/* Everything below sweep_position is saved: record that and write a checkpoint. */
-static int database_end_sweep(struct database *self)
-{
-    struct bdb_txn *txn = NULL;
-    uint64_t position =
-        self->sweep_position > self->saved_position ? self->sweep_position : self->saved_position;
-    int error = bdb_begin(self->bdb, &txn);
-    if (error == 0) {
-        error = database_put_number(self, txn, "position", position);
-    }
-    if (error == 0 && self->logd->rereader != NULL) {
-        error = database_put_suspects(self, txn);
-    }
-    if (error == 0) {
-        error = database_put_number(self, txn, "revision", self->revision);
-    }
-    if (error == 0) {
-        error = bdb_commit(&txn);
-    }
-    if (error == 0) {
-        error = bdb_checkpoint(self->bdb);
-    }
-    if (error != 0) {
-        bdb_abort(&txn);
-        return error;
-    }
-    self->is_sweeping = false;
-    self->sweeps_done = self->sweeps_begun;
-    self->saved_position = position;
-    self->revision_saved = self->revision;
-    (*self->logd->count.checkpoints)++;
-    release_note(self->logd->release);
-    return 0;
+    self->sweep_position = is_partial ? self->saved_position
+                                      : max_u64(self->saved_position, self->logd->applied_position);
 }
 
 /* Do not wait for the next sweep: a logd that starts without raftd serves no stream that has
  * changed after this revision. */
-static int database_write_revision(struct database *self)
+static int database_write_revision(struct database *self, bool with_checkpoint)
 {
-    struct bdb_txn *txn = NULL;
-    int error = bdb_begin(self->bdb, &txn);
-    error = error == 0 ? database_put_number(self, txn, "revision", self->revision) : error;
-    error = error == 0 ? bdb_commit(&txn) : error;
-    if (error != 0) {
-        bdb_abort(&txn);
-        return error;
-    }
+    database_put_number(self, "revision", self->revision);
     self->revision_written = self->revision;
+    return db_writer_start(self->writer, with_checkpoint);
+}
+
+static int database_sweep(struct database *self)
+{
+    if (!self->is_sweeping && self->began_ms >= self->next_sweep_ms && database_is_dirty(self)) {
+        database_begin_sweep(self);
+        self->next_sweep_ms = self->began_ms + self->logd->options.checkpoint_ms;
+    }
+    if (self->is_sweeping && list_is_empty(&self->sweep)) {
+        self->stage = STAGE_CHECKPOINT;
+        database_put_number(self, "position", self->sweep_position);
+        if (self->logd->rereader != NULL) {
+            database_put_suspects(self);
+        }
+        return database_write_revision(self, true);
+    }
+    if (self->is_sweeping && self->streams_left != 0) {
+        return database_save_list(self, &self->sweep);
+    }
+    self->stage = STAGE_IDLE;
     return 0;
 }
 
-static int database_save_some(struct database *self, uint64_t now_ms)
+/* Everything below sweep_position is on stable storage. */
+static void database_end_sweep(struct database *self)
 {
-    TURN_JOB("saving the database");
-    struct list aside;
-    if (database_is_dirty(self) &&
-        !bdb_has_room(self->bdb, !database_has_saved(self, self->urgent_sweep))) {
-        self->logd->unsaved_bytes = 0; /* do not try again at once; the journal has everything */
+    self->stage = STAGE_IDLE;
+    self->is_sweeping = false;
+    self->sweeps_done = self->sweeps_begun;
+    self->saved_position = self->sweep_position;
+    self->revision_saved = self->revision_written;
+    (*self->logd->count.checkpoints)++;
+    release_note(self->logd->release);
+}
+
+static int database_step(struct database *self)
+{
+    int error = db_writer_finish(self->writer);
+    if (error != 0) {
+        return error;
+    }
+    if (self->stage == STAGE_CHECKPOINT) {
+        database_end_sweep(self);
         return 0;
     }
-    int error = database_drop_forgotten(self, STATE_DROPS_PER_SAVE);
-    if (error != 0 || self->forgotten.size != 0) {
-        return error; /* a new replica may have the key of a forgotten one */
+    if (self->forgotten.size != 0) { /* a new replica may have the key of a forgotten one */
+        return database_drop_forgotten(self);
     }
-    list_init(&aside);
-    database_set_aside(&self->logd->unsaved_control, now_ms, &aside);
-    error = database_save_stint(self, &self->logd->unsaved_control, &self->control_left, now_ms);
-    if (error == 0 && list_is_empty(&self->logd->unsaved_control)) {
-        self->logd->unsaved_bytes = 0;
+    if (self->stage == STAGE_CONTROL) {
+        return database_save_control(self);
     }
-    list_move_all(&self->logd->unsaved_control, &aside);
-    if (error == 0 && self->revision != self->revision_written) {
-        error = database_write_revision(self);
+    if (self->stage == STAGE_REVISION) {
+        self->stage = STAGE_SWEEP;
+        self->streams_left = STATE_STREAMS_PER_SAVE;
+        return self->revision != self->revision_written ? database_write_revision(self, false) : 0;
     }
-    if (error == 0 && !self->is_sweeping && now_ms >= self->next_sweep_ms &&
-        database_is_dirty(self)) {
-        database_begin_sweep(self);
-        self->next_sweep_ms = now_ms + self->logd->options.checkpoint_ms;
-    }
-    if (error == 0 && self->is_sweeping) {
-        error = database_save_stint(self, &self->sweep, &self->sweep_left, now_ms);
-        if (error == 0 && list_is_empty(&self->sweep)) {
-            error = database_end_sweep(self);
-        }
+    return database_sweep(self);
+}
+
+/* Take steps until the writer has work. */
+static int database_save_some(struct database *self)
+{
+    TURN_JOB("saving the database");
+    int error = 0;
+    while (error == 0 && self->stage != STAGE_IDLE && !bdb_is_lent(self->bdb)) {
+        error = database_step(self);
     }
     return error;
 }
@@ -640,30 +632,36 @@ static int database_save_some(struct database *self, uint64_t now_ms)
 static bool database_save_rest(void *ud)
 {
     struct database *self = ud;
-    int error = self->logd->failed ? 0 : database_save_some(self, loop_now_ms(self->logd->loop));
+    int error = self->logd->failed ? 0 : database_save_some(self);
     if (error != 0) {
         logd_fail(self->logd, "database failed", err_name(error));
     }
-    return false; /* it was started again if more is left */
+    return false;
 }
 
 int database_save(struct database *self, uint64_t now_ms)
 {
-    self->control_left = STATE_STREAMS_PER_SAVE;
-    self->sweep_left = STATE_STREAMS_PER_SAVE;
-    return database_save_some(self, now_ms);
+    if (!database_is_dirty(self)) {
+        return 0;
+    }
+    if (self->stage != STAGE_IDLE ||
+        !bdb_has_room(self->bdb, !database_has_saved(self, self->urgent_sweep))) {
+        self->logd->unsaved_bytes = 0; /* do not try again at once; the journal has everything */
+        return 0;
+    }
+    self->stage = STAGE_CONTROL;
+    self->streams_left = STATE_STREAMS_PER_SAVE;
+    self->began_ms = now_ms;
+    return database_save_some(self);
 }
 
 int database_save_all(struct database *self)
 {
-    int error = database_drop_forgotten(self, UINT32_MAX);
-    if (error == 0 && self->is_sweeping) {
-        error = database_save_list(self, &self->sweep, UINT32_MAX, 0);
+    int error = 0;
+    uint64_t number = database_demand_sweep(self);
+    while (error == 0 && !database_has_saved(self, number)) {
+        self->stage = self->stage != STAGE_IDLE ? self->stage : STAGE_REVISION;
+        error = database_step(self);
     }
-    if (error == 0) {
-        self->is_hurried = true;
-        database_begin_sweep(self);
-        error = database_save_list(self, &self->sweep, UINT32_MAX, 0);
-    }
-    return error == 0 ? database_end_sweep(self) : error;
+    return error;
 }

@@ -44,11 +44,13 @@ void database_forget(struct database *self, uint64_t log_group);
  * returns true for this number, everything up to now is on stable storage. */
 uint64_t database_hurry(struct database *self);
 bool database_has_saved(const struct database *self, uint64_t number);
+/* Is the stream's current state committed? This may wait for the transaction that has it. */
+bool database_has_stream(struct database *self, const struct stream *stream);
 /* Is there anything left to save? */
 bool database_is_dirty(const struct database *self);
 
-/* Save some of the unsaved streams, a limited number per call. After an error the daemon must
- * end. */
+/* Begin to save a limited number of the unsaved streams, unless a save is under way. It goes on in
+ * later turns. After an error the daemon must end. */
 int database_save(struct database *self, uint64_t now_ms);
 /* Save everything and checkpoint. */
 int database_save_all(struct database *self);

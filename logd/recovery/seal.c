@@ -703,6 +703,9 @@ static void end_job(struct sealer *self, int error)
 static int save_removals(struct sealer *self)
 {
     struct logd *logd = self->logd;
+    if (self->save != 0 && database_has_saved(logd->database, self->save)) {
+        return 0;
+    }
     if (!bdb_has_room(database_bdb(logd->database), true)) {
         return ERR_STORAGE_FULL;
     }
@@ -711,7 +714,7 @@ static int save_removals(struct sealer *self)
     if (error != 0) {
         logd_fail(logd, "database failed", err_name(error));
     }
-    return error != 0 || database_has_saved(logd->database, self->save) ? error : ERR_AGAIN;
+    return error != 0 ? error : ERR_AGAIN;
 }
 
 /* Does the disk, an upload or a stream's removal wait for the end of this round? */
@@ -775,7 +778,7 @@ static bool job_turn(struct sealer *self)
         end_job(self, job_take(self->job));
         return self->job != NULL;
     }
-    if (read_some(self)) {
+    if (self->save == 0 && read_some(self)) {
         return true;
     }
     if (job_bytes(self->job) == 0) { /* all records were removed meanwhile */
@@ -784,7 +787,7 @@ static bool job_turn(struct sealer *self)
     }
     int error = start_job(self);
     if (error == ERR_AGAIN) {
-        return true;
+        return !bdb_is_lent(database_bdb(self->logd->database)); /* its return wakes the loop */
     }
     self->is_running = error == 0;
     if (error != 0) {

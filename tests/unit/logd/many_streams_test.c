@@ -1,5 +1,6 @@
 /* Work for many streams is spread over turns, and misses none of them. */
 #include "common/run/loop_chores.h"
+#include "common/store/bdb.h"
 #include "common/wire/fields.h"
 #include "common/wire/report.view.h"
 #include "logd/catalog/client.h"
@@ -97,12 +98,53 @@ TEST(a_save_that_a_turn_has_no_time_for_goes_on_as_a_chore)
     ck_assert_int_eq(database_save(database, loop_now_ms(node.loop)), 0);
     ck_assert(!database_has_saved(database, save));
     while (!database_has_saved(database, save)) {
+        bdb_take_back(database_bdb(database));
         chores_step(loop_chores(node.loop));
     }
     turns_stop();
     STREAM_EACH (node.logd, stream) {
         ck_assert_int_eq(stream->unsaved, STREAM_SAVED);
     }
+    node_end(&node);
+}
+
+TEST(a_save_counts_only_after_its_checkpoint_and_leaves_later_changes_unsaved)
+{
+    struct node node;
+    node_begin(&node);
+    struct database *database = node.logd->database;
+    struct stream *stream = node_stream(&node, NODE_STREAM);
+    ck_assert_int_eq(database_save_all(database), 0);
+    uint64_t first = database_hurry(database);
+    ck_assert_int_eq(database_save(database, loop_now_ms(node.loop)), 0);
+    ck_assert(bdb_is_lent(database_bdb(database)));
+    ck_assert(!database_has_saved(database, first));
+    stream_mark_unsaved(stream, STREAM_UNSAVED_CONTROL);
+    uint64_t second = database_hurry(database);
+    bdb_take_back(database_bdb(database));
+    while (chores_are_waiting(loop_chores(node.loop))) {
+        chores_step(loop_chores(node.loop));
+    }
+    ck_assert(database_has_saved(database, first));
+    ck_assert(!database_has_saved(database, second));
+    ck_assert_int_ne(stream->unsaved, STREAM_SAVED);
+    node_end(&node);
+}
+
+TEST(whoever_reads_the_database_during_a_save_waits_for_its_transaction)
+{
+    struct node node;
+    LOCAL_BUF(value);
+    node_begin(&node);
+    struct database *database = node.logd->database;
+    struct bdb *bdb = database_bdb(database);
+    ck_assert_int_eq(database_save_all(database), 0);
+    database_set_revision(database, 77);
+    ck_assert_int_eq(database_save(database, loop_now_ms(node.loop)), 0);
+    ck_assert(bdb_is_lent(bdb));
+    ck_assert_int_eq(bdb_get(bdb_table(bdb, "applied"), NULL, span_of("revision"), &value), 0);
+    ck_assert(!bdb_is_lent(bdb));
+    ck_assert_uint_eq(value.data[0], 77);
     node_end(&node);
 }
 

@@ -2,6 +2,8 @@
 #include <stdio.h>
 
 #include "common/base/err.h"
+#include "common/run/loop_chores.h"
+#include "common/store/bdb.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
@@ -162,12 +164,28 @@ static void trickle_after_many_producers(struct trio *trio)
     trio_agree(trio);
 }
 
+static void finish_save(struct node *node)
+{
+    struct bdb *bdb = database_bdb(node->logd->database);
+    for (bdb_take_back(bdb); chores_are_waiting(loop_chores(node->loop)); bdb_take_back(bdb)) {
+        chores_step(loop_chores(node->loop));
+    }
+}
+
+static void save_after_hours(struct node *node, uint64_t hours)
+{
+    finish_save(node);
+    uint64_t at_ms = loop_now_ms(node->loop) + hours * 3600000;
+    ck_assert_int_eq(database_save(node->logd->database, at_ms), 0);
+    finish_save(node);
+}
+
 TEST_WITH(trio, a_trickle_does_not_save_many_producers_and_a_crash_forgets_none)
 {
     trickle_after_many_producers(trio);
     for (unsigned i = 0; i < TRIO; i++) {
         struct node *node = &trio->nodes[i].node;
-        ck_assert_int_eq(database_save(node->logd->database, loop_now_ms(node->loop) + 3600000), 0);
+        save_after_hours(node, 1);
         ck_assert_int_ne(node_stream(node, TRIO_STREAM)->unsaved, STREAM_SAVED);
         ck_assert_uint_lt(database_saved_position(node->logd->database),
                           node->logd->applied_position);
@@ -190,8 +208,7 @@ TEST_WITH(trio, a_large_state_is_saved_for_a_release_at_a_stop_and_at_the_tenth_
     ck_assert_int_eq(database_save_all(trio->nodes[1].node.logd->database), 0);
     struct node *node = &trio->nodes[2].node;
     for (uint64_t i = 1; i <= 10; i++) {
-        ck_assert_int_eq(database_save(node->logd->database, loop_now_ms(node->loop) + i * 3600000),
-                         0);
+        save_after_hours(node, i);
     }
     for (unsigned i = 0; i < TRIO; i++) {
         ck_assert_int_eq(node_stream(&trio->nodes[i].node, TRIO_STREAM)->unsaved, STREAM_SAVED);

@@ -13,9 +13,11 @@
 #include <unistd.h>
 
 #include "common/base/rand.h"
+#include "common/store/bdb.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/pb.h"
 #include "logd/chunk/chunks.h"
+#include "logd/recovery/database.h"
 #include "logd/recovery/seal.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/node_lib.h"
@@ -78,6 +80,7 @@ static void copy_data(struct crash *self, const char *to, bool is_power_loss)
     char command[1200];
     (void) snprintf(command, sizeof(command), "cp -a '%s/data' '%s/data' 2>/dev/null", self->folder,
                     to);
+    bdb_take_back(database_bdb(self->node.logd->database)); /* cp must see one moment */
     (void) pthread_mutex_lock(&self->lock);
     run(command);
     if (is_power_loss) {
