@@ -98,12 +98,15 @@ static bool half_lives(const struct world *self, const struct raft_members *memb
 static bool members_live(const struct world *self, const struct raft_members *members,
                          struct raft_id without)
 {
+    if (members == NULL || raft_members_find(members, without) == NULL) {
+        return true; /* the loss changes nothing for them, even if they have no majority */
+    }
     /* While a stream with one replica moves, the new replica is a learner. It may become the second
      * voter at any moment. */
-    unsigned all = members != NULL && raft_members_voters(members) == 1 ? RAFT_LEARNER : 0;
-    return members == NULL || (half_lives(self, members, RAFT_VOTER, without) &&
-                               half_lives(self, members, RAFT_VOTER | all, without) &&
-                               half_lives(self, members, RAFT_OLD, without));
+    unsigned all = raft_members_voters(members) == 1 ? RAFT_LEARNER : 0;
+    return half_lives(self, members, RAFT_VOTER, without) &&
+           half_lives(self, members, RAFT_VOTER | all, without) &&
+           half_lives(self, members, RAFT_OLD, without);
 }
 
 /* Would the members that this disk knows survive the loss? */
