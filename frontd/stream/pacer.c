@@ -16,7 +16,6 @@ enum {
     USUAL_TIMES = 4,
     USUAL_US_MAX = 500000,
     TURN_BYTES = 128 << 10,
-    FLIGHT_MIN = 2, /* publishes of any size: one travels while the other is written */
 };
 
 enum probe { PROBE_NONE, PROBE_DUE, PROBE_SENT };
@@ -30,6 +29,7 @@ struct line { /* the waiting publishes of one client on one path; never empty */
 
 struct pacer_path {
     struct allowance allowance;
+    bool is_local;
     struct hash64 *lines;  /* by client */
     struct list turns;     /* the same lines; it is the first one's turn */
     uint64_t stream_count; /* for which publishes wait in them */
@@ -87,6 +87,7 @@ static struct pacer_path *path_of(struct pacer *self, uint64_t key)
     if (path == NULL) {
         path = MEM_NEW(struct pacer_path);
         allowance_init(&path->allowance, &self->allowances);
+        path->is_local = key == PACER_LOCAL_PATH;
         path->lines = hash64_new();
         list_init(&path->turns);
         list_init(&path->flight);
@@ -121,9 +122,10 @@ static bool path_is_open(const struct pacer *self, const struct pacer_path *path
     if (path->flight_count == 0 || path_is_stalled(self, path, now_us)) {
         return true;
     }
-    uint64_t with_next = path->flight_bytes + path->flight_bytes / path->flight_count;
-    return path->probe == PROBE_NONE &&
-           (path->flight_count < FLIGHT_MIN || with_next <= path->allowance.bytes);
+    /* Over a network, the last publish need not fit: it may only travel, and then answers show that
+     * there is room for more. Within a node, it would just wait in front of others. */
+    uint64_t next_bytes = path->is_local ? path->flight_bytes / path->flight_count : 0;
+    return path->probe == PROBE_NONE && path->flight_bytes + next_bytes <= path->allowance.bytes;
 }
 
 static void flight_add(struct paced *publish, uint64_t now_us)

@@ -16,7 +16,10 @@
 
 #include "common/base/list.h"
 
-enum { PACER_NO_PATH = 0 };
+enum {
+    PACER_NO_PATH = 0,
+    PACER_LOCAL_PATH = 1, /* the only one that involves no other node */
+};
 
 struct pacer;
 struct pacer_path;

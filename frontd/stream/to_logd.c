@@ -362,7 +362,8 @@ static uint64_t path_of(const struct to_logd *self, const struct catalog_stream 
     if (logd == NULL || upstream_link(logd) == NULL) {
         return PACER_NO_PATH;
     }
-    return 2 * (uint64_t) upstream_node(logd) + (has_leader(self, stream) ? 2 : 1);
+    return PACER_LOCAL_PATH + 2 * (uint64_t) upstream_node(logd) +
+           (has_leader(self, stream) ? 1 : 0);
 }
 
 /* The first record stands for all. A rough figure suffices, because the allowance adapts. */

@@ -8,7 +8,8 @@
 enum {
     CLIENTS = 4,
     STREAMS = 3,
-    PATH = 1,
+    PATH = PACER_LOCAL_PATH,
+    FAR_PATH,
     BATCH_BYTES = 128 << 10,
     WINDOW_BYTES = 8 << 20, /* of a client */
     ROUND_BYTES = 4 << 20,
@@ -122,7 +123,7 @@ TEST(a_path_that_does_not_answer_holds_up_nothing_else)
         ck_assert_uint_lt(model.open_bytes[1], WINDOW_BYTES);
     }
     ck_assert(add(2, 1, PATH, 100));
-    ck_assert(add(1, 2, PATH + 1, BATCH_BYTES));
+    ck_assert(add(1, 2, FAR_PATH, BATCH_BYTES));
     ck_assert(add(1, 3, PACER_NO_PATH, BATCH_BYTES));
     ck_assert(!add(1, 3, PATH, BATCH_BYTES));
     model.now_us += 100000;
@@ -153,6 +154,7 @@ struct machine {
     uint64_t sync_us;
     uint64_t bytes_per_us;
     uint64_t travel_us;
+    unsigned doublings; /* of the size of batches */
 };
 
 struct result {
@@ -202,7 +204,8 @@ static struct result run(struct machine machine, uint64_t bulk_clients, bool has
         }
         for (uint64_t client = 1; client <= bulk_clients; client++) {
             if (model.open_bytes[client] < WINDOW_BYTES) {
-                (void) add(client, 1, path, client * BATCH_BYTES); /* it may wait */
+                (void) add(client, 1, path,
+                           client * BATCH_BYTES << machine.doublings); /* it may wait */
             }
         }
         if (has_light && model.open_bytes[CLIENTS] == 0 && model.now_us % 5000 == 0) {
@@ -228,11 +231,33 @@ TEST(bulk_clients_get_equal_parts_and_leave_a_short_queue)
 TEST(slow_disks_and_long_ways_keep_their_rate)
 {
     static const struct machine machines[] = {
-        {100, 500, 0},   {500, 500, 0},    {1000, 125, 0},    {2000, 500, 0},    {10000, 150, 0},
-        {80000, 100, 0}, {100, 500, 2000}, {100, 500, 30000}, {100, 500, 100000}};
+        {100, 500, 0, 0},    {500, 500, 0, 0},     {1000, 125, 0, 0},
+        {2000, 500, 0, 0},   {10000, 150, 0, 0},   {80000, 100, 0, 0},
+        {100, 500, 2000, 0}, {100, 500, 30000, 0}, {100, 500, 100000, 0}};
     for (size_t i = 0; i < sizeof(machines) / sizeof(machines[0]); i++) {
         uint64_t percent = run(machines[i], 1, false, PACER_NO_PATH).bytes[1] / 100;
         ck_assert_uint_ge(run(machines[i], 1, false, PATH).bytes[1], 95 * percent);
         ck_assert_uint_ge(run(machines[i], 1, true, PATH).bytes[1], 80 * percent);
     }
+}
+
+TEST(large_batches_keep_their_rate_and_fill_a_long_way)
+{
+    for (unsigned doublings = 3; doublings <= 4; doublings++) {
+        struct machine near = {2000, 500, 0, doublings};
+        struct machine far = {100, 500, 30000, doublings};
+        ck_assert_uint_ge(run(near, 1, false, PATH).bytes[1],
+                          run(near, 1, false, PACER_NO_PATH).bytes[1] / 100 * 95);
+        ck_assert_uint_ge(run(far, 1, true, FAR_PATH).bytes[1],
+                          run(far, 1, false, PACER_NO_PATH).bytes[1] / 100 * 80);
+    }
+}
+
+TEST(within_a_node_a_light_client_waits_for_one_large_batch_at_most)
+{
+    begin();
+    ck_assert(add(1, 1, PATH, 1000000));
+    ck_assert(!add(1, 1, PATH, 1000000));
+    ck_assert(add(2, 2, PATH, 100));
+    finish();
 }
