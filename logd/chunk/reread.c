@@ -194,6 +194,8 @@ int reread_next(void *ud)
     } else if (self->file[0] != '\0') {
         read_journal(&reading, strtoull(self->file + strlen("journal/"), NULL, 10));
     }
+    /* A journal file that is released loses its index first. Then it is cut short, or reused. */
+    self->is_damaged = self->is_damaged && fs_has_file(self->dir_fd, self->file);
     self->read_us = timesource_real_us(timesource_system());
     if (self->file[0] == '\0') {
         self->ended_us = self->read_us;

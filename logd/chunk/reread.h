@@ -2,7 +2,7 @@
  * somebody needs the records. One call reads one file: a chunk file, or a full file of the journal.
  * After the last one, a new round begins. The file DATA_DIR/reread says where to continue.
  *
- * A file that seems damaged may also have been deleted or reused while it was read. */
+ * A file that is deleted or reused while it is read does not count as damaged. */
 #ifndef LOGD_CHUNK_REREAD_H
 #define LOGD_CHUNK_REREAD_H
 

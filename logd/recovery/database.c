@@ -594,6 +594,11 @@ static void database_end_sweep(struct database *self)
     release_note(self->logd->release);
 }
 
+static bool database_lacks_room(const struct database *self)
+{
+    return !bdb_has_room(self->bdb, !database_has_saved(self, self->urgent_sweep));
+}
+
 static int database_step(struct database *self)
 {
     int error = db_writer_finish(self->writer);
@@ -602,6 +607,10 @@ static int database_step(struct database *self)
     }
     if (self->stage == STAGE_CHECKPOINT) {
         database_end_sweep(self);
+        return 0;
+    }
+    if (database_has_saved(self, self->urgent_sweep) && database_lacks_room(self)) {
+        self->stage = STAGE_IDLE; /* the reserved space is for urgent saves, which make room */
         return 0;
     }
     if (self->forgotten.size != 0) { /* a new replica may have the key of a forgotten one */
@@ -644,8 +653,7 @@ int database_save(struct database *self, uint64_t now_ms)
     if (!database_is_dirty(self)) {
         return 0;
     }
-    if (self->stage != STAGE_IDLE ||
-        !bdb_has_room(self->bdb, !database_has_saved(self, self->urgent_sweep))) {
+    if (self->stage != STAGE_IDLE || database_lacks_room(self)) {
         self->logd->unsaved_bytes = 0; /* do not try again at once; the journal has everything */
         return 0;
     }

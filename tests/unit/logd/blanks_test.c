@@ -8,11 +8,14 @@
 #include "common/base/str.h"
 #include "common/base/err.h"
 #include "common/chunk/writer.h"
+#include "common/run/loop_chores.h"
+#include "common/store/bdb.h"
 #include "common/wire/batch.h"
 #include "logd/base/kinds.h"
 #include "logd/chunk/chunks.h"
 #include "logd/cluster/fill.h"
 #include "logd/cluster/piece.h"
+#include "logd/recovery/database.h"
 #include "logd/records/cold.h"
 #include "logd/recovery/seal.h"
 #include "logd/repair/entries.h"
@@ -233,6 +236,32 @@ int fstatvfs(int fd, struct statvfs *info)
         info->f_bavail = bytes / info->f_frsize;
     }
     return result;
+}
+
+TEST(only_an_urgent_save_goes_on_when_the_disk_has_become_full)
+{
+    struct node node CLOSED_BY(node_end);
+    struct stream *stream = begin(&node);
+    struct database *database = node.logd->database;
+    struct bdb *bdb = database_bdb(database);
+    for (unsigned is_urgent = 0; is_urgent < 2; is_urgent++) {
+        ck_assert_int_eq(database_save_all(database), 0);
+        uint64_t checkpoints = *node.logd->count.checkpoints;
+        stream_mark_unsaved(stream, STREAM_UNSAVED_OFFSETS);
+        if (is_urgent) {
+            (void) database_hurry(database);
+        }
+        uint64_t due_ms = loop_now_ms(node.loop) + node.logd->options.checkpoint_ms;
+        ck_assert_int_eq(database_save(database, due_ms), 0);
+        ck_assert(bdb_is_lent(bdb));
+        atomic_store(&pretended_free_bytes, 1);
+        for (bdb_take_back(bdb); chores_are_waiting(loop_chores(node.loop)); bdb_take_back(bdb)) {
+            chores_step(loop_chores(node.loop));
+        }
+        atomic_store(&pretended_free_bytes, 0);
+        ck_assert_uint_eq(*node.logd->count.checkpoints, checkpoints + is_urgent);
+        ck_assert(database_is_dirty(database) == !is_urgent);
+    }
 }
 
 TEST(removed_records_leave_a_disk_that_is_almost_full)

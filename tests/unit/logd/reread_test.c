@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "logd/chunk/chunks.h"
+#include "logd/chunk/reread.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/node_lib.h"
 
@@ -111,4 +112,28 @@ TEST(lost_records_are_still_reported_after_a_restart)
     node.options.reread_ms = LOGD_REREAD_MS;
     node_start(&node);
     node_run_until(&node, has_damage, &node);
+}
+
+TEST(a_journal_file_that_is_released_while_it_is_read_is_not_damaged)
+{
+    struct node node;
+    node_init(&node);
+    node.options.journal.file_bytes = 1 << 20;
+    node_start(&node);
+    fill(&node);
+    uint64_t position = node_stream(&node, NODE_STREAM)->extents.items[0].position;
+    node_stop(&node);
+    node_damage(&node, position);
+    LOCAL_FD(dir_fd, fs_open_dir(node.data_dir));
+    struct reread reread = {.dir_fd = dir_fd};
+    ck_assert_int_eq(reread_next(&reread), 0);
+    ck_assert(reread.is_damaged);
+    /* The same bytes are read again, but the name that was listed does not exist afterwards. */
+    reread.taken = 0;
+    reread.queue[0][strlen(reread.file) - 1] = '\0';
+    ck_assert_int_eq(reread_next(&reread), 0);
+    ck_assert_uint_ne(reread.upto, 0);
+    ck_assert(!reread.is_damaged);
+    reread_release(&reread);
+    node_release(&node);
 }
