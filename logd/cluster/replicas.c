@@ -456,6 +456,9 @@ static int begin(struct stream *stream, struct span told, const struct placed *p
         return error;
     }
     removed_begin(stream->logd, stream->log_group, placed->own.incarnation);
+    if (is_founder) { /* with an old time, all founders would time out and campaign at once */
+        replica_set_advance(stream->logd->replicas, loop_now_us(stream->logd->loop));
+    }
     error = place_open(stream, placed->own, NULL, is_founder ? &placed->founders : NULL);
     if (error == 0 && removed_upto(stream->logd, stream->log_group) != 0) {
         /* The journal may have damaged entries of the removed replica. The next hard state that is

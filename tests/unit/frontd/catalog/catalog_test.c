@@ -102,6 +102,29 @@ TEST(catalog_is_known_after_the_first_snapshot)
     buf_release(&changes.bytes);
 }
 
+/* Kafka's clients are sent there before the first election, and stay for minutes. */
+TEST(a_new_stream_is_expected_on_its_first_founder)
+{
+    struct catalog *catalog = catalog_new();
+    struct changes changes = {{0}};
+    const uint8_t id[16] = {1};
+    changes_begin(&changes, 1, false, false);
+    size_t stream = pb_begin(&changes.bytes, 4);
+    pb_append_bytes(&changes.bytes, 2, span_of("orders"));
+    pb_append_bytes(&changes.bytes, 3, span_make(id, sizeof(id)));
+    pb_append_varint(&changes.bytes, 4, 1024);
+    for (uint64_t i = 1; i <= 3; i++) {
+        size_t founder = pb_begin(&changes.bytes, 11);
+        pb_append_varint(&changes.bytes, 1, i % 3 + 1);
+        pb_end(&changes.bytes, founder);
+    }
+    pb_end(&changes.bytes, stream);
+    apply(catalog, &changes);
+    ck_assert_uint_eq(find(catalog, "orders")->home, 2);
+    catalog_destroy(&catalog);
+    buf_release(&changes.bytes);
+}
+
 TEST(catalog_finds_streams_and_groups)
 {
     struct catalog *catalog = catalog_new();
