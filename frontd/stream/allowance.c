@@ -6,7 +6,7 @@
 
 enum {
     FIRST_BYTES = 1 << 20,
-    BYTES_MIN = 128 << 10,
+    BYTES_MIN = 512 << 10, /* busy cores delay answers, too, and less would not help then */
     BYTES_MAX = 256 << 20,
     LIGHT_US = 10000000, /* so long a light client is expected back */
     SPAN_US = 10000000,
