@@ -4,7 +4,8 @@
 #ifndef COMMON_RUN_TIME_SLICE_H
 #define COMMON_RUN_TIME_SLICE_H
 
-enum time_slice { /* in microseconds */
+/* In microseconds. */
+enum time_slice {
     TIME_SLICE_SHORT = 300, /* for threads that each request passes through */
     TIME_SLICE_LONG = 3000,
 };
