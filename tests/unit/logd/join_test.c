@@ -218,11 +218,18 @@ TEST_WITH(shipping, a_kept_record_does_not_keep_the_removed_ones_of_its_object)
     ck_assert_uint_eq(counted(shipping, "railgun_ship_rewrites_total"), 6);
 }
 
+static bool has_object(void *ud)
+{
+    return stock_of(ud).objects != 0;
+}
+
 TEST_WITH(shipping, one_large_removed_record_leaves_its_object)
 {
     (void) node_publish(&shipping->node, NODE_STREAM, 1, 1, 100000);
     add_chunk(&shipping->node, 100, 20);
     (void) node_remove(&shipping->node, NODE_STREAM, 1, 1);
+    ship_and_check(shipping);
+    node_run_until(&shipping->node, has_object, shipping); /* a check may end before the upload */
     ship_and_check(shipping);
     set_level(shipping, CLUSTER_LEVEL_FIVE);
     ck_assert_uint_gt(stock_of(shipping).raw_bytes, 100000);
