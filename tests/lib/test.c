@@ -50,13 +50,24 @@ uint64_t test_seed(void)
  * instead of ending the process. */
 const char *__asan_default_options(void);
 const char *__tsan_default_options(void);
+const char *__tsan_default_suppressions(void);
 const char *__asan_default_options(void)
 {
     return "allocator_may_return_null=1";
 }
+
+/* A daemon that a test kills within its process leaves its threads behind. */
 const char *__tsan_default_options(void)
 {
-    return "allocator_may_return_null=1";
+    return "allocator_may_return_null=1:halt_on_error=1:report_thread_leaks=0";
+}
+
+/* libzmq passes messages between threads with atomic operations, which the sanitizer cannot see in
+ * a library that was built without it. libzmq calls the other two. */
+const char *__tsan_default_suppressions(void)
+{
+    return "race:libzmq.so\ncalled_from_lib:libzmq.so\n"
+           "called_from_lib:libsodium.so\ncalled_from_lib:libstdc++.so\n";
 }
 
 static int remove_one(const char *path, const struct stat *info, int type, struct FTW *walk)

@@ -45,7 +45,7 @@ struct faults {
     atomic_uint writes_after; /* how often the thread that saw the failure wrote afterwards */
     atomic_bool is_full;      /* no disk space can be allocated */
     atomic_bool has_failed;
-    pthread_t failed_on;
+    _Atomic pthread_t failed_on;
 };
 
 static bool fault_now(struct faults *self, enum call kind)
