@@ -1,4 +1,4 @@
-/* reread: see the header. Owns the file that remembers the place. Must never change another file. */
+/* reread: see the header. Owns the file that remembers the place, and changes no other file. */
 #include "logd/chunk/reread.h"
 
 #include <inttypes.h>

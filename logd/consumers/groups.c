@@ -6,7 +6,6 @@
 #include "logd/consumers/body.h"
 #include "logd/base/answer.h"
 #include "logd/base/kinds.h"
-#include "logd/consumers/saved.h"
 #include "logd/group/copied.h"
 #include "logd/stream/body.h"
 #include "logd/stream/group_index.h"

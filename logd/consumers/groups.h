@@ -92,6 +92,9 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, bool wit
  * of deleted groups. Afterwards all of them count as saved. */
 typedef int groups_save_fn(void *ud, uint64_t group_id, bool dropped, struct span state);
 int groups_save(struct groups *self, groups_save_fn *save, void *ud);
+/* The buffer with the state that is being visited. It may have many megabytes, so the visitor may
+ * take its memory. */
+struct buf *groups_saved_state(struct groups *self);
 /* The size of the states that the last groups_save visited. */
 size_t groups_saved_bytes(const struct groups *self);
 bool groups_is_dirty(const struct groups *self);

@@ -12,7 +12,6 @@
 #include "common/store/bdb.h"
 #include "logd/cluster/removed.h"
 #include "logd/consumers/groups.h"
-#include "logd/consumers/saved.h"
 #include "logd/stream/group_index.h"
 #include "logd/ids/import.h"
 #include "logd/ids/origins.h"
