@@ -63,10 +63,11 @@ const char *__tsan_default_options(void)
 }
 
 /* libzmq passes messages between threads with atomic operations, which the sanitizer cannot see in
- * a library that was built without it. libzmq calls the other two. */
+ * a library that was built without it. libzmq calls the other two. It also closes descriptors unseen,
+ * after the loop has given them to epoll_ctl. */
 const char *__tsan_default_suppressions(void)
 {
-    return "race:libzmq.so\ncalled_from_lib:libzmq.so\n"
+    return "race:libzmq.so\nrace:epoll_ctl\ncalled_from_lib:libzmq.so\n"
            "called_from_lib:libsodium.so\ncalled_from_lib:libstdc++.so\n";
 }
 
