@@ -56,18 +56,19 @@ const char *__asan_default_options(void)
     return "allocator_may_return_null=1";
 }
 
-/* A daemon that a test kills within its process leaves its threads behind. */
+/* A daemon that a test kills within its process leaves its threads behind. Some tests fork after
+ * they have run threads. */
 const char *__tsan_default_options(void)
 {
-    return "allocator_may_return_null=1:halt_on_error=1:report_thread_leaks=0";
+    return "allocator_may_return_null=1:halt_on_error=1:report_thread_leaks=0:die_after_fork=0";
 }
 
 /* libzmq passes messages between threads with atomic operations, which the sanitizer cannot see in
  * a library that was built without it. libzmq calls the other two. It also closes descriptors unseen,
- * after the loop has given them to epoll_ctl. */
+ * so the next file with such a number seems to be shared. */
 const char *__tsan_default_suppressions(void)
 {
-    return "race:libzmq.so\nrace:epoll_ctl\ncalled_from_lib:libzmq.so\n"
+    return "race:libzmq.so\nrace:^close$\ncalled_from_lib:libzmq.so\n"
            "called_from_lib:libsodium.so\ncalled_from_lib:libstdc++.so\n";
 }
 
