@@ -46,30 +46,12 @@ uint64_t test_seed(void)
     return given != NULL && given[0] != '\0' ? strtoull(given, NULL, 10) : 1;
 }
 
-/* Sanitizers call these functions at the start. An allocation that is too large must return NULL
+/* The sanitizer calls this function at the start. An allocation that is too large must return NULL
  * instead of ending the process. */
 const char *__asan_default_options(void);
-const char *__tsan_default_options(void);
-const char *__tsan_default_suppressions(void);
 const char *__asan_default_options(void)
 {
     return "allocator_may_return_null=1";
-}
-
-/* A daemon that a test kills within its process leaves its threads behind. Some tests fork after
- * they have run threads. */
-const char *__tsan_default_options(void)
-{
-    return "allocator_may_return_null=1:halt_on_error=1:report_thread_leaks=0:die_after_fork=0";
-}
-
-/* libzmq passes messages between threads with atomic operations, which the sanitizer cannot see in
- * a library that was built without it. libzmq calls the other two. It also closes descriptors unseen,
- * so the next file with such a number seems to be shared. */
-const char *__tsan_default_suppressions(void)
-{
-    return "race:libzmq.so\nrace:^close$\ncalled_from_lib:libzmq.so\n"
-           "called_from_lib:libsodium.so\ncalled_from_lib:libstdc++.so\n";
 }
 
 static int remove_one(const char *path, const struct stat *info, int type, struct FTW *walk)
