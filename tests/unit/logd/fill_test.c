@@ -619,7 +619,7 @@ TEST_WITHIN(a_follower_gets_the_snapshots_that_its_own_journal_needs, 60)
     for (uint64_t count = 0; count < 40 * BATCH; count += BATCH) {
         ck_assert_uint_eq(trio_publish(&trio, count + 1, BATCH), count + 1);
     }
-    ck_assert(test_in_time(trio_leader(&trio) == leader)); /* late heartbeats start an election */
+    ck_assert_uint_eq(trio_leader(&trio), leader);
     trio_run_until(&trio, has_released_files, node_of(&trio, (leader + 1) % TRIO));
 }
 

@@ -349,7 +349,7 @@ TEST_WITH(node, the_hourly_check_erases_single_removed_keys_from_all_summaries)
     uint64_t late = summaries->items[summaries->count - 1]->summary.first;
     node_purge(node, NODE_STREAM, 2);
     ck_assert_uint_eq(node_remove(node, NODE_STREAM, late, late), 1);
-    ck_assert_uint_eq(summarised(summaries), 20000);
+    ck_assert(test_in_time(summarised(summaries) == 20000)); /* the next tick may join summaries */
     summaries_removed(summaries->stream, 0, 0);
     summaries->erases_all = true;
     summaries->tidy_from = 1;
