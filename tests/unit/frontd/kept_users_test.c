@@ -11,6 +11,8 @@
 #include "tests/unit/frontd/clock_skip.h"
 #include "tests/unit/frontd/member.h"
 
+/* These tests fork beside running threads, and the thread sanitizer then allows no new ones. */
+#ifndef __SANITIZE_THREAD__
 enum { FILE_SIZE_MAX = 1 << 20, NO_QUORUM = 511 };
 static const uint64_t LATE_US = UINT64_C(61000000); /* frontd no longer waits for raftd */
 static const char FILE_NAME[] = "frontd-0.users";
@@ -95,3 +97,4 @@ TEST(a_damaged_or_foreign_file_of_users_is_ignored)
     expect_ignored(&member, span_of("something else"), 0600);
     users_destroy(&member.users);
 }
+#endif
