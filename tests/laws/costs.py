@@ -217,12 +217,16 @@ def no_pressure(_: World) -> Iterator[None]:
 @contextmanager
 def full_disk(world: World) -> Iterator[None]:
     """It is full for logd, which leaves 16 MiB to its database."""
-    world.machine.note("# the disks become full")
-    for node in world.nodes:
-        node.mount(f"remount,size={shutil.disk_usage(node.disk).used + 8 * MIB}")
-    try:
+
+    def fill() -> None:
+        for node in world.nodes:
+            node.mount(f"remount,size={shutil.disk_usage(node.disk).used + 8 * MIB}")
         if not world.setup.has_store:  # or else logd makes room by itself
-            eventually(lambda: takes_records(world, False))
+            takes_records(world, False)
+
+    world.machine.note("# the disks become full")
+    try:
+        eventually(fill)  # logd may still release the files of earlier streams
         yield
     finally:
         for node in world.nodes:
