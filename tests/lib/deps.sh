@@ -13,7 +13,7 @@ demo) packages="$packages python3 python3-pip jq kcat librdkafka-dev libnats-dev
 sdk) packages="$packages python3 python3-dev" ;;
 check) packages="$packages $check" ;;
 check-all) packages="$packages $tests" ;;
-lint) packages="$packages $tests clang clang-format clang-tidy cppcheck shellcheck mypy node-typescript" ;;
+lint) packages="$packages $tests clang libclang-rt-dev clang-format clang-tidy cppcheck shellcheck mypy node-typescript" ;;
 deb) packages="$packages build-essential debhelper dpkg-dev fakeroot po-debconf python3-pip librdkafka-dev libnats-dev" ;;
 dist) # its argument is the processor of a cross build
     packages="$packages python3 python3-dev python3-pip librdkafka-dev libnats-dev mmdebstrap debian-archive-keyring"
