@@ -232,11 +232,11 @@ caches: ## test tierd with real caches: redis-server, with and without TLS, and 
 fuzz: ## run each fuzz target for FUZZ_SECONDS (60) with libFuzzer
 	@sh tests/lib/deps.sh lint
 	@$(BUILD_NOW) BUILD=fuzz fuzz-bins
-	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync FIRST=$(FIRST) $(FUZZ_SRC:tests/fuzz/%_fuzz.c=fuzz-run-%)
+	@$(MAKE) --no-print-directory -j$(JOBS) --keep-going --output-sync FIRST=$(FIRST) $(FUZZ_SRC:tests/fuzz/%_fuzz.c=fuzz-run-%)
 fuzz-run-%:
 	@mkdir -p build/fuzz/found/$*_fuzz && echo "== $*_fuzz"
 	@build/fuzz/fuzz/$*_fuzz -seed=$(FIRST) -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=512 -timeout=5 -print_final_stats=1 \
-	    build/fuzz/found/$*_fuzz tests/fuzz/corpus/$*
+	    -artifact_prefix=build/fuzz/$*- build/fuzz/found/$*_fuzz tests/fuzz/corpus/$*
 fuzz-bins: $(FUZZ_BINS)
 FUZZ_SECONDS ?= 60
 docs: ## run the commands of the README, docs/use and docs/operate
