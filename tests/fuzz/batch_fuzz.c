@@ -185,7 +185,7 @@ static void walk_unchecked(struct span batch, uint32_t skip, uint32_t records_ma
     (void) batch_slice(batch, skip, records_max, bytes_max, &slice, &taken);
 }
 
-/* In old data, unknown fields may have the numbers from event_ms to size, and any wire type.
+/* In old data, unknown fields may have the numbers from event_ms on, and any wire type.
  * protobuf-c refuses them, or takes them for a bool. */
 static bool has_old_fields(struct span batch)
 {
@@ -193,7 +193,7 @@ static bool has_old_fields(struct span batch)
     struct pb_field field;
     while (batch_next(&batch, &record) == 1) {
         while (pb_next(&record.raw, &field) == 1) {
-            if (field.number >= RECORD__EVENT_MS && field.number <= RECORD__SIZE &&
+            if (field.number >= RECORD__EVENT_MS && field.number <= RECORD__SHOWS_STORED_TIME &&
                 field.type != PB_VARINT) {
                 return true;
             }
