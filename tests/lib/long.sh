@@ -11,8 +11,8 @@ asan            test T='unit runner sim replay docs sdk' BUILD=asan SEED=$FIRST
 asan-system     test T='system tls' BUILD=asan SEED=$FIRST
 asan-gateways   test T=gateways BUILD=asan LIBRDKAFKA=bundled SEED=$FIRST
 threads         unit BUILD=tsan SEED=$FIRST
-planted         planted NOT_LISTS='laws beside_kafka beside_nats' BUILD=debug SEED=1
-planted-judges  planted LISTS='laws beside_kafka beside_nats' SEED=1
+planted         planted NOT_LISTS='laws beside_kafka beside_nats' BUILD=debug SEED=1 FIRST=1
+planted-judges  planted LISTS='laws beside_kafka beside_nats' SEED=1 FIRST=1
 packages        check-deb
 packages        compat
 packages        kafka-move
@@ -60,8 +60,8 @@ while read -r part words; do
     [[ " ${*:-$parts} " == *" $part "* ]] || continue
     log=$logs/$part.${words%% *}.log start=$SECONDS
     [[ $words == *BUILD=* ]] || words+=" BUILD=release"
-    echo "$part: make $words FIRST=$FIRST"
-    if sh -c "make --no-print-directory $words FIRST=$FIRST" > "$log" 2>&1 < /dev/null &&
+    echo "$part: make FIRST=$FIRST $words"
+    if sh -c "make --no-print-directory FIRST=$FIRST $words" > "$log" 2>&1 < /dev/null &&
         ! grep -aqE '^skipped( debian| laws)?:' "$log"; then # a whole step that cannot run has not passed
         passed=$((passed + 1))
         grep -a '^skipped\|^late' "$log"
