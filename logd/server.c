@@ -257,7 +257,10 @@ static void logd_tell_room(struct logd *self)
 static void logd_turn_neighbours(struct logd *self)
 {
     TURN_JOB("replicating");
-    if (neighbours_turn(self->neighbours) && !self->failed) {
+    bool has_neighbours = neighbours_turn(self->neighbours);
+    /* A repaired stream applies its entries here, even on a lone node. */
+    bool has_waiting = append_has_waiting(self->append) || !list_is_empty(&self->configs);
+    if ((has_neighbours || has_waiting) && !self->failed) {
         streams_propose_configs(self);
         append_retry(self->append);
         (void) neighbours_turn(self->neighbours); /* send what was just proposed */

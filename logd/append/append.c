@@ -493,6 +493,11 @@ static bool append_move_to_held(struct list *node)
     return true;
 }
 
+bool append_has_waiting(const struct append *self)
+{
+    return self->waiting_count != 0;
+}
+
 void append_retry(struct append *self)
 {
     LIST_EACH (struct stream, stream, &self->holding, held_link) {

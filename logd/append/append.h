@@ -18,6 +18,7 @@ struct append *append_new(struct logd *logd);
 void append_handle(struct append *self, struct bus_link *link, struct bus_message *message,
                    struct stream *stream);
 
+bool append_has_waiting(const struct append *self);
 /* Try waiting publishes again: there may be room. */
 void append_retry(struct append *self);
 /* At the end of a turn: retry publishes that wait until message IDs are written
