@@ -7,9 +7,9 @@
 const char *__tsan_default_options(void);
 const char *__tsan_default_suppressions(void);
 
-/* A daemon that a test kills within its process leaves its threads behind, and some tests fork after
- * they have run threads. Loading names costs a second, even for a suppressed report. To read a
- * report, repeat its test with TSAN_OPTIONS=symbolize=1. */
+/* A daemon that a test kills within its process leaves its threads behind, and some tests fork
+ * after they have run threads. Loading symbols takes a second, even for a suppressed report. To
+ * read a report, repeat its test with TSAN_OPTIONS=symbolize=1. */
 const char *__tsan_default_options(void)
 {
     return "allocator_may_return_null=1:halt_on_error=1:report_thread_leaks=0:die_after_fork=0:"

@@ -2,8 +2,8 @@
  * each change on the disk, the data directory is copied as it may look then, and another logd
  * starts from the copy. It must have every acknowledged record that was not purged.
  *
- * The journal's own crash states are tested in common/store. Here, a released file of the journal is
- * gone at once, and the folder with chunks is as it was when it was last synced. */
+ * The journal's own crash states are tested in common/store. Here, a released file of the journal
+ * is gone at once, and the folder with chunks is as it was when it was last synced. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
