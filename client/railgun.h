@@ -199,6 +199,8 @@ struct rg_header rg_with_null(void);
 /* For tables: it expires after *ttl_ms (0: never); it displaces all older records of its key. */
 struct rg_header rg_with_ttl_ms(const uint64_t *ttl_ms);
 struct rg_header rg_with_replaces(void);
+/* 0 (the default) to 255. A group with priorities delivers the highest first: see rg_group_jobs. */
+struct rg_header rg_with_priority(unsigned priority);
 
 /* Publish one payload and wait until it is durable. `ret_offset` may be NULL. */
 int rg_publish(struct rg_client *client, const char *stream, const void *payload, size_t size,
@@ -304,6 +306,7 @@ bool rg_record_event_ms(const struct rg_record *record, uint64_t *ret_event_ms);
 bool rg_record_ttl_ms(const struct rg_record *record, uint64_t *ret_ttl_ms);
 bool rg_record_is_null(const struct rg_record *record);
 bool rg_record_replaces(const struct rg_record *record);
+unsigned rg_record_priority(const struct rg_record *record);
 
 enum rg_start_at {
     RG_START_DEFAULT,
@@ -545,6 +548,49 @@ typedef void rg_committed_fn(void *ud, int result);
  * waits for commits, and reports their failures. */
 int rg_commit_async(struct rg_consumer *consumer, const struct rg_txn *txn, rg_committed_fn *done,
                     void *ud);
+
+/* --- timers (docs/use/timers.md) --- */
+
+/* Give after_ms or at_us for one run, and every_ms or cron for a schedule. With one of each, the
+ * schedule begins then. With none, the timer is due at once. */
+struct rg_when {
+    const char *name;         /* NULL: a random one. A schedule needs a name */
+    uint64_t after_ms, at_us; /* from now, by the servers' clocks; since 1970 */
+    uint64_t every_ms;
+    const char *cron, *zone; /* "30 2 * * *" in "Europe/Berlin"; zone NULL: UTC */
+};
+enum rg_timer_change { RG_TIMER_CREATED = 1, RG_TIMER_MOVED, RG_TIMER_UNCHANGED };
+struct rg_timer {
+    char *name, *cron, *zone; /* never NULL */
+    uint64_t every_ms;
+    uint64_t due_us[3];          /* the next runs; 0: none. A list has only the first */
+    enum rg_timer_change change; /* only from rg_schedule */
+    struct rg_record *record;    /* only from rg_timer_get: what a run will have */
+};
+/* Publish a message later, to a stream with timers. If a timer of this name waits, it is replaced.
+ * The library repeats the request until its deadline, and it counts once. After RG_ERR_TIMEOUT,
+ * call again only with the same name and message ID. `ret_timer` may be NULL. */
+int rg_schedule(struct rg_client *client, const char *stream, const struct rg_message *message,
+                const struct rg_when *when, struct rg_timer *ret_timer);
+/* RG_OK: it will not fire. *ret_run_on_its_way (may be NULL): an earlier run is still to be stored.
+ * RG_ERR_NOT_FOUND, also from rg_timer_get: it has fired, or was never set. */
+int rg_timer_cancel(struct rg_client *client, const char *stream, const char *name,
+                    bool *ret_run_on_its_way);
+int rg_timer_get(struct rg_client *client, const char *stream, const char *name,
+                 struct rg_timer *ret_timer);
+void rg_timer_free(struct rg_timer *timer);
+struct rg_timers {
+    struct rg_timer *items;
+    size_t count;
+    struct rg_bytes next; /* not empty: more may follow, even if `count` is 0 */
+};
+/* List at most `limit` timers (0: 100; maximum 1,000). `after`: empty, or `next` of a list. */
+int rg_timer_list(struct rg_client *client, const char *stream, struct rg_bytes after,
+                  uint32_t limit, struct rg_timers *ret_timers);
+void rg_timers_free(struct rg_timers *timers);
+/* To set a timer of "jobs" in a transaction or in the background, publish to "jobs._timers" with
+ * this among the headers. With rg_with_null, too, it removes the timer if that still waits. */
+struct rg_header rg_with_timer(const struct rg_when *when);
 
 /* --- ephemeral messages --- */
 
@@ -819,6 +865,11 @@ struct rg_stream_keys {
 int rg_stream_ensure_keys(struct rg_client *client, const char *stream,
                           const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
                           const struct rg_stream_keys *keys, enum rg_ensure_result *ret_result);
+/* Also switch timers on or off. Switching them off needs spec->allow_data_loss. */
+int rg_stream_ensure_timers(struct rg_client *client, const char *stream,
+                            const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
+                            const struct rg_stream_keys *keys, enum rg_choice timers,
+                            enum rg_ensure_result *ret_result);
 /* Get the texts of a group, or with NULL those of the stream. None of them is NULL. */
 struct rg_texts {
     char *subjects, *labels;
@@ -870,6 +921,17 @@ int rg_group_ensure_crashes(struct rg_client *client, const char *stream, const 
                             const struct rg_group_spec *spec, const struct rg_group_keys *keys,
                             const struct rg_group_crashes *crashes,
                             enum rg_ensure_result *ret_result);
+/* With priorities or a rate, the default of a consumer's prefetch_messages is 1. */
+struct rg_group_jobs {
+    enum rg_choice priorities;
+    const uint64_t *weights; /* the shares of the priorities from 0 on; none: the highest first */
+    size_t weight_count;
+    uint64_t rate, rate_per_ms; /* at most so many deliveries in this time (0: a second) */
+};
+int rg_group_ensure_jobs(struct rg_client *client, const char *stream, const char *group,
+                         const struct rg_group_spec *spec, const struct rg_group_keys *keys,
+                         const struct rg_group_crashes *crashes, const struct rg_group_jobs *jobs,
+                         enum rg_ensure_result *ret_result);
 /* Stop or resume delivery to a group. A group that was paused by its dead-letter breaker stays
  * paused until rg_group_resume. Acknowledgements work meanwhile. Durable on return. *ret_changed
  * (may be NULL): false if nothing changed. Pausing an unused group also sets its start position. */

@@ -56,6 +56,7 @@ static void session_take_limits(struct rg_client *client, const Railgun__HelloOk
     limits->publish_rate = value_or(ok->publish_rate, UINT64_MAX);
     limits->takes_filters = ok->takes_filters;
     limits->takes_tables = ok->takes_tables;
+    limits->takes_jobs = ok->takes_jobs;
     limits->takes_numbers = ok->takes_numbers;
     uint64_t heartbeat_ms = value_or(ok->heartbeat_ms, client->options.heartbeat_ms);
     client->heartbeat_us = max_u64(heartbeat_ms, HEARTBEAT_MS_MIN) * 1000;
