@@ -43,7 +43,10 @@ LINK_debug  = $(FAST_LINKER)
 LINK_asan   = $(FAST_LINKER) -no-pie $(if $(findstring clang,$(CC)),,-static-libubsan)
 LDFLAGS_ALL := $(filter -fsanitize=%,$(FLAGS_$(BUILD):fuzzer-no-link%=address%)) $(LINK_$(BUILD)) -Wl,-z,relro,-z,now,-z,noexecstack $(LDFLAGS)
 LDFLAGS_fuzz := -fsanitize=fuzzer,address,undefined
-LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -lmicrohttpd -lhttp_parser -lwslay -lcares -lhiredis -lcurl -lcjose -ljansson -lcrypt -lssl -lcrypto -lzstd -llz4 -lsnappy -lpcre2-8 -lz
+LIBS := -lczmq -lzmq -lprotobuf-c -ldb -lconfig -lpthread -lm -Wl,--as-needed -lmicrohttpd -lhttp_parser -lwslay -lcares -lhiredis -lcurl -lcjose -ljansson -lcrypt -lssl -lcrypto -lzstd -llz4 -lsnappy -lglib-2.0 -lpcre2-8 -lz
+# Only one file sees GLib's headers.
+GLIB_FLAGS = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags-only-I glib-2.0 2> /dev/null))
+$(B)/common/schedule/zone.o: private CFLAGS_ALL += $(GLIB_FLAGS)
 
 DAEMONS  := frontd routerd logd raftd tierd pushd
 PROGRAMS := $(DAEMONS) adminctl
@@ -54,7 +57,7 @@ LIBS_nats := -lnats
 lacks     = $(filter-out /%,$(foreach l,$(1:-l%=lib%.so),$(shell $(CC) -print-file-name=$(l) 2> /dev/null || echo $(l))))
 SOURCES  := $(foreach s,$(notdir $(patsubst %/.,%,$(wildcard copier/*/.))),$(if $(call lacks,$(LIBS_$(s))),,$(s)))
 copier    = $(patsubst %-railgun,%,$(1:%=railgun-copier-%))
-ARCHIVES := common/base common/wire common/access common/show common/gateways common/packed common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client copier examples/raft
+ARCHIVES := common/base common/wire common/schedule common/access common/show common/gateways common/packed common/chunk common/store common/tls common/run common/http common/mesh common/bus common/replica common/daemon common/raft client copier examples/raft
 
 PROTOS := $(wildcard common/wire/*.proto)
 PB_SRC := $(PROTOS:%.proto=$(GEN)/%.pb-c.c)
@@ -66,14 +69,15 @@ objects  = $(patsubst %.c,$(B)/%.o,$(wildcard $(1)/*.c))
 modules  = $(if $(filter $(PROGRAMS) client,$(1)),$(call objects,$(1)/*))
 archive  = $(B)/lib/$(subst /,_,$(1)).a
 # In link order: an archive comes before those that it uses.
-DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/chunk common/packed common/store common/access common/gateways common/show common/wire common/base,$(call archive,$(a)))
+DAEMON_LIBS := $(foreach a,common/daemon common/http common/replica common/bus common/mesh common/run common/raft common/tls common/chunk common/packed common/store common/access common/gateways common/show common/schedule common/wire common/base,$(call archive,$(a)))
 COMMON_LIBS := $(call archive,client) $(DAEMON_LIBS)
 # The archives with which a folder is linked: only those that its layer may use.
 under_common/base  := common/base
 under_common/wire  := common/wire common/base
-under_common/access := common/access common/gateways common/show common/wire common/base
-under_common/show  := common/show common/wire common/base
-under_common/gateways := common/gateways common/show common/wire common/base
+under_common/schedule := common/schedule common/wire common/base
+under_common/access := common/access common/gateways common/show common/schedule common/wire common/base
+under_common/show  := common/show common/schedule common/wire common/base
+under_common/gateways := common/gateways common/show common/schedule common/wire common/base
 under_common/packed := common/packed common/wire common/base
 under_common/chunk := common/chunk common/packed common/store common/wire common/base
 under_common/store := common/store common/base

@@ -18,7 +18,8 @@ DIST_BUILD   = build/release$(if $(IS_FOREIGN),-$(DIST_MACHINE))
 SYSROOT_CC   = $(DIST_TRIPLE)-gcc --sysroot=$(SYSROOT) -B$(SYSROOT_LIBS) \
     -isystem $(SYSROOT)/usr/include/$(DIST_TRIPLE) -isystem $(SYSROOT)/usr/include \
     -Wl,-rpath-link,$(SYSROOT_LIBS):$(SYSROOT)/lib/$(DIST_TRIPLE)
-DIST_MAKE    = $(BUILD_NOW) BUILD=release B=$(DIST_BUILD) FAST_LINKER= $(if $(IS_FOREIGN),CC='$(SYSROOT_CC)')
+SYSROOT_GLIB = -isystem $(SYSROOT)/usr/include/glib-2.0 -isystem $(SYSROOT_LIBS)/glib-2.0/include
+DIST_MAKE    = $(BUILD_NOW) BUILD=release B=$(DIST_BUILD) FAST_LINKER= $(if $(IS_FOREIGN),CC='$(SYSROOT_CC)' GLIB_FLAGS='$(SYSROOT_GLIB)')
 DIST_PYTHON  = PYTHONPATH=sdk/python/backend CC='$(SYSROOT_CC)' $(PYTHON) -B
 
 ifdef PORTABLE

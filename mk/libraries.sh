@@ -7,6 +7,8 @@ complain() { echo "Railgun needs $1" >&2; is_bad=1; }
 command -v "$1" > /dev/null || { complain "a C compiler, but $1 is not installed"; exit 1; }
 command -v protoc-c > /dev/null || { command -v protoc && command -v protoc-gen-c; } > /dev/null ||
     complain "the compiler of protobuf-c, which is not installed"
+# shellcheck disable=SC2046 # a list of flags
+set -- "$@" $(pkg-config --cflags-only-I glib-2.0 2> /dev/null)
 
 while read -r name header oldest condition; do
     wanted=$name${oldest:+ $oldest or later}
@@ -36,6 +38,7 @@ jansson jansson.h 2.8 JANSSON_VERSION_HEX >= 0x020800
 hiredis hiredis/hiredis.h 0.14 HIREDIS_MAJOR * 100 + HIREDIS_MINOR >= 14
 rdkafka librdkafka/rdkafka.h 2.0 RD_KAFKA_VERSION >= 0x02000000
 libnats nats/version.h 3.0 NATS_VERSION_MAJOR >= 3
+glib-2.0 glib.h 2.68 GLIB_CHECK_VERSION(2, 68, 0)
 libpcre2-8 pcre2posix.h
 libcares ares.h
 libxcrypt crypt.h

@@ -1,0 +1,195 @@
+/* zone: see the header. Only this file uses GLib. GLib never gets a name as it was typed, because
+ * it would also take paths, and rules such as "UTC+2", which means two hours west. */
+#include "common/schedule/zone.h"
+
+#include <limits.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <glib.h>
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/base/str.h"
+
+#define SYSTEM_FOLDER "/usr/share/zoneinfo"
+
+enum {
+    NAME_SIZE = 64,
+    LINE_SIZE = 32,
+    NEAR_S = 86400, /* more than any offset, and less than half the time between two changes */
+};
+
+struct zone {
+    GTimeZone *rules;
+    struct zone *next;
+    char name[NAME_SIZE];
+};
+
+static struct {
+    pthread_mutex_t lock;
+    struct zone *zones;
+    char folder[PATH_MAX]; /* empty until tzdata is found */
+    char version[LINE_SIZE];
+} data = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* Does the file begin with this text? `line` gets the beginning of its first line. */
+static bool file_begins_with(const char *path, const char *start, char line[LINE_SIZE])
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return false;
+    }
+    bool begins = fgets(line, LINE_SIZE, file) != NULL && strncmp(line, start, strlen(start)) == 0;
+    (void) fclose(file); /* it was only read */
+    return begins;
+}
+
+static bool folder_take(const char *folder)
+{
+    static const char label[] = "# version ";
+    char line[LINE_SIZE];
+    if (folder[0] != '/' || access(STR_FORMAT(PATH_MAX, "%s/Europe", folder), X_OK) != 0) {
+        return false;
+    }
+    if (file_begins_with(STR_FORMAT(PATH_MAX, "%s/tzdata.zi", folder), label, line)) {
+        struct span rest = span_of(line + strlen(label));
+        str_escape(str_take(&rest, '\n'), data.version, sizeof(data.version));
+    }
+    return str_copy(data.folder, sizeof(data.folder), span_of(folder)) == 0;
+}
+
+/* The archive and the wheel carry a copy. The system's zones come first: they get updates. */
+static bool folder_find(void)
+{
+    if (data.folder[0] != '\0') {
+        return true;
+    }
+    const char *given = or_empty(getenv("TZDIR"));
+    if (given[0] != '\0') {
+        return folder_take(given);
+    }
+    char program[PATH_MAX] = "";
+    const char *end =
+        readlink("/proc/self/exe", program, sizeof(program) - 1) > 0 ? strrchr(program, '/') : NULL;
+    return folder_take(SYSTEM_FOLDER) ||
+           (end != NULL && folder_take(STR_FORMAT(PATH_MAX, "%.*s/../share/zoneinfo",
+                                                  (int) (end - program), program)));
+}
+
+/* Each part of a zone's name begins with a capital. That leaves out other folders, "localtime",
+ * which differs between nodes, and the zones with leap seconds. */
+static bool is_name(struct span name)
+{
+    for (size_t i = 0; i < name.size; i++) {
+        uint8_t byte = name.data[i];
+        bool is_first = i == 0 || name.data[i - 1] == '/';
+        if (is_first ? !g_ascii_isupper(byte)
+                     : !g_ascii_isalnum(byte) && (byte == 0 || strchr("/_+-", byte) == NULL)) {
+            return false;
+        }
+    }
+    return name.size < NAME_SIZE;
+}
+
+static const struct zone *zone_load(struct span name)
+{
+    for (const struct zone *known = data.zones; known != NULL; known = known->next) {
+        if (span_is(name, known->name)) {
+            return known;
+        }
+    }
+    char line[LINE_SIZE];
+    const char *path =
+        STR_FORMAT(PATH_MAX, "%s/%.*s", data.folder, (int) name.size, (const char *) name.data);
+    GTimeZone *rules =
+        file_begins_with(path, "TZif", line) ? g_time_zone_new_identifier(path) : NULL;
+    if (rules == NULL) {
+        return NULL;
+    }
+    struct zone *self = mem_new(sizeof(*self));
+    *self = (struct zone){.rules = rules, .next = data.zones};
+    span_copy(self->name, name);
+    data.zones = self;
+    return self;
+}
+
+int zone_find(struct span name, struct buf *why, const struct zone **ret_zone)
+{
+    if (name.size == 0 || str_is_any_case(name, "UTC") || span_is(name, "Etc/UTC")) {
+        *ret_zone = NULL;
+        return 0;
+    }
+    pthread_mutex_lock(&data.lock);
+    bool has_data = folder_find();
+    const struct zone *self = has_data && is_name(name) ? zone_load(name) : NULL;
+    pthread_mutex_unlock(&data.lock);
+    if (self == NULL) {
+        buf_printf(why, "zone: '%s' is unknown%s", STR_ESCAPE(NAME_SIZE, name),
+                   has_data ? "; use a name such as Europe/Berlin, America/New_York or UTC"
+                            : ", because the package tzdata is not installed");
+        return ERR_NOT_FOUND;
+    }
+    *ret_zone = self;
+    return 0;
+}
+
+const char *zone_data_version(void)
+{
+    pthread_mutex_lock(&data.lock);
+    bool has_data = folder_find();
+    pthread_mutex_unlock(&data.lock);
+    return has_data ? data.version : "";
+}
+
+static int interval_of(const struct zone *self, int64_t time_s)
+{
+    return self != NULL ? g_time_zone_find_interval(self->rules, G_TIME_TYPE_UNIVERSAL, time_s) : 0;
+}
+
+int64_t zone_offset_s(const struct zone *self, int64_t time_s)
+{
+    return self != NULL ? g_time_zone_get_offset(self->rules, interval_of(self, time_s)) : 0;
+}
+
+bool zone_changes(const struct zone *self, int64_t from_s, int64_t to_s, int64_t *ret_time_s)
+{
+    int interval = interval_of(self, from_s);
+    if (interval_of(self, to_s) == interval) {
+        return false;
+    }
+    while (llabs(to_s - from_s) > 1) {
+        int64_t middle_s = from_s + (to_s - from_s) / 2;
+        if (interval_of(self, middle_s) == interval) {
+            from_s = middle_s;
+        } else {
+            to_s = middle_s;
+        }
+    }
+    *ret_time_s = to_s;
+    return true;
+}
+
+int64_t zone_reaches_s(const struct zone *self, int64_t local_s)
+{
+    int64_t time_s = local_s - zone_offset_s(self, local_s - NEAR_S);
+    int64_t change_s = 0;
+    if (!zone_changes(self, local_s - NEAR_S, time_s, &change_s)) {
+        return time_s;
+    }
+    time_s = local_s - zone_offset_s(self, change_s);
+    return time_s > change_s ? time_s : change_s;
+}
+
+int64_t zone_reached_s(const struct zone *self, int64_t time_s)
+{
+    int64_t local_s = time_s + zone_offset_s(self, time_s);
+    int64_t before_s = 0;
+    if (!zone_changes(self, time_s, time_s - NEAR_S, &before_s)) {
+        return local_s;
+    }
+    int64_t former_s = before_s + zone_offset_s(self, before_s);
+    return former_s > local_s ? former_s : local_s;
+}
