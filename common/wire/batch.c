@@ -191,6 +191,11 @@ static inline void record_read_extra(const struct pb_field *field, struct batch_
     } else if (field->type == PB_VARINT && field->number == RECORD__SHOWS_STORED_TIME) {
         record->has_shows_stored_time = true;
         record->shows_stored_time = field->value != 0;
+    } else if (field->type == PB_VARINT && field->number == RECORD__PRIORITY) {
+        record->priority = (uint8_t) min_u64(field->value, UINT8_MAX);
+    } else if (field->type == PB_BYTES && field->number == RECORD__TIMER) {
+        record->timer = field->bytes;
+        record->has_timer = true;
     }
 }
 
@@ -268,6 +273,7 @@ record_check(struct span raw, const struct batch_limits *limits, struct batch_su
     summary->with_id += extent.has_id ? 1 : 0;
     summary->needs_table |= record.replaces || record.has_ttl_ms;
     summary->has_sizes |= record.has_size;
+    summary->has_timers |= record.has_timer;
     summary->payload_bytes += record.payload.size;
     return 0;
 }
@@ -555,5 +561,8 @@ void batch_extras_append(struct buf *headers, const struct batch_record *record)
     }
     if (record->has_ttl_ms) {
         pb_append_varint(headers, RECORD__TTL_MS, record->ttl_ms);
+    }
+    if (record->priority != 0) {
+        pb_append_varint(headers, RECORD__PRIORITY, record->priority);
     }
 }

@@ -26,10 +26,13 @@ struct batch_record {
     struct span payload;
     struct span id;
     struct span key;        /* `data` is NULL if it is absent, but not if it is empty */
+    struct span timer;      /* an encoded Timer; not checked */
     uint64_t not_before_us; /* 0: absent */
     uint64_t event_ms;
     uint64_t ttl_ms;
     uint32_t headers; /* number of headers; read them with batch_header_next */
+    uint8_t priority; /* a higher number counts as 255 */
+    bool has_timer;
     bool has_event_ms;
     bool has_ttl_ms;
     bool is_null;
@@ -46,6 +49,7 @@ struct batch_summary {
     uint64_t payload_bytes;
     bool needs_table; /* a record has `replaces` or `ttl_ms` */
     bool has_sizes;   /* a record has `size` */
+    bool has_timers;
 };
 
 /* Check form and limits of the whole batch. If it returns 0, *ret_summary is set. Otherwise
@@ -94,7 +98,7 @@ int batch_slice(struct span batch, uint32_t skip, uint32_t records_max, uint64_t
 void batch_append(struct buf *batch, struct span payload, struct span id, struct span key,
                   struct span headers);
 void batch_header_append(struct buf *headers, struct span name, struct span value);
-/* Read only event_ms, is_null, replaces and ttl_ms of a checked Record. */
+/* Read only event_ms, is_null, replaces, ttl_ms and priority of a checked Record. */
 struct batch_record batch_extras(struct span raw);
 /* Append these fields of the record, if it has them, to the `headers` for batch_append. */
 void batch_extras_append(struct buf *headers, const struct batch_record *record);

@@ -106,6 +106,7 @@ struct logd_counters { /* pointers into the metrics */
     uint64_t *trimmed, *purged, *removed, *states;
     uint64_t *passes, *passes_failed;
     uint64_t *clock_jumps;
+    uint64_t *timers_fired;
     struct histogram *publish_latency;
 };
 

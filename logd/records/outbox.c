@@ -200,7 +200,7 @@ int outbox_apply_txn(struct outbox *self, uint64_t index, const struct slice *en
     struct entry_txn_view txn;
     int error = entry_txn_view_read(entry->bytes, &txn);
     if (error != 0 || entry_acks__of_group_view_read(txn.acks, &acks) != 0 ||
-        acks.acked.count == 0) {
+        (acks.acked.count == 0 && !txn.has_remove)) {
         return ERR_BAD_FORMAT;
     }
     struct outbox_output output = {.index = index, .group_id = acks.group_id, .floor = txn.floor};

@@ -172,6 +172,7 @@ struct stream {
     struct list read_rate_link;
     struct summaries *summaries; /* of its keys; NULL: none */
     struct table *table;         /* NULL: the stream is no table, or this replica does not lead */
+    struct timers *timers;       /* only on the leader of a table of timers */
     struct admission *admission; /* see append/admit.c; NULL: not needed so far */
     struct peaks *peaks;         /* NULL: none */
 

@@ -170,6 +170,7 @@ static void stream_take_table(struct stream *self, const struct config_fields *f
     const struct stream_spec_view *spec = &fields->spec;
     if (spec->table != self->spec.table || spec->per_key != self->spec.per_key ||
         spec->max_age_ms != self->spec.max_age_ms ||
+        (spec->timers_of.size != 0) != self->spec.is_timers ||
         (spec->per_key > 1 && spec->copy_of.size != self->spec.copy_of.size) ||
         spec->tombstone_ms != self->spec.tombstone_ms || fields->config.repairs != self->repairs) {
         table_drop(self);
@@ -219,6 +220,7 @@ int stream_take_config(struct stream *self, struct span packed)
         .recompress = spec.recompress,
         .restoring = spec.restoring,
         .has_mirror = spec.has_mirror,
+        .is_timers = spec.timers_of.size != 0,
     };
     stream_take_fields(self, &fields);
     if (fields.config.deleted && !stream_is_deleted(self)) {

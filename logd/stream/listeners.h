@@ -11,6 +11,7 @@ struct groups;
 struct offset_set;
 struct stored;
 struct stream;
+struct uuid;
 
 /* What a room above the stream is told, on every replica. Any member may be NULL. */
 struct stream_events {
@@ -65,6 +66,11 @@ struct stream_listeners {
     void (*groups_append_freeze)(const struct groups *self, struct buf *item);
     uint64_t (*groups_settings_sum)(const struct groups *self);
     void (*outputs_append_info)(const struct stream *stream, struct buf *info);
+    bool (*outputs_find_target)(struct stream *stream, struct span name, uint64_t *log_group,
+                                struct uuid *ret_id);
+    const char *(*outputs_why_waiting)(const struct stream *stream);
+    bool (*timers_add)(struct stream *stream, const struct batch_record *record, uint64_t offset);
+    void (*timers_forget)(struct stream *stream);
 };
 
 #endif

@@ -91,9 +91,9 @@ uint64_t removal_last_of(struct span offsets)
     return last;
 }
 
-static int propose(struct stream *stream, struct entry_remove_view entry, uint64_t *ret_index)
+static struct span entry_write(struct stream *stream, struct entry_remove_view entry,
+                               struct buf *out)
 {
-    LOCAL_BUF(bytes);
     LOCAL_BUF(last_id);
     if (removal_last_of(entry.offsets) + 1 ==
         stream->next_offset) { /* a publisher may expect its ID */
@@ -101,8 +101,14 @@ static int propose(struct stream *stream, struct entry_remove_view entry, uint64
         entry.last_id = buf_span(&last_id);
     }
     entry.forgotten_below = stream->removal.forgetting_below;
-    entry_remove_view_write(&bytes, &entry);
-    return stream_propose_control(stream, LOG_KIND_REMOVE, buf_span(&bytes), ret_index);
+    return entry_remove_view_write(out, &entry);
+}
+
+static int propose(struct stream *stream, struct entry_remove_view entry, uint64_t *ret_index)
+{
+    LOCAL_BUF(bytes);
+    return stream_propose_control(stream, LOG_KIND_REMOVE, entry_write(stream, entry, &bytes),
+                                  ret_index);
 }
 
 int removal_log_due(struct stream *stream)
@@ -129,6 +135,20 @@ int removal_propose(struct stream *stream, struct entry_remove_view entry, uint6
     error = error == 0 ? propose(stream, entry, ret_index) : error;
     if (error == 0) {
         stream->removal.proposed_index = *ret_index;
+    }
+    return error;
+}
+
+int removal_propose_round(struct stream *stream, struct entry_remove_view entry, struct buf *txn)
+{
+    LOCAL_BUF(bytes);
+    uint64_t index;
+    pb_append_bytes(txn, ENTRY_TXN__REMOVE, entry_write(stream, entry, &bytes));
+    int error = removal_log_due(stream); /* or the next leader would find a moved timer again */
+    error =
+        error == 0 ? stream_propose_control(stream, LOG_KIND_TXN, buf_span(txn), &index) : error;
+    if (error == 0) {
+        stream->removal.proposed_index = index;
     }
     return error;
 }
@@ -172,12 +192,12 @@ static void note_restored(struct stream *stream, uint64_t last)
     }
 }
 
-int removal_apply(struct stream *stream, const struct journal_entry *entry)
+int removal_apply(struct stream *stream, uint64_t index, struct span entry)
 {
     struct removal *self = &stream->removal;
     struct entry_remove_view fields;
     LOCAL_OFFSET_SET(offsets);
-    if (entry_remove_view_read(entry->payload.bytes, &fields) != 0 ||
+    if (entry_remove_view_read(entry, &fields) != 0 ||
         offset_set_read(&offsets, fields.offsets) != 0) {
         return ERR_BAD_FORMAT;
     }
@@ -193,10 +213,13 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     if (fields.has_swept) {
         buf_set(&stream->compaction.swept, fields.swept);
     }
+    if (fields.has_timer_mark) {
+        buf_set(&self->timer_mark, fields.timer_mark);
+    }
     /* During recovery, next_offset may be too low: the journal has released sealed records. */
     uint64_t end = stream->replica != NULL ? stream->next_offset : UINT64_MAX;
     uint64_t count = offset_set_add_from(&self->removed, &offsets, stream->first_offset, end);
-    if (self->hidden.total != 0 && entry->index <= self->proposed_index) {
+    if (self->hidden.total != 0 && index <= self->proposed_index) {
         offset_set_add_from(&self->hidden, &offsets, stream->first_offset, end);
     }
     if (offsets.total != 0 && removal_last_of(fields.offsets) + 1 >= stream->next_offset) {
@@ -206,13 +229,13 @@ int removal_apply(struct stream *stream, const struct journal_entry *entry)
     if (stream->replica != NULL && events_are_own(stream->logd->events, stream)) {
         *stream->logd->count.removed += count;
     }
-    STREAM_TELL(stream->logd, removed, stream, entry->index, count);
-    if (entry->index <= self->proposed_index) { /* otherwise they were due */
+    STREAM_TELL(stream->logd, removed, stream, index, count);
+    if (index <= self->proposed_index) { /* otherwise they were due */
         for (struct range run = {0}; offset_set_find_from(&offsets, run.last + 1, &run);) {
             table_remove(stream, run.first, run.last);
         }
     }
-    if (entry->index <= self->proposed_index || self->hidden.total == 0) {
+    if (index <= self->proposed_index || self->hidden.total == 0) {
         for (struct range run = {0}; offset_set_find_from(&offsets, run.last + 1, &run);) {
             size_forget(stream, run.first, run.last);
         }
@@ -287,6 +310,7 @@ void removal_release(struct stream *stream)
     removal_follow(stream);
     offset_set_release(&stream->removal.removed);
     buf_release(&stream->compaction.swept);
+    buf_release(&stream->removal.timer_mark);
 }
 
 /* --- saving --- */
@@ -294,7 +318,8 @@ void removal_release(struct stream *stream)
 void removal_save(const struct stream *stream, struct buf *out)
 {
     VIEW_WRITE(out, stream_state, .swept = buf_span(&stream->compaction.swept),
-               .forgotten_below = stream->removal.forgotten_below);
+               .forgotten_below = stream->removal.forgotten_below,
+               .timer_mark = buf_span(&stream->removal.timer_mark));
     if (stream->removal.removed.total != 0) {
         size_t field = pb_begin(out, STREAM_STATE__REMOVED);
         offset_set_write(&stream->removal.removed, 0, UINT64_MAX, SIZE_MAX, out);
@@ -306,6 +331,7 @@ int removal_load(struct stream *stream, const struct stream_state_view *state)
 {
     removal_release(stream);
     buf_append(&stream->compaction.swept, state->swept);
+    buf_append(&stream->removal.timer_mark, state->timer_mark);
     stream->removal.forgotten_below = state->forgotten_below;
     return offset_set_read(&stream->removal.removed, state->removed);
 }

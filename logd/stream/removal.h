@@ -19,6 +19,7 @@ struct removal {
      * decide what is stored, uploaded or compared. */
     struct offset_set removed;
     uint64_t forgotten_below; /* replicated: see removal_forgotten_below */
+    struct buf timer_mark;    /* replicated: an encoded TimerMark */
     uint64_t ahead_from;      /* on a follower: where cluster/relief.c goes on asking */
     /* On the leader: */
     uint64_t forgetting_below; /* goes into each entry */
@@ -49,6 +50,8 @@ int removal_log_due(struct stream *stream);
 /* Propose all due offsets, and then this entry. Its records stay readable until it is applied.
  * Returns 0 or an error of stream_propose_control. */
 int removal_propose(struct stream *stream, struct entry_remove_view entry, uint64_t *ret_index);
+/* The same for a round of timers. `txn` is an EntryTxn with the runs; `entry` is added to it. */
+int removal_propose_round(struct stream *stream, struct entry_remove_view entry, struct buf *txn);
 enum { REMOVAL_ENTRY_BYTES = 128 << 10 }; /* the limit for offset_set_write */
 /* The same for the lowest of these offsets, as many as fit into an entry. */
 int removal_propose_oldest(struct stream *stream, const struct offset_set *offsets);
@@ -69,8 +72,8 @@ bool removal_has_reserve(const struct stream *stream, uint64_t bytes);
 
 /* On a follower that cannot get the entries: take encoded offsets of the leader's removed set. */
 void removal_take_ahead(struct stream *stream, struct span offsets);
-/* Apply a committed entry of kind REMOVE, also during recovery. Returns 0 or ERR_BAD_FORMAT. */
-int removal_apply(struct stream *stream, const struct journal_entry *entry);
+/* Apply a committed EntryRemove, also during recovery. Returns 0 or ERR_BAD_FORMAT. */
+int removal_apply(struct stream *stream, uint64_t index, struct span entry);
 /* The same for an entry of kind BLANK; it ignores other kinds. */
 void removal_apply_blank(struct stream *stream, const struct journal_entry *entry);
 /* Remove the records of an aborted transaction. No index of keys has them yet. */

@@ -308,6 +308,18 @@ static int stream_apply_groups(struct stream *self, const struct journal_entry *
     return error;
 }
 
+/* A round of timers removes records where a transaction acknowledges them. */
+static int stream_apply_txn(struct stream *self, const struct journal_entry *entry)
+{
+    struct entry_txn_view txn = entry_txn_view(entry->payload.bytes);
+    if (!txn.has_remove || stream_is_deleted(self)) {
+        return stream_apply_groups(self, entry);
+    }
+    int error = removal_apply(self, entry->index, txn.remove);
+    stream_narrow_corrupt(self);
+    return error == 0 ? outbox_apply_txn(&self->outbox, entry->index, &entry->payload) : error;
+}
+
 int stream_apply_control(struct stream *self, const struct journal_entry *entry)
 {
     int error = 0;
@@ -325,8 +337,10 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         break;
     case LOG_KIND_GROUP:
     case LOG_KIND_ACKS:
-    case LOG_KIND_TXN:
         error = stream_apply_groups(self, entry);
+        break;
+    case LOG_KIND_TXN:
+        error = stream_apply_txn(self, entry);
         break;
     case LOG_KIND_FORWARDED: /* all its records were duplicates */
         error = entry_forwarded(entry).index != 0 ? 0 : ERR_BAD_FORMAT;
@@ -337,7 +351,7 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         error = trim_apply(self, entry);
         break;
     case LOG_KIND_REMOVE:
-        error = removal_apply(self, entry);
+        error = removal_apply(self, entry->index, entry->payload.bytes);
         stream_narrow_corrupt(self);
         break;
     case LOG_KIND_OPEN:

@@ -45,6 +45,7 @@ struct stream_settings {
     uint64_t epochs_above, restored_end;
     uint8_t retention, frozen;
     bool table, refuse_when_full, remove_acked, recompress, restoring, has_mirror;
+    bool is_timers; /* it has `timers_of` */
 };
 /* The settings that were applied last. */
 const struct stream_settings *stream_settings(const struct stream *self);
