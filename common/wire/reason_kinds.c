@@ -64,6 +64,9 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_OUTPUTS_WAIT] = {"outputs_wait", false,
                              "adminctl stream info says which targets, and why; see "
                              "docs/use/transactions.md"},
+    [REASON_TIMERS_LATE] = {"timers_late", false,
+                            "adminctl timer ls STREAM says what they wait for; see "
+                            "docs/use/timers.md"},
     [REASON_TRANSACTION_HANGS] =
         {"transaction_hangs", false,
          "start a Kafka gateway, or: adminctl stream end-transaction STREAM ID"},

@@ -37,7 +37,7 @@ function c_default(r,    items, i, n, text) {
     if (type[r] != "list") return c_number(text)
     n = split(text, items, ",")
     for (i = 1; i <= n; i++) text = (i > 1 ? text ", " : "") c_number(items[i])
-    return "{" text "}"
+    return "{" (n == 0 ? 0 : text) "}"
 }
 function c_place(r,    steps, n, part, message, text) {
     n = split(path[r], steps, ".")
@@ -55,6 +55,7 @@ function c_row(r, id,    text, list, items) {
     if (is_text(r)) {
         text = text ", .slot = " texts[kind[r]]++
     } else if (type[r] == "list") {
+        text = text ", .slot = " list_slots[kind[r]]++
         text = text ", .normal = " split(row[r, "default"], items, ",")
         text = text ", .normal_list = (const uint64_t[]) " id "_DEFAULT"
     } else {
@@ -104,7 +105,7 @@ function put_header(    r, id, prefix, member, k) {
     for (k in count) print "#define SPEC_" toupper(k) "_FIELD_COUNT " count[k]
     for (k in lists) print "#define " k lists[k]
     print "#define SPEC_FIELDS_MAX " largest(count) "\n#define SPEC_TEXTS_MAX " largest(texts)
-    print "#endif"
+    print "#define SPEC_LISTS_MAX " largest(list_slots) "\n#endif"
 }
 
 # --- the manual ---
@@ -151,7 +152,7 @@ FNR != NR {
     row[r, "class"] = "dynamic"
     low[r] = $5 == "number" || $5 == "list" ? $6 : "0"
     high[r] = $5 == "name" ? "NAME_SIZE_MAX" : $NF
-    row[r, "default"] = is_text(r) ? "" : "0"
+    row[r, "default"] = is_text(r) || $5 == "list" ? "" : "0"
     if ($5 == "bool" || $5 == "named") {
         names[r] = $5 == "bool" ? "false true" : words_from(6)
         if (gsub(/[()]/, "", names[r])) low[r] = "1"

@@ -67,6 +67,7 @@ session_handler_fn handle_request;
 session_handler_fn handle_request_cancel;
 session_handler_fn handle_reply;
 session_handler_fn handle_txn;
+session_handler_fn handle_timers;
 
 #define TXN_NEEDS_LEVEL                                                                            \
     "transactions need level 3. When all nodes have this version, run `adminctl cluster upgrade`"

@@ -54,7 +54,9 @@ void spec_release(struct spec *self)
     for (unsigned i = 0; i < SPEC_TEXTS_MAX; i++) {
         MEM_FREE(self->texts[i]);
     }
-    MEM_FREE(self->list);
+    for (unsigned i = 0; i < SPEC_LISTS_MAX; i++) {
+        MEM_FREE(self->lists[i]);
+    }
 }
 
 static uint64_t *spec_list_copy(const uint64_t *values, size_t count)
@@ -67,19 +69,19 @@ static uint64_t *spec_list_copy(const uint64_t *values, size_t count)
     return copy;
 }
 
-/* Returns the number of values in the specification's list. */
-static size_t spec_list_count(const struct spec *self)
-{
-    return self->kind == SPEC_GROUP ? (size_t) self->numbers[SPEC_GROUP_BACKOFF] : 0;
-}
-
 void spec_copy(struct spec *to, const struct spec *from)
 {
     *to = *from;
     for (unsigned i = 0; i < SPEC_TEXTS_MAX; i++) {
         to->texts[i] = from->texts[i] != NULL ? mem_strdup(from->texts[i]) : NULL;
     }
-    to->list = spec_list_copy(from->list, spec_list_count(from));
+    for (unsigned i = 0; i < tables[from->kind].count; i++) {
+        const struct spec_field *row = spec_row(from, i);
+        if (row->type == SPEC_LIST) {
+            to->lists[row->slot] =
+                spec_list_copy(from->lists[row->slot], (size_t) from->numbers[i]);
+        }
+    }
 }
 
 bool spec_is_given(const struct spec *self, unsigned field)
@@ -105,8 +107,9 @@ void spec_set_text(struct spec *self, unsigned field, const char *text)
 void spec_set_list(struct spec *self, unsigned field, const uint64_t *values, size_t count)
 {
     uint64_t *copy = spec_list_copy(values, count);
-    mem_free(self->list);
-    self->list = copy;
+    uint64_t **to = &self->lists[spec_row(self, field)->slot];
+    mem_free(*to);
+    *to = copy;
     spec_set(self, field, count);
 }
 
@@ -165,7 +168,7 @@ void spec_merge(struct spec *self, const struct spec *from, uint64_t allowed)
         if (spec_type_is_text(fields[i].type)) {
             spec_set_text(self, i, spec_text(from, i));
         } else if (fields[i].type == SPEC_LIST) {
-            spec_set_list(self, i, from->list, (size_t) from->numbers[i]);
+            spec_set_list(self, i, from->lists[fields[i].slot], (size_t) from->numbers[i]);
         } else {
             spec_set(self, i, from->numbers[i]);
         }
@@ -182,7 +185,8 @@ bool spec_field_differs(const struct spec *a, const struct spec *b, unsigned fie
         return true;
     }
     size_t size = (size_t) a->numbers[field] * sizeof(uint64_t);
-    return row->type == SPEC_LIST && size > 0 && memcmp(a->list, b->list, size) != 0;
+    return row->type == SPEC_LIST && size > 0 &&
+           memcmp(a->lists[row->slot], b->lists[row->slot], size) != 0;
 }
 
 /* Does this setting keep a limit of the stream from removing the oldest records? */
@@ -238,9 +242,9 @@ void spec_format(const struct spec *self, unsigned field, struct buf *out)
         buf_append_text(out, value != 0 ? "true" : "false");
         return;
     case SPEC_LIST:
-        INVARIANT(value == 0 || self->list != NULL);
+        INVARIANT(value == 0 || self->lists[row->slot] != NULL);
         for (uint64_t i = 0; i < value; i++) {
-            buf_printf(out, "%s%" PRIu64, i == 0 ? "" : ",", self->list[i]);
+            buf_printf(out, "%s%" PRIu64, i == 0 ? "" : ",", self->lists[row->slot][i]);
         }
         return;
     case SPEC_NAMED:
@@ -371,7 +375,7 @@ static int spec_check_list(const struct spec *self, unsigned field, struct buf *
     }
     int error = 0;
     for (size_t i = 0; error == 0 && i < self->numbers[field]; i++) {
-        error = spec_check_number(self, field, self->list[i], problem);
+        error = spec_check_number(self, field, self->lists[row->slot][i], problem);
     }
     return error;
 }

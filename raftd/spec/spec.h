@@ -63,7 +63,7 @@ struct spec_field {
     uint64_t max;
     bool is_sparse;              /* left out of messages if it is 0 or empty */
     const char *const *names;    /* SPEC_NAMED: names of the values up to max */
-    unsigned slot;               /* texts: index in spec.texts */
+    unsigned slot;               /* index in spec.texts or spec.lists */
     const uint64_t *normal_list; /* lists: the default values */
     struct spec_place place;
 };
@@ -78,7 +78,7 @@ struct spec {
     uint64_t given;
     uint64_t numbers[SPEC_FIELDS_MAX]; /* values by field; for a list or text: its length */
     char *texts[SPEC_TEXTS_MAX];       /* texts by slot; owned; NULL stands for "" */
-    uint64_t *list;                    /* owned; no kind has more than one list */
+    uint64_t *lists[SPEC_LISTS_MAX];   /* lists by slot; owned */
 };
 
 void spec_init(struct spec *self, enum spec_kind kind);
@@ -122,7 +122,7 @@ void spec_from_stream(const Railgun__StreamSpec *message, struct spec *ret_spec)
 void spec_from_group(const Railgun__GroupSpec *message, struct spec *ret_spec);
 void spec_from_exchange(const Railgun__ExchangeSpec *message, struct spec *ret_spec);
 
-/* Memory for the message of a spec; borrows its texts and list. Only the member for the spec's kind
+/* Memory for the message of a spec; borrows its texts and lists. Only the member for the spec's kind
  * is used. */
 struct spec_message {
     Railgun__StreamSpec stream;

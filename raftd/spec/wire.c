@@ -132,7 +132,7 @@ static void spec_wire_put(const struct spec *self, unsigned field, const struct 
         memcpy(message + row->place.at, &pointer, sizeof(pointer));
         return;
     case SPEC_LIST:
-        pointer = self->list;
+        pointer = self->lists[row->slot];
         memcpy(message + row->place.at, &pointer, sizeof(pointer));
         memcpy(message + row->place.has, &count, sizeof(count));
         return;

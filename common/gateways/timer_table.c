@@ -1,0 +1,29 @@
+/* timer_table: see the header. Stored names depend on this file: they must never change. */
+#include "common/gateways/timer_table.h"
+
+#include <string.h>
+
+#include "common/gateways/kafka_topic.h"
+
+struct span timer_table_name(struct span stream, char room[NAME_SIZE_MAX])
+{
+    const struct span suffix = span_of(TIMER_TABLE_SUFFIX);
+    struct span first;
+    if (stream.size == 0 || stream.size + suffix.size > NAME_SIZE_MAX) {
+        return span_of("");
+    }
+    (void) kafka_partition_of(stream, &first); /* its number is copied as text */
+    memcpy(room, first.data, first.size);
+    memcpy(room + first.size, suffix.data, suffix.size);
+    memcpy(room + first.size + suffix.size, stream.data + first.size, stream.size - first.size);
+    struct span name = span_make(room, stream.size + suffix.size);
+    return name_check(name) == NULL ? name : span_of("");
+}
+
+bool timer_table_may_be(struct span stream)
+{
+    const size_t size = strlen(TIMER_TABLE_SUFFIX);
+    struct span first;
+    (void) kafka_partition_of(stream, &first); /* any partition */
+    return first.size > size && span_is(span_after(first, first.size - size), TIMER_TABLE_SUFFIX);
+}
