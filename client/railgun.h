@@ -554,7 +554,7 @@ int rg_commit_async(struct rg_consumer *consumer, const struct rg_txn *txn, rg_c
 /* Give after_ms or at_us for one run, and every_ms or cron for a schedule. With one of each, the
  * schedule begins then. With none, the timer is due at once. */
 struct rg_when {
-    const char *name;         /* NULL: a random one. A schedule needs a name */
+    const char *name;         /* NULL: random, or the message ID in hex. A schedule needs one */
     uint64_t after_ms, at_us; /* from now, by the servers' clocks; since 1970 */
     uint64_t every_ms;
     const char *cron, *zone; /* "30 2 * * *" in "Europe/Berlin"; zone NULL: UTC */
@@ -778,8 +778,9 @@ enum rg_watch_event_type {
     RG_WATCH_GROUP_DELETED = 17, /* a group was deleted because it was long unused */
     /* outputs for the inputs first..last wait, or `count` of them were dropped; detail: why */
     RG_WATCH_OUTPUT_ERROR = 18,
-    RG_WATCH_GRACE_ENDED = 19, /* a deleted stream was removed early, because a disk is full */
-    RG_WATCH_REMOVED = 20,     /* rg_stream_remove removed `count` records */
+    RG_WATCH_GRACE_ENDED = 19,  /* a deleted stream was removed early, because a disk is full */
+    RG_WATCH_REMOVED = 20,      /* rg_stream_remove removed `count` records */
+    RG_WATCH_TIMERS_RESET = 21, /* the date went back by hours; schedules continue from there */
 };
 
 struct rg_watch_event { /* texts are never NULL */
@@ -921,7 +922,8 @@ int rg_group_ensure_crashes(struct rg_client *client, const char *stream, const 
                             const struct rg_group_spec *spec, const struct rg_group_keys *keys,
                             const struct rg_group_crashes *crashes,
                             enum rg_ensure_result *ret_result);
-/* With priorities or a rate, the default of a consumer's prefetch_messages is 1. */
+/* With priorities or a rate, consumers by default fetch one message at a time, when they ask for
+ * it. In strict order, their default stays. */
 struct rg_group_jobs {
     enum rg_choice priorities;
     const uint64_t *weights; /* the shares of the priorities from 0 on; none: the highest first */
