@@ -104,6 +104,13 @@ groups:
         annotations:
           summary: "A Kafka transaction holds readers back on {{ $labels.instance }}"
 
+      - alert: RailgunTimersLate
+        expr: max without (instance) (railgun_health_reason{reason="timers_late"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Timers do not fire in time: see adminctl cluster status"
+
       - alert: RailgunStoreLostRecords
         expr: railgun_ship_missing_records > 0
         for: 5m

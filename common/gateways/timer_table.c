@@ -20,6 +20,21 @@ struct span timer_table_name(struct span stream, char room[NAME_SIZE_MAX])
     return name_check(name) == NULL ? name : span_of("");
 }
 
+struct span timer_table_target(struct span table, char room[NAME_SIZE_MAX])
+{
+    struct span first;
+    if (table.size > NAME_SIZE_MAX || !timer_table_may_be(table)) {
+        return span_of("");
+    }
+    (void) kafka_partition_of(table, &first); /* its number is copied as text */
+    size_t size = first.size - strlen(TIMER_TABLE_SUFFIX);
+    memcpy(room, first.data, size);
+    memcpy(room + size, table.data + first.size, table.size - first.size);
+    struct span target = span_make(room, size + table.size - first.size);
+    char again[NAME_SIZE_MAX]; /* "jobs._p3._timers" belongs to no stream */
+    return span_equal(timer_table_name(target, again), table) ? target : span_of("");
+}
+
 bool timer_table_may_be(struct span stream)
 {
     const size_t size = strlen(TIMER_TABLE_SUFFIX);

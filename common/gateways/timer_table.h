@@ -11,6 +11,8 @@
 
 /* Returns a text in `room`; an empty one if the name would be too long. */
 struct span timer_table_name(struct span stream, char room[NAME_SIZE_MAX]);
+/* The reverse. The text is empty if no table could have this name. */
+struct span timer_table_target(struct span table, char room[NAME_SIZE_MAX]);
 /* Could a table of timers have this name? That is faster to tell than to read its settings. */
 bool timer_table_may_be(struct span stream);
 

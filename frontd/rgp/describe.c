@@ -22,6 +22,7 @@
 #include "frontd/rgp/describe_connections.h"
 #include "frontd/rgp/describe_exchange.h"
 #include "frontd/rgp/describe_node.h"
+#include "frontd/rgp/timers.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/labels.h"
 #include "frontd/session/pushes.h"
@@ -52,6 +53,10 @@ static void describe_send(struct request *request, uint32_t field, struct span n
                           (fields_known(buf_span(&request->keep)) & ~from_both) | hidden);
     if (field == DESCRIBE_OK__GROUP) {
         pushes_finish_info(request->session, numbers, start, &body);
+    }
+    if (field == DESCRIBE_OK__STREAM &&
+        timers_describe(request, span_after(buf_span(&body), start))) {
+        return;
     }
     pb_end(&body, info);
     session_send(request->session, request->channel, request->corr,

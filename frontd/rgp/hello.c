@@ -110,7 +110,7 @@ static void hello_answer(struct session *self, const struct frame_view *view, ui
                .expires_us = self->who.expires_us,
                WITH(takes_numbers, to_logd_has_replicas(frontd->logd)),
                .publish_rate = quotas_publish_rate(self), .reached = reached, .takes_filters = true,
-               .takes_tables = true);
+               .takes_tables = true, .takes_jobs = true);
     session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_HELLO_OK, buf_span(&body));
 }
 

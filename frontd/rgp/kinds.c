@@ -3,6 +3,8 @@
 
 #include "common/wire/bus.pb-c.h"
 
+#include "frontd/rgp/timers.h"
+
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 #define BUS(name)  RAILGUN__BUS_TYPE__BUS_##name
 
@@ -63,6 +65,7 @@ static const struct frame_kind kinds[] = {
     [BODY(PING)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_ping},
     [BODY(PONG)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_pong},
     [BODY(PUBLISH)] = {ACCESS_PUB, ABOUT_STREAM, .in_place = handle_publish},
+    [BODY(TIMERS)] = {ACCESS_PUB, ABOUT_STREAM, .in_place = handle_timers},
     [BODY(ES_PUBLISH)] = {ACCESS_PUB, ABOUT_TOPICS, .in_place = handle_es_publish},
     [BODY(REQUEST)] = {ACCESS_PUB, ABOUT_TOPICS, .in_place = handle_request},
     [BODY(READ)] = {ACCESS_SUB, ABOUT_STREAM, .in_place = handle_read},
@@ -141,6 +144,11 @@ const struct frame_kind *frame_kind_of(const struct frame_view *view)
     static const struct frame_kind list = {ACCESS_SUB, ABOUT_STREAM,
                                            .logd = {BUS(LOG_TRANSACT), BODY(TRANSACT_OK),
                                                     .level = CLUSTER_LEVEL_FOUR, .is_safe = true}};
+    static const struct frame_kind show_timers = {ACCESS_SUB, ABOUT_STREAM,
+                                                  .in_place = handle_timers};
+    if (view->field == BODY(TIMERS) && timers_only_asks(timers_view(view->body).op)) {
+        return &show_timers;
+    }
     uint32_t op = view->field == BODY(TRANSACT) ? transact_view(view->body).op : 0;
     if (op == RAILGUN__TRANSACT__OP__OPEN || op == RAILGUN__TRANSACT__OP__LIST) {
         return op == RAILGUN__TRANSACT__OP__OPEN ? &open : &list;

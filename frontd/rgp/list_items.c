@@ -57,7 +57,8 @@ static void put_spec(const struct list_items *self, const struct catalog_stream 
                             .max_age_ms = spec.max_age_ms, .max_bytes = spec.max_bytes,
                             .max_records = spec.max_records, .retention = spec.retention,
                             .retention_force = spec.retention_force, .restoring = spec.restoring,
-                            .table = spec.table, .per_key = spec.per_key, .frozen = spec.frozen));
+                            .table = spec.table, .per_key = spec.per_key, .frozen = spec.frozen,
+                            .timers = spec.timers));
 }
 
 /* What streams and groups have in common. */

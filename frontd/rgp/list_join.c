@@ -113,6 +113,27 @@ static void sum_write(const struct list_item_view *sum, struct buf *out)
                .copy = sum->copy, .of_kafka = sum->of_kafka, .uncommitted = sum->uncommitted);
 }
 
+/* For the tables of a topic's timers. */
+static void timers_sum_write(struct view_list parts, struct buf *out)
+{
+    struct timers_state_view sum = {.has_waiting = true, .has_schedules = true};
+    VIEW_EACH (list_item, part, parts) {
+        struct timers_state_view state = timers_state_view(part.timers);
+        if (!part.has_timers) {
+            return;
+        }
+        sum.waiting += state.waiting;
+        sum.schedules += state.schedules;
+        sum.late_ms = max_u64(sum.late_ms, state.late_ms);
+        sum.held = sum.held.size != 0 ? sum.held : state.held;
+        if (state.next_due_us != 0 &&
+            (sum.next_due_us == 0 || state.next_due_us < sum.next_due_us)) {
+            sum.next_due_us = state.next_due_us;
+        }
+    }
+    VIEW_WRITE(out, list_item, .timers_view = &sum);
+}
+
 static void join_topic(struct answers *answers, const struct list_item_view *own, bool keeps_parts,
                        struct buf *out)
 {
@@ -129,6 +150,7 @@ static void join_topic(struct answers *answers, const struct list_item_view *own
     if (!own->has_partition) {
         sum.members += own->members;
         sum_write(&sum, out);
+        timers_sum_write(list_item_view(buf_span(&parts)).parts, out);
         buf_append(out, keeps_parts ? buf_span(&parts) : span_of(""));
     } else if (sum.has_lag) {
         pb_append_varint(out, LIST_ITEM__TOPIC_LAG, sum.lag);

@@ -11,6 +11,7 @@
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/packed_summary.h"
 
+#include "frontd/rgp/timers.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
@@ -171,6 +172,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     result =
         result == 0 && publish.large ? publish_admit_large(self, view, &publish, stream) : result;
     result = result == 0 && publish.transactional ? transact_admit(self, view) : result;
+    result = result == 0 ? timers_admit(self, view, stream, publish.batch) : result;
     if (result == 0) {
         result = stored_admit(self, view, stream, publish.batch, publish.again);
     }

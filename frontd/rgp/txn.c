@@ -17,6 +17,7 @@
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/rgp/timers.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/stored.h"
@@ -52,6 +53,7 @@ static int check_target(struct session *self, const struct frame_view *view,
     }
     int result =
         find_stream(self, view, output->stream, output->stream_id, ERR_ENSURE_FIRST, &stream);
+    result = result == 0 ? timers_admit(self, view, stream, output->batch) : result;
     result = result == 0 ? stored_admit(self, view, stream, output->batch, false) : result;
     if (result != 0) {
         return result;
@@ -81,7 +83,8 @@ static int check_target(struct session *self, const struct frame_view *view,
     VIEW_WRITE(meta, log_txn,
                WITH_MESSAGE(targets, log_target, WITH(log_group, stream->log_group),
                             WITH(stream_id, id), WITH(record_max_bytes, spec.record_max_bytes),
-                            WITH(dedup, dedup_spec_view(spec.dedup).mode)));
+                            WITH(dedup, dedup_spec_view(spec.dedup).mode),
+                            .is_timers = spec.timers_of.size != 0));
     return 0;
 }
 

@@ -8,10 +8,12 @@
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/gateways/jet_message.h"
+#include "common/gateways/timer_table.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/catalog/dead_sources.h"
 #include "frontd/catalog/subjects.h"
+#include "frontd/catalog/timer_tables.h"
 #include "frontd/session/subject_rights.h"
 
 struct named_rules named_rules_of(const struct session *session)
@@ -27,6 +29,25 @@ static struct span spec_of(struct named_rules self, struct span name)
             ? catalog_find_stream(self.catalog, self.namespace_, name)
             : NULL;
     return stream != NULL ? stream->spec : span_of("");
+}
+
+/* If `name` is a table of timers: the stream whose rules cover it. Otherwise empty. The table may
+ * be still to come in a restore, or deleted; then its name is free for a new stream. */
+static struct span target_of_table(struct named_rules self, struct span name, bool may_create)
+{
+    if (self.rules == NULL || !timer_table_may_be(name)) {
+        return span_of("");
+    }
+    const struct catalog_stream *table = catalog_find_stream(self.catalog, self.namespace_, name);
+    const struct catalog_stream *target =
+        table == NULL ? timer_tables_target_by_name(self.catalog, self.namespace_, name) : NULL;
+    if (target != NULL && stream_spec_view(target->spec).timers) {
+        return target->name;
+    }
+    if (table == NULL && !may_create) {
+        table = catalog_find_deleted(self.catalog, self.namespace_, name);
+    }
+    return table != NULL ? timer_tables_target(table) : span_of("");
 }
 
 bool named_rules_is_reserved(struct named_rules self, enum rules_kind kind, struct span name)
@@ -115,6 +136,21 @@ static bool allow_sources(struct named_rules self, const struct rules_wish *wish
     return denial == NULL;
 }
 
+/* Only a rule about the target can allow something, or `pub jobs.*` could write into `jobs`. A
+ * denial counts under both names. */
+static bool allow_table(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
+                        struct span target, const char **ret_reason)
+{
+    const struct rules_wish of_target = {wish->verb, RULES_STREAM, target, wish->group};
+    const char *denial = rules_denial(self.rules, wish);
+    if (denial != NULL && ret_reason != NULL) {
+        *ret_reason = denial;
+    }
+    return denial == NULL &&
+           rules_allow_stream(self.rules, verbs, &of_target, spec_of(self, target), ret_reason) &&
+           allow_sources(self, &of_target, ret_reason);
+}
+
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason)
 {
@@ -123,6 +159,12 @@ bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rul
     }
     if (wish->kind == RULES_TXN) {
         return allow_txn(self, verbs, wish, ret_reason);
+    }
+    struct span target = wish->kind == RULES_STREAM
+                             ? target_of_table(self, wish->name, (wish->verb & ACCESS_ENSURE) != 0)
+                             : span_of("");
+    if (target.size != 0) {
+        return allow_table(self, verbs, wish, target, ret_reason);
     }
     struct span spec = wish->kind == RULES_STREAM ? spec_of(self, wish->name) : span_of("");
     return rules_allow_stream(self.rules, verbs, wish, spec, ret_reason) &&
@@ -152,8 +194,14 @@ bool named_rules_deny_stored(struct named_rules self, enum access_verb verb, str
 
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream)
 {
+    struct span target = target_of_table(self, stream, false);
     if (self.has_checked_subjects) {
-        return subject_rights_stream_verbs(self.catalog, self.namespace_, stream);
+        return subject_rights_stream_verbs(self.catalog, self.namespace_,
+                                           target.size != 0 ? target : stream);
+    }
+    if (target.size != 0) {
+        verbs = rules_verbs(self.rules, verbs, target, spec_of(self, target));
+        return verbs & rules_verbs(self.rules, verbs, stream, span_of(""));
     }
     return rules_verbs(self.rules, verbs, stream, spec_of(self, stream));
 }

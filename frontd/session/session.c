@@ -13,6 +13,7 @@
 #include "frontd/base/answer.h"
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/peers.h"
+#include "frontd/catalog/timer_tables.h"
 #include "frontd/catalog/to_raftd.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
@@ -314,7 +315,11 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
         } else if (freshness_is_stuck(frontd->freshness)) {
             (void) session_refuse(self, view, ERR_NO_QUORUM, OUTDATED);
         } else if (catalog_is_known(frontd->catalog)) {
-            (void) session_refuse(self, view, unknown_error, NULL);
+            LOCAL_BUF(hint);
+            const struct catalog_stream *target =
+                timer_tables_target_by_name(frontd->catalog, self->namespace_, name);
+            (void) session_refuse(self, view, unknown_error,
+                                  target != NULL ? timer_tables_explain(target, &hint) : NULL);
         } else if (frontd_is_starting(frontd)) {
             return ERR_AGAIN;
         } else {

@@ -307,6 +307,11 @@ bool spec_rights_allow_level(struct session *session, const struct frame_view *v
 bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
                             const Railgun__GroupSpec *spec)
 {
+    if (spec != NULL &&
+        (spec->priorities || spec->n_weights != 0 || spec->rate != 0 || spec->rate_per_ms != 0)) {
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS,
+                                       "a group with priorities or a rate");
+    }
     if (spec != NULL && key_filter_is_long(span_of_field(spec->filter))) {
         return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE, "such a long filter");
     }
@@ -352,6 +357,9 @@ bool spec_rights_allow_subjects(struct session *session, const struct frame_view
         rest += wish.name.size + (rest[wish.name.size] == ' ');
     }
     /* An older raftd would ignore these settings, and make an ordinary stream. */
+    if (spec != NULL && (spec->timers || span_of_field(spec->timers_of).size != 0)) {
+        return spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS, "a stream with timers");
+    }
     if (spec != NULL && spec->recompress) {
         return spec_rights_allow_level(session, view, CLUSTER_LEVEL_FIVE,
                                        "a stream with recompress");

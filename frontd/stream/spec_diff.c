@@ -19,7 +19,8 @@ static unsigned field_diff(struct buf *out, uint32_t number, const char *prefix,
     }
     bool differs = !span_equal(buf_span(&one), buf_span(&other));
     if (differs) {
-        bool immutable = strcmp(field->name, "mode") == 0 || strcmp(field->name, "order") == 0;
+        bool immutable = strcmp(field->name, "mode") == 0 || strcmp(field->name, "order") == 0 ||
+                         strcmp(field->name, "priorities") == 0;
         LOCAL_BUF(path);
         buf_printf(&path, "%s%s%s", prefix, prefix[0] != '\0' ? "." : "", field->name);
         size_t diff = pb_begin(out, number);
@@ -56,5 +57,17 @@ static unsigned level_diff(struct buf *out, uint32_t number, const char *prefix,
 unsigned spec_diff_group(struct buf *out, uint32_t number, const Railgun__GroupSpec *wanted,
                          const Railgun__GroupSpec *stored)
 {
-    return level_diff(out, number, "", &wanted->base, &stored->base);
+    /* As in an Ensure, `rate` alone is for a second, and `priorities` alone are strict. */
+    Railgun__GroupSpec asked = *wanted;
+    Railgun__GroupSpec known = *stored;
+    asked.has_rate_per_ms |= asked.has_rate;
+    asked.rate_per_ms = asked.rate_per_ms != 0 ? asked.rate_per_ms : 1000;
+    known.rate_per_ms = known.rate_per_ms != 0 ? known.rate_per_ms : 1000;
+    unsigned count = level_diff(out, number, "", &asked.base, &known.base);
+    if (asked.has_priorities && asked.n_weights == 0) {
+        const ProtobufCFieldDescriptor *weights =
+            protobuf_c_message_descriptor_get_field_by_name(asked.base.descriptor, "weights");
+        count += field_diff(out, number, "", weights, &asked.base, &known.base);
+    }
+    return count;
 }

@@ -9,6 +9,7 @@
 #include "common/wire/log.view.h"
 
 #include "frontd/base/upstream.h"
+#include "frontd/catalog/timer_tables.h"
 #include "frontd/stream/deletions.h"
 #include "frontd/stream/to_logd.h"
 
@@ -31,6 +32,8 @@ struct total {
     uint64_t unknown;        /* streams whose leader has never answered */
     bool is_counted;         /* `unknown` has been 0. Streams that came later began empty */
     uint64_t first_known_ms; /* when the first leader answered; 0: none has */
+    bool has_timers;
+    bool holds_schedules; /* as its tables of timers were told in the last look */
 };
 
 /* A stream. */
@@ -164,6 +167,12 @@ static void on_answer(struct request *request, enum bus_outcome outcome,
             size_learn(self, size, answer);
         }
     }
+    HASH_EACH (const struct total, total, self->totals) {
+        if (total->has_timers &&
+            total->holds_schedules != stored_is_full(self, span_of(total->namespace_))) {
+            look_soon(self);
+        }
+    }
     if (self->has_waiting) {
         frontd_retry(self->frontd);
     }
@@ -194,9 +203,15 @@ static void look_at(struct stored *self, const struct catalog_stream *stream, st
     size->look = self->look;
     size->deleting_from = stored_is_full(self, stream->namespace_) ? size->deleting_from : 0;
     size->total->groups += stream->group_count;
-    VIEW_WRITE(
-        question, log_counts,
-        WITH_MESSAGE(items, log_count, WITH(log_group, stream->log_group), .any_replica = true));
+    bool has_timers = timer_tables_target(stream).size != 0;
+    if (has_timers) {
+        size->total->holds_schedules = stored_is_full(self, stream->namespace_);
+        size->total->has_timers = true;
+    }
+    VIEW_WRITE(question, log_counts,
+               WITH_MESSAGE(items, log_count, WITH(log_group, stream->log_group),
+                            .any_replica = true, .has_at_quota = has_timers,
+                            .at_quota = has_timers && size->total->holds_schedules));
 }
 
 static void look(struct stored *self)
@@ -210,6 +225,7 @@ static void look(struct stored *self)
     self->walked = catalog_stream_count(catalog);
     HASH_EACH (struct total, total, self->totals) {
         total->groups = 0;
+        total->has_timers = false;
     }
     WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
         look_at(self, stream, &question);

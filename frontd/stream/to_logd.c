@@ -444,7 +444,8 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     }
     VIEW_WRITE(meta, log_publish, WITH(revision, catalog_revision(self->frontd->catalog)),
                WITH(stream_id, uuid_span(&stream->id)), .transactional = publish->transactional,
-               .transaction_id = publish->transaction_id);
+               .transaction_id = publish->transaction_id,
+               .tells_timers = request->answer == FRAME__TIMERS_OK);
     if (has_shares(self, stream)) {
         shares_take(self->frontd->shares, request, stream, SHARE_PUBLISHES, batch->bytes.size);
     }
@@ -475,7 +476,7 @@ static bool is_safe(uint16_t type)
            type == RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO ||
            type == RAILGUN__BUS_TYPE__BUS_LOG_GROUP_INFO ||
            type == RAILGUN__BUS_TYPE__BUS_LOG_PENDING ||
-           type == RAILGUN__BUS_TYPE__BUS_LOG_TRANSACT;
+           type == RAILGUN__BUS_TYPE__BUS_LOG_TIMERS || type == RAILGUN__BUS_TYPE__BUS_LOG_TRANSACT;
 }
 
 void to_logd_send(struct to_logd *self, struct request *request,

@@ -234,17 +234,17 @@ uint64_t catalog_groups_in(const struct catalog *self, struct span namespace_)
 }
 
 const char *catalog_streams_problem(const struct catalog *self,
-                                    const struct ensure_request *request)
+                                    const struct ensure_request *request, unsigned count)
 {
-    if (hash64_count(self->streams_by_group) >= CATALOG_STREAMS_MAX) {
+    if (hash64_count(self->streams_by_group) + count > CATALOG_STREAMS_MAX) {
         return "no more streams can be created: there are 100,000, deleted ones included" FREE_NOW;
     }
     const Railgun__Quota *quota = quota_of(self, request);
     if (quota == NULL || quota->streams == 0 ||
-        hash64_count(self->streams_by_group) < quota->streams) {
+        hash64_count(self->streams_by_group) + count <= quota->streams) {
         return NULL;
     }
-    return catalog_streams_in(self, request->namespace_) >= quota->streams
+    return catalog_streams_in(self, request->namespace_) + count > quota->streams
                ? "no more streams can be created: the namespace has as many as its quota allows, "
                  "deleted ones included" FREE_NOW
                : NULL;
@@ -327,7 +327,7 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
             ret_decision->error = catalog_missing(self, request->namespace_, request->name);
         }
         const char *problem = ret_decision->action == ENSURE_DO_CREATE
-                                  ? catalog_streams_problem(self, request)
+                                  ? catalog_streams_problem(self, request, 1)
                                   : NULL;
         int error = problem != NULL ? ERR_QUOTA : ERR_BAD_CONFIG;
         if (problem == NULL && ret_decision->action != ENSURE_DO_NOTHING &&
@@ -357,6 +357,7 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
             ensure_decide_error(ERR_QUOTA, problem, ret_decision);
         }
     }
+    catalog_timers_decide(self, request, stream, ret_decision);
     if (stream != NULL) {
         ret_decision->stream_id = *catalog_stream_sender(stream);
     }
@@ -468,6 +469,8 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
                                  &decision->effective);
         old->is_lowered |= request->one_replica && old->spec.numbers[SPEC_STREAM_REPLICAS] > 1;
     }
+    uint64_t before[SPEC_FIELDS_MAX];
+    memcpy(before, stream->spec.numbers, sizeof(before));
     take_decision(self, decision, &stream->version, &stream->spec);
     if (old == NULL) {
         stream->id = fresh->id;
@@ -481,6 +484,7 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
     if (is_promoted) {
         set_groups_copied(self, stream, false);
     }
+    catalog_timers_follow(self, stream, before, fresh);
 }
 
 static void put_group(struct catalog *self, const struct ensure_request *request, uint64_t now_us,

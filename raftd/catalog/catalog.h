@@ -128,6 +128,9 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
                          struct ensure_decision *decision);
 /* Has the group, which this decision creates or changes, a dead-letter stream? */
 bool catalog_dead_is_named(const struct ensure_decision *decision);
+/* May this request give a table of timers to a stream that exists? */
+bool catalog_timers_may_create(const struct catalog *self, const struct ensure_request *request,
+                               bool *ret_has_one_replica);
 
 /* --- changing --- */
 

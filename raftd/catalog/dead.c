@@ -115,7 +115,7 @@ void catalog_dead_decide(const struct catalog *self, const struct ensure_request
     const char *problem = dead_problem(self, request, target, group);
     int error = problem != NULL ? ERR_BAD_CONFIG : 0;
     if (error == 0 && target == NULL && !spec_is_copied(&request->wanted)) {
-        problem = catalog_streams_problem(self, request);
+        problem = catalog_streams_problem(self, request, 1);
         error = problem != NULL ? ERR_QUOTA : 0;
     }
     if (error != 0) {
@@ -174,7 +174,8 @@ void catalog_dead_create(struct catalog *self, const struct ensure_request *requ
     /* For a copied group, the new stream would take the name of a copy. */
     if (request->kind == SPEC_GROUP && decision->action != ENSURE_DO_NOTHING &&
         !spec_is_copied(&decision->effective) &&
-        (!may_wait(self, &decision->effective) || catalog_streams_problem(self, request) == NULL)) {
+        (!may_wait(self, &decision->effective) ||
+         catalog_streams_problem(self, request, 1) == NULL)) {
         create(self, request, fresh, &decision->effective);
     }
 }

@@ -14,6 +14,9 @@ static const char DELETE_IN_USE[] =
 static const char DELETE_SEVERAL[] =
     "several streams with that name were deleted: give the ID of one (stream ls --deleted)";
 static const char DELETE_NONE[] = "no deleted stream with that name; its grace period may be over";
+static const char DELETE_BOUND[] =
+    "a table of timers is deleted and undeleted with its stream. To "
+    "drop all timers: adminctl stream set STREAM --timers false --allow-data-loss";
 
 /* --- removing --- */
 
@@ -165,11 +168,18 @@ static void catalog_delete_found(struct catalog *self, struct catalog_stream *st
 {
     /* The ID is needed to undelete the stream, or else to look for its objects in the store. */
     outcome->stream_id = grace ? *catalog_stream_sender(stream) : stream->id;
+    struct catalog_stream *table = catalog_timers_table(self, stream);
     if (grace && catalog_grace_ms(stream) > 0) {
+        if (table != NULL) {
+            catalog_mark_deleted(self, table, time);
+        }
         catalog_mark_deleted(self, stream, time);
         outcome->begins_grace = true;
         outcome->due_us = catalog_grace_end_us(stream, stream->deleted_us);
     } else {
+        if (table != NULL) {
+            catalog_drop_stream(self, table);
+        }
         catalog_drop_stream(self, stream);
     }
 }
@@ -188,6 +198,11 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
         if (what->copy_of != NULL &&
             strcmp(what->copy_of, spec_text(&stream->spec, SPEC_STREAM_COPY_OF)) != 0) {
             outcome->error = ERR_FENCED; /* it was promoted meanwhile */
+            return;
+        }
+        if (catalog_timers_is_bound(self, stream)) {
+            outcome->error = ERR_BAD_CONFIG;
+            outcome->detail = DELETE_BOUND;
             return;
         }
         bool grace = message->has_grace && message->grace && !now;
@@ -253,6 +268,14 @@ int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *mes
     return 0;
 }
 
+void catalog_give_name(struct catalog *self, struct catalog_stream *stream, struct span name)
+{
+    catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_RENAMING, .stream = stream});
+    buf_set(&stream->former_name, span_of(stream->name));
+    catalog_stream_rename(stream, name);
+    stream->version++; /* the name is a part of the configuration in its log */
+}
+
 /* Returns NULL if the deleted stream has got the name, else the reason. */
 static const char *catalog_rename(struct catalog *self, struct span namespace_,
                                   struct catalog_stream *stream, const char *name)
@@ -268,14 +291,32 @@ static const char *catalog_rename(struct catalog *self, struct span namespace_,
             return "one of its groups sends dead letters to a stream of that name";
         }
     }
-    catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_RENAMING, .stream = stream});
-    buf_set(&stream->former_name, span_of(stream->name));
-    catalog_stream_rename(stream, span_of(name));
-    stream->version++; /* the name is a part of the configuration in its log */
+    catalog_give_name(self, stream, span_of(name));
     if (catalog_subjects_problem(self, namespace_, stream, &stream->spec) != NULL) {
         spec_set_text(&stream->spec, SPEC_STREAM_SUBJECTS, ""); /* its successor keeps them */
     }
     return NULL;
+}
+
+/* Returns NULL if the stream is undeleted with this name, else the reason. */
+static const char *catalog_undelete_as(struct catalog *self, struct span namespace_,
+                                       struct catalog_stream *stream, const char *name)
+{
+    if (catalog_timers_is_bound(self, stream)) {
+        return DELETE_BOUND;
+    }
+    struct catalog_stream *table = catalog_timers_table(self, stream);
+    const char *problem =
+        table != NULL ? catalog_timers_name_problem(self, namespace_, span_of(name)) : NULL;
+    if (problem == NULL) {
+        problem = strcmp(name, stream->name) != 0
+                      ? catalog_rename(self, namespace_, stream, name)
+                      : catalog_subjects_problem(self, namespace_, stream, &stream->spec);
+    }
+    if (problem == NULL) {
+        catalog_timers_undelete(self, stream, table);
+    }
+    return problem;
 }
 
 int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete *message,
@@ -309,14 +350,9 @@ int catalog_apply_undelete(struct catalog *self, const Railgun__CatalogUndelete 
     } else if (outcome->error == 0) {
         INVARIANT(deleted != NULL); /* the stream was found above */
         outcome->stream_id = *catalog_stream_sender(deleted);
-        outcome->detail = renames
-                              ? catalog_rename(self, namespace_, deleted, what->new_name)
-                              : catalog_subjects_problem(self, namespace_, deleted, &deleted->spec);
-        if (outcome->detail != NULL) {
-            outcome->error = ERR_BAD_CONFIG;
-        } else {
-            catalog_undelete_stream(self, deleted);
-        }
+        outcome->detail =
+            catalog_undelete_as(self, namespace_, deleted, renames ? what->new_name : what->name);
+        outcome->error = outcome->detail != NULL ? ERR_BAD_CONFIG : 0;
     }
     return 0;
 }

@@ -56,9 +56,9 @@ bool hints_may_take_dead_letters(const struct catalog *self, struct span namespa
 /* Why `stream` (NULL: a new one) cannot have the subjects of `spec`, or NULL. */
 const char *catalog_subjects_problem(const struct catalog *self, struct span namespace_,
                                      const struct catalog_stream *stream, const struct spec *spec);
-/* Why no stream can be created in this namespace, or NULL. */
+/* Why so many streams cannot be created in this namespace, or NULL. */
 const char *catalog_streams_problem(const struct catalog *self,
-                                    const struct ensure_request *request);
+                                    const struct ensure_request *request, unsigned count);
 
 /* What counts towards the quota of a namespace. */
 uint64_t catalog_streams_in(const struct catalog *self, struct span namespace_);
@@ -66,6 +66,8 @@ uint64_t catalog_groups_in(const struct catalog *self, struct span namespace_);
 
 /* An Ensure must call this before it changes an object, so that a trial can be undone. */
 void catalog_before_change(const struct catalog *self, uint64_t *version, struct spec *spec);
+/* Likewise, it must drop a stream in this way. The stream has no groups and no subjects. */
+void catalog_drop_in_ensure(struct catalog *self, struct catalog_stream *stream);
 
 /* Returns NULL if there is none. */
 struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span namespace_,
@@ -112,6 +114,27 @@ void catalog_dead_create(struct catalog *self, const struct ensure_request *requ
 void catalog_dead_create_missing(struct catalog *self, const struct ensure_request *request,
                                  const struct catalog_new *fresh,
                                  const struct catalog_stream *stream);
+
+/* The table of timers of this stream, or NULL. If the stream is deleted, so is the table. */
+struct catalog_stream *catalog_timers_table(const struct catalog *self,
+                                            const struct catalog_stream *target);
+/* Is it a table that is deleted and undeleted only with its stream? */
+bool catalog_timers_is_bound(const struct catalog *self, const struct catalog_stream *table);
+/* Why a stream of this name cannot get a table, or NULL. */
+const char *catalog_timers_name_problem(const struct catalog *self, struct span namespace_,
+                                        struct span target);
+/* The last step of catalog_decide. `stream` is the one that the request names, or NULL. */
+void catalog_timers_decide(const struct catalog *self, const struct ensure_request *request,
+                           const struct catalog_stream *stream, struct ensure_decision *decision);
+/* An Ensure has stored this stream: create, change or drop its table. `before` has the former
+ * numbers of its settings. */
+void catalog_timers_follow(struct catalog *self, struct catalog_stream *stream,
+                           const uint64_t *before, const struct catalog_new *fresh);
+void catalog_timers_follow_replicas(const struct catalog *self,
+                                    const struct catalog_stream *target);
+/* Undelete a stream, which may have a new name, and its table, which may be NULL. */
+void catalog_timers_undelete(struct catalog *self, struct catalog_stream *target,
+                             struct catalog_stream *table);
 
 /* Remove an object from the tables and free it; `drop` also calls on_change. A stream is dropped
  * together with its groups. */
@@ -173,6 +196,8 @@ catalog_namesake(const struct catalog *self, const struct catalog_stream *stream
 void catalog_mark_deleted(struct catalog *self, struct catalog_stream *stream,
                           const struct catalog_time *time);
 void catalog_undelete_stream(struct catalog *self, struct catalog_stream *stream);
+/* Rename a deleted stream. */
+void catalog_give_name(struct catalog *self, struct catalog_stream *stream, struct span name);
 /* Free the name of a stream that is deleted, and the names of its groups. */
 void catalog_free_names(struct catalog *self, struct catalog_stream *stream);
 

@@ -170,7 +170,11 @@ static int place(const struct catalog *self, struct catalog_stream *stream,
     /* On its way from three replicas to five, or back, a stream has four. */
     if ((message->n_before == 0 && !still_grows) ||
         (stream->spec.numbers[SPEC_STREAM_REPLICAS] == 1 && !stream->is_lowered)) {
+        bool changes = stream->spec.numbers[SPEC_STREAM_REPLICAS] != count;
         spec_set(&stream->spec, SPEC_STREAM_REPLICAS, count);
+        if (changes && message->n_before == 0) { /* an operator has chosen the number */
+            catalog_timers_follow_replicas(self, stream);
+        }
     }
     return 0;
 }

@@ -24,6 +24,7 @@ struct catalog_undo {
     } * changes;
     size_t count;
     size_t capacity;
+    struct hash64 *dropped; /* streams by log group */
 };
 
 void catalog_before_change(const struct catalog *self, uint64_t *version, struct spec *spec)
@@ -37,6 +38,17 @@ void catalog_before_change(const struct catalog *self, uint64_t *version, struct
         before->spec_at = spec;
         spec_copy(&before->spec, spec);
     }
+}
+
+void catalog_drop_in_ensure(struct catalog *self, struct catalog_stream *stream)
+{
+    if (self->undo == NULL) {
+        catalog_drop_stream(self, stream);
+        return;
+    }
+    catalog_free_names(self, stream);
+    (void) hash64_remove(self->streams_by_group, stream->log_group);   /* returns the stream */
+    (void) hash64_put(self->undo->dropped, stream->log_group, stream); /* the key is new */
 }
 
 /* `trial` is a shallow copy of `self`: they share the tables. */
@@ -56,7 +68,15 @@ static void undo_trial(struct catalog *trial, const struct catalog *self)
         catalog_drop_group(trial, hash64_get(trial->groups_by_id, id));
     }
     for (uint64_t id = self->next_log_group; id < trial->next_log_group; id++) {
-        catalog_drop_stream(trial, hash64_get(trial->streams_by_group, id));
+        struct catalog_stream *dropped = hash64_remove(trial->undo->dropped, id);
+        if (dropped != NULL) {
+            catalog_stream_destroy(&dropped);
+        } else {
+            catalog_drop_stream(trial, hash64_get(trial->streams_by_group, id));
+        }
+    }
+    HASH64_EACH (struct catalog_stream, stream, trial->undo->dropped) {
+        catalog_add_stream(trial, stream);
     }
     HASH_EACH (struct catalog_exchange, exchange, trial->exchanges) {
         if (exchange->version == 0) {
@@ -146,7 +166,7 @@ static int run(struct catalog *self, struct span message, uint64_t now_us,
 static int try_at(struct catalog *self, struct span message, uint64_t now_us,
                   struct catalog_steps *ret_steps)
 {
-    struct catalog_undo undo = {0};
+    struct catalog_undo undo = {.dropped = hash64_new()};
     struct catalog trial = *self;
     size_t objects =
         hash_count(self->streams) + hash_count(self->groups) + hash_count(self->exchanges);
@@ -159,6 +179,7 @@ static int try_at(struct catalog *self, struct span message, uint64_t now_us,
               hash_count(self->streams) + hash_count(self->groups) + hash_count(self->exchanges));
     mem_free(trial.hints);
     mem_free(undo.changes);
+    hash64_destroy(&undo.dropped);
     return error;
 }
 

@@ -2,6 +2,7 @@
 #include "raftd/health/half_done.h"
 
 #include "common/gateways/kafka_topic.h"
+#include "raftd/spec/jobs.h"
 #include "raftd/spec/mirror.h"
 
 enum { HALF_DONE_MS = 30000 };
@@ -29,18 +30,39 @@ void half_done_check_freeze(struct decision *self, const struct catalog_stream *
     }
 }
 
-/* Streams may be promoted one by one, but the partitions of a topic belong together. Frozen ones
- * are on their way back to being copies. */
+/* Has only one of the two been promoted, a while ago? Frozen streams are on their way back to being
+ * copies. `first` may be NULL. */
+static bool is_half_promoted(struct decision *self, const struct catalog_stream *first,
+                             const struct catalog_stream *stream)
+{
+    return first != NULL && first->deleted_us == 0 &&
+           spec_is_copied(&first->spec) != spec_is_copied(&stream->spec) &&
+           !spec_is_frozen(&first->spec) && !spec_is_frozen(&stream->spec) &&
+           decision_lasted_ms(self, HEALTH_WAIT_PROMOTE, first->log_group) >= HALF_DONE_MS;
+}
+
+static void check_promotion_of_timers(struct decision *self, const struct catalog_stream *table)
+{
+    LOCAL_BUF(key);
+    name_join(&key, catalog_stream_namespace(table), spec_timers_of(&table->spec));
+    if (is_half_promoted(self, catalog_find_stream(self->input->catalog, buf_span(&key)), table)) {
+        reasons_add(self->reasons, about(REASON_PROMOTE_OPEN, 0),
+                    "of %s and its table of timers, only one is promoted: no timer fires",
+                    buf_text(&key));
+    }
+}
+
+/* Streams may be promoted one by one, but the partitions of a topic belong together, and so do a
+ * stream and its timers. */
 void half_done_check_promotion(struct decision *self, const struct catalog_stream *stream)
 {
     struct span topic;
     const struct catalog_stream *first = kafka_partition_of(span_of(stream->key), &topic) != 0
                                              ? catalog_find_stream(self->input->catalog, topic)
                                              : NULL;
-    if (first != NULL && first->deleted_us == 0 &&
-        spec_is_copied(&first->spec) != spec_is_copied(&stream->spec) &&
-        !spec_is_frozen(&first->spec) && !spec_is_frozen(&stream->spec) &&
-        decision_lasted_ms(self, HEALTH_WAIT_PROMOTE, first->log_group) >= HALF_DONE_MS) {
+    if (spec_timers_of(&stream->spec).size != 0) {
+        check_promotion_of_timers(self, stream);
+    } else if (is_half_promoted(self, first, stream)) {
         reasons_add(self->reasons, about(REASON_PROMOTE_OPEN, 0),
                     "only some partitions of %s are promoted: the others take no records",
                     first->key);

@@ -239,6 +239,17 @@ static void add_push_lost(struct decision *self, const struct catalog_stream *st
     }
 }
 
+/* People know the stream, not its table. */
+static void add_timers_late(struct decision *self, const struct catalog_stream *table,
+                            const struct daemon_problem_view *problem)
+{
+    struct span namespace_ = catalog_stream_namespace(table);
+    reasons_add(self->reasons, about(REASON_TIMERS_LATE, 0), "the timers of stream %.*s/%s %s%.*s",
+                TEXT(namespace_), spec_text(&table->spec, SPEC_STREAM_TIMERS_OF),
+                problem->cause.size != 0 ? "are held: " : "are over a minute late",
+                TEXT(problem->cause));
+}
+
 static void check_mirror(struct decision *self, uint32_t node, const struct catalog_stream *stream,
                          const struct daemon_problem_view *problem)
 {
@@ -298,6 +309,8 @@ static void check_named_streams(struct decision *self, uint32_t node,
                         "the Kafka transaction '%s' is past its timeout, and holds back the "
                         "readers of stream %s",
                         STR_ESCAPE(128, problem.cause), stream->key);
+        } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__TIMERS_LATE && stream != NULL) {
+            add_timers_late(self, stream, &problem);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST) {
             add_push_lost(self, stream, &problem);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT) {

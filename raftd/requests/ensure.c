@@ -15,6 +15,7 @@
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
 #include "raftd/spec/gateway.h"
+#include "raftd/spec/jobs.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
 
@@ -101,13 +102,12 @@ static size_t machines_with_disk(const struct cluster_table *nodes)
 }
 
 /* Choose the replicas of the stream that this request may create. A group or a promotion may
- * create dead-letter streams. Returns 0, or an error with the reason in `problem`. */
-static int handle_ensure_place(struct raftd *self, const struct spec *spec, level_fn *need,
+ * create dead-letter streams. `wanted` is their number; 0: the usual one. Returns 0, or an error
+ * with the reason in `problem`. */
+static int handle_ensure_place(struct raftd *self, uint32_t wanted, level_fn *need,
                                struct founding *ret_founding, struct buf *problem)
 {
     const struct cluster_table *nodes = catalog_nodes(raftd_catalog(self));
-    uint32_t wanted =
-        spec->kind == SPEC_STREAM ? (uint32_t) spec->numbers[SPEC_STREAM_REPLICAS] : 0;
     *ret_founding = (struct founding){0};
     if (nodes == NULL) {
         return 0;
@@ -204,16 +204,29 @@ bool handle_ensure_may_change(const struct raftd *self, const struct ensure_requ
     return decision->action != ENSURE_DO_NOTHING || has_pending(self, request);
 }
 
+/* May the request create a stream? *replicas stays 0 for the usual number. */
+static bool may_create(const struct raftd *self, const struct ensure_request *request,
+                       const struct ensure_decision *decision, uint32_t *replicas)
+{
+    bool is_pending = has_pending(self, request);
+    if (request->kind != SPEC_STREAM) {
+        return request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(decision));
+    }
+    if (decision->action == ENSURE_DO_CREATE || is_pending ||
+        spec_is_given(&request->wanted, SPEC_STREAM_COPY_OF)) {
+        *replicas = (uint32_t) request->wanted.numbers[SPEC_STREAM_REPLICAS];
+        return true;
+    }
+    bool has_one = false;
+    bool makes_table = catalog_timers_may_create(raftd_catalog(self), request, &has_one);
+    *replicas = has_one ? 1 : 0;
+    return makes_table;
+}
+
 int handle_ensure_prepare(struct raftd *self, const struct ensure_request *request,
                           const struct ensure_decision *decision, level_fn *need,
                           struct founding *ret_founding, struct buf *problem)
 {
-    bool is_pending = has_pending(self, request);
-    bool may_create =
-        request->kind == SPEC_STREAM
-            ? decision->action == ENSURE_DO_CREATE || is_pending ||
-                  spec_is_given(&request->wanted, SPEC_STREAM_COPY_OF)
-            : request->kind == SPEC_GROUP && (is_pending || catalog_dead_is_named(decision));
     int error =
         spec_is_push(&request->wanted) ? need(self, CLUSTER_LEVEL_GROUPS, "a push", problem) : 0;
     bool creates = decision->action == ENSURE_DO_CREATE;
@@ -264,8 +277,15 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
             RAILGUN__STREAM_SPEC__RETENTION__INTEREST) {
         error = need(self, CLUSTER_LEVEL_GROUPS, "the retention interest", problem);
     }
-    if (error == 0 && may_create) {
-        error = handle_ensure_place(self, &request->wanted, need, ret_founding, problem);
+    if (error == 0 && spec_uses_jobs(&request->wanted)) {
+        error = need(self, CLUSTER_LEVEL_JOBS,
+                     request->kind == SPEC_STREAM ? "a stream with timers"
+                                                  : "a group with priorities or a rate",
+                     problem);
+    }
+    uint32_t replicas = 0;
+    if (error == 0 && may_create(self, request, decision, &replicas)) {
+        error = handle_ensure_place(self, replicas, need, ret_founding, problem);
     }
     return error;
 }

@@ -6,6 +6,7 @@
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "raftd/spec/jobs.h"
 #include "raftd/spec/push.h"
 
 /* --- the request --- */
@@ -89,6 +90,7 @@ static int ensure_read_spec(const Railgun__Ensure *message, struct ensure_reques
     case SPEC_GROUP:
         spec_from_group(message->group_spec, &request->wanted);
         spec_push_imply(&request->wanted);
+        spec_jobs_imply(&request->wanted);
         break;
     case SPEC_EXCHANGE:
         spec_from_exchange(message->exchange, &request->wanted);
@@ -196,7 +198,7 @@ static bool ensure_has_class(const struct ensure_decision *decision, const char 
     return false;
 }
 
-/* Refuse a stream whose settings would not go together after the change. */
+/* Refuse an object whose settings would not go together after the change. */
 static bool ensure_refuses_mix(const struct spec *current, const struct spec *wanted,
                                uint64_t locked, struct ensure_decision *decision)
 {
@@ -204,6 +206,7 @@ static bool ensure_refuses_mix(const struct spec *current, const struct spec *wa
     spec_copy(&merged, current);
     spec_merge(&merged, wanted, ~locked);
     decision->detail = spec_uses_removal(&merged) ? spec_removal_problem(&merged) : NULL;
+    decision->detail = decision->detail != NULL ? decision->detail : spec_jobs_problem(&merged);
     decision->error = decision->detail != NULL ? ERR_BAD_CONFIG : 0;
     spec_release(&merged);
     return decision->error != 0;

@@ -175,11 +175,19 @@ void spec_merge(struct spec *self, const struct spec *from, uint64_t allowed)
     }
 }
 
+static uint64_t spec_rate_period_ms(const struct spec *self)
+{
+    return self->numbers[SPEC_GROUP_RATE_PER] != 0 ? self->numbers[SPEC_GROUP_RATE_PER] : 1000;
+}
+
 bool spec_field_differs(const struct spec *a, const struct spec *b, unsigned field)
 {
     const struct spec_field *row = spec_row(a, field);
     if (spec_type_is_text(row->type)) {
         return strcmp(spec_text(a, field), spec_text(b, field)) != 0;
+    }
+    if (a->kind == SPEC_GROUP && field == SPEC_GROUP_RATE_PER) {
+        return spec_rate_period_ms(a) != spec_rate_period_ms(b);
     }
     if (a->numbers[field] != b->numbers[field]) {
         return true;

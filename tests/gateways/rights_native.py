@@ -247,6 +247,8 @@ row("publish", stream("pub"), of_stream, batch=BATCH)
 row("publish, to the table of transactions",
     both(OPERATOR, lambda rights, _: rights.may("pub", "stream", TRANSACTIONS)),
     stream=TRANSACTIONS, batch=BATCH)
+row("timers SET CANCEL", stream("pub"), of_stream)
+row("timers GET LIST", stream("sub"), of_stream)
 row("read", stream("sub"), of_stream)
 row("read_state", stream("sub"), of_stream)
 row("purge", stream("manage"), of_stream)

@@ -163,8 +163,8 @@ def changed_group(
         was, job = old.jobs.get(offset), new.jobs.get(offset)
         if was and job:
             yield from (f"message {offset} {how}" for how in changed_job(was, job, now_ms, free))
-        elif was and old.spec["mode"] == "keyed" and offset > new.floor:
-            new.jobs[offset] = was  # nothing lists what waits for its key: see finish_all_jobs
+        elif was and old.passes_over and offset > new.floor:
+            new.jobs[offset] = was  # see finish_all_jobs
         elif was:
             yield f"has lost message {offset}"
         elif job and (offset <= old.floor or "acknowledgements above the floor" not in free):
@@ -176,6 +176,8 @@ def changes(old: View, new: View, now_ms: float, free: Set[str]) -> Iterator[str
     if old.stream_id != new.stream_id and "stream ID" not in free:
         yield "the stream has another ID"
     yield from changed_settings(old.spec, new.spec, free)
+    if old.timers != new.timers and "timers" in old.spec:
+        yield f"the timers are {new.timers} instead of {old.timers}"
     expired = {r["key"] for r in old.records.values() if has_expired(old, r, now_ms)}
     expired = expired if "table" in old.spec else set()  # these get tombstones
     may_grow = expired or "new records" in free

@@ -3,7 +3,7 @@
 import os
 from functools import partial
 
-from . import costs, maintenance, users, uses
+from . import costs, later, maintenance, users, uses
 from .compare import EXCEPTIONS
 from .rows import LIFETIMES_MS, Settings
 from .uses import use_all
@@ -56,8 +56,10 @@ def live(world: World, draws: dict[str, Settings]) -> None:
     with world.checking(Law.SUCCESS, "create", "users"):
         users.enrol(world)
     before = costs.measure(world)
+    world.sets_timers = not world.machine.earlier
+    due = later.begin(world) if world.sets_timers else {}
     with world.checking(Law.SUCCESS, "create", "packed"):  # most draws rule packed batches out
-        uses.create(world, "packed", FIXED)
+        uses.create(world, "packed", FIXED | {"stream timers": world.sets_timers})
     use_all(world, 1, uses.produce_with_each_codec)
     for _, use in dict.fromkeys(uses.USES):
         use_all(world, 1, use)
@@ -76,9 +78,11 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             maintenance.maintain(world, event)
             users.judge_after(world, event)
             maintenance.visit_earlier_release(world, partial(users.judge_after, kind="restart"))
+        later.judge(world, due, event)
     pass_days(world, 4)
     use_all(world, 1, uses.finish_all_jobs)
     pass_days(world, 10)
+    later.judge(world, due, "time passes")
     for name, subject in list(world.subjects.items()):
         with world.checking(Law.GONE, "groups are unused", name):
             idle = {*world.idle_groups(subject)} - {"push"}
@@ -92,6 +96,6 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             )
     with world.checking(Law.GONE, "all streams are deleted", "all"):
         require(world.unsure < max(len(draws), 2), "all streams had requests without an answer")
-        for name in maintenance.names(world):
+        for name in maintenance.own_names(world):
             maintenance.delete(world, name)
         costs.wait_for_return(world, before, costs.COUNTS)

@@ -24,6 +24,11 @@ def names(world: World) -> list[str]:
     return [stream["name"] for stream in world.node.get("streams")]
 
 
+def own_names(world: World) -> list[str]:
+    """Leave out the tables of timers, which come and go with their streams."""
+    return [stream["name"] for stream in world.node.get("streams") if "timers_of" not in stream]
+
+
 def succeed(node: Node, *words: object) -> None:
     """Repeat a command that fails while a node or the store is catching up."""
 
@@ -229,7 +234,7 @@ def repair_all(world: World) -> None:
 
 
 def restore_from_file(world: World) -> None:
-    every = sorted(names(world), reverse=True)  # dead letters and partitions come first
+    every = sorted(own_names(world), reverse=True)  # dead letters and partitions come first
     with world.clients_rest():
         for name in every:
             (world.machine.folder / f"{name}.tar").unlink(missing_ok=True)

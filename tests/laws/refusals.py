@@ -56,6 +56,9 @@ def contradicts_itself(spec: Spec) -> bool:
         or ("compact_after_ms" in spec and ("table" in spec or "per_key" not in spec))
         or ("tombstone_ms" in spec and not has_keys)
         or ("dlq.max_distance" in spec and spec["mode"] == "keyed")
+        or ("timers" in spec and "fence" in spec)
+        or ("weights" in spec and "priorities" not in spec)
+        or ("dlq.max_distance" in spec and "priorities" in spec)
     )
 
 

@@ -34,6 +34,8 @@ VALUES: dict[str, list[Any]] = {
     "stream gateway": ["kafka.config.segment.bytes=2000000"],
     "group gateway": ['nats.config={"durable_name":"drawn","ack_policy":"explicit"}'],
     "group filter": ["*.eu.*", "*.us.#,*.*.a"],
+    "group rate": [500, 2000],
+    "group rate_per_ms": [100, 2000],
     "group start.offset": [1],
     "group dlq.stream": ["NAME-letters"],
     "group dlq.max_failed": [1, 2],
@@ -45,6 +47,7 @@ SET_BY = {
     "restore from a file": r"stream (restoring|restored_end|epochs_above)",
     "planned switch": r"stream (copy_of|frozen|mirror\.(from|streams|exclude|max_lag_ms|secret))"
     "|group copied",
+    "turning timers on": r"stream timers_of",
     "push ensure, push rotate": r"group push\.(maker|maker_created_us|secret|old_secret)",
 }
 # With all of these rows, that one is needed, too.
@@ -60,6 +63,8 @@ NEEDS = [
     (["group start.at"], "group start.offset"),
     (["group gateway"], "group kept_while_delayed"),
     (["group kept_while_delayed"], "group gateway"),
+    (["group weights"], "group priorities"),
+    (["group priorities", "group mode"], "group order"),
     (["group push.format"], "group push.url"),
     (["group push.headers"], "group push.url"),
 ]
@@ -67,7 +72,15 @@ NEEDS = [
 APART = [
     {"stream table", "stream compact_after_ms"},
     {"group mode=keyed", "group dlq.max_distance"},
+    {"stream timers", "stream fence"},
+    {"group priorities", "group mode=keyed"},
+    {"group priorities", "group dlq.max_distance"},
+    {"group weights", "group dlq.max_distance"},
 ]
+# The last release does not have these.
+NEWEST = "stream timers", "group priorities", "group weights", "group rate", "group rate_per_ms"
+# A request that gives only the first resets the second.
+RESETS = {"priorities": "weights", "rate": "rate_per_ms"}
 
 
 def number(text: str) -> int:

@@ -126,6 +126,7 @@ def create(world: World, name: str, settings: Settings) -> None:
         world.node.http("POST", f"streams/{name}/groups/drawn/fetch?limit=1&wait=100ms")
     put(f"streams/{name}/groups/plain", {"dlq.stream": f"{name}-letters"})
     if "push.url" in group:
+        group = {p: v for p, v in group.items() if p not in ("priorities", "weights")}
         put(f"streams/{name}/groups/push", group | {"mode": "exclusive", "order": "strict"})
     exchange = rows.of_kind("exchange", settings)
     world.exchanges[name] = [f"--{path.replace('_', '-')}={v}" for path, v in exchange.items()]
@@ -137,8 +138,8 @@ def create(world: World, name: str, settings: Settings) -> None:
 
 def set_one(turn: Turn, kind: str, spec: Spec, url: str, *names: str) -> str:
     choices = {p: v for p, v in rows.of_kind(kind, rows.ROWS).items() if "push." not in p}
-    if spec.get("mode") == "keyed":
-        del choices["filter"]  # afterwards, no list would show which messages wait for their key
+    if spec.get("mode") == "keyed" or "priorities" in spec:
+        del choices["filter"]  # afterwards, no list would show which messages were passed over
     path = turn.dice.choice(list(choices))
     value = turn.dice.choice(choices[path])
     change = filled(turn.world, names[0], {path: path not in spec if value is True else value})
@@ -157,6 +158,8 @@ def set_one(turn: Turn, kind: str, spec: Spec, url: str, *names: str) -> str:
         version = turn.world.node.get(url)["version"] + 1
         turn.node.http("PUT", f"{url}?version={version}&allow_data_loss=true", rows.nested(change))
     spec.put(change)
+    if path in rows.RESETS:
+        spec.pop(rows.RESETS[path], None)
     if change.get("start.at") == "first":  # the default is not shown
         turn.subject.free.add("start.at")
     return path
@@ -333,6 +336,49 @@ def delete_and_undelete(turn: Turn) -> None:
     turn.node.adminctl("stream", "undelete", turn.view.name)
 
 
+# --- timers ---
+
+
+def set_timer(turn: Turn, after: str) -> tuple[str, Record]:
+    """Set or move one. Return its name, and the record that it will publish."""
+    view, name = turn.view, turn.dice.choice("abc")
+    record = {"key": turn.key(), "payload": f"{turn.dice.getrandbits(32):x}"}
+    turn.allow_if("timers" not in view.spec, "BAD_CONFIG")
+    url, headers = f"{turn.subject.path}/timers/{name}", {"Railgun_Key": record["key"]}
+    answer = turn.node.http("PUT", url, record["payload"], Railgun_After=after, **headers)
+    result = "moved" if name in view.timers else "created"
+    require(answer["result"] == result, f"the timer {name} is not {result}: {answer}")
+    view.timers[name] = answer["due_us"], record["key"]
+    return name, record
+
+
+@use(Law.SUCCESS, 2)
+def set_a_timer(turn: Turn) -> None:
+    if turn.world.sets_timers:
+        set_timer(turn, "3000d")
+
+
+@use(Law.SUCCESS)
+def cancel_a_timer(turn: Turn) -> None:
+    name = turn.dice.choice([*turn.view.timers] or ["none"])
+    turn.allow_if(name == "none", "NOT_FOUND" if "timers" in turn.view.spec else "BAD_CONFIG")
+    turn.node.http("DELETE", f"{turn.subject.path}/timers/{name}")
+    require(turn.view.timers.pop(name, None), "a timer that was never set is cancelled")
+
+
+@use(Law.SUCCESS)
+def let_a_timer_fire(turn: Turn) -> None:
+    view, path = turn.view, turn.subject.path
+    if not turn.world.sets_timers or "refuse_when_full" in view.spec:  # then it might wait
+        return
+    name, record = set_timer(turn, "1ms")
+    eventually(
+        lambda: expect(turn.node.get(path)["next_offset"] > view.next_offset, "no timer fires")
+    )
+    del view.timers[name]
+    view.add(record)
+
+
 # --- groups ---
 
 
@@ -458,7 +504,7 @@ def seek(turn: Turn) -> None:
 def replay_dead_letters(turn: Turn) -> None:
     name, group, _ = turn.group()
     is_narrow = group.spec.number("max_waiting") < turn.view.next_offset  # earlier replays count
-    turn.allow_if(group.spec["mode"] == "keyed" and is_narrow, "TOO_LARGE")
+    turn.allow_if(group.passes_over and is_narrow, "TOO_LARGE")
     count = turn.node.adminctl("dlq", "replay", turn.view.name, name, "--all")["messages"]
     require(count == len(group.dead) or group.buries, f"{count} of {group.dead} are replayed")
     group.jobs |= {

@@ -60,6 +60,11 @@ class Group:
         return self.spec["mode"] == "exclusive" and self.spec["order"] == "strict"
 
     @property
+    def passes_over(self) -> bool:
+        """May messages wait that no list shows?"""
+        return self.spec["mode"] == "keyed" or "priorities" in self.spec
+
+    @property
     def buries(self) -> bool:
         """Can messages become dead letters without a consumer's word?"""
         return "dlq.stream" in self.spec and bool(
@@ -77,6 +82,7 @@ class View:
     records: dict[int, Record]
     groups: dict[str, Group] = field(default_factory=dict)
     last_ms: float = 0  # when the newest record was stored
+    timers: dict[str, tuple[int, str]] = field(default_factory=dict)  # each one's due_us and key
 
     def add(self, record: Record) -> None:
         self.records[self.next_offset] = record | {"offset": self.next_offset}
@@ -112,6 +118,16 @@ def see_group(node: Node, view: View, name: str) -> Group:
     return group
 
 
+def see_timers(node: Node, path: str) -> dict[str, tuple[int, str]]:
+    page = node.get(f"{path}/timers")
+    items = page["items"]
+    while "next" in page:
+        page = node.get(f"{path}/timers?after={page['next']}")
+        items += page["items"]
+    expect(page["state"]["waiting"] == len(items), f"{path} counts {page['state']}: {items}")
+    return {item["name"]: (item["due_us"], item["key"]) for item in items}
+
+
 def see(node: Node, name: str) -> View:
     """Raises NotYet if the stream has changed meanwhile."""
     path = f"streams/{name}"
@@ -125,6 +141,8 @@ def see(node: Node, name: str) -> View:
             view.last_ms = datetime.fromisoformat(info["last_record"]).timestamp() * 1000
         for each in node.get(f"{path}/groups"):
             view.groups[each["group"]] = see_group(node, view, each["group"])
+        if "timers" in spec:
+            view.timers = see_timers(node, path)
         again = node.get(f"{path}/records")
     except Refused as refusal:  # a group or a record has just expired
         raise NotYet(refusal) from None

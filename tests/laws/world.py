@@ -94,6 +94,7 @@ class World:
         self.store = machine.folder
         self.failures: list[Broken] = []
         self.unsure = 0
+        self.sets_timers = False  # in a disaster, a table may go back without its stream
         # From the last copy of the data until its loss. See `traffic`.
         self.clients_rest: Callable[[], AbstractContextManager[None]] = nullcontext
         self.wait_for_clients: Callable[[int], None] = lambda _: None  # to handle so many records

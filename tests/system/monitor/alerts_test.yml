@@ -182,6 +182,19 @@ tests:
             exp_annotations:
               summary: "A Kafka transaction holds readers back on a:8471"
 
+  - name: late timers are reported
+    interval: 1m
+    input_series:
+      - series: railgun_health_reason{instance="a", reason="timers_late"}
+        values: 0 1x5
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RailgunTimersLate
+        exp_alerts:
+          - exp_labels: {severity: warning, reason: timers_late}
+            exp_annotations:
+              summary: "Timers do not fire in time: see adminctl cluster status"
+
   - name: lost objects are reported, also if they were uploaded again
     interval: 1m
     input_series:

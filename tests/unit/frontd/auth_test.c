@@ -103,6 +103,7 @@ static const struct permission {
     const char *roles;
 } permissions[] = {
     {BODY(PUBLISH), "write"},
+    {BODY(TIMERS), "write"}, /* for each `op`: tests/gateways/rights_native.py */
     {BODY(ES_PUBLISH), "write"},
     {BODY(REQUEST), "write"},
     {BODY(READ), "read consume"},

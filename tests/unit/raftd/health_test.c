@@ -345,6 +345,18 @@ TEST_WITH(world, streams_are_named_if_their_outputs_wait)
     ck_assert_msg(says(world, "7 deleted or further streams"), "%s", buf_text(&world->words));
 }
 
+TEST_WITH(world, late_timers_degrade_the_cluster_and_say_why)
+{
+    struct buf *more = &world->nodes[2].more[LOGD];
+    size_t problem = pb_begin(more, DAEMON_REPORT__PROBLEMS);
+    pb_append_varint(more, DAEMON_PROBLEM__KIND, RAILGUN__DAEMON_PROBLEM__KIND__TIMERS_LATE);
+    pb_append_varint(more, DAEMON_PROBLEM__LOG_GROUP, GROUP);
+    pb_append_bytes(more, DAEMON_PROBLEM__CAUSE, span_of("the stream is full"));
+    pb_end(more, problem);
+    ck_assert_str_eq(health(world), "degraded timers_late");
+    ck_assert_msg(says(world, "are held: the stream is full"), "%s", buf_text(&world->words));
+}
+
 TEST_WITH(world, streams_are_named_if_their_removed_set_is_large)
 {
     struct buf *more = &world->nodes[2].more[LOGD];

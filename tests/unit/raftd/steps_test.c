@@ -37,6 +37,8 @@ static void append_random_ensure(struct prng *prng, struct buf *out)
         {.copy_of = span_of("m"), WITH(frozen, 0)},
         {WITH(copy_of, span_of(""))},
         {.frozen = RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES},
+        {.timers = true, .record_max_bytes = word.data[0]},
+        {WITH(timers, false)},
     };
     struct group_spec_view groups[] = {
         {.description = word},
@@ -46,14 +48,15 @@ static void append_random_ensure(struct prng *prng, struct buf *out)
     struct ensure_view ensure = {.kind = RAILGUN__KIND__KIND_EXCHANGE,
                                  .name = span_of(names[prng_below(prng, 3)])};
     ensure.version = 1 + prng_below(prng, 9);
-    uint64_t what = prng_below(prng, 9);
-    if (what < 5) {
+    ensure.allow_data_loss = true;
+    uint64_t what = prng_below(prng, 11);
+    if (what < 7) {
         ensure.kind = RAILGUN__KIND__KIND_STREAM;
         ensure.stream_view = &streams[what];
-    } else if (what < 8) {
+    } else if (what < 10) {
         ensure.kind = RAILGUN__KIND__KIND_GROUP;
         ensure.group = span_of(names[prng_below(prng, 2)]);
-        ensure.group_spec_view = &groups[what - 5];
+        ensure.group_spec_view = &groups[what - 7];
     }
     VIEW_WRITE(out, catalog_command, .fresh_id = uuid_span(&id), .fresh_dlq_id = uuid_span(&id),
                WITH_MESSAGE(ensure, catalog_ensure, .namespace_ = span_of("default"),
