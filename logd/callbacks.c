@@ -10,6 +10,7 @@
 #include "logd/readers/readers.h"
 #include "logd/txn/outputs.h"
 #include "logd/stream/body.h"
+#include "logd/timers/timers.h"
 #include "logd/txn/txn.h"
 
 static const struct logd_callbacks CALLBACKS = {
@@ -25,7 +26,8 @@ static struct groups *groups_with_txns(struct stream *stream)
     return groups_new(stream, &TXN_LISTENERS);
 }
 
-static const struct stream_events *const ROOMS[] = {&KEY_EVENTS, &READER_EVENTS, NULL};
+static const struct stream_events *const ROOMS[] = {&KEY_EVENTS, &READER_EVENTS, &TIMER_EVENTS,
+                                                    NULL};
 
 static const struct stream_listeners LISTENERS = {
     .rooms = ROOMS,
@@ -58,6 +60,10 @@ static const struct stream_listeners LISTENERS = {
     .groups_append_freeze = groups_append_freeze,
     .groups_settings_sum = groups_settings_sum,
     .outputs_append_info = outputs_append_info,
+    .outputs_find_target = outputs_find_target,
+    .outputs_why_waiting = outputs_why_waiting,
+    .timers_add = timers_add,
+    .timers_forget = timers_forget,
 };
 
 void callbacks_set(struct logd *logd)

@@ -26,6 +26,7 @@
 #include "logd/stream/restore.h"
 #include "logd/stream/trim.h"
 #include "logd/readers/verify.h"
+#include "logd/timers/listing.h"
 #include "logd/txn/transact.h"
 #include "logd/txn/txn.h"
 
@@ -66,6 +67,8 @@ static const struct handler HANDLERS[] = {
                           &remove_view_type, .malformed = "Remove"},
     [TYPE(LOG_TRANSACT)] = {AS_REQUEST | TO_LEADER | WHILE_DELETED, transact_handle,
                             &transact_view_type, .malformed = "Transact"},
+    [TYPE(LOG_TIMERS)] = {AS_REQUEST | TO_LEADER | CONFIRMED, timers_handle_request,
+                          &timers_view_type, .malformed = "Timers"},
     [TYPE(LOG_DEDUP)] = {AS_REQUEST | TO_LEADER, dedup_handle, &dedup_view_type,
                          .malformed = "Dedup"},
     [TYPE(LOG_RESTORE)] = {AS_REQUEST | TO_LEADER | WHILE_RESTORING, restore_handle},

@@ -22,6 +22,7 @@
 #include "logd/stream/body.h"
 #include "logd/keys/summaries.h"
 #include "logd/stream/table.h"
+#include "logd/timers/timers.h"
 
 enum { MISSING_STREAMS_MAX = 8, STUCK_STREAMS_MAX = 100 }; /* that a report names */
 enum { REPORT_WITHIN_MS = 500 }; /* well before raftd takes logd for hung */
@@ -56,6 +57,7 @@ struct report {
     struct findings hanging;
     struct findings stuck;
     struct findings pushes;
+    struct findings timers;
     struct findings missing;
     uint64_t unmended;
     uint64_t stopped;
@@ -211,6 +213,16 @@ static void find_pushes(const struct stream *stream, struct findings *found)
     }
 }
 
+static void find_late_timers(const struct stream *stream, struct findings *found)
+{
+    enum { LATE_MS = 60000 };
+    struct timers_state_view state = timers_state(stream);
+    if (state.late_ms >= LATE_MS && found->count++ < STUCK_STREAMS_MAX) {
+        PUT_PROBLEM(&found->named, TIMERS_LATE, .number = state.late_ms, .cause = state.held,
+                    .log_group = stream->log_group);
+    }
+}
+
 static void report_visit(struct report *self, struct stream *stream)
 {
     if (!stream_is_removed(stream)) {
@@ -229,6 +241,7 @@ static void report_visit(struct report *self, struct stream *stream)
     }
     (void) find_hanging(stream, &self->hanging); /* an open one is no problem */
     find_pushes(stream, &self->pushes);
+    find_late_timers(stream, &self->timers);
     find_missing(stream, &self->missing);
     if (stream_takes_part(stream)) {
         put_stream(stream, buf_span(&self->ask), &self->streams);
@@ -275,6 +288,7 @@ static void report_write(const struct report *self, struct buf *out)
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT,
                           self->stuck.count - min_u64(self->stuck.count, STUCK_STREAMS_MAX));
     buf_append(out, buf_span(&self->pushes.named));
+    buf_append(out, buf_span(&self->timers.named));
     (void) copy_report_write(logd, out); /* the problems have the lag, too */
     put_tables(logd, out);
     buf_append(out, buf_span(&self->missing.named));
@@ -295,6 +309,7 @@ static void report_free(struct report *self)
     buf_release(&self->hanging.named);
     buf_release(&self->stuck.named);
     buf_release(&self->pushes.named);
+    buf_release(&self->timers.named);
     buf_release(&self->missing.named);
     mem_free(self->log_groups);
     mem_free(self);
@@ -370,8 +385,13 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     uint64_t replicas = 0;
     uint64_t leaders = 0;
     uint64_t transactions = 0;
+    uint64_t timers = 0;
+    uint64_t late_ms = 0;
     struct findings hanging = {0};
     STREAM_EACH (logd, stream) {
+        struct timers_state_view state = timers_state(stream);
+        timers += state.waiting;
+        late_ms = max_u64(late_ms, state.late_ms);
         transactions += find_hanging(stream, &hanging);
         missing += count_missing(stream);
         stuck += outputs_are_stuck(stream);
@@ -394,6 +414,10 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Open Kafka transactions, counted in each stream that this node leads.");
     metrics_put(out, "railgun_hanging_transactions", hanging.count,
                 "Those of them that are more than 10 s past their timeout.");
+    metrics_put(out, "railgun_timers", timers,
+                "Waiting timers and schedules in the tables that this node leads.");
+    metrics_put(out, "railgun_timers_late_seconds", late_ms / 1000,
+                "The longest time for which such a timer has been overdue or held.");
     LOCAL_BUF(problems);
     metrics_put(out, "railgun_mirror_lag_seconds",
                 (copy_report_write(logd, &problems) + 999) / 1000,

@@ -59,6 +59,7 @@
 #include "logd/stream/wants.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
+#include "logd/timers/timers.h"
 #include "logd/txn/transact.h"
 
 /* Free disk space that an outbox needs, as a multiple of its size. A save puts the old and the new
@@ -193,6 +194,7 @@ static void logd_turn_stream(struct logd *self, struct stream *stream)
     groups_freeze_turn(stream->groups);
     groups_wake(stream->groups);
     remove_requests_turn(stream);
+    timers_turn(stream);
     table_turn(stream);
     compaction_turn(stream);
     size_turn(stream);
@@ -514,6 +516,8 @@ static void logd_make_counters(struct logd *self)
         .states = metrics_counter(
             metrics, "railgun_stream_states_total",
             "Snapshots of streams, written so that journal files could be released."),
+        .timers_fired = metrics_counter(metrics, "railgun_timers_fired_total",
+                                        "Runs of timers that their streams have stored."),
         .clock_jumps = metrics_counter(metrics, "railgun_retention_clock_jumps_total",
                                        "How often the wall clock was set by a minute or more."),
         .publish_latency = metrics_histogram(

@@ -92,7 +92,7 @@ $(B)/tests/sim/plan/plan: $(call objects,tests/sim/plan) $(call archive,raftd) $
 $(B)/tests/fuzz/jetstream_fuzz $(B)/fuzz/jetstream_fuzz: $(call archive,frontd)
 $(B)/tests/fuzz/matcher_fuzz $(B)/fuzz/matcher_fuzz: $(call archive,routerd)
 $(B)/tests/fuzz/store_fuzz $(B)/fuzz/store_fuzz: $(call archive,tierd)
-$(foreach t,copied_group copied_ids summary txn,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,logd)
+$(foreach t,copied_group copied_ids summary timer txn,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,logd)
 $(foreach t,raft raft_packet,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call objects,examples/raft)
 $(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: $(B)/copier/nats/login.o $(B)/copier/nats/api.o $(B)/copier/nats/relay.o $(B)/copier/remarks.o
 $(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: LIBS += -lnats

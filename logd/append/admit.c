@@ -9,6 +9,7 @@
 #include "logd/keys/key_search.h"
 #include "logd/stream/single_read.h"
 #include "logd/stream/table.h"
+#include "logd/timers/setting.h"
 
 enum {
     SCAN_WAIT_US = 2000000,
@@ -172,6 +173,11 @@ static int check_filter(struct publish *publish, struct answer_error *refusal)
     return judge(publish->stream, error, damaged, newest, publish->expect.key_offset, refusal);
 }
 
+static bool is_removing(const struct stream *stream)
+{
+    return removal_is_in_flight(stream) || stream->trim_index > stream->applied_index;
+}
+
 static int check_conditions(struct publish *publish, struct answer_error *refusal)
 {
     const struct stream *stream = publish->stream;
@@ -179,7 +185,7 @@ static int check_conditions(struct publish *publish, struct answer_error *refusa
     struct span rest = publish->batch.bytes;
     struct span key = expect.key;
     int error = 0;
-    if (removal_is_in_flight(stream) || stream->trim_index > stream->applied_index) {
+    if (is_removing(stream)) {
         return ERR_AGAIN;
     }
     if (stream->txns.hidden_from != 0) {
@@ -253,6 +259,45 @@ static int check_further(struct publish *publish, struct answer_error *refusal)
     return error;
 }
 
+/* --- timers --- */
+
+/* Wait until nothing in flight can change the timers of these names. */
+static int await_timers(struct publish *publish, struct span batch)
+{
+    struct stream *stream = publish->stream;
+    if (is_removing(stream)) {
+        return ERR_AGAIN;
+    }
+    for (struct span name; publish->held_for == 0 && batch_next_key(&batch, &name) == 1;) {
+        publish->held_for = find_in_flight(stream, table_hash(stream, name));
+    }
+    return publish->held_for != 0 ? ERR_AGAIN : 0;
+}
+
+static int admit_timers(struct publish *publish, struct slice *batch, struct answer_error *refusal)
+{
+    LOCAL_BUF(stored);
+    struct timers_setting setting = {.cancels = publish->expect.cancels_timer,
+                                     .batch = &stored,
+                                     .told = publish->sent.owner != NULL ? &publish->told : NULL};
+    setting.looks =
+        setting.cancels || setting.told != NULL || timers_batch_has_schedule(batch->bytes);
+    buf_reset(&publish->told);
+    int error = setting.looks ? await_timers(publish, batch->bytes) : 0;
+    error =
+        error == 0 ? timers_set(publish->stream, batch->bytes, &setting, &refusal->detail) : error;
+    if (error != 0) {
+        return error;
+    }
+    struct payload *copy = payload_copy(buf_span(&stored));
+    if (copy == NULL) {
+        return ERR_NO_MEMORY;
+    }
+    slice_release(batch);
+    *batch = (struct slice){copy, payload_span(copy)};
+    return 0;
+}
+
 /* --- limits --- */
 
 /* In a table, only live records count (key_index.h). Subtract those that the batch displaces. */
@@ -305,7 +350,8 @@ static const char *find_limit(const struct publish *publish, struct growth kept)
 {
     const struct stream *stream = publish->stream;
     const struct stream_settings *spec = &stream->spec;
-    struct growth more = publish->growth;
+    /* Outputs cannot be divided, so they need room only for their beginning. */
+    struct growth more = publish->forwarded.index != 0 ? (struct growth){1, 1} : publish->growth;
     if (!list_is_empty(&stream->publishes)) {
         const struct publish *first = publish_of(stream->publishes.next);
         const struct publish *last = publish_of(stream->publishes.previous);
@@ -372,6 +418,15 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
     return refusal->detail != NULL ? ERR_QUOTA : error;
 }
 
+/* A stream that is closing has no consumers that could make room, and its freeze waits for the
+ * outputs. */
+static bool heeds_limits(const struct publish *publish)
+{
+    const struct stream_settings *spec = &publish->stream->spec;
+    return publish->forwarded.index == 0 ||
+           ((publish->heeds_limits || spec->is_timers) && spec->frozen == 0);
+}
+
 /* --- the decision --- */
 
 /* Do settings that are not applied yet concern the publish? */
@@ -395,7 +450,7 @@ static bool may_wait_for_scan(const struct publish *publish)
            (holds_others ? SCAN_WAIT_SHORT_US : SCAN_WAIT_US);
 }
 
-int publish_admit(struct append *self, struct publish *publish, const struct screening *screening,
+int publish_admit(struct append *self, struct publish *publish, struct screening *screening,
                   struct answer_error *refusal)
 {
     const struct stream *stream = publish->stream;
@@ -417,8 +472,11 @@ int publish_admit(struct append *self, struct publish *publish, const struct scr
     }
     error = expect_is_by_key(&publish->expect) ? check_conditions(publish, refusal) : 0;
     error = error == 0 && publish->expect_bytes.size != 0 ? check_further(publish, refusal) : error;
-    if (error == 0 && (stream->spec.table || has_limits(stream)) && publish->forwarded.index == 0) {
+    if (error == 0 && (stream->spec.table || has_limits(stream)) && heeds_limits(publish)) {
         error = check_limits(publish, screening->batch.bytes, refusal);
+    }
+    if (error == 0 && stream->spec.is_timers && screening->count != 0) {
+        error = admit_timers(publish, &screening->batch, refusal);
     }
     if (error == ERR_OVERLOADED && may_wait_for_scan(publish)) {
         loop_timer_ensure(self->logd->loop, &self->retry_timer, SCAN_POLL_MS);

@@ -6,6 +6,7 @@
 #include "common/wire/publish_reply.h"
 #include "logd/stream/body.h"
 #include "logd/stream/read_index.h"
+#include "logd/timers/setting.h"
 
 enum { SMALL_BYTES = 4 << 10, LATELY_MS = 100 };
 
@@ -28,6 +29,33 @@ static void exception_encode(struct buf *meta, const struct publish_exception *e
         pb_append_bytes(meta, RECORD_RESULT__DETAIL, span_of(exception->detail));
     }
     pb_end(meta, result);
+}
+
+/* Append PublishOk.timers for each record that is stored, now or by an earlier try. */
+static void timers_encode(struct buf *meta, const struct publish *publish)
+{
+    struct view_list told = publish_ok_view(buf_span(&publish->told)).timers;
+    struct span rest = publish->sent.bytes;
+    uint64_t offset = publish->base;
+    size_t left;
+    const struct publish_exception *exception = publish_exceptions(publish, &left);
+    struct span record;
+    struct span info;
+    for (uint32_t i = 0, count; batch_slice(rest, 0, 1, 1, &record, &count) == 0; i++) {
+        rest = span_after(rest, record.size);
+        if (left != 0 && exception->record == i) {
+            if (exception->error == ERR_DUPLICATE) {
+                timers_tell_repeated(publish->stream, record, exception->offset, exception->ts_us,
+                                     meta);
+            }
+            exception++;
+            left--;
+        } else if (publish->index != 0 && view_next_bytes(&told, &info)) {
+            pb_append_bytes(meta, PUBLISH_OK__TIMERS, info);
+        } else {
+            timers_tell_repeated(publish->stream, record, offset++, publish->ts_us, meta);
+        }
+    }
 }
 
 /* Call the callback of a publish that the daemon made itself. Free the publish first, because the
@@ -88,6 +116,9 @@ void publish_answer(struct append *self, struct publish *publish)
         for (size_t i = 0; i < count; i++) {
             exception_encode(meta, &exceptions[i]);
         }
+        if (publish->sent.owner != NULL) {
+            timers_encode(meta, publish);
+        }
         /* release the message first: then the reply also gives its credit back to the sender */
         answer_release(logd, publish->ticket);
         uint16_t type = RAILGUN__BUS_TYPE__BUS_LOG_PUBLISH;
@@ -120,7 +151,7 @@ static bool depends_on_records(int error)
 {
     return error == ERR_WRONG_OFFSET || error == ERR_DUPLICATE_ID ||
            error == ERR_DUPLICATE_MISMATCH || error == ERR_DEDUP_FULL || error == ERR_QUOTA ||
-           error == ERR_STALE_DELIVERY;
+           error == ERR_STALE_DELIVERY || error == ERR_NOT_FOUND;
 }
 
 void publish_refuse(struct append *self, struct publish *publish, const struct answer_error *error)

@@ -78,6 +78,10 @@ void publish_free(struct append *self, struct publish *publish)
     MEM_FREE(publish->newest);
     buf_release(&publish->picked);
     buf_release(&publish->exceptions);
+    if (publish->sent.owner != NULL) {
+        slice_release(&publish->sent);
+        buf_release(&publish->told);
+    }
     if (self->pooled < APPEND_POOL_MAX) {
         list_push_front(&self->pool, &publish->link);
         self->pooled++;
@@ -617,11 +621,15 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->is_urgent = is_urgent(publish, &meta.ask);
     publish->deletes = meta.ask.deletes;
     publish->is_needed = meta.ask.at_quota;
+    if (meta.ask.tells_timers) {
+        publish->sent = slice_ref(&message->body);
+    }
+    LOCAL_BUF(why);
     uint32_t record;
-    error = publish_check_batch(logd, publish, &record);
+    error = publish_check_batch(publish, &record, &why);
     if (error != 0) {
-        const char *detail = STR_FORMAT(160, "record %" PRIu32 PHRASE_OF_RECORD "%s", record,
-                                        err_text(error)); /* a long text is truncated */
+        const char *detail = STR_FORMAT(400, "record %" PRIu32 PHRASE_OF_RECORD "%s", record,
+                                        why.size != 0 ? buf_text(&why) : err_text(error));
         publish->ticket = 0; /* answered below: the message is not held */
         publish_refuse(self, publish, NULL);
         answer_error(logd, message->ticket,
@@ -638,18 +646,20 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
 }
 
 void append_outputs(struct append *self, struct stream *stream, const struct forwarded *forwarded,
-                    uint64_t first, const struct slice *batch, append_own_fn *done, void *ud)
+                    uint64_t first, bool heeds_limits, const struct slice *batch,
+                    append_own_fn *done, void *ud)
 {
     struct publish *publish = publish_new(self);
     publish->forwarded = *forwarded;
     publish->forwarded_first = first;
+    publish->heeds_limits = heeds_limits;
     publish->stream = stream;
     publish->own = done;
     publish->own_ud = ud;
     publish->batch = slice_ref(batch);
+    LOCAL_BUF(why);
     uint32_t record;
-    int error =
-        stream_leads(stream) ? publish_check_batch(self->logd, publish, &record) : ERR_NOT_LEADER;
+    int error = stream_leads(stream) ? publish_check_batch(publish, &record, &why) : ERR_NOT_LEADER;
     if (error != 0) {
         publish_refuse(self, publish, &(struct answer_error){.error = error});
         return;
@@ -660,7 +670,7 @@ void append_outputs(struct append *self, struct stream *stream, const struct for
 void append_own(struct append *self, struct stream *stream, const struct slice *batch,
                 append_own_fn *done, void *ud)
 {
-    append_outputs(self, stream, &(struct forwarded){0}, 0, batch, done, ud);
+    append_outputs(self, stream, &(struct forwarded){0}, 0, false, batch, done, ud);
 }
 
 bool append_applied(struct stream *stream, const struct journal_entry *entry)

@@ -8,6 +8,29 @@
 #include "common/wire/record_size.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
+#include "logd/timers/record.h"
+
+/* A new stream takes publishes before its first configuration is applied. */
+static bool is_for_timers(const struct stream *stream)
+{
+    return stream->config.size != 0
+               ? stream->spec.is_timers
+               : stream_spec_view(entry_config_view(buf_span(&stream->wanted)).spec)
+                         .timers_of.size != 0;
+}
+
+/* The outputs of a transaction were checked before it was committed. */
+static int check_timers(const struct publish *publish, struct span batch, bool has_timers,
+                        uint32_t *ret_record, struct buf *why)
+{
+    const struct stream *stream = publish->stream;
+    if (publish->own != NULL || !(has_timers || is_for_timers(stream))) {
+        return 0;
+    }
+    struct timer_rules rules = {is_for_timers(stream), &stream->logd->options.limits,
+                                stream_wall_us(stream)};
+    return timer_batch_check(batch, &rules, ret_record, why);
+}
 
 int publish_meta_read(struct span meta, struct publish_meta *ret_meta)
 {
@@ -46,6 +69,9 @@ void publish_check_meta(const struct publish_meta *meta, const struct stream *st
         *ret_error = (struct answer_error){
             .error = ERR_BAD_REQUEST,
             .detail = "expect.filter must be valid, with expect.key_offset and without expect.key"};
+    } else if ((meta->expect.cancels_timer || meta->ask.tells_timers) && !is_for_timers(stream)) {
+        *ret_error = (struct answer_error){.error = ERR_BAD_REQUEST,
+                                           .detail = "this stream is no table of timers"};
     } else if (stream_is_other(stream, meta->ask.stream_id)) {
         *ret_error =
             (struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)};
@@ -160,6 +186,8 @@ static int picking_next(struct picking *self, struct publish *publish, struct sp
     struct span own = span_make(before.data, before.size - rest->size);
     uint32_t number = self->records++;
     int error = batch_check(own, limits, &summary, &at_fault);
+    LOCAL_BUF(why);
+    error = error == 0 ? check_timers(publish, own, summary.has_timers, &at_fault, &why) : error;
     if (number >= limits->records_max) {
         error = ERR_TOO_LARGE;
     }
@@ -261,13 +289,15 @@ int publish_choose_form(struct publish *publish)
     if (error != 0) {
         return error == ERR_NO_MEMORY ? ERR_OVERLOADED : ERR_PROTOCOL;
     }
-    return publish_check_batch(publish->stream->logd, publish, &record);
+    LOCAL_BUF(why);
+    return publish_check_batch(publish, &record, &why);
 }
 
 /* --- any batch --- */
 
-int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *ret_record)
+int publish_check_batch(struct publish *publish, uint32_t *ret_record, struct buf *why)
 {
+    const struct logd *logd = publish->stream->logd;
     struct batch_limits limits = logd->options.limits;
     uint64_t record_bytes_max = publish->stream->record_bytes_max;
     if (publish->is_large) {
@@ -291,6 +321,9 @@ int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *re
         return publish_check_packed(publish, &limits);
     }
     int error = batch_check(publish->batch.bytes, &limits, &summary, ret_record);
+    error = error == 0
+                ? check_timers(publish, publish->batch.bytes, summary.has_timers, ret_record, why)
+                : error;
     if (error == 0) {
         publish->total = summary.records;
         publish->count = summary.records;

@@ -67,6 +67,9 @@ struct publish {
     void *own_ud;
     struct forwarded forwarded; /* these two: as in append_outputs; zeroed for other publishes */
     uint64_t forwarded_first;
+    bool heeds_limits;
+    struct slice sent; /* the batch as it was sent, if the answer is to have PublishOk.timers */
+    struct buf told;   /* that field for the records that were proposed */
 };
 
 struct append {
@@ -119,8 +122,9 @@ int publish_meta_read(struct span meta, struct publish_meta *ret_meta);
 /* Check everything that does not depend on offsets; *ret_error is written if something is wrong. */
 void publish_check_meta(const struct publish_meta *meta, const struct stream *stream,
                         struct answer_error *ret_error);
-/* Check form, count and limits of the batch. Returns 0, or the error to answer with. */
-int publish_check_batch(struct logd *logd, struct publish *publish, uint32_t *ret_record);
+/* Check form, count and limits of the batch. Returns 0, or the error to answer with. It may append
+ * a reason to `why`. */
+int publish_check_batch(struct publish *publish, uint32_t *ret_record, struct buf *why);
 /* Unpack a packed batch if the stream's settings now need its records. Returns 0, or the error for
  * the publisher. */
 int publish_choose_form(struct publish *publish);
@@ -161,8 +165,9 @@ int newest_find(struct publish *publish, uint64_t *ret_offset, struct range *ret
 
 /* --- admit.c --- */
 bool expect_is_by_key(const struct expect_view *expect);
-/* Returns 0, ERR_AGAIN if the publish is to be held, or an error whose details are in *refusal. */
-int publish_admit(struct append *self, struct publish *publish, const struct screening *screening,
+/* Returns 0, ERR_AGAIN if the publish is to be held, or an error whose details are in *refusal.
+ * For a table of timers, it replaces screening->batch by what is to be stored. */
+int publish_admit(struct append *self, struct publish *publish, struct screening *screening,
                   struct answer_error *refusal);
 /* Call it when no publish is in flight, or some were cut. */
 void admit_forget(struct stream *stream);

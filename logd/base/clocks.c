@@ -16,6 +16,8 @@ enum {
 struct other {
     uint32_t node;
     int64_t ahead_us; /* its wall clock minus this node's steady clock */
+    int64_t least_us; /* by its recent readings, that distance lies between these two */
+    int64_t most_us;
     /* It answers. The clock of a node that is down still counts for the median: otherwise one wrong
      * clock would win while a node restarts. */
     bool is_up;
@@ -64,6 +66,14 @@ void clocks_take_nodes(struct clocks *self, struct span nodes, uint32_t own)
     hash_destroy(&by_name);
 }
 
+/* A slow reading does not spoil an exact one, unless it contradicts it. */
+static void narrow(struct other *self, int64_t least_us, int64_t most_us)
+{
+    bool agrees = self->is_up && least_us <= self->most_us && most_us >= self->least_us;
+    self->least_us = agrees && self->least_us > least_us ? self->least_us : least_us;
+    self->most_us = agrees && self->most_us < most_us ? self->most_us : most_us;
+}
+
 bool clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t from_us,
                  uint64_t until_us)
 {
@@ -82,6 +92,7 @@ bool clocks_note(struct clocks *self, uint32_t node, uint64_t real_us, uint64_t 
     if (llabs(ahead_us - other->ahead_us) > doubt_us + JITTER_US) {
         other->ahead_us = ahead_us;
     }
+    narrow(other, ahead_us - doubt_us, ahead_us + doubt_us);
     bool is_news = !other->is_up;
     other->is_up = true;
     self->lowest_us = self->highest_us = other->ahead_us;
@@ -214,4 +225,54 @@ uint64_t clocks_median_us(struct logd *logd, const struct raft_members *members,
     }
     int64_t median_us = median(values, count, (int64_t) (expected_us - steady_us));
     return steady_us + (uint64_t) (llabs(median_us - own_us) <= SAME_US ? own_us : median_us);
+}
+
+/* The other clock counts as equal to this node's as far as its readings allow that. */
+static int64_t nearest_us(const struct other *other, int64_t own_us)
+{
+    return own_us < other->least_us  ? other->least_us
+           : own_us > other->most_us ? other->most_us
+                                     : own_us;
+}
+
+static struct clocks_middle middle_of(struct logd *logd, int64_t *values, size_t count)
+{
+    uint64_t steady_us = logd_now(logd).steady_us;
+    qsort(values, count, sizeof(*values), compare);
+    return (struct clocks_middle){steady_us + (uint64_t) values[(count - 1) / 2],
+                                  steady_us + (uint64_t) values[count / 2]};
+}
+
+bool clocks_find_middle(struct logd *logd, const struct raft_members *members,
+                        struct clocks_middle *ret_middle)
+{
+    struct clocks *self = logd->clocks;
+    int64_t own_us = own_ahead_us(logd);
+    int64_t values[RAFT_MEMBERS_MAX + 1] = {own_us};
+    size_t voters = 0;
+    size_t heard = 1; /* this node is not among the others */
+    size_t count = 1;
+    begin_round(self);
+    for (const struct raft_member *member = members->member;
+         member < members->member + members->count; member++) {
+        const struct other *other = hash64_get(self->others, member->id.node);
+        if ((member->set & (RAFT_VOTER | RAFT_OLD)) == 0) {
+            continue;
+        }
+        voters++;
+        heard += other != NULL;
+        if (other != NULL && count_machine(self, other->node)) {
+            values[count++] = nearest_us(other, own_us);
+        }
+    }
+    *ret_middle = middle_of(logd, values, count);
+    bool is_tie = ret_middle->upper_us - ret_middle->lower_us > SAME_US;
+    size_t others = 0;
+    int64_t error_us = is_tie || count == 1 ? own_error_us(logd, &others) : 0;
+    if (others >= 2 && others >= count) {
+        uint64_t real_us =
+            logd_now(logd).real_us - (uint64_t) (llabs(error_us) > SAME_US ? error_us : 0);
+        *ret_middle = (struct clocks_middle){real_us, real_us};
+    }
+    return 2 * heard > voters;
 }

@@ -39,4 +39,13 @@ bool clocks_any_differs(struct logd *logd);
 uint64_t clocks_median_us(struct logd *logd, const struct raft_members *members,
                           uint64_t expected_us);
 
+struct clocks_middle { /* they differ only for an even number of clocks */
+    uint64_t lower_us;
+    uint64_t upper_us;
+};
+/* The middle clocks of the voters' machines, as exactly as they are known. If these disagree, or
+ * there is only one machine, other nodes help. Returns false until most voters were heard. */
+bool clocks_find_middle(struct logd *logd, const struct raft_members *members,
+                        struct clocks_middle *ret_middle);
+
 #endif

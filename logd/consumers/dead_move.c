@@ -45,38 +45,16 @@ static uint64_t dlq_log_group(const struct forward_target *dlq)
     return dlq->here != NULL ? dlq->here->log_group : dlq->away->log_group;
 }
 
-/* Find a stream of the same namespace. *log_group is tried first, and updated. */
-static struct forward_target dlq_named(struct groups *groups, struct span name, uint64_t *log_group)
-{
-    const struct logd *logd = stream_logd(groups->stream);
-    struct forward_target dlq = forward_find(logd->forwarder, *log_group);
-    uint8_t room[NAME_PATH_SIZE_MAX];
-    struct span path = name_path(name_path_namespace(stream_path(groups->stream)), name, room);
-    if (path.size == 0 || span_equal(forward_path(dlq), path)) {
-        return path.size != 0 ? dlq : (struct forward_target){0};
-    }
-    HASH64_EACH (const struct stream, stream, logd->streams) {
-        dlq = forward_find(logd->forwarder, stream->log_group);
-        if (span_equal(forward_path(dlq), path)) {
-            *log_group = stream->log_group;
-            return dlq;
-        }
-    }
-    struct remote_stream *away = remote_find_path(logd->remote_streams, path);
-    *log_group = away != NULL ? away->log_group : 0;
-    return (struct forward_target){.away = away};
-}
-
 static struct forward_target dlq_find(struct groups *groups, struct hosted *hosted)
 {
     struct span name = group_limits_dlq_stream(buf_span(&group_replicated(hosted->group)->spec));
-    return dlq_named(groups, name, &hosted->progress.dlq_log_group);
+    return forward_find_named(groups->stream, name, &hosted->progress.dlq_log_group);
 }
 
 uint64_t deadletter_find_stream(struct groups *groups, struct span name)
 {
     uint64_t log_group = 0;
-    (void) dlq_named(groups, name, &log_group); /* the number is enough */
+    (void) forward_find_named(groups->stream, name, &log_group); /* the number is enough */
     return log_group;
 }
 

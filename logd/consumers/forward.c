@@ -3,6 +3,7 @@
 #include "logd/consumers/forward.h"
 
 #include "common/base/bytes.h"
+#include "common/base/name.h"
 #include "logd/append/append.h"
 #include "logd/consumers/remote.h"
 #include "logd/stream/body.h"
@@ -43,6 +44,28 @@ struct span forward_path(struct forward_target target)
         return stream_path(target.here);
     }
     return target.away != NULL ? buf_span(&target.away->path) : span_make(NULL, 0);
+}
+
+struct forward_target forward_find_named(const struct stream *from, struct span name,
+                                         uint64_t *log_group)
+{
+    const struct logd *logd = from->logd;
+    struct forward_target target = forward_find(logd->forwarder, *log_group);
+    uint8_t room[NAME_PATH_SIZE_MAX];
+    struct span path = name_path(name_path_namespace(stream_path(from)), name, room);
+    if (path.size == 0 || span_equal(forward_path(target), path)) {
+        return path.size != 0 ? target : (struct forward_target){0};
+    }
+    HASH64_EACH (const struct stream, stream, logd->streams) {
+        target = forward_find(logd->forwarder, stream->log_group);
+        if (span_equal(forward_path(target), path)) {
+            *log_group = stream->log_group;
+            return target;
+        }
+    }
+    struct remote_stream *away = remote_find_path(logd->remote_streams, path);
+    *log_group = away != NULL ? away->log_group : 0;
+    return (struct forward_target){.away = away};
 }
 
 /* --- results --- */
@@ -165,7 +188,8 @@ static void flight_store(struct flight *self, struct stream *stream, struct span
         return;
     }
     forwarded.sender = self->sender;
-    append_outputs(logd->append, stream, &forwarded, forward.first, batch, on_stored, self);
+    append_outputs(logd->append, stream, &forwarded, forward.first, forward.heeds_limits, batch,
+                   on_stored, self);
 }
 
 void forward_send(struct forwarder *self, struct forward_target target,

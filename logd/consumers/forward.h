@@ -22,6 +22,9 @@ struct forward_target {
     struct remote_stream *away;
 };
 struct forward_target forward_find(const struct forwarder *self, uint64_t log_group);
+/* The same for a name in the namespace of `from`. *log_group is tried first, and updated. */
+struct forward_target forward_find_named(const struct stream *from, struct span name,
+                                         uint64_t *log_group);
 /* Empty if there is no such stream. */
 struct span forward_path(struct forward_target target);
 

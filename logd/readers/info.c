@@ -11,6 +11,7 @@
 #include "logd/stream/read_index.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/table.h"
+#include "logd/timers/timers.h"
 
 enum { INFO_CORRUPT_MAX = 100, INFO_MISSING_MAX = 16 };
 
@@ -153,6 +154,7 @@ void info_answer_stream(struct stream *stream, struct bus_message *message, uint
                    WITH(dedup_bytes, ids_memory(stream->ids)));
     }
     producer_txns_append_info(stream, meta);
+    timers_append_state(stream, STREAM_INFO__TIMERS, meta);
     info_put_first(meta, stream);
     VIEW_WRITE(meta, stream_info, WITH(pinned_bytes, pinned_bytes));
     answer_ok(logd, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO, buf_span(meta), NULL);
@@ -201,6 +203,9 @@ static void info_put_count(struct buf *item, struct logd *logd,
         }
         return;
     }
+    if (question->has_at_quota) {
+        timers_note_quota(stream, question->at_quota);
+    }
     pb_append_varint(item, LIST_ITEM__NEXT_OFFSET, stream->next_offset);
     if (group_id != 0) {
         stream->logd->listeners->groups_append_counts(stream->groups, group_id, question->details,
@@ -217,6 +222,7 @@ static void info_put_count(struct buf *item, struct logd *logd,
         if (question->details) {
             info_put_details(item, stream);
         }
+        timers_append_state(stream, LIST_ITEM__TIMERS, item);
         copy_append_info(stream, LIST_ITEM__COPY, item);
         if (stream->copy.applied.size != 0) {
             pb_append_varint(item, LIST_ITEM__LEADER,

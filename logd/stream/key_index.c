@@ -316,6 +316,7 @@ static void remove_record(struct key_index *self, struct key_record *record)
     sum_subtract(self, record);
     record->is_kept = false;
     self->kept--;
+    self->schedules -= record->is_schedule;
     self->kept_bytes -= record->size;
     if (!record->has_key) {
         return;
@@ -372,6 +373,7 @@ bool key_index_put(struct key_index *self, const struct key_record *record, uint
     own->count = 1;
     own->older = own->newer = position;
     self->kept++;
+    self->schedules += own->is_schedule;
     self->kept_bytes += own->size;
     sum_add(self, own);
     keep_earlier(&self->expires_ms, own->expires_ms);

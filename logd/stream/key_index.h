@@ -27,6 +27,7 @@ struct key_record {
     bool has_key : 1;
     bool is_tombstone : 1;
     bool replaces : 1;
+    bool is_schedule : 1; /* in a table of timers */
     /* The index sets the rest: */
     bool is_kept : 1;
     bool is_dead : 1;
@@ -53,6 +54,7 @@ struct key_index {
     uint64_t deleted_keys; /* those whose newest record is a tombstone */
     uint64_t kept;
     uint64_t kept_bytes;
+    uint64_t schedules;
     struct key_sum live; /* these three add up to the kept records */
     struct key_sum dead_values;
     struct key_sum dead_tombstones;

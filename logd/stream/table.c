@@ -22,6 +22,7 @@ enum {
     RECORD_BYTES_MIN = 64, /* a scanned record counts at least so much */
     REMOVALS_MAX = 65536,  /* from an index between two of its chores */
     DEAD_PARTS = 16,       /* dead records may always take this part of memory.keys */
+    TIMERS_PER_RECORD = 4, /* the queue of so many timers takes the memory of one more record */
     SHED_MS = 50,
     FULL_MS = 3000,        /* a disk that is full for so long needs the space of dead records */
     AGAIN_MS = 1000,       /* between two checks of a table that has a problem */
@@ -89,6 +90,12 @@ static uint64_t records_max(const struct table *self)
     return self->stream->logd->options.keys_bytes / KEY_INDEX_RECORD_BYTES;
 }
 
+/* What so many live records of the table count. */
+static uint64_t weigh(const struct table *self, uint64_t records)
+{
+    return records + (self->stream->spec.is_timers ? records / TIMERS_PER_RECORD : 0);
+}
+
 /* Do so many more records fit into `times` memory.keys? A namespace always gets half of an equal
  * share, even if others have taken everything. */
 static bool fits(const struct table *self, uint64_t records, uint64_t times)
@@ -111,7 +118,7 @@ static bool fits_live(const struct table *self, uint64_t records)
 
 bool table_has_room(const struct stream *stream, uint64_t records)
 {
-    return stream->table == NULL || fits_live(stream->table, records);
+    return stream->table == NULL || fits_live(stream->table, weigh(stream->table, records));
 }
 
 bool table_has_room_for_dead(const struct stream *stream, uint64_t records)
@@ -172,7 +179,8 @@ static void count_records(struct table *self)
 {
     struct tables *all = self->stream->logd->tables;
     uint64_t dead = self->index.kept - self->index.live.records;
-    bool grows = self->index.kept > self->counted || dead > self->dead;
+    uint64_t records = weigh(self, self->index.live.records) + dead;
+    bool grows = records > self->counted || dead > self->dead;
     if (dead != 0 && self->dead == 0) {
         list_push_back(&all->with_dead, &self->of_dead);
         all->with_dead_count++;
@@ -180,9 +188,9 @@ static void count_records(struct table *self)
         list_remove(&self->of_dead);
         all->with_dead_count--;
     }
-    all->records += self->index.kept - self->counted;
-    self->share->records += self->index.kept - self->counted;
-    self->counted = self->index.kept;
+    all->records += records - self->counted;
+    self->share->records += records - self->counted;
+    self->counted = records;
     all->dead += dead - self->dead;
     self->share->dead += dead - self->dead;
     self->dead = dead;
@@ -195,6 +203,7 @@ static void forget_index(struct table *self)
 {
     self->stream->logd->listeners->readers_wake_watchers(self->stream, self->next);
     key_index_release(&self->index);
+    self->stream->logd->listeners->timers_forget(self->stream);
     offset_set_release(&self->removed);
     offset_set_release(&self->damaged);
     chore_stop(&self->chore);
@@ -321,9 +330,10 @@ static bool needs_new_scan(const struct table *self)
             return true;
         }
     }
-    return self->stopped_at != 0 &&
-           fits(self, min_u64(removal_kept(stream, 0, UINT64_MAX), self->stopped_at * 5 / 4 + 1),
-                2);
+    return self->stopped_at != 0 && fits(self,
+                                         weigh(self, min_u64(removal_kept(stream, 0, UINT64_MAX),
+                                                             self->stopped_at * 5 / 4 + 1)),
+                                         2);
 }
 
 /* Begin or end the table as the stream needs it. */
@@ -355,13 +365,14 @@ bool table_next_record(const struct stream *stream, struct span *rest,
         return false;
     }
     own.size -= rest->size;
-    *ret_record =
-        (struct key_record){.hash = table_hash(stream, ret_fields->key),
-                            .size = (uint32_t) batch_measure(own).size,
-                            .stored_kib = (uint16_t) min_u64(own.size >> 10, UINT16_MAX),
-                            .has_key = ret_fields->key.size != 0,
-                            .is_tombstone = ret_fields->is_null || jet_deletes_object(ret_fields),
-                            .replaces = ret_fields->replaces};
+    *ret_record = (struct key_record){
+        .hash = table_hash(stream, ret_fields->key),
+        .size = (uint32_t) batch_measure(own).size,
+        .stored_kib = (uint16_t) min_u64(own.size >> 10, UINT16_MAX),
+        .has_key = ret_fields->key.size != 0,
+        .is_tombstone =
+            ret_fields->is_null || (jet_deletes_object(ret_fields) && !stream->spec.is_timers),
+        .replaces = ret_fields->replaces};
     return true;
 }
 
@@ -392,6 +403,10 @@ static void put_batch(struct table *self, struct span batch, uint64_t offset, ui
         struct key_record *record = &all->pending[all->pending_count++];
         record->offset = offset++;
         record->expires_ms = expiry_of(stream, &fields, ts_us);
+        if (stream->spec.is_timers && self->stopped_at == 0) {
+            record->is_schedule =
+                stream->logd->listeners->timers_add(stream, &fields, record->offset);
+        }
         if (!list_is_empty(&stream->watchers)) {
             stream->logd->listeners->readers_wake_key(stream, fields.key, record->offset);
         }

@@ -51,6 +51,8 @@ static const char *reason_of(int error)
         return "the target is deleted: undelete it, or delete it for good to drop the outputs";
     case ERR_FENCED:
         return "the target has a fence";
+    case ERR_QUOTA:
+        return "the target is full";
     case ERR_STORAGE_FULL:
         return "the target's disk is full";
     case ERR_DEDUP_FULL:
@@ -125,10 +127,11 @@ static void target_settled(struct stream *stream, struct outbox_target *target,
 {
     struct outbox_progress *progress = &target->progress;
     struct groups *groups = stream->groups;
+    uint64_t *arrived =
+        stream->spec.is_timers ? stream->logd->count.timers_fired : groups->count->outputs;
     for (const struct outbox_output *output = outbox_after(target, progress->stored.index);
          output != NULL && output->index <= stored.index; output = outbox_next(target, output)) {
-        *(stored.is_removed ? groups->count->outputs_dropped : groups->count->outputs) +=
-            output->count;
+        *(stored.is_removed ? groups->count->outputs_dropped : arrived) += output->count;
         txns_part_settled(groups, output->index, !stored.is_removed);
     }
     *progress = (struct outbox_progress){.stored = stored, .is_unlogged = true};
@@ -205,7 +208,7 @@ static void target_send(struct stream *stream, struct outbox_target *target,
     /* After a repair, the log uses its indexes again. So the stream has another ID then. */
     VIEW_WRITE(&meta, forward, WITH(sender, uuid_span(stream_id(stream))),
                WITH(first, sending->first), WITH(last, sending->last),
-               WITH(stream_id, uuid_span(&target->id)));
+               WITH(stream_id, uuid_span(&target->id)), .heeds_limits = stream->spec.is_timers);
     struct bus_outgoing request = {
         .type = RAILGUN__BUS_TYPE__BUS_LOG_FORWARD, .meta = buf_span(&meta), .body = batch};
     target->progress.flight = sending;
@@ -284,7 +287,8 @@ static uint64_t log_answers(struct groups *groups, uint64_t now_ms, bool is_urge
 uint64_t outputs_turn(struct groups *groups, uint64_t now_ms)
 {
     struct stream *stream = groups->stream;
-    bool is_urgent = now_ms > groups_now_ms(groups) || groups->is_settling;
+    bool is_urgent = now_ms > groups_now_ms(groups) || groups->is_settling ||
+                     stream->spec.is_timers; /* the next round waits */
     uint64_t again = UINT64_MAX;
     if (groups->txns.holds_groups || stream->outbox.bytes >= GROUP_BYTES_MAX) {
         groups->txns.holds_groups = false;
@@ -302,6 +306,16 @@ uint64_t outputs_turn(struct groups *groups, uint64_t now_ms)
         again = min_u64(again, target_turn(stream, each, now_ms));
     }
     return min_u64(again, log_answers(groups, now_ms, is_urgent));
+}
+
+bool outputs_find_target(struct stream *stream, struct span name, uint64_t *log_group,
+                         struct uuid *ret_id)
+{
+    struct forward_target target = forward_find_named(stream, name, log_group);
+    *ret_id = target.here != NULL   ? target.here->id
+              : target.away != NULL ? target.away->id
+                                    : (struct uuid){0};
+    return !uuid_is_nil(ret_id);
 }
 
 void outputs_follow(struct stream *stream)
@@ -393,12 +407,22 @@ void outputs_append_info(const struct stream *stream, struct buf *info)
     VIEW_WRITE(info, stream_info, .outputs_dropped = stream->outbox.dropped);
 }
 
+const char *outputs_why_waiting(const struct stream *stream)
+{
+    LIST_EACH (const struct outbox_target, target, &stream->outbox.targets, node) {
+        if (target->progress.error != 0) {
+            return reason_of(target->progress.error);
+        }
+    }
+    return NULL;
+}
+
 bool outputs_are_stuck(const struct stream *stream)
 {
     LIST_EACH (struct outbox_target, each, &stream->outbox.targets, node) {
         uint64_t since_ms = each->progress.failing_since_ms;
         if (since_ms != 0 && loop_now_ms(stream->logd->loop) >= since_ms + STUCK_MS) {
-            return true;
+            return !stream->spec.is_timers;
         }
     }
     return false;

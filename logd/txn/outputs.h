@@ -10,6 +10,7 @@ struct groups;
 struct hosted;
 struct logd;
 struct stream;
+struct uuid;
 
 /* Returns the loop time of the next call; UINT64_MAX: after the next event. */
 uint64_t outputs_turn(struct groups *groups, uint64_t now_ms);
@@ -17,6 +18,9 @@ uint64_t outputs_turn(struct groups *groups, uint64_t now_ms);
 void outputs_hold_group(struct groups *groups, struct hosted *hosted);
 /* May a transaction add outputs for this target? */
 bool outputs_have_room(const struct stream *stream, uint64_t log_group);
+/* Find a stream of the same namespace. *log_group is tried first, and updated. */
+bool outputs_find_target(struct stream *stream, struct span name, uint64_t *log_group,
+                         struct uuid *ret_id);
 /* Another replica leads. */
 void outputs_follow(struct stream *stream);
 /* logd has started; or targets may have been undeleted, removed, moved or changed. */
@@ -24,7 +28,10 @@ void outputs_catalog_changed(struct logd *logd);
 
 /* Append the fields of a StreamInfo. */
 void outputs_append_info(const struct stream *stream, struct buf *info);
-/* Does this replica lead, and has a target refused its outputs for long? */
+/* Why a target does not take its outputs, for people; NULL: none has refused them. */
+const char *outputs_why_waiting(const struct stream *stream);
+/* Does this replica lead, and has a target refused its outputs for long? Timers report that
+ * themselves. */
 bool outputs_are_stuck(const struct stream *stream);
 
 #endif

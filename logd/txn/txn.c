@@ -11,6 +11,7 @@
 #include "logd/group/txn.h"
 #include "logd/ids/key.h"
 #include "logd/stream/body.h"
+#include "logd/timers/record.h"
 
 enum {
     ROOM_WAIT_MS = 5000,
@@ -59,6 +60,7 @@ struct attempt {
     struct log_target_view targets[TXN_OUTPUTS_MAX];
     uint32_t counts[TXN_OUTPUTS_MAX];
     struct answer_error error;
+    struct buf *why; /* error.detail may point into it */
 };
 
 static int refuse(struct attempt *self, int error, const char *detail)
@@ -186,6 +188,11 @@ static int check_output(struct attempt *self, uint32_t i)
     } else if (error == 0 && target->dedup != 0 && (summary.with_id != 0 || are_required)) {
         error = check_ids(self, batch, are_required);
     }
+    if (error == 0 && (target->is_timers || summary.has_timers)) {
+        struct timer_rules rules = {target->is_timers, &limits, stream_wall_us(stream)};
+        error = timer_batch_check(batch, &rules, &self->error.record, self->why);
+        self->error.detail = error != 0 ? buf_text(self->why) : NULL;
+    }
     self->error.has_record = error != 0;
     self->counts[i] = summary.records;
     if (error == 0 && !outputs_have_room(stream, target->log_group)) {
@@ -312,8 +319,9 @@ static void proposed(struct attempt *self, uint64_t index)
 /* Returns false if the request must wait: then nothing has changed. */
 static bool try_request(struct groups *groups, const struct txn_request *request)
 {
+    LOCAL_BUF(why);
     struct attempt attempt = {
-        .groups = groups, .request = request, .meta = log_txn_view(request->meta)};
+        .groups = groups, .request = request, .meta = log_txn_view(request->meta), .why = &why};
     struct logd *logd = stream_logd(groups->stream);
     uint64_t index = 0;
     int error = txn_read(request->body.bytes, &attempt.txn, &attempt.error.detail);

@@ -185,16 +185,17 @@ static void walk_unchecked(struct span batch, uint32_t skip, uint32_t records_ma
     (void) batch_slice(batch, skip, records_max, bytes_max, &slice, &taken);
 }
 
-/* In old data, unknown fields may have the numbers from event_ms on, and any wire type.
- * protobuf-c refuses them, or takes them for a bool. */
+/* In old data, unknown fields may have the numbers from event_ms to priority, and any wire type.
+ * protobuf-c refuses them, or takes them for a bool. For `timer`, see timer_fuzz. */
 static bool has_old_fields(struct span batch)
 {
     struct batch_record record;
     struct pb_field field;
     while (batch_next(&batch, &record) == 1) {
         while (pb_next(&record.raw, &field) == 1) {
-            if (field.number >= RECORD__EVENT_MS && field.number <= RECORD__SHOWS_STORED_TIME &&
-                field.type != PB_VARINT) {
+            if (field.number == RECORD__TIMER ||
+                (field.number >= RECORD__EVENT_MS && field.number <= RECORD__PRIORITY &&
+                 field.type != PB_VARINT)) {
                 return true;
             }
         }

@@ -98,7 +98,7 @@ int replica_propose(struct replica *self, uint8_t kind, uint64_t base, uint32_t 
     if (log->is_transferring) {
         return ERR_AGAIN;
     }
-    if (rig.is_full && count != 0 && kind != JOURNAL_KIND_URGENT) {
+    if (rig.is_full && (count != 0 || kind == JOURNAL_KIND_DATA) && kind != JOURNAL_KIND_URGENT) {
         return ERR_STORAGE_FULL;
     }
     self->open = mem_resize(self->open, self->open_count + 1, sizeof(*self->open));
@@ -599,6 +599,8 @@ void rig_configure(uint64_t log_group, uint64_t version, struct span spec)
 static void name_nodes(unsigned number, uint64_t log_group)
 {
     struct buf told CLOSED_BY(buf_release) = {0};
+    struct uuid id = {{(uint8_t) log_group, 0x77}};
+    pb_append_bytes(&told, CATALOG_STREAM__STREAM_ID, uuid_span(&id));
     size_t spec = pb_begin(&told, CATALOG_STREAM__SPEC);
     size_t dedup = pb_begin(&told, STREAM_SPEC__DEDUP);
     pb_append_varint(&told, DEDUP_SPEC__MODE, 1);

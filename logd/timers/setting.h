@@ -1,0 +1,29 @@
+/* timers_setting: turns a publish to a table of timers into what is stored, and into its answer. */
+#ifndef LOGD_TIMERS_SETTING_H
+#define LOGD_TIMERS_SETTING_H
+
+#include "common/base/buf.h"
+
+struct stream;
+
+/* Does the checked batch have a schedule? */
+bool timers_batch_has_schedule(struct span batch);
+
+struct timers_setting {
+    /* Look at the timers that the batch replaces. Schedules, cancels and `told` need that. Then no
+     * removal may be in flight, and no record with one of the batch's names. */
+    bool looks;
+    bool cancels;      /* as Expect.cancels_timer */
+    struct buf *batch; /* gets the records to store */
+    struct buf *told;  /* gets PublishOk.timers for each of them; may be NULL */
+};
+/* Returns 0, or an error and its static *ret_detail. ERR_OVERLOADED: try again soon. */
+int timers_set(struct stream *stream, struct span batch, const struct timers_setting *setting,
+               const char **ret_detail);
+
+/* Append PublishOk.timers for a batch of one record that was stored before, at this offset and
+ * time. Both are 0 if that is not known. */
+void timers_tell_repeated(struct stream *stream, struct span batch, uint64_t offset, uint64_t ts_us,
+                          struct buf *out);
+
+#endif
