@@ -199,6 +199,16 @@ static void decide_new_table(const struct catalog *self, const struct ensure_req
     }
 }
 
+/* Will a table need this name, when it is copied or restored, or when its topic grows? */
+static bool is_kept_for_table(const struct catalog *self, const struct ensure_request *request)
+{
+    char room[NAME_SIZE_MAX];
+    struct span topic;
+    (void) kafka_partition_of(timer_table_target(request->name, room), &topic); /* any partition */
+    const struct catalog_stream *first = catalog_stream_of(self, request->namespace_, topic);
+    return first != NULL && spec_has_timers(&first->spec);
+}
+
 /* A partition that is added to a topic has timers if the topic has. */
 static bool inherits_timers(const struct catalog *self, const struct ensure_request *request)
 {
@@ -254,6 +264,8 @@ void catalog_timers_decide(const struct catalog *self, const struct ensure_reque
                   ERR_BAD_CONFIG, decision);
     } else if (stream == NULL && spec_timers_of(wanted).size != 0) {
         decide_new_table(self, request, decision);
+    } else if (stream == NULL && is_kept_for_table(self, request)) {
+        refuse_if("the name is kept for a table of timers", ERR_BAD_CONFIG, decision);
     } else {
         decide_target(self, request, stream, decision);
     }

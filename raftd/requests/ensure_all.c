@@ -9,6 +9,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "raftd/base/raftd.h"
+#include "raftd/spec/jobs.h"
 
 enum { DIFFS_BYTES_MAX = 16 << 20 }; /* then the answer leaves them out, to fit into a frame */
 
@@ -26,6 +27,7 @@ struct parts {
     struct part *items;
     size_t count;
     bool has_errors;
+    bool uses_jobs;
     bool has_news; /* an object is missing, or gets a higher version */
 };
 
@@ -89,6 +91,7 @@ static struct parts parts_read(struct raftd *self, struct span namespace_, struc
             part->error = handle_ensure_read(self, &part->message, &part->request, &part->problem);
         }
         parts.has_news |= part->error == 0 && part_prepare(self, part);
+        parts.uses_jobs |= spec_uses_jobs(&part->request.wanted);
         parts.has_errors |= part->error != 0 || part->change_error != 0;
     }
     return parts;
@@ -154,7 +157,8 @@ int handle_ensure_all(struct raftd *self, struct call *call)
     LOCAL_SECRET(message);
     LOCAL_SECRET(field);
     int error = 0;
-    bool has_level = catalog_level(raftd_catalog(self)) >= CLUSTER_LEVEL_FIVE;
+    unsigned level = parts.uses_jobs ? CLUSTER_LEVEL_JOBS : CLUSTER_LEVEL_FIVE;
+    bool has_level = catalog_level(raftd_catalog(self)) >= level;
     bool fits = catalog_steps_compress(parts_write(&parts, &message), &field) == 0 &&
                 raftd_log_takes(self, field.size);
     /* The command is tried when it is applied. A long trial before that could cost this node the
@@ -168,8 +172,9 @@ int handle_ensure_all(struct raftd *self, struct call *call)
     } else if (!changes || all.dry_run) {
         answer(self, call->ticket, &steps, false);
     } else if (!has_level) {
-        error = call_refuse(call, ERR_UNSUPPORTED,
-                            "several changes at once need level 5: run `adminctl cluster upgrade`");
+        buf_printf(&call->detail,
+                   "several changes at once need level %u: run `adminctl cluster upgrade`", level);
+        error = ERR_UNSUPPORTED;
     } else {
         raftd_propose(self, RAFTD_COMMAND(WITH(steps, binary_of(field.data, field.size))),
                       call->ticket, span_of("/steps"));

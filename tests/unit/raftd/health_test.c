@@ -353,7 +353,7 @@ TEST_WITH(world, late_timers_degrade_the_cluster_and_say_why)
     pb_append_varint(more, DAEMON_PROBLEM__LOG_GROUP, GROUP);
     pb_append_bytes(more, DAEMON_PROBLEM__CAUSE, span_of("the stream is full"));
     pb_end(more, problem);
-    ck_assert_str_eq(health(world), "degraded timers_late");
+    ck_assert_str_eq(health(world), "degraded timers_late:0");
     ck_assert_msg(says(world, "are held: the stream is full"), "%s", buf_text(&world->words));
 }
 

@@ -91,6 +91,7 @@ TEST(nothing_that_would_lose_timers_is_accepted)
     ck_assert_int_eq(STREAM("jobs._timers", .max_age_ms = 1), ERR_BAD_CONFIG);
     ck_assert_int_eq(STREAM("jobs._timers", .timers = true), ERR_BAD_CONFIG);
     ck_assert_int_eq(STREAM("jobs._timers", .timers_of = span_of("x")), ERR_IMMUTABLE);
+    ck_assert_int_eq(STREAM("jobs._timers._p1", .table = true), ERR_BAD_CONFIG);
     ck_assert_int_eq(GROUP("jobs._timers", .max_holes = 1), ERR_BAD_CONFIG);
     ck_assert_int_eq(delete_at(catalog, "jobs._timers", 1), ERR_BAD_CONFIG);
     ck_assert_int_eq(STREAM("x._timers", .timers_of = span_of("jobs"), .restoring = true),
