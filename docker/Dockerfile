@@ -17,7 +17,7 @@ RUN make dist-folder \
 # All images share these layers. With curl, the pods of the chart ask Kubernetes about themselves.
 FROM $DEBIAN AS base
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates curl \
+    && apt-get install -y --no-install-recommends ca-certificates curl tzdata \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt /var/log/*.log /var/log/apt
 COPY --from=build /railgun /opt/railgun
 # A new volume gets the owner and the mode of its folder. With group 0, any user can write to it.

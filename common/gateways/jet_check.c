@@ -101,6 +101,9 @@ void jet_check_stream(struct jet_check *self, struct jet_object *config)
                   jet_flag(config, "allow_msg_ttl") ? JET_MARKER_NEEDS_ROLLUP
                                                     : JET_MARKER_NEEDS_TTL,
                   "subject_delete_marker_ttl needs allow_msg_ttl and allow_rollup_hdrs");
+        refuse_if(self,
+                  jet_flag(config, "allow_msg_schedules") && !jet_flag(config, "allow_rollup_hdrs"),
+                  JET_SCHEDULES_NEED_ROLLUP, "allow_msg_schedules needs allow_rollup_hdrs");
     }
 }
 

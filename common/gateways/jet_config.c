@@ -3,15 +3,12 @@
 #include "common/gateways/jet_config.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
-#include <time.h>
 
 #include "common/base/json.h"
 #include "common/base/label.h"
 #include "common/base/minmax.h"
 #include "common/base/text.h"
 #include "common/base/topic.h"
-#include "common/show/position.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -34,7 +31,7 @@ static bool refuse(struct buf *problem, enum jet_refusal refusal, const char *na
     return false;
 }
 
-/* --- stored settings, subjects and times --- */
+/* --- stored settings and subjects --- */
 
 void jet_settings_read(struct jet_object *self, enum gateway_kind kind, struct span spec)
 {
@@ -163,91 +160,6 @@ static void subjects_put(struct json_writer *out, const char *name, struct span 
     }
 }
 
-/* The last `count` digits of the number, and the sign that follows them. */
-static void digits_append(struct buf *out, int number, size_t count, uint8_t sign)
-{
-    uint8_t *at = buf_reserve(out, count + 1);
-    for (size_t i = count; i != 0; i--, number /= 10) {
-        at[i - 1] = (uint8_t) ('0' + number % 10);
-    }
-    at[count] = sign;
-    buf_advance(out, count + 1);
-}
-
-/* Each direct get shows a time, and strftime and printf are slow. */
-void jet_time_append(struct buf *out, uint64_t us)
-{
-    time_t seconds = (time_t) (us / 1000000);
-    struct tm parts;
-    if (us == 0 || gmtime_r(&seconds, &parts) == NULL) {
-        buf_append_text(out, "0001-01-01T00:00:00Z");
-        return;
-    }
-    json_unsigned(out, (uint64_t) parts.tm_year + 1900);
-    buf_append_byte(out, '-');
-    digits_append(out, parts.tm_mon + 1, 2, '-');
-    digits_append(out, parts.tm_mday, 2, 'T');
-    digits_append(out, parts.tm_hour, 2, ':');
-    digits_append(out, parts.tm_min, 2, ':');
-    digits_append(out, parts.tm_sec, 2, '.');
-    digits_append(out, (int) (us % 1000000), 6, 'Z');
-}
-
-void jet_time_put(struct json_writer *out, const char *name, uint64_t us)
-{
-    LOCAL_BUF(text);
-    jet_time_append(&text, us);
-    json_put_text(out, name, buf_span(&text));
-}
-
-uint64_t jet_time_read(struct span time)
-{
-    char text[64] = "@";
-    struct position position = {0};
-    struct tm zone = {0};
-    if (time.size < 6 || str_copy(text + 1, sizeof(text) - 1, time) != 0) {
-        return 0;
-    }
-    if (strncmp(text + 1, "1970-01-02", 10) < 0 && time.data[0] >= '0') {
-        return 1; /* clients' times for "from the beginning" */
-    }
-    char *end = text + 1 + time.size - 6;
-    if ((*end == '+' || *end == '-') && strptime(end, "%z", &zone) != NULL) {
-        *end = '\0';
-    }
-    return position_parse(text, &position) == 0
-               ? position.value - (uint64_t) zone.tm_gmtoff * 1000000
-               : 0;
-}
-
-uint64_t jet_duration_ms(struct span text)
-{
-    static const struct {
-        const char *name;
-        double ms;
-    } units[] = {{"ns", 1e-6}, {"us", 1e-3}, {"\u00b5s", 1e-3}, {"ms", 1},
-                 {"s", 1e3},   {"m", 6e4},   {"h", 36e5}};
-    char copy[64] = "";
-    double ms = 0;
-    if (str_copy(copy, sizeof(copy), text) != 0) {
-        return 0;
-    }
-    for (const char *at = copy; *at != '\0';) {
-        size_t digits = strspn(at, "0123456789.");
-        struct span unit = span_make(at + digits, strcspn(at + digits, "0123456789."));
-        size_t i = 0;
-        while (i < sizeof(units) / sizeof(units[0]) && !span_is(unit, units[i].name)) {
-            i++;
-        }
-        if (i == sizeof(units) / sizeof(units[0])) {
-            return 0;
-        }
-        ms += strtod(at, NULL) * units[i].ms;
-        at += digits + unit.size;
-    }
-    return ms < 1e15 ? (uint64_t) (ms + 0.5) : UINT64_MAX;
-}
-
 /* --- settings --- */
 
 /* Write the members of `json`, then the changes, which replace them. Malformed JSON stays so. */
@@ -343,6 +255,7 @@ struct jet_traits jet_traits_of(struct span spec)
         .may_be_full = native.refuse_when_full && has_limit(&native),
         .allows_rollup = native.table && (is_native || jet_flag(&config, "allow_rollup_hdrs")),
         .allows_ttl = native.table && (is_native || jet_flag(&config, "allow_msg_ttl")),
+        .has_timers = native.timers,
         .refuses_full_subjects = jet_flag(&config, "discard_new_per_subject"),
         .has_markers = native.tombstone_ms != 0,
         .per_subject = native.per_key,
@@ -428,6 +341,7 @@ static void stream_fields(struct buf *spec, const struct jet_object *config, str
         WITH(max_records, min_u64(jet_number(config, "max_msgs"), STREAM_LIMIT_MAX)),
         WITH(record_max_bytes, min_u64(jet_number(config, "max_msg_size"), RECORD_BYTES_MAX)),
         WITH(description, description_of(config)),
+        .timers = jet_flag(config, "allow_msg_schedules"),
         WITH(retention, span_is(retention, "interest") ? RETENTION(INTEREST) : is_acked));
     if (old.size == 0 || is_acked != (stream_spec_view(old).retention != 0)) {
         pb_append_varint(spec, STREAM_SPEC__RETENTION_FORCE, is_acked);
@@ -468,6 +382,10 @@ static void implied_put(struct json_writer *out, const struct jet_object *config
         json_put_flag(out, "allow_msg_ttl", true);
         json_put_flag(out, "allow_rollup_hdrs", true);
     }
+    if (jet_flag(config, "allow_msg_schedules") && !jet_flag(config, "allow_rollup_hdrs")) {
+        json_put_flag(out, "allow_rollup_hdrs", true);
+        json_put_flag(out, "deny_purge", false);
+    }
     if (jet_flag(config, "sealed")) {
         json_put_number(out, "max_age", 0);
         json_put_string(out, "discard", "new");
@@ -475,6 +393,20 @@ static void implied_put(struct json_writer *out, const struct jet_object *config
         json_put_flag(out, "deny_purge", true);
         json_put_flag(out, "allow_rollup_hdrs", false);
     }
+}
+
+/* Timers that a native client has turned on are no part of the configuration, and stay on. */
+static bool timers_check(const struct jet_object *config, const struct jet_object *stored,
+                         bool had_timers, struct buf *problem)
+{
+    bool is_wanted = jet_flag(config, "allow_msg_schedules");
+    if (had_timers && !is_wanted && jet_flag(stored, "allow_msg_schedules")) {
+        return refuse(problem, JET_KEEPS_SCHEDULES, "", "");
+    }
+    if ((had_timers || is_wanted) && jet_flag(config, "sealed")) { /* they would still fire */
+        return refuse(problem, JET_REFUSED, "sealing a stream with schedules", JET_UNSUPPORTED);
+    }
+    return true;
 }
 
 /* Do the settings fit each other, and those of `old`? It checks in the order of nats-server. */
@@ -515,7 +447,7 @@ static bool stream_check(const struct jet_object *config, struct span old, struc
             return refuse(problem, JET_REFUSED, limits[i], " of a sealed stream cannot be updated");
         }
     }
-    return true;
+    return timers_check(config, &stored, stream_spec_view(old).timers, problem);
 }
 
 bool jet_stream_spec(struct buf *spec, struct span name, struct span json, struct span old,
@@ -590,6 +522,9 @@ void jet_stream_config(struct buf *out, struct span name, struct span spec)
                                          : 0);
     if (native.refuse_when_full || has_limit(&native)) {
         json_put_string(&changes, "discard", native.refuse_when_full ? "new" : "old");
+    }
+    if (!native.timers && jet_flag(&stored, "allow_msg_schedules")) {
+        json_put_flag(&changes, "allow_msg_schedules", false);
     }
     if (native.table && stored.count == 0) {
         json_put_flag(&changes, "allow_msg_ttl", true);

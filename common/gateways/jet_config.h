@@ -13,6 +13,7 @@
 #include "common/gateways/jet_object.h"
 #include "common/gateways/jet_refusal.h"
 #include "common/gateways/jet_settings.h"
+#include "common/gateways/jet_time.h"
 
 #define JET_NEEDS_LEVEL JET_UNSUPPORTED " below cluster level 4"
 
@@ -28,13 +29,6 @@ void jet_spec_replace(struct buf *out, struct span spec, uint32_t number, struct
 bool nats_has_room_for_word(size_t words, size_t size);
 /* Append the matcher of keys for a subject with wildcards. Returns false if there is none. */
 bool jet_matcher_append(struct buf *out, struct span subject);
-/* Append a time as in RFC 3339, without quotes. */
-void jet_time_append(struct buf *out, uint64_t us);
-void jet_time_put(struct json_writer *out, const char *name, uint64_t us);
-/* The reverse. Returns 0 if it is malformed. */
-uint64_t jet_time_read(struct span time);
-/* Read a duration as Go writes it, such as "1m2.5s". Returns 0 if it is malformed. */
-uint64_t jet_duration_ms(struct span text);
 
 /* Set a number in a valid JSON object. */
 void jet_config_set(struct buf *json, const char *name, int64_t number);
@@ -91,6 +85,7 @@ struct jet_traits {
     bool may_be_full; /* discard new with a limit */
     bool allows_rollup;
     bool allows_ttl;
+    bool has_timers;
     bool refuses_full_subjects; /* discard_new_per_subject */
     bool has_markers;           /* by default, tombstones do not live for max_age_ms */
     uint64_t per_subject;

@@ -118,19 +118,40 @@ static void condition_read(struct jet_wishes *self, struct span name, struct spa
     self->conditions++;
 }
 
-static void ttl_read(struct jet_wishes *self, const struct jet_traits *traits, struct span value)
+bool jet_ttl_read(const struct jet_traits *traits, struct span value, uint64_t *ret_ms)
 {
     uint64_t seconds = 0;
     uint64_t ms = str_to_u64(value, &seconds) == 0 ? min_u64(seconds, TTL_MS_MAX) * 1000
                                                    : jet_duration_ms(value);
+    /* Only "never", which is 0, outlasts max_age. */
+    *ret_ms = min_u64(ms, traits->max_age_ms != 0 ? traits->max_age_ms : TTL_MS_MAX);
+    return ms >= TTL_MS_MIN || str_is_any_case(value, "never");
+}
+
+static void ttl_read(struct jet_wishes *self, const struct jet_traits *traits, struct span value)
+{
+    bool is_valid = jet_ttl_read(traits, value, &self->extras.ttl_ms);
+    self->extras.has_ttl_ms = true;
     if (!traits->allows_ttl) {
         jet_wish_refuse(self, JET_NO_TTL, "");
-    } else if (ms < TTL_MS_MIN && !str_is_any_case(value, "never")) {
+    } else if (!is_valid) {
         jet_wish_refuse(self, JET_BAD_TTL, "");
     }
-    self->extras.has_ttl_ms = true;
-    /* Only "never", which is 0, outlasts max_age. */
-    self->extras.ttl_ms = min_u64(ms, traits->max_age_ms != 0 ? traits->max_age_ms : TTL_MS_MAX);
+}
+
+static void schedule_note(struct jet_wishes *self, const struct jet_traits *traits,
+                          struct span name, struct span value)
+{
+    if (!traits->has_timers) {
+        header_refuse(self, JET_NO_SCHEDULES, name, " needs a stream with allow_msg_schedules");
+    } else if (span_is(name, JET_SCHEDULE)) {
+        self->is_schedule = true;
+    } else if (span_is(name, JET_SCHEDULE "-Target") && self->schedule_target.size == 0) {
+        self->schedule_target = value;
+    } else if (span_is(name, JET_SCHEDULE "-Next") || span_is(name, "Nats-Scheduler")) {
+        header_refuse(self, JET_BAD_SCHEDULER, name,
+                      " in a publish" JET_UNSUPPORTED ": to cancel a schedule, purge its subject");
+    }
 }
 
 static void rollup_read(struct jet_wishes *self, const struct jet_traits *traits, struct span value)
@@ -173,8 +194,8 @@ static void wish_read(struct jet_wishes *self, const struct jet_traits *traits, 
         rollup_read(self, traits, value);
     } else if (span_begins_with(name, span_of("Nats-Batch-"))) {
         header_refuse(self, JET_NO_ATOMIC_BATCHES, name, ": an atomic batch" JET_UNSUPPORTED);
-    } else if (span_begins_with(name, span_of("Nats-Schedule"))) {
-        header_refuse(self, JET_NO_SCHEDULES, name, ": a message schedule" JET_UNSUPPORTED);
+    } else if (span_begins_with(name, span_of(JET_SCHEDULE))) {
+        schedule_note(self, traits, name, value);
     } else if (span_is(name, "Nats-Incr")) {
         header_refuse(self, JET_NO_COUNTERS, name, ": a message counter" JET_UNSUPPORTED);
     } else if (span_begins_with(name, span_of(JET_EXPECTED))) {

@@ -6,6 +6,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 
+#define JET_SCHEDULE   "Nats-Schedule"
 #define JET_EXPECTED   "Nats-Expected-"
 #define JET_OF_SUBJECT JET_EXPECTED "Last-Subject-Sequence"
 
@@ -27,6 +28,8 @@ struct jet_wishes {
     size_t header_bytes;    /* of names and values */
     bool needs_new_subject; /* the condition comes from discard_new_per_subject */
     bool rolls_up_all;
+    bool is_schedule; /* see jet_schedule.h */
+    struct span schedule_target;
     struct batch_record extras;
     enum jet_refusal refusal;
     struct buf hint; /* for the refusal; the caller releases it */
@@ -35,6 +38,8 @@ void jet_wish_refuse(struct jet_wishes *self, enum jet_refusal refusal, const ch
 /* Read a whole block of headers, also after a refusal, and append them for batch_append. */
 void jet_headers_read(struct jet_wishes *self, const struct jet_traits *traits, struct span stream,
                       struct span lines, struct span payload, struct buf *headers);
+/* Read a TTL for Record.ttl_ms. Returns false if it is not valid. */
+bool jet_ttl_read(const struct jet_traits *traits, struct span value, uint64_t *ret_ms);
 /* Does a request with this block of headers demand a higher API level than ours? */
 bool jet_level_is_too_low(struct span lines);
 /* Is this message a probe, which nobody must get? */

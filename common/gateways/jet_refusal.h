@@ -58,6 +58,9 @@
       "stream configuration update can not cancel deny message deletes")                           \
     X(JET_KEEPS_DENY_PURGE, 10052, 500, "stream configuration update can not cancel deny purge")   \
     X(JET_KEEPS_TTL, 10052, 500, "message TTL status can not be disabled")                         \
+    X(JET_KEEPS_SCHEDULES, 10052, 500, "message schedules can not be disabled")                    \
+    X(JET_SCHEDULES_NEED_ROLLUP, 10052, 500,                                                       \
+      "message scheduling cannot be set if roll-ups are disabled")                                 \
     X(JET_TOO_LARGE, 10054, 400, "message size exceeds maximum allowed")                           \
     X(JET_OTHER_STREAM, 10056, 400, "stream name in subject does not match request")               \
     X(JET_NOTHING_TO_DELETE, 10057, 500, "no message found")                                       \
@@ -122,10 +125,17 @@
     X(JET_NEGATIVE_BACKOFF, 10184, 400, "consumer backoff needs to be positive")                   \
     X(JET_LEVEL_TOO_LOW, 10185, 412, "JetStream minimum api level required")                       \
     X(JET_NO_SCHEDULES, 10188, 400, "message schedules is disabled")                               \
+    X(JET_BAD_SCHEDULE, 10189, 400, "message schedules pattern is invalid")                        \
+    X(JET_BAD_SCHEDULE_TARGET, 10190, 400, "message schedules target is invalid")                  \
+    X(JET_BAD_SCHEDULE_TTL, 10191, 400, "message schedules invalid per-message TTL")               \
+    X(JET_BAD_SCHEDULE_ROLLUP, 10192, 400, "message schedules invalid rollup")                     \
     X(JET_NO_EXPECTED_SEQUENCE, 10193, 400,                                                        \
       "missing sequence for expected last sequence per subject")                                   \
+    X(JET_BAD_SCHEDULE_SOURCE, 10203, 400, "message schedules source is invalid")                  \
     X(JET_BAD_RESET, 10204, 400, "invalid reset: ")                                                \
-    X(JET_NO_FAST_BATCHES, 10205, 400, "batch publish is disabled")
+    X(JET_NO_FAST_BATCHES, 10205, 400, "batch publish is disabled")                                \
+    X(JET_BAD_SCHEDULER, 10212, 400, "message schedules invalid scheduler")                        \
+    X(JET_BAD_SCHEDULE_ZONE, 10223, 400, "message schedules time zone is invalid")
 
 /* These number the rows. To compare one with an answer, use jet_err_code. */
 enum jet_refusal {

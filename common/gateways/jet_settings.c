@@ -47,6 +47,7 @@ static const struct setting stream_settings[] = {
     {"mirror_direct", FLAG, "false", NULL}, /* means nothing without a mirror */
     {"allow_rollup_hdrs", FLAG, "false", NULL},
     {"allow_msg_ttl", FLAG, "false", NULL},
+    {"allow_msg_schedules", FLAG, NULL, NULL},
     {"subject_delete_marker_ttl", NUMBER, NULL, NULL},
     {"discard_new_per_subject", FLAG, NULL, NULL},
     {"consumer_limits", CONSUMER_LIMITS, "{}", NULL},

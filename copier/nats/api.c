@@ -218,6 +218,10 @@ static bool config_take(struct reader *self, const struct jet_object *info, stru
         return false;
     }
     struct stream_spec_view native = stream_spec_view(buf_span(&spec));
+    if (native.timers) { /* its schedules would become plain records, and never fire */
+        buf_append_text(why, "copying a stream with allow_msg_schedules" JET_UNSUPPORTED);
+        return false;
+    }
     buf_set(&self->spec, buf_span(&spec));
     if (!native.table) { /* a copy that was a table stays one, but must lose these limits */
         VIEW_WRITE(&self->spec, stream_spec, WITH(per_key, 0), WITH(tombstone_ms, 0));

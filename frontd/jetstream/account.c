@@ -21,8 +21,8 @@ static const struct jet_job job = {sizeof(struct jet_usage), NULL};
 
 bool jet_stream_is_shown(const struct jet *jet, const struct catalog_stream *stream)
 {
-    return !stream->is_mirror && auth_sees(jet->session, stream->name) &&
-           !jet_dead_is_hidden(jet, stream);
+    return !stream->is_mirror && stream_spec_view(stream->spec).timers_of.size == 0 &&
+           auth_sees(jet->session, stream->name) && !jet_dead_is_hidden(jet, stream);
 }
 
 static void usage_add(struct jet_call *call, const struct catalog_stream *stream, uint64_t bytes)

@@ -98,6 +98,9 @@ static void route_start(struct jet_call *call, const struct route *route, struct
         route_fail(call, ERR_DENIED, "this form of the subject");
     } else if (route->names != NO_NAME && !auth_sees(jet->session, stream)) {
         route_fail(call, ERR_DENIED, "this stream");
+    } else if (route->names != NO_NAME && timer_table_may_be(stream) &&
+               stream_spec_view(jet_spec_of(jet, stream)).timers_of.size != 0) {
+        route_fail(call, ERR_DENIED, "a table of timers"); /* its stream's denials must hold */
     } else if (route->names >= STREAM && jet_find_stream(jet, stream) == NULL) {
         route_fail(call, ERR_NOT_FOUND, "");
     } else if (route->names == CONSUMER && call->group.size == 0) {

@@ -41,7 +41,9 @@ static void json_answer(struct jet_call *call, const struct jet_get *self,
 static void got(struct jet_call *call, const struct gateway_answer *answer)
 {
     struct record_walk walk = record_walk_of(answer);
-    if (answer->error == 0 && record_walk_next(&walk)) {
+    bool in_timers = call->scan.options.in_timers;
+    if (answer->error == 0 && record_walk_next(&walk) && !(in_timers && walk.record.is_null)) {
+        walk.offset += in_timers ? JET_SCHEDULE_BASE : 0;
         (call->is_direct ? jet_direct_send : json_answer)(call, jet_state(call, &job), &walk);
     } else if (answer->error == ERR_OUT_OF_RANGE || !jet_has_failed(call, answer)) {
         jet_refuse(call, JET_NO_MESSAGE, "");
@@ -52,11 +54,25 @@ static void got_at(struct jet_call *call, const struct gateway_answer *answer)
 {
     const struct jet_get *self = jet_state(call, &job);
     static const struct gateway_answer none = {.error = ERR_OUT_OF_RANGE};
-    if (answer->error != 0 || call->scan.last == self->from) {
+    if (answer->error != 0 || call->scan.last == call->scan.options.from) {
         got(call, answer);
-    } else if (!jet_retention_is_acked(call) || !jet_dead_find(call, self->from, got)) {
+    } else if (call->scan.options.in_timers || !jet_retention_is_acked(call) ||
+               !jet_dead_find(call, self->from, got)) {
         got(call, &none);
     }
+}
+
+/* A subject without messages may be that of a schedule. */
+static void got_last(struct jet_call *call, const struct gateway_answer *answer)
+{
+    const struct jet_get *self = jet_state(call, &job);
+    if (answer->error != 0 || call->scan.last != 0 || !jet_has_timers(call)) {
+        got(call, answer);
+        return;
+    }
+    jet_last_find(call, got,
+                  (struct jet_scan_options){
+                      .filter = buf_span(&self->matchers), .is_subject = true, .in_timers = true});
 }
 
 static void search(struct jet_call *call)
@@ -70,7 +86,11 @@ static void search(struct jet_call *call)
     if (self->kind == GET_MULTI) {
         jet_direct_multi(call, self);
     } else if (self->kind == GET_LAST) {
-        jet_last_find(call, got, one);
+        jet_last_find(call, got_last, one);
+    } else if (self->kind == GET_AT && jet_schedule_offset(self->from) != 0 &&
+               jet_has_timers(call)) {
+        JET_SCAN(call, got_at, .from = jet_schedule_offset(self->from), .in_timers = true,
+                 .needs_one = true);
     } else if (self->kind != GET_BATCH) {
         jet_scan(call, self->kind == GET_AT ? got_at : got, one);
     } else if (auth_may(call->jet->session, &reading)) { /* counting needs no right */
@@ -277,7 +297,9 @@ static bool value_take(struct jet_call *call, const struct record_walk *walk)
 static void value_sought(struct jet_call *call, const struct gateway_answer *answer)
 {
     if (call->scan.last == 0) {
-        got(call, answer);
+        struct jet_get *self = jet_state(call, &job);
+        buf_append(&self->matchers, read_view(buf_span(&call->scan.read)).key);
+        got_last(call, answer);
     }
 }
 

@@ -168,7 +168,7 @@ enum jet_result jet_publish(struct jet *self, const struct nats_message *message
     if (is_api) {
         return api_publish(self, rest, message);
     }
-    if (gateway_publisher_is_blocked(self->store.publisher, stream, message->reply.size != 0)) {
+    if (jet_store_is_blocked(self, stream, message->reply.size != 0)) {
         return JET_AGAIN;
     }
     struct nats_message stored = *message;

@@ -30,6 +30,16 @@ struct span jet_spec_of(const struct jet *self, struct span stream)
     return found != NULL ? found->spec : span_of("");
 }
 
+bool jet_has_timers(const struct jet_call *call)
+{
+    return stream_spec_view(jet_spec_of(call->jet, buf_span(&call->stream))).timers;
+}
+
+struct span jet_place_of(const struct jet_call *call, bool in_timers, char room[NAME_SIZE_MAX])
+{
+    return in_timers ? timer_table_name(buf_span(&call->stream), room) : buf_span(&call->stream);
+}
+
 bool jet_is_clustered(const struct jet *self)
 {
     return self->frontd->peers->node_count > 1;

@@ -11,7 +11,8 @@
 #ifndef FRONTD_JETSTREAM_PRIVATE_H
 #define FRONTD_JETSTREAM_PRIVATE_H
 
-#include "common/gateways/jet_message.h"
+#include "common/gateways/jet_schedule.h"
+#include "common/gateways/timer_table.h"
 #include "common/wire/fields.h"
 
 #include "frontd/gateway/consumer.h"
@@ -164,6 +165,9 @@ const struct catalog_group *jet_next_group(const struct jet *self, struct span s
                                            const struct catalog_group *last);
 /* Empty if there is no such stream. */
 struct span jet_spec_of(const struct jet *self, struct span stream);
+bool jet_has_timers(const struct jet_call *call); /* its stream */
+/* The name of that stream, or of its table of timers. */
+struct span jet_place_of(const struct jet_call *call, bool in_timers, char room[NAME_SIZE_MAX]);
 bool jet_is_clustered(const struct jet *self);
 /* Has the cluster this level, or no other node? */
 bool jet_has_level(const struct jet *self, uint32_t level);

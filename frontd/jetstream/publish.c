@@ -14,6 +14,7 @@ enum {
     MARK_HAS_REPLY = 1,
     MARK_NEEDS_NEW_SUBJECT = 2, /* its condition comes from discard_new_per_subject */
     MARK_ROLLS_UP = 4,          /* the ID of its stream comes before that subject */
+    MARK_IS_SCHEDULE = 8,       /* it goes to the table of timers */
 };
 
 static struct span subject_of(const struct gateway_results *result)
@@ -22,6 +23,19 @@ static struct span subject_of(const struct gateway_results *result)
 }
 
 /* --- answers --- */
+
+static struct span stream_of(const struct jet *self, const struct gateway_results *result)
+{
+    return (result->marks & MARK_IS_SCHEDULE) != 0
+               ? stream_spec_view(jet_spec_of(self, result->stream)).timers_of
+               : result->stream;
+}
+
+static uint64_t sequence_of(const struct gateway_results *result, uint64_t offset)
+{
+    return (result->marks & MARK_IS_SCHEDULE) != 0 && offset != 0 ? JET_SCHEDULE_BASE + offset
+                                                                  : offset;
+}
 
 /* The failures that only a publish has. Returns JET_ACCEPTED for all others. */
 static enum jet_refusal failure_of(const struct gateway_results *result, struct buf *text)
@@ -51,7 +65,8 @@ static enum jet_refusal failure_of(const struct gateway_results *result, struct 
         return JET_WRONG_LAST_ID;
     }
     buf_printf(text, "%" PRIu64,
-               error->has_key_offset ? error->key_offset : error->next_offset - 1);
+               error->has_key_offset ? sequence_of(result, error->key_offset)
+                                     : error->next_offset - 1);
     return JET_WRONG_SEQUENCE;
 }
 
@@ -63,7 +78,8 @@ static void failure_tell(struct jet *self, const struct gateway_results *result)
         enum jet_refusal refusal = failure_of(result, &text);
         refusal =
             refusal != JET_ACCEPTED ? refusal : jet_refusal_of(error, result->error.detail, &text);
-        jet_refuse_publish(self, subject_of(result), result->stream, refusal, buf_text(&text));
+        jet_refuse_publish(self, subject_of(result), stream_of(self, result), refusal,
+                           buf_text(&text));
     } else {
         gateway_error_text(&text, error, result->error.detail);
         self->host->refuse(self->client, subject_of(result), buf_text(&text));
@@ -86,14 +102,14 @@ static void result_tell(struct jet *self, const struct gateway_results *result, 
     }
     if (start->size == 0) {
         LOCAL_JSON(members);
-        jet_name_put(&members, "stream", result->stream, false);
+        jet_name_put(&members, "stream", stream_of(self, result), false);
         jet_domain_put(&members, self->frontd);
         json_put_name(&members, span_of("seq"));
         buf_append_byte(start, '{'); /* by hand, because each record takes this path */
         buf_append(start, json_written(&members));
     }
     size_t size = start->size;
-    json_unsigned(start, result->offset);
+    json_unsigned(start, sequence_of(result, result->offset));
     buf_append_text(start, result->outcome == GATEWAY_STORED ? "}" : ",\"duplicate\":true}");
     jet_send(self, subject_of(result), buf_span(start));
     start->size = size;
@@ -166,6 +182,15 @@ static void on_results(void *ud, struct gateway_results *results)
     }
 }
 
+static void schedule_add(struct jet *self, struct gateway_message message)
+{
+    char room[NAME_SIZE_MAX];
+    message.stream = timer_table_name(message.stream, room);
+    message.marks |= MARK_IS_SCHEDULE;
+    message.may_not_fit = true;
+    gateway_publisher_add(self->store.publisher, &message);
+}
+
 static void add(struct jet *self, struct span stream, const struct nats_message *message,
                 const struct jet_wishes *wishes)
 {
@@ -185,6 +210,10 @@ static void add(struct jet *self, struct span stream, const struct nats_message 
         .may_not_fit = self->traits.may_be_full,
         .goes_alone = wishes->rolls_up_all || wishes->conditions > 1,
     };
+    if (wishes->is_schedule) {
+        schedule_add(self, stored);
+        return;
+    }
     if (!wishes->rolls_up_all) {
         gateway_publisher_add(self->store.publisher, &stored);
         return;
@@ -196,6 +225,18 @@ static void add(struct jet *self, struct span stream, const struct nats_message 
     stored.marks |= MARK_ROLLS_UP;
     self->store.rollups++;
     gateway_publisher_add(self->store.publisher, &stored);
+}
+
+bool jet_store_is_blocked(const struct jet *self, struct span stream, bool is_awaited)
+{
+    const struct gateway_publisher *publisher = self->store.publisher;
+    if (self->traits.has_timers) {
+        char room[NAME_SIZE_MAX];
+        if (gateway_publisher_is_blocked(publisher, timer_table_name(stream, room), is_awaited)) {
+            return true;
+        }
+    }
+    return gateway_publisher_is_blocked(publisher, stream, is_awaited);
 }
 
 void jet_store(struct jet *self, struct span stream, const struct nats_message *message)
@@ -226,7 +267,8 @@ void jet_store_begin(struct jet *self)
 static void abandon(struct jet *self, const struct gateway_results *result)
 {
     if ((result->marks & MARK_HAS_REPLY) != 0) {
-        jet_refuse_publish(self, subject_of(result), result->stream, JET_UNAVAILABLE, JET_CLOSING);
+        jet_refuse_publish(self, subject_of(result), stream_of(self, result), JET_UNAVAILABLE,
+                           JET_CLOSING);
     }
 }
 

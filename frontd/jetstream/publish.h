@@ -12,6 +12,8 @@ struct jet_store {
 };
 
 void jet_store_begin(struct jet *self);
+/* As gateway_publisher_is_blocked, also for the stream's schedules. */
+bool jet_store_is_blocked(const struct jet *self, struct span stream, bool is_awaited);
 void jet_store(struct jet *self, struct span stream, const struct nats_message *message);
 /* Tell the client that its open messages get no acknowledgements. */
 void jet_store_abandon(struct jet *self);

@@ -19,6 +19,21 @@ static void header_append(struct buf *out, struct span name, struct span value)
     buf_append_text(out, "\r\n");
 }
 
+static bool run_headers_set(struct buf *out, const struct batch_record *record)
+{
+    LOCAL_BUF(fields);
+    struct span name;
+    struct span value;
+    if (!jet_run_headers(record, &fields)) {
+        return false;
+    }
+    buf_set(out, span_of("NATS/1.0\r\n"));
+    for (struct span rest = buf_span(&fields); batch_header_next(&rest, &name, &value) == 1;) {
+        header_append(out, name, value);
+    }
+    return true;
+}
+
 struct span jet_headers_of(struct jet *jet, struct span stream, const struct batch_record *record,
                            const char *more)
 {
@@ -33,6 +48,10 @@ struct span jet_headers_of(struct jet *jet, struct span stream, const struct bat
     }
     buf_set(out, span_of("NATS/1.0\r\n"));
     while (batch_header_next(&rest, &name, &value) == 1) {
+        if (span_is(name, JET_SCHEDULE) && run_headers_set(out, record)) {
+            lacks_id = false;
+            break;
+        }
         lacks_id = lacks_id && !span_is(name, "Nats-Msg-Id");
         is_marker = is_marker && !span_is(name, "KV-Operation");
         header_append(out, name, value);

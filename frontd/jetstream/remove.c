@@ -1,4 +1,5 @@
-/* remove: the requests that purge a stream or some subjects, and that delete one message. */
+/* remove: the requests that purge a stream or some subjects, and that delete one message. They
+ * also cancel schedules. */
 #include "frontd/jetstream/private.h"
 
 #include "common/base/err.h"
@@ -10,7 +11,14 @@ enum { RETRIES_MAX = 200, RETRY_MS = 25 };
 struct removal {
     uint64_t count;  /* of the messages that are gone */
     uint64_t offset; /* of the one message to delete */
+    struct {
+        struct span filter; /* empty: all subjects */
+        bool is_key;
+        uint64_t before;
+        uint64_t keep;
+    } wanted; /* by a purge */
     /* A Remove: */
+    bool in_timers;
     struct buf choice; /* its fields that say what to remove */
     struct buf resume;
     unsigned retries;
@@ -52,8 +60,9 @@ static void remove_ask(struct jet_call *call, const struct gateway_answer *answe
 {
     const struct removal *self = jet_state(call, &job);
     LOCAL_BUF(body);
+    char room[NAME_SIZE_MAX];
     (void) answer;
-    VIEW_WRITE(&body, remove, WITH(stream, buf_span(&call->stream)),
+    VIEW_WRITE(&body, remove, WITH(stream, jet_place_of(call, self->in_timers, room)),
                .resume = buf_span(&self->resume));
     buf_append(&body, buf_span(&self->choice));
     jet_ask(call, 0, BODY(REMOVE), buf_span(&body), removed);
@@ -108,12 +117,42 @@ static void purged(struct jet_call *call, const struct gateway_answer *answer)
         VIEW_WRITE(&body, purge, WITH(stream, buf_span(&call->stream)), WITH(before, end));
         jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
     } else if (!jet_has_failed(call, answer)) {
-        self->count = purge_ok_view(answer->body).purged;
+        self->count += purge_ok_view(answer->body).purged;
         if (self->has_dead) { /* as in the stream's info, its dead letters do not count */
             jet_dead_remove(call, BODY(PURGE), purge_answer);
         } else {
             purge_answer(call, answer);
         }
+    }
+}
+
+static void matches_remove(struct jet_call *call, bool in_timers, uint64_t before,
+                           jet_done_fn *done)
+{
+    struct removal *self = jet_state(call, &job);
+    self->in_timers = in_timers;
+    buf_reset(&self->choice);
+    buf_reset(&self->resume);
+    pb_append_bytes(&self->choice, self->wanted.is_key ? REMOVE__KEY : REMOVE__FILTER,
+                    self->wanted.filter.size != 0 ? self->wanted.filter : span_of("#"));
+    VIEW_WRITE(&self->choice, remove, .before = before, .keep = self->wanted.keep);
+    remove_begin(call, done);
+}
+
+static void messages_purge(struct jet_call *call, const struct gateway_answer *answer)
+{
+    struct removal *self = jet_state(call, &job);
+    uint64_t before = self->wanted.before;
+    uint64_t keep = self->wanted.keep;
+    (void) answer;
+    if (self->wanted.filter.size == 0) {
+        LOCAL_BUF(body);
+        self->has_dead = before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
+        pb_append_bytes(&body, PURGE__STREAM, buf_span(&call->stream));
+        pb_append_varint(&body, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);
+        jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
+    } else {
+        matches_remove(call, false, before, purge_answer);
     }
 }
 
@@ -137,19 +176,21 @@ void jet_stream_purge(struct jet_call *call, struct span json)
     if (!may_remove(call, "deny_purge", JET_DENIES_PURGE)) {
         return;
     }
-    if (subject.size == 0 && (given.size == 0 || text_is_among(given, "null \"\""))) {
-        LOCAL_BUF(body);
-        self->has_dead = before + keep == 0 && jet_dead_exists(call->jet, buf_span(&call->stream));
-        pb_append_bytes(&body, PURGE__STREAM, buf_span(&call->stream));
-        pb_append_varint(&body, before != 0 ? PURGE__BEFORE : PURGE__KEEP, before + keep);
-        jet_ask(call, 0, BODY(PURGE), buf_span(&body), purged);
-    } else if (!jet_matcher_append(&filter, subject) ||
-               (!is_key && memchr(subject.data, ',', subject.size) != NULL)) {
+    bool is_whole = subject.size == 0 && (given.size == 0 || text_is_among(given, "null \"\""));
+    if (!is_whole && (!jet_matcher_append(&filter, subject) ||
+                      (!is_key && memchr(subject.data, ',', subject.size) != NULL))) {
         jet_refuse(call, JET_BAD_REQUEST, "invalid subject"); /* a comma separates matchers */
-    } else {
-        pb_append_bytes(&self->choice, is_key ? REMOVE__KEY : REMOVE__FILTER, buf_span(&filter));
-        VIEW_WRITE(&self->choice, remove, .before = before, .keep = keep);
-        remove_begin(call, purge_answer);
+        return;
+    }
+    self->wanted.filter = jet_keep(call, buf_span(&filter));
+    self->wanted.is_key = is_key && !is_whole;
+    self->wanted.before = before;
+    self->wanted.keep = keep;
+    if (keep != 0 || (before != 0 && before <= JET_SCHEDULE_BASE) || !jet_has_timers(call)) {
+        messages_purge(call, NULL);
+    } else { /* Schedules go first, or their runs could stay. Their sequences spare all messages. */
+        uint64_t offset = jet_schedule_offset(before);
+        matches_remove(call, true, offset, offset != 0 ? purge_answer : messages_purge);
     }
 }
 
@@ -171,7 +212,7 @@ static void message_removed(struct jet_call *call, const struct gateway_answer *
         jet_confirm(call, answer);
     } else if (answer->error == ERR_OUT_OF_RANGE) {
         jet_refuse(call, JET_BEYOND_END, "no message found");
-    } else if (!jet_dead_exists(call->jet, buf_span(&call->stream)) ||
+    } else if (self->in_timers || !jet_dead_exists(call->jet, buf_span(&call->stream)) ||
                !jet_dead_find(call, self->offset, dead_found)) {
         jet_refuse(call, JET_NOTHING_TO_DELETE, "");
     }
@@ -190,6 +231,8 @@ void jet_message_delete(struct jet_call *call, struct span json)
         jet_refuse(call, JET_BAD_CHOICE, "a sequence is needed");
         return;
     }
+    self->in_timers = jet_schedule_offset(self->offset) != 0 && jet_has_timers(call);
+    self->offset -= self->in_timers ? JET_SCHEDULE_BASE : 0;
     VIEW_WRITE(
         &self->choice, remove,
         WITH_MESSAGE(ranges, offset_range, WITH(first, self->offset), WITH(last, self->offset)));

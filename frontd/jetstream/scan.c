@@ -14,7 +14,8 @@ static jet_done_fn scanned;
 static void scan_from(struct jet_call *call, uint64_t from)
 {
     LOCAL_BUF(body);
-    VIEW_WRITE(&body, read, WITH(stream, buf_span(&call->stream)),
+    char room[NAME_SIZE_MAX];
+    VIEW_WRITE(&body, read, WITH(stream, jet_place_of(call, call->scan.options.in_timers, room)),
                WITH_MESSAGE(start, start, WITH(at, from != 0 ? AT(OFFSET) : AT(FIRST)),
                             WITH(offset, from)));
     buf_append(&body, buf_span(&call->scan.read));

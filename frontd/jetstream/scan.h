@@ -15,6 +15,7 @@ struct jet_scan_options {
     uint64_t from;      /* 0: the first */
     struct span filter; /* borrowed only until the scan has begun */
     bool is_subject;    /* the filter is one matcher, even if it has a comma */
+    bool in_timers;     /* it reads the stream's table of timers */
     bool is_last_per_key;
     uint64_t last_before; /* as in Read */
     bool follows_end;     /* also those that are stored meanwhile; in a table, it always does */

@@ -53,7 +53,8 @@ static void key_wishes_finish(struct jet_wishes *self, struct jet *jet)
     if (self->conditions > 1) {
         conditions_combine(expect);
     }
-    if (traits->refuses_full_subjects && !self->extras.replaces && !expects_new) {
+    if (traits->refuses_full_subjects && !self->extras.replaces && !expects_new &&
+        !self->is_schedule) {
         expect->new_key = self->conditions++ != 0 || traits->per_subject > 1;
         self->needs_new_subject = !expect->new_key;
         expect->has_key_offset |= self->needs_new_subject;
@@ -85,11 +86,39 @@ static void sizes_check(struct jet_wishes *self, const struct jet *jet,
     }
 }
 
+static void denial_check(struct jet_wishes *self, struct jet *jet, struct span subject)
+{
+    struct rules_wish topic = {ACCESS_PUB, RULES_TOPIC, subject, {0}};
+    /* storing needs no right for the topic, but a deny rule counts; the second call logs it */
+    if (jet->session->who.rules != NULL && !subject_rights_stand_alone(jet->session) &&
+        !rules_allow(jet->session->who.rules, ACCESS_PUB, &topic, NULL) &&
+        !auth_allows_topic(jet->session, ACCESS_PUB, subject)) {
+        jet_wish_refuse(self, JET_BAD_REQUEST, "no permission: a rule denies this subject");
+    }
+}
+
+/* A schedule may publish only what its author could publish to this stream now. */
+static void target_check(struct jet_wishes *self, struct jet *jet, struct span stream)
+{
+    struct span target = self->schedule_target;
+    const char *problem = subject_rights_problem(jet->session, target);
+    if (problem != NULL) {
+        audit_denial(jet->session, &(struct rules_wish){ACCESS_PUB, RULES_SUBJECT, target, {0}},
+                     problem);
+        jet_wish_refuse(self, JET_BAD_SCHEDULE_TARGET, "no permission to publish to it");
+    } else if (!span_equal(jet_index_stream(jet, target, false), stream)) {
+        jet_wish_refuse(self, JET_BAD_SCHEDULE_TARGET, "");
+    } else {
+        denial_check(self, jet, target);
+    }
+}
+
 void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span stream,
                      const struct nats_message *message)
 {
     buf_reset(&jet->headers);
     jet_headers_read(self, &jet->traits, stream, message->headers, message->payload, &jet->headers);
+    jet_schedule_read(self, &jet->traits, message->subject, &jet->headers);
     key_wishes_finish(self, jet);
     sizes_check(self, jet, message);
     if (is_fast_batch(message->reply)) {
@@ -110,16 +139,14 @@ void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span strea
     if (jet->traits.is_sealed) {
         jet_wish_refuse(self, JET_SEALED, "");
     }
-    const struct catalog_stream *found = self->id.size != 0 ? jet_find_stream(jet, stream) : NULL;
+    const struct catalog_stream *found =
+        self->id.size != 0 && !self->is_schedule ? jet_find_stream(jet, stream) : NULL;
     if (found != NULL && !catalog_stream_has_dedup(found)) {
         jet_wish_refuse(self, JET_REFUSED,
                         "Nats-Msg-Id needs a stream that was created with deduplication");
     }
-    struct rules_wish topic = {ACCESS_PUB, RULES_TOPIC, message->subject, {0}};
-    /* storing needs no right for the topic, but a deny rule counts; the second call logs it */
-    if (jet->session->who.rules != NULL && !subject_rights_stand_alone(jet->session) &&
-        !rules_allow(jet->session->who.rules, ACCESS_PUB, &topic, NULL) &&
-        !auth_allows_topic(jet->session, ACCESS_PUB, message->subject)) {
-        jet_wish_refuse(self, JET_BAD_REQUEST, "no permission: a rule denies this subject");
+    denial_check(self, jet, message->subject);
+    if (self->is_schedule && self->refusal == JET_ACCEPTED) {
+        target_check(self, jet, stream);
     }
 }

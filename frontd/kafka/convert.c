@@ -9,6 +9,7 @@
 
 #include "frontd/kafka/codec.h"
 #include "frontd/kafka/old_records.h"
+#include "frontd/kafka/timer_records.h"
 
 enum { NUMBER_SIZE = 4, OTHER_FIELDS_BYTES = 128 };
 
@@ -50,6 +51,14 @@ static bool append_packed(struct kafka_conversion *self, size_t size_max, struct
 
 /* --- plain --- */
 
+static void note_bad_record(struct kafka_conversion *self, int64_t number)
+{
+    if (self->bad_records.size / NUMBER_SIZE < KAFKA_NAMED_MAX) {
+        kafka_put_number(buf_reserve(&self->bad_records, NUMBER_SIZE), NUMBER_SIZE, number);
+        buf_advance(&self->bad_records, NUMBER_SIZE);
+    }
+}
+
 static void check_records(struct kafka_conversion *self, struct span records)
 {
     const struct kafka_rules *rules = &self->rules;
@@ -72,10 +81,7 @@ static void check_records(struct kafka_conversion *self, struct span records)
             refuse(self, KAFKA_INVALID_RECORD,
                    "with cleanup.policy=compact, each record needs a key");
         }
-        if (self->bad_records.size / NUMBER_SIZE < KAFKA_NAMED_MAX) {
-            kafka_put_number(buf_reserve(&self->bad_records, NUMBER_SIZE), NUMBER_SIZE, i);
-            buf_advance(&self->bad_records, NUMBER_SIZE);
-        }
+        note_bad_record(self, i);
     }
 }
 
@@ -99,6 +105,27 @@ static void share_size(struct kafka_conversion *self, size_t begin, struct buf *
     }
 }
 
+/* Replace the records from `begin` on. */
+static void make_timers(struct kafka_conversion *self, size_t begin)
+{
+    struct span records = span_after(buf_span(&self->publish), begin);
+    struct batch_record record;
+    LOCAL_BUF(timers);
+    if (self->batch.is_transactional) {
+        refuse(self, KAFKA_INVALID_RECORD, "a transaction cannot set or cancel timers");
+    }
+    for (int64_t i = 0; self->error == KAFKA_OK && batch_next(&records, &record) == 1; i++) {
+        if (!kafka_timer_append(&timers, &record, &self->problem)) {
+            refuse(self, KAFKA_INVALID_RECORD, buf_text(&self->problem));
+            note_bad_record(self, i);
+        } else if (timers.size > self->rules.bytes_max) {
+            refuse(self, KAFKA_MESSAGE_TOO_LARGE, "the batch has too many timers");
+        }
+    }
+    self->publish.size = begin;
+    buf_append(&self->publish, buf_span(&timers));
+}
+
 static void finish_plain(struct kafka_conversion *self, size_t begin, struct buf *room)
 {
     const struct kafka_rules *rules = &self->rules;
@@ -114,7 +141,9 @@ static void finish_plain(struct kafka_conversion *self, size_t begin, struct buf
                records.size > rules->record_bytes_max) {
         check_records(self, records);
     }
-    if (self->error == KAFKA_OK && rules->shares_size) {
+    if (self->error == KAFKA_OK && rules->sets_timers) {
+        make_timers(self, begin);
+    } else if (self->error == KAFKA_OK && rules->shares_size) {
         share_size(self, begin, room);
     }
 }
@@ -171,4 +200,5 @@ void kafka_conversion_release(struct kafka_conversion *self)
 {
     buf_release(&self->publish);
     buf_release(&self->bad_records);
+    buf_release(&self->problem);
 }

@@ -26,6 +26,7 @@ struct kafka_rules {
     bool shares_size;     /* the records count what Kafka would store */
     bool compresses_anew; /* Kafka would */
     bool may_pack;
+    bool sets_timers;
 };
 
 struct kafka_conversion {
@@ -35,6 +36,7 @@ struct kafka_conversion {
     struct kafka_batch batch;
     enum kafka_error error;
     struct buf bad_records; /* the numbers of the first refused ones, as I32 */
+    struct buf problem;     /* batch.problem may point to it */
     size_t plain_bytes;     /* the larger of its two forms without compression */
     bool is_packed;
 };

@@ -98,6 +98,14 @@ static bool keeps_packed(const struct catalog_stream *stream, struct span settin
            !span_is(label_of(settings, "kafka.config.compression.type"), "uncompressed");
 }
 
+static bool runs_need_keys(const struct kafka_call *call, const struct catalog_stream *table)
+{
+    struct span name;
+    (void) kafka_partition_of(stream_spec_view(table->spec).timers_of, &name); /* any partition */
+    const struct catalog_stream *first = session_stream(call->session, name);
+    return first != NULL && kafka_is_compacted(first);
+}
+
 struct kafka_rules kafka_rules_of(const struct kafka_call *call,
                                   const struct catalog_stream *stream,
                                   const struct kafka_partition *partition)
@@ -117,6 +125,10 @@ struct kafka_rules kafka_rules_of(const struct kafka_call *call,
         .may_pack =
             has_level && codec != PACKED_NONE && stream != NULL && keeps_packed(stream, settings),
     };
+    if (stream != NULL && kafka_is_for_timers(stream)) {
+        rules.sets_timers = true;
+        rules.needs_keys = runs_need_keys(call, stream);
+    }
     limit_sizes(&rules, call->frontd, stream, partition->records.size);
     return rules;
 }

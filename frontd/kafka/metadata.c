@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "common/gateways/timer_table.h"
+
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/replicas.h"
 #include "frontd/kafka/topics.h"
@@ -145,6 +147,14 @@ static bool has_second_partition(const struct kafka_call *call, struct span topi
                                kafka_partition_name(topic, 1, room)) != NULL;
 }
 
+/* An ordinary topic with such a name would take timers, and never fire them. */
+static bool is_meant_for_timers(const struct kafka_call *call, struct span topic)
+{
+    size_t size = topic.size - min_u64(topic.size, strlen(TIMER_TABLE_SUFFIX));
+    return span_is(span_after(topic, size), TIMER_TABLE_SUFFIX) &&
+           session_stream(call->session, span_make(topic.data, size)) != NULL;
+}
+
 void kafka_metadata(struct kafka_call *call)
 {
     struct metadata *self = call->state = KAFKA_NEW(call, 1, struct metadata);
@@ -184,6 +194,7 @@ void kafka_metadata(struct kafka_call *call)
         }
         wanted->is_to_create =
             creates != 0 && may(call, NEED_CREATE, wanted->name) &&
+            !is_meant_for_timers(call, wanted->name) &&
             (settings->kafka_partitions > 1 || !has_second_partition(call, wanted->name));
         has_new |= wanted->is_to_create;
         if (!wanted->is_to_create) {

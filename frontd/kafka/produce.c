@@ -108,6 +108,7 @@ static bool append_transactional_id(const struct kafka_call *call, struct buf *b
 
 static void on_published(struct kafka_call *call, void *ud, const struct gateway_answer *answer)
 {
+    const struct produce *self = call->state;
     struct publish_ok_view ok = publish_ok_view(answer->body);
     struct kafka_partition *partition = ud;
     partition->problem = kafka_keep(call, answer->detail);
@@ -117,6 +118,10 @@ static void on_published(struct kafka_call *call, void *ud, const struct gateway
                            : kafka_error_of(answer->error);
     if (span_is(answer->detail, STREAM_IS_COPY)) { /* retries would hide the reason for minutes */
         partition->error = KAFKA_POLICY_VIOLATION;
+    }
+    if (answer->error == ERR_BAD_REQUEST &&
+        self->conversions[partition - self->partitions.all].rules.sets_timers) {
+        partition->error = KAFKA_INVALID_RECORD;
     }
     if (answer->error == 0) {
         partition->offset = (int64_t) ok.base_offset - 1;
@@ -192,9 +197,10 @@ static uint64_t prepare(struct kafka_call *call, struct kafka_partition *partiti
         buf_append(&conversion->publish, buf_span(&call->kafka->scratch));
         kafka_call_count(call, conversion->publish.size);
     }
-    bool needs_codec = kafka_records_codec(partition->records) != PACKED_NONE ||
-                       conversion->rules.may_be_old || conversion->rules.compresses_anew;
-    return partition->records.size * (needs_codec ? CODEC_COST : 1);
+    bool is_slow = kafka_records_codec(partition->records) != PACKED_NONE ||
+                   conversion->rules.may_be_old || conversion->rules.compresses_anew ||
+                   conversion->rules.sets_timers;
+    return partition->records.size * (is_slow ? CODEC_COST : 1);
 }
 
 static void publish(struct kafka_call *call, struct kafka_partition *partition,
@@ -210,7 +216,7 @@ static void publish(struct kafka_call *call, struct kafka_partition *partition,
     }
     if (conversion->error != KAFKA_OK) {
         partition->error = conversion->error;
-        partition->problem = span_of(batch->problem);
+        partition->problem = kafka_keep(call, span_of(batch->problem));
         name_bad_records(call, partition, buf_span(&conversion->bad_records));
     } else if (batch->is_transactional && !append_transactional_id(call, &conversion->publish)) {
         partition->error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;

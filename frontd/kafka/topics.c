@@ -5,6 +5,7 @@
 #include "common/wire/client.view.h"
 #include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_txn.h"
+#include "common/gateways/timer_table.h"
 
 #include "frontd/session/auth.h"
 
@@ -146,12 +147,17 @@ const struct catalog_stream *kafka_find_topic_id(const struct kafka_call *call, 
                : NULL;
 }
 
+bool kafka_is_for_timers(const struct catalog_stream *stream)
+{
+    return timer_table_may_be(stream->name) && stream_spec_view(stream->spec).timers_of.size != 0;
+}
+
 const struct catalog_stream *kafka_next_topic(const struct kafka_call *call, struct span after)
 {
     const struct catalog_stream *stream = NULL;
     while ((stream = catalog_next_stream(call->frontd->catalog, call->session->namespace_, after,
                                          span_of(""))) != NULL &&
-           !is_topic(call->session, stream)) {
+           (!is_topic(call->session, stream) || kafka_is_for_timers(stream))) {
         after = stream->name;
     }
     return stream;

@@ -45,5 +45,8 @@ const struct catalog_stream *kafka_find_topic_id(const struct kafka_call *call, 
 /* The first stream of the next topic that the user may see, in order of name; or NULL. Begin with
  * an empty `after`, and go on with the stream's name. */
 const struct catalog_stream *kafka_next_topic(const struct kafka_call *call, struct span after);
+/* Is it a table of timers? Lists leave those out, or a consumer with a pattern would get records
+ * before their time. */
+bool kafka_is_for_timers(const struct catalog_stream *stream);
 
 #endif

@@ -1,4 +1,4 @@
-"""dist_folder: makes the folder that runs anywhere: programs, libraries, licences and manual.
+"""dist_folder: makes the folder that runs anywhere: programs, libraries, zones, licences, manual.
 
 Usage: dist_folder.py FOLDER BUILD SYSROOT LIBRDKAFKA PAGE...
 """
@@ -67,6 +67,15 @@ def add_libraries(folder: Path, sysroot: Sysroot, rdkafka: Path) -> set[Package]
     return packages
 
 
+def add_zones(folder: Path, sysroot: Sysroot) -> Package:
+    """Add the time zones, for systems that have none. Return the package that they come from."""
+    source = sysroot.folder / "usr/share/zoneinfo"
+    index = (source / "tzdata.zi").read_text()
+    for name in "tzdata.zi", *re.findall(r"^(?:Z|L \S+) (\S+)", index, re.M):
+        put(folder / "share/zoneinfo" / name, (source / name).read_bytes())
+    return sysroot.packages["tzdata"]
+
+
 def add_licences(folder: Path, sysroot: Sysroot, packages: set[Package], rdkafka: Path) -> None:
     """Add the list of the libraries, and their licences."""
     names = dict(re.findall(r"^([^#\s]+) +(.*)", (HERE / "licences.txt").read_text(), re.M))
@@ -97,7 +106,8 @@ def main(folder: Path, build: Path, root: Path, rdkafka: Path, *pages: Path) -> 
     shutil.rmtree(folder, ignore_errors=True)
     sysroot = Sysroot(root)
     add_programs(folder, build)
-    add_licences(folder, sysroot, add_libraries(folder, sysroot, rdkafka), rdkafka)
+    packages = add_libraries(folder, sysroot, rdkafka) | {add_zones(folder, sysroot)}
+    add_licences(folder, sysroot, packages, rdkafka)
     for page in pages:
         put(folder / "share/doc/railgun" / page, page.read_bytes())
     for file in [*folder.glob("libexec/*"), *folder.glob("lib/**/*.so*")]:

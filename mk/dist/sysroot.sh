@@ -8,7 +8,7 @@ mkdir -p "${root%/*}"
 exec 9> "$root.lock"
 flock 9
 wanted=$(grep -m 1 '^packages=' tests/lib/deps.sh | grep -oE '[a-z0-9.-]+-dev' | xargs)
-wanted="$wanted librdkafka-dev libnats-dev libpython3.11-dev check libsubunit-dev base-files"
+wanted="$wanted librdkafka-dev libnats-dev libpython3.11-dev check libsubunit-dev base-files tzdata"
 [ "$(find "$root/wanted" -mtime 0 -exec cat {} + 2> /dev/null)" != "$wanted" ] || exit 0
 
 echo "fetching Debian 12's libraries for $1"

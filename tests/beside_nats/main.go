@@ -31,7 +31,7 @@ var (
 
 var plots = map[string]func(*story){
 	"streams": streamSettings, "consumers": consumerSettings, "messages": messageStory,
-	"jobs": jobStory, "buckets": bucketStory, "objects": objectStory,
+	"jobs": jobStory, "buckets": bucketStory, "objects": objectStory, "schedules": scheduleStory,
 	"crew": crewStory, "deadlines": deadlineStory, "keys": keyStory, "refusals": refusalStory,
 }
 

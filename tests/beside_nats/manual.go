@@ -38,6 +38,7 @@ var avoided = map[string][]string{
 	"stalls":       {"differences_test a_first_acknowledgement_fails_while_the_leader_is_silent"},
 	"connections":  {"differences_test pulls_and_ordered_consumers_belong_to_their_connection"},
 	"skipped jobs": {"consumers_test a_reset_loses_no_job_of_a_work_queue"},
+	"schedules":    {"schedules_test a_schedule_waits_beside_its_stream"},
 	"replicas":     {"replicas_test replicas_and_leaders_are_shown_and_changed"},
 }
 

@@ -37,7 +37,7 @@ def test_empty_settings_ask_for_nothing(node: Node) -> None:
 def test_a_missing_feature_is_named(node: Node) -> None:
     peer = Peer(node.address("nats"))
     features = {"mirror": {"name": "default"}, "sources": [{"name": "none"}], "allow_atomic": True}
-    features |= {"allow_msg_counter": True, "allow_msg_schedules": True, "later": {"a": [0, 1]}}
+    features |= {"allow_msg_counter": True, "allow_batched": True, "later": {"a": [0, 1]}}
     features |= {"placement": {"preferred": "a"}, "consumer_limits": {"a": 1}, "first_seq": 2}
     for name, value in features.items():
         error = peer.api("STREAM.CREATE.named", {name: value})["error"]

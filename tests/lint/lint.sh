@@ -185,7 +185,8 @@ esac
 case ${LINT_ONLY:-all} in all | slow)
     [ -z "$release" ] || ours=$(echo "$ours" | grep -Fx "$(chosen_sources)")
     echo "analysing $(echo "$ours" | wc -w) files"
-    run clang-tidy on_each_source sh $here/clang-tidy.sh "$cache/tidy" "$gen"
+    glib=$(pkg-config --cflags-only-I glib-2.0 | xargs | sed 's/^-I//; s/ -I/:/g')
+    run clang-tidy on_each_source env "C_INCLUDE_PATH=$glib" sh $here/clang-tidy.sh "$cache/tidy" "$gen"
     refuses clang-tidy braces-around-statements clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
     refuses clang-tidy NullDereference clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
     run cppcheck on_each_source sh $here/cppcheck.sh "$cache/cppcheck"

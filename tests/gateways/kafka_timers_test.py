@@ -1,0 +1,90 @@
+"""Kafka's producers set, move and cancel timers, and give priorities."""
+
+from typing import Any
+
+import confluent_kafka as kafka  # type: ignore[import]
+from gateway_node import PATIENCE, Node, main, wait_for
+from kafka_test import kcat, stored
+
+LONG = "x" * 5000
+
+
+def producer_of(node: Node, topic: str, **more: str) -> Any:
+    node.adminctl("stream", "ensure", topic, "--timers", "--partitions", "2")
+    config = {"bootstrap.servers": node.address("kafka"), "enable.idempotence": True}
+    return kafka.Producer({**config, "compression.type": "lz4", "log_level": 0, **more})
+
+
+def send(producer: Any, topic: str, value: str | None, partition: int = 0, **words: str) -> str:
+    """Return the name of the error, or nothing."""
+    errors: list[Any] = []
+    headers = [(f"railgun-{name}", word) for name, word in words.items()]
+    producer.produce(topic, value, "k", partition, headers=[("none", None), *headers], timestamp=5,
+                     on_delivery=lambda error, _: errors.append(error))
+    producer.flush(PATIENCE)
+    return str(errors[0].name()) if errors[0] else ""
+
+
+def test_each_partition_feeds_its_namesake(node: Node) -> None:
+    producer = producer_of(node, "jobs")
+    assert send(producer, "jobs._timers", LONG, 1, after="1ms") == ""
+    wait_for(lambda: stored(node, "jobs._p1"))
+    line = kcat(node, "-C", "-t", "jobs", "-e", "-f", "%p %k %s %T %h")
+    partition, key, value, time, headers = line.split()
+    assert (partition, key, value) == ("1", "k", LONG) and int(time) > 5
+    assert headers.startswith("none=NULL,railgun-timer=") and "railgun-after" not in headers
+    assert "jobs._timers" not in producer.list_topics(timeout=PATIENCE).topics
+
+
+def test_a_name_moves_and_cancels(node: Node) -> None:
+    producer, topic = producer_of(node, "named"), "named._timers"
+    for name in "moved", "cancelled":
+        assert send(producer, topic, "old", timer=name, after="30d") == ""
+    for _ in range(2):
+        assert send(producer, topic, "", timer="leap", cron="0 0 29 2 *", zone="Asia/Tokyo") == ""
+        assert send(producer, topic, None, timer="cancelled") == ""
+    assert send(producer, topic, "new", timer="moved", at="2020-01-01T00:00:00Z") == ""
+    assert kcat(node, "-C", "-t", "named", "-c", "1") == "new\n"
+    left = node.adminctl("timer", "ls", "named")
+    assert "leap" in left and "moved" not in left and "cancelled" not in left
+
+
+def test_a_wrong_timer_is_refused_and_the_producer_goes_on(node: Node) -> None:
+    producer, topic = producer_of(node, "wrong"), "wrong._timers"
+    wrong = [{}, {"after": "60"}, {"at": "2090-01-01 10:00"}, {"every": "1h"}]
+    wrong += [{"timer": "a", "cron": "soon"}, {"timer": "a", "every": "1ms"}]
+    for words in wrong:
+        assert send(producer, topic, "job", 0, **words) == "INVALID_RECORD", words
+    assert send(producer, topic, None, timer="a", after="1s") == "INVALID_RECORD"
+    assert send(producer, topic, "good", after="0") == ""
+    assert kcat(node, "-C", "-t", "wrong", "-c", "1") == "good\n"
+
+
+def test_a_transaction_sets_no_timer(node: Node) -> None:
+    producer = producer_of(node, "atomic", **{"transactional.id": "t"})
+    producer.init_transactions(PATIENCE)
+    producer.begin_transaction()
+    assert send(producer, "atomic._timers", "job", timer="never", after="1h") != ""
+    producer.abort_transaction(PATIENCE)
+    assert "never" not in node.adminctl("timer", "ls", "atomic")
+
+
+def test_no_ordinary_topic_is_created_for_timers(node: Node) -> None:
+    node.adminctl("stream", "ensure", "without")
+    assert "Unknown topic" in kcat(node, "-L", "-t", "without._timers")
+    node.adminctl("stream", "set", "without", "--timers")
+
+
+def test_a_header_gives_the_priority(node: Node) -> None:
+    producer = producer_of(node, "urgent")
+    assert send(producer, "urgent", "low") == ""
+    assert send(producer, "urgent", "high" + LONG, priority="2") == ""
+    assert send(producer, "urgent._timers", "middle", priority="1", after="0") == ""
+    wait_for(lambda: len(stored(node, "urgent")) == 3)
+    node.adminctl("group", "ensure", "urgent", "workers", "--priorities", "strict")
+    got = node.adminctl("consume", "urgent", "workers", "--count", "3")
+    assert got.index("high") < got.index("middle") < got.index("low")
+
+
+if __name__ == "__main__":
+    main(globals(), "--kafka-port", "0")
