@@ -193,7 +193,7 @@ void agenda_visited(struct groups *groups, struct hosted *hosted)
     if (item->state == AGENDA_DUE || group_cursor(hosted->group) < self->seen) {
         return;
     }
-    if (state->filter != NULL && !state->limits.is_keyed && !has_few(groups)) {
+    if (state->filter != NULL && !state->limits.scans && !has_few(groups)) {
         fall_asleep(self, item, group_spec_view(buf_span(&state->spec)).filter);
     } else {
         list_push_back(&self->waiting, &item->node);

@@ -98,7 +98,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     if (group_replicated(hosted->group)->limits.has_gaps && !attach->ask.takes_skips) {
         groups_refuse(
             self, attach->ticket, ERR_UNSUPPORTED,
-            "the group is keyed or has a filter: this client's library is too old for it");
+            "the group has keys, priorities or a filter: this client's library is too old for it");
         return;
     }
     if (self->member_count >= GROUPS_MEMBERS_MAX) {
@@ -293,6 +293,10 @@ int wish_check(const struct groups *self, const struct wish *wish, const char **
     if (groups_is_dropped(self, wish->ask.group_id)) {
         *ret_detail = "the group was deleted";
         return ERR_NOT_FOUND;
+    }
+    if (wish->ask.ephemeral && group_spec_view(wish->ask.spec).priorities) {
+        *ret_detail = "an in-memory group cannot have priorities";
+        return ERR_BAD_CONFIG;
     }
     if (self->attach_count >= GROUPS_ATTACHES_MAX) {
         return ERR_OVERLOADED;

@@ -351,8 +351,12 @@ uint64_t groups_give_up_turn(struct groups *self);
 /* Call it when the group has changed. */
 void groups_note_deserted(struct groups *self, const struct hosted *hosted);
 
-/* In keyed.c: scan a page for a keyed group. Returns false if there is nothing to scan. */
+/* In keyed.c: scan a page for keys or priorities. Returns false if there is nothing to scan. */
 bool groups_scan(struct groups *self, struct hosted *hosted, bool *ret_is_readable);
+/* The group_priority_key of the only record in this batch. */
+uint64_t groups_priority_key(struct span batch);
+/* As group_is_settled, but false for a message that waits because of its priority. */
+bool groups_is_settled(const struct groups *self, const struct hosted *hosted, uint64_t offset);
 /* For group_key_hash. */
 uint64_t groups_key_seed(const struct groups *self, const struct group_state *state);
 /* Cancel the members that are stale, and those that cannot read the group's deliveries. */

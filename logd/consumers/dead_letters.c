@@ -234,10 +234,10 @@ static void change_answer(struct groups *self, struct hosted *hosted,
         return;
     }
     group_limit_entries(hosted->group, self->stream->logd->options.journal.file_bytes / 2);
-    if (state->limits.is_keyed && ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY &&
+    if (state->limits.scans && ask->op == RAILGUN__DEAD_LETTERS__OP__REPLAY &&
         state->dead.reopened.total + trial.changed > group_window(hosted->group)) {
         groups_refuse(self, request->ticket, ERR_TOO_LARGE,
-                      "a keyed group replays at most max_waiting messages at a time");
+                      "this group replays at most max_waiting messages at a time");
         return;
     }
     groups_tick(self, hosted);

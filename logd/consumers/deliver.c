@@ -338,7 +338,7 @@ static bool page_next(struct groups *self, struct hosted *hosted, uint64_t end,
         *ret_is_readable = page_deliver(self, hosted, &page);
         return true;
     }
-    return group_replicated(hosted->group)->limits.is_keyed &&
+    return group_replicated(hosted->group)->limits.scans &&
            groups_scan(self, hosted, ret_is_readable);
 }
 

@@ -61,6 +61,10 @@ static uint64_t group_lag(const struct groups *self, const struct hosted *hosted
                     group_count_removed(hosted->group, removal_hidden(self->stream));
     done += removal_kept(
         self->stream, max_u64(stream_stable_offset(self->stream), numbers->floor + 1), UINT64_MAX);
+    if (numbers->passed != 0) { /* some of them may have been removed since they were counted */
+        uint64_t kept = removal_kept(self->stream, numbers->floor + 1, UINT64_MAX);
+        done += numbers->passed - min_u64(numbers->passed, kept);
+    }
     return last > done ? last - done : 0;
 }
 
@@ -153,7 +157,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
     VIEW_WRITE(meta, group_info, WITH(name, span_of(state->name)),
                WITH(spec, buf_span(&state->spec)), WITH(floor, numbers.floor),
                WITH(acked_above, numbers.acked_above), WITH(holes, numbers.holes),
-               WITH(in_flight, numbers.in_flight), WITH(redelivery, numbers.ready),
+               WITH(in_flight, numbers.in_flight), WITH(redelivery, numbers.ready - numbers.fresh),
                WITH(next_offset, numbers.cursor), WITH(lag, group_lag(self, hosted, &numbers)),
                WITH(redelivered_total, numbers.redelivered_total));
     info_append_members(self, hosted->group);
@@ -181,6 +185,8 @@ static void info_append(struct groups *self, struct hosted *hosted)
                WITH(reattached, hosted->reattached));
     if (state->limits.is_keyed) {
         groups_append_keys(self, hosted, numbers.keys_behind);
+    } else if (state->limits.has_priorities) {
+        VIEW_WRITE(meta, group_info, WITH(waiting, numbers.fresh + numbers.passed));
     }
     info_append_note(meta, group_note(hosted->group), numbers.floor - state->gap_records);
     groups_append_delivery_counts(self, hosted);

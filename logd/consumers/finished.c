@@ -67,11 +67,15 @@ static bool is_done(const struct keeper *keeper, uint64_t offset, uint64_t *end)
     return keeper->hosted != NULL && group_is_done(keeper->hosted->group, offset, end);
 }
 
-/* A keyed group logs the messages that it puts off as acknowledged. */
+/* A group that scans logs the messages that it puts off as acknowledged. */
 static bool is_put_off(const struct hosted *hosted, const struct page_walk *record)
 {
     const struct group_behind *behind = &group_replicated(hosted->group)->behind;
     struct range key;
+    if (behind->lowest != 0 && group_replicated(hosted->group)->limits.has_priorities) {
+        return ranges_find(behind->offsets, groups_priority_key(record->bytes), &key) &&
+               record->offset >= key.value;
+    }
     return behind->lowest != 0 && record->key.size != 0 &&
            ranges_find(
                behind->offsets,

@@ -1,7 +1,9 @@
-/* groups_keyed: what only keyed groups need: reads keys for their scans (logd/group/keys.h), ends
+/* groups_keyed: reads keys or priorities for the scans of groups (logd/group/keys.h), ends
  * members whose messages were taken back, and shows blocked keys. */
 
 #include "common/base/bytes.h"
+#include "common/base/str.h"
+#include "common/wire/batch.h"
 #include "logd/consumers/body.h"
 #include "logd/group/keys.h"
 #include "logd/stream/body.h"
@@ -15,12 +17,51 @@ uint64_t groups_key_seed(const struct groups *self, const struct group_state *st
     return state->key_seed != 0 ? state->key_seed : bytes_get_u64(self->stream->id.bytes + 8);
 }
 
+/* Kafka's batches are stored as they come, so no gateway can turn the header into the field. */
+uint64_t groups_priority_key(struct span batch)
+{
+    struct batch_record record;
+    struct span name;
+    struct span value;
+    if (batch_next(&batch, &record) != 1) {
+        return group_priority_key(0);
+    }
+    uint64_t priority = record.priority;
+    while (record.priority == 0 && record.headers != 0 &&
+           batch_header_next(&record.raw, &name, &value) == 1) {
+        if (str_is_any_case(name, "railgun-priority") && str_to_u64(value, &priority) != 0) {
+            priority = 0;
+        }
+    }
+    return group_priority_key((uint32_t) min_u64(priority, GROUP_PRIORITY_MAX));
+}
+
+bool groups_is_settled(const struct groups *self, const struct hosted *hosted, uint64_t offset)
+{
+    struct group *group = hosted->group;
+    struct stream_page read = {0};
+    uint64_t corrupt_last;
+    bool is_settled = group_is_settled(group, offset);
+    if (!is_settled || !group_replicated(group)->limits.has_priorities ||
+        offset <= group_floor(group) || offset < stream_first_offset(self->stream) ||
+        offset >= stream_next_offset(self->stream)) {
+        return is_settled;
+    }
+    int error = stream_read(self->stream, offset, 1, 1, &read, &corrupt_last);
+    is_settled =
+        error == ERR_REMOVED ||
+        (error == 0 && !group_is_passed_over(group, offset, groups_priority_key(read.batch.bytes)));
+    stream_page_release(&read);
+    return is_settled;
+}
+
 static void scan_page(struct groups *self, struct group *group, struct group_scan *scan,
                       const struct stream_page *read)
 {
     const struct key_filter *filter = group_replicated(group)->filter;
     uint64_t seed = groups_key_seed(self, group_replicated(group));
     struct page_walk walk = page_walk_begin(read);
+    bool has_priorities = group_replicated(group)->limits.has_priorities;
     bool wants_more = true;
     while (wants_more && walk.done < read->count) {
         uint64_t keys[SCAN_STEP_KEYS];
@@ -32,6 +73,7 @@ static void scan_page(struct groups *self, struct group *group, struct group_sca
                 key_filter_matches(filter, walk.key) ||
                 (scan->kind == GROUP_SCAN_PENDING && group_is_owed(group, walk.offset));
             keys[count++] = !is_wanted           ? GROUP_KEY_FILTERED
+                            : has_priorities     ? groups_priority_key(walk.bytes)
                             : walk.key.size == 0 ? GROUP_KEY_NONE
                                                  : group_key_hash(walk.key, seed);
         }
@@ -142,7 +184,7 @@ void groups_miss_entry(struct groups *self)
     HASH64_EACH (struct hosted, hosted, self->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         uint64_t from = group_state_floor(state) + 1;
-        if (state->limits.is_keyed && (hosted->unsure_from == 0 || from < hosted->unsure_from)) {
+        if (state->limits.scans && (hosted->unsure_from == 0 || from < hosted->unsure_from)) {
             hosted->unsure_from = from;
         }
     }

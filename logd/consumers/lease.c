@@ -184,7 +184,7 @@ static int receipt_find(const struct groups *self, const struct hosted *hosted,
     struct member *member = lease_find(self, receipt);
     if (member == NULL || member->hosted != hosted ||
         !ranges_find(member->share.held, receipt->offset, &held)) {
-        return group_is_settled(hosted->group, receipt->offset) ? ERR_ALREADY : ERR_STALE_DELIVERY;
+        return groups_is_settled(self, hosted, receipt->offset) ? ERR_ALREADY : ERR_STALE_DELIVERY;
     }
     *ret_member = member;
     return 0;

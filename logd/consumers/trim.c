@@ -311,7 +311,7 @@ bool groups_apply_filters(struct groups *self, bool is_to_end)
         }
         must_look_again |= hosted->is_in_memory; /* retention is not told of its progress or end */
         last = max_u64(last, state->floor);
-        if (state->filter != NULL && !state->limits.is_keyed && !state->limits.is_exclusive &&
+        if (state->filter != NULL && !state->limits.scans && !state->limits.is_exclusive &&
             !group_is_paused(hosted->group) && hosted->configs == 0 &&
             first >= stream_first_offset(self->stream) &&
             groups_why_closed(self, hosted, span_of("")) == NULL) {

@@ -27,6 +27,9 @@ void group_settle(struct group *self, uint64_t first, uint64_t last)
     if (self->keys != NULL) {
         keys_go_on(self, first, last);
     }
+    if (self->priorities != NULL) {
+        lanes_settle(self, first, last);
+    }
     if (first > self->floor + 1) {
         ranges_set(self->acked, first, last, 0);
         return;
@@ -104,6 +107,9 @@ void group_make_ready(struct group *self, uint64_t first, uint64_t last, uint64_
     ranges_set(self->ready, first, last, value);
     counts_judge_later(self, first, last);
     group_dues_note(&self->ready_dues, self->ready, first);
+    if (self->priorities != NULL) {
+        lanes_add(self, first, last);
+    }
     lineup_sort(self, first, last);
     group_head_moved(self);
 }
@@ -326,7 +332,7 @@ uint64_t group_floor(const struct group *self)
     if (!self->is_started) {
         return group_state_floor(&self->state);
     }
-    return self->keys != NULL ? min_u64(self->floor, self->keys->behind_lowest - 1) : self->floor;
+    return min_u64(self->floor, group_passed_from(self) - 1);
 }
 
 bool group_is_settled(const struct group *self, uint64_t offset)

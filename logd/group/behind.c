@@ -14,6 +14,7 @@ uint64_t group_key_hash(struct span key, uint64_t seed)
 void group_behind_release(struct group_behind *self)
 {
     ranges_destroy(&self->offsets);
+    ranges_destroy(&self->counts);
     self->lowest = 0;
 }
 
@@ -33,6 +34,12 @@ int group_behind_apply(struct group_behind *self, struct span bytes)
     } else {
         ranges_clear_range(self->offsets, view.key, view.key);
     }
+    if (view.offset != 0 && view.count != 0) {
+        self->counts = self->counts != NULL ? self->counts : ranges_new();
+        ranges_set(self->counts, view.key, view.key, view.count);
+    } else if (self->counts != NULL) {
+        ranges_clear_range(self->counts, view.key, view.key);
+    }
     return 0;
 }
 
@@ -48,11 +55,24 @@ void group_behind_raise(struct group_behind *self, uint64_t offset)
     }
 }
 
-void group_behind_append(struct buf *out, uint32_t number, const struct ranges *offsets)
+uint64_t group_behind_total(const struct group_behind *self)
+{
+    uint64_t total = 0;
+    RANGE_EACH (key, self->counts) {
+        total += key.value;
+    }
+    return total;
+}
+
+void group_behind_append(struct buf *out, uint32_t number, const struct ranges *offsets,
+                         const struct ranges *counts)
 {
     RANGE_EACH (key, offsets) {
+        struct range count;
+        bool has_count = counts != NULL && ranges_find(counts, key.first, &count);
         size_t behind = pb_begin(out, number);
-        VIEW_WRITE(out, behind, WITH(key, key.first), WITH(offset, key.value));
+        VIEW_WRITE(out, behind, WITH(key, key.first), WITH(offset, key.value),
+                   .count = has_count ? count.value : 0);
         pb_end(out, behind);
     }
 }

@@ -10,7 +10,8 @@ bool group_has_changes(const struct group *self)
     return self->is_started &&
            (group_changes_count(self) > 0 || self->cursor - 1 > self->delivered_proposed ||
             self->seek_new != 0 || self->paused_new || self->deaths.news.size > 0 ||
-            self->is_note_new || self->holders_new.size > 0 || counts_have_changes(self));
+            self->is_note_new || self->holders_new.size > 0 || counts_have_changes(self) ||
+            (self->priorities != NULL && self->priorities->has_news));
 }
 
 bool group_changes_can_wait(const struct group *self)
@@ -116,8 +117,8 @@ void group_changes_encode(const struct group *self, struct buf *out, size_t byte
                           struct group_changes *ret_changes)
 {
     struct group_changes changes = {.is_empty = true, .is_all = true};
-    /* With a part of a keyed group's changes, passed-over messages could count as done. */
-    size_t size_max = self->keys != NULL ? SIZE_MAX : out->size + bytes_max;
+    /* With a part of the changes, passed-over messages could count as done. */
+    size_t size_max = group_scans(self) ? SIZE_MAX : out->size + bytes_max;
     pb_append_varint(out, ENTRY_ACKS__OF_GROUP__GROUP_ID, self->state.id);
     if (self->seek_new != 0) {
         pb_append_varint(out, ENTRY_ACKS__OF_GROUP__SEEK_FLOOR, self->seek_new);
@@ -151,8 +152,12 @@ void group_changes_encode(const struct group *self, struct buf *out, size_t byte
     changes.deaths = deaths_encode(self, out, size_max);
     (void) changes_append(self, out, SIZE_MAX, self->resumed_new, resumed_append, &changes);
     if (keys_count(self->keys) > 0) {
-        group_behind_append(out, ENTRY_ACKS__OF_GROUP__BEHIND, self->keys->behind_new);
+        group_behind_append(out, ENTRY_ACKS__OF_GROUP__BEHIND, self->keys->behind_new, NULL);
         changes.is_empty = false;
+    }
+    if (self->priorities != NULL) {
+        lanes_encode(self, out);
+        changes.is_empty &= !self->priorities->has_news;
     }
     changes.numbered_last = group_tally_append(
         &self->counting.tally, out, ENTRY_ACKS__OF_GROUP__TALLY, self->counting.proposed, size_max);
@@ -180,6 +185,9 @@ void group_changes_proposed(struct group *self, const struct group_changes *chan
     buf_consume(&self->holders_new, changes->holders);
     if (keys_count(self->keys) > 0) {
         ranges_clear(self->keys->behind_new);
+    }
+    if (self->priorities != NULL) {
+        lanes_proposed(self);
     }
     self->seek_new = 0;
     self->paused_new = false;

@@ -32,7 +32,7 @@ static void claim_from(struct group *self, struct group_member *member, const st
 void group_claim(struct group *self, struct group_member *member, uint64_t first, uint64_t last)
 {
     struct range held;
-    if (first == 0 || first > last || self->keys != NULL || self->exclusive.is_on ||
+    if (first == 0 || first > last || group_scans(self) || self->exclusive.is_on ||
         (ranges_find(member->held, first, &held) && held.last >= last)) {
         return;
     }

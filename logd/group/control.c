@@ -73,6 +73,10 @@ void group_seek(struct group *self, uint64_t floor)
         keys_destroy(self);
         keys_new(self);
     }
+    if (self->priorities != NULL) {
+        lanes_destroy(self);
+        lanes_new(self);
+    }
     group_members_changed(self);
 }
 

@@ -25,14 +25,14 @@ static void counting_begin(struct group *self, struct group_tally tally)
 
 void counts_start(struct group *self)
 {
-    if (self->state.tally.firsts != NULL && self->keys == NULL) {
+    if (self->state.tally.firsts != NULL && !group_scans(self)) {
         counting_begin(self, self->state.tally);
     }
 }
 
 void group_begin_counting(struct group *self)
 {
-    if (!group_is_counting(self) && self->keys == NULL) {
+    if (!group_is_counting(self) && !group_scans(self)) {
         uint64_t open = self->held + ranges_total(self->ready) + ranges_total(self->delayed);
         counting_begin(self, (struct group_tally){.sequence = open,
                                                   .offset = self->cursor - 1,
@@ -278,8 +278,7 @@ bool group_hand_spent(struct group *self, struct group_member *member, uint64_t 
         }
         ranges_clear_range(unjudged, 0, run.last);
         if (is_spent(self, tries)) {
-            self->held +=
-                group_dues_clear_range(&self->ready_dues, self->ready, run.first, run.last);
+            self->held += group_unready(self, run.first, run.last);
             group_hold_spent(self, member, run.first, run.last);
             group_member_changed(self, member);
             group_head_moved(self);

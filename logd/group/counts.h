@@ -1,5 +1,5 @@
 /* counts: what a JetStream consumer shows of its group, and the messages that have used up its
- * max_deliver (they are *spent*). Keyed groups do not count. */
+ * max_deliver (they are *spent*). Groups that scan do not count. */
 #ifndef LOGD_GROUP_COUNTS_H
 #define LOGD_GROUP_COUNTS_H
 

@@ -69,8 +69,8 @@ static void die_alike(struct group *self, uint64_t first, uint64_t last, uint32_
         .error = text_cut(error, sizeof error, deaths->error),
         .consumer = text_cut(consumer, sizeof consumer, deaths->consumer),
     };
-    /* a keyed group's changes must fit into one entry */
-    if (self->keys != NULL && deaths->news.size > 16 * keys_changes_max(self)) {
+    /* the changes of a group that scans must fit into one entry */
+    if (group_scans(self) && deaths->news.size > 16 * keys_changes_max(self)) {
         letters.error = NULL;
         letters.consumer = NULL;
     }
@@ -193,7 +193,7 @@ void group_take_out(struct group *self, uint64_t first, uint64_t last)
             group_member_changed(self, member);
         }
     }
-    group_dues_clear_range(&self->ready_dues, self->ready, first, last);
+    group_unready(self, first, last);
     group_dues_clear_range(&self->delayed_dues, self->delayed, first, last);
     ranges_clear_range(self->skipped, first, last);
 }
@@ -233,7 +233,7 @@ uint64_t group_die_of_age(struct group *self, uint64_t first, uint64_t count, bo
     count = range_length(first, last);
     group_blame(self, (struct span){0}, (struct span){0});
     if (is_again) {
-        count = group_dues_clear_range(&self->ready_dues, self->ready, first, last);
+        count = group_unready(self, first, last);
         INVARIANT(count == range_length(first, last));
         deaths_die(self, first, last, RAILGUN__DEAD__REASON__MAX_AGE);
     } else {
@@ -360,8 +360,8 @@ static bool is_seeking(const struct group *self)
 static void reopen_run(struct group *self, uint64_t first, uint64_t last)
 {
     group_uncover(self, first, last);
-    if (self->keys != NULL) {
-        ranges_set(self->keys->unread, first, last, 0);
+    if (group_scans(self)) {
+        ranges_set(group_unread(self), first, last, 0);
     }
     for (uint64_t at = first; at <= last;) {
         struct range tried;

@@ -42,6 +42,9 @@ static void group_stop(struct group *self)
     if (self->keys != NULL) {
         keys_destroy(self);
     }
+    if (self->priorities != NULL) {
+        lanes_destroy(self);
+    }
     self->is_started = false;
 }
 
@@ -160,6 +163,8 @@ void group_start(struct group *self)
     deaths_start(self);
     if (self->state.limits.is_keyed) {
         keys_start(self);
+    } else if (self->state.limits.has_priorities) {
+        lanes_start(self);
     }
     counts_start(self);
 }
@@ -174,6 +179,10 @@ static bool is_large(const struct group *self)
 
 void group_rest(struct group *self)
 {
+    if (self->priorities != NULL &&
+        (self->member_count != 0 || group_floor(self) + 1 < self->cursor)) {
+        return; /* each lease would have to read the priorities again */
+    }
     if (self->is_started && self->member_count == 0 && self->proposed == 0 && !is_large(self) &&
         !group_has_changes(self) && (self->keys == NULL || !keys_are_worth_keeping(self))) {
         group_stop(self);
@@ -232,6 +241,9 @@ void group_leave(struct group *self, struct group_member *member, bool is_lost)
     self->member_count--;
     self->counts_delayed &= self->member_count != 0;
     exclusive_leave(self, member);
+    if (self->priorities != NULL && self->ready_count == 0) {
+        priorities_forget_goal(self);
+    }
     ranges_destroy(&member->held);
     ranges_destroy(&member->removed);
     group_dues_release(&member->deadlines);
@@ -280,11 +292,21 @@ void group_reconfigured(struct group *self, uint64_t ack_wait_ms_before)
 {
     self->deaths.expects_stream &= !self->state.limits.dlq.is_on; /* it has come */
     exclusive_reconfigured(self);
+    if (self->priorities != NULL) {
+        lanes_reconfigured(self);
+    }
     lineup_sort(self, 1, GROUP_OFFSET_MAX);
     counts_judge_later(self, 1, GROUP_OFFSET_MAX);
     group_deadlines_changed(self, ack_wait_ms_before);
     MEMBER_EACH (self, member) {
         group_member_changed(self, member);
+    }
+}
+
+void group_restart_rate(struct group *self, uint64_t now_ms)
+{
+    if (self->state.limits.rate.count != 0) {
+        group_bucket_empty(&self->bucket, self->state.limits.rate, now_ms);
     }
 }
 
@@ -329,8 +351,16 @@ static bool group_may_begin_new(struct group *self)
 }
 
 /* Without strict order: find the next range to be delivered again that is no suspect. */
-static bool group_next_ready(struct group *self, struct range *ret_again)
+static bool group_next_ready(struct group *self, const struct ranges *among,
+                             struct range *ret_again)
 {
+    if (self->priorities != NULL) {
+        if (among == NULL || !ranges_lowest(among, ret_again)) {
+            return false;
+        }
+        ret_again->value = group_value_at(self->ready, ret_again->first, &ret_again->last);
+        return true;
+    }
     if (!group_dues_next(&self->ready_dues, self->ready, ret_again) ||
         ret_again->value == GROUP_IN_LINE) {
         return false;
@@ -346,15 +376,16 @@ static bool group_next_ready(struct group *self, struct range *ret_again)
 
 static bool group_has_new(struct group *self, uint64_t end)
 {
-    return self->keys == NULL && self->cursor < end && group_may_begin_new(self);
+    return !group_scans(self) && self->cursor < end && group_may_begin_new(self);
 }
 
 /* Returns who gets the next page, or NULL. Sets *again, unless the page has new messages. */
-static struct group_member *group_pick(struct group *self, uint64_t end, struct range *again)
+static struct group_member *group_pick(struct group *self, uint64_t end, struct group_page *page,
+                                       struct range *again)
 {
     struct range ready;
     struct range suspect;
-    if (exclusive_waits(self)) {
+    if (exclusive_waits(self) || (self->priorities != NULL && !priorities_next(self, end, page))) {
         return NULL;
     }
     if (exclusive_is_strict(self) && ranges_lowest(self->ready, &ready)) {
@@ -362,13 +393,14 @@ static struct group_member *group_pick(struct group *self, uint64_t end, struct 
         return ready.value == GROUP_IN_LINE ? suspects_choose(self, ready, false)
                                             : group_choose(self, 0);
     }
-    bool has_ready = group_next_ready(self, &ready);
+    bool has_ready = group_next_ready(self, page->among, &ready);
     bool has_others = has_ready || group_has_new(self, end);
     if (lineup_next(self, &suspect)) {
         struct group_member *member = suspects_choose(
             self, suspect, has_others || (self->keys != NULL && keys_want_scan(self, end)));
         if (member != NULL) {
             *again = suspect;
+            page->among = NULL;
             return member;
         }
     }
@@ -382,16 +414,20 @@ bool group_may_deliver(const struct group *self)
 {
     return self->ready_count > 0 && group_in_flight(self) < self->state.limits.in_flight_max &&
            self->paused == 0 && !deaths_hold_up(self) &&
-           (self->keys == NULL || !keys_are_backed_up(self));
+           (!group_scans(self) || !keys_are_backed_up(self)) && group_tokens(self) != 0;
 }
 
 bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
 {
-    if (!group_may_deliver(self) || (self->keys != NULL && ranges_count(self->keys->unread) > 0)) {
+    if (!group_may_deliver(self) || (group_scans(self) && ranges_count(group_unread(self)) > 0)) {
+        if (self->priorities != NULL) {
+            priorities_forget_goal(self);
+        }
         return false;
     }
     struct range again = {0};
-    struct group_page page = {.member = group_pick(self, end, &again), .last = UINT64_MAX};
+    struct group_page page = {.last = UINT64_MAX};
+    page.member = group_pick(self, end, &page, &again);
     uint64_t backlog;
     uint64_t count;
     if (page.member == NULL) {
@@ -400,7 +436,7 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
     if (again.first != 0) {
         page.is_again = true;
         page.first = again.first;
-        backlog = ranges_total(self->ready);
+        backlog = ranges_total(page.among != NULL ? page.among : self->ready);
         count = group_has_gaps(self) ? backlog : range_length(again.first, again.last);
         suspects_plan(self, &page, &count);
         count = min_u64(count - 1, page.last - page.first) + 1;
@@ -423,9 +459,13 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
     count =
         min_u64(count, self->state.limits.member_in_flight_max - group_member_in_flight(member));
     count = min_u64(count, member->credit_messages);
+    count = min_u64(count, group_tokens(self));
     count = exclusive_cut(self, member, count);
     page.records_max = (uint32_t) min_u64(count, UINT32_MAX);
     page.bytes_max = min_u64((uint64_t) member->credit_bytes, GROUP_PAGE_BYTES_MAX);
+    if (page.among != NULL) {
+        priorities_cut(self, &page);
+    }
     INVARIANT(page.records_max > 0 && page.bytes_max > 0);
     *ret_page = page;
     return true;
@@ -435,11 +475,15 @@ bool group_ready_from(const struct group *self, const struct group_page *page, u
                       struct range *ret_run)
 {
     struct range delayed;
-    if (!ranges_find_from(self->ready, at, ret_run) || max_u64(ret_run->first, at) > page->last) {
+    if (!ranges_find_from(page->among != NULL ? page->among : self->ready, at, ret_run) ||
+        max_u64(ret_run->first, at) > page->last) {
         return false;
     }
     ret_run->first = max_u64(ret_run->first, at);
     ret_run->last = min_u64(ret_run->last, page->last);
+    if (page->among != NULL) {
+        ret_run->value = group_value_at(self->ready, ret_run->first, &ret_run->last);
+    }
     if (exclusive_is_strict(self)) {
         return !ranges_lowest(self->delayed, &delayed) || ret_run->first < delayed.first;
     }
@@ -522,8 +566,14 @@ uint64_t group_delivered(struct group *self, const struct group_page *page, uint
     uint64_t again = page->is_again ? count_delivered(self, page->first, last) : 0;
     exclusive_check_delivery(self, member, page->first, last);
     counts_delivering(self, page->first, last);
+    if (page->among != NULL) {
+        priorities_delivering(self, page, count);
+    }
+    if (self->state.limits.rate.count != 0) {
+        group_bucket_take(&self->bucket, self->state.limits.rate, self->now_ms, count);
+    }
     if (page->is_again) {
-        group_dues_clear_range(&self->ready_dues, self->ready, page->first, last);
+        group_unready(self, page->first, last);
         group_count_try(self, page->first, last, 1, 0);
         self->redelivered_total += again;
     } else {
@@ -556,7 +606,7 @@ void group_skip(struct group *self, const struct group_page *page, uint64_t last
 {
     last = group_skip_end(self, page, last);
     if (page->is_again) {
-        group_dues_clear_range(&self->ready_dues, self->ready, page->first, last);
+        group_unready(self, page->first, last);
     } else {
         INVARIANT(page->first == self->cursor);
         self->cursor = last + 1;
@@ -572,7 +622,7 @@ void group_skip(struct group *self, const struct group_page *page, uint64_t last
 struct group_tries group_tries_at(const struct group *self, uint64_t at, uint64_t last,
                                   uint64_t *ret_until)
 {
-    const struct group_tries without_counter = {.attempt = self->keys == NULL ? 1 : 0};
+    const struct group_tries without_counter = {.attempt = group_scans(self) ? 0 : 1};
     struct range range;
     *ret_until = last;
     if (!ranges_find_from(self->tries, at, &range) || range.first > last) {

@@ -10,7 +10,7 @@
  *   acked    acknowledged, perhaps not yet proposed or applied
  *   held     delivered to one member, not acknowledged
  *   ready    returned or due: delivered again before any new message, by (due time, offset);
- *            but see suspects.h
+ *            but see suspects.h and priorities.h
  *   delayed  returned, and waits until it is due
  *   skipped  the stored data is damaged: never delivered, never acknowledged
  *   waiting  only in keyed groups: an earlier message of its key is unfinished (keys.h)
@@ -108,6 +108,8 @@ void group_tick(struct group *self, uint64_t clock_ms, uint64_t now_ms);
 /* Returns the monotonic time of the next call of group_tick: when the first delay or deadline may
  * end. UINT64_MAX: there is none. */
 uint64_t group_next_ms(struct group *self);
+/* Another leader may have used up the rate until now. */
+void group_restart_rate(struct group *self, uint64_t now_ms);
 /* When the last delayed message is due, by the clock of delays; 0: none. Looks at all of them. */
 uint64_t group_last_due_ms(const struct group *self);
 /* Take back a range whose deadline has passed; suspects.h decides what has failed. Returns false if
@@ -153,15 +155,17 @@ struct group_page {
     struct group_member *member; /* recipient */
     uint64_t first;              /* first offset */
     uint32_t records_max;
-    uint64_t bytes_max;     /* > 0 */
-    bool is_again;          /* true: messages that are ready; false: new ones */
-    uint64_t last;          /* it must not go beyond this offset */
-    enum suspect_rank rank; /* of its first message */
-    bool is_trial;          /* the member gets these suspects in its turn */
+    uint64_t bytes_max;         /* > 0 */
+    bool is_again;              /* true: messages that are ready; false: new ones */
+    uint64_t last;              /* it must not go beyond this offset */
+    enum suspect_rank rank;     /* of its first message */
+    bool is_trial;              /* the member gets these suspects in its turn */
+    const struct ranges *among; /* it may have only these ready messages; NULL: any */
+    uint32_t priority;          /* of these */
 };
 
 /* Find the next page to deliver. `end`: the stream's next offset. Returns false if there is nothing
- * to deliver, or if no member can take it. Changes no message: call group_delivered, group_skip or
+ * to deliver, or if no member can take it. Delivers nothing: call group_delivered, group_skip or
  * group_page_fits next. */
 bool group_next(struct group *self, uint64_t end, struct group_page *ret_page);
 /* Does the page fit the member's credit, now that its real size is known (`count` records of
@@ -315,7 +319,7 @@ void group_rest(struct group *self);
 
 struct group_numbers {
     uint64_t floor;       /* group_floor */
-    uint64_t acked_above; /* only those below the offsets that keys are behind */
+    uint64_t acked_above; /* without those that may have been passed over */
     uint64_t holes;
     uint64_t held;
     uint64_t in_flight; /* held, and not removed */
@@ -326,6 +330,8 @@ struct group_numbers {
     uint64_t next_due_ms; /* when the next delayed message is due; 0: none */
     uint64_t redelivered_total;
     uint64_t keys_behind;
+    uint64_t fresh;  /* with priorities: the ready messages that were never delivered */
+    uint64_t passed; /* with priorities: those that are passed over */
 };
 struct group_numbers group_numbers(struct group *self);
 

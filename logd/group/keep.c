@@ -54,22 +54,27 @@ void group_restore_held(struct group *self, struct group_member *member, uint64_
             group_count_try(self, part.first, part.last, 1, 0);
         }
         rest.first = part.last + 1;
-        self->held += group_dues_clear_range(&self->ready_dues, self->ready, part.first, part.last);
+        self->held += group_unready(self, part.first, part.last);
         group_hold(self, member, part.first, part.last);
     }
+}
+
+static bool has_passed_over(const struct group *self)
+{
+    return self->keys != NULL ? self->keys->behind_count != 0
+                              : group_passed_from(self) != UINT64_MAX;
 }
 
 /* The last leader has come as far as `last`. If keys are behind, only a scan may go on. */
 static void cursor_catch_up(struct group *self, uint64_t last)
 {
-    if (last < self->cursor ||
-        (self->keys != NULL &&
-         (self->keys->behind_count != 0 || last - self->cursor >= group_window(self)))) {
+    if (last < self->cursor || (group_scans(self) && (has_passed_over(self) ||
+                                                      last - self->cursor >= group_window(self)))) {
         return;
     }
     group_make_ready(self, self->cursor, last, 0, 0);
-    if (self->keys != NULL) {
-        ranges_set(self->keys->unread, self->cursor, last, 0);
+    if (group_scans(self)) {
+        ranges_set(group_unread(self), self->cursor, last, 0);
     }
     self->cursor = last + 1;
 }
@@ -175,7 +180,7 @@ static void hold_only(struct group *self, struct group_member *member, const str
 static bool has_stale_copy(const struct group *self, const struct group_member *member,
                            const struct ranges *named)
 {
-    uint64_t behind = self->keys != NULL ? self->keys->behind_lowest : UINT64_MAX;
+    uint64_t behind = group_passed_from(self);
     struct range rest = {.first = group_floor(self) + 1, .last = GROUP_OFFSET_MAX};
     struct range known;
     for (struct range run; next_in(named, &rest, &run); rest.first = known.last + 1) {
@@ -198,7 +203,8 @@ static bool is_in_order(const struct group *self, const struct group_member *mem
          (ranges_lowest(self->delayed, &other) && other.first < highest.last))) {
         return false;
     }
-    return (self->keys == NULL && !self->exclusive.is_on) || !has_stale_copy(self, member, named);
+    return (self->keys == NULL && !self->exclusive.is_on && !has_passed_over(self)) ||
+           !has_stale_copy(self, member, named);
 }
 
 bool group_return(struct group *self, struct group_member *member, const struct group_return *said)

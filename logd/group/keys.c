@@ -52,6 +52,9 @@ static void key_prefetch(const struct key *key)
 void group_scan_expect(const struct group *self, const uint64_t *hashes, size_t count)
 {
     const struct group_keys *keys = self->keys;
+    if (keys == NULL) {
+        return;
+    }
     for (size_t i = 0; i < count; i++) {
         __builtin_prefetch(&keys->by_hash[bucket_of(keys, hashes[i])]);
     }
@@ -149,12 +152,7 @@ void keys_start(struct group *self)
     const struct ranges *behind = self->state.behind.offsets;
     struct range range;
     keys_new(self);
-    for (uint64_t at = 0; ranges_find_from(self->ready, at, &range); at = range.last + 1) {
-        ranges_set(self->keys->unread, range.first, range.last, 0);
-    }
-    for (uint64_t at = 0; ranges_find_from(self->delayed, at, &range); at = range.last + 1) {
-        ranges_set(self->keys->unread, range.first, range.last, 0);
-    }
+    group_unread_all(self);
     for (uint64_t at = 0; behind != NULL && ranges_find_from(behind, at, &range);
          at = range.last + 1) {
         keys_set_behind(self, keys_get(self, range.first), range.value);

@@ -8,7 +8,9 @@
  * If the window is full, keys that are blocked or very busy fall behind: their newer messages are
  * passed over (behind.h). When the queue of such a key is empty, a second scan resumes them.
  *
- * Keys are not stored. So a new leader first reads those of all pending messages. */
+ * Keys are not stored. So a new leader first reads those of all pending messages.
+ *
+ * A group with priorities scans through the same functions, by the rules of priorities.h. */
 #ifndef LOGD_GROUP_KEYS_H
 #define LOGD_GROUP_KEYS_H
 
@@ -32,6 +34,7 @@ struct group_scan {
     uint64_t run_first;
     int run_fate;
     uint64_t room;
+    uint64_t first; /* with priorities: where it has begun */
 };
 
 /* The group's changes are never split. Keep them so few that they fit into an entry of this size;
@@ -54,6 +57,9 @@ void group_scan_skip(struct group *self, struct group_scan *scan, uint64_t last)
 /* The same as group_scan_add for the records up to `last`, which are removed. */
 bool group_scan_pass(struct group *self, struct group_scan *scan, uint64_t last);
 void group_scan_end(struct group *self, struct group_scan *scan);
+
+/* In a group with priorities: is this settled message, which has this key, only passed over? */
+bool group_is_passed_over(const struct group *self, uint64_t offset, uint64_t key);
 
 enum { GROUP_BLOCKED_MAX = 10 };
 struct group_blocked {

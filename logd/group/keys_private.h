@@ -70,7 +70,7 @@ struct group_keys {
     struct ranges *behind_new; /* not proposed yet; as in struct group_behind; value 0: removed */
 };
 
-/* In keys.c. All functions need self->keys. */
+/* In keys.c. All functions need self->keys, except the two about changes. */
 
 /* Make the table: empty, or for the pending messages of the replicated state. */
 void keys_new(struct group *self);

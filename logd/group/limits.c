@@ -9,7 +9,8 @@
 #include "common/wire/client.view.h"
 #include "common/wire/settings.h"
 
-enum { ISOLATE_MS_DEFAULT = 20000 };
+enum { ISOLATE_MS_DEFAULT = 20000, RATE_PER_MS_DEFAULT = 1000 };
+enum { RATE_MAX = 1000000000, RATE_PER_MS_MAX = 86400000 }; /* so the bucket cannot overflow */
 
 static const uint64_t backoff_default_ms[] = SPEC_GROUP_BACKOFF_DEFAULT;
 
@@ -56,6 +57,28 @@ static void limits_read_backoff(struct group_limits *limits, struct view_list st
     }
 }
 
+static void limits_read_weights(struct group_limits *limits, struct view_list weights)
+{
+    for (uint64_t weight;
+         limits->weight_count < GROUP_WEIGHTS_MAX && view_next_number(&weights, &weight);) {
+        limits->weights[limits->weight_count++] =
+            (uint16_t) min_u64(max_u64(weight, 1), UINT16_MAX);
+    }
+}
+
+static void limits_read_rate(struct group_limits *limits, const struct group_spec_view *group)
+{
+    limits->rate.count = min_u64(group->rate, RATE_MAX);
+    limits->rate.per_ms =
+        min_u64(or_default(group->rate_per_ms, RATE_PER_MS_DEFAULT), RATE_PER_MS_MAX);
+    /* After a slow answer, pushd would post all that it has got meanwhile without a pause. */
+    if (group->rate != 0 &&
+        push_spec_view(group->push).format == RAILGUN__PUSH_SPEC__FORMAT__FORMAT_SINGLE) {
+        limits->member_in_flight_max =
+            min_u64(limits->member_in_flight_max, group_rate_burst(limits->rate));
+    }
+}
+
 /* Only max_ack_pending stops a JetStream consumer, also one that an earlier release has made. A
  * limit that an operator has set to another value stays. */
 static void limits_lift(struct group_limits *self, struct span spec)
@@ -87,13 +110,19 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
         return ERR_BAD_FORMAT;
     }
     bool is_keyed = group.mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
+    bool has_priorities =
+        group.priorities && !is_keyed &&
+        (group.mode == RAILGUN__GROUP_SPEC__MODE__MODE_SHARED || group.order != 0);
+    bool scans = is_keyed || has_priorities;
     struct group_limits limits = {
         .is_keyed = is_keyed,
+        .has_priorities = has_priorities,
+        .scans = scans,
         .is_exclusive = group.mode != RAILGUN__GROUP_SPEC__MODE__MODE_SHARED && !is_keyed,
         .is_relaxed = group.order != 0,
         .is_push = group.push.size > 0,
         .is_share = kafka_is_share_group(group.gateway),
-        .has_gaps = is_keyed || group.filter.size > 0,
+        .has_gaps = scans || group.filter.size > 0,
         .in_flight_max = group.max_in_flight,
         .member_in_flight_max = group.max_in_flight_member,
         .holes_max = group.max_holes,
@@ -109,7 +138,7 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
         .isolate_ms = group.isolate_ms,
         .dlq.is_on = dlq.stream.size > 0,
         .dlq.max_failed = dlq.has_max_failed ? dlq.max_failed : SPEC_GROUP_DLQ_MAX_FAILED_DEFAULT,
-        .dlq.max_distance = is_keyed ? 0 : dlq.max_distance,
+        .dlq.max_distance = scans ? 0 : dlq.max_distance,
         .dlq.max_age_ms = dlq.max_age_ms,
         .dlq.park = dlq.on_error != 0,
         .dlq.breaker_ratio_percent = dlq.breaker_ratio_percent,
@@ -119,6 +148,8 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
     limits.jitter_percent = limits.jitter_percent < 100 ? limits.jitter_percent : 100;
     limits_read_backoff(&limits, group.backoff_ms);
     limits_complete(&limits);
+    limits_read_weights(&limits, group.weights);
+    limits_read_rate(&limits, &group);
     limits_lift(&limits, spec);
     *ret_limits = limits;
     return 0;

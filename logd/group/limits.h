@@ -4,8 +4,10 @@
 #define LOGD_GROUP_LIMITS_H
 
 #include "common/base/span.h"
+#include "logd/group/rate.h"
 
 enum { GROUP_BACKOFF_MAX = 16 }; /* number of steps; more are ignored */
+enum { GROUP_WEIGHTS_MAX = 16, GROUP_PRIORITY_MAX = 255 };
 /* The longest delay, except in a JetStream consumer: 7 days. */
 #define GROUP_DELAY_MS_MAX (UINT64_C(7) * 24 * 3600 * 1000)
 
@@ -27,9 +29,11 @@ struct group_limits {
     bool is_exclusive;
     bool is_relaxed; /* exclusive groups: ORDER_RELAXED */
     bool is_keyed;
+    bool has_priorities;
+    bool scans;   /* one of these two: it reads ahead, and passes messages over (behind.h) */
     bool is_push; /* these two choose its rules (rules.h) */
     bool is_share;
-    bool has_gaps; /* it is keyed or has a filter: deliveries have `skips` */
+    bool has_gaps; /* it scans or has a filter: deliveries have `skips` */
     uint64_t in_flight_max;
     uint64_t member_in_flight_max;
     uint64_t holes_max;
@@ -47,6 +51,9 @@ struct group_limits {
     uint64_t isolate_ms;
     uint64_t inactive_ttl_ms; /* 0: never */
     struct group_dlq_limits dlq;
+    uint16_t weights[GROUP_WEIGHTS_MAX]; /* by priority; each > 0 */
+    uint32_t weight_count;               /* 0: strict priorities */
+    struct group_rate rate;
 };
 
 /* The limits of an empty GroupSpec. */

@@ -18,11 +18,17 @@ static void sort_alike(struct group *self, struct range run, enum suspect_rank r
     bool belongs = suspects_are_isolated(self) && (rank == RANK_SUSPECT || rank == RANK_PRIME);
     if (belongs && run.value != GROUP_IN_LINE) {
         place(&self->ready_dues, self->ready, run, GROUP_IN_LINE);
+        if (self->priorities != NULL) {
+            lanes_remove(self, run.first, run.last);
+        }
         place(&suspects->line_dues, suspects->line, run,
               suspects_is_urgent(self, rank) ? run.value & GROUP_AVOID_MASK
                                              : max_u64(run.value, GROUP_AVOID_MASK + 1));
     } else if (!belongs && run.value == GROUP_IN_LINE) {
         place(&self->ready_dues, self->ready, run, 0);
+        if (self->priorities != NULL) {
+            lanes_add(self, run.first, run.last);
+        }
         lineup_remove(self, run.first, run.last);
     }
 }

@@ -33,6 +33,26 @@ static void numbers_below(struct group_numbers *numbers, const struct ranges *ac
     }
 }
 
+/* The same if at most `passed` messages were passed over. */
+static void numbers_without(struct group_numbers *numbers, uint64_t behind, uint64_t passed)
+{
+    uint64_t settled = numbers->floor + numbers->acked_above;
+    numbers->floor = min_u64(numbers->floor, behind - 1);
+    numbers->passed = min_u64(passed, min_u64(settled - numbers->floor,
+                                              numbers->cursor - min_u64(behind, numbers->cursor)));
+    numbers->acked_above = settled - numbers->floor - numbers->passed;
+}
+
+/* While the lanes do not have all ready messages, count by the counters. */
+static uint64_t count_fresh(const struct group_numbers *numbers, const struct ranges *tries)
+{
+    uint64_t fresh = numbers->ready + numbers->held + numbers->delayed;
+    RANGE_WALK (run, tries) {
+        fresh -= run->value != 0 ? min_u64(fresh, range_length(run->first, run->last)) : 0;
+    }
+    return min_u64(fresh, numbers->ready);
+}
+
 static struct group_numbers numbers_at_rest(const struct group *self)
 {
     const struct group_state *state = &self->state;
@@ -49,7 +69,12 @@ static struct group_numbers numbers_at_rest(const struct group *self)
         .redelivered_total = self->redelivered_total,
         .keys_behind = state->behind.offsets != NULL ? ranges_count(state->behind.offsets) : 0,
     };
-    numbers_below(&numbers, state->acked, state->behind.lowest);
+    if (state->limits.has_priorities) {
+        numbers_without(&numbers, state->behind.lowest, group_behind_total(&state->behind));
+        numbers.fresh = count_fresh(&numbers, state->attempts);
+    } else {
+        numbers_below(&numbers, state->acked, state->behind.lowest);
+    }
     return numbers;
 }
 
@@ -76,6 +101,12 @@ struct group_numbers group_numbers(struct group *self)
     if (self->keys != NULL) {
         numbers.keys_behind = self->keys->behind_count;
         numbers_below(&numbers, self->acked, self->keys->behind_lowest);
+    } else if (self->priorities != NULL) {
+        struct lanes_sum sum = lanes_sum(self);
+        numbers_without(&numbers, sum.passed_from, sum.passed);
+        numbers.fresh = ranges_count(self->priorities->unread) == 0
+                            ? sum.fresh
+                            : count_fresh(&numbers, self->tries);
     }
     return numbers;
 }
@@ -176,15 +207,21 @@ bool group_pending_list(struct group *self, uint64_t after, size_t max, group_pe
     return visited <= max;
 }
 
+static bool has_work(const struct group *self, uint64_t end)
+{
+    if (self->priorities != NULL) {
+        return self->cursor < end || priorities_choose(self) != NULL;
+    }
+    return ranges_count(self->ready) > 0 ||
+           (self->keys != NULL ? keys_want_scan(self, end)
+                               : self->cursor < end && !self->is_full && !group_holds_up_new(self));
+}
+
 bool group_is_standing_still(const struct group *self, uint64_t end)
 {
-    bool has_some =
-        ranges_count(self->ready) > 0 ||
-        (self->keys != NULL ? keys_want_scan(self, end)
-                            : self->cursor < end && !self->is_full && !group_holds_up_new(self));
-    if (!has_some || exclusive_waits(self) || self->paused != 0 || deaths_hold_up(self) ||
-        group_room(self) == 0 || !lineup_is_empty(self) ||
-        (self->keys != NULL && keys_are_backed_up(self))) {
+    if (!has_work(self, end) || group_tokens(self) == 0 || exclusive_waits(self) ||
+        self->paused != 0 || deaths_hold_up(self) || group_room(self) == 0 ||
+        !lineup_is_empty(self) || (group_scans(self) && keys_are_backed_up(self))) {
         return false;
     }
     MEMBER_EACH (self, member) {
@@ -237,7 +274,8 @@ bool group_invariant(const struct group *self)
         return group_check(self); /* each message is a range here, so this is called too often */
     }
     if (!group_state_invariant(&self->state) || !group_check(self) || !suspects_invariant(self) ||
-        (self->keys != NULL && !keys_invariant(self))) {
+        (self->keys != NULL && !keys_invariant(self)) ||
+        (self->priorities != NULL && !lanes_invariant(self))) {
         return false;
     }
     if (!self->is_started) {
@@ -267,5 +305,5 @@ bool group_invariant(const struct group *self)
     return is_sound && held == self->held && in_flight == group_in_flight(self) &&
            in_flight <= held && members == self->member_count &&
            (self->floor >= self->state.floor || self->seek_new != 0 || self->proposed > 0 ||
-            self->keys != NULL || ranges_count(self->resumed_new) != 0);
+            group_scans(self) || ranges_count(self->resumed_new) != 0);
 }

@@ -94,6 +94,10 @@ static void take_rest(struct group_state *self, const struct group_state *other)
         self->behind.lowest = other->behind.lowest;
         take_map(self->behind.offsets, other->behind.offsets, (struct range){.last = UINT64_MAX});
     }
+    if (other->behind.counts != NULL) {
+        self->behind.counts = ranges_new();
+        take_map(self->behind.counts, other->behind.counts, (struct range){.last = UINT64_MAX});
+    }
 }
 
 void group_patch_take(struct group_state *self, const struct group_state *other,

@@ -8,6 +8,7 @@
 #include "common/wire/offset_set.h"
 #include "logd/group/group.h"
 #include "logd/group/keys_private.h"
+#include "logd/group/priorities.h"
 
 /* Each value in `ready` is a due time. In its lowest GROUP_AVOID_BITS bits, it has the number of a
  * member that should not get the message again, if possible. */
@@ -82,6 +83,8 @@ struct group {
     struct group_deaths deaths;
     struct group_suspects suspects;
     struct group_counting counting;
+    struct group_priorities *priorities; /* NULL: it has none, or is not started */
+    struct group_bucket bucket;          /* it outlasts the rest of the leader's memory */
 };
 
 /* Update whether `member` can take messages. */
@@ -144,6 +147,9 @@ void group_deadlines_changed(struct group *self, uint64_t wait_ms_before);
 void group_hold_spent(struct group *self, struct group_member *member, uint64_t first,
                       uint64_t last);
 
+/* In scan.c: all ready and delayed messages must be scanned. */
+void group_unread_all(struct group *self);
+
 /* In counts.c. They do nothing unless the group counts. */
 void counts_start(struct group *self);
 void counts_stop(struct group *self);
@@ -158,6 +164,42 @@ bool counts_have_changes(const struct group *self);
 static inline bool group_is_counting(const struct group *self)
 {
     return self->counting.tally.firsts != NULL;
+}
+
+/* Is it started, and keyed or with priorities? */
+static inline bool group_scans(const struct group *self)
+{
+    return self->keys != NULL || self->priorities != NULL;
+}
+
+/* The pending messages that such a group has yet to scan. */
+static inline struct ranges *group_unread(const struct group *self)
+{
+    return self->keys != NULL ? self->keys->unread : self->priorities->unread;
+}
+
+/* No message below this offset is passed over in the leader's memory; UINT64_MAX: none is. */
+static inline uint64_t group_passed_from(const struct group *self)
+{
+    return self->keys != NULL         ? self->keys->behind_lowest
+           : self->priorities != NULL ? lanes_sum(self).passed_from
+                                      : UINT64_MAX;
+}
+
+/* Remove [first, last] from the ready messages. Returns how many were ready. */
+static inline uint64_t group_unready(struct group *self, uint64_t first, uint64_t last)
+{
+    if (self->priorities != NULL) {
+        lanes_remove(self, first, last);
+    }
+    return group_dues_clear_range(&self->ready_dues, self->ready, first, last);
+}
+
+/* How many deliveries the rate allows now. */
+static inline uint64_t group_tokens(const struct group *self)
+{
+    struct group_rate rate = self->state.limits.rate;
+    return rate.count != 0 ? group_bucket_tokens(&self->bucket, rate, self->now_ms) : UINT64_MAX;
 }
 
 static inline uint64_t group_in_flight(const struct group *self)

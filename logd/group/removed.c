@@ -75,7 +75,7 @@ uint64_t group_drop_removed(struct group *self, const struct offset_set *removed
     group_start(self);
     size_t work = ranges_count(self->delayed) + ranges_count(self->ready);
     drop_in(self, removed, self->delayed, NULL, dropping);
-    if (self->keys == NULL) { /* there, the next delivery does it in smaller steps */
+    if (!group_scans(self)) { /* there, the next delivery does it in smaller steps */
         drop_in(self, removed, self->ready, NULL, dropping);
     }
     MEMBER_EACH (self, member) {
@@ -118,11 +118,18 @@ static uint64_t logged_behind(const struct group *self)
 
 uint64_t group_count_removed(const struct group *self, const struct offset_set *removed)
 {
-    uint64_t all = offset_set_count(removed, group_floor(self) + 1, UINT64_MAX);
+    /* With priorities, group_numbers tells acknowledged messages from those passed over. */
+    bool is_counted = self->state.limits.has_priorities;
+    uint64_t floor = !is_counted        ? group_floor(self)
+                     : self->is_started ? self->floor
+                                        : self->state.floor;
+    uint64_t all = offset_set_count(removed, floor + 1, UINT64_MAX);
     if (all == 0) {
         return 0;
     }
-    uint64_t behind = self->keys != NULL ? self->keys->behind_lowest : logged_behind(self);
+    uint64_t behind = is_counted           ? UINT64_MAX
+                      : self->keys != NULL ? self->keys->behind_lowest
+                                           : logged_behind(self);
     uint64_t others =
         count_in(removed, self->is_started ? self->acked : self->state.acked, behind) +
         count_in(removed, self->is_started ? self->delayed : self->state.delayed, UINT64_MAX) +
@@ -134,12 +141,34 @@ uint64_t group_count_removed(const struct group *self, const struct offset_set *
     return all - min_u64(all, others - min_u64(others, self->held_removed));
 }
 
+static uint64_t count_kept(const struct offset_set *removed, uint64_t first, uint64_t end)
+{
+    return first < end ? end - first - offset_set_count(removed, first, end) : 0;
+}
+
+/* A trim up to before `end` counts all records as a gap that may have been passed over. The counts
+ * of the priorities show that at least so many of them were done. */
+static uint64_t count_surely_done(const struct group *self, const struct offset_set *removed,
+                                  uint64_t end)
+{
+    uint64_t behind = logged_behind(self);
+    if (!self->state.limits.has_priorities || behind >= end) {
+        return 0;
+    }
+    uint64_t settled = count_kept(removed, behind, min_u64(self->state.floor + 1, end));
+    for (struct range run = {0}; range_next(self->state.acked, &run) && run.first < end;) {
+        settled += count_kept(removed, max_u64(run.first, behind), min_u64(run.last + 1, end));
+    }
+    return settled - min_u64(settled, max_u64(group_behind_total(&self->state.behind), 1));
+}
+
 uint64_t group_trim_kept(struct group *self, uint64_t first_offset,
                          const struct offset_set *removed)
 {
     uint64_t end = min_u64(first_offset, logged_behind(self));
     uint64_t count = offset_set_count(removed, group_state_floor(&self->state) + 1, first_offset) -
                      count_in(removed, self->state.acked, end) - count_replayed(removed, self, end);
+    count += count_surely_done(self, removed, first_offset);
     uint64_t gap = group_trim(self, first_offset);
     self->state.gap_records -= count;
     return gap - count;

@@ -25,8 +25,8 @@ static uint64_t reopen_some(struct group *self, struct range run)
     uint64_t last = min_u64(run.last, done.last);
     group_resume(self, first, last);
     group_make_ready(self, first, last, 0, 0);
-    if (self->keys != NULL) {
-        ranges_set(self->keys->unread, first, last, 0);
+    if (group_scans(self)) {
+        ranges_set(group_unread(self), first, last, 0);
     } else {
         group_count_try(self, first, last, -1, 0); /* no counter would mean one delivery */
     }
@@ -36,7 +36,7 @@ static uint64_t reopen_some(struct group *self, struct range run)
     return last;
 }
 
-/* For keyed groups, in which each delivered or replayed message has a counter. */
+/* For groups that scan, in which each delivered or replayed message has a counter. */
 static bool seek_would_forget(const struct group *self, uint64_t floor)
 {
     return ranges_count(self->tries) != 0 || self->state.dead.dying.count != 0 ||
@@ -61,7 +61,7 @@ enum group_reopened group_reopen(struct group *self, struct ranges *offsets)
         return GROUP_REOPEN_LATER; /* there may be dead letters that are in no list yet */
     }
     uint64_t floor = min_u64(run.first - 1, group_state_floor(&self->state));
-    if (self->keys != NULL && ranges_total(offsets) > group_window(self) &&
+    if (group_scans(self) && ranges_total(offsets) > group_window(self) &&
         !seek_would_forget(self, floor)) {
         group_seek(self, floor);
         ranges_clear(offsets);
@@ -85,7 +85,7 @@ static void give_counters(struct group *self, const struct ranges *map)
 
 void group_note_owed(struct group *self)
 {
-    if (self->state.limits.is_keyed) {
+    if (self->state.limits.scans) {
         return;
     }
     group_start(self);

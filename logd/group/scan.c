@@ -1,6 +1,6 @@
 /* group_scan: fills the queues of a keyed group (keys.h), passes messages over, and resumes them.
  * Must never let a message count as done that nobody has processed: whatever it passes over lies at
- * or above the offset that its key is behind. */
+ * or above the offset that its key is behind. With priorities, lane_scan.c decides instead. */
 #include "logd/group/private.h"
 
 enum {
@@ -138,6 +138,16 @@ static void add_behind(struct group *self, uint64_t offset, uint64_t hash)
 
 /* --- pending messages --- */
 
+void group_unread_all(struct group *self)
+{
+    RANGE_EACH (run, self->ready) {
+        ranges_set(group_unread(self), run.first, run.last, 0);
+    }
+    RANGE_EACH (run, self->delayed) {
+        ranges_set(group_unread(self), run.first, run.last, 0);
+    }
+}
+
 static bool settle_if_done(struct group *self, uint64_t offset, uint64_t hash)
 {
     if (ranges_clear_range(self->keys->said_done, offset, offset) == 0 ||
@@ -197,6 +207,14 @@ static void run_end(struct group *self, struct group_scan *scan)
     scan->run_first = scan->at;
 }
 
+static inline void run_add(struct group *self, struct group_scan *scan, enum fate fate)
+{
+    if ((int) fate != scan->run_fate) {
+        run_end(self, scan);
+        scan->run_fate = (int) fate;
+    }
+}
+
 static void add_new(struct group *self, struct group_scan *scan, uint64_t hash)
 {
     struct key *key = hash > GROUP_KEY_FILTERED ? keys_get(self, hash) : NULL;
@@ -209,9 +227,14 @@ static void add_new(struct group *self, struct group_scan *scan, uint64_t hash)
         fate = key == NULL || keys_put(self, key, scan->at) ? FATE_READY : FATE_WAITS;
         scan->room--;
     }
-    if ((int) fate != scan->run_fate) {
-        run_end(self, scan);
-        scan->run_fate = (int) fate;
+    run_add(self, scan, fate);
+}
+
+static void add_to_lane(struct group *self, struct group_scan *scan, uint64_t key)
+{
+    bool is_done = lane_scan_add(self, scan, key);
+    if (scan->kind == GROUP_SCAN_NEW) {
+        run_add(self, scan, is_done ? FATE_DONE : FATE_WAITS);
     }
 }
 
@@ -245,13 +268,19 @@ bool group_scan_begin(struct group *self, uint64_t end, struct group_scan *ret_s
     struct range lowest;
     struct range highest;
     *scan = (struct group_scan){0};
-    if (keys == NULL || !group_may_deliver(self)) {
+    /* With priorities, it scans while the members work, so that they need not wait for it. */
+    if (keys != NULL ? !group_may_deliver(self)
+                     : self->priorities == NULL || self->paused != 0 || keys_are_backed_up(self)) {
         return false;
     }
-    if (ranges_lowest(keys->unread, &lowest) && ranges_highest(keys->unread, &highest)) {
+    if (ranges_lowest(group_unread(self), &lowest) &&
+        ranges_highest(group_unread(self), &highest)) {
         *scan = (struct group_scan){
             .kind = GROUP_SCAN_PENDING, .at = lowest.first, .last = highest.last};
         return true;
+    }
+    if (keys == NULL) {
+        return lane_scan_begin(self, end, scan);
     }
     bool has_new = new_begin(self, end, scan);
     keys->is_new_first = !keys->is_new_first;
@@ -278,18 +307,16 @@ bool group_scan_begin(struct group *self, uint64_t end, struct group_scan *ret_s
 bool group_scan_add(struct group *self, struct group_scan *scan, uint64_t key)
 {
     bool wants_more = true;
-    switch (scan->kind) {
-    case GROUP_SCAN_PENDING:
+    if (self->keys == NULL) {
+        add_to_lane(self, scan, key);
+    } else if (scan->kind == GROUP_SCAN_PENDING) {
         add_pending(self, scan, key);
-        break;
-    case GROUP_SCAN_NEW:
+    } else if (scan->kind == GROUP_SCAN_NEW) {
         add_new(self, scan, key);
         wants_more = scan->room > 0;
-        break;
-    case GROUP_SCAN_BEHIND:
+    } else {
         add_behind(self, scan->at, key);
         wants_more = self->keys->served > 0;
-        break;
     }
     return ++scan->at <= scan->last && wants_more &&
            (scan->at % LOOK_RECORDS != 0 || !keys_are_backed_up(self));
@@ -303,7 +330,7 @@ bool group_scan_pass(struct group *self, struct group_scan *scan, uint64_t last)
         add_new(self, scan, GROUP_KEY_FILTERED);
     }
     while (scan->kind == GROUP_SCAN_PENDING &&
-           ranges_find_from(self->keys->unread, scan->at, &unread) && unread.first <= last) {
+           ranges_find_from(group_unread(self), scan->at, &unread) && unread.first <= last) {
         group_filter_out(self, unread.first, min_u64(unread.last, last));
     }
     scan->at = last + 1;
@@ -314,9 +341,9 @@ void group_scan_skip(struct group *self, struct group_scan *scan, uint64_t last)
 {
     struct range unread;
     last = min_u64(last, scan->last);
-    if (scan->kind == GROUP_SCAN_PENDING && ranges_find(self->keys->unread, scan->at, &unread)) {
+    if (scan->kind == GROUP_SCAN_PENDING && ranges_find(group_unread(self), scan->at, &unread)) {
         last = min_u64(last, unread.last);
-        ranges_clear_range(self->keys->unread, scan->at, last);
+        ranges_clear_range(group_unread(self), scan->at, last);
         group_take_out(self, scan->at, last);
     }
     if (scan->kind != GROUP_SCAN_BEHIND) {
@@ -331,6 +358,9 @@ void group_scan_end(struct group *self, struct group_scan *scan)
     struct group_keys *keys = self->keys;
     if (scan->kind == GROUP_SCAN_NEW) {
         run_end(self, scan);
+    }
+    if (keys == NULL) {
+        lane_scan_end(self, scan);
     } else if (scan->kind == GROUP_SCAN_BEHIND) {
         keys->page_at = scan->at;
         if (scan->at > scan->last || keys->served == 0) {
@@ -351,5 +381,6 @@ uint64_t keys_next_ms(const struct group *self)
     if (keys_are_backed_up(self)) {
         return self->now_ms + BACKED_UP_MS;
     }
-    return self->keys->pass_at_ms > self->now_ms ? self->keys->pass_at_ms : UINT64_MAX;
+    return self->keys != NULL && self->keys->pass_at_ms > self->now_ms ? self->keys->pass_at_ms
+                                                                       : UINT64_MAX;
 }

@@ -24,7 +24,7 @@
 #define GROUP_OFFSET_MAX (UINT64_C(3) << 62)
 
 /* How often a message was delivered, and how often it failed. Messages up to `delivered` without
- * counters were delivered once; in a keyed group, never. */
+ * counters were delivered once; in a group that scans, never. */
 struct group_tries {
     uint32_t attempt;
     uint32_t failed;

@@ -63,7 +63,7 @@ void group_state_encode(const struct group_state *self, struct buf *out)
                            buf_span(&self->epoch.owner));
     }
     VIEW_WRITE(out, group_state, .paused = self->paused, .gap_records = self->gap_records);
-    group_behind_append(out, GROUP_STATE__BEHIND, self->behind.offsets);
+    group_behind_append(out, GROUP_STATE__BEHIND, self->behind.offsets, self->behind.counts);
     VIEW_WRITE(out, group_state, .note = buf_span(&self->note), .key_seed = self->key_seed,
                .copied_sum = self->copied_sum, .incoming = buf_span(&self->incoming));
     group_holders_append(&self->holders, out, GROUP_STATE__HOLDERS);

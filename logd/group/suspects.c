@@ -78,7 +78,7 @@ void suspects_expire(struct group *self, struct group_member *member, uint64_t f
 static bool keeps_deadlines(const struct group *self, const struct group_member *member)
 {
     return group_has_rule(self, member, RULE_KEEPS_DEADLINES) &&
-           self->state.limits.ack_wait_ms != 0 && self->keys == NULL && !self->exclusive.is_on;
+           self->state.limits.ack_wait_ms != 0 && !group_scans(self) && !self->exclusive.is_on;
 }
 
 /* The failure is counted now, because only counters and delays are replicated. An acknowledgement

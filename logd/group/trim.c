@@ -26,6 +26,9 @@ static void group_trim_memory(struct group *self, uint64_t last)
     if (self->keys != NULL) {
         keys_trim(self, last);
     }
+    if (self->priorities != NULL) {
+        lanes_trim(self, last);
+    }
     for (uint64_t at = 1; at <= last;) {
         uint64_t until;
         if (!group_is_reopened(self, at, last, &until)) {

@@ -533,7 +533,7 @@ TEST(a_purge_of_many_keys_that_are_behind_makes_no_large_entry)
         ranges_set(behind, 2 * offset, 2 * offset, offset);
     }
     range_append(&entry, ENTRY_ACKS__OF_GROUP__ACKED, 1, BEHIND);
-    group_behind_append(&entry, ENTRY_ACKS__OF_GROUP__BEHIND, behind);
+    group_behind_append(&entry, ENTRY_ACKS__OF_GROUP__BEHIND, behind, NULL);
     group_state_apply_acks(state, buf_span(&entry));
     join(&world);
     group_limit_entries(group, ENTRY_BYTES_MAX);
