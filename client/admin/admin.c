@@ -1,6 +1,7 @@
 /* admin: manages streams, groups and exchanges, with one request and one answer each. */
 
 #include "common/base/mem.h"
+#include "common/wire/batch.h"
 #include "common/wire/client.view.h"
 
 #include "client/admin/admin.h"
@@ -59,6 +60,14 @@ int rg_stream_ensure_keys(struct rg_client *client, const char *stream,
                           const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
                           const struct rg_stream_keys *keys, enum rg_ensure_result *ret_result)
 {
+    return rg_stream_ensure_timers(client, stream, spec, texts, keys, RG_CHOICE_UNSET, ret_result);
+}
+
+int rg_stream_ensure_timers(struct rg_client *client, const char *stream,
+                            const struct rg_stream_spec *spec, const struct rg_stream_texts *texts,
+                            const struct rg_stream_keys *keys, enum rg_choice timers,
+                            enum rg_ensure_result *ret_result)
+{
     int result = admin_check(client, "rg_stream_ensure", stream != NULL);
     if (result < 0) {
         return result;
@@ -78,6 +87,11 @@ int rg_stream_ensure_keys(struct rg_client *client, const char *stream,
     }
     if (keys != NULL) {
         specs_fill_table(&stream_spec, keys);
+        request.stream = &stream_spec;
+    }
+    if (timers != RG_CHOICE_UNSET) {
+        stream_spec.has_timers = true;
+        stream_spec.timers = timers == RG_YES;
         request.stream = &stream_spec;
     }
     return ensure(client, RAILGUN__KIND__KIND_STREAM, stream, &request, ret_result);
@@ -100,6 +114,14 @@ int rg_group_ensure_crashes(struct rg_client *client, const char *stream, const 
                             const struct rg_group_spec *spec, const struct rg_group_keys *keys,
                             const struct rg_group_crashes *crashes,
                             enum rg_ensure_result *ret_result)
+{
+    return rg_group_ensure_jobs(client, stream, group, spec, keys, crashes, NULL, ret_result);
+}
+
+int rg_group_ensure_jobs(struct rg_client *client, const char *stream, const char *group,
+                         const struct rg_group_spec *spec, const struct rg_group_keys *keys,
+                         const struct rg_group_crashes *crashes, const struct rg_group_jobs *jobs,
+                         enum rg_ensure_result *ret_result)
 {
     int result = admin_check(client, "rg_group_ensure", stream != NULL && group != NULL);
     if (result == 0 && keys != NULL && keys->filter != NULL) {
@@ -128,6 +150,10 @@ int rg_group_ensure_crashes(struct rg_client *client, const char *stream, const 
     }
     if (crashes != NULL) {
         specs_fill_crashes(&group_spec, crashes);
+        request.group_spec = &group_spec;
+    }
+    if (jobs != NULL) {
+        specs_fill_jobs(&group_spec, jobs);
         request.group_spec = &group_spec;
     }
     return ensure(client, RAILGUN__KIND__KIND_GROUP, stream, &request, ret_result);
@@ -287,6 +313,27 @@ static bool field_may_repeat(uint32_t field)
            field == RAILGUN__FRAME__BODY_PING;
 }
 
+static bool timers_have_ids(struct timers_view request)
+{
+    struct batch_record record = {.id = request.id};
+    while (batch_next(&request.batch, &record) == 1) {
+        if (record.id.size == 0) {
+            return false;
+        }
+    }
+    return record.id.size != 0;
+}
+
+int admin_ask_timers(struct rg_client *client, struct call *call)
+{
+    struct timers_view request = timers_view(buf_span(&call->body));
+    call->may_repeat =
+        request.op == RAILGUN__TIMERS__OP__GET || request.op == RAILGUN__TIMERS__OP__LIST;
+    return !call->may_repeat && timers_have_ids(request)
+               ? call_ask_with_id(client, call, RAILGUN__FRAME__BODY_TIMERS_OK)
+               : call_ask(client, call, RAILGUN__FRAME__BODY_TIMERS_OK);
+}
+
 /* Requests that rg_raw_request refuses, because only the library can handle their answers. */
 static bool field_is_ours(uint32_t field)
 {
@@ -321,7 +368,8 @@ int rg_raw_request(struct rg_client *client, uint32_t field, const void *body, s
     bool is_too_large = size + FRAME_HEAD_SIZE_MAX > client->limits.frame_bytes_max;
     client_unlock(client);
     result = is_too_large ? error_note(ERR_TOO_LARGE, "larger than a frame may be")
-                          : call_ask(client, &call, 0);
+             : field == RAILGUN__FRAME__BODY_TIMERS ? admin_ask_timers(client, &call)
+                                                    : call_ask(client, &call, 0);
     if (call.ret_field != 0 && ret_field != NULL) {
         *ret_field = call.ret_field;
     }

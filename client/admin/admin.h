@@ -33,6 +33,9 @@ static inline int admin_check(struct rg_client *client, const char *function, bo
 int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *request,
               bool may_repeat, uint32_t ok_field, ProtobufCMessage **ret_ok);
 
+/* Like call_ask, for a Timers request. It is sent again if it only reads, or has message IDs. */
+int admin_ask_timers(struct rg_client *client, struct call *call);
+
 /* `group` is NULL for the stream itself. */
 int admin_describe(struct rg_client *client, const char *stream, const char *group,
                    Railgun__DescribeOk **ret_ok);

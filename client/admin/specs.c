@@ -132,3 +132,14 @@ void specs_fill_crashes(Railgun__GroupSpec *to, const struct rg_group_crashes *c
     }
     fill_big(&to->isolate_ms, &to->has_isolate_ms, crashes->isolate_ms);
 }
+
+void specs_fill_jobs(Railgun__GroupSpec *to, const struct rg_group_jobs *jobs)
+{
+    to->n_weights = jobs->weights != NULL ? jobs->weight_count : 0;
+    /* casts away const */
+    memcpy(&to->weights, &jobs->weights, sizeof(to->weights));
+    bool is_implied = to->n_weights != 0 && jobs->priorities == RG_CHOICE_UNSET;
+    fill_choice(&to->priorities, &to->has_priorities, is_implied ? RG_YES : jobs->priorities);
+    fill_big(&to->rate, &to->has_rate, jobs->rate);
+    fill_big(&to->rate_per_ms, &to->has_rate_per_ms, jobs->rate_per_ms);
+}

@@ -15,5 +15,6 @@ void specs_fill_group(Railgun__GroupSpec *to, Railgun__DlqSpec *dlq,
 void specs_fill_table(Railgun__StreamSpec *to, const struct rg_stream_keys *keys);
 void specs_fill_keys(Railgun__GroupSpec *to, const struct rg_group_keys *keys);
 void specs_fill_crashes(Railgun__GroupSpec *to, const struct rg_group_crashes *crashes);
+void specs_fill_jobs(Railgun__GroupSpec *to, const struct rg_group_jobs *jobs);
 
 #endif

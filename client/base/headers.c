@@ -3,6 +3,7 @@
 #include "client/base/headers.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/base/topic.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
@@ -10,6 +11,7 @@
 
 #include "client/base/client.h"
 #include "client/base/to_wire.h"
+#include "client/base/when.h"
 
 /* rg_message cannot grow, so further fields of a record are given as headers with these names. Only
  * their addresses count. They are not text, so a copy is refused. */
@@ -18,7 +20,10 @@ static const uint8_t NULL_NAME[] = {0xff, 2};
 static const uint8_t REPLY_TOPIC_NAME[] = {0xff, 3};
 static const uint8_t TTL_MS_NAME[] = {0xff, 4};
 static const uint8_t REPLACES_NAME[] = {0xff, 5};
-enum { EXTRAS_MAX = 4 };
+static const uint8_t PRIORITY_NAME[] = {0xff, 6};
+static const uint8_t TIMER_NAME[] = {0xff, 7};
+/* A priority is the size of its header's value, so the caller need not keep it anywhere. */
+static const uint8_t PRIORITY_VALUE[UINT8_MAX + 1] = {0};
 
 struct rg_header rg_with_event_ms(const uint64_t *event_ms)
 {
@@ -39,6 +44,17 @@ struct rg_header rg_with_ttl_ms(const uint64_t *ttl_ms)
 struct rg_header rg_with_replaces(void)
 {
     return (struct rg_header){.name = {REPLACES_NAME, sizeof(REPLACES_NAME)}};
+}
+
+struct rg_header rg_with_priority(unsigned priority)
+{
+    return (struct rg_header){{PRIORITY_NAME, sizeof(PRIORITY_NAME)},
+                              {PRIORITY_VALUE, min_u64(priority, sizeof(PRIORITY_VALUE))}};
+}
+
+struct rg_header rg_with_timer(const struct rg_when *when)
+{
+    return (struct rg_header){{TIMER_NAME, sizeof(TIMER_NAME)}, {when, sizeof(*when)}};
 }
 
 struct rg_header rg_with_reply_topic(const char *topic)
@@ -117,8 +133,11 @@ int headers_encode_message(struct buf *out, const struct rg_es_message *message)
     return 0;
 }
 
-int headers_encode_record(struct buf *out, const struct rg_message *message, bool takes_tables)
+int headers_encode_record(struct buf *out, const struct rg_message *message,
+                          const struct server_limits *limits, struct span *key,
+                          struct span *ret_fields)
 {
+    const struct rg_when *when = NULL;
     struct rg_header plain[HEADERS_MAX + EXTRAS_MAX];
     struct batch_record extras = {0};
     size_t count = 0;
@@ -137,6 +156,13 @@ int headers_encode_record(struct buf *out, const struct rg_message *message, boo
             extras.replaces = true;
         } else if (header->name.data == NULL_NAME) {
             extras.is_null = true;
+        } else if (header->name.data == TIMER_NAME) {
+            when = header->value.data;
+        } else if (header->name.data == PRIORITY_NAME) {
+            if (header->value.size > UINT8_MAX) {
+                return error_note(ERR_USAGE, "a priority is a number from 0 to 255");
+            }
+            extras.priority = (uint8_t) header->value.size;
         } else {
             plain[count++] = *header;
         }
@@ -144,10 +170,24 @@ int headers_encode_record(struct buf *out, const struct rg_message *message, boo
     if (extras.is_null && message->payload.size != 0) {
         return error_note(ERR_BAD_REQUEST, "a null record has no payload");
     }
-    if ((extras.has_ttl_ms || extras.replaces) && !takes_tables) {
+    if ((when != NULL || extras.priority != 0) && !limits->takes_jobs) {
+        return jobs_refuse();
+    }
+    if ((extras.has_ttl_ms || extras.replaces) && !limits->takes_tables) {
         return tables_refuse();
     }
     int result = headers_encode(out, plain, count);
+    if (result == 0 && when != NULL) {
+        extras.key = *key;
+        result = when_append_fields(out, when, &extras);
+        extras.has_ttl_ms = false;
+    }
     batch_extras_append(out, &extras);
+    size_t size = out->size;
+    if (result == 0 && when != NULL) {
+        when_append_name(out, when, span_make(message->id.data, message->id.size));
+        *key = span_make(out->data + size, out->size - size);
+    }
+    *ret_fields = span_make(out->data, size);
     return result;
 }

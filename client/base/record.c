@@ -50,6 +50,11 @@ bool rg_record_ttl_ms(const struct rg_record *record, uint64_t *ret_ttl_ms)
     return extras.has_ttl_ms;
 }
 
+unsigned rg_record_priority(const struct rg_record *record)
+{
+    return extras_of(record).priority;
+}
+
 bool rg_record_replaces(const struct rg_record *record)
 {
     return extras_of(record).replaces;

@@ -51,3 +51,10 @@ int tables_refuse(void)
     return error_note(ERR_UNSUPPORTED, "the server's version is too old for tables, conditions "
                                        "on keys, push headers and removing records: upgrade it");
 }
+
+int jobs_refuse(void)
+{
+    return error_note(
+        ERR_UNSUPPORTED,
+        "the server's version is too old for timers, priorities and rates: upgrade it");
+}

@@ -23,5 +23,7 @@ void mode_fill(Railgun__GroupSpec *out, enum rg_group_mode mode);
 int filter_check(struct rg_client *client, struct span filter);
 /* Note that the server would ignore what tables need. Returns ERR_UNSUPPORTED. */
 int tables_refuse(void);
+/* The same for timers, priorities and rates. */
+int jobs_refuse(void);
 
 #endif

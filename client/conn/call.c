@@ -5,6 +5,7 @@
 
 #include "common/base/backoff.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/scan.h"
@@ -15,6 +16,7 @@
 #include "client/conn/deadlines.h"
 
 enum { CALL_RETRY_US_MIN = 20 * 1000, CALL_RETRY_US_MAX = 500 * 1000, SCAN_RETRY_US = 50 * 1000 };
+enum { ID_KNOWN_US = 60 * 1000 * 1000 }; /* a table of timers remembers IDs for longer */
 
 static void call_send(struct rg_client *client, struct call *call)
 {
@@ -87,13 +89,16 @@ void call_finish(struct rg_client *client, struct call *call, int result, uint32
     }
 }
 
-/* Wait before the request is sent again; the lock is released meanwhile. Returns false if the
- * request must not be sent again, or if there is no time for it. */
-static bool call_pause_for_retry(struct rg_client *client, const struct call *call,
-                                 uint64_t deadline_us, uint64_t *pause_us)
+static bool is_passing(int result)
 {
-    if (!call->may_repeat || !error_is_for_now(call->result) || call->result == ERR_CORRUPT ||
-        client->is_closing || client_now_us() + *pause_us >= deadline_us) {
+    return error_is_for_now(result) && result != ERR_CORRUPT;
+}
+
+/* Wait before a request is sent again; the lock is released meanwhile. Returns false if there is
+ * no time for it. */
+static bool call_pause_for_retry(struct rg_client *client, uint64_t deadline_us, uint64_t *pause_us)
+{
+    if (client->is_closing || client_now_us() + *pause_us >= deadline_us) {
         return false;
     }
     lock_give(&client->lock);
@@ -108,11 +113,10 @@ bool call_outwaits_scan(struct rg_client *client, int result, uint64_t began_us)
     if (result != ERR_OVERLOADED) {
         return false;
     }
-    const struct call refused = {.may_repeat = true, .result = result};
     uint64_t pause_us = SCAN_RETRY_US;
     client_lock(client);
-    bool has_time = call_pause_for_retry(client, &refused,
-                                         client_request_deadline(client, began_us), &pause_us);
+    bool has_time =
+        call_pause_for_retry(client, client_request_deadline(client, began_us), &pause_us);
     client_unlock(client);
     return has_time;
 }
@@ -129,14 +133,14 @@ int call_wait(struct rg_client *client, struct call *call, uint64_t deadline_us)
     return call->result;
 }
 
-int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_field)
+static int call_ask_until(struct rg_client *client, struct call *call, uint32_t ok_field,
+                          uint64_t deadline_us)
 {
     int result = 0;
     char refusal[256] = ""; /* why the server refused an earlier attempt */
     if (client->is_closing) {
         result = ERR_CLOSED;
     } else {
-        uint64_t deadline_us = client_request_deadline(client, client_now_us());
         uint64_t pause_us = CALL_RETRY_US_MIN;
         do {
             result = call_wait(client, call, deadline_us);
@@ -144,7 +148,8 @@ int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_fie
                 (void) error_note_body(result, call->ret_body.bytes);
                 (void) snprintf(refusal, sizeof(refusal), "%s", rg_last_error(client));
             }
-        } while (call_pause_for_retry(client, call, deadline_us, &pause_us));
+        } while (call->may_repeat && is_passing(result) &&
+                 call_pause_for_retry(client, deadline_us, &pause_us));
     }
     bool is_up = client->state == CLIENT_UP;
     if (result < 0 && call->ret_field == RAILGUN__FRAME__BODY_ERROR) {
@@ -164,11 +169,15 @@ int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_fie
     return 0;
 }
 
-/* Would the server of the present connection ignore the request, or one of its settings? */
-static bool call_is_too_new(const struct rg_client *client, const struct call *call)
+int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_field)
 {
-    if (client->limits.takes_tables || call->field != RAILGUN__FRAME__BODY_ENSURE) {
-        return !client->limits.takes_tables && call->field == RAILGUN__FRAME__BODY_REMOVE;
+    return call_ask_until(client, call, ok_field, client_request_deadline(client, client_now_us()));
+}
+
+static bool call_needs_tables(const struct call *call)
+{
+    if (call->field != RAILGUN__FRAME__BODY_ENSURE) {
+        return call->field == RAILGUN__FRAME__BODY_REMOVE;
     }
     struct ensure_view ensure = ensure_view(buf_span(&call->body));
     struct stream_spec_view spec = stream_spec_view(ensure.stream);
@@ -177,20 +186,86 @@ static bool call_is_too_new(const struct rg_client *client, const struct call *c
            push_spec_view(group_spec_view(ensure.group_spec).push).headers.size != 0;
 }
 
-int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)
+static bool call_needs_jobs(const struct call *call)
 {
-    /* Refuse text that is not UTF-8. Otherwise the server would close the connection, and all open
-     * requests on it would fail. */
+    if (call->field != RAILGUN__FRAME__BODY_ENSURE) {
+        return call->field == RAILGUN__FRAME__BODY_TIMERS;
+    }
+    struct ensure_view ensure = ensure_view(buf_span(&call->body));
+    struct stream_spec_view stream = stream_spec_view(ensure.stream);
+    struct group_spec_view group = group_spec_view(ensure.group_spec);
+    return stream.timers || stream.timers_of.size != 0 || group.priorities || group.rate != 0;
+}
+
+/* Refuse a request or a setting that the server of the present connection would ignore. */
+static int call_check_server(const struct rg_client *client, const struct call *call)
+{
+    return !client->limits.takes_jobs && call_needs_jobs(call)       ? jobs_refuse()
+           : !client->limits.takes_tables && call_needs_tables(call) ? tables_refuse()
+                                                                     : 0;
+}
+
+/* Refuse text that is not UTF-8. Otherwise the server would close the connection, and all open
+ * requests on it would fail. */
+static int call_check_texts(const struct call *call)
+{
     const ProtobufCMessageDescriptor *type = body_type_of(call->field);
     if (type != NULL && scan_check(buf_span(&call->body), type, &scan_own) == ERR_PROTOCOL) {
         return error_note(ERR_BAD_REQUEST, "a text in it is not UTF-8");
     }
+    return 0;
+}
+
+int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field)
+{
+    int result = call_check_texts(call);
     client_lock(client);
-    int result = call_is_too_new(client, call) ? 0 : call_ask_locked(client, call, ok_field);
+    result = result == 0 ? call_check_server(client, call) : result;
+    result = result == 0 ? call_ask_locked(client, call, ok_field) : result;
     /* The client may have moved to an older node meanwhile. */
-    result = result == 0 && call_is_too_new(client, call) ? tables_refuse() : result;
+    result = result == 0 ? call_check_server(client, call) : result;
     client_unlock(client);
     return result;
+}
+
+static bool is_unsure(int result)
+{
+    const struct err_info *info = err_find(result);
+    return result < 0 && info != NULL && info->class_ == ERR_CLASS_UNSURE;
+}
+
+int call_ask_with_id(struct rg_client *client, struct call *call, uint32_t ok_field)
+{
+    INVARIANT(!call->may_repeat);
+
+    int result = call_check_texts(call);
+    if (result != 0) {
+        return result;
+    }
+    uint64_t pause_us = CALL_RETRY_US_MIN;
+    bool may_be_done = false;
+    client_lock(client);
+    uint64_t deadline_us = client_request_deadline(client, client_now_us());
+    do {
+        uint64_t began_us = client_now_us();
+        result = call_check_server(client, call);
+        result = result == 0 ? call_ask_until(client, call, ok_field, deadline_us) : result;
+        if (is_unsure(result)) {
+            may_be_done = true;
+            deadline_us = min_u64(deadline_us, began_us + ID_KNOWN_US);
+        }
+    } while ((is_unsure(result) || is_passing(result)) &&
+             call_pause_for_retry(client, deadline_us, &pause_us));
+    client_unlock(client);
+    /* These answers hold for the earlier copies, too. */
+    bool is_final = result == 0 || result == ERR_NOT_FOUND || result == ERR_BAD_REQUEST;
+    if (!may_be_done || is_final || result == ERR_TIMEOUT) {
+        return result;
+    }
+    call->ret_field = 0; /* the last answer is not the result */
+    char last[256];
+    (void) snprintf(last, sizeof(last), "%s", rg_last_error(client));
+    return error_note(ERR_TIMEOUT, "an answer was lost; then: %s", last);
 }
 
 void call_release(struct call *call)

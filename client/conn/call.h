@@ -19,6 +19,9 @@ int call_wait(struct rg_client *client, struct call *call, uint64_t deadline_us)
  * for rg_last_error. */
 int call_ask(struct rg_client *client, struct call *call, uint32_t ok_field);
 int call_ask_locked(struct rg_client *client, struct call *call, uint32_t ok_field);
+/* Like call_ask, for a change that a message ID makes count once. It is sent again, also after an
+ * unknown outcome. If that stays unknown, the result is ERR_TIMEOUT. */
+int call_ask_with_id(struct rg_client *client, struct call *call, uint32_t ok_field);
 /* A new leader answers OVERLOADED until it knows its keys. Returns true after a pause if `result`
  * is that error, and the request that began at `began_us` has time left. Without the lock. */
 bool call_outwaits_scan(struct rg_client *client, int result, uint64_t began_us);

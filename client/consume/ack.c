@@ -331,7 +331,7 @@ void acks_send(struct rg_consumer *consumer)
 
 void acks_hurry(struct rg_consumer *consumer)
 {
-    consumer->is_starved = consumer->is_keyed;
+    consumer->is_starved = consumer->is_keyed || consumer->window.is_sparing;
     if (consumer->is_starved && list_is_linked(&consumer->of_acks)) {
         acks_send(consumer);
         client_push_out(consumer->client);

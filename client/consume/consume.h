@@ -108,9 +108,9 @@ struct rg_consumer {
     uint64_t identity; /* Consume.identity */
     struct turn turn;
 
-    bool has_gaps; /* its group is keyed or filtered */
+    bool has_gaps; /* its group is keyed or filtered, or has priorities */
     bool is_keyed;
-    /* keyed groups: the program has taken all messages, and the next ones may wait for its Acks */
+    /* keyed or sparing: the program has taken all messages; the next may wait for its Acks */
     bool is_starved;
 
     /* exclusive groups: */

@@ -14,7 +14,9 @@ void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok
     atomic_store(&self->is_strict,
                  self->is_exclusive && spec.order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT);
     self->is_keyed = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
-    self->has_gaps = self->is_keyed || spec.filter.size != 0;
+    self->has_gaps = self->is_keyed || spec.filter.size != 0 || spec.priorities;
+    /* In strict order, the credit also limits what the program may hold. */
+    self->window.is_sparing = (spec.priorities || spec.rate != 0) && !atomic_load(&self->is_strict);
     self->group_drain_ms = spec.drain_timeout_ms != DRAIN_MS_DEFAULT ? spec.drain_timeout_ms : 0;
     consumer_set_ack_wait(self, spec.ack_wait_ms);
     self->is_active = self->is_active && ok->kept;

@@ -26,6 +26,7 @@ bool window_adapts(const struct rg_consumer *self)
 static uint64_t size_of(const struct rg_consumer *self)
 {
     return self->options.prefetch_messages != 0 ? self->options.prefetch_messages
+           : self->window.is_sparing            ? 0
            : self->is_exclusive                 ? EXCLUSIVE_WINDOW
                                                 : self->window.pace.window;
 }

@@ -22,6 +22,9 @@ struct window {
     struct pace pace;
     struct call revoke; /* while it is open, all that arrives must go back */
     bool is_revoked;    /* the server has no credit, not even for bytes */
+    /* The group has priorities or a rate, which messages that wait here would escape. So by
+     * default, one is fetched when the program asks. */
+    bool is_sparing;
 };
 
 /* All functions need the client's lock. */

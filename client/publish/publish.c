@@ -70,12 +70,11 @@ static int record_prepare(struct rg_client *client, const struct rg_message *mes
         return error_note(ERR_TOO_LARGE, "the message id is longer than 128 bytes");
     }
     if (message->header_count != 0) {
-        int result =
-            headers_encode_record(&client->pub.scratch, message, client->limits.takes_tables);
+        int result = headers_encode_record(&client->pub.scratch, message, &client->limits,
+                                           &parts.key, &parts.headers);
         if (result < 0) {
             return result;
         }
-        parts.headers = buf_span(&client->pub.scratch);
     }
     uint64_t limit = client->limits.record_bytes_max;
     if (parts.payload.size > limit || parts.key.size > limit) {

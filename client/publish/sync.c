@@ -248,6 +248,12 @@ static int pack_fill_encoded(const struct rg_client *client, struct pack *pack, 
     if (result != 0) {
         return error_note(ERR_BAD_REQUEST, "a header's name is not UTF-8 text");
     }
+    struct batch_record record;
+    for (struct span rest = batch; !client->limits.takes_jobs && batch_next(&rest, &record) == 1;) {
+        if (record.priority != 0 || record.has_timer) {
+            return jobs_refuse();
+        }
+    }
     buf_append(&pack->records, batch);
     pack->count = summary.records;
     pack->with_id = summary.with_id;

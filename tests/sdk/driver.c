@@ -50,9 +50,14 @@ static const char *text(const char *name)
     return json_string_value(field(name));
 }
 
+static uint64_t number_in(const json_t *object, const char *name)
+{
+    return (uint64_t) json_integer_value(json_object_get(object, name));
+}
+
 static uint64_t number(const char *name)
 {
-    return (uint64_t) json_integer_value(field(name));
+    return number_in(command, name);
 }
 
 static bool flag(const char *name)
@@ -77,14 +82,42 @@ static struct rg_bytes bytes_of(const json_t *data)
     return (struct rg_bytes){bytes, size};
 }
 
+static struct rg_when *when_of(const json_t *given)
+{
+    struct rg_when *when = temporary(1, sizeof *when);
+    *when = (struct rg_when){.name = json_string_value(json_object_get(given, "name")),
+                             .after_ms = number_in(given, "after_ms"),
+                             .at_us = number_in(given, "at_ms") * 1000,
+                             .every_ms = number_in(given, "every_ms"),
+                             .cron = json_string_value(json_object_get(given, "cron")),
+                             .zone = json_string_value(json_object_get(given, "zone"))};
+    return when;
+}
+
+static bool is_for_timers(const json_t *output)
+{
+    return json_object_get(output, "timer") != NULL || json_object_get(output, "cancel") != NULL;
+}
+
 static struct rg_message message_of(const json_t *message)
 {
     const json_t *pairs = json_object_get(message, "headers");
     size_t count = json_array_size(pairs);
-    struct rg_header *headers = temporary(count, sizeof *headers);
+    struct rg_header *headers = temporary(count + 3, sizeof *headers);
     for (size_t i = 0; i < count; i++) {
         headers[i].name = bytes_of(json_array_get(json_array_get(pairs, i), 0));
         headers[i].value = bytes_of(json_array_get(json_array_get(pairs, i), 1));
+    }
+    if (number_in(message, "priority") != 0) {
+        headers[count++] = rg_with_priority((unsigned) number_in(message, "priority"));
+    }
+    if (is_for_timers(message)) {
+        struct rg_when *when = when_of(json_object_get(message, "timer"));
+        headers[count++] = rg_with_timer(when);
+        if (json_object_get(message, "cancel") != NULL) {
+            when->name = json_string_value(json_object_get(message, "cancel"));
+            headers[count++] = rg_with_null();
+        }
     }
     return (struct rg_message){.payload = bytes_of(json_object_get(message, "payload")),
                                .id = bytes_of(json_object_get(message, "id")),
@@ -175,10 +208,24 @@ static json_t *record_json(const struct rg_record *record)
     }
     uint64_t ttl_ms = 0;
     (void) rg_record_ttl_ms(record, &ttl_ms);
-    return json_pack("{sI so so so so sI sb sI}", "offset", (json_int_t) record->offset, "payload",
-                     hex_of(record->payload), "key", hex_of(record->key), "id", hex_of(record->id),
-                     "headers", headers, "attempt", (json_int_t) record->attempt, "is_null",
-                     rg_record_is_null(record), "ttl_ms", (json_int_t) ttl_ms);
+    return json_pack("{sI so so so so sI sb sI si}", "offset", (json_int_t) record->offset,
+                     "payload", hex_of(record->payload), "key", hex_of(record->key), "id",
+                     hex_of(record->id), "headers", headers, "attempt",
+                     (json_int_t) record->attempt, "is_null", rg_record_is_null(record), "ttl_ms",
+                     (json_int_t) ttl_ms, "priority", (int) rg_record_priority(record));
+}
+
+static json_t *timer_json(const struct rg_timer *timer)
+{
+    static const char *const changes[] = {"", "created", "moved", "unchanged"};
+    json_t *runs = json_array();
+    for (size_t i = 0; i < 3 && timer->due_us[i] != 0; i++) {
+        json_array_append_new(runs, json_integer((json_int_t) timer->due_us[i] / 1000));
+    }
+    return json_pack("{ss so sI ss ss ss so}", "name", timer->name, "runs", runs, "every_ms",
+                     (json_int_t) timer->every_ms, "cron", timer->cron, "zone", timer->zone,
+                     "change", changes[timer->change], "record",
+                     timer->record != NULL ? record_json(timer->record) : json_null());
 }
 
 static json_t *delivery_json(const struct rg_es_delivery *delivery)
@@ -255,6 +302,9 @@ static int do_ensure_stream(void)
     }
     struct rg_stream_keys keys = {.table = flag("table") ? RG_YES : RG_CHOICE_UNSET,
                                   .per_key = number("per_key")};
+    if (flag("timers")) {
+        return rg_stream_ensure_timers(client, text("stream"), &spec, NULL, &keys, RG_YES, NULL);
+    }
     return rg_stream_ensure_keys(client, text("stream"), &spec, NULL, &keys, NULL);
 }
 
@@ -265,6 +315,16 @@ static int do_ensure_group(void)
                                  .dlq_stream = text("dlq_stream"),
                                  .dlq_max_failed = number("dlq_max_failed")};
     struct rg_group_keys keys = {.filter = text("filter")};
+    if (field("priorities") != NULL) {
+        size_t count = json_array_size(field("priorities"));
+        uint64_t *weights = temporary(count, sizeof *weights);
+        for (size_t i = 0; i < count; i++) {
+            weights[i] = (uint64_t) json_integer_value(json_array_get(field("priorities"), i));
+        }
+        struct rg_group_jobs jobs = {RG_YES, weights, count, number("rate"), number("rate_per_ms")};
+        return rg_group_ensure_jobs(client, text("stream"), text("group"), &spec, &keys, NULL,
+                                    &jobs, NULL);
+    }
     return rg_group_ensure_with(client, text("stream"), text("group"), &spec, &keys, NULL);
 }
 
@@ -320,6 +380,56 @@ static int do_publish_many(void)
         }
     }
     return say_results(results, count);
+}
+
+static int say_timer(int result, struct rg_timer *timer)
+{
+    if (result == RG_OK) {
+        json_object_update_new(answer, timer_json(timer));
+        rg_timer_free(timer);
+    }
+    return result;
+}
+
+static int do_schedule(void)
+{
+    struct rg_message message = message_of(field("message"));
+    struct rg_timer timer;
+    return say_timer(rg_schedule(client, text("stream"), &message, when_of(field("when")), &timer),
+                     &timer);
+}
+
+static int do_cancel(void)
+{
+    bool is_on_its_way = false;
+    int result = rg_timer_cancel(client, text("stream"), text("name"), &is_on_its_way);
+    json_object_set_new(answer, "run_on_its_way", json_boolean(is_on_its_way));
+    return result;
+}
+
+static int do_timer(void)
+{
+    struct rg_timer timer;
+    return say_timer(rg_timer_get(client, text("stream"), text("name"), &timer), &timer);
+}
+
+static int do_timers(void)
+{
+    json_t *list = json_array();
+    struct rg_timers last = {0};
+    int result = RG_OK;
+    do {
+        struct rg_timers page = {0};
+        result = rg_timer_list(client, text("stream"), last.next, 0, &page);
+        for (size_t i = 0; i < page.count; i++) {
+            json_array_append_new(list, timer_json(&page.items[i]));
+        }
+        rg_timers_free(&last);
+        last = page;
+    } while (last.next.size != 0);
+    rg_timers_free(&last);
+    json_object_set_new(answer, "timers", list);
+    return result;
 }
 
 static int do_get(void)
@@ -463,7 +573,11 @@ static struct rg_txn txn_of(const json_t *commit)
     struct rg_output *outputs = temporary(json_array_size(list), sizeof *outputs);
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *stream = json_object_get(json_array_get(list, i), "stream");
-        outputs[i] = (struct rg_output){json_string_value(stream), &messages[i], 1};
+        size_t size = json_string_length(stream) + sizeof "._timers";
+        char *name = temporary(size, 1);
+        (void) snprintf(name, size, "%s%s", json_string_value(stream),
+                        is_for_timers(json_array_get(list, i)) ? "._timers" : "");
+        outputs[i] = (struct rg_output){name, &messages[i], 1};
     }
     return (struct rg_txn){offsets, json_array_size(inputs), outputs, json_array_size(list)};
 }
@@ -536,6 +650,10 @@ static int run_command(void)
         {"publish", do_publish},
         {"publish_batch", do_publish_batch},
         {"publish_many", do_publish_many},
+        {"schedule", do_schedule},
+        {"cancel", do_cancel},
+        {"timer", do_timer},
+        {"timers", do_timers},
         {"get", do_get},
         {"put", do_put},
         {"remove", do_remove},

@@ -16,9 +16,9 @@ function data(value) {
 }
 
 /** @param {Json} message */
-function newRecord({ payload, key, id, headers }) {
+function newRecord({ payload, key, id, headers, priority }) {
   return {
-    payload: data(payload), key: data(key), id: data(id),
+    payload: data(payload), key: data(key), id: data(id), priority,
     headers: headers?.map((/** @type {any[]} */ [name, value]) => [name, data(value)]),
   };
 }
@@ -31,8 +31,21 @@ function answerOf(item) {
   return "topic" in item ? { topic: item.topic, payload, headers } : {
     offset: Number(item.offset), payload, key: hex(item.keyBytes), id: hex(item.idBytes), headers,
     attempt: item.attempt ?? 0, is_null: item.isNull, ttl_ms: item.ttlMs ?? 0,
+    priority: item.priority,
   };
 }
+
+/** @param {Json} when */
+const whenOf = ({ after_ms: afterMs, at_ms: at, every_ms: everyMs, ...rest }) =>
+  ({ afterMs, at: at && new Date(at), everyMs, ...rest });
+
+/** @param {Json} output */
+const outputOf = ({ stream, cancel, timer, ...message }) =>
+  cancel ? { stream, cancel } : { stream, timer: timer && whenOf(timer), ...newRecord(message) };
+
+/** @param {Json} timer */
+const timerAnswer = ({ runs, everyMs, record, ...rest }) =>
+  ({ ...rest, runs: runs.map(Number), every_ms: everyMs, record: record && answerOf(record) });
 
 /** @param {any} start */
 function startOf(start) {
@@ -55,12 +68,13 @@ const streamOperations = (client) => ({
   async ensure_stream(it) {
     await client().ensureStream(it.stream, {
       version: it.version, maxRecords: it.max_records, recordMaxBytes: it.record_max_bytes,
-      dedup: it.dedup && { mode: it.dedup }, table: it.table, perKey: it.per_key,
+      dedup: it.dedup && { mode: it.dedup }, table: it.table, perKey: it.per_key, timers: it.timers,
     });
   },
   async ensure_group(it) {
     await client().stream(it.stream).ensureGroup(it.group, {
       mode: it.mode, filter: it.filter, ackWaitMs: it.ack_wait_ms,
+      priorities: it.priorities, rate: it.rate, ratePerMs: it.rate_per_ms,
       dlq: it.dlq_stream && { stream: it.dlq_stream, maxFailed: it.dlq_max_failed },
     });
   },
@@ -106,6 +120,22 @@ const streamOperations = (client) => ({
 
 /**
  * @param {() => Client} client
+ * @returns {Record<string, (command: Json) => Promise<Json>>}
+ */
+const timerOperations = (client) => ({
+  async schedule(it) {
+    const { payload, ...options } = { ...newRecord(it.message), ...whenOf(it.when) };
+    return timerAnswer(await client().stream(it.stream).schedule(payload, options));
+  },
+  async cancel(it) {
+    return { run_on_its_way: (await client().stream(it.stream).cancel(it.name)).runOnItsWay };
+  },
+  timer: async (it) => timerAnswer(await client().stream(it.stream).timer(it.name)),
+  timers: async (it) => ({ timers: (await client().stream(it.stream).timers()).map(timerAnswer) }),
+});
+
+/**
+ * @param {() => Client} client
  * @param {(error: unknown) => Json} failure
  * @returns {Record<string, (command: Json) => Promise<Json | void>>}
  */
@@ -125,7 +155,7 @@ function sourceOperations(client, failure) {
     })),
     consume: (it) => keep(it.as, client().stream(it.stream).consume({
       group: it.group || undefined, mode: it.mode, start: startOf(it.start), filter: it.filter,
-      prefetch: it.prefetch, transactional: it.transactional,
+      prefetch: it.prefetch ?? undefined, transactional: it.transactional,
     })),
     subscribe: (it) => keep(it.as, client().subscribe(it.matchers, { group: it.group })),
     async take(it) {
@@ -152,9 +182,8 @@ function sourceOperations(client, failure) {
     },
     async commit(it) {
       const results = it.commits.map((/** @type {Json} */ { offsets, outputs }) =>
-        open[it.of].source.commit(taken(it.of, offsets), outputs.map(
-          (/** @type {Json} */ output) => ({ stream: output.stream, ...newRecord(output) }),
-        )).then(() => 0, negated));
+        open[it.of].source.commit(taken(it.of, offsets), outputs.map(outputOf))
+          .then(() => 0, negated));
       return { results: await Promise.all(results) };
     },
     catch_up: async (it) => ({ records: (await open[it.of].source.catchUp()).map(answerOf) }),
@@ -184,6 +213,7 @@ export function driver(railgun) {
     },
     disconnect: () => client.close(),
     ...streamOperations(() => client),
+    ...timerOperations(() => client),
     ...sourceOperations(() => client, failure),
   };
   return async (command) => {

@@ -21,7 +21,24 @@ def headers_of(line: Line) -> Any:
 
 def record_of(line: Line) -> railgun.NewRecord:
     return railgun.NewRecord(data_of(line["payload"]), data_of(line.get("key")),
-                             data_of(line.get("id")), headers_of(line))
+                             data_of(line.get("id")), headers_of(line),
+                             priority=line.get("priority", 0))
+
+
+def timer_arguments(message: Line, when: Line) -> Line:
+    record = record_of(message)._asdict()
+    given = {name: record[name] for name in ("payload", "key", "id", "headers", "priority")}
+    for name, value in when.items():
+        given[name.removesuffix("_ms")] = value / 1000 if name.endswith("_ms") else value
+    if "at" in given:
+        given["at"] = datetime.fromtimestamp(given["at"], timezone.utc)
+    return given
+
+
+def output_of(line: Line) -> object:
+    if "timer" in line:
+        return railgun.NewTimer(**timer_arguments(line, line["timer"]))
+    return railgun.CancelTimer(line["cancel"]) if "cancel" in line else record_of(line)
 
 
 def start_of(start: Any) -> Any:
@@ -40,7 +57,13 @@ def shown(item: Any) -> Line:
         return line | {"topic": item.topic}
     return line | {"offset": item.offset, "key": item.key.hex(), "id": item.id.hex(),
                    "attempt": getattr(item, "attempt", 0), "is_null": item.is_null,
-                   "ttl_ms": item.ttl_ms or 0}
+                   "ttl_ms": item.ttl_ms or 0, "priority": item.priority}
+
+
+def timer_line(timer: railgun.Timer) -> Line:
+    return {"name": timer.name, "runs": [round(run.timestamp() * 1000) for run in timer.runs],
+            "every_ms": (timer.every or 0) * 1000, "cron": timer.cron, "zone": timer.zone,
+            "change": timer.change, "record": timer.record and shown(timer.record)}
 
 
 def error_line(error: Exception) -> Line:
@@ -96,8 +119,8 @@ class Driver:
 
     async def ensure_group(self, line: Line) -> None:
         stream = self.client.stream(line.pop("stream"))
-        if "ack_wait_ms" in line:
-            line["ack_wait"] = line.pop("ack_wait_ms") / 1000
+        for name in line.keys() & {"ack_wait_ms", "rate_per_ms"}:
+            line[name.removesuffix("_ms")] = line.pop(name) / 1000
         await done(stream.ensure_group(**line))
 
     async def describe(self, line: Line) -> Line:
@@ -119,6 +142,19 @@ class Driver:
         publish = self.stream(line).publish_async
         return await results_of([await attempt(publish, **record_of(message)._asdict())
                                  for message in line["messages"]])
+
+    async def schedule(self, line: Line) -> Line:
+        arguments = timer_arguments(line["message"], line["when"])
+        return timer_line(await done(self.stream(line).schedule(**arguments)))
+
+    async def cancel(self, line: Line) -> Line:
+        return dict(vars(await done(self.stream(line).cancel(line["name"]))))
+
+    async def timer(self, line: Line) -> Line:
+        return timer_line(await done(self.stream(line).timer(line["name"])))
+
+    async def timers(self, line: Line) -> Line:
+        return {"timers": list(map(timer_line, await done(self.stream(line).timers())))}
 
     async def get(self, line: Line) -> Line:
         record = await done(self.stream(line).get(data_of(line["key"])))
@@ -182,9 +218,9 @@ class Driver:
     async def commit(self, line: Line) -> Line:
         receipts = []
         for commit in line["commits"]:
-            outputs: dict[str, list[railgun.NewRecord]] = {}
+            outputs: dict[str, list[object]] = {}
             for output in commit["outputs"]:
-                outputs.setdefault(output["stream"], []).append(record_of(output))
+                outputs.setdefault(output["stream"], []).append(output_of(output))
             messages = [self.taken[line["of"], offset] for offset in commit["offsets"]]
             receipts.append(await attempt(self.sources[line["of"]].commit_async, messages, outputs))
         return await results_of(receipts)

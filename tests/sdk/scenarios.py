@@ -674,3 +674,132 @@ def removed_records_are_neither_read_nor_delivered(scene: Scene) -> None:
     client("consume", "c", stream="s", group="g", mode="exclusive", transactional=True)
     same(client.offsets("c", 2), [2, 5])
     same(client("commit", of="c", commits=[{"offsets": [2, 5], "outputs": []}])["results"], [0])
+
+
+# --- timers, priorities and rates ---
+
+DAY_MS = 86_400_000
+YEAR_2100_MS = 4_102_444_800_000
+
+
+def with_timers(scene: Scene) -> tuple[Driver, Callable[..., Json]]:
+    """Return a client with the reader r of the stream s, and a function that sets a timer."""
+    client = scene.client()
+    client("ensure_stream", stream="s", timers=True)
+    client("read", "r", stream="s")
+
+    def schedule(message: Json, **when: object) -> Json:
+        return client("schedule", stream="s", message=message, when=when)
+
+    return client, schedule
+
+
+def timer_names(client: Driver) -> list[str]:
+    """Return the names of the timers that wait in the stream s."""
+    return sorted(timer["name"] for timer in client("timers", stream="s")["timers"])
+
+
+@scenario
+def a_timer_waits_until_it_is_moved_or_cancelled(scene: Scene) -> None:
+    client, schedule = with_timers(scene)
+    message = {"payload": BYTES, "key": "k", "headers": [["h", "v"]], "priority": 200}
+    timer = schedule(message, name="größe", at_ms=YEAR_2100_MS)
+    same((timer["name"], timer["change"], timer["runs"]), ("größe", "created", [YEAR_2100_MS]))
+    names = [schedule({"payload": "x"}, after_ms=DAY_MS)["name"] for _ in range(2)]
+    same(timer_names(client), sorted([*names, "größe"]))
+    waiting = decoded(client("timer", stream="s", name="größe")["record"])
+    for name in names:
+        same(client("cancel", stream="s", name=name), {"run_on_its_way": False})
+    same(schedule(message, name="größe", after_ms=0)["change"], "moved")
+    for run in waiting, *client.take("r", 1):
+        same((run["payload"], run["key"], run["priority"]), (BYTES, b"k", 200))
+        same(dict(run["headers"])[b"h"], b"v")
+    for op in "cancel", "timer":
+        with scene.refusal("NOT_FOUND"):
+            client(op, stream="s", name="größe")
+    same(timer_names(client), [])
+
+
+@scenario
+def a_timer_that_is_set_again_with_its_id_fires_once(scene: Scene) -> None:
+    client, schedule = with_timers(scene)
+    name = schedule({"payload": "once", "id": "a"}, after_ms=1)["name"]
+    client.take("r", 1)
+    same(schedule({"payload": "once", "id": "a"}, after_ms=1)["name"], name)
+    schedule({"payload": "next"}, after_ms=1)
+    same(payloads(client.take("r", 1)), [b"next"])
+
+
+@scenario
+def a_timer_with_a_schedule_tells_its_next_runs(scene: Scene) -> None:
+    client, schedule = with_timers(scene)
+    nightly = {"name": "n", "cron": "30 2 * * *", "zone": "Asia/Tokyo", "at_ms": YEAR_2100_MS}
+    runs = [YEAR_2100_MS + 63_000_000 + day * DAY_MS for day in range(3)]
+    for change in "created", "unchanged":
+        timer = schedule({"payload": "report"}, **nightly)
+        same((timer["change"], timer["runs"]), (change, runs))
+    [timer] = client("timers", stream="s")["timers"]
+    same((timer["cron"], timer["zone"], timer["runs"][0]), ("30 2 * * *", "Asia/Tokyo", runs[0]))
+    same(schedule({"payload": "tick"}, name="t", every_ms=1000)["every_ms"], 1000)
+    same(payloads(client.take("r", 1)), [b"tick"])
+    client("cancel", stream="s", name="t")
+
+
+@scenario
+def a_wrong_timer_is_refused_with_the_reason(scene: Scene) -> None:
+    client, schedule = with_timers(scene)
+    wrong: list[tuple[str, str, Json]] = [
+        ("USAGE", "needs a name", {"every_ms": 1000}),
+        ("USAGE", "not both", {"after_ms": 1, "at_ms": YEAR_2100_MS}),
+        ("USAGE", "empty", {"name": "", "after_ms": 1}),
+        ("USAGE", "empty", {"name": "n", "cron": ""}),
+        ("BAD_REQUEST", "hour", {"name": "n", "cron": "0 25 * * *"}),
+        ("BAD_REQUEST", "zone", {"name": "n", "cron": "0 2 * * *", "zone": "Mars/Base"}),
+    ]
+    for error, cause, when in wrong:
+        with scene.refusal(error, cause):
+            schedule({"payload": "x"}, **when)
+    client("ensure_stream", stream="plain")
+    with scene.refusal("BAD_CONFIG", "--timers"):
+        client("schedule", stream="plain", message={"payload": "x"}, when={"after_ms": 1})
+
+
+@scenario
+def a_commit_sets_and_cancels_timers(scene: Scene) -> None:
+    client, schedule = with_timers(scene)
+    schedule({"payload": "x"}, name="old", after_ms=DAY_MS)
+    client("publish", stream="s", message={"payload": "input"})
+    client("consume", "c", stream="s", group="g", transactional=True)
+    names = [f"t{number:04}" for number in range(1001)]  # more than one page
+    outputs: list[Json] = [{"payload": "", "timer": {"name": n, "after_ms": DAY_MS}} for n in names]
+    outputs += [{"cancel": "old"}, {"cancel": "unknown"}, {"payload": "now"}]
+    outputs += [{"payload": "later", "key": "k", "timer": {"after_ms": 1}}]
+    commit = {"offsets": client.offsets("c", 1), "outputs": [o | {"stream": "s"} for o in outputs]}
+    same(client("commit", of="c", commits=[commit])["results"], [0])
+    same({r["payload"]: r["key"] for r in client.take("c", 2)}, {b"now": b"", b"later": b"k"})
+    same(timer_names(client), names)
+
+
+@scenario
+def a_job_with_a_higher_priority_waits_behind_nothing_that_was_prefetched(scene: Scene) -> None:
+    client = scene.filled(count=50)
+    with scene.refusal("USAGE", "255"):
+        client("publish", stream="s", message={"payload": "x", "priority": 256})
+    for mode in "shared", "relaxed":
+        client("ensure_group", stream="s", group=mode, mode=mode, priorities="strict")
+        client("consume", mode, stream="s", group=mode, prefetch=None)
+        for _ in range(3):
+            client("ack", of=mode, offsets=client.offsets(mode, 3), sync=True)
+    messages = [{"payload": "x", "priority": priority} for priority in (1, 2)]
+    client("publish_many", stream="s", messages=messages)
+    for mode in "shared", "relaxed":
+        same([record["priority"] for record in client.take(mode, 3)], [2, 1, 0])
+
+
+@scenario
+def a_group_with_a_rate_delivers_no_more_whatever_the_priority(scene: Scene) -> None:
+    client = scene.filled(count=3)
+    client("ensure_group", stream="s", group="g", priorities=[1, 3], rate=2, rate_per_ms=DAY_MS)
+    client("consume", "c", stream="s", group="g")
+    client("ack", of="c", offsets=client.offsets("c", 1), sync=True)
+    same(client.poll("c"), [])

@@ -1,16 +1,25 @@
 // Sends the transactions of one consumer in order. Must never send one twice. After a failure it
 // nacks the messages, because the server lets the consumer keep them.
 import { Writer } from "./codec.js";
-import { Code, RailgunError, checkName, usage } from "./errors.js";
+import { Code, RailgunError, checkName, usage, withoutJobs } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import { type Message, rangesOf } from "./message.js";
 import { type NewRecord, encodeRecord } from "./records.js";
 import type { Session } from "./session.js";
+import { type When, encodeCancel, encodeTimer, tableOf } from "./timers.js";
 
 /** A record that a transaction publishes. */
 export interface Output extends NewRecord {
   stream: string;
+  /** Publishes it later, as `schedule` does. */
+  timer?: When | undefined;
+}
+
+/** Among the outputs: removes the timer of this name if it still waits. */
+export interface CancelTimer {
+  stream: string;
+  cancel: string;
 }
 
 interface Owner {
@@ -28,6 +37,7 @@ interface Commit {
   messages: Message[];
   outputs: wire.Output[];
   size: number;
+  needsJobs: boolean;
   deadline: number;
   settle(error?: RailgunError): void;
 }
@@ -79,13 +89,19 @@ export class Committer {
   }
 
   /** `messages` are sorted. */
-  commit(messages: Message[], records: Iterable<Output>): Promise<void> {
+  commit(messages: Message[], records: Iterable<Output | CancelTimer>): Promise<void> {
     if (!records?.[Symbol.iterator]) throw usage("the outputs must be [{ stream, payload }, ...]");
     const batches = new Map<string, Writer>();
-    for (const record of records) {
-      const { stream } = record;
+    let needsJobs = false;
+    for (const record of records as Iterable<Output & CancelTimer>) {
+      const isTimer = record.timer != null || record.cancel !== undefined;
+      const stream = isTimer ? tableOf(checkName("stream", record.stream)) : record.stream;
       if (!batches.has(stream)) batches.set(checkName("stream", stream), new Writer());
-      encodeRecord(batches.get(stream)!, record.payload, record);
+      const out = batches.get(stream)!;
+      if (!isTimer) encodeRecord(out, record.payload, record);
+      else if (record.timer) encodeTimer(this.session, out, record.payload, record, record.timer);
+      else encodeCancel(out, record.cancel);
+      needsJobs ||= isTimer || Boolean(record.priority);
     }
     const outputs = [...batches].map(([stream, batch]) => ({ stream, batch: batch.view() }));
     const size = outputs.reduce((sum, { stream, batch }) => sum + stream.length + batch.length + 16,
@@ -108,7 +124,7 @@ export class Committer {
     this.#open.add(result);
     this.#bytes += size;
     if (held.length < messages.length) settle(stale());
-    else this.#queue.add({ messages, outputs, size, deadline, settle });
+    else this.#queue.add({ messages, outputs, size, needsJobs, deadline, settle });
     this.session.clock.later(this.pump);
     return result;
   }
@@ -121,6 +137,7 @@ export class Committer {
       let error: RailgunError | undefined;
       if (!route || commit.messages.some(({ state }) => state !== "committing")) error = stale();
       else if (this.session.clock.now >= commit.deadline) error = this.session.notSent();
+      else if (commit.needsJobs && !hello.takesJobs) error = withoutJobs();
       else if (commit.size > Math.min(frameMax, hello.publishWindow || Infinity)) {
         error = new RailgunError(Code.TOO_LARGE, "the outputs are larger than the server's frames");
       } else if (this.#sent >= SENT_MAX || !route.link.fitsWindow(commit.size)) break;

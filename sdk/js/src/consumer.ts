@@ -3,7 +3,7 @@
 import { Busy } from "./busy.js";
 import { Channel } from "./channel.js";
 import { TICK_MS } from "./clock.js";
-import { Committer, type Output, refuse } from "./commit.js";
+import { type CancelTimer, Committer, type Output, refuse } from "./commit.js";
 import { Deadlines } from "./deadlines.js";
 import {
   Code, RailgunError, checkHandler, checkName, errorOf, notify, positive, usage,
@@ -456,7 +456,9 @@ export class Consumer extends Channel<Message> {
       || (this.#options.filter && !link.hello.takesFilters)) {
       throw new RailgunError(Code.UNSUPPORTED, "filters and transactions need a newer server");
     }
-    this.#spec = ok.spec ?? {};
+    const { priorities, rate } = this.#spec = ok.spec ?? {};
+    // In strict order, the credit also limits what the program may hold.
+    this.#window.spare(Boolean(priorities || rate) && !this.#isStrict);
     this.#busy.attached();
     this.#streamId ??= ok.streamId?.slice();
     this.#group ??= ok.group;
@@ -606,7 +608,9 @@ export class Consumer extends Channel<Message> {
    * Acknowledges messages and publishes outputs in one step: both happen exactly once, or neither.
    * Never repeat it: if it has not happened, the messages come again.
    */
-  async commit(messages: Message | Iterable<Message>, outputs: Iterable<Output> = []) {
+  async commit(
+    messages: Message | Iterable<Message>, outputs: Iterable<Output | CancelTimer> = [],
+  ) {
     const inputs = [...new Set(messages instanceof Message ? [messages] : messages)];
     try {
       if (!this.#options.transactional) throw usage("commit needs the option transactional");

@@ -22,6 +22,16 @@ export function wireMode(mode: GroupMode | undefined): wire.GroupSpec {
   return mode === "relaxed" ? { mode: "exclusive", order: mode } : { mode };
 }
 
+/** "strict": the highest first. Or the shares of the priorities from 0 on, such as [1, 3, 9]. */
+export type Priorities = "strict" | number[] | boolean;
+
+export function wirePriorities(priorities: Priorities | undefined): wire.GroupSpec {
+  if (Array.isArray(priorities)) return { priorities: true, weights: priorities };
+  if (priorities === "strict") return { priorities: true };
+  if (priorities === undefined || typeof priorities === "boolean") return { priorities };
+  throw usage('priorities must be "strict", or weights such as [1, 3, 9]');
+}
+
 export interface ConsumerEvent {
   /**
    * "up": it is attached. "down": it is not, and its messages come again.
@@ -49,7 +59,10 @@ export interface ConsumeOptions extends Abortable {
   onGap?: "error" | "first" | "latest";
   /** The name of this consumer, for people. */
   name?: string;
-  /** How many messages are delivered ahead. Default: about a second of work; exclusive: 4,096. */
+  /**
+   * How many messages are delivered ahead. Default: about a second of work; exclusive: 4,096. With
+   * priorities or a rate, only those that the program asks for, except in strict order.
+   */
   prefetch?: number;
   /** Default: 8 MiB; with `prefetch` or `onDemand`, 4 MiB. */
   prefetchBytes?: number;

@@ -1,7 +1,7 @@
 // What both entry points export, besides `connect`.
 export type { Client } from "./client.js";
 export type { Data } from "./codec.js";
-export type { Output } from "./commit.js";
+export type { CancelTimer, Output } from "./commit.js";
 export type { Consumer } from "./consumer.js";
 export { Code, RailgunError } from "./errors.js";
 export type { EnsureOk, GroupInfo, StreamInfo } from "./generated/wire.js";
@@ -15,6 +15,7 @@ export type { NextOptions, Opening, RunOptions } from "./source.js";
 export type {
   EnsureOptions, GroupSpec, PublishOptions, PutOptions, RemoveOptions, Stream, StreamSpec,
 } from "./stream.js";
+export type { ScheduleOptions, Timer, When } from "./timers.js";
 export type {
   PostOptions, Replies, RequestOptions, Responder, SendOptions, SubscribeOptions, Subscription,
   SubscriptionEvent, TopicMessage,

@@ -1,7 +1,9 @@
 // Collects records into batches and sends them, for each stream in order, as far as the server's
 // window allows. Repeats a batch only if the stream stores it once. Gives each record one result.
 import { type Data, Writer, encodeFrame } from "./codec.js";
-import { Code, RailgunError, errorOf, positive, usage, withoutTables } from "./errors.js";
+import {
+  Code, RailgunError, errorOf, positive, usage, withoutJobs, withoutTables,
+} from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import {
@@ -51,6 +53,7 @@ class Batch {
   count = 0;
   withId = 0;
   needsTables = false;
+  needsJobs = false;
   isFull = false;
   /** For each record, its promise's `resolve` and `reject`; or one pair if the batch is atomic. */
   readonly settlers: ((value: never) => void)[] = [];
@@ -140,6 +143,7 @@ export class Publisher implements Part {
       throw new RailgunError(Code.TOO_LARGE, `a record may have at most ${limit} bytes`);
     }
     batch.count++;
+    if (options?.priority) batch.needsJobs = true;
     if (tableFieldsOf(options)) batch.needsTables = true;
     if (options && idOf(options) != null) batch.withId++;
   }
@@ -224,6 +228,8 @@ export class Publisher implements Part {
         error = new RailgunError(Code.TOO_LARGE, "the batch is larger than the server's frames");
       } else if (batch.needsTables && !link.hello.takesTables) {
         error = withoutTables();
+      } else if (batch.needsJobs && !link.hello.takesJobs) {
+        error = withoutJobs();
       } else if (batch.isUnsure && !this.#mayRepeat(batch, link)) {
         error = new RailgunError(Code.TIMEOUT, "this node could store it a second time");
       } else if (!link.fitsWindow(size) || (!batch.isFull && lane.sent.size >= SENT_FREELY)

@@ -21,6 +21,8 @@ export interface RecordOptions {
   ttlMs?: number | undefined;
   /** In a table: it displaces all older records of its key. Not passed on either. */
   replaces?: boolean | undefined;
+  /** 0 (the default) to 255. A group with priorities delivers the highest first. */
+  priority?: number | undefined;
 }
 
 export interface NewRecord extends RecordOptions {
@@ -83,7 +85,9 @@ export function newRecord(item: Data | NewRecord): NewRecord {
 }
 
 /** Appends a record to a batch. After an error, the batch is as before. */
-export function encodeRecord(out: Writer, payload: Data, options: RecordOptions | undefined): void {
+export function encodeRecord(
+  out: Writer, payload: Data, options: RecordOptions | undefined, more?: wire.Record,
+): void {
   const before = out.size;
   try {
     const start = out.begin(1);
@@ -95,6 +99,11 @@ export function encodeRecord(out: Writer, payload: Data, options: RecordOptions 
       if (headers) encode(out, "Record", { headers });
     }
     if (options?.eventMs != null) encode(out, "Record", { eventMs: options.eventMs });
+    if (options?.priority) {
+      if (options.priority > 255) throw usage("a priority is a number from 0 to 255");
+      encode(out, "Record", { priority: options.priority });
+    }
+    if (more) encode(out, "Record", more);
     const forTable = tableFieldsOf(options);
     if (forTable) encode(out, "Record", forTable);
     if (options?.isNull) {
@@ -159,6 +168,7 @@ export class StoredRecord extends Content {
   eventMs: number | undefined;
   /** It has no payload, not even an empty one. In a table, it is a tombstone. */
   isNull = false;
+  priority = 0;
   /** @internal */
   ofTable: wire.Record | undefined;
   /** @internal Its size in the batch. */
@@ -198,6 +208,7 @@ function decodeRecord(from: Reader, record: StoredRecord): void {
     else if (tag === 0x38) record.isNull = from.uint() !== 0;
     else if (tag === 0x40) (record.ofTable ??= {}).replaces = from.uint() !== 0;
     else if (tag === 0x48) (record.ofTable ??= {}).ttlMs = from.uint();
+    else if (tag === 0x68) record.priority = from.uint();
     else from.skip(tag % 8);
   }
   if (headers) record.rawHeaders = headers;

@@ -2,7 +2,8 @@
 // its parts (publishers, consumers, subscriptions) what happens to the connection.
 import { Clock } from "./clock.js";
 import {
-  Code, RailgunError, abortable, ignore, malformed, notify, onAbort, positive, withoutTables,
+  Code, RailgunError, abortable, ignore, malformed, notify, onAbort, positive, withoutJobs,
+  withoutTables,
 } from "./errors.js";
 import type { Frame, Hello } from "./generated/wire.js";
 import { Link, type Platform } from "./link.js";
@@ -68,6 +69,10 @@ type Answer = Exclude<keyof Frame, "channel" | "corr">;
 const ADDRESSES_MAX = 32;
 const WAITERS_MAX = 1 << 18;
 const closed = () => new RailgunError(Code.CLOSED, "the client is closed");
+/** A table of timers remembers message IDs for longer. */
+const ID_KNOWN_MS = 60000;
+/** These answers hold for the earlier copies of a request, too. */
+const FINAL: number[] = [Code.NOT_FOUND, Code.BAD_REQUEST];
 
 export class Session {
   readonly clock: Clock;
@@ -369,6 +374,7 @@ export class Session {
       let forget = ignore;
       const withdraw = this.whenReady(deadline, (link) => {
         if (!link.hello.takesTables && needsTables(frame)) return reject(withoutTables());
+        if (!link.hello.takesJobs && needsJobs(frame)) return reject(withoutJobs());
         const corr = link.ask(frame, deadline,
           (answer) => answer instanceof RailgunError ? reject(answer) : resolve(answer));
         forget = () => link.forget(corr);
@@ -379,23 +385,35 @@ export class Session {
 
   /**
    * Sends a request until it succeeds or its time is over. After an unknown outcome it is sent
-   * again unless `once` is set.
+   * again unless `once` is set. `hasId`: it is a change that a message ID makes count once.
    */
   async call<K extends Answer>(
-    frame: Frame, answer: K, how: Abortable & { once?: boolean; waitMs?: number } = {},
+    frame: Frame, answer: K,
+    how: Abortable & { once?: boolean; hasId?: boolean; waitMs?: number } = {},
   ): Promise<NonNullable<Frame[K]>> {
-    const deadline = this.clock.deadline(this.timeoutMs + (how.waitMs ?? 0));
+    let deadline = this.clock.deadline(this.timeoutMs + (how.waitMs ?? 0));
+    let unknown: RailgunError | undefined; // a later refusal must not hide it
     for (let attempt = 0; ; attempt++) {
-      this.checkOpen();
+      const began = this.clock.now;
+      try {
+        this.checkOpen();
+      } catch (error) {
+        throw unknown ?? error;
+      }
       try {
         const body = (await this.#ask(frame, deadline, how.signal))[answer];
         if (body) return body;
         throw malformed(`the answer is no ${answer}`);
       } catch (error) {
-        if (!(error instanceof RailgunError) || error.code === Code.CORRUPT) throw error;
-        const mayRepeat = error.outcomeUnknown ? !how.once : error.temporary;
+        if (!(error instanceof RailgunError) || FINAL.includes(error.code)) throw error;
+        if (how.hasId && error.outcomeUnknown) {
+          unknown = error;
+          deadline = Math.min(deadline, began + ID_KNOWN_MS);
+        }
+        const mayRepeat = error.outcomeUnknown ? !how.once
+          : error.temporary && error.code !== Code.CORRUPT;
         const pauseMs = error.details.retryAfterMs ?? 0;
-        if (!mayRepeat || this.clock.now + pauseMs + 500 >= deadline) throw error;
+        if (!mayRepeat || this.clock.now + pauseMs + 500 >= deadline) throw unknown ?? error;
         this.#pausing++;
         await Promise.all([this.clock.sleep(pauseMs), this.clock.backOff(attempt, 500)]);
         this.#pausing--;
@@ -438,6 +456,11 @@ function needsTables({ remove, ensure }: Frame): boolean {
   const spec = ensure?.stream ?? {};
   return [remove, spec.table, spec.perKey, spec.tombstoneMs, spec.compactAfterMs,
     spec.refuseWhenFull, spec.removeAcked].some(Boolean);
+}
+
+function needsJobs({ timers, ensure }: Frame): boolean {
+  const { priorities, rate } = ensure?.groupSpec ?? {};
+  return [timers, ensure?.stream?.timers, priorities, rate].some(Boolean);
 }
 
 /** Unlike with `ignore`, the link waits for the answer. */

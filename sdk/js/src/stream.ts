@@ -1,9 +1,13 @@
 // All that a program does with one stream.
 import type { Data } from "./codec.js";
 import { Consumer } from "./consumer.js";
-import { Code, RailgunError, abortable, checkName, checkOptions, usage } from "./errors.js";
+import {
+  Code, RailgunError, abortable, checkName, checkOptions, positive, usage,
+} from "./errors.js";
 import type * as wire from "./generated/wire.js";
-import { type ConsumeOptions, type GroupMode, wireMode } from "./group.js";
+import {
+  type ConsumeOptions, type GroupMode, type Priorities, wireMode, wirePriorities,
+} from "./group.js";
 import { Message } from "./message.js";
 import type { Conditions, Published, Publisher } from "./publisher.js";
 import { type ReadOptions, Reader, isEmpty, readPage } from "./reader.js";
@@ -12,6 +16,9 @@ import {
 } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import { type Opening, opening } from "./source.js";
+import {
+  type ScheduleOptions, type Timer, cancelTimer, getTimer, listTimers, setTimer,
+} from "./timers.js";
 
 export interface PublishOptions extends RecordOptions, Conditions, Abortable {}
 
@@ -48,7 +55,9 @@ export interface EnsureOptions extends Abortable {
 
 export interface StreamSpec extends EnsureOptions, wire.StreamSpec {}
 
-export interface GroupSpec extends EnsureOptions, Omit<wire.GroupSpec, "mode" | "order" | "start"> {
+export interface GroupSpec
+  extends EnsureOptions, Omit<wire.GroupSpec, "mode" | "order" | "start" | "priorities"> {
+  priorities?: Priorities;
   mode?: GroupMode;
   start?: Start;
 }
@@ -68,7 +77,7 @@ const signalOf = (options?: Abortable) => options instanceof Message ? undefined
 const BATCH_OPTIONS = { expect: 1, fence: 1, streamId: 1, signal: 1 } as const;
 const PUBLISH_OPTIONS = {
   key: 1, id: 1, headers: 1, eventMs: 1, isNull: 1, ttlMs: 1, replaces: 1, ...BATCH_OPTIONS,
-  payload: 1,
+  priority: 1, payload: 1,
 } as const;
 
 export class Stream {
@@ -155,6 +164,34 @@ export class Stream {
   /** Resolves when little of what was published is unconfirmed, which is usually at once. */
   async ready(): Promise<void> {
     return this.#publisher.room(this.name);
+  }
+
+  /**
+   * Publishes the record later, to a stream with `timers`. Resolves when that is durable. After an
+   * error with `outcomeUnknown`, a call with the same `id` does not set the timer again.
+   */
+  schedule(data: Data, options: ScheduleOptions): Promise<Timer> {
+    return setTimer(this.#session, this.name, data, options);
+  }
+
+  /**
+   * Cancels a timer or a schedule. NOT_FOUND: it has fired, or was never set.
+   * `runOnItsWay`: an earlier run is still to be stored.
+   */
+  cancel(name: string, options?: Abortable): Promise<{ runOnItsWay: boolean }> {
+    return cancelTimer(this.#session, this.name, name, options?.signal);
+  }
+
+  /** A timer that waits, with its record; or the error NOT_FOUND. */
+  timer(name: string, options?: Abortable): Promise<Timer> {
+    return getTimer(this.#session, this.name, name, options?.signal);
+  }
+
+  /** The timers and schedules that wait: all, or at most `limit`. */
+  async timers(options: Abortable & { limit?: number } = {}): Promise<Timer[]> {
+    checkOptions(options, { limit: 1, signal: 1 });
+    const limit = positive("limit", options.limit, Infinity);
+    return listTimers(this.#session, this.name, limit, options.signal);
   }
 
   /** Reads records in order, without a group. */
@@ -293,9 +330,11 @@ export class Stream {
 
   /** Creates the group, or changes it if the version is higher. */
   async ensureGroup(group: string, spec: GroupSpec = {}): Promise<wire.EnsureOk> {
-    return ensure(this.#session, spec, ({ mode, start, ...fields }) => ({
+    return ensure(this.#session, spec, ({ mode, start, priorities, ...fields }) => ({
       kind: "group", name: this.name, group: checkName("group", group),
-      groupSpec: { ...fields, ...wireMode(mode), start: wireStart(start) },
+      groupSpec: {
+        ...fields, ...wireMode(mode), ...wirePriorities(priorities), start: wireStart(start),
+      },
     }));
   }
 

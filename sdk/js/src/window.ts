@@ -20,6 +20,7 @@ export class Window {
   expectsUntil = 0;
   #adapts: boolean;
   #size: number;
+  #sizeMax = WINDOW_MAX;
   #ahead = 0;
   #aheadBytes = 0;
   /** The server may have had more messages than credit. */
@@ -56,12 +57,18 @@ export class Window {
     this.#wasFull = this.#adapts;
   }
 
+  /** Messages that wait here would escape priorities and a rate: fetch only what can begin. */
+  spare(isSparing: boolean): void {
+    this.#sizeMax = isSparing ? 0 : WINDOW_MAX;
+    if (this.#adapts) this.#resize(this.#size);
+  }
+
   becomeExclusive(): void {
     if (!this.#adapts) return;
     this.#adapts = false;
     this.#spell = undefined;
     // All at once, because in strict order a member holds no more than its largest credit.
-    this.#grant(this.#size = EXCLUSIVE_WINDOW, WINDOW_MAX);
+    if (this.#sizeMax > 0) this.#grant(this.#size = EXCLUSIVE_WINDOW, WINDOW_MAX);
   }
 
   delivered(queued: number): void {
@@ -113,7 +120,7 @@ export class Window {
   }
 
   #resize(size: number): void {
-    this.#size = Math.min(Math.floor(size), WINDOW_MAX);
+    this.#size = Math.min(Math.floor(size), this.#sizeMax);
   }
 
   #topUp(size: number): void {

@@ -55,19 +55,36 @@ static PyObject *ensure_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
                                               KEYS(tombstone_ms),
                                               KEYS(compact_after_ms),
                                               {0}};
+    static const struct field timer_fields[] = {{"timers", 0, sizeof(enum rg_choice), FIELD_NUMBER},
+                                                {0}};
+    enum rg_choice timers = RG_CHOICE_UNSET;
     struct rg_stream_keys keys = {0};
     struct rg_stream_spec spec = {0};
     struct rg_stream_texts texts = {0};
     struct target to;
     if (!target_from(arguments, "O!szO!", &to) || !fields_from(to.given, fields, &spec) ||
-        !fields_from(to.given, text_fields, &texts) || !fields_from(to.given, key_fields, &keys) ||
-        !link_enter(to.link)) {
+        !fields_from(to.given, text_fields, &texts) ||
+        !fields_from(to.given, timer_fields, &timers) ||
+        !fields_from(to.given, key_fields, &keys) || !link_enter(to.link)) {
         return NULL;
     }
     const struct rg_stream_spec *wanted = PyDict_Size(to.given) != 0 ? &spec : NULL;
-    return leave(rg_stream_ensure_keys(to.link->client, to.name, wanted,
-                                       wanted != NULL ? &texts : NULL,
-                                       wanted != NULL ? &keys : NULL, NULL));
+    return leave(rg_stream_ensure_timers(to.link->client, to.name, wanted,
+                                         wanted != NULL ? &texts : NULL,
+                                         wanted != NULL ? &keys : NULL, timers, NULL));
+}
+
+/* From a list in the dict, if it has one. May set an exception. */
+static const uint64_t *numbers_from(struct keep *keep, PyObject *dict, const char *name,
+                                    size_t *ret_count)
+{
+    PyObject *list = PyDict_GetItemString(dict, name);
+    *ret_count = list != NULL && PyList_Check(list) ? (size_t) PyList_Size(list) : 0;
+    uint64_t *numbers = keep_array(keep, *ret_count, sizeof(*numbers));
+    for (size_t i = 0; i < *ret_count && !PyErr_Occurred(); i++) {
+        numbers[i] = PyLong_AsUnsignedLongLong(PyList_GetItem(list, (Py_ssize_t) i));
+    }
+    return numbers;
 }
 
 static PyObject *ensure_group(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -91,31 +108,35 @@ static PyObject *ensure_group(PyObject *Py_UNUSED(module), PyObject *arguments)
         FIELD(rg_group_keys, filter), FIELD(rg_group_keys, labels), {0}};
     static const struct field crash_fields[] = {
         FIELD(rg_group_crashes, on_crash), FIELD(rg_group_crashes, isolate_ms), {0}};
-    uint64_t delays[16];
+    static const struct field job_fields[] = {FIELD(rg_group_jobs, priorities),
+                                              FIELD(rg_group_jobs, rate),
+                                              FIELD(rg_group_jobs, rate_per_ms),
+                                              {0}};
+    struct rg_group_jobs jobs = {0};
     struct rg_group_crashes crashes = {0};
     struct rg_group_spec spec = {0};
     struct rg_group_keys keys = {0};
     struct target to;
     if (!target_from(arguments, "O!ssO!", &to) || !fields_from(to.given, fields, &spec) ||
         !fields_from(to.given, key_fields, &keys) ||
-        !fields_from(to.given, crash_fields, &crashes)) {
+        !fields_from(to.given, crash_fields, &crashes) ||
+        !fields_from(to.given, job_fields, &jobs)) {
         return NULL;
     }
-    PyObject *backoff = PyDict_GetItemString(to.given, "backoff_ms");
-    for (Py_ssize_t i = 0; backoff != NULL && i < PyList_Size(backoff); i++) {
-        if (spec.backoff_count == sizeof(delays) / sizeof(delays[0])) {
-            return fail_with(RG_ERR_USAGE, "backoff: at most 16 delays", 0);
-        }
-        delays[spec.backoff_count++] = PyLong_AsUnsignedLongLong(PyList_GetItem(backoff, i));
-        spec.backoff_ms = delays;
+    struct keep keep = {0};
+    PyObject *answer = NULL;
+    spec.backoff_ms = numbers_from(&keep, to.given, "backoff_ms", &spec.backoff_count);
+    jobs.weights = numbers_from(&keep, to.given, "weights", &jobs.weight_count);
+    bool has_spec = PyDict_Size(to.given) != 0;
+    if (!PyErr_Occurred() && spec.backoff_count > 16) {
+        answer = fail_with(RG_ERR_USAGE, "backoff: at most 16 delays", 0);
+    } else if (!PyErr_Occurred() && link_enter(to.link)) {
+        answer = leave(has_spec ? rg_group_ensure_jobs(to.link->client, to.name, to.group, &spec,
+                                                       &keys, &crashes, &jobs, NULL)
+                                : rg_group_ensure(to.link->client, to.name, to.group, NULL, NULL));
     }
-    const struct rg_group_spec *wanted = PyDict_Size(to.given) != 0 ? &spec : NULL;
-    if (PyErr_Occurred() || !link_enter(to.link)) {
-        return NULL;
-    }
-    return leave(rg_group_ensure_crashes(to.link->client, to.name, to.group, wanted,
-                                         wanted != NULL ? &keys : NULL,
-                                         wanted != NULL ? &crashes : NULL, NULL));
+    keep_release(&keep);
+    return answer;
 }
 
 static PyObject *ensure_exchange(PyObject *Py_UNUSED(module), PyObject *arguments)

@@ -160,13 +160,48 @@ static bool time_from(struct keep *keep, PyObject *value, const char *name,
                       number);
 }
 
-/* `item` is a NewRecord. */
+static bool priority_from(struct keep *keep, PyObject *value, struct rg_message *message)
+{
+    uint32_t priority = 0;
+    if (!field_from(value, &(struct field){.name = "priority", .size = sizeof(priority)},
+                    &priority)) {
+        return false;
+    }
+    if (priority != 0) {
+        header_add(keep, &message->headers, &message->header_count, rg_with_priority(priority));
+    }
+    return true;
+}
+
+bool when_from(PyObject *dict, struct rg_when *ret_when)
+{
+    static const struct field fields[] = {FIELD(rg_when, name),
+                                          FIELD(rg_when, after_ms),
+                                          FIELD(rg_when, at_us),
+                                          FIELD(rg_when, every_ms),
+                                          FIELD(rg_when, cron),
+                                          FIELD(rg_when, zone),
+                                          {0}};
+    return PyDict_Check(dict) ? fields_from(dict, fields, ret_when)
+                              : refuse("a timer", "dict", dict);
+}
+
+static bool timer_from(struct keep *keep, PyObject *dict, struct rg_message *message)
+{
+    struct rg_when *when = keep_array(keep, 1, sizeof(*when));
+    header_add(keep, &message->headers, &message->header_count, rg_with_timer(when));
+    return when_from(dict, when);
+}
+
+/* `item` has at least the first eight fields of NewRecord. */
 static bool extras_from(struct keep *keep, PyObject *item, struct rg_message *message)
 {
     return time_from(keep, PyTuple_GetItem(item, 4), "event_ms", rg_with_event_ms, message) &&
            flag_from(keep, PyTuple_GetItem(item, 5), "is_null", rg_with_null(), message) &&
            time_from(keep, PyTuple_GetItem(item, 6), "ttl_ms", rg_with_ttl_ms, message) &&
-           flag_from(keep, PyTuple_GetItem(item, 7), "replaces", rg_with_replaces(), message);
+           flag_from(keep, PyTuple_GetItem(item, 7), "replaces", rg_with_replaces(), message) &&
+           (PyTuple_Size(item) <= 8 || priority_from(keep, PyTuple_GetItem(item, 8), message)) &&
+           (PyTuple_Size(item) <= 9 || timer_from(keep, PyTuple_GetItem(item, 9), message));
 }
 
 const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count)
@@ -181,11 +216,12 @@ const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, si
         PyObject *item = PyTuple_GetItem(items, i);
         PyObject *parts[4] = {item, Py_None, Py_None, Py_None};
         Py_ssize_t size = PyTuple_Check(item) ? PyTuple_Size(item) : 0;
-        for (int j = 0; j < 4 && (size == 4 || size == 8); j++) {
+        bool has_extras = size >= 8 && size <= 10;
+        for (int j = 0; j < 4 && (size == 4 || has_extras); j++) {
             parts[j] = PyTuple_GetItem(item, j);
         }
         if (!message_from(keep, parts, &messages[i]) ||
-            (size == 8 && !extras_from(keep, item, &messages[i]))) {
+            (has_extras && !extras_from(keep, item, &messages[i]))) {
             return NULL;
         }
     }

@@ -125,6 +125,7 @@ PyMODINIT_FUNC PyInit__native(void)
         PyModule_AddFunctions(module, source_functions) == 0 &&
         PyModule_AddFunctions(module, publish_functions) == 0 &&
         PyModule_AddFunctions(module, admin_functions) == 0 &&
+        PyModule_AddFunctions(module, timer_functions) == 0 &&
         PyModule_AddFunctions(module, sigterm_functions) == 0 &&
         PyModule_AddStringConstant(module, "VERSION", RG_VERSION) == 0) {
         return module;

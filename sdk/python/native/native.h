@@ -86,7 +86,7 @@ struct record {
     uint64_t event_ms, ttl_ms;
     uint64_t stamp; /* of a Message: see consumer_stamp */
     bool has_event_ms, has_ttl_ms, is_null, replaces;
-    unsigned attempt, failed;
+    unsigned attempt, failed, priority;
     PyObject *payload, *key, *id;
     PyObject *raw;                /* NULL: it has no headers */
     struct source_object *source; /* only in a Message */
@@ -101,7 +101,7 @@ struct record {
 extern PyTypeObject *link_type, *source_type, *receipt_type, *record_type, *message_type;
 extern PyType_Spec link_spec, source_spec, receipt_spec, record_spec, message_spec, loop_spec;
 extern PyMethodDef link_functions[], source_functions[], publish_functions[], admin_functions[],
-    sigterm_functions[];
+    timer_functions[], sigterm_functions[];
 
 /* --- module.c --- */
 
@@ -150,7 +150,10 @@ bool message_from(struct keep *keep, PyObject *const parts[4], struct rg_message
 /* Add one of the library's rg_with_... to these headers. */
 void header_add(struct keep *keep, const struct rg_header **headers, size_t *count,
                 struct rg_header header);
-/* From an iterable of tuples with these parts, and perhaps the other fields of NewRecord. */
+/* From a dict, which must outlive the result. */
+bool when_from(PyObject *dict, struct rg_when *ret_when);
+/* From an iterable of tuples with these parts, and perhaps the other fields of NewRecord. A timer
+ * has a dict for when_from after them. */
 const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count);
 PyObject *bytes_to(struct rg_bytes bytes);
 PyObject *text_to(const char *text);

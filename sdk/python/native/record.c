@@ -54,6 +54,7 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     self->ttl_ms = extras.ttl_ms;
     self->is_null = extras.is_null;
     self->replaces = extras.replaces;
+    self->priority = extras.priority;
     self->attempt = record->attempt;
     self->failed = record->failed;
     self->source = (struct source_object *) Py_XNewRef((PyObject *) consumer);
@@ -290,6 +291,7 @@ static PyMemberDef record_members[] = {
     MEMBER(id, T_OBJECT_EX, "The message ID, as bytes; empty if it has none."),
     MEMBER(is_null, T_BOOL, "It has no payload, not even an empty one. In a table: a tombstone."),
     MEMBER(replaces, T_BOOL, "It has displaced all older records of its key."),
+    MEMBER(priority, T_UINT, "From 0 to 255."),
     {0},
 };
 static PyGetSetDef record_properties[] = {

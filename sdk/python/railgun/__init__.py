@@ -13,14 +13,15 @@ from ._errors import (ClosedError, DeniedError, Error, NoRespondersError, NotFou
                       TimeoutError, UsageError, WrongOffsetError)
 from ._native import VERSION, Message, Record
 from ._sources import Reply
+from ._timers import Cancelled, CancelTimer, NewTimer, Timer
 from ._values import Data, Event, GroupInfo, Headers, Mode, NewRecord, Start, StreamInfo, Texts
 
 __version__ = VERSION
-__all__ = ["Client", "ClosedError", "Consumer", "Data", "Delivery", "DeniedError", "Error", "Event",
-           "GroupInfo", "Headers", "Message", "Mode", "NewRecord", "NoRespondersError",
-           "NotFoundError", "Reader", "Receipt", "Record", "Reply", "Start", "Stream", "StreamInfo",
-           "Subscription", "Texts", "TimeoutError", "UsageError", "WrongOffsetError", "aio",
-           "connect"]
+__all__ = ["CancelTimer", "Cancelled", "Client", "ClosedError", "Consumer", "Data", "Delivery",
+           "DeniedError", "Error", "Event", "GroupInfo", "Headers", "Message", "Mode", "NewRecord",
+           "NewTimer", "NoRespondersError", "NotFoundError", "Reader", "Receipt", "Record", "Reply",
+           "Start", "Stream", "StreamInfo", "Subscription", "Texts", "TimeoutError", "Timer",
+           "UsageError", "WrongOffsetError", "aio", "connect"]
 
 for _class in (Error, *Error.__subclasses__()):  # tracebacks show the public name
     _class.__module__ = __name__

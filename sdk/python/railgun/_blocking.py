@@ -204,21 +204,26 @@ class Stream:
     def publish_async(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
                       headers: Headers | None = None, event_ms: int | None = None,
                       is_null: bool = False, ttl_ms: int | None = None,
-                      replaces: bool = False) -> Receipt:
+                      replaces: bool = False, priority: int = 0) -> Receipt:
         """Queues the record, in order with others, and waits only while the window is full.
 
         The receipt has its offset or its error. `flush` and `close` raise errors not yet seen."""
         session = self._session
-        has_more = is_null or replaces or event_ms is not None or ttl_ms is not None
+        has_more = is_null or replaces or priority or event_ms is not None or ttl_ms is not None
         receipt = None if has_more else _native.publish(
             session.link, self.name, payload, key, id, headers)
         if receipt is None:
             receipt = run(self._inner.publish_async(payload, key=key, id=id, headers=headers,
                                                     event_ms=event_ms, is_null=is_null,
-                                                    ttl_ms=ttl_ms, replaces=replaces))._receipt
+                                                    ttl_ms=ttl_ms, replaces=replaces,
+                                                    priority=priority))._receipt
         return Receipt(session, receipt)
 
     publish_batch = blocking(aio.Stream.publish_batch)
+    schedule = blocking(aio.Stream.schedule)
+    cancel = blocking(aio.Stream.cancel)
+    timer = blocking(aio.Stream.timer)
+    timers = blocking(aio.Stream.timers)
     get = blocking(aio.Stream.get)
     put = blocking(aio.Stream.put)
     delete_key = blocking(aio.Stream.delete_key)

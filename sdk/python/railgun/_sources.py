@@ -8,8 +8,7 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import (AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable,
-                             Mapping)
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable
 from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
@@ -17,8 +16,8 @@ from . import _failures, _native, _run, _sigterm
 from ._errors import CLOSED, CORRUPT, NO_RESULT, TIMEOUT, USAGE, Error, UsageError, error_of, log
 from ._native import Message, Record
 from ._session import Job, Session, patience, sleep_in_worker, submit
-from ._values import (EVENTS, WARNINGS, Data, Event, Headers, Records, Seconds, records_of,
-                      seconds_of)
+from ._timers import Outputs, outputs_of
+from ._values import EVENTS, WARNINGS, Data, Event, Headers, Seconds, seconds_of
 
 T = TypeVar("T")
 S = TypeVar("S", bound="Source[Any]")
@@ -531,23 +530,24 @@ class Consumer(Source[Message]):
         await self._session.call(_native.ack_sync, message)
 
     async def _commit(self, messages: Message | Iterable[Message],
-                      outputs: Mapping[str, Records] | None) -> _native.Receipt:
+                      outputs: Outputs | None) -> _native.Receipt:
         if outputs and not hasattr(outputs, "items"):
             raise TypeError('outputs must name their streams: {"bills": [data]}')
         inputs = (messages,) if isinstance(messages, Message) else tuple(messages)
-        parts = tuple((name, records_of(records)) for name, records in (outputs or {}).items())
+        parts = outputs_of(outputs or {})
         return await self._session.start(self._source,
                                          lambda: _native.commit(self._source, inputs, parts))
 
     async def commit(self, messages: Message | Iterable[Message],
-                     outputs: Mapping[str, Records] | None = None) -> None:
+                     outputs: Outputs | None = None) -> None:
         """Acknowledges the messages and publishes the outputs, by stream: both exactly once, or
         neither. Needs `transactional=True`. Never repeat it: after an error, go on, and the
-        messages come again unless it has happened."""
+        messages come again unless it has happened. An output may be a `NewTimer` or a
+        `CancelTimer`."""
         await self._session.result(await self._commit(messages, outputs))
 
     async def commit_async(self, messages: Message | Iterable[Message],
-                           outputs: Mapping[str, Records] | None = None) -> Receipt:
+                           outputs: Outputs | None = None) -> Receipt:
         """Like `commit`, in the background. Calls that are sent together may fail together."""
         return Receipt(self._session, await self._commit(messages, outputs))
 

@@ -27,6 +27,7 @@ class NewRecord(NamedTuple):
     is_null: bool = False  # it has no payload, not even an empty one: give b""
     ttl_ms: int | None = None  # in a table: it expires after this time; 0: never
     replaces: bool = False  # in a table: it displaces all older records of its key
+    priority: int = 0  # up to 255; a group with priorities delivers the highest first
 
 
 Records = Data | NewRecord | Iterable[Data | NewRecord]
@@ -130,6 +131,18 @@ def start_of(start: Start | None) -> dict[str, int | None]:
         raise UsageError(USAGE, "start is 'first', 'latest', an offset, a datetime, or -n for the "
                                 f"last n records, not {start!r}")
     return {"start.at": choice_of("start", start, (None, "first", "latest"))}
+
+
+def priorities_of(priorities: str | Sequence[int] | None) -> dict[str, object]:
+    if priorities is None:
+        return {}
+    if priorities == "strict":
+        return {"priorities": switch_of(True)}
+    weights: list[object] = list(priorities) if isinstance(priorities, Sequence) else []
+    if not weights or not all(isinstance(each, int) and each >= 0 for each in weights):
+        raise UsageError(USAGE, "priorities is 'strict', or weights such as [1, 3, 9], "
+                                f"not {priorities!r}")
+    return {"weights": weights}
 
 
 def labels_of(labels: Mapping[str, str] | None) -> str | None:

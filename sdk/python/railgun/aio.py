@@ -14,6 +14,7 @@ import operator
 import os
 import sys
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from typing import Literal
 
 from . import _failures, _native
@@ -22,9 +23,10 @@ from ._native import Record
 from ._opening import opening, with_first
 from ._session import AsyncSession, Session, take_losses
 from ._sources import Consumer, Delivery, OnEvent, Reader, Receipt, Reply, Subscription
+from ._timers import Cancelled, NewTimer, Timer, parts_of, timer_of
 from ._values import (MODES, Data, GroupInfo, Headers, Mode, NewRecord, Records, Seconds, Start,
                       StreamInfo, Texts, check_not_empty, choice_of, given, labels_of, limit_of,
-                      ms_of, records_of, seconds_of, start_of, switch_of, timeout_of)
+                      ms_of, priorities_of, records_of, seconds_of, start_of, switch_of, timeout_of)
 
 __all__ = ["Client", "Consumer", "Delivery", "Reader", "Receipt", "Stream", "Subscription",
            "connect"]
@@ -44,16 +46,17 @@ class Stream:
                       headers: Headers | None = None, expect_offset: int | None = None,
                       expect_last_id: Data | None = None, fence: Data | None = None,
                       event_ms: int | None = None, is_null: bool = False,
-                      ttl_ms: int | None = None, replaces: bool = False) -> int:
+                      ttl_ms: int | None = None, replaces: bool = False, priority: int = 0) -> int:
         """Returns the record's offset when it is on stable storage.
 
         In a stream with `dedup`, a known `id` is not stored again, and gives the first offset.
         Raises WrongOffsetError unless the record gets the offset `expect_offset`, or follows the
         one with the ID `expect_last_id`. `fence` must be that of the stream, if it has one.
-        `event_ms`, `is_null`, `ttl_ms` and `replaces` are as in `NewRecord`."""
-        if (is_null or replaces
+        `event_ms`, `is_null`, `ttl_ms`, `replaces` and `priority` are as in `NewRecord`."""
+        if (is_null or replaces or priority
                 or (expect_offset, expect_last_id, fence, event_ms, ttl_ms) != (None,) * 5):
-            record = NewRecord(payload, key, id, headers, event_ms, is_null, ttl_ms, replaces)
+            record = NewRecord(payload, key, id, headers, event_ms, is_null, ttl_ms, replaces,
+                               priority)
             return await self.publish_batch(record, fence=fence, expect_offset=expect_offset,
                                             expect_last_id=expect_last_id)
         session = self._session
@@ -64,13 +67,14 @@ class Stream:
     async def publish_async(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
                             headers: Headers | None = None, event_ms: int | None = None,
                             is_null: bool = False, ttl_ms: int | None = None,
-                            replaces: bool = False) -> Receipt:
+                            replaces: bool = False, priority: int = 0) -> Receipt:
         """Queues the record, in order with others, and waits only while the window is full.
 
         The receipt has its offset or its error. `flush` and `close` raise errors not yet seen."""
         session = self._session
-        if is_null or replaces or event_ms is not None or ttl_ms is not None:
-            batch = (NewRecord(payload, key, id, headers, event_ms, is_null, ttl_ms, replaces),)
+        if is_null or replaces or priority or event_ms is not None or ttl_ms is not None:
+            batch = (NewRecord(payload, key, id, headers, event_ms, is_null, ttl_ms, replaces,
+                               priority),)
             receipt: _native.Receipt | None = await session.start(self.name, functools.partial(
                 _native.publish_batch, session.link, self.name, batch))
         else:
@@ -98,6 +102,46 @@ class Stream:
         offset: int = await session.result(await session.start(
             self.name, lambda: _native.publish_batch(session.link, self.name, batch)))
         return offset
+
+    async def schedule(self, payload: Data, *, name: str | None = None,
+                       after: Seconds | None = None, at: datetime | None = None,
+                       every: Seconds | None = None, cron: str | None = None,
+                       zone: str | None = None, key: Data | None = None, id: Data | None = None,
+                       headers: Headers | None = None, priority: int = 0,
+                       ttl: Seconds | None = None) -> Timer:
+        """Publishes the record later, to a stream with `timers`. Returns when that is durable.
+
+        `name`: a timer of this name that waits is replaced. Default: a random one.
+        `after`, or `at` with a time zone: when it is due, or when a schedule begins.
+        `every`, or `cron` such as "30 2 * * *" in `zone` (UTC): a schedule, which needs a name.
+        `key`, `headers`, `priority` and, in a table, `ttl` are those of each run.
+        `id`: after TimeoutError, a call with the same one does not set the timer again."""
+        record, when = parts_of(NewTimer(
+            payload, name=name, after=after, at=at, every=every, cron=cron, zone=zone, key=key,
+            id=id, headers=headers, priority=priority, ttl=ttl))
+        return timer_of(await self._session.call(_native.schedule, self._session.link, self.name,
+                                                 (record,), when))
+
+    async def cancel(self, name: str) -> Cancelled:
+        """Cancels a timer or a schedule. Raises NotFoundError if it has fired, or was never set."""
+        session = self._session
+        return Cancelled(await session.call(_native.cancel_timer, session.link, self.name, name))
+
+    async def timer(self, name: str) -> Timer:
+        """Returns a timer that waits, with its record, or raises NotFoundError."""
+        session = self._session
+        return timer_of(await session.call(_native.get_timer, session.link, self.name, name))
+
+    async def timers(self, limit: int | None = None) -> list[Timer]:
+        """Returns the timers and schedules that wait: all, or at most `limit`."""
+        session, after = self._session, b""
+        found: dict[str, Timer] = {}  # one that is moved meanwhile may come again
+        while limit is None or len(found) < limit:
+            page, after = await session.call(_native.list_timers, session.link, self.name, after)
+            found |= {timer.name: timer for timer in map(timer_of, page)}
+            if not after:
+                break
+        return list(found.values())[:limit]
 
     async def get(self, key: str | bytes) -> Record | None:
         """Returns the newest record with this key. In a table, a deleted key has none."""
@@ -195,7 +239,8 @@ class Stream:
         If `mode` or `filter` is given, an existing group must have the same.
         `start`: where a new group begins, as in `read`.
         `timeout`: a loop ends when nothing has come for so long.
-        `prefetch`: messages held ahead, which no other member gets. Default: a second of work.
+        `prefetch`: messages held ahead, which no other member gets. Default: a second of work;
+        with priorities or a rate, only the one that the program asks for.
         `on_demand`: it holds nothing ahead, and gets messages only by `Consumer.pull`.
         `max_work`: a message that the program holds for longer is nacked. See `Consumer.run`, too.
         `on_event`: called by the thread or task that receives. Without it, events are logged."""
@@ -228,9 +273,16 @@ class Stream:
             drain_timeout: Seconds | None = None, inactive_ttl: Seconds | None = None,
             dlq_stream: str | None = None, dlq_max_failed: int | None = None,
             on_crash: Literal["isolate", "count", "ignore"] | None = None,
-            isolate: Seconds | None = None, labels: Mapping[str, str] | None = None) -> None:
-        """Like `Client.ensure_stream`, for a group."""
+            isolate: Seconds | None = None, labels: Mapping[str, str] | None = None,
+            priorities: Literal["strict"] | Sequence[int] | None = None, rate: int | None = None,
+            rate_per: Seconds | None = None) -> None:
+        """Like `Client.ensure_stream`, for a group.
+
+        `priorities`: "strict" delivers the highest first; [1, 3, 9] are the shares from 0 on.
+        `rate`: at most so many deliveries in `rate_per` (a second), to all members together."""
         spec = given({
+            **priorities_of(priorities), "rate": limit_of(rate),
+            "rate_per_ms": ms_of("rate_per", rate_per),
             "version": version, "description": description, **start_of(start), "filter": filter,
             "group_mode": choice_of("mode", mode, MODES), "max_in_flight": max_in_flight,
             "max_in_flight_member": max_in_flight_member, "dlq_stream": dlq_stream,
@@ -312,12 +364,13 @@ class Client:
             labels: Mapping[str, str] | None = None, table: bool | None = None,
             per_key: int | None = None, tombstone_age: Seconds | None = None,
             compact_after: Seconds | None = None, refuse_when_full: bool | None = None,
-            remove_acked: bool | None = None) -> Stream:
+            remove_acked: bool | None = None, timers: bool | None = None) -> Stream:
         """Creates the stream unless it exists. To change one, give a higher `version`.
 
         None keeps the stored value, and a limit of 0 is no limit: see docs/reference/fields.md.
         Lower limits that would remove records need `allow_data_loss`.
         `table`: a key-value store. Then `per_key` defaults to 1, and `tombstone_age` to a day.
+        `timers`: allows `Stream.schedule`.
         `subjects`: matchers; the stream stores what NATS clients publish there."""
         if subjects is not None and not isinstance(subjects, str):
             subjects = " ".join(subjects)
@@ -332,7 +385,7 @@ class Client:
             "per_key": limit_of(per_key), "refuse_when_full": switch_of(refuse_when_full),
             "tombstone_ms": limit_of(ms_of("tombstone_age", tombstone_age)),
             "compact_after_ms": limit_of(ms_of("compact_after", compact_after)),
-            "remove_acked": switch_of(remove_acked),
+            "remove_acked": switch_of(remove_acked), "timers": switch_of(timers),
             "delete_grace_ms": limit_of(ms_of("delete_grace", delete_grace)), "fence": fence,
             "allow_data_loss": allow_data_loss or None, "subjects": subjects,
             "labels": labels_of(labels)})

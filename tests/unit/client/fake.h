@@ -16,7 +16,7 @@
 #include "common/wire/frame.h"
 #include "tests/lib/test.h"
 
-enum { FAKE_FIELDS = 71, FAKE_RECORDS_MAX = 1 << 20 };
+enum { FAKE_FIELDS = 132, FAKE_RECORDS_MAX = 1 << 20 };
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 

@@ -1,0 +1,212 @@
+/* timers: sets, cancels, gets and lists the timers of a stream. Each change has a message ID, so it
+ * counts once, however often it is sent. */
+#include "common/base/mem.h"
+#include "common/base/rand.h"
+#include "common/wire/client.view.h"
+
+#include "client/admin/admin.h"
+#include "client/base/headers.h"
+#include "client/conn/call.h"
+#include "client/publish/publish.h"
+
+#define OP(name) RAILGUN__TIMERS__OP__##name
+enum { ID_BYTES = 16 };
+
+static char *text_of(struct span text)
+{
+    return text.size != 0 ? mem_text(text.data, text.size) : text_copy(NULL);
+}
+
+/* One block, as rg_record_free expects. */
+static struct rg_record *run_of(struct span stored)
+{
+    struct rg_record *run = mem_new(sizeof(*run) + stored.size);
+    struct span raw = span_make(memcpy(run + 1, stored.data, stored.size), stored.size);
+    struct record_view record = record_view(raw);
+    struct span key = timer_view(record.timer).key;
+    *run = (struct rg_record){.payload = {record.payload.data, record.payload.size},
+                              .key = {key.data, key.size},
+                              .raw = {raw.data, raw.size}};
+    return run;
+}
+
+static struct rg_timer timer_of(const struct timer_info_view *info)
+{
+    struct timer_view given = timer_view(info->timer);
+    struct view_list runs = info->due_us;
+    struct rg_timer timer = {
+        .name = text_of(info->name),
+        .cron = text_of(given.cron),
+        .zone = text_of(given.zone),
+        .every_ms = given.every_ms,
+        /* both enums have the same numbers */
+        .change = (enum rg_timer_change)(info->has_change ? info->change : 0),
+        .record = info->record.size != 0 ? run_of(info->record) : NULL,
+    };
+    size_t count = 0;
+    while (count < sizeof(timer.due_us) / sizeof(timer.due_us[0]) &&
+           view_next_number(&runs, &timer.due_us[count])) {
+        count++;
+    }
+    return timer;
+}
+
+/* *ret_ok points into `answer`. */
+static int ask(struct rg_client *client, const struct timers_view *request, struct buf *answer,
+               struct timers_ok_view *ret_ok)
+{
+    struct call call = {.field = RAILGUN__FRAME__BODY_TIMERS};
+    timers_view_write(&call.body, request);
+    int result = admin_ask_timers(client, &call);
+    buf_append(answer, call.ret_body.bytes);
+    call_release(&call);
+    if (result == 0 && (timers_ok_view_check(buf_span(answer), ret_ok) < 0 ||
+                        (request->op != OP(LIST) && ret_ok->timers.count != 1))) {
+        return error_note(ERR_PROTOCOL, "the answer cannot be read");
+    }
+    return result;
+}
+
+/* Both results may be NULL. */
+static int ask_about_one(struct rg_client *client, const struct timers_view *request,
+                         struct rg_timer *ret_timer, bool *ret_run_on_its_way)
+{
+    LOCAL_BUF(answer);
+    struct timers_ok_view ok = {0};
+    int result = ask(client, request, &answer, &ok);
+    if (result != 0) {
+        return result;
+    }
+    VIEW_EACH (timer_info, info, ok.timers) {
+        if (ret_timer != NULL) {
+            *ret_timer = timer_of(&info);
+        }
+        if (ret_run_on_its_way != NULL) {
+            *ret_run_on_its_way = info.run_on_its_way;
+        }
+    }
+    return 0;
+}
+
+static int encode(struct rg_client *client, struct rg_message message, const struct rg_when *when,
+                  struct buf *batch)
+{
+    struct rg_header headers[HEADERS_MAX + EXTRAS_MAX];
+    uint8_t id[ID_BYTES];
+    if (message.header_count >= HEADERS_MAX + EXTRAS_MAX) {
+        return error_note(ERR_TOO_LARGE, "more than 32 headers");
+    }
+    for (size_t i = 0; i < message.header_count; i++) {
+        headers[i] = message.headers[i];
+        if (headers[i].name.data == rg_with_null().name.data) {
+            return error_note(ERR_USAGE, "rg_schedule: a timer cannot publish a null record");
+        }
+    }
+    headers[message.header_count++] = rg_with_timer(when);
+    message.headers = headers;
+    if (message.id.size == 0) {
+        entropy_fill(id, sizeof(id));
+        message.id = (struct rg_bytes){id, sizeof(id)};
+    }
+    client_lock(client);
+    int result = publish_encode(client, &message, batch);
+    client_unlock(client);
+    return result;
+}
+
+int rg_schedule(struct rg_client *client, const char *stream, const struct rg_message *message,
+                const struct rg_when *when, struct rg_timer *ret_timer)
+{
+    LOCAL_BUF(batch);
+    int result = admin_check(client, "rg_schedule",
+                             stream != NULL && when != NULL && message != NULL &&
+                                 !message_has_null(message));
+    result = result == 0 ? encode(client, *message, when, &batch) : result;
+    if (result != 0) {
+        return result;
+    }
+    const struct timers_view request = {
+        .stream = span_of(stream), WITH(op, OP(SET)), .batch = buf_span(&batch)};
+    return ask_about_one(client, &request, ret_timer, NULL);
+}
+
+int rg_timer_cancel(struct rg_client *client, const char *stream, const char *name,
+                    bool *ret_run_on_its_way)
+{
+    uint8_t id[ID_BYTES];
+    int result = admin_check(client, "rg_timer_cancel", stream != NULL && name != NULL);
+    if (result != 0) {
+        return result;
+    }
+    entropy_fill(id, sizeof(id));
+    const struct timers_view request = {.stream = span_of(stream),
+                                        WITH(op, OP(CANCEL)),
+                                        .name = span_of(name),
+                                        .id = span_make(id, sizeof(id))};
+    return ask_about_one(client, &request, NULL, ret_run_on_its_way);
+}
+
+int rg_timer_get(struct rg_client *client, const char *stream, const char *name,
+                 struct rg_timer *ret_timer)
+{
+    int result = admin_check(client, "rg_timer_get", stream != NULL && name != NULL);
+    if (result != 0) {
+        return result;
+    }
+    const struct timers_view request = {
+        .stream = span_of(stream), WITH(op, OP(GET)), .name = span_of(name)};
+    return ask_about_one(client, &request, ret_timer, NULL);
+}
+
+void rg_timer_free(struct rg_timer *timer)
+{
+    if (timer != NULL) {
+        MEM_FREE(timer->name);
+        MEM_FREE(timer->cron);
+        MEM_FREE(timer->zone);
+        MEM_FREE(timer->record);
+    }
+}
+
+int rg_timer_list(struct rg_client *client, const char *stream, struct rg_bytes after,
+                  uint32_t limit, struct rg_timers *ret_timers)
+{
+    LOCAL_BUF(answer);
+    struct timers_ok_view ok = {0};
+    int result = admin_check(client, "rg_timer_list",
+                             stream != NULL && ret_timers != NULL && !bytes_are_null(&after));
+    if (result != 0) {
+        return result;
+    }
+    const struct timers_view request = {.stream = span_of(stream),
+                                        WITH(op, OP(LIST)),
+                                        .after = span_make(after.data, after.size),
+                                        .limit = limit};
+    result = ask(client, &request, &answer, &ok);
+    if (result != 0) {
+        return result;
+    }
+    /* The bytes of `next` follow the items. */
+    struct rg_timers list = {
+        .items = mem_new(ok.timers.count * sizeof(struct rg_timer) + ok.next.size + 1)};
+    VIEW_EACH (timer_info, info, ok.timers) {
+        list.items[list.count++] = timer_of(&info);
+    }
+    if (ok.next.size != 0) {
+        list.next.data = memcpy(list.items + list.count, ok.next.data, ok.next.size);
+        list.next.size = ok.next.size;
+    }
+    *ret_timers = list;
+    return 0;
+}
+
+void rg_timers_free(struct rg_timers *timers)
+{
+    if (timers != NULL) {
+        for (size_t i = 0; i < timers->count; i++) {
+            rg_timer_free(&timers->items[i]);
+        }
+        mem_free(timers->items);
+        *timers = (struct rg_timers){0};
+    }
+}

@@ -1,0 +1,151 @@
+// Timers as programs give and get them. Each change has a message ID, so it counts once, however
+// often it is sent.
+import { type Data, EMPTY, Writer, textOf } from "./codec.js";
+import { checkOptions, malformed, usage } from "./errors.js";
+import type * as wire from "./generated/wire.js";
+import {
+  type RecordOptions, StoredRecord, encodeRecord, headerPair, keyOf, tableFieldsOf,
+} from "./records.js";
+import type { Abortable, Session } from "./session.js";
+
+/**
+ * Give `afterMs` or `at` for one run, and `everyMs` or `cron` for a schedule. With one of each, the
+ * schedule begins then.
+ */
+export interface When {
+  /** A timer of this name that waits is replaced. Default: a random name; a schedule needs one. */
+  name?: string | undefined;
+  afterMs?: number | undefined;
+  at?: Date | undefined;
+  everyMs?: number | undefined;
+  /** Such as "30 2 * * *". */
+  cron?: string | undefined;
+  /** Of `cron`, such as "Europe/Berlin". Default: UTC. */
+  zone?: string | undefined;
+}
+
+/** `id` makes the call count once. The other options of a record are those of each run. */
+export interface ScheduleOptions
+  extends When, Pick<RecordOptions, "key" | "id" | "headers" | "priority" | "ttlMs">, Abortable {}
+
+export interface Timer extends Pick<When, "everyMs" | "cron" | "zone"> {
+  name: string;
+  /** Of the next run. There is none if a repeated request finds that it has fired. */
+  due: Date | undefined;
+  /** The next run; from `schedule` and `timer`, up to three. */
+  runs: Date[];
+  /** Only from `schedule`. */
+  change?: "created" | "moved" | "unchanged";
+  /** Only from `timer`: what a run will have. */
+  record?: StoredRecord;
+}
+
+const WHEN = { name: 1, afterMs: 1, at: 1, everyMs: 1, cron: 1, zone: 1 } as const;
+const PAGE_TIMERS = 1000;
+
+/** The name of the table with a stream's timers: see common/gateways/timer_table.h. */
+export const tableOf = (stream: string) => stream.replace(/(\._p[1-9]\d{0,3})?$/, "._timers$&");
+
+const randomId = ({ platform }: Session) =>
+  new Uint8Array(BigUint64Array.of(platform.random(), platform.random()).buffer);
+
+/** A call that is repeated with its ID must return the same name. */
+function nameFor(id: Data): string {
+  const bytes = typeof id === "string" ? new TextEncoder().encode(id)
+    : ArrayBuffer.isView(id) ? new Uint8Array(id.buffer, id.byteOffset, id.byteLength)
+    : new Uint8Array(id);
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+function wireName(name: string): Uint8Array {
+  if (typeof name !== "string" || !name) throw usage("the timer's name is empty, or no string");
+  return new TextEncoder().encode(name);
+}
+
+function checkWhen({ name, afterMs, at, everyMs, cron }: When): void {
+  const isSchedule = everyMs !== undefined || cron !== undefined;
+  if (at !== undefined && !Number.isFinite(at?.getTime?.())) {
+    throw usage('at must be a valid Date, such as new Date("2030-01-31T09:00+01:00")');
+  }
+  if (afterMs !== undefined && at !== undefined) throw usage("give a delay or a date, not both");
+  if (afterMs === undefined && !at && !isSchedule) throw usage("give afterMs, at, everyMs or cron");
+  if (isSchedule && !name) throw usage("a schedule needs a name, or each call would add one");
+  if (everyMs === 0) throw usage("everyMs is at least 1000");
+  if (cron === "") throw usage("cron is empty; an example is '30 2 * * *'");
+}
+
+const roundedUp = (ms: number | undefined) => typeof ms === "number" ? Math.ceil(ms) : ms;
+
+/** Appends the record that sets a timer. A spread message does not pass on its ID. */
+export function encodeTimer(
+  session: Session, out: Writer, payload: Data, run: RecordOptions, when: When, id = run.id,
+): void {
+  if (when !== run) checkOptions(when, WHEN);
+  checkWhen(when);
+  if (run.isNull && !("rawHeaders" in run)) throw usage("a timer cannot publish a null record");
+  const { name = nameFor(id ?? randomId(session)), afterMs, at, everyMs, cron, zone } = when;
+  const record = { ...run, key: wireName(name), id, ttlMs: undefined, isNull: false };
+  encodeRecord(out, payload, record, {
+    notBeforeUs: at && Math.max(at.getTime() * 1000, 1),
+    timer: {
+      afterMs: roundedUp(afterMs), everyMs: roundedUp(everyMs), cron, zone,
+      key: (keyOf(run) ?? undefined) as Uint8Array, ttlMs: tableFieldsOf(run)?.ttlMs,
+    },
+  });
+}
+
+/** Appends a tombstone. It has an empty Timer, so that only a table of timers takes it. */
+export function encodeCancel(out: Writer, name: string): void {
+  encodeRecord(out, "", { key: wireName(name), isNull: true }, { timer: {} });
+}
+
+function timerOf({ name, dueUs, timer: { everyMs, cron, zone } }: wire.TimerInfo): Timer {
+  const runs = dueUs.map((us) => new Date(us / 1000));
+  return { name: textOf(name), due: runs.at(0), runs, everyMs, cron, zone };
+}
+
+async function askAboutOne(session: Session, timers: wire.Timers, signal: AbortSignal | undefined) {
+  const ok = await session.call({ timers }, "timersOk", { signal, hasId: timers.op !== "get" });
+  if (ok.timers?.length !== 1) throw malformed("the answer does not have one timer");
+  return ok.timers[0];
+}
+
+export async function setTimer(
+  session: Session, stream: string, data: Data, options: ScheduleOptions,
+): Promise<Timer> {
+  checkOptions(options, { ...WHEN, key: 1, id: 1, headers: 1, priority: 1, ttlMs: 1, signal: 1 });
+  const out = new Writer();
+  encodeTimer(session, out, data, options, options, options.id ?? randomId(session));
+  const info = await askAboutOne(session, { stream, op: "set", batch: out.view() }, options.signal);
+  return { ...timerOf(info), change: info.change as Timer["change"] };
+}
+
+export async function cancelTimer(
+  session: Session, stream: string, name: string, signal?: AbortSignal,
+): Promise<{ runOnItsWay: boolean }> {
+  const request = { stream, op: "cancel", name: wireName(name), id: randomId(session) } as const;
+  return { runOnItsWay: (await askAboutOne(session, request, signal)).runOnItsWay };
+}
+
+export async function getTimer(
+  session: Session, stream: string, name: string, signal?: AbortSignal,
+): Promise<Timer> {
+  const info = await askAboutOne(session, { stream, op: "get", name: wireName(name) }, signal);
+  const { payload = EMPTY, headers = [], priority = 0, eventMs, timer } = info.record;
+  const record = Object.assign(new StoredRecord(),
+    { payload, priority, eventMs, keyBytes: timer?.key, rawHeaders: headers.map(headerPair) });
+  return { ...timerOf(info), record };
+}
+
+export async function listTimers(
+  session: Session, stream: string, limit: number, signal?: AbortSignal,
+): Promise<Timer[]> {
+  const found = new Map<string, Timer>(); // one that is moved meanwhile may come again
+  const timers: wire.Timers = { stream, op: "list", limit: Math.min(limit, PAGE_TIMERS) };
+  do {
+    const ok = await session.call({ timers }, "timersOk", { signal });
+    for (const timer of ok.timers?.map(timerOf) ?? []) found.set(timer.name, timer);
+    timers.after = ok.next;
+  } while (timers.after?.length && found.size < limit);
+  return [...found.values()].slice(0, limit);
+}

@@ -1,0 +1,59 @@
+// Timers: lost answers, older servers, and dates.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Code } from "../dist/node.js";
+import { tableOf } from "../dist/timers.js";
+import { clientFor, scriptedServer } from "./helpers.js";
+
+/**
+ * A stream whose server answers with these codes, and then with success.
+ * @param {import("./helpers.js").Test} t
+ * @param {(number | "hang up")[]} answers
+ */
+async function scripted(t, answers, takesJobs = true) {
+  /** @type {string[]} */
+  const requests = [];
+  const server = await scriptedServer(t, () => ({ takesJobs }), (frame, send, socket) => {
+    const { corr, timers } = frame, code = answers.shift();
+    requests.push(JSON.stringify(timers));
+    if (code === "hang up") socket.destroy();
+    else if (code) send({ corr, error: { code } });
+    else send({ corr, timersOk: { timers: [Object({ name: "t" })] } });
+  });
+  const client = await clientFor(t, server.address, { timeoutMs: 60000 });
+  return { client, jobs: client.stream("jobs"), requests };
+}
+
+test("a change of a timer is repeated with the same name and ID", async (t) => {
+  const { jobs, requests } = await scripted(t, ["hang up", Code.TIMEOUT, 0, "hang up"]);
+  await jobs.schedule("x", { afterMs: 0.5 });
+  await jobs.cancel("t");
+  assert.deepEqual([requests.length, new Set(requests).size], [5, 2]);
+});
+
+test("a timer is not called refused while an earlier copy may be stored", async (t) => {
+  const { jobs } = await scripted(t, [Code.DENIED, "hang up", Code.DENIED]);
+  await assert.rejects(jobs.schedule("x", { afterMs: 1 }), { code: Code.DENIED });
+  await assert.rejects(jobs.schedule("x", { afterMs: 1 }), { outcomeUnknown: true });
+});
+
+test("an older server gets no timers, priorities and rates", async (t) => {
+  const { client, jobs, requests } = await scripted(t, [], false);
+  await Promise.all([
+    client.ensureStream("jobs", { timers: true }), jobs.ensureGroup("g", { rate: 1 }),
+    jobs.ensureGroup("g", { priorities: "strict" }), jobs.publish("x", { priority: 1 }),
+    jobs.schedule("x", { afterMs: 1 }), jobs.timers(),
+  ].map((call) => assert.rejects(call, /too old for timers/)));
+  assert.deepEqual(requests, []);
+});
+
+test("no time is guessed", async (t) => {
+  const { jobs } = await scripted(t, []);
+  for (const when of [{ at: "2030-01-01 09:00" }, { at: new Date(NaN) }, { after: 1 }, {}]) {
+    await assert.rejects(jobs.schedule("x", Object(when)), { code: Code.USAGE });
+  }
+});
+
+test("each partition has a table of timers", () => {
+  assert.deepEqual(["a", "a._p3"].map(tableOf), ["a._timers", "a._timers._p3"]);
+});

@@ -1,0 +1,46 @@
+"""What only Python has of timers and priorities: its dates, its outputs and its threads."""
+import threading
+from datetime import datetime, timedelta, timezone
+
+import pytest
+
+from railgun import Client, Message, NewTimer, UsageError
+
+
+def test_a_date_needs_a_zone(client: Client) -> None:
+    jobs = client.ensure_stream("dates", timers=True)
+    with pytest.raises(UsageError, match="no time zone"):
+        jobs.schedule("x", at=datetime(2090, 1, 1))
+    with pytest.raises(UsageError, match="give after"):
+        jobs.schedule("x")
+    at = datetime(2090, 1, 1, 9, 0, 0, 1, timezone(timedelta(hours=5)))
+    assert jobs.schedule("x", at=at).due == at
+    assert jobs.schedule("x", every=timedelta(days=1), name="daily").every == 86400
+    assert len(jobs.timers(limit=1)) == 1
+
+
+def test_an_output_may_be_a_single_timer(client: Client) -> None:
+    jobs = client.ensure_stream("single", timers=True)
+    jobs.publish("today")
+    with jobs.consume("g", transactional=True) as consumer:
+        consumer.commit(next(consumer), {"single": NewTimer("tomorrow", after=0)})
+        assert next(consumer).text == "tomorrow"
+
+
+def test_jobs_with_priorities_fill_all_places(client: Client) -> None:
+    jobs = client.ensure_stream("places")
+    with pytest.raises(UsageError, match="'strict', or weights"):
+        jobs.ensure_group("g", priorities=[])
+    jobs.ensure_group("g", priorities="strict")
+    jobs.publish_batch(["x"] * 4)
+    consumer = jobs.consume("g")
+    together = threading.Barrier(4, timeout=60)
+
+    def meet(_: Message) -> None:
+        try:
+            together.wait()
+        finally:
+            consumer.drain()
+
+    consumer.run(meet, concurrency=4)
+    assert not together.broken
