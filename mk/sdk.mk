@@ -1,5 +1,5 @@
 # The packages for Python and JavaScript (sdk/), and what their tests need (tests/sdk).
-.PHONY: sdk sdk-packages sdk-bins worker-storms table-storms mirror-storms
+.PHONY: sdk sdk-packages sdk-bins worker-storms table-storms mirror-storms timer-storms
 
 # Debian's Python has the headers and pytest, also where another one comes first in PATH.
 PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
@@ -63,3 +63,7 @@ mirror-storms: ## switch between two sites of NODES (3) under load: SWITCHES (10
 	@$(BUILD_NOW) all $(B)/sdk/python
 	@$(call for_seeds,1) PYTHONPATH=$(B)/sdk/python $(PYTHON) -B tests/gateways/mirror_storm.py $(B) \
 	    $(or $(SWITCHES),100) $(or $(FAULTS),24) $(or $(NODES),3) $(done)
+timer-storms: ## fire timers while nodes fail and a clock is wrong: SEEDS (3) times SWITCHES (4) switches of sites, with FAULTS (5) faults between them
+	@$(BUILD_NOW) all $(B)/sdk/python $(B)/tests/machine.so
+	@$(call for_seeds,3) PYTHONPATH=$(B)/sdk/python $(PYTHON) -B tests/gateways/timer_storm.py $(B) \
+	    $(or $(SWITCHES),4) $(or $(FAULTS),5) $(done)

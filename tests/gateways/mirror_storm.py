@@ -41,6 +41,8 @@ Fault = Callable[[], AbstractContextManager[None]]
 class Site(Cluster):
     """A cluster that reaches the other one through this program's network."""
 
+    LOGS = "mirror-storm"
+
     def __init__(self, stack: ExitStack, site: int, size: int) -> None:
         super().__init__(stack, *PORT, *GATEWAYS, site=site, size=size)
         self.name = ("east", "west")[site]
@@ -54,7 +56,7 @@ class Site(Cluster):
 
     def keep_logs(self, failure: object, *_: object) -> None:
         for number, node in enumerate(self.nodes if failure else [], 1):
-            copy = build_dir() / f"mirror-storm/{self.name}{number}"
+            copy = build_dir() / f"{self.LOGS}/{self.name}{number}"
             shutil.copytree(node.dir / "log", copy, dirs_exist_ok=True)
 
     def ask(self, words: str, stdin: str = "") -> Any:
