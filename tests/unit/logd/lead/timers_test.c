@@ -1,5 +1,5 @@
 /* Timers on three replicas, while leaders change and clocks are wrong. RIG_STREAM is the table, and
- * RIG_DEAD gets the runs. It has no deduplication, which would hide a repeated run.
+ * RIG_DEAD gets the runs. It forgets their IDs at once, or it would hide a repeated run.
  * @rooms logd/timers */
 #include "common/base/rand.h"
 #include "common/base/str.h"
@@ -86,6 +86,8 @@ static void set_clocks(int64_t seconds)
 
 static void configure(uint64_t log_group, struct stream_spec_view spec)
 {
+    struct dedup_spec_view dedup = {.mode = 1, .window_ms = log_group == RIG_STREAM ? 600000 : 1};
+    spec.dedup_view = &dedup;
     LOCAL_BUF(bytes);
     rig_configure(log_group, ++version, stream_spec_view_write(&bytes, &spec));
     settle();
@@ -93,12 +95,10 @@ static void configure(uint64_t log_group, struct stream_spec_view spec)
 
 static void configure_table(struct stream_spec_view spec)
 {
-    struct dedup_spec_view dedup = {.mode = 1, .window_ms = 600000};
     spec.table = spec.refuse_when_full = true;
     spec.per_key = 1;
     spec.tombstone_ms = 600000;
     spec.timers_of = span_of("dead");
-    spec.dedup_view = &dedup;
     configure(RIG_STREAM, spec);
 }
 
