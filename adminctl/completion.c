@@ -138,7 +138,8 @@ static void offer_values(struct completing *self, enum thing thing, struct span 
 {
     const struct command *noun = verbs_find(NULL, or_empty(self->first));
     if (thing != THING_NONE) {
-        const char *comma = thing != THING_KEY ? strrchr(self->typed, ',') : NULL;
+        const char *comma =
+            thing != THING_KEY && thing != THING_TIMER ? strrchr(self->typed, ',') : NULL;
         if (comma != NULL) {
             skip_past(self, comma);
         }
@@ -235,6 +236,9 @@ static void complete(struct completing *self, int argc, char **argv)
     if (line.open != NULL) {
         self->is_no_file = line.open->type == OPTION_NUMBER || line.open->type == OPTION_DURATION ||
                            strcmp(or_empty(line.open->value_name), "COLUMN") == 0;
+        if (strcmp(line.open->name, "priorities") == 0) {
+            offer(self, "strict", NULL);
+        }
         offer_choices(self, stream_fields, &railgun__stream_spec__descriptor, line.open);
         offer_choices(self, group_fields, &railgun__group_spec__descriptor, line.open);
         offer_values(self, things_of_option(line.row, line.open),

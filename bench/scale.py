@@ -11,6 +11,7 @@ import time
 import ageing
 import machine
 import many_disks
+import many_timers
 import pages
 import report
 from many_things import THINGS, Node
@@ -80,9 +81,11 @@ def measure(settings: Settings, names: list[str]) -> list[list[str]]:
 
 
 def main() -> None:
-    known = [*THINGS, *ageing.ROWS, "disks"]
+    known = [*THINGS, *ageing.ROWS, "timers", "disks"]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", default="build/release/bin", help="the programs to measure")
+    parser.add_argument("--timers", type=int, nargs="+", default=many_timers.SIZES, metavar="N",
+                        help="how many timers wait; at least 1,000")
     part = parser.add_mutually_exclusive_group()
     part.add_argument("--only", metavar="NAME,...", help="some of: " + ", ".join(known))
     part.add_argument("--write", action="store_true", help=f"put the table into {pages.MANUAL}")
@@ -100,6 +103,7 @@ def main() -> None:
             for row in measure(settings, things[first:first + NODES_AT_ONCE])]
     tables = [report.table(["", *COLUMNS], rows)] if rows else []
     tables += [ageing.table(settings, aged)] if aged else []
+    tables += [many_timers.table(settings, arguments.timers)] if "timers" in names else []
     tables += [many_disks.table(settings)] if "disks" in names else []
     text = f"- Machine: {machine.hardware()}\n\n" + "\n".join(tables)
     print(text, end="")

@@ -78,13 +78,15 @@
 #include "frontd/api/messaging.h"
 #include "frontd/api/records.h"
 #include "frontd/api/streams.h"
+#include "frontd/api/timers.h"
 
 enum { HOUR_MS = 3600 * 1000 };
 
 /* The routes of HTTP on the client port. */
 static const struct web_part *const web_parts[] = {
-    &api_streams, &api_publish,  &api_read,  &api_queue,    &api_topics, &api_socket, &api_tickets,
-    &api_health,  &operate_part, &page_part, &history_part, &api_keys,   &api_remove, NULL,
+    &api_streams,  &api_publish, &api_read,   &api_queue,    &api_topics,
+    &api_socket,   &api_tickets, &api_health, &operate_part, &page_part,
+    &history_part, &api_keys,    &api_remove, &api_timers,   NULL,
 };
 
 static void *kafka_start(struct frontd *frontd, struct owner *owner)

@@ -238,6 +238,8 @@ static const char *const foreign_options[][2] = {
     {"dlq-max-failed", "--max-deliver"},
     {"max-in-flight", "--max-pending --max-ack-pending"},
     {"ack-wait", "--wait"},
+    {"after", "--delay --schedule-after"},
+    {"timers", "--allow-schedules"},
     {"from", "--deliver --since --offset --from-beginning"},
     {"partitions", "-p"},
     {"replicas", "-r --replication-factor"},

@@ -16,6 +16,7 @@
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
+#include "adminctl/base/timers.h"
 
 enum { KEY_WAIT_MS = 20 };
 
@@ -43,6 +44,7 @@ static const struct meaning {
     {"", "PUSH", THING_PUSH},
     {"", "MIRROR", THING_MIRROR},
     {"", "KEY", THING_KEY},
+    {"", "TIMER", THING_TIMER},
     {"pipe ", "SOURCE TARGET", THING_STREAM},
     {"stream undelete ", "NAME", THING_DELETED_STREAM},
     {"stream ", "NAME", THING_STREAM},
@@ -236,6 +238,17 @@ static bool list_keys(struct ctl *ctl, const struct things_search *self)
     return is_whole;
 }
 
+static bool visit_timer(void *ud, const Railgun__TimerInfo *info)
+{
+    const struct things_search *self = ud;
+    LOCAL_BUF(name);
+    buf_set(&name, bytes_of(info->name));
+    if (strlen(buf_text(&name)) == name.size) {
+        self->visit(self->ud, buf_text(&name), NULL);
+    }
+    return ctl_now_ms() < self->until_ms;
+}
+
 static void list_roles(const struct things_search *self)
 {
     for (const char *at = ROLES_TEXT; *at != '\0'; at += strspn(at, ", ")) {
@@ -278,6 +291,10 @@ bool things_list(struct ctl *ctl, const struct things_search *search)
         return list_connections(ctl, &self);
     case THING_KEY:
         return list_keys(ctl, &self);
+    case THING_TIMER:
+        return self.stream != NULL &&
+               timers_walk(ctl, self.stream, NULL, visit_timer, &self) == 0 &&
+               ctl_now_ms() < self.until_ms;
     case THING_ROLE:
         list_roles(&self);
         return true;

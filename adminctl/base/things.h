@@ -19,6 +19,7 @@ enum thing {
     THING_MACHINE,
     THING_NAMESPACE,
     THING_KEY,
+    THING_TIMER,
     THING_ROLE,
     THING_CONTEXT,
     THING_CONNECTION,
@@ -34,7 +35,7 @@ enum thing things_of_option(const struct command *row, const struct option_spec 
 struct things_search {
     enum thing thing;
     const char *prefix;     /* names that begin otherwise may be left out */
-    const char *stream;     /* of groups, pushes and keys */
+    const char *stream;     /* of groups, pushes, keys and timers */
     const char *namespace_; /* NULL: that of the connection */
     uint64_t until_ms;      /* by ctl_now_ms; a long list ends then */
     bool is_for_typing;     /* Kafka's own names, and a topic without its partitions */

@@ -12,7 +12,7 @@
 
 /* The sections of --help. A command that is in none is listed at the end. */
 static const char *const sections[][2] = {
-    {"Streams and Kafka topics", "stream pub read dedup events mirror"},
+    {"Streams and Kafka topics", "stream pub read timer dedup events mirror"},
     {"Tables", "get put del keys"},
     {"Consumers", "consume group dlq pipe push"},
     {"Ephemeral messages and requests", "es req reply"},
@@ -35,6 +35,7 @@ static const char *const noun_aliases[][2] = {
     {"quota", "quotas"},
     {"push", "pushes"},
     {"mirror", "mirrors"},
+    {"timer", "timers schedule schedules"},
     {"es", "exchange exchanges"},
     {"pub", "publish produce"},
     {"req", "request"},
@@ -48,6 +49,7 @@ static const char *const verb_aliases[][2] = {
     {"remove", "rm del delete"},
     {"drop", "rm del delete remove"},
     {"revoke", "rm del delete remove"},
+    {"cancel", "rm del delete remove"},
     {"close", "rm del delete kick kill"},
     {"info", "describe show status current"},
     {"show", "describe info"},

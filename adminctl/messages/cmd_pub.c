@@ -25,6 +25,7 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/messages/pub.h"
+#include "adminctl/messages/pub_timers.h"
 #include "adminctl/records/message.h"
 
 enum { PUB_RETRY_MS = 60000, DELIMITER_MAX = 32, STICKY_BYTES = 16 << 10 };
@@ -275,10 +276,7 @@ static int send_once_to_topic(struct pub *self, void *ud, const struct pub_lines
 static void pub_once(struct pub *self, struct lines *lines)
 {
     struct rg_stream_info end = {0};
-    /* With a low rate, use small batches. Otherwise lines would be sent in bursts. */
-    size_t lines_max = self->progress.rate > 0 && self->progress.rate / 50 < PUB_BATCH_LINES
-                           ? (size_t) self->progress.rate / 50 + 1
-                           : PUB_BATCH_LINES;
+    size_t lines_max = pub_lines_at_once(self, PUB_BATCH_LINES);
     int result = find_end(self, &end);
     if (result < 0) {
         pub_note_failure(self, 1, 0, result, rg_last_error(self->ctl->client));
@@ -362,6 +360,7 @@ struct pub_options {
     const char *last_id;
     struct option_texts headers;
     uint64_t rate;
+    uint64_t priority;
     uint64_t next_offset;
     bool once;
     bool no_stream;
@@ -473,7 +472,8 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     /* With IDs, wait for the answer to each batch: only it contains the number of duplicates. */
     bool in_order =
         expect->what != RG_EXPECT_NOTHING || expect->fence.data != NULL || self->id != NULL;
-    if (self->id != NULL && expect->what == RG_EXPECT_NOTHING && !self->once) {
+    if (self->id != NULL && expect->what == RG_EXPECT_NOTHING && !self->once &&
+        !self->sets_timers) {
         bool deduplicates = true;
         uint64_t ignored = 0;
         look_at_stream(self, &deduplicates, &ignored);
@@ -488,7 +488,9 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     lines->is_stopped = message_is_stopped;
     progress_start(&self->progress, "published", 0, self->progress.rate);
     skip_lines(self, lines);
-    if (self->once) {
+    if (self->sets_timers) {
+        pub_timers_set(self, lines);
+    } else if (self->once) {
         pub_once(self, lines);
     } else if (in_order) {
         pub_in_order(self, lines, expect);
@@ -503,8 +505,10 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     self->stream = self->topic != NULL ? self->topic : self->stream;
     bool is_single =
         has_rest && self->published + self->failed + self->unknown + self->untried == 1;
-    if (self->is_brief && self->error == 0 &&
-        (self->duplicates == 0 || (is_single && !self->once))) {
+    if (self->sets_timers) {
+        result = pub_timers_show(self, has_rest);
+    } else if (self->is_brief && self->error == 0 &&
+               (self->duplicates == 0 || (is_single && !self->once))) {
         result = show_briefly(self);
     } else if (!self->is_brief || !is_single || self->error == 0) { /* else the error says all */
         result = show(self, has_rest, us);
@@ -566,6 +570,9 @@ static int check_options(const struct pub_options *options)
     if (options->text != NULL &&
         (options->path != NULL || options->whole || options->delimiter != NULL)) {
         return ctl_usage("pub: a TEXT cannot be combined with --file, --whole or --delimiter");
+    }
+    if (options->priority > UINT8_MAX) {
+        return ctl_usage("pub: --priority is a number from 0 to 255");
     }
     if (options->whole && options->delimiter != NULL) {
         return ctl_usage("pub: use --whole or --delimiter, not both");
@@ -634,6 +641,8 @@ static const struct option_spec pub_specs[] = {
      "the partitioner murmur2_random to agree)"},
     {"header", 'H', OPTION_TEXTS, &given_options.headers, "NAME=VALUE",
      "header of every record; may be given several times"},
+    {"priority", 0, OPTION_NUMBER, &given_options.priority, "N",
+     "0 (default) to 255: a group with --priorities delivers the highest first"},
     {"expect-offset", 0, OPTION_NUMBER, &given_options.next_offset, "N",
      "store only if the first line gets this offset and the others follow without a gap"},
     {"expect-no-stream", 0, OPTION_FLAG, &given_options.no_stream, NULL,
@@ -648,7 +657,7 @@ static const struct option_spec pub_specs[] = {
 
 static int cmd_pub(struct ctl *ctl)
 {
-    struct rg_header headers[MESSAGE_HEADERS_MAX];
+    struct rg_header headers[MESSAGE_HEADERS_MAX + 1];
     struct rg_expect expect = {0};
     struct span delimiter = {0};
     struct lines lines = {0};
@@ -666,6 +675,7 @@ static int cmd_pub(struct ctl *ctl)
         .source = given_options.text != NULL ? "the text" : given_options.path,
         .is_one = given_options.text != NULL || given_options.whole,
         .once = given_options.once,
+        .priority = (uint8_t) given_options.priority,
         .progress = {.rate = given_options.rate},
         .template = {.key = message_bytes(given_options.key),
                      .headers = headers,
@@ -673,6 +683,7 @@ static int cmd_pub(struct ctl *ctl)
     };
     int result = check_options(&given_options);
     result = result == 0 ? message_headers(&given_options.headers, headers) : result;
+    result = result == 0 ? pub_timers_prepare(&self) : result;
     result = result == 0 ? take_expect(&given_options, &expect) : result;
     result = result == 0 ? take_delimiter("delimiter", given_options.delimiter, ends[0], &delimiter)
                          : result;
@@ -685,6 +696,9 @@ static int cmd_pub(struct ctl *ctl)
     }
     if (given_options.whole || given_options.delimiter != NULL) {
         lines.delimiter = delimiter;
+    }
+    if (self.priority != 0 && !self.sets_timers) {
+        headers[self.template.header_count++] = rg_with_priority(self.priority);
     }
     result = pub_run(&self, &expect, &lines);
     pub_close(&lines);
@@ -704,8 +718,11 @@ const struct command pub_commands[] = {
          "standard input. Exit code 0 means that all records are on stable storage.\nPublishing "
          "ends at the first record that cannot be stored: the error names its line, and the output "
          "says how many were stored, failed and were not tried.\nIn a stream with deduplication, a "
-         "record with a known ID is not stored again; this is no error.",
+         "record with a known ID is not stored again; this is no error.\nWith --after, --at, "
+         "--every or --cron, each record waits in a timer. The stream needs `--timers`. A timer "
+         "replaces the one that has its name. See `adminctl timer`.",
      OPTIONS(pub_specs),
+     .more_options = pub_timers_options,
      PARTITIONS(.runs_once = true, .offsets = "once expect-offset expect-no-stream expect-last-id"),
      .run = cmd_pub},
     {0},

@@ -33,6 +33,8 @@ struct pub {
     const char *source;         /* what errors call the input; NULL: standard input */
     bool is_one;                /* the input is one record, so errors name no line */
     bool is_json;               /* each line is a record: see record_json.h; only in an import */
+    bool sets_timers;           /* see pub_timers.h */
+    uint8_t priority;           /* of the timers' runs */
     bool once;                  /* store each line exactly once */
     /* With `once`: it takes all records that a stream can have. Others may publish at the same time;
      * if the outcome of a batch is unknown and they did, publishing ends. */
@@ -79,6 +81,8 @@ void pub_turn_to(struct pub *self, uint32_t partition);
 void pub_id_append(struct buf *out, const char *pattern, uint64_t number, struct span line);
 /* Returns NULL, or what is wrong with the pattern. */
 const char *pub_id_problem(const char *pattern);
+/* Does the pattern give the same text for all lines? */
+bool pub_id_is_fixed(const char *pattern);
 
 /* A batch of lines. Zeroed: empty. */
 struct pub_batch {
@@ -114,6 +118,9 @@ typedef int pub_send_fn(struct pub *self, void *ud, const struct pub_lines *some
  * publish its lines one by one, so that those before the faulty one are stored. */
 void pub_batches(struct pub *self, struct lines *lines, size_t lines_max, pub_send_fn *send,
                  void *ud);
+
+/* The lines of a batch: `most`, or fewer with a low rate, so that they do not come in bursts. */
+size_t pub_lines_at_once(const struct pub *self, size_t most);
 
 /* Open the source of lines; NULL or "-": standard input. Returns 0, or an exit code after printing
  * the error. Close it with pub_close. */

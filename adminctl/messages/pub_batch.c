@@ -79,7 +79,22 @@ const char *pub_id_problem(const char *pattern)
     return NULL;
 }
 
+bool pub_id_is_fixed(const char *pattern)
+{
+    size_t size = 0;
+    while (*pattern != '\0' && part_next(pattern, &size) == PART_TEXT) {
+        pattern++;
+    }
+    return *pattern == '\0';
+}
+
 /* --- batches --- */
+
+size_t pub_lines_at_once(const struct pub *self, size_t most)
+{
+    uint64_t rate = self->progress.rate;
+    return rate > 0 && rate / 50 < most ? (size_t) rate / 50 + 1 : most;
+}
 
 static struct span batch_part(const struct pub_batch *self, size_t part)
 {

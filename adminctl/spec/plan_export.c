@@ -188,6 +188,10 @@ static int put_stream(struct exporting *self, const Railgun__StreamInfo *info)
     if (info->spec->frozen != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_NO) {
         buf_printf(&self->remarks, "stream '%s' is frozen, but a new one is not\n", info->name);
     }
+    if (info->spec->timers) {
+        buf_printf(&self->remarks, "timers and schedules are left out: adminctl timer ls %s\n",
+                   info->name);
+    }
     begin_entry(self, &self->out, info->name, info->version);
     plan_text_of_stream(&self->out, info->spec, self->replicas);
     put_shared(self, info->spec, &usual);
@@ -215,6 +219,11 @@ static int take_stream(struct exporting *self, const char *name, bool must_exist
         return result;
     }
     const Railgun__StreamSpec *spec = answer->stream->spec;
+    if (or_empty(spec->timers_of)[0] != '\0') {
+        return must_exist ? ctl_refuse(ERR_USAGE, "this table comes with stream '%s': export that",
+                                       spec->timers_of)
+                          : 0;
+    }
     if (or_empty(spec->copy_of)[0] == '\0' && spec->mirror == NULL) {
         return put_stream(self, answer->stream);
     }

@@ -120,7 +120,21 @@ void plan_text_of_stream(struct buf *out, const Railgun__StreamSpec *spec, uint3
 
 void plan_text_of_group(struct buf *out, const Railgun__GroupSpec *spec)
 {
-    put_fields(&(struct writing){out, spec->base.descriptor, "        ", ""}, &spec->base, "");
+    Railgun__GroupSpec rest = *spec;
+    if (spec->priorities && spec->n_weights != 1) { /* one weight has no short form */
+        buf_append_text(out, "        priorities = \"");
+        setting_of_priorities(spec, out);
+        buf_append_text(out, "\";\n");
+        rest.has_priorities = false;
+        rest.n_weights = 0;
+    }
+    if (spec->rate != 0) {
+        buf_append_text(out, "        rate = \"");
+        setting_of_rate(spec, out);
+        buf_append_text(out, "\";\n");
+        rest.has_rate = rest.has_rate_per_ms = false;
+    }
+    put_fields(&(struct writing){out, spec->base.descriptor, "        ", ""}, &rest.base, "");
 }
 
 void plan_text_of_exchange(struct buf *out, const Railgun__ExchangeSpec *spec)

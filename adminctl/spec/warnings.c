@@ -73,8 +73,9 @@ static void of_group(struct ctl *ctl, const char *stream, const char *name,
            "the settings for dead letters have no effect without --dlq STREAM");
     add_if(wanted->has_order && spec->mode != RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE, lines,
            "--order has no effect without --mode exclusive");
-    add_if(wanted->has_max_waiting && spec->mode != RAILGUN__GROUP_SPEC__MODE__MODE_KEYED, lines,
-           "--max-waiting has no effect without --mode keyed");
+    add_if(wanted->has_max_waiting && spec->mode != RAILGUN__GROUP_SPEC__MODE__MODE_KEYED &&
+               !spec->priorities,
+           lines, "--max-waiting has no effect without --mode keyed or --priorities");
 }
 
 static void of_spec(struct ctl *ctl, const char *stream, const char *group,

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/show/changed.h"
 #include "common/show/info.h"
 #include "common/show/items.h"
 #include "common/wire/push_secret.h"
@@ -380,6 +381,11 @@ static void put_info(struct output *out, const Railgun__GroupInfo *info)
     output_text(out, "owner", span_or_empty(info->n_members != 0 ? info->owner : NULL));
     output_text(out, "maker", span_or_empty(spec->maker));
     report_columns(out, &info->base, "secrets=push_secrets version");
+    if (info->spec->rate != 0) {
+        LOCAL_BUF(rate);
+        setting_of_rate(info->spec, &rate);
+        output_text(out, "rate", buf_span(&rate));
+    }
 }
 
 static int push_info(struct ctl *ctl)
@@ -392,7 +398,7 @@ static int push_info(struct ctl *ctl)
     struct output *out = report_object(ctl);
     put_info(out, answer->group);
     listing_set_form(ctl, "stream push state paused_by:? last_error:? last_error_time:? next_try:? "
-                          "remedy:? lost url format lag:n dead:n partitions=by_partition");
+                          "remedy:? lost url format rate lag:n dead:n partitions=by_partition");
     return report_end(&out);
 }
 

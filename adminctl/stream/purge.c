@@ -2,10 +2,13 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/wire/scan.h"
+
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/records/message.h"
+#include "adminctl/spec/stored.h"
 
 static uint64_t given_before = UINT64_MAX;
 static uint64_t given_keep = UINT64_MAX;
@@ -35,6 +38,17 @@ static int check_purge(struct ctl *ctl)
     return 0;
 }
 
+static void note_timers(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, stored);
+    bool is_first = !ctl->partitions->is_whole || ctl->partitions->current == 0;
+    stored = is_first ? stored_peek(ctl, ctl->arguments[0], NULL) : NULL;
+    if (stored != NULL && stored->stream->spec->timers) {
+        ctl_note("a purge spares timers, so they still fire: adminctl timer ls %s",
+                 ctl->arguments[0]);
+    }
+}
+
 static int stream_purge(struct ctl *ctl)
 {
     struct rg_purged purged;
@@ -49,6 +63,7 @@ static int stream_purge(struct ctl *ctl)
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot purge stream '%s'", ctl->arguments[0]);
     }
+    note_timers(ctl);
     struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(ctl->arguments[0]));
     output_number(out, "purged", purged.purged);
@@ -122,7 +137,8 @@ const struct command purge_commands[] = {
     {.usage = "adminctl stream purge NAME [--before OFFSET | --keep N] [--forget-ids] --yes NAME",
      .summary = "remove records",
      .help = "Remove the oldest records of a stream; without --before and --keep, all records. "
-             "Offsets continue as before.\nGroups skip removed records that they have not "
+             "Offsets continue as before, and timers stay.\nGroups skip removed records that they "
+             "have not "
              "acknowledged, and their consumers get a GAP event.",
      OPTIONS(stream_purge_specs),
      PARTITIONS(.sums = "purged", .offsets = "before", .question = "Purge", .is_brief = true,

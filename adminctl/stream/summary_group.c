@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "common/base/str.h"
+#include "common/show/changed.h"
 #include "common/show/info.h"
 #include "common/show/items.h"
 #include "common/show/words.h"
@@ -19,9 +20,9 @@ enum { NAMED_MEMBERS_MAX = 3 };
 static const char FORM[] =
     "stream group description:? state paused_by:? problems:? lag:n oldest:? "
     "in_flight:n waiting=held_back:? dead:n floor members consumers:? owner:? "
-    "settings:? locked:? partitions=by_partition";
+    "priorities:? rate:? settings:? locked:? partitions=by_partition";
 static const char SHOWN[] = " description gateway copied kept_while_delayed push.maker "
-                            "push.maker_created_us ";
+                            "push.maker_created_us priorities weights rate rate_per_ms ";
 
 static void add_count(struct buf *out, uint64_t count, const char *what)
 {
@@ -57,12 +58,21 @@ static void put_remarks(const struct ctl *ctl, struct output *out, const Railgun
     }
     add_count(&waiting, info->redelivery, "for redelivery");
     add_count(&waiting, info->delayed, "delayed");
-    add_count(&waiting, info->waiting, "for their keys");
+    bool has_priorities = info->spec != NULL && info->spec->priorities;
+    add_count(&waiting, has_priorities ? 0 : info->waiting, "for their keys");
     add_count(&waiting, info->dying, "for the dead-letter stream");
     output_text(out, "paused_by", span_or_empty(info->pause_reason));
     output_text(out, "problems", buf_span(&problems));
     output_text(out, "held_back", buf_span(&waiting));
     ensure_put_locked(out, info->locked, info->n_locked);
+    if (info->spec != NULL && listing_is_short(ctl)) {
+        LOCAL_BUF(priorities);
+        LOCAL_BUF(rate);
+        setting_of_priorities(info->spec, &priorities);
+        setting_of_rate(info->spec, &rate);
+        output_text(out, "priorities", buf_span(&priorities));
+        output_text(out, "rate", buf_span(&rate));
+    }
     if (info->spec != NULL) {
         summary_put_settings(ctl, out, &info->spec->base, SHOWN);
     }

@@ -8,6 +8,7 @@
 #include "common/base/str.h"
 #include "common/show/info.h"
 #include "common/show/items.h"
+#include "common/show/timers.h"
 #include "common/show/words.h"
 #include "common/wire/client.view.h"
 
@@ -16,11 +17,11 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
-enum { PROBLEMS_SIZE_MAX = 300, DESCRIBED_MAX = 500 };
+enum { PROBLEMS_SIZE_MAX = 300, DESCRIBED_MAX = 500, LATE_MS = 10000 };
 
 #define FORM(replicas)                                                                             \
     "name description:? kind state problems:? records:n offsets keys size=bytes keeps " replicas   \
-    " groups last_write:t copy_lag transactions settings:? locked:?"
+    " groups timers=timers_in_words last_write:t copy_lag transactions settings:? locked:?"
 static const char SHOWN[] = " description replicas partitions copy_of table frozen restoring "
                             "gateway ";
 
@@ -46,6 +47,11 @@ static void add_problems(struct buf *out, const Railgun__StreamInfo *info)
     }
     if (info->outputs_dropped != 0) {
         words_add(out, STR_FORMAT(64, "%" PRIu64 " outputs were dropped", info->outputs_dropped));
+    }
+    if (info->timers != NULL && span_or_empty(info->timers->held).size != 0) {
+        words_add(out, STR_FORMAT(400, "timers are held: %s", info->timers->held));
+    } else if (info->timers != NULL && info->timers->late_ms > LATE_MS) {
+        words_add(out, STR_FORMAT(64, "timers are %s late", AGE_TEXT(info->timers->late_ms)));
     }
     if (info->copy != NULL && span_or_empty(info->copy->problem).size != 0) {
         words_add(out, info->copy->problem);
@@ -84,6 +90,20 @@ static void put_settings(const struct ctl *ctl, struct output *out, const Railgu
     if (info->spec != NULL) {
         summary_put_settings(ctl, out, &info->spec->base, SHOWN);
     }
+}
+
+static void put_timers(struct output *out, const Railgun__TimersState *state)
+{
+    LOCAL_BUF(text);
+    if (state == NULL || !state->has_waiting) {
+        return;
+    }
+    buf_printf(&text, "%s waiting", COUNT_TEXT(state->waiting));
+    if (state->next_due_us != 0) {
+        buf_append_text(&text, ", the next at ");
+        show_timer_due(&text, state->next_due_us, NULL);
+    }
+    output_text(out, "timers_in_words", buf_span(&text));
 }
 
 static void put_remarks(struct output *out, const Railgun__StreamInfo *info)
@@ -143,6 +163,7 @@ static int summarise_one(struct ctl *ctl)
     struct output *out = report_object(ctl);
     foreign_show_item(out, &item);
     put_remarks(out, info);
+    put_timers(out, info->timers);
     put_nodes(out, info, item.replicas_up);
     put_settings(ctl, out, info);
     listing_set_form(ctl, FORM("replicas=nodes"));

@@ -1,6 +1,8 @@
 /* changed: see the header. The defaults come from common/wire/settings.txt. */
 #include "common/show/changed.h"
 
+#include <inttypes.h>
+
 #include "common/base/str.h"
 #include "common/show/fields.h"
 #include "common/show/words.h"
@@ -95,6 +97,31 @@ static void put_level(const ProtobufCMessageDescriptor *type, const ProtobufCMes
                       STR_FORMAT(132, "%s.", path), shown, out);
         } else if (!setting_is_default(type, path, message, field)) {
             put_setting(out, path, message, field);
+        }
+    }
+}
+
+void setting_of_priorities(const Railgun__GroupSpec *spec, struct buf *out)
+{
+    buf_append_text(out, spec->priorities && spec->n_weights == 0 ? "strict" : "");
+    for (size_t i = 0; i < spec->n_weights; i++) {
+        buf_printf(out, "%s%" PRIu64, i != 0 ? "," : "", spec->weights[i]);
+    }
+}
+
+void setting_of_rate(const Railgun__GroupSpec *spec, struct buf *out)
+{
+    static const struct {
+        uint64_t ms;
+        const char *name;
+    } units[] = {{86400000, "d"}, {3600000, "h"}, {60000, "m"}, {1000, "s"}, {1, "ms"}};
+    uint64_t period_ms = spec->rate_per_ms != 0 ? spec->rate_per_ms : 1000;
+    for (size_t i = 0; spec->rate != 0 && i < sizeof(units) / sizeof(units[0]); i++) {
+        if (period_ms % units[i].ms == 0) {
+            const char *count = STR_FORMAT(24, "%" PRIu64, period_ms / units[i].ms);
+            buf_printf(out, "%" PRIu64 "/%s%s", spec->rate, period_ms != units[i].ms ? count : "",
+                       units[i].name);
+            return;
         }
     }
 }

@@ -13,10 +13,11 @@
 #include "common/base/str.h"
 
 #include "common/show/suggest.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/message.h"
 #include "common/wire/settings.h"
 
-enum { SETTING_LIST_MAX = 64 };
+enum { SETTING_LIST_MAX = 64, RATE_PERIOD_MS = 1000 /* what a rate_per_ms of 0 means */ };
 
 ProtobufCMessage *setting_new(const ProtobufCMessageDescriptor *type)
 {
@@ -275,9 +276,65 @@ static int list_put(ProtobufCMessage *message, const ProtobufCFieldDescriptor *f
     return 0;
 }
 
+/* "strict" and "1,3,9" also set the weights. */
+static int priorities_put(Railgun__GroupSpec *spec, const char *value, struct buf *problem)
+{
+    LOCAL_BUF(ignored);
+    bool is_on = true;
+    int error = 0;
+    if (strchr(value, ',') != NULL) {
+        error = setting_put(&spec->base, "weights", value, &ignored);
+    } else if (strcmp(value, "strict") == 0) {
+        MEM_FREE(spec->weights);
+        spec->n_weights = 0;
+    } else {
+        error = str_to_bool(span_of(value), &is_on);
+    }
+    if (error != 0) {
+        buf_printf(problem, "'%s' is neither strict nor weights such as 1,3,9", value);
+        return ERR_USAGE;
+    }
+    spec->has_priorities = true;
+    spec->priorities = is_on;
+    return 0;
+}
+
+/* "100/m" and "5/10s" also set the period. */
+static int rate_put(Railgun__GroupSpec *spec, const char *value, struct buf *problem)
+{
+    const char *slash = strchr(value, '/');
+    uint64_t count = 0;
+    uint64_t period_ms = 0;
+    bool is_good = str_to_u64(str_trim(span_make(value, strcspn(value, "/"))), &count) == 0;
+    if (is_good && slash != NULL) {
+        LOCAL_BUF(period);
+        buf_printf(&period, "%s%s", isalpha((uint8_t) slash[1]) ? "1" : "", slash + 1);
+        is_good = isalpha((uint8_t) value[strlen(value) - 1]) &&
+                  str_to_duration_ms(buf_span(&period), &period_ms) == 0 && period_ms != 0;
+    }
+    if (!is_good) {
+        buf_printf(problem, "'%s' is not a rate (10/s, 100/m, 5/10s; 0: no limit)", value);
+        return ERR_USAGE;
+    }
+    spec->has_rate = true;
+    spec->rate = count;
+    if (slash != NULL) {
+        spec->has_rate_per_ms = true;
+        spec->rate_per_ms = period_ms != RATE_PERIOD_MS ? period_ms : 0;
+    }
+    return 0;
+}
+
 static int value_put(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field,
                      const char *value, struct buf *problem)
 {
+    bool is_of_group = message->descriptor == &railgun__group_spec__descriptor;
+    if (is_of_group && strcmp(field->name, "priorities") == 0) {
+        return priorities_put((Railgun__GroupSpec *) message, value, problem);
+    }
+    if (is_of_group && strcmp(field->name, "rate") == 0) {
+        return rate_put((Railgun__GroupSpec *) message, value, problem);
+    }
     if (field->label == PROTOBUF_C_LABEL_REPEATED) {
         return list_put(message, field, value, problem);
     }

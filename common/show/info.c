@@ -7,6 +7,7 @@
 #include "common/show/copy.h"
 #include "common/show/fields.h"
 #include "common/show/original.h"
+#include "common/show/timers.h"
 #include "common/wire/settings.h"
 
 /* An absent text is shown as empty. */
@@ -242,6 +243,7 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
         output_end(out);
     }
     ensure_put_locked(out, info->locked, info->n_locked);
+    show_timers_state(out, "timers", info->timers);
     put_outbox(out, info);
     put_transactions(out, info);
     if (info->copy != NULL && info->copy->has_lag_ms) {

@@ -8,6 +8,7 @@
 #include "common/show/copy.h"
 #include "common/show/info.h"
 #include "common/show/original.h"
+#include "common/show/timers.h"
 #include "common/show/words.h"
 #include "common/wire/message.h"
 #include "common/wire/scan.h"
@@ -88,7 +89,12 @@ static void put_kind(struct output *out, const Railgun__ListItem *item)
     const Railgun__StreamSpec *spec = item->spec;
     const char *kind = NULL;
     LOCAL_BUF(words);
-    if (is_sum(item)) {
+    if (span_or_empty(item->timers_of).size != 0) {
+        kind = "timers";
+        if (!is_sum(item) && item->timers != NULL && item->timers->has_waiting) {
+            buf_printf(&words, "timers, %s waiting", COUNT_TEXT(item->timers->waiting));
+        }
+    } else if (is_sum(item)) {
         kind = "topic";
         buf_printf(&words, "%" PRIu32 " partitions", item->partitions);
     } else if (item->has_partition) {
@@ -122,6 +128,9 @@ static void put_keeps(struct output *out, const Railgun__StreamSpec *spec)
     bool has_limits = !is_queue(spec) || spec->retention_force;
     if (is_queue(spec)) {
         words_add(&words, "until acked");
+    }
+    if (span_or_empty(spec->timers_of).size != 0) {
+        words_add(&words, "until due");
     }
     if (has_limits && spec->max_age_ms != 0) {
         words_add(&words, PERIOD_TEXT(spec->max_age_ms));
@@ -198,6 +207,13 @@ void show_stream_item(struct output *out, const Railgun__ListItem *item)
         put_optional(out, "topic_records", item->has_topic_records, item->topic_records, "");
     }
     put_json(out, "live_keys", item->has_keys, item->keys);
+    if (item->spec != NULL && item->spec->timers) {
+        output_boolean(out, "has_timers", true);
+    }
+    if (span_or_empty(item->timers_of).size != 0) {
+        output_json_text(out, "timers_of", span_of(item->timers_of));
+    }
+    show_timers_state(out, "timers", output_is_json(out) && !is_sum(item) ? item->timers : NULL);
     show_copy(out, is_sum(item) ? NULL : item->copy);
     put_place(out, item);
 }

@@ -1,6 +1,8 @@
 /* record_json: see the header. Reading never allocates. */
 #include "common/show/record_json.h"
 
+#include <ctype.h>
+
 #include "common/base/causes.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
@@ -72,6 +74,11 @@ void record_json_end(struct buf *out, struct span key, struct span raw, struct s
     if (extras.has_ttl_ms) {
         buf_append(out, LITERAL("\"ttl_ms\": "));
         json_unsigned(out, extras.ttl_ms);
+        buf_append(out, LITERAL(", "));
+    }
+    if (extras.priority != 0) {
+        buf_append(out, LITERAL("\"priority\": "));
+        json_unsigned(out, extras.priority);
         buf_append(out, LITERAL(", "));
     }
     if (key.size > 0 || is_kept_empty(key_of(raw), &extras)) {
@@ -202,6 +209,27 @@ static bool take_extra(struct parser *self, struct text field, struct batch_reco
     return true;
 }
 
+/* Take the value if it is a priority. Other programs write words there: those are left out. */
+static bool take_priority(struct parser *self, struct text field, struct batch_record *extras)
+{
+    uint64_t number = 0;
+    if (!span_is(span_make(field.data, field.size), "priority")) {
+        return false;
+    }
+    parser_space(self);
+    struct parser after = *self;
+    if (self->at < self->end && isdigit(*self->at)) { /* a text can be skipped only once */
+        parser_skip(&after);
+    }
+    if (str_to_u64(text_trim(span_make(self->at, (size_t) (after.at - self->at))), &number) != 0 ||
+        number > UINT8_MAX) {
+        return false;
+    }
+    *self = after;
+    extras->priority = (uint8_t) number;
+    return true;
+}
+
 static void take_header(struct reading *reading, struct record_json_header *header)
 {
     struct parser *self = &reading->parser;
@@ -283,7 +311,8 @@ static void take_record(struct parser *from, struct record_json_header *headers,
         } else if (!take_field(parser, field, "payload", &record.payload) &&
                    !take_field(parser, field, "id", &record.id) &&
                    !take_field(parser, field, "key", &record.key) &&
-                   !take_extra(parser, field, &record.extras)) {
+                   !take_extra(parser, field, &record.extras) &&
+                   !take_priority(parser, field, &record.extras)) {
             const uint8_t *start = parser->at;
             skip_field(&reading, field, false);
             if (span_is(span_make(field.data, field.size), "partition") &&

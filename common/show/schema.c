@@ -13,6 +13,8 @@ static void put_value(struct buf *out, const ProtobufCFieldDescriptor *field, co
     if (strcmp(field->name, "headers") == 0) { /* of a push; in JSON it is an object */
         buf_append_text(out,
                         "{\"type\": \"object\", \"additionalProperties\": {\"type\": \"string\"}}");
+    } else if (strcmp(field->name, "priorities") == 0) { /* or "strict", or "1,3,9" */
+        buf_append_text(out, "{\"type\": [\"boolean\", \"string\"]}");
     } else if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         schema_of_settings(out, field->descriptor);
     } else if (field->type == PROTOBUF_C_TYPE_ENUM) {
@@ -47,7 +49,7 @@ void schema_of_settings(struct buf *out, const ProtobufCMessageDescriptor *type)
         bool is_size = str_ends_with(name, "_bytes");
         bool has_unit = is_size || str_ends_with(name, "_ms");
         buf_printf(out, "%s\n  \"%s\": ", i == 0 ? "" : ",", name);
-        put_value(out, field, is_size ? with_unit : plain);
+        put_value(out, field, is_size || strcmp(name, "rate") == 0 ? with_unit : plain);
         if ((has_unit || str_ends_with(name, "_percent")) && strcmp(name, "max_bytes") != 0) {
             buf_printf(out, ", \"%.*s\": ", (int) (strrchr(name, '_') - name), name);
             put_value(out, field, has_unit ? with_unit : plain);

@@ -1,5 +1,5 @@
-/* publish: POST /v1/streams/S/records, and PUT and DELETE of a key, which store one record.
- * The body of a POST is one record, or JSON Lines. These are stored in
+/* publish: POST /v1/streams/S/records, and PUT and DELETE of a key, which store one record; also
+ * the PUT of a timer. The body of a POST is one record, or JSON Lines. These are stored in
  * batches, of which one is open at a time while the next one is filled. So the stored lines are
  * always the first ones of the body. Must never count a line as stored before its PublishOk. */
 #include "frontd/api/records.h"
@@ -12,12 +12,14 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/show/record_json.h"
+#include "common/show/timers.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
 #include "frontd/api/lines.h"
+#include "frontd/api/timers.h"
 #include "frontd/session/quotas.h"
 
 enum {
@@ -41,6 +43,12 @@ struct publish {
     uint64_t key_offset;
     bool reads_first;  /* the condition is no single offset: look at the key, and expect that */
     struct buf record; /* kept until then */
+
+    /* a timer */
+    bool sets_timer;
+    struct span timer_name;
+    struct when when;
+    struct batch_record run; /* only its TTL */
 
     /* JSON Lines */
     bool has_length;
@@ -142,7 +150,24 @@ static bool read_ttl(struct publish *self)
         return false;
     }
     extras.replaces = extras.ttl_ms != 0; /* or an older value would come back */
-    batch_extras_append(&self->headers, &extras);
+    if (self->sets_timer) {
+        self->run = extras;
+    } else {
+        batch_extras_append(&self->headers, &extras);
+    }
+    return true;
+}
+
+/* Returns false after web_fail. */
+static bool read_priority(struct publish *self)
+{
+    const char *text = web_header(self->call, "Railgun-Priority");
+    uint64_t number = 0;
+    if (text != NULL && (str_to_u64(span_of(text), &number) != 0 || number > UINT8_MAX)) {
+        web_fail(self->call, ERR_BAD_REQUEST, "Railgun-Priority must be a number from 0 to 255");
+        return false;
+    }
+    batch_extras_append(&self->headers, &(struct batch_record){.priority = (uint8_t) number});
     return true;
 }
 
@@ -270,6 +295,20 @@ static void one_answer(struct web_call *call, const struct gateway_answer *answe
     buf_append_text(out, ok.exceptions.count != 0 ? "\"duplicate\": true}\n"
                                                   : "\"duplicate\": false}\n");
     web_respond(call, 200, WEB_JSON, buf_span(out));
+}
+
+static void timer_body(struct web_call *call, struct span body)
+{
+    struct publish *self = call->ud;
+    struct batch_record run = self->run;
+    run.payload = body;
+    run.id = self->id;
+    run.key = self->key;
+    keep_headers(self, body);
+    timer_of_run(&self->record, self->timer_name, &self->when, &run, buf_span(&self->headers));
+    web_ask(call, 0, BODY(TIMERS),
+            VIEW_WRITE(&self->message, timers, WITH(stream, span_of(web_param(call, "stream"))),
+                       WITH(op, RAILGUN__TIMERS__OP__SET), WITH(batch, buf_span(&self->record))));
 }
 
 /* --- JSON Lines --- */
@@ -493,13 +532,24 @@ static struct publish *publish_new(struct web_call *call, const struct web_event
 {
     struct publish *self = web_use_state(call, events, sizeof(*self));
     self->call = call;
+    self->sets_timer = events->on_body == timer_body;
     wheel_timer_init(&self->timer, lines_linger, self);
     bool is_good = read_conditions(self) && api_key_and_headers(call, &self->key, &self->headers) &&
-                   read_ttl(self);
+                   read_ttl(self) && read_priority(self);
     return is_good ? self : NULL;
 }
 
-static void publish(struct web_call *call)
+static void set_timer(struct web_call *call)
+{
+    static const struct web_events events = {
+        .on_body = timer_body, .on_answer = api_timer_respond, .on_end = publish_end};
+    struct publish *self = publish_new(call, &events);
+    if (self != NULL && api_timer_read(call, &self->timer_name, &self->when)) {
+        web_collect_body(call, call->frontd->settings->record_bytes_max, "limits.record");
+    }
+}
+
+static void publish_now(struct web_call *call)
 {
     static const struct web_events one = {
         .on_body = one_body, .on_answer = one_answer, .on_end = publish_end};
@@ -519,6 +569,17 @@ static void publish(struct web_call *call)
     } else {
         self->has_length = web_header(call, "Content-Length") != NULL;
         pin_stream(self);
+    }
+}
+
+static void publish(struct web_call *call)
+{
+    if (!web_has_timer_header(call)) {
+        publish_now(call);
+    } else if (api_is_json_lines(call)) {
+        web_fail(call, ERR_BAD_REQUEST, "a timer has one record, not JSON Lines");
+    } else {
+        set_timer(call);
     }
 }
 
@@ -599,8 +660,10 @@ static void delete_key(struct web_call *call)
 static const struct web_route routes[] = {
     {"PUT", "/v1/streams/{stream}/keys/{key}", put_key, NULL, WEB_BODY_IN_PIECES | WEB_TAGS},
     {"DELETE", "/v1/streams/{stream}/keys/{key}", delete_key, NULL, WEB_TAGS},
-    {"POST", "/v1/streams/{stream}/records", publish, "key", WEB_BODY_IN_PIECES},
+    {"POST", "/v1/streams/{stream}/records", publish, "key", WEB_BODY_IN_PIECES | WEB_TIMERS},
+    {"PUT", "/v1/streams/{stream}/timers/{timer}", set_timer, "key",
+     WEB_BODY_IN_PIECES | WEB_TIMERS},
     {0},
 };
 
-const struct web_part api_publish = {.routes = routes}; /* api_read describes it */
+const struct web_part api_publish = {.routes = routes}; /* see api_read and api_timers */

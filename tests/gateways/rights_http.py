@@ -39,6 +39,8 @@ class Link:
         """Does not wait for events."""
         port = self.monitor if url.startswith(MONITOR) else self.main
         headers = {} if "ticket=" in url else {"Authorization": f"Bearer {self.token}"}
+        if method == "PUT" and "/timers/" in url:
+            headers["Railgun-After"] = "1d"
         port.request(method, url.removeprefix(MONITOR), body or None, headers)
         answer = port.getresponse()
         assert answer.status != 401, url
@@ -60,6 +62,7 @@ def row(route: str, need: Need, query: str = "", body: str = "", shows: str = ""
     def send(link: Link, target: Target) -> bool:
         words = {"stream": target.stream, "group": target.group, "receipt": link.receipt}
         words |= {"topic": target.name, "address": target.name, "key": "k", "id": "0", "file": "f"}
+        words["timer"] = "t"
         if "ticket" in query:
             words["ticket"] = json.loads(link.ask("POST", "/v1/tickets")[1])["ticket"]
         status, text = link.ask(method, (path + query).format_map(words), body.format_map(words))
@@ -76,6 +79,10 @@ row(f"DELETE {STREAM}/records", stream("manage"), "?offsets=1")
 row(f"PUT {STREAM}/keys/{{key}}", stream("pub"), body="x")
 row(f"GET {STREAM}/keys/{{key}}", stream("sub"))
 row(f"DELETE {STREAM}/keys/{{key}}", stream("pub"))
+row(f"GET {STREAM}/timers", stream("sub"))
+row(f"PUT {STREAM}/timers/{{timer}}", stream("pub"), body="x")
+row(f"GET {STREAM}/timers/{{timer}}", stream("sub"))
+row(f"DELETE {STREAM}/timers/{{timer}}", stream("pub"))
 row(f"POST {STREAM}/purge", stream("manage"), "?before=1")
 for thing, right in (STREAM, stream), (GROUP, group):
     row(f"GET {thing}", sees)

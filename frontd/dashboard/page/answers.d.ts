@@ -61,6 +61,7 @@ interface StreamNumbers {
 interface StreamItem extends Place, StreamNumbers {
   name: string; stream_id: string; description?: string; next_offset: Maybe; kind: string;
   keeps: string; groups: Maybe; live_keys?: number; copy_of?: string; copy?: Copy;
+  has_timers?: boolean; timers_of?: string;
   by_partition?: (StreamNumbers & { partition: number })[];
 }
 interface Replica { node: number; role: string; state: string | null; entries_behind: Maybe }
@@ -71,7 +72,7 @@ interface Stream {
   corrupt: { first: number; last: number; detail: string }[];
   transactions?: { id: string; age_ms: number; first_offset: number }[];
   outbox?: WaitingOutputs[]; outputs_dropped?: number; unmatched_offset?: number;
-  copy_lag_ms?: number; copy_problem?: string;
+  copy_lag_ms?: number; copy_problem?: string; timers?: TimersState;
   removed?: number; keys?: number; live_keys?: number; copy?: Copy;
 }
 interface WaitingOutputs { target?: string; records: number; bytes: number; reason?: string }
@@ -120,8 +121,16 @@ interface Exchange {
 interface Message {
   offset?: number; ts_us?: number; topic?: string; id?: string; id_base64?: string; key?: string;
   key_base64?: string; payload?: string; payload_base64?: string; is_null?: boolean;
-  ttl_ms?: number; partition?: number;
+  ttl_ms?: number; priority?: number; partition?: number;
   headers?: { name?: string; name_base64?: string; value?: string; value_base64?: string }[];
+}
+
+interface Timer extends Message {
+  stream: string; name?: string; name_base64?: string; due_us?: number; schedule: string;
+  next_runs?: { due_us: number }[];
+}
+interface TimersState {
+  waiting?: number; schedules?: number; next_due_us?: number; late_ms: number; held: string;
 }
 
 /** `streams` has the name of each partition's stream. */

@@ -217,7 +217,8 @@ function inOneStream(scope, head) {
       tile("Done", format.rate(done), "/s"),
       tile("In flight", format.count(info.in_flight)),
       tile("To be retried", format.count(info.redelivery + info.delayed)),
-      info.waiting !== undefined && tile("Waiting for their key", format.count(info.waiting)),
+      info.waiting !== undefined && !info.spec?.priorities &&
+        tile("Waiting for their key", format.count(info.waiting)),
       tile("Dead letters", format.count(info.dead)),
       tile("Done up to offset", format.count(info.floor)));
     members.show(info.members);

@@ -60,10 +60,10 @@ export function pairsOf(text) {
 
 /**
  * A button whose dialog needs answers of the node first.
- * @param {string} label @param {() => Promise<void>} open
+ * @param {string} label @param {() => Promise<void>} open @param {string} [style]
  */
-export function opener(label, open) {
-  return button(label, () => open().catch((error) => toast(textOf(error))));
+export function opener(label, open, style) {
+  return button(label, () => open().catch((error) => toast(textOf(error))), style);
 }
 
 /** @param {Message} message @returns {RequestInit} */

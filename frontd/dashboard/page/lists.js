@@ -44,7 +44,8 @@ function nameOf({ topic, partition }, stream) {
 function kindOf({ kind, partitions, partition, copy_of, live_keys }) {
   return [
     partitions && (partition === undefined ? `${partitions} partitions` : `partition ${partition}`),
-    live_keys !== undefined && `table, ${format.plural(live_keys, "key")}`,
+    kind === "timers" ? kind
+      : live_keys !== undefined && `table, ${format.plural(live_keys, "key")}`,
     copy_of && `copy of ${copy_of}`,
   ].filter(Boolean).join(", ") || kind;
 }

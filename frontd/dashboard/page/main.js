@@ -10,6 +10,7 @@ import { nodes } from "./nodes.js";
 import { overview } from "./overview.js";
 import { records } from "./records.js";
 import { stream, streams } from "./streams.js";
+import { timers } from "./timers.js";
 import { topics } from "./topics.js";
 
 /** @typedef {(route: Route) => import("./dom.js").Child[]} View */
@@ -21,6 +22,7 @@ import { topics } from "./topics.js";
 const VIEWS = new Map(Object.entries({
   "": overview, nodes, streams, groups, topics, mirrors, connections, users, "mirrors/*": mirror,
   "streams/*": stream, "streams/*/records": records, "streams/*/groups/*": group,
+  "streams/*/timers": timers,
 }));
 const MENU =
   ["Overview", "Nodes", "Streams", "Groups", "Topics", "Mirrors", "Connections", "Users"];

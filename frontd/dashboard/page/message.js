@@ -71,6 +71,23 @@ function payloadBlock({ payload = "", payload_base64 }) {
 }
 
 /** @param {Message} message */
+export function messageContent(message) {
+  const { offset, topic, payload, payload_base64 = "" } = message;
+  /** @type {[string, string][]} */
+  const own = [["Key", textOr(message.key, message.key_base64)],
+    ["Message ID", textOr(message.id, message.id_base64)],
+    ["Priority", String(message.priority || "")],
+    ["Time to live", message.ttl_ms ? format.duration(message.ttl_ms) : ""]];
+  /** @type {[string, string][]} */
+  const headers = (message.headers ?? []).map((one) =>
+    [`Header ${textOr(one.name, one.name_base64)}`, textOr(one.value, one.value_base64)]);
+  return h("div", { class: "opened" },
+    facts([...own.filter(([, value]) => value !== ""), ...headers]), ...payloadBlock(message),
+    h("div", {}, button("Download the payload", () =>
+      save(`payload-${offset ?? topic ?? "timer"}`, payload ?? bytesOf(payload_base64)), "small")));
+}
+
+/** @param {Message} message */
 export function messageRow(message) {
   const { offset, partition, ts_us, topic, payload, payload_base64 = "" } = message;
   const key = textOr(message.key, message.key_base64);
@@ -78,16 +95,7 @@ export function messageRow(message) {
     ? atob(payload_base64).length : new TextEncoder().encode(payload).length;
   const open = () => {
     row.ontoggle = null;
-    /** @type {[string, string][]} */
-    const own = [["Key", key], ["Message ID", textOr(message.id, message.id_base64)],
-      ["Time to live", message.ttl_ms ? format.duration(message.ttl_ms) : ""]];
-    /** @type {[string, string][]} */
-    const headers = (message.headers ?? []).map((one) =>
-      [`Header ${textOr(one.name, one.name_base64)}`, textOr(one.value, one.value_base64)]);
-    row.append(h("div", { class: "opened" },
-      facts([...own.filter(([, value]) => value !== ""), ...headers]), ...payloadBlock(message),
-      h("div", {}, button("Download the payload",
-        () => save(`payload-${offset ?? topic}`, payload ?? bytesOf(payload_base64)), "small"))));
+    row.append(messageContent(message));
   };
   const row = h("details", { class: "message", "data-offset": offset, ontoggle: open },
     h("summary", {},

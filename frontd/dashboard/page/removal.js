@@ -62,6 +62,7 @@ async function planPurge(scope, firstKept) {
   const content = [...warnings(reach(scope), await ifCompacted(scope)), plan(
     `This removes ${upTo}${format.plural(count, "record")} for good${where}.`,
     `It keeps ${upTo}${format.plural(kept, "record")}, and all that arrive from now on.`,
+    scope.item.has_timers && "Its timers stay, and will publish new records.",
     ...firstOf(losses))];
   return askByName(`Purge ${nameOf(scope)}?`, "Purge", nameOf(scope), content, async () => {
     const answers = await changeEach(parts, ({ names, before, stream_id }) =>
@@ -98,6 +99,7 @@ export async function deleteStream(scope) {
   const effects = plan(
     `This deletes ${format.plural(total(parts, (part) => part.records), "record")} ` +
       `(${format.bytes(total(parts, (part) => part.bytes))}).`,
+    scope.item.has_timers && "Its timers and schedules are deleted, too.",
     scope.lock === "copy" && "If the mirror still finds it at its source, it is copied anew.",
     `Publishers and consumers of the ${kind} get errors.`,
     ...firstOf(groups.map(({ group, lag, members, push_url }) =>

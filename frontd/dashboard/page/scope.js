@@ -15,6 +15,7 @@ const LOCKS = {
   copy: "This is a mirror's read-only copy. Write to its source, or run adminctl mirror promote.",
   frozen: "The stream is frozen: its records and groups do not change.",
   freezing: "The stream is being frozen: its records and groups will not change.",
+  timers: "This table holds the timers of another stream, and changes only with that stream.",
   restoring: "The stream is being restored, and is closed until then.",
 };
 
@@ -46,7 +47,7 @@ async function rightsFor([, stream, , group]) {
 /** @param {StreamItem} item @param {string} before holds while the state is unknown */
 function lockOf(item, before) {
   const states = [item, ...item.by_partition ?? []].map(({ state }) => state ?? "");
-  return item.copy_of ? "copy"
+  return item.copy_of ? "copy" : item.timers_of ? "timers"
     : states.find((state) => state in LOCKS) ?? (item.state === "unavailable" ? before : "");
 }
 
@@ -76,7 +77,7 @@ export function scopeHeading({ names, topic, partition, item, isWhole }, ...rest
 
 /**
  * `build` fills `head`, and returns the rest of a view. It is called again when the stream gets
- * more partitions, or is frozen or promoted.
+ * more partitions or timers, or is frozen or promoted.
  * @param {Route} route @param {(scope: Scope, head: HTMLElement) => Child[]} build
  * @param {boolean} isOne does the name of a topic mean only its first partition?
  */
@@ -97,7 +98,8 @@ export function scoped({ names, query, signal }, build, isOne = query.has("parti
       throw new Error(`There is no stream ${names[1]} in this namespace`);
     }
     const lock = lockOf(item, scope?.lock ?? "");
-    if (!scope || lock !== scope.lock || item.partitions !== scope.item.partitions) {
+    if (!scope || lock !== scope.lock || item.partitions !== scope.item.partitions ||
+        item.has_timers !== scope.item.has_timers) {
       const [topic, may] = await Promise.all([topicOf(item), rightsFor(names)]);
       if (signal.aborted) return;
       built.abort();

@@ -18,6 +18,7 @@ import { only, streamsOf } from "./scope.js";
 const OF_GROUPS = [
   ["filter", "Only keys that match", "eu.*.paid"],
   ["backoff_ms", "Waits between attempts", "1s,5s,30s"],
+  ["rate", "Deliveries at most", "no limit, or 10/s"],
   ["dlq.stream", "Stream for dead letters", "none"],
   ["dlq.max_failed", "Failures before a dead letter", "20"],
   ["description", "Description", ""],
@@ -27,6 +28,7 @@ const SETTINGS = {
   stream: [
     ["retention", "Retention", ["limits", "acked", "interest"]],
     ["table", "Table of keys and values", ["false", "true"]],
+    ["timers", "Timers and schedules", ["false", "true"]],
     ["replicas", "Replicas", "chosen by the cluster"],
     ["max_age_ms", "Remove records older than", "no limit, or 7d"],
     ["max_bytes", "Keep at most this size", "no limit, or 10G"],
@@ -35,6 +37,7 @@ const SETTINGS = {
   ],
   group: [
     ["mode", "Mode", ["shared", "exclusive", "keyed"]],
+    ["priorities", "Priorities", "none, strict, or 1,3,9"],
     ["ack_wait_ms", "Time to acknowledge", "no limit, or 30s"],
     ["max_in_flight", "Messages in flight at most", "10000"],
     ...OF_GROUPS,
@@ -75,8 +78,13 @@ function typed(path, value) {
  */
 function inputsFor(settings, spec) {
   const stored = Object.fromEntries(format.paths(spec));
+  /** @type {Settings} each of these inputs stands for two settings */
+  const joined = {
+    rate: stored.rate && `${stored.rate}/${typed("rate_per_ms", stored.rate_per_ms) || "s"}`,
+    priorities: stored.priorities && (stored.weights || "strict"),
+  };
   const inputs = settings.map(([name, label, hint]) => {
-    const value = typed(name, stored[name]);
+    const value = typed(name, joined[name] ?? stored[name]);
     const input = Array.isArray(hint) ? select(hint.map((one) => [one, one]), value)
       : textInput({ value, placeholder: hint, required: name === "push.url" });
     input.name = name;

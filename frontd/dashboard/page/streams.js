@@ -52,10 +52,13 @@ function publish({ streams, topic, isWhole, partition }) {
  * @param {Scope} scope @param {string} tab
  */
 export function streamHeading(scope, tab) {
-  const { may, lock, partition, item: { name, kind, copy_of } } = scope;
+  const { may, lock, partition, item: { name, kind, copy_of, has_timers, timers_of } } = scope;
   const tabs = [link("Summary", ["streams", name], only(partition))];
   if (may.sub && lock !== "restoring") {
     tabs.push(link("Records", ["streams", name, "records"], only(partition)));
+    if (has_timers || timers_of) {
+      tabs.push(link("Timers", ["streams", timers_of ?? name, "timers"], only(partition)));
+    }
   }
   if (copy_of && login.isOperator()) tabs.push(link(`Mirror ${copy_of}`, ["mirrors", copy_of]));
   tabs.find((one) => one.textContent === tab)?.setAttribute("aria-current", "page");
@@ -65,7 +68,7 @@ export function streamHeading(scope, tab) {
         may.pub && !lock && button("Publish…", () => publish(scope)),
         may.ensure && !lock && opener("Change…", () => change(scope)),
         may.manage && !lock && button("Purge…", () => purge(scope)),
-        may.manage && opener("Delete…", () => deleteStream(scope)))),
+        may.manage && !timers_of && opener("Delete…", () => deleteStream(scope)))),
     h("nav", { class: "tabs", "aria-label": "Views of the stream" }, ...tabs),
   ];
 }
@@ -178,10 +181,12 @@ function oneStream(scope) {
         "a read-only copy"),
       Boolean(info.spec.table) && tile("Keys", format.count(info.live_keys ?? info.keys)),
       tile("Records", format.count(info.records)), tile("Size", format.bytes(info.bytes)),
+      info.timers && tile("Timers", format.count(info.timers.waiting)),
       tile("First offset", format.count(info.first_offset)),
       tile("Next offset", format.count(info.next_offset)));
     patch(warning, info.copying && "Replicas are being copied to other nodes. ",
       ...info.corrupt.map((range) => `Offsets ${format.offsets(range)} are damaged. `),
+      Boolean(info.timers?.held) && `Timers are held: ${info.timers?.held}. `,
       Boolean(info.copy_problem) && `The mirror has stopped: ${info.copy_problem}. `,
       ...(info.transactions ?? []).filter((one) => one.first_offset && one.age_ms > 1000)
         .slice(0, 3).map((one) => `The Kafka transaction "${one.id}" has been open for ` +

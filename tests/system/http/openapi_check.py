@@ -13,7 +13,7 @@ ROUTE = re.compile(r'\{"([A-Z]+)",\s*"(/v1/[^"]*)",\s*\w+,\s*(?:NULL|"([^"]*)")'
 TYPES: dict[str, tuple[type, ...]] = {
     "object": (dict,), "array": (list,), "string": (str,), "integer": (int,),
     "number": (int, float), "boolean": (bool,), "null": (type(None),)}
-NAMES = {"stream": "orders", "group": "g", "topic": "t", "key": "k"}
+NAMES = {"stream": "orders", "group": "g", "topic": "t", "key": "k", "timer": "t"}
 GROUP = "/v1/streams/{stream}/groups/{group}"
 description = ask("GET", "/v1/openapi.json").json()
 
@@ -152,6 +152,11 @@ def succeed(method: str, path: str) -> Response:
         fetched = call("POST", f"{GROUP.format_map(NAMES)}/fetch?limit=1&wait=100s")
         receipts = [fetched.json()["messages"][0]["receipt"]]
         return call(method, url, body=json.dumps({"receipts": receipts}).encode())
+    if "/timers" in path:
+        ctl("stream", "set", "orders", "--timers")
+        yearly = {"Railgun-Cron": "@yearly", "Railgun-Header-a": "b"}
+        was_set = call("PUT", "/v1/streams/orders/timers/t", yearly)
+        return was_set if method == "PUT" else call(method, url)
     if path.endswith("/keys/{key}"):
         call("POST", "/v1/streams/orders/records?key=k")
     if (method, path) == ("DELETE", "/v1/streams/{stream}/records"):

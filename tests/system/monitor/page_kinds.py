@@ -1,4 +1,4 @@
-"""page_kinds: the checks of page_checks for Kafka topics, mirrors, frozen streams and machines."""
+"""page_kinds: the checks of page_checks for topics, mirrors, frozen streams, timers and machines."""
 
 import json
 from typing import Any
@@ -6,7 +6,7 @@ from urllib.request import urlopen
 
 from browser import Browser
 from page_actions import TOP, done, fill, offers, plan_has
-from page_tools import Cluster, fits, tile_shows
+from page_tools import MARKUP, Cluster, fits, tile_shows
 
 STREAMS = ["pay", *(f"pay._p{i}" for i in range(1, 11))]
 WHOLE = "all 11 partitions of the Kafka topic pay"
@@ -159,10 +159,32 @@ def nodes_are_grouped_by_machine(page: Browser, cluster: Cluster) -> None:
     assert order == ["2", "1", "3"] and "frontd-15" not in page.run("text()"), order
 
 
+def timers_are_listed_shown_and_cancelled(page: Browser, cluster: Cluster) -> None:
+    cluster.ctl("stream", "ensure", "later", "--timers")
+    cluster.ctl("pub", "later", "remind", "--timer", MARKUP, "--after", "1d")
+    cluster.ctl("pub", "later", "report", "--timer", "weekly", "--every", "7d")
+    page.open(f"{cluster.url}/#/streams/later")
+    tile_shows(page, "Timers", "2")
+    page.click("Timers")
+    page.shows(MARKUP, "every 7 d")
+    fits(page)
+    page.type("[name=timer]", MARKUP)
+    page.press("Enter")
+    page.shows("remind", within=TOP)
+    page.click("Cancel…")
+    plan_has(page, "It will not fire")
+    page.click("Cancel the timer")
+    done(page, "The timer is cancelled")
+    tile_shows(page, "Waiting", "1")
+    assert [one["name"] for one in get(cluster, "streams/later/timers")["items"]] == ["weekly"]
+    cluster.ctl("stream", "delete", "later", "--now", "--yes", "later")
+
+
 CHECKS = [
     a_kafka_topic_is_one_thing,
     a_group_is_controlled_in_all_partitions_or_in_one,
     a_mirror_is_shown_and_its_copies_take_no_changes,
     a_topic_is_purged_and_deleted_as_a_whole,
+    timers_are_listed_shown_and_cancelled,
     nodes_are_grouped_by_machine,
 ]

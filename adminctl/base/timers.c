@@ -1,0 +1,36 @@
+/* timers: see the header. Changes nothing. */
+#include "adminctl/base/timers.h"
+
+#include "adminctl/base/request.h"
+
+enum { PAGE_TIMERS = 1000 };
+
+int timers_walk(struct ctl *ctl, const char *stream, const char *what, timers_visit_fn *visit,
+                void *ud)
+{
+    LOCAL_BUF(after);
+    do {
+        LOCAL_MESSAGE(Railgun__TimersOk, page);
+        const Railgun__Timers request = {MESSAGE(timers),
+                                         .stream = borrowed(stream),
+                                         WITH(op, RAILGUN__TIMERS__OP__LIST),
+                                         WITH(limit, PAGE_TIMERS),
+                                         .has_after = after.size != 0,
+                                         .after = binary_of(after.data, after.size)};
+        int result = ASK(ctl, &request, what, &page);
+        if (result != 0) {
+            return result;
+        }
+        if (what != NULL && after.size == 0 && page->state != NULL &&
+            span_or_empty(page->state->held).size != 0) {
+            ctl_note("warning: timers of '%s' are held: %s", stream, page->state->held);
+        }
+        for (size_t i = 0; i < page->n_timers; i++) {
+            if (!visit(ud, page->timers[i])) {
+                return 0;
+            }
+        }
+        buf_set(&after, bytes_of(page->next));
+    } while (after.size != 0);
+    return 0;
+}

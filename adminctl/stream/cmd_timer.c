@@ -1,0 +1,110 @@
+/* timer: lists, shows and cancels timers; `pub` sets them. Must never report a timer as cancelled
+ * if it has fired. */
+#include "common/base/err.h"
+#include "common/show/arrange.h"
+#include "common/show/timers.h"
+
+#include "adminctl/base/command.h"
+#include "adminctl/base/listing.h"
+#include "adminctl/base/partitions.h"
+#include "adminctl/base/request.h"
+#include "adminctl/base/timers.h"
+
+enum { SHORT_LIST = 1000 };
+
+static uint64_t given_limit = UINT64_MAX;
+static const struct option_spec timer_ls_specs[] = {
+    {"limit", 'n', OPTION_NUMBER, &given_limit, "N",
+     "at most N timers of each partition (default: 1,000 at a terminal, else all)"},
+};
+
+struct rows {
+    struct output *out;
+    uint64_t left;
+};
+
+static bool add_row(void *ud, const Railgun__TimerInfo *info)
+{
+    struct rows *self = ud;
+    if (self->left == 0) {
+        ctl_note("more timers wait, and some may be due earlier: raise --limit to see them");
+        return false;
+    }
+    self->left--;
+    output_object(self->out, NULL);
+    show_timer_item(self->out, info);
+    output_end(self->out);
+    return true;
+}
+
+static int timer_ls(struct ctl *ctl)
+{
+    LOCAL_BUF(columns);
+    bool is_short = given_limit == UINT64_MAX && listing_is_short(ctl);
+    struct rows rows = {report_list(ctl), is_short ? SHORT_LIST : given_limit};
+    int result = timers_walk(ctl, ctl->arguments[0], ctl->what, add_row, &rows);
+    if (result != 0) {
+        output_discard(&rows.out);
+        return result;
+    }
+    (void) output_sort(rows.out, "due", "", &columns); /* each row has this column */
+    listing_set_form(ctl, "name partition due schedule:? key:?");
+    return report_end(&rows.out);
+}
+
+static int info_or_cancel(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__TimersOk, answer);
+    bool cancels = strcmp(ctl->verb, "cancel") == 0;
+    const struct uuid id = uuid_random();
+    const Railgun__Timers request = {
+        MESSAGE(timers),
+        .stream = borrowed(ctl->arguments[0]),
+        WITH(op, cancels ? RAILGUN__TIMERS__OP__CANCEL : RAILGUN__TIMERS__OP__GET),
+        WITH(name, binary_of(ctl->arguments[1], strlen(ctl->arguments[1]))),
+        .has_id = cancels,
+        .id = binary_of(id.bytes, sizeof(id.bytes))};
+    int result = ASK(ctl, &request, ctl->what, &answer);
+    if (result != 0) {
+        return result;
+    }
+    if (answer->n_timers != 1) {
+        return ctl_fail(ctl, ERR_PROTOCOL, "the answer is incomplete", "cannot %s", ctl->what);
+    }
+    if (answer->timers[0]->run_on_its_way) {
+        ctl_note("an earlier run of '%s' is on its way, and will be stored", ctl->arguments[1]);
+    }
+    struct output *out = report_object(ctl);
+    output_text(out, "stream", span_of(ctl->arguments[0]));
+    show_timer(out, answer->timers[0]);
+    return report_end(&out);
+}
+
+const struct command timer_commands[] = {
+    {.usage = "adminctl timer VERB ...",
+     .summary = "list and cancel the timers and schedules that `pub` has set"},
+    {.usage = "adminctl timer ls STREAM [--limit N]",
+     .summary = "list the timers that wait",
+     .help = "List the timers and schedules of a stream, the next one first. To set one, use "
+             "`adminctl pub` with --after, --at, --every or --cron.",
+     OPTIONS(timer_ls_specs),
+     .more_options = listing_all_option,
+     PARTITIONS(0),
+     .what = "list the timers of stream '$1'",
+     .run = timer_ls},
+    {.usage = "adminctl timer info STREAM TIMER",
+     .summary = "show when a timer is due, and what it will publish",
+     .help = "Show a timer with its record; of a schedule, also the next three runs. Only -o json "
+             "has all of a long payload.\nExit code 3 if it has fired, or was cancelled.",
+     PARTITIONS(.may_lack = true, .is_brief = true),
+     .what = "describe timer '$2' of stream '$1'",
+     .run = info_or_cancel},
+    {.usage = "adminctl timer cancel STREAM TIMER",
+     .summary = "cancel a timer or a schedule",
+     .help = "Cancel a timer or a schedule. Exit code 0 means that it will not fire.\nExit code 3 "
+             "if it has fired, or was never set.",
+     PARTITIONS(.question = "Cancel timer '$2' in", .may_lack = true, .is_brief = true),
+     .what = "cancel timer '$2' of stream '$1'",
+     .run = info_or_cancel},
+    {0},
+};

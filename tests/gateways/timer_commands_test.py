@@ -1,0 +1,201 @@
+"""Timers, priorities and rates as users type them: in adminctl, in plans, and over HTTP."""
+
+import http.client
+import json
+import shlex
+import socket
+import subprocess
+from contextlib import closing
+from typing import Any
+
+from gateway_node import PATIENCE, Node, main
+from terminal import in_terminal
+
+NIGHTLY = "--timer nightly --cron '30 2 * * *' --zone Europe/Berlin --at 2060-03-27"
+NIGHTS = ["2060-03-27T01:30:00.000Z", "2060-03-28T01:00:00.000Z", "2060-03-29T00:30:00.000Z"]
+
+
+def ctl(node: Node, line: str, code: int = 0, stdin: str = "") -> str:
+    """Run adminctl, which must end with this code. Return all that it prints."""
+    done = subprocess.run(node.command(*shlex.split(line)), input=stdin, text=True, check=False,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=PATIENCE)
+    assert done.returncode == code, f"{line}: {done.returncode}\n{done.stdout}"
+    return done.stdout
+
+
+def data(node: Node, line: str, stdin: str = "") -> Any:
+    return json.loads(node.adminctl(*shlex.split(line), "-o", "json", stdin=stdin))
+
+
+def shows(node: Node, line: str, *texts: str) -> None:
+    done = in_terminal(node.command(*shlex.split(line)))
+    assert done.code == 0 and all(text in done.text for text in texts), done
+
+
+def web(node: Node, line: str, body: bytes = b"", status: int = 200, **headers: str) -> Any:
+    """`line` is a method and a path below /v1/streams. After="1s" stands for Railgun-After."""
+    method, path = line.split()
+    named = {name.replace("_", "-") if "_" in name else f"Railgun-{name}": value
+             for name, value in headers.items()}
+    port = int((node.dir / "run/frontd-0.port").read_text())
+    with closing(http.client.HTTPConnection("127.0.0.1", port, PATIENCE)) as link:
+        link.request(method, f"/v1/streams/{path}", body, named)
+        answer = link.getresponse()
+        text = answer.read()
+    assert answer.status == status, (line, headers, text)
+    return json.loads(text)
+
+
+def test_a_timer_is_set_moved_shown_and_cancelled(node: Node) -> None:
+    ctl(node, "stream ensure jobs --timers")
+    shows(node, "pub jobs old --after 30d --timer cart.7", "'cart.7'", "created, due 2")
+    moved = data(node, "pub jobs new --timer cart.7 --at '2060-05-17 09:30' --zone Asia/Tokyo")
+    assert (moved["result"], moved["due"]) == ("moved", "2060-05-17T00:30:00.000Z"), moved
+    earlier = data(node, "pub jobs --after 1d", "x\n")["name"]
+    assert "spares timers" in ctl(node, "stream purge jobs --yes jobs")
+    assert [each["name"] for each in data(node, "timer ls jobs")] == [earlier, "cart.7"]
+    assert data(node, "timer info jobs cart.7")["payload"] == "new"
+    assert data(node, "stream info jobs")["timers"]["waiting"] == 2
+    shows(node, "stream info jobs", "2 waiting")
+    shows(node, "stream ls --prefix jobs", "timers, 2 waiting")
+    assert ctl(node, "completion words -- timer cancel jobs cart") == "cart.7\n"
+    assert data(node, "timer cancel jobs cart.7")["result"] == "cancelled"
+    ctl(node, "timer info jobs cart.7", 3)
+    ctl(node, "timer cancel jobs never", 3)
+
+
+def test_a_run_has_all_of_its_record_and_an_id_sets_it_once(node: Node) -> None:
+    ctl(node, "stream ensure runs --timers")
+    line = "pub runs x --after 1ms --id once -k ann -H a=b --priority 3"
+    name = data(node, line)["name"]
+    run = data(node, "consume runs -g g -n 1")
+    headers = {each["name"]: each["value"] for each in run["headers"]}
+    assert (run["payload"], run["key"], run["priority"]) == ("x", "ann", 3), run
+    assert (headers["a"], headers["railgun-timer"]) == ("b", name)
+    ctl(node, f"timer cancel runs {name}", 3)
+    assert data(node, line)["result"] == "unchanged"
+    ctl(node, "pub runs last --after 1ms")
+    assert data(node, "consume runs -g g -n 1")["payload"] == "last"
+
+
+def test_a_schedule_tells_its_next_three_runs(node: Node) -> None:
+    ctl(node, "stream ensure nights --timers")
+    shows(node, f"pub nights x {NIGHTLY}", "27T02:30:00+01:00", "28T03:00:00+02", "29T02:30:00+02")
+    again = data(node, f"pub nights x {NIGHTLY}")
+    assert again["result"] == "unchanged" and [run["due"] for run in again["next_runs"]] == NIGHTS
+    first, second, _ = data(node, "pub nights x --every 36h --timer often")["next_runs"]
+    assert second["due_us"] - first["due_us"] == 36 * 3600 * 10**6
+    shows(node, "timer ls nights", "30 2 * * * in Europe/Berlin", "every 36 h")
+
+
+def test_mistakes_are_explained_and_store_nothing(node: Node) -> None:
+    ctl(node, "stream ensure plain")
+    ctl(node, "stream ensure wrong --timers")
+    for words, text in {
+        "plain x --after 1d": "--timers",
+        "wrong x --after 30": "has no unit",
+        "wrong x --at '2060-01-01 10:00'": "zone",
+        "wrong x --timer t": "needs one of",
+        "wrong x --every 1h": "--timer NAME",
+        "wrong x --timer t --cron '0 25 * * *'": "hour",
+        "wrong x --timer t --cron @daily --zone Mars/Base": "Mars/Base",
+        "wrong x --after 1d --once": "--once",
+        "wrong x --priority 256": "0 to 255",
+    }.items():
+        done = in_terminal(node.command("pub", *shlex.split(words)))
+        assert done.code != 0 and text in done.text, (words, done)
+    assert "{n}" in ctl(node, "pub wrong --after 1d --timer t", 2, "a\nb\n")
+    for line, status, headers in [
+        ("PUT wrong/timers/t", 400, {}),
+        ("PUT wrong/timers/t", 400, {"At": "2060-01-01"}),
+        ("POST wrong/records", 400, {"Every": "1h"}),
+        ("POST wrong/records", 400, {"After": "1h", "Content_Type": "application/jsonl"}),
+        ("POST wrong/records", 400, {"After": "1h", "Railgun_Expected_Offset": "1"}),
+        ("POST wrong/records", 400, {"Priority": "high"}),
+        ("PUT wrong/keys/k", 412, {"After": "1h"}),
+        ("GET wrong/timers?after=xyz", 400, {}),
+    ]:
+        web(node, line, b"", status, **headers)
+    assert data(node, "timer ls wrong") == [] and web(node, "GET wrong")["records"] == 0
+
+
+def test_many_lines_become_timers_and_are_listed_in_pages(node: Node) -> None:
+    ctl(node, "stream ensure many --timers")
+    names = sorted(f"n{number}" for number in range(1100))
+    for change in "created", "moved":
+        assert data(node, "pub many --after 1d --timer {line}", "\n".join(names))[change] == 1100
+    assert sorted(each["name"] for each in data(node, "timer ls many")) == names
+    assert "more timers wait" in ctl(node, "timer ls many --limit 3")
+    found: list[str] = []
+    after = ""
+    while after is not None:
+        page = web(node, f"GET many/timers?limit=400&after={after}")
+        found += [each["name"] for each in page["items"]]
+        after = page.get("next")
+    assert sorted(found) == names
+
+
+def test_a_topic_has_timers_in_each_partition(node: Node) -> None:
+    ctl(node, "stream ensure wide --timers --partitions 3")
+    place = data(node, "pub wide x -k ann --all-partitions")["partition"]
+    ctl(node, "pub wide x -k ann --after 1d --timer t --all-partitions")
+    assert [each["partition"] for each in data(node, "timer ls wide --all-partitions")] == [place]
+    assert data(node, "timer info wide t --all-partitions")["payload"] == "x"
+    ctl(node, "timer cancel wide t --all-partitions")
+    ctl(node, "timer info wide t --all-partitions", 3)
+
+
+def test_http_sets_gets_and_cancels_timers(node: Node) -> None:
+    web(node, "PUT web", b'{"timers": true}', 201)
+    timer = "web/timers/a%2Fb"
+    assert web(node, f"PUT {timer}", After="1d")["result"] == "created"
+    moved = web(node, f"PUT {timer}?key=k", b"\xff", Cron="30 2 * * *", Zone="Europe/Berlin",
+                At="2060-03-27", Priority="2")
+    assert moved["result"] == "moved" and [run["due"] for run in moved["next_runs"]] == NIGHTS
+    got = web(node, f"GET {timer}")
+    assert got == data(node, "timer info web a/b")
+    assert (got["payload_base64"], got["key"], got["priority"]) == ("/w==", "k", 2), got
+    assert web(node, f"DELETE {timer}")["result"] == "cancelled"
+    web(node, f"GET {timer}", status=404)
+    first = web(node, "POST web/records", b"soon", After="1ms", Idempotency_Key="i")
+    assert web(node, "GET web/records?wait=80s")["payload"] == "soon"
+    again = web(node, "POST web/records", b"soon", After="1ms", Idempotency_Key="i")
+    assert (again["name"], again["result"]) == (first["name"], "unchanged")
+
+
+def test_every_way_to_publish_gives_a_priority(node: Node) -> None:
+    ctl(node, "stream ensure work")
+    web(node, "PUT work/groups/g", b'{"priorities": "strict"}', 201)
+    lines = '{"payload": "0", "priority": "high"}\n{"priority": 1, "payload": "1"}\n'
+    assert "'priority' is not stored" in ctl(node, "stream import work", 0, lines)
+    ctl(node, "pub work 2 --priority 2")
+    web(node, "POST work/records", b"3", Priority="3")
+    web(node, "POST work/records", b'{"payload": "4"}\n{"payload": "5", "priority": 5}',
+        Priority="4", Content_Type="application/jsonl")
+    assert node.adminctl("consume", "work", "-g", "g", "-n", "6", "-f", "%p") == "543210"
+
+
+def test_priorities_and_rates_are_typed_shown_and_exported(node: Node) -> None:
+    ctl(node, "stream ensure plan --timers")
+    ctl(node, "group ensure plan g --priorities 1,3,9 --rate 100/m")
+    shows(node, "group info plan g", "1,3,9", "100/m")
+    with socket.create_server(("127.0.0.1", 0)) as receiver:
+        url = f"http://127.0.0.1:{receiver.getsockname()[1]}/"
+        ctl(node, f"push ensure plan p --url {url} --rate 5/10s")
+        assert data(node, "push info plan p")["rate"] == "5/10s"
+        ctl(node, "push delete plan p --yes p")
+    plan = node.adminctl("stream", "plan", "--prefix", "plan")
+    assert 'rate = "100/m"' in plan and 'priorities = "1,3,9"' in plan and "._timers" not in plan
+    ctl(node, "-N other stream ensure -f -", 0, plan)
+    assert node.adminctl("-N", "other", "stream", "plan") == plan
+    ctl(node, "group set plan g --priorities strict --rate 10/s")
+    shows(node, "group info plan g", "strict", "10/s")
+    assert web(node, "PUT plan/groups/g", b'{"rate": 10}')["result"] == "unchanged"
+    ctl(node, "group set plan g --rate 0")
+    assert "rate" not in data(node, "group info plan g")["spec"]
+    for wrong in "rate=10/", "rate=10/5", "rate=1/0s", "rate=/s", "priorities=5", "priorities=1,":
+        ctl(node, f"group set plan g {wrong}", 2)
+
+
+if __name__ == "__main__":
+    main(globals())
