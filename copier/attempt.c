@@ -42,6 +42,7 @@ void attempt_end(struct copy *self)
     buf_release(&attempt->left_out);
     buf_release(&attempt->state_why);
     page_release(&attempt->sample);
+    page_release(&attempt->hold.page);
     sweep_interrupt(&self->sweep);
     *attempt = (struct attempt){0};
     attempt_set_behind(self, false);

@@ -146,6 +146,16 @@ static bool has_other_source(const struct entry *entry)
                                   : entry->source.name != NULL && entry->is_replaced;
 }
 
+/* A table of timers is created after the copy of its stream. */
+static bool may_create(const struct source_list *self, const struct entry *entry)
+{
+    if (!entry->is_table) {
+        return true;
+    }
+    const struct entry *stream = hash_get(self->entries, entry->source.timers_of);
+    return stream != NULL && span_equal(stream->item.copy_of, self->mirror.name);
+}
+
 static enum job job_of(const struct source_list *self, const struct round *round,
                        const struct entry *entry)
 {
@@ -165,7 +175,8 @@ static enum job job_of(const struct source_list *self, const struct round *round
         return leads && info.has_fork && has_news ? JOB_WATCH : JOB_NONE;
     }
     if (!round->own.has_name || entry->source.name == NULL ||
-        (entry->is_replaced && !entry->is_chosen)) {
+        (entry->is_replaced && !entry->is_chosen) ||
+        (!item->has_name && !may_create(self, entry))) {
         return JOB_NONE;
     }
     return !item->has_name ? JOB_CREATE : item->has_next_offset ? JOB_ADOPT : JOB_WAIT;
@@ -306,8 +317,9 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
                 self->asked_us = client_now_us();
             }
         } else if (span_equal(copy_info_view(item.copy).mirror, self->mirror.name) ||
-                   mirror_chooses(&self->mirror.choice, item.name)) {
-            entry_get(self, item.name)->item = item;
+                   mirror_chooses(&self->mirror.choice,
+                                  mirror_chosen_as(item.name, item.timers_of))) {
+            entry_get(self, item.name, item.timers_of)->item = item;
         }
         has_work |= leads;
         round->streams++;

@@ -48,11 +48,18 @@ int copy_tell(struct copy *self, struct copy_view request)
 bool copy_has_fellow(const struct copy *self, struct span stream)
 {
     LOCAL_BUF(body);
+    struct stream_info_view info;
+    struct span timed = mirror_timed_topic(stream); /* a table is created after its stream */
+    if (timed.size != 0 && self->sight.job != JOB_PLAN &&
+        site_describe(self->mirror->home, timed, &body, &info) == 0 &&
+        stream_spec_view(info.spec).timers) {
+        return span_equal(copy_info_view(info.copy).mirror, self->mirror->name);
+    }
     bool is_chosen = mirror_chooses(&self->mirror->choice, stream);
     if (is_chosen || self->sight.job == JOB_PLAN) {
         return is_chosen;
     }
-    struct stream_info_view info;
+    buf_reset(&body);
     int result = site_describe(self->mirror->home, stream, &body, &info);
     if (result != 0) { /* in doubt, the groups wait for it */
         return result != ERR_NOT_FOUND && result != ERR_STREAM_DELETED && result != ERR_DENIED;
@@ -147,6 +154,10 @@ static void copy_invariant(const struct copy *self)
     if (attempt->has_state) {
         INVARIANT(attempt->state_failing_s == 0);
         INVARIANT(!attempt->may_rest);
+    }
+    if (attempt->hold.since_us != 0) {
+        INVARIANT(attempt->has_agreed);
+        INVARIANT(!self->is_behind);
     }
     if (attempt->has_sample) {
         INVARIANT(attempt->sampler != NULL);

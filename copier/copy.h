@@ -3,6 +3,7 @@
 #define COPIER_COPY_H
 
 #include "common/wire/mirror.h"
+#include "copier/hold.h"
 #include "copier/needs.h"
 #include "copier/site.h"
 #include "copier/sweep.h"
@@ -77,6 +78,7 @@ struct attempt {
     struct state_mark_view known; /* of the last state that was stored, */
     struct buf roster;            /* and its groups without their positions */
     struct needs needs;
+    struct hold hold;
     bool has_inherited;
 
     struct sight goal;   /* the copy was complete then, once it reaches that end */

@@ -11,6 +11,9 @@ enum {
 
 enum fill_phase due_phase(const struct copy *copy)
 {
+    if (copy->attempt.hold.since_us != 0) {
+        return FILL_HOLDING;
+    }
     if (!copy->attempt.has_state) {
         return FILL_FOLLOWING;
     }

@@ -14,6 +14,7 @@ enum fill_phase {
     FILL_FOLLOWING,   /* no state waits */
     FILL_CATCHING_UP, /* a state waits for its records */
     FILL_SETTLING,    /* it waits only for other copies (needs.h) */
+    FILL_HOLDING, /* between these, a table of timers waits with all that it has read (hold.h) */
 };
 
 /* The steps of a turn, in their order. Each turn also ends with a report. */

@@ -8,7 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 
-struct entry *entry_get(struct source_list *self, struct span name)
+struct entry *entry_get(struct source_list *self, struct span name, struct span timers_of)
 {
     struct entry *entry = hash_get(self->entries, name);
     if (entry == NULL) {
@@ -18,6 +18,9 @@ struct entry *entry_get(struct source_list *self, struct span name)
         entry->copy = (struct copy){.mirror = &self->mirror, .name = entry->name};
         list_init(&entry->queued);
         (void) hash_put(self->entries, span_of(entry->name), entry);
+    }
+    if (timers_of.size != 0) {
+        entry->is_chosen = mirror_chooses(&self->mirror.choice, timers_of);
     }
     return entry;
 }
@@ -54,11 +57,16 @@ struct entry **entries_sorted(const struct source_list *self, bool (*takes)(cons
 
 /* --- the source's list --- */
 
+static bool wants(const struct source_list *list, struct span name)
+{
+    const struct entry *entry = hash_get(list->entries, name);
+    return entry != NULL ? entry->is_chosen || entry->item.has_name
+                         : mirror_chooses(&list->mirror.choice, name);
+}
+
 bool source_list_wants(const struct source_list *list, const char *name)
 {
-    const struct entry *entry = hash_get(list->entries, span_of(name));
-    return entry != NULL ? entry->is_chosen || entry->item.has_name
-                         : mirror_chooses(&list->mirror.choice, span_of(name));
+    return wants(list, span_of(name));
 }
 
 void source_list_skip(struct source_list *list, const char *name, const char *reason)
@@ -72,15 +80,16 @@ void source_list_skip(struct source_list *list, const char *name, const char *re
 
 void source_list_add(struct source_list *list, const struct source_item *item)
 {
-    if (!source_list_wants(list, item->name)) {
+    if (!wants(list, mirror_chosen_as(span_of(item->name), item->timers_of))) {
         return;
     }
     if (!pb_is_text(span_of(item->name))) {
         source_list_skip(list, item->name, "its name is not UTF-8");
         return;
     }
-    struct entry *entry = entry_get(list, span_of(item->name));
+    struct entry *entry = entry_get(list, span_of(item->name), item->timers_of);
     const char *flaw = name_check(span_of(item->name));
+    entry->is_table = item->timers_of.size != 0;
     entry->source = *item;
     entry->source.name = entry->name;
     lock_take(&list->lock);
@@ -121,7 +130,7 @@ struct buf *source_list_remarks(struct source_list *list)
 /* It was copied before the mirror's matchers were changed. */
 static bool is_stray(const struct entry *entry)
 {
-    return !entry->is_chosen && entry->item.has_name;
+    return !entry->is_chosen && entry->item.has_name && entry->item.timers_of.size == 0;
 }
 
 static void update_matchers(struct source_list *self)
@@ -168,6 +177,7 @@ static bool is_missing(const struct entry *entry)
 {
     return !entry->sight.is_unlisted && entry->sight.since_us != 0 &&
            (entry->item.has_name ? entry->sight.job == JOB_ADOPT || entry->sight.job == JOB_WAIT
+            : entry->is_table    ? entry->sight.job == JOB_CREATE
                                  : entry->is_chosen);
 }
 

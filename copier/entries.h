@@ -12,6 +12,7 @@ struct entry {
     /* only for the main thread */
     struct list_item_view item; /* at home, in this round */
     struct source_item source;  /* in this round; no name: it is not listed */
+    bool is_table;              /* of timers, when the source last listed it */
     bool is_replaced;           /* it was promoted, and the source has another stream of its name */
     uint64_t news;              /* stands for its last known end and settings, */
     uint64_t changed_us;        /* and when they or its job last changed */
@@ -51,7 +52,7 @@ struct source_list {
 };
 
 /* Find or add it. */
-struct entry *entry_get(struct source_list *self, struct span name);
+struct entry *entry_get(struct source_list *self, struct span name, struct span timers_of);
 void entry_remove(struct source_list *self, struct entry *entry);
 /* Returns an owned array, sorted by name. `takes` NULL: all. */
 struct entry **entries_sorted(const struct source_list *self, bool (*takes)(const struct entry *),

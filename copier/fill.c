@@ -206,13 +206,18 @@ static int advance(struct copy *self, struct due due)
 {
     LOCAL_PAGE(page, self->next);
     self->attempt.may_rest = false;
-    int result = read_all(self, due, &page);
-    if (result != 0) {
-        return result;
+    int result = 0;
+    if (due_phase(self) != FILL_HOLDING) {
+        result = read_all(self, due, &page);
+        if (result != 0) {
+            return result;
+        }
+        sweep_note_page(self, &page);
+        result = store_settings(self, due);
+        hold_begin(self, &page);
     }
-    sweep_note_page(self, &page);
-    result = store_settings(self, due);
-    if (result != 0) {
+    result = result == 0 ? hold_try_to_end(self, &page) : result;
+    if (result != 0 || due_phase(self) == FILL_HOLDING) {
         return result;
     }
     result = store_page(self, &page);

@@ -8,6 +8,7 @@ void known_ask(struct copy *self)
     struct attempt *attempt = &self->attempt;
     attempt->state.known = attempt->known;
     attempt->state.takes_patches = copy_has_level_5(self);
+    attempt->state.lacks_jobs = !site_takes_jobs(self->mirror->home);
     if (attempt->has_sample) { /* it is compared with the whole set */
         attempt->state.known.removed = 0;
     }

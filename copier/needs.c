@@ -1,5 +1,6 @@
 /* needs: holds a state back until the other copies have the dead letters and outputs of the
- * messages that it calls finished. Records never wait, so copies cannot block each other. */
+ * messages that it calls finished. Records never wait for a state, so copies cannot block each
+ * other. */
 #include "copier/needs.h"
 
 #include "common/wire/mirror.h"

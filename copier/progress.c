@@ -29,6 +29,9 @@ int progress_report(struct copy *self, bool has_compared)
                                     has_compared && !attempt->is_passed ? self->sight.stamp_us : 0,
                                 .source_end = attempt->info.end};
     LOCAL_BUF(problem);
+    if (attempt->hold.since_us != 0 && self->sight.end > request.source_end) {
+        request.source_end = self->sight.end; /* nothing is read meanwhile */
+    }
     if (self->sight.end != 0 && (attempt->goal.end == 0 || self->sight.end <= self->next)) {
         attempt->goal = self->sight;
     }

@@ -152,7 +152,8 @@ int put_state(struct copy *self, bool removes)
                     attempt->left_out.size == 0 && attempt->info.end == state->end &&
                     !sweep_is_in_doubt(self);
     VIEW_WRITE(&part, source_state, .first_offset = removes ? min_u64(state->first, end) : 0,
-               .frozen = is_whole ? state->frozen : 0, .epochs_above = state->epochs_above);
+               .frozen = is_whole ? state->frozen : 0, .epochs_above = state->epochs_above,
+               .timer_mark = buf_span(&state->timer_mark));
     result = result == 0 ? put_part(self, &part, attempt->state_sight.stamp_us) : result;
     /* A promotion waits for the next frozen state, or for ten still seconds. */
     self->attempt.may_rest = is_whole && attempt->refused.size == 0 &&

@@ -56,8 +56,12 @@ int settings_apply(struct copy *self)
                                   .mode = is_new ? RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY
                                                  : RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY,
                                   .stream_view = &spec};
+    if (spec.timers_of.size != 0 && !site_takes_jobs(self->mirror->home)) {
+        return error_note(ERR_UNSUPPORTED, MIRROR_NEEDS_JOBS);
+    }
     attempt->settings = settings;
-    return request.version == 0 || request.version != self->sight.version
+    /* An earlier release has copied this version without its timers. */
+    return spec.timers || request.version == 0 || request.version != self->sight.version
                ? ensure(self, request, self->sight.version)
                : 0;
 }

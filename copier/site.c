@@ -124,7 +124,7 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
         LOCAL_BUF(body);
         VIEW_WRITE(&body, read_state, .stream = stream, .stream_id = id, .after = buf_span(&after),
                    .known_view = &ret_state->known, .takes_patches = ret_state->takes_patches,
-                   .head_only = ret_state->head_only);
+                   .head_only = ret_state->head_only, .takes_jobs = !ret_state->lacks_jobs);
         int result = SITE_ASK(client, READ_STATE, &body);
         if (result != 0) {
             return result;
@@ -147,6 +147,8 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
         ret_state->epochs_above = max_u64(ret_state->epochs_above, state.epochs_above);
         if (after.size == 0) {
             ret_state->first = state.first_offset;
+            ret_state->round = state.round;
+            buf_set(&ret_state->timer_mark, state.timer_mark);
             ret_state->same_groups = state.same_groups;
             ret_state->mark = state_mark_view(state.mark);
             ret_state->mark.encoded = (struct span){0};
@@ -163,6 +165,7 @@ void source_state_release(struct source_state *self)
 {
     offset_set_release(&self->removed);
     buf_release(&self->needs);
+    buf_release(&self->timer_mark);
     buf_release(&self->groups);
     buf_release(&self->remarks);
     buf_release(&self->unread);
@@ -181,6 +184,14 @@ void site_put_remarks(struct rg_client *client, const struct copy_info_view *inf
         request->has_remarks = true;
         request->remarks = buf_span(remarks);
     }
+}
+
+bool site_takes_jobs(struct rg_client *client)
+{
+    client_lock(client);
+    bool takes = client->limits.takes_jobs;
+    client_unlock(client);
+    return takes;
 }
 
 int site_explain(int result, const char *place, struct buf *why)

@@ -31,7 +31,8 @@ struct source_item {
     /* Optional: a number that changes with all that `state` returns. While it stays, `state` is
      * called only every five minutes, and when a command of the operator asks for news. */
     uint64_t activity;
-    const char *problem; /* not NULL: why this stream cannot be copied; the others go on */
+    const char *problem;   /* not NULL: why this stream cannot be copied; the others go on */
+    struct span timers_of; /* only Railgun: as in StreamSpec */
 };
 struct source_list;
 /* Does the mirror copy this stream? Only these need an item. */
@@ -101,14 +102,15 @@ struct source_state {
     /* Optional: a number that changes when clients publish or consume, but not with what the system
      * does by itself. Otherwise each change of `end` or `groups` delays a promotion. */
     uint64_t motion;
-    /* Only Railgun. The engine sets these three, as in ReadState; */
+    /* Only Railgun. The engine sets these four, for ReadState; */
     struct state_mark_view known;
-    bool takes_patches, head_only;
+    bool takes_patches, head_only, lacks_jobs;
     /* and these are as in SourceState. */
     struct state_mark_view mark;
     bool same_groups, needs_all;
     struct buf needs; /* a SourceState with only those */
-    uint64_t keep_from;
+    uint64_t keep_from, round;
+    struct buf timer_mark;
 };
 
 struct rg_client;

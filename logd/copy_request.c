@@ -95,7 +95,8 @@ static int propose_state(struct stream *stream, struct span bytes, struct buf *d
             stream->first_offset == stream->next_offset && journal_is_full(stream->logd->journal);
         error = wastes_reserve ? ERR_STORAGE_FULL : trim_propose(stream, &trim, &index);
     }
-    return error;
+    return error == 0 && state.has_timer_mark ? restore_propose_mark(stream, state.timer_mark)
+                                              : error;
 }
 
 /* The cursor follows the IDs that it has passed. */

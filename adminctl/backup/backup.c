@@ -1,8 +1,9 @@
 /* stream backup: writes a stream with its offsets, times, IDs, specification, groups and positions
- * to an archive; of a Kafka topic, one partition after the other.
+ * to an archive; of a Kafka topic, one partition after the other. Timers come before their stream.
  * Keeps at most one chunk in memory. */
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -12,6 +13,8 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/chunk/writer.h"
+#include "common/gateways/timer_table.h"
+#include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -19,6 +22,7 @@
 #include "adminctl/backup/archive.h"
 #include "adminctl/backup/held_back.h"
 #include "adminctl/backup/manifest.h"
+#include "adminctl/backup/runs.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
 #include "adminctl/base/partitions.h"
@@ -27,7 +31,7 @@
 #include "adminctl/records/message.h"
 #include "adminctl/spec/stored.h"
 
-enum { RUN_BYTES = 128 << 10, RESTARTS_MAX = 3, LOOK_MS = 20 };
+enum { RUN_BYTES = 128 << 10, RESTARTS_MAX = 3, LEAPS_MAX = 1000, LOOK_MS = 20 };
 /* A backup that has not caught up after so many times the stream's records, plus some, gives up. */
 enum { FOLLOW_TIMES = 10, FOLLOW_RECORDS = 100000 };
 
@@ -49,6 +53,7 @@ struct writing {
     uint64_t next;     /* the offset after the last record that was taken; 0: none was */
     unsigned restarts; /* because records were removed before they were read */
     char prefix[ARCHIVE_NAME_SIZE / 2]; /* of the stream's files */
+    struct runs runs;                   /* of its timers */
     /* what the partitions before this one have written: */
     off_t earlier_bytes;
     size_t earlier_sums;
@@ -125,7 +130,8 @@ static int describe(struct writing *self)
         return result;
     }
     const Railgun__StreamInfo *stream = answer->stream;
-    if (stream->n_outbox != 0) {
+    if (stream->n_outbox != 0 && stream->spec != NULL &&
+        span_or_empty(stream->spec->timers_of).size == 0) {
         ctl_note("outputs of transactions wait in this stream. The backup lacks them, although "
                  "their inputs count as acknowledged: `adminctl stream info` says why they wait");
     }
@@ -365,6 +371,15 @@ static int write_records(struct writing *self)
     return result == 0 ? write_chunk(self) : result;
 }
 
+static void settle_ends(struct writing *self)
+{
+    if (self->next != 0) {
+        self->backup.next_offset = self->next;
+    } else {
+        self->backup.first_offset = self->backup.next_offset;
+    }
+}
+
 /* Let the description say what the archive has, and tell the user if that is less than planned. */
 static void settle(struct writing *self)
 {
@@ -372,11 +387,7 @@ static void settle(struct writing *self)
     uint64_t end = self->next != 0 ? self->next : backup->first_offset;
     bool ends_early = end < backup->next_offset;
     self->held_back += held_back_tell(backup->name, "backup", backup->next_offset, self->held_end);
-    if (self->next != 0) {
-        backup->next_offset = self->next;
-    } else {
-        backup->first_offset = backup->next_offset;
-    }
+    settle_ends(self);
     for (size_t i = 0; i < backup->group_count; i++) {
         if (backup->groups[i].position >= backup->next_offset) {
             backup->groups[i].position = backup->next_offset - 1;
@@ -395,34 +406,112 @@ static void settle(struct writing *self)
     }
 }
 
-/* --- the command --- */
+/* --- the files of one stream --- */
 
-static int write_stream(struct writing *self)
+static int write_description(struct writing *self)
 {
     LOCAL_BUF(json);
-    int result = write_records(self);
-    if (result != 0) {
-        return result;
-    }
-    settle(self);
     backup_write(&self->backup, &json);
-    backup_name_groups(&self->backup, self->groups);
-    self->partitions++;
     const char *name = STR_FORMAT(ARCHIVE_NAME_SIZE, "%s" BACKUP_DESCRIPTION, self->prefix);
     int error = archive_write(&self->archive, name, buf_span(&json));
     return error != 0 ? fail_writing(error) : 0;
 }
 
-static int write_next_partition(struct writing *self)
+static int begin_files(struct writing *self, struct span stream, const char *prefix)
 {
     backup_release(&self->backup);
-    self->backup.name = mem_strdup(PARTITION_NAME(self->ctl->partitions->topic, self->partitions));
-    (void) str_format(self->prefix, sizeof(self->prefix), "%s", BACKUP_PREFIX(self->partitions));
+    self->backup.name = mem_text(stream.data, stream.size);
+    (void) str_format(self->prefix, sizeof(self->prefix), "%s", prefix);
     self->earlier_bytes = self->is_file ? lseek(self->archive.fd, 0, SEEK_CUR) : 0;
     self->earlier_sums = self->archive.sums.size;
     self->earlier_records = self->progress.count;
     self->next = self->run_ts_us = self->restarts = 0;
-    int result = describe(self);
+    return describe(self);
+}
+
+/* --- timers --- */
+
+/* If the table's beginning overtakes the backup, the timers between them have ended. */
+static int write_table(struct writing *self)
+{
+    bool is_overtaken = true;
+    int result = runs_read_mark(self->ctl, &self->backup);
+    for (unsigned leaps = 0; result == 0 && is_overtaken && !is_emptied(self); leaps++) {
+        result = leaps < LEAPS_MAX
+                     ? take_records(self, &is_overtaken)
+                     : ctl_refuse(ERR_IO, "stream '%s' changes faster than it is read",
+                                  self->backup.name);
+    }
+    result = result == 0 ? end_run(self) : result;
+    result = result == 0 ? write_chunk(self) : result;
+    self->progress.count = self->earlier_records;
+    settle_ends(self);
+    result = result == 0 ? write_description(self) : result;
+    return result == 0 ? runs_find(self->ctl, &self->backup, &self->runs) : result;
+}
+
+/* Write the stream's table. Then describe the stream again, so that it ends after their runs. */
+static int write_timers(struct writing *self)
+{
+    char room[NAME_SIZE_MAX];
+    const char *name = STR_FORMAT(NAME_SIZE_MAX + 1, "%s", self->backup.name);
+    const char *prefix = STR_FORMAT(ARCHIVE_NAME_SIZE, "%s", self->prefix);
+    int result = begin_files(self, timer_table_name(span_of(name), room),
+                             STR_FORMAT(ARCHIVE_NAME_SIZE, BACKUP_TIMERS "%s", self->prefix));
+    result = result == 0 ? write_table(self) : result;
+    result = result == 0 ? begin_files(self, span_of(name), prefix) : result;
+    uint64_t end = min_u64(self->runs.end, self->held_end);
+    uint64_t until_ms = ctl_now_ms() + self->ctl->timeout_ms;
+    while (result == 0 && self->backup.next_offset < end) {
+        if (ctl_now_ms() > until_ms || message_is_stopped()) {
+            return ctl_refuse(ERR_TIMEOUT,
+                              "an open transaction holds back runs of the timers of '%s'. Repeat "
+                              "the command when it has ended; `adminctl stream info %s` shows it",
+                              name, name);
+        }
+        (void) poll(NULL, 0, 10 * LOOK_MS); /* a shorter pause does no harm */
+        result = begin_files(self, span_of(name), prefix);
+    }
+    return result;
+}
+
+/* The runs that the stream does not take now become the last records of its backup. */
+static int write_waiting_runs(struct writing *self)
+{
+    struct rg_record record = {.ts_us = max_u64(self->run_ts_us, self->archive.now_s * 1000000)};
+    struct span rest = buf_span(&self->runs.waiting);
+    int result = 0;
+    for (struct batch_record run; result == 0 && batch_next(&rest, &run) == 1;) {
+        record.offset = self->backup.next_offset++;
+        record.raw.data = run.raw.data;
+        record.raw.size = run.raw.size;
+        result = take_record(self, &record);
+    }
+    buf_reset(&self->runs.waiting);
+    result = result == 0 ? end_run(self) : result;
+    return result == 0 ? write_chunk(self) : result;
+}
+
+/* --- the command --- */
+
+static int write_stream(struct writing *self)
+{
+    int result = self->backup.spec->timers ? write_timers(self) : 0;
+    result = result == 0 ? write_records(self) : result;
+    if (result != 0) {
+        return result;
+    }
+    settle(self);
+    backup_name_groups(&self->backup, self->groups);
+    self->partitions++;
+    result = write_waiting_runs(self);
+    return result == 0 ? write_description(self) : result;
+}
+
+static int write_next_partition(struct writing *self)
+{
+    const char *name = PARTITION_NAME(self->ctl->partitions->topic, self->partitions);
+    int result = begin_files(self, span_of(name), BACKUP_PREFIX(self->partitions));
     return result == 0 ? write_stream(self) : result;
 }
 
@@ -500,11 +589,16 @@ static int stream_backup(struct ctl *ctl)
     self.archive.now_s = timesource_real_us(timesource_system()) / 1000000;
     int result = ctl_connect(ctl);
     result = result == 0 ? describe(&self) : result;
+    if (result == 0 && backup_timers_of(&self.backup).size != 0) {
+        result = ctl_refuse(ERR_BAD_REQUEST, "timers are backed up with their stream: name '%s'",
+                            self.backup.spec->timers_of);
+    }
     result = result == 0 ? write_file(&self, ctl->arguments[1]) : result;
     chunk_writer_destroy(&self.chunk);
     archive_writer_release(&self.archive);
     backup_release(&self.backup);
     buf_release(&self.run);
+    buf_release(&self.runs.waiting);
     hash_destroy_all(&self.groups);
     return result;
 }
@@ -514,8 +608,9 @@ const struct command backup_commands[] = {
      .summary = "write a stream with its groups to a file",
      .help =
          "Write a stream to a new file, or with - to standard output: records with offsets, times "
-         "and IDs, the configuration, and the groups with their positions. `stream restore` makes "
-         "a stream of it.\nThe backup ends where the stream ended when it began; that of a table "
+         "and IDs, the configuration, the timers, and the groups with their positions. "
+         "`stream restore` makes a stream of it.\n"
+         "The backup ends where the stream ended when it began; that of a table "
          "or compacted stream, when it has caught up. It has no removed records. If retention "
          "removes records before they are read, it begins again, and says which offsets it has.\n"
          "All partitions of a Kafka topic go into one file, one after the other.",

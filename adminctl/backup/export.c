@@ -93,6 +93,9 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
     if (self->to.at == RG_START_DEFAULT && (!is_known || displaces_records(ok->stream->spec))) {
         printing.to = UINT64_MAX;
     }
+    if (is_known && !self->has_begun && ok->stream->spec != NULL && ok->stream->spec->timers) {
+        ctl_note("an export has no waiting timers: `adminctl stream backup` saves them");
+    }
     if (result == RG_OK) {
         result = rg_reader_open(ctl->client, stream, self->from, &reader);
     }

@@ -26,9 +26,15 @@ void backup_release(struct backup *self)
     mem_free(self->groups);
     buf_release(&self->source_id);
     buf_release(&self->mirror);
+    buf_release(&self->timer_mark);
     mem_free(self->name);
     SCAN_FREE(&self->spec);
     *self = (struct backup){0};
+}
+
+struct span backup_timers_of(const struct backup *self)
+{
+    return span_of(self->spec->timers_of != NULL ? self->spec->timers_of : "");
 }
 
 struct backup_group *backup_add_group(struct backup *self)
@@ -57,11 +63,16 @@ static void put_spec(struct output *out, const ProtobufCMessage *spec)
     output_end(out);
 }
 
-static void put_note(struct output *out, const struct backup_group *group)
+static void put_base64(struct output *out, const char *name, const struct buf *bytes)
 {
     LOCAL_BUF(text);
-    json_base64(&text, buf_span(&group->note));
-    output_text(out, "note_base64", buf_span(&text));
+    json_base64(&text, buf_span(bytes));
+    output_text(out, name, buf_span(&text));
+}
+
+static void put_note(struct output *out, const struct backup_group *group)
+{
+    put_base64(out, "note_base64", &group->note);
     if (group->has_note_floor) {
         output_number(out, "note_floor", group->note_floor);
     }
@@ -86,9 +97,10 @@ void backup_write(const struct backup *self, struct buf *json)
         output_number(out, "next_offset", self->next_offset);
     }
     if (self->source_id.size != 0) {
-        LOCAL_BUF(text);
-        json_base64(&text, buf_span(&self->source_id));
-        output_text(out, "source_id_base64", buf_span(&text));
+        put_base64(out, "source_id_base64", &self->source_id);
+    }
+    if (self->timer_mark.size != 0) {
+        put_base64(out, "timer_mark_base64", &self->timer_mark);
     }
     if (self->fork != 0) {
         output_text(out, "mirror", buf_span(&self->mirror));
@@ -250,6 +262,9 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         } else if (is(field, "source_id_base64")) {
             struct text id = parser_base64(parser);
             buf_append(&self.source_id, span_make(id.data, id.size));
+        } else if (is(field, "timer_mark_base64")) {
+            struct text mark = parser_base64(parser);
+            buf_set(&self.timer_mark, span_make(mark.data, mark.size));
         } else if (is(field, "mirror")) {
             char *text = take_value(parser);
             buf_set(&self.mirror, span_of(text));

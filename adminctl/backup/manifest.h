@@ -2,7 +2,8 @@
  * It has the stream's specification, and its groups with their positions. The other files are
  * chunks (common/chunk/chunk.h), named after the offset of their first record.
  * The backup of a Kafka topic has these files for each partition, with BACKUP_PREFIX. So a release
- * that would restore only a part of it finds no stream.json. */
+ * that would restore only a part of it finds no stream.json.
+ * The table of a stream's timers has such files, too, with BACKUP_TIMERS before their names. */
 #ifndef ADMINCTL_BACKUP_MANIFEST_H
 #define ADMINCTL_BACKUP_MANIFEST_H
 
@@ -17,6 +18,7 @@
 #include "common/wire/client.pb-c.h"
 
 #define BACKUP_DESCRIPTION "stream.json"
+#define BACKUP_TIMERS      "timers-"
 #define BACKUP_CHUNK_END   ".rgc"
 
 #define BACKUP_PREFIX(partition) STR_FORMAT(24, "p%04llu-", (unsigned long long) (partition))
@@ -53,11 +55,14 @@ struct backup {
     struct buf source_id;  /* as in CopyInfo; empty: none */
     struct buf mirror;     /* the same */
     uint64_t fork;         /* the same; 0: it is no promoted stream */
+    struct buf timer_mark; /* a TimerMark; empty: none */
     Railgun__StreamSpec *spec;
     struct backup_group *groups;
     size_t group_count;
 };
 void backup_release(struct backup *self);
+/* The stream whose timers it has; empty: it is no table of timers. */
+struct span backup_timers_of(const struct backup *self);
 /* Add an empty group. */
 struct backup_group *backup_add_group(struct backup *self);
 /* Add the names of its groups to a set; free that with hash_destroy_all. */

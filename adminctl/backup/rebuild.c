@@ -135,6 +135,12 @@ int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backu
                    .mirror = buf_span(&backup->mirror), .fork = backup->fork);
         result = rebuild_send(ctl, stream, &backup->stream_id, buf_span(&fields), &(uint64_t){1});
     }
+    if (result == 0 && backup->timer_mark.size != 0) {
+        LOCAL_BUF(fields);
+        VIEW_WRITE(&fields, restore, .has_stream_id = true,
+                   .timer_mark = buf_span(&backup->timer_mark));
+        result = rebuild_send(ctl, stream, &backup->stream_id, buf_span(&fields), &(uint64_t){1});
+    }
     result = result == 0 ? ensure(ctl, stream, &request, &answer) : result;
     if (result != 0) {
         return result;

@@ -1,7 +1,7 @@
 /* stream restore: makes a new stream, or a whole Kafka topic, from a backup. It is closed to
  * everybody until it is complete, and an interrupted restore continues when it is repeated.
  * Partition 0 is created first, so that no producer creates the topic meanwhile. It is opened last,
- * so that it tells whether the restore is over. */
+ * so that it tells whether the restore is over. The same holds for a stream and its timers. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -10,6 +10,7 @@
 #include "common/base/label.h"
 #include "common/base/mem.h"
 #include "common/gateways/kafka_topic.h"
+#include "common/gateways/timer_table.h"
 
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/backup/restoring.h"
@@ -29,6 +30,7 @@ struct restore {
 static const char *given_name;
 static uint64_t given_max_age_ms = NOT_GIVEN;
 static bool given_all;
+static bool given_no_timers;
 static uint64_t given_partition = NOT_GIVEN;
 static const struct option_spec stream_restore_specs[] = {
     {"as", 0, OPTION_TEXT, &given_name, "NAME",
@@ -40,15 +42,32 @@ static const struct option_spec stream_restore_specs[] = {
      "refuse a file that has only a part of a Kafka topic"},
     {"partition", 0, OPTION_NUMBER, &given_partition, "N",
      "take only this partition from the file; the first is 0"},
+    {"no-timers", 0, OPTION_FLAG, &given_no_timers, NULL,
+     "leave out the timers and schedules; otherwise overdue ones fire at once"},
 };
 
 /* --- the file --- */
+
+static int read_timers(struct restoring *part, const char *prefix, struct buf *problem)
+{
+    part->timers = MEM_NEW(struct restoring);
+    part->timers->from = part->from;
+    int error = restoring_read(part->timers, STR_FORMAT(40, BACKUP_TIMERS "%s", prefix), problem);
+    if (error == ERR_NOT_FOUND) {
+        buf_append_text(problem, "it lacks the stream's timers. To go without them: --no-timers");
+    }
+    return error == ERR_NOT_FOUND ? ERR_BAD_FORMAT : error;
+}
 
 static int read_part(struct restore *self, const char *prefix, struct buf *problem)
 {
     self->parts = mem_resize(self->parts, self->count + 1, sizeof(*self->parts));
     self->parts[self->count] = (struct restoring){.from = &self->from};
-    int error = restoring_read(&self->parts[self->count++], prefix, problem);
+    struct restoring *part = &self->parts[self->count++];
+    int error = restoring_read(part, prefix, problem);
+    if (error == 0 && part->backup.spec->timers && !given_no_timers) {
+        return read_timers(part, prefix, problem);
+    }
     if (error == ERR_NOT_FOUND) {
         buf_printf(problem, "it has no %s" BACKUP_DESCRIPTION ": it %s", prefix,
                    prefix[0] != '\0' ? "lacks that partition" : "is no backup of a stream");
@@ -169,6 +188,51 @@ static int check_names(struct restore *self)
     return 0;
 }
 
+/* --- a stream with its timers --- */
+
+static bool has_closed_timers(const struct restoring *part)
+{
+    return part->timers != NULL && !part->timers->is_open;
+}
+
+/* The catalogue refuses the stream if its table cannot have this name. */
+static int create_part(struct restoring *part)
+{
+    struct restoring *table = part->timers;
+    char room[NAME_SIZE_MAX];
+    LOCAL_MESSAGE(Railgun__DescribeOk, found);
+    int result = restoring_create(part);
+    if (result != 0 || table == NULL) {
+        return result;
+    }
+    struct span name = timer_table_name(span_of(part->stream), room);
+    table->stream = mem_text(name.data, name.size);
+    mem_free(table->backup.spec->timers_of);
+    table->backup.spec->timers_of = mem_strdup(part->stream);
+    result = stored_find(part->from->ctl, table->stream, NULL, &found);
+    table->is_open = found != NULL && !found->stream->spec->restoring &&
+                     strcmp(or_empty(found->stream->spec->timers_of), part->stream) == 0;
+    return result == 0 && !table->is_open ? restoring_create(table) : result;
+}
+
+static int send_part(struct restoring *part)
+{
+    uint64_t records = part->from->progress.count;
+    int result = has_closed_timers(part) ? restoring_send(part->timers) : 0;
+    part->from->progress.count = records;
+    return result == 0 ? restoring_send(part) : result;
+}
+
+/* Runs wait until the stream is open. */
+static int open_part(struct restoring *part)
+{
+    struct ctl *ctl = part->from->ctl;
+    int result = has_closed_timers(part)
+                     ? rebuild_open(ctl, part->timers->stream, &part->timers->backup)
+                     : 0;
+    return result == 0 ? rebuild_open(ctl, part->stream, &part->backup) : result;
+}
+
 /* --- the command --- */
 
 /* Records keep their times, so max_age may remove them as soon as the stream is opened. If that
@@ -243,21 +307,16 @@ static int fill(struct restore *self)
     message_catch_stop();
     progress_start(&self->from.progress, "restored", left, 0);
     for (uint32_t i = 0; result == 0 && i < self->count; i++) {
-        result = self->parts[i].is_open ? 0 : restoring_send(&self->parts[i]);
+        result = self->parts[i].is_open ? 0 : send_part(&self->parts[i]);
     }
     (void) progress_stop(&self->from.progress); /* the time is not shown */
     return result;
 }
 
-static int open_part(struct restoring *part)
-{
-    return rebuild_open(part->from->ctl, part->stream, &part->backup);
-}
-
 static int build(struct restore *self)
 {
     const char *topic = self->parts[0].stream;
-    int result = each_closed(self, "created stream", false, restoring_create);
+    int result = each_closed(self, "created stream", false, create_part);
     result = result == 0 ? fill(self) : result;
     result =
         result == 0 ? each_closed(self, "groups of stream", false, restoring_add_groups) : result;
@@ -316,6 +375,10 @@ static int stream_restore(struct ctl *ctl)
     result = result == 0 ? ctl_connect(ctl) : result;
     result = result == 0 ? restore_run(&self) : result;
     for (uint32_t i = 0; i < self.count; i++) {
+        if (self.parts[i].timers != NULL) {
+            restoring_release(self.parts[i].timers);
+            mem_free(self.parts[i].timers);
+        }
         restoring_release(&self.parts[i]);
     }
     mem_free(self.parts);
@@ -329,8 +392,8 @@ const struct command backup_restore_commands[] = {
     {.usage = "adminctl stream restore FILE.tar [--as NAME] [--max-age TIME]",
      .summary = "make a stream from such a file",
      .help = "Make a new stream from a file of `stream backup`, or with - from standard input. It "
-             "has the same offsets, times, IDs, configuration, groups and positions. The file is "
-             "checked first. A Kafka topic gets all partitions that the file has.\n"
+             "has the same offsets, times, IDs, configuration, timers, groups and positions. The "
+             "file is checked first. A Kafka topic gets all partitions that the file has.\n"
              "Nobody else can use the stream until it is complete. If the command "
              "is interrupted, repeat it: it continues.",
      OPTIONS(stream_restore_specs),

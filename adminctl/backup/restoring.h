@@ -24,10 +24,11 @@ struct restoring {
     size_t file_count;
     size_t prefix_size; /* of their names */
     struct backup backup;
-    char *stream;          /* name of the new stream; owned */
-    struct uuid stream_id; /* of the new stream */
-    uint64_t next;         /* the server has everything below this offset */
-    bool is_open;          /* an earlier run has completed it */
+    char *stream;             /* name of the new stream; owned */
+    struct uuid stream_id;    /* of the new stream */
+    uint64_t next;            /* the server has everything below this offset */
+    bool is_open;             /* an earlier run has completed it */
+    struct restoring *timers; /* its table, which the caller releases; NULL: none */
 };
 
 /* Read the description among the files with this prefix. Returns 0, or an error, maybe with its

@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/gateways/timer_table.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
@@ -59,7 +60,10 @@ static bool read_name(const struct census *census, struct repair *repair)
         stream != NULL ? span_of(stream->namespace_) : name_path_namespace(span_of(config->name));
     struct span name =
         stream != NULL ? span_of(stream->name) : name_path_name(span_of(config->name));
-    return str_copy(repair->namespace_, sizeof(repair->namespace_), namespace_) == 0 &&
+    const Railgun__StreamSpec *spec = stream != NULL ? stream->spec : config->spec;
+    return str_copy(repair->timers_of, sizeof(repair->timers_of),
+                    span_or_empty(spec != NULL ? spec->timers_of : NULL)) == 0 &&
+           str_copy(repair->namespace_, sizeof(repair->namespace_), namespace_) == 0 &&
            str_copy(repair->name, sizeof(repair->name), name) == 0;
 }
 
@@ -89,6 +93,24 @@ static void rename_lost(struct repair *repair)
     memcpy(repair->name, name, sizeof(name));
 }
 
+/* A lost table of timers takes the new name of its lost stream, which was selected before it. */
+static void follow_stream(const struct repairing *self, struct repair *table)
+{
+    char room[NAME_SIZE_MAX];
+    for (size_t i = self->count; table->timers_of[0] != '\0' && i-- != 0;) {
+        struct repair former = {.stream = self->repairs[i].stream};
+        if (read_name(&self->census, &former) && strcmp(former.name, table->timers_of) == 0 &&
+            strcmp(former.namespace_, table->namespace_) == 0) {
+            memcpy(table->timers_of, self->repairs[i].name, sizeof(table->timers_of));
+            struct span name = timer_table_name(span_of(table->timers_of), room);
+            if (name.size != 0) {
+                (void) str_copy(table->name, sizeof(table->name), name); /* any name fits */
+            }
+            return;
+        }
+    }
+}
+
 static bool is_named(const struct repairing *self, const char *stream)
 {
     const struct partitions *chosen = self->census.ctl->partitions;
@@ -113,12 +135,16 @@ static int select_streams(struct repairing *self)
         *repair = (struct repair){.stream = &census->streams[i]};
         if (!read_name(census, repair) ||
             (self->name != NULL &&
-             (!is_named(self, repair->name) || strcmp(repair->namespace_, namespace_) != 0))) {
+             (!(is_named(self, repair->name) || is_named(self, repair->timers_of)) ||
+              strcmp(repair->namespace_, namespace_) != 0))) {
             continue;
         }
         int result = known == NULL ? is_lost(census, repair->stream->log_group, &counts) : 0;
         if (result != 0) {
             return result;
+        }
+        if (known == NULL) {
+            follow_stream(self, repair);
         }
         if (counts && known == NULL && !self->only_checks && is_name_taken(census, repair)) {
             rename_lost(repair);

@@ -349,6 +349,12 @@ static void send_choice(struct repair *self, struct census *census,
     message->known_incarnation = known != NULL ? known->incarnation : 0;
     stream.namespace_ = self->namespace_;
     stream.name = self->name;
+    Railgun__StreamSpec spec;
+    if (self->timers_of[0] != '\0' && stream.spec != NULL) { /* its stream may get another name */
+        spec = *stream.spec;
+        spec.timers_of = self->timers_of;
+        stream.spec = &spec;
+    }
     Railgun__CatalogReplicas choice = *message;
     choice.stream = known == NULL ? &stream : NULL;
     Railgun__Repair request = {MESSAGE(repair), .step = RAILGUN__REPAIR__STEP__CHOOSE,

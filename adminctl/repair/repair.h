@@ -28,6 +28,7 @@ struct repair {
     const struct census_stream *stream;
     char namespace_[NAME_SIZE_MAX + 1];
     char name[NAME_SIZE_MAX + 1];
+    char timers_of[NAME_SIZE_MAX + 1]; /* as in StreamSpec */
 
     enum repair_state state;
     int exit_code;    /* not 0 if an error was printed */

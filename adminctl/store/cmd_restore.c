@@ -33,6 +33,7 @@
 #include "adminctl/store/live_streams.h"
 #include "adminctl/store/saved_records.h"
 #include "adminctl/store/saved_streams.h"
+#include "adminctl/store/saved_timers.h"
 #include "adminctl/store/saved_users.h"
 #include "adminctl/store/store.h"
 
@@ -522,10 +523,16 @@ static int lost_outputs_send(struct ctl *ctl, const struct lost_stream *target,
     }
     int result = refill_end(&refill);
     if (result == 0 && batch.base != backup->next_offset) {
-        ctl_note("stream '%s' gets %" PRIu64 " outputs of transactions that waited for it",
-                 target->path, batch.base - backup->next_offset);
+        ctl_note("stream '%s' gets %" PRIu64 " %soutputs of transactions that waited for it",
+                 target->path, batch.base - backup->next_offset,
+                 backup->spec->timers ? "runs of timers or " : "");
     }
     return result;
+}
+
+static bool is_table(const struct lost_stream *stream)
+{
+    return backup_timers_of(&stream->backup).size != 0;
 }
 
 /* Groups come after all streams, because they may name dead-letter streams. */
@@ -538,9 +545,15 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
     int result = 0;
     progress_start(&progress, "restored stream", count, 0);
     for (size_t i = 0; result == 0 && i < count; i++) {
-        result = !all[i].is_open ? add_stream(self, ctl, &all[i])
-                 : checks        ? check_stream(self, ctl, &all[i])
-                                 : 0;
+        const struct lost_stream *timed = lost_live_stream_of(&self->live, &all[i]);
+        if (timed != NULL && (checks || !timed->is_open)) { /* by its name, it came earlier */
+            result = lost_timers_fit(ctl, buf_span(&self->keys), self->live.recents, &all[i],
+                                     timed->backup.next_offset);
+        }
+        result = result != 0       ? result
+                 : !all[i].is_open ? add_stream(self, ctl, &all[i])
+                 : checks          ? check_stream(self, ctl, &all[i])
+                                   : 0;
         progress_step(&progress, 1);
     }
     (void) progress_stop(&progress); /* the time is not shown */
@@ -560,11 +573,14 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
             result = lost_access_locks(ctl, all[i].entry);
         }
     }
+    for (size_t i = 0; result == 0 && i < count; i++) { /* so an open stream has its timers */
+        result = !all[i].is_open && is_table(&all[i]) ? open_stream(ctl, &all[i]) : 0;
+    }
     progress_start(&progress, "opened stream", count, 0);
     for (size_t i = 0; result == 0 && i < count; i++) {
         const struct backup *backup = &all[i].backup;
         bool is_whole = true;
-        result = all[i].is_open ? 0 : open_stream(ctl, &all[i]);
+        result = all[i].is_open || is_table(&all[i]) ? 0 : open_stream(ctl, &all[i]);
         result = result == 0 ? rebuild_check_topic(ctl, backup->name, backup, &is_whole) : result;
         self->doubts += !is_whole;
         progress_step(&progress, 1);

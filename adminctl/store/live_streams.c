@@ -25,6 +25,7 @@ struct chosen {
     struct lost_stream stream;
     uint64_t oldest_us; /* of its states */
     bool is_wished;
+    bool lacks_stream; /* it is a table of timers */
     struct buf rivals; /* lines with the other streams of this name */
 };
 
@@ -142,6 +143,61 @@ static struct chosen *choose(struct finding *self, struct lost_stream *stream)
     return chosen;
 }
 
+static uint64_t deleted_apart_us(const struct lost_entry *a, const struct lost_entry *b)
+{
+    uint64_t one = a->stream->deleted_us;
+    uint64_t other = b->stream->deleted_us;
+    return max_u64(one, other) - min_u64(one, other);
+}
+
+/* --- tables of timers --- */
+
+/* The path of the stream `name` in the namespace of `path`. */
+static struct span path_beside(const char *path, const char *name, struct buf *room)
+{
+    buf_set(room, span_make(path, strlen(path) - name_path_name(span_of(path)).size));
+    buf_append_text(room, name);
+    return span_of(buf_text(room));
+}
+
+static struct chosen *chosen_beside(const struct finding *self, const char *path, const char *name)
+{
+    LOCAL_BUF(room);
+    return hash_get(self->paths, path_beside(path, name, &room));
+}
+
+/* Is the table as live as its stream? The user may have named one that was deleted. */
+static bool goes_with_stream(const struct finding *self, const struct lost_copy *copy,
+                             const struct lost_entry *table)
+{
+    const struct chosen *chosen = chosen_beside(self, table->path, table->stream->spec->timers_of);
+    const struct lost_entry *entry =
+        chosen != NULL ? lost_copy_relative(copy, &chosen->stream.backup.stream_id) : NULL;
+    if (entry == NULL || entry->stream->deleted_us == 0) {
+        return table->stream->deleted_us == 0;
+    }
+    bool is_nearest = entry->stream->spec->timers && table->stream->deleted_us != 0;
+    for (const struct lost_entry *other = copy->entries; other < copy->entries + copy->count;
+         other++) {
+        is_nearest &= deleted_apart_us(other, entry) >= deleted_apart_us(table, entry) ||
+                      strcmp(other->path, table->path) != 0;
+    }
+    return is_nearest;
+}
+
+/* Returns false for a table whose stream is left out. The stream's state may be older than it. */
+static bool join_stream(const struct finding *self, const struct lost_stream *table)
+{
+    if (backup_timers_of(&table->backup).size == 0) {
+        return true;
+    }
+    struct chosen *chosen = chosen_beside(self, table->path, table->backup.spec->timers_of);
+    if (chosen != NULL) {
+        chosen->stream.backup.spec->has_timers = chosen->stream.backup.spec->timers = true;
+    }
+    return chosen != NULL;
+}
+
 /* --- streams that the user names --- */
 
 static int add_wished(struct finding *self, const struct uuid *id)
@@ -166,13 +222,6 @@ static int add_wished(struct finding *self, const struct uuid *id)
     }
     lost_stream_release(&stream);
     return result;
-}
-
-static uint64_t deleted_apart_us(const struct lost_entry *a, const struct lost_entry *b)
-{
-    uint64_t one = a->stream->deleted_us;
-    uint64_t other = b->stream->deleted_us;
-    return max_u64(one, other) - min_u64(one, other);
 }
 
 static int add_listed(struct finding *self, size_t number, const struct lost_entry *entry);
@@ -356,6 +405,18 @@ static void merge_spec(struct backup *backup, const Railgun__CatalogStream *list
     backup->spec->epochs_above = epoch;
 }
 
+/* After a renaming, only the catalogue is sure to have names that fit for a stream and its table. */
+static void merge_pair(struct lost_stream *stream, const struct lost_entry *entry)
+{
+    const Railgun__StreamSpec *listed = entry->stream->spec;
+    if (listed->timers || span_or_empty(listed->timers_of).size != 0) {
+        mem_free(stream->path);
+        mem_free(stream->backup.name);
+        stream->path = mem_strdup(entry->path);
+        stream->backup.name = mem_strdup(entry->stream->name);
+    }
+}
+
 /* The numbers of groups mean the same only if the state is of the listed stream itself. */
 static void merge_groups(struct lost_stream *stream, const struct lost_entry *entry,
                          const struct lost_copy *copy, struct hash *listed)
@@ -403,6 +464,7 @@ static void lost_merge(struct lost_stream *stream, const struct lost_entry *entr
     }
     if (copy->list != NULL) {
         merge_spec(backup, entry->stream);
+        merge_pair(stream, entry);
     }
     for (size_t i = 0; i < entry->group_count; i++) {
         (void) hash_put(listed, span_of(entry->groups[i]->name),
@@ -458,12 +520,14 @@ static int add_copy(struct finding *self, size_t number)
     int result = 0;
     for (size_t i = 0; result == 0 && i < copy->count; i++) {
         const struct lost_entry *entry = &copy->entries[i];
-        if (is_listed(self, number, &entry->id)) {
+        bool is_table = span_or_empty(entry->stream->spec->timers_of).size != 0;
+        if (is_listed(self, number, &entry->id) ||
+            (is_table && !goes_with_stream(self, copy, entry))) {
             continue;
         }
         if (!is_wanted(self, entry->path)) {
             self->live->elsewhere += entry->stream->deleted_us == 0;
-        } else if (entry->stream->deleted_us != 0) {
+        } else if (entry->stream->deleted_us != 0 && !is_table) {
             note_deleted(self, entry);
         } else if (hash_get(self->paths, span_of(entry->path)) == NULL) {
             result = add_listed(self, number, entry);
@@ -589,10 +653,25 @@ static int compare_paths(const void *a, const void *b)
     return order != 0 ? order : strcmp(first, second);
 }
 
+const struct lost_stream *lost_live_stream_of(const struct lost_live *self,
+                                              const struct lost_stream *table)
+{
+    LOCAL_BUF(path);
+    if (backup_timers_of(&table->backup).size == 0) {
+        return NULL;
+    }
+    (void) path_beside(table->path, table->backup.spec->timers_of, &path); /* it is in `path` */
+    const struct lost_stream wanted = {.path = (char *) path.data};
+    return bsearch(&wanted, self->items, self->count, sizeof(wanted), compare_paths);
+}
+
 static void collect(struct finding *self, bool tells)
 {
     struct lost_live *live = self->live;
     live->items = MEM_NEW_ARRAY(hash_count(self->paths) + 1, struct lost_stream);
+    HASH_EACH (struct chosen, chosen, self->paths) {
+        chosen->lacks_stream = !join_stream(self, &chosen->stream);
+    }
     HASH_EACH (struct chosen, chosen, self->paths) {
         struct lost_stream *stream = &live->items[live->count++];
         const struct lost_copy *copy = live->copies[0];
@@ -609,6 +688,10 @@ static void collect(struct finding *self, bool tells)
                                              : NULL;
         if (entry != NULL) {
             lost_merge(stream, entry, copy);
+        }
+        if (chosen->lacks_stream) {
+            ctl_note("the timers in '%s' are left out with their stream", stream->path);
+            lost_stream_release(&live->items[--live->count]);
         }
         buf_release(&chosen->rivals);
         mem_free(chosen);

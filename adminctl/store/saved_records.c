@@ -15,6 +15,7 @@
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/backup/refill.h"
 #include "adminctl/base/ctl.h"
+#include "adminctl/store/saved_timers.h"
 
 enum { REMOVED_BYTES = 64 << 10 }; /* of the offsets in one request */
 
@@ -126,6 +127,7 @@ static int add_object(struct sending *self, struct lost_stream *stream, const st
         return result;
     }
     uint64_t gap_end = piece.end != 0 ? piece.from : stream->backup.next_offset;
+    lost_timers_give_up(stream, *next, min_u64(gap_end, stream->timers.trimmed_below));
     uint64_t removed_end = min_u64(offset_set_skip(&stream->removed.newest, *next), gap_end);
     offset_set_add(&self->gone, *next, gap_end - 1);
     if (removed_end > *next && stream->uploads.mark_count != 0) {
@@ -210,6 +212,12 @@ static int send_removed(struct sending *self, struct lost_stream *stream, const 
                  "that their Kafka transactions were committed",
                  stream->path, aborted);
     }
+    if (stream->timers.lacks_runs) {
+        self->counts->incomplete++;
+        ctl_note("stream '%s': the last runs may be missing. The store has neither them nor their "
+                 "timers",
+                 stream->path);
+    }
     /* Coordinators do not use restored rows. */
     if (set->may_lack_keys && strcmp(stream->backup.name, KAFKA_TXN_TABLE) != 0) {
         self->counts->incomplete++;
@@ -227,6 +235,25 @@ static int send_removed(struct sending *self, struct lost_stream *stream, const 
         result = rebuild_send(self->ctl, stream->backup.name, id, buf_span(&request), &next);
     }
     return result;
+}
+
+/* Recent changes leave out what was trimmed before them. Only timers go back so far. */
+static void walk_recents(struct recents *recents, struct lost_stream *stream,
+                         struct recents_walk *walk)
+{
+    const struct uuid *id = &stream->backup.stream_id;
+    recents_walk(recents, id, walk);
+    while (walk->next < stream->timers.trimmed_below) {
+        uint64_t end = min_u64(recents_next(recents, id, walk->next), stream->timers.trimmed_below);
+        struct chunk_batch blank = {.base = walk->next,
+                                    .count = (uint32_t) min_u64(end - walk->next, CHUNK_BLANK_MAX)};
+        if (!walk->visit(walk->ud, &blank)) {
+            return;
+        }
+        walk->next += blank.count;
+        lost_timers_give_up(stream, blank.base, walk->next);
+        recents_walk(recents, id, walk);
+    }
 }
 
 int lost_records_send(struct ctl *ctl, struct span masters, struct recents *recents,
@@ -254,7 +281,7 @@ int lost_records_send(struct ctl *ctl, struct span masters, struct recents *rece
         struct refill refill = {
             .ctl = ctl, .name = backup->name, .id = id, .next = has > next ? has : next};
         struct recents_walk walk = {next, self.ts_us, refill_add, &refill};
-        recents_walk(recents, &backup->stream_id, &walk);
+        walk_recents(recents, stream, &walk);
         result = refill_end(&refill);
         next = walk.next;
         stream->end_us = walk.ts_us > stream->end_us ? walk.ts_us : stream->end_us;

@@ -85,6 +85,7 @@ void lost_stream_release(struct lost_stream *self)
     backup_release(&self->backup);
     mem_free(self->group_ids);
     buf_release(&self->outbox);
+    buf_release(&self->timers.state);
     saved_uploads_release(&self->uploads);
     saved_set_release(&self->removed);
     mem_free(self->path);
@@ -132,6 +133,10 @@ static int read_stream(struct span bytes, struct lost_stream *stream)
     copy_list(&stream->outbox, state.outbox);
     copy_list(&stream->outbox, state.received);
     copy_list(&stream->outbox, state.rewinds);
+    if (backup_timers_of(backup).size != 0) {
+        buf_set(&backup->timer_mark, state.timer_mark);
+        buf_set(&stream->timers.state, bytes);
+    }
     return 0;
 }
 
@@ -271,17 +276,12 @@ static bool add_name(void *ud, const char *name)
     return true;
 }
 
-int lost_choose_removed(struct ctl *ctl, struct span masters, struct recents *recents,
-                        struct lost_stream *stream)
+int lost_look_back(struct ctl *ctl, struct span masters, struct recents *recents,
+                   const struct lost_stream *stream, recents_state_fn *visit, void *ud)
 {
-    struct saved_set *set = &stream->removed;
     char folder[CHUNK_OBJECT_NAME_BYTES];
     LOCAL_BUF(names);
-    bool is_found = saved_set_end_at(set, stream->backup.next_offset);
-    if (is_found) {
-        return 0;
-    }
-    recents_offer(recents, &stream->backup.stream_id, set);
+    bool is_found = false;
     chunk_object_folder(&stream->backup.stream_id, folder);
     folder[0] = 'h';
     int result = lost_walk(ctl, folder, "", add_name, &names);
@@ -293,12 +293,29 @@ int lost_choose_removed(struct ctl *ctl, struct span masters, struct recents *re
         const char *name = (const char *) names.data + at;
         result = lost_read(ctl, name, 0, STATE_MAX, &object, &refusal);
         if (stream_head_read(masters, buf_span(&object), &state) == 0) {
-            is_found = saved_set_offer(set, buf_span(&state));
+            is_found = visit(ud, buf_span(&state));
         } else {
             recents_add_problem(recents, name, "records that it has removed may be back");
         }
         mem_free(refusal);
     }
+    return result;
+}
+
+static bool offer_set(void *ud, struct span state)
+{
+    return saved_set_offer(ud, state);
+}
+
+int lost_choose_removed(struct ctl *ctl, struct span masters, struct recents *recents,
+                        struct lost_stream *stream)
+{
+    struct saved_set *set = &stream->removed;
+    if (saved_set_end_at(set, stream->backup.next_offset)) {
+        return 0;
+    }
+    recents_offer(recents, &stream->backup.stream_id, set);
+    int result = lost_look_back(ctl, masters, recents, stream, offer_set, set);
     if (!set->counts) {
         saved_set_force(set, 0, UINT64_MAX);
     }

@@ -3,6 +3,7 @@
 #ifndef ADMINCTL_STORE_SAVED_STREAMS_H
 #define ADMINCTL_STORE_SAVED_STREAMS_H
 
+#include "common/chunk/recents.h"
 #include "common/chunk/saved_objects.h"
 #include "common/chunk/saved_set.h"
 #include "common/wire/client.pb-c.h"
@@ -10,7 +11,6 @@
 #include "adminctl/backup/manifest.h"
 
 struct lost_entry;
-struct recents;
 
 enum { LOST_HEADS = 3 }; /* of a stream, that are tried */
 
@@ -28,6 +28,14 @@ struct lost_folders {
 int lost_list_folders(struct ctl *ctl, struct lost_folders *ret_folders);
 /* The index of the first one that has this ID, or a higher one. */
 size_t lost_folder_from(const struct lost_folders *self, const struct uuid *id);
+
+/* Only of a table of timers (saved_timers.h). */
+struct lost_timers {
+    struct buf state;       /* its newest StreamState */
+    uint64_t trimmed_below; /* if an older state is used: the first offset of the newest, */
+    uint64_t known_below;   /* and the end of the older one */
+    bool lacks_runs;        /* the store may have neither some timers nor their runs */
+};
 
 /* Zeroed is empty. */
 struct lost_stream {
@@ -49,6 +57,7 @@ struct lost_stream {
     uint64_t missing;     /* newer records that were not uploaded */
     uint64_t holes;       /* records before next_offset that the store has lost */
     struct saved_set removed;
+    struct lost_timers timers;
     struct saved_uploads uploads;
     struct uuid key_id;
     uint8_t wrapped_key[64];        /* with the newest master key */
@@ -66,6 +75,10 @@ int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recent
 /* saved_objects_open, which may move the stream's end. */
 int lost_objects_open(struct ctl *ctl, struct span masters, struct lost_stream *stream,
                       struct saved_objects **ret_objects);
+
+/* Visit the states in the stream's heads, the newest first, until `visit` returns true. */
+int lost_look_back(struct ctl *ctl, struct span masters, struct recents *recents,
+                   const struct lost_stream *stream, recents_state_fn *visit, void *ud);
 
 /* Choose the stream's removed offsets, when it is known where its records end. */
 int lost_choose_removed(struct ctl *ctl, struct span masters, struct recents *recents,

@@ -91,7 +91,9 @@ static void look_at_other(struct round *self, const Railgun__ListItem *item)
 {
     self->unknown += !item->has_next_offset;
     for (size_t i = 0; i < item->n_owes; i++) {
-        if (is_named(self, item->owes[i])) {
+        struct span timed = mirror_timed_topic(span_of(item->owes[i]));
+        if (is_named(self, item->owes[i]) ||
+            (timed.size != 0 && mirror_matches(self->filter, timed))) {
             self->error = ERR_DIFFERS;
             (void) snprintf(
                 self->detail, sizeof(self->detail),
@@ -105,7 +107,8 @@ static int look(void *ud, const Railgun__ListItem *item)
 {
     struct round *self = ud;
     if (item->copy_of == NULL && strcmp(item->name, KAFKA_TXN_TABLE) != 0 &&
-        strcmp(item->name, KAFKA_BROKER_STREAM) != 0 && is_named(self, item->name)) {
+        strcmp(item->name, KAFKA_BROKER_STREAM) != 0 &&
+        is_named(self, item->timers_of != NULL ? item->timers_of : item->name)) {
         look_at_named(self, item);
     } else if (!given_undo) {
         look_at_other(self, item);

@@ -63,7 +63,7 @@ static void take_copy(struct survey *self, Railgun__ListItem item)
     }
     bool is_skipped = self->skips_orphans &&
                       (item.copy_of != NULL ? is_orphan : item.frozen != 0) &&
-                      !is_named(self, name);
+                      !is_named(self, mirror_chosen_as(name, span_or_empty(item.timers_of)));
     struct buf *list = is_skipped ? &self->orphans : &self->copies;
     size_t begin = pb_begin(list, LIST_OK__ITEMS);
     scan_pack(list, &item.base);
@@ -78,7 +78,8 @@ static int take_item(void *ud, const Railgun__ListItem *item)
     if (span_is(mirror_name(span_of(item->name)), self->name)) {
         scan_pack(&self->mirror, &item->base);
     } else if (owner != NULL && strcmp(owner, self->name) == 0 &&
-               mirror_matches(self->filter, span_of(item->name))) {
+               mirror_matches(self->filter, mirror_chosen_as(span_of(item->name),
+                                                             span_or_empty(item->timers_of)))) {
         take_copy(self, *item);
     }
     return 0;
@@ -91,7 +92,9 @@ static void look_at_remarks(struct survey *self)
     mirror_remarks_of_mirror(self->ctl, &item, &all);
     buf_reset(&self->remarks);
     VIEW_EACH (remark, remark, remarks_view(buf_span(&all)).items) {
-        if (remark.stream.size == 0 || mirror_matches(self->filter, remark.stream)) {
+        struct span timed = mirror_timed_topic(remark.stream);
+        if (remark.stream.size == 0 || mirror_matches(self->filter, remark.stream) ||
+            (timed.size != 0 && mirror_matches(self->filter, timed))) {
             pb_append_bytes(&self->remarks, REMARKS__ITEMS, remark.encoded);
         }
     }

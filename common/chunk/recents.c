@@ -29,6 +29,7 @@ struct parts { /* of one stream */
     struct uuid stream;
     struct place newest;
     struct buf places; /* an array: the parts that have records */
+    struct buf all;    /* the same with those that have only a state */
     bool is_needed;    /* the head does not replace the newest one */
     bool is_older;     /* the head is newer than all */
     uint8_t key[CHUNK_KEY_BYTES];
@@ -114,6 +115,7 @@ static void add_part(struct recents *self, const struct recent_part *part, uint6
     if (recent_is_newer(&place.state, &parts->newest.state)) {
         parts->newest = place;
     }
+    buf_append(&parts->all, span_make(&place, sizeof(place)));
     if (place.state.first != place.state.end) {
         buf_append(&parts->places, span_make(&place, sizeof(place)));
     }
@@ -161,6 +163,7 @@ void recents_destroy(struct recents **self)
     HASH_EACH (struct parts, parts, (*self)->streams) {
         OPENSSL_cleanse(parts->key, sizeof(parts->key));
         buf_release(&parts->places);
+        buf_release(&parts->all);
         mem_free(parts);
     }
     fs_close((*self)->fd);
@@ -254,6 +257,32 @@ void recents_offer(struct recents *self, const struct uuid *id, struct saved_set
     }
     if (best != NULL && open_part(self, parts, best)) {
         (void) saved_set_offer(set, open_state(self)); /* a head may still be newer */
+    }
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+    uint64_t left = ((const struct place *) a)->state.applied_index;
+    uint64_t right = ((const struct place *) b)->state.applied_index;
+    return (left < right) - (left > right);
+}
+
+void recents_look_back(struct recents *self, const struct uuid *id, recents_state_fn *visit,
+                       void *ud)
+{
+    struct parts *parts = hash_get(self->streams, uuid_span(id));
+    if (parts == NULL) {
+        return;
+    }
+    struct place *places = (struct place *) (void *) parts->all.data;
+    size_t count = parts->all.size / sizeof(*places);
+    qsort(places, count, sizeof(*places), compare_entries);
+    for (size_t i = 0; i < count; i++) {
+        if (recent_is_same_history(&places[i].state, &parts->newest.state) &&
+            open_part(self, parts, &places[i]) && visit(ud, open_state(self))) {
+            parts->is_needed = true;
+            return;
+        }
     }
 }
 

@@ -44,6 +44,12 @@ bool recents_take_state(struct recents *self, const struct uuid *id, struct span
 /* Offer the state of the newest part whose set counts, if there is one. */
 void recents_offer(struct recents *self, const struct uuid *id, struct saved_set *set);
 
+/* Visit the StateContents of the stream's parts, the newest first, until `visit` returns true.
+ * After that, a walk also has the parts that the head replaces. */
+typedef bool recents_state_fn(void *ud, struct span state);
+void recents_look_back(struct recents *self, const struct uuid *id, recents_state_fn *visit,
+                       void *ud);
+
 struct recents_walk {
     uint64_t next;  /* the first offset to visit; afterwards, the first one that was not visited */
     uint64_t ts_us; /* the time of the record before it; 0: it is not known */

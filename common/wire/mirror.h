@@ -4,6 +4,7 @@
 #define COMMON_WIRE_MIRROR_H
 
 #include <stddef.h>
+#include <string.h>
 
 #include "common/base/hash.h"
 #include "common/base/key_filter.h"
@@ -18,6 +19,8 @@
 #define STREAM_IS_COPY "the stream is a mirror's copy: write to its source, or promote it"
 
 #define MIRROR_NAME_TAKEN "the name is taken by another stream at this site"
+
+#define MIRROR_NEEDS_JOBS "it has timers, priorities or a rate: upgrade the site of the copy"
 
 /* A mirror's problem begins with this if no planned promotion may ignore it. */
 #define MIRROR_LACKS_OUTCOMES "the outcomes of Kafka's transactions are not copied yet"
@@ -44,6 +47,21 @@ static inline struct span mirror_topic(struct span stream)
     bool is_partition =
         end > 3 && end < stream.size && span_is(span_make(stream.data + end - 3, 3), "._p");
     return is_partition ? span_make(stream.data, end - 3) : stream;
+}
+
+/* The name that matchers see. A table of timers goes with its stream. */
+static inline struct span mirror_chosen_as(struct span stream, struct span timers_of)
+{
+    return timers_of.size != 0 ? timers_of : stream;
+}
+
+/* The topic whose timers a table of this name would have; empty: none. */
+static inline struct span mirror_timed_topic(struct span stream)
+{
+    struct span topic = mirror_topic(stream);
+    size_t size = strlen("._timers");
+    bool may_be = topic.size > size && span_is(span_after(topic, topic.size - size), "._timers");
+    return span_make(topic.data, may_be ? topic.size - size : 0);
 }
 
 /* Do the matchers choose this stream? A partition goes with its topic. */

@@ -169,7 +169,8 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
                                                         .id = id,
                                                         .end = item.next_offset,
                                                         .change = change,
-                                                        .activity = item.activity});
+                                                        .activity = item.activity,
+                                                        .timers_of = item.timers_of});
         }
         mem_free(name);
     }

@@ -125,7 +125,7 @@ static void list_streams(const struct session *self, struct list_items *items, u
         held_topics_explain(&held, catalog, stream, &waits_for);
         stream_append(out, stream, buf_span(&waits_for));
         if (list->has_known) {
-            bool is_counted = list_marks_counts(self->marks, stream->name);
+            bool is_counted = list_marks_counts(self->marks, stream->name, stream->spec);
             VIEW_WRITE(items->counts, log_counts,
                        WITH_MESSAGE(items, log_count, .for_mirror = true,
                                     .log_group = is_counted ? stream->log_group : 0));

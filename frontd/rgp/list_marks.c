@@ -4,6 +4,7 @@
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/gateways/timer_table.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
@@ -46,9 +47,11 @@ const char *list_marks_ask(struct list_marks **marks, uint64_t corr, const Railg
     return NULL;
 }
 
-bool list_marks_counts(const struct list_marks *self, struct span stream)
+bool list_marks_counts(const struct list_marks *self, struct span stream, struct span spec)
 {
-    return mirror_chooses(&self->counted, stream);
+    struct span timers_of =
+        timer_table_may_be(stream) ? stream_spec_view(spec).timers_of : span_of("");
+    return mirror_chooses(&self->counted, mirror_chosen_as(stream, timers_of));
 }
 
 static void end_list(struct list_marks *self, struct buf *out)

@@ -4,6 +4,7 @@
 #include "common/base/name.h"
 #include "common/base/rand.h"
 #include "common/gateways/gateway_state.h"
+#include "common/wire/mirror.h"
 #include "logd/consumers/body.h"
 #include "logd/consumers/forward.h"
 #include "logd/consumers/source_group.h"
@@ -134,6 +135,27 @@ static void append_needs(const struct stream *stream, struct buf *state)
                .needs_all = fed != NULL && ranges_total(fed) >= OUTBOX_FED_MAX);
 }
 
+/* Say where the runs of a table of timers are: in its stream, or still in the outbox. */
+static void append_runs(const struct stream *stream, const struct read_state_view *ask,
+                        struct buf *state)
+{
+    uint64_t round = 0;
+    uint64_t skip = ask->has_runs_from ? ask->runs_from : UINT64_MAX;
+    struct span piece = {0};
+    LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
+        LIST_EACH (struct outbox_output, output, &target->outputs, node) { /* two after a repair */
+            struct span batch = output->batch.bytes;
+            if (piece.size == 0 && skip < batch.size) {
+                piece = span_make(batch.data + skip, min_u64(batch.size - skip, SOURCE_PART_BYTES));
+            }
+            skip -= min_u64(skip, batch.size);
+            round = output->index;
+        }
+    }
+    append_needs(stream, state);
+    VIEW_WRITE(state, source_state, .round = round, .runs = piece);
+}
+
 /* Returns as append_groups. */
 static int append_part(struct reading *self)
 {
@@ -155,7 +177,7 @@ static int append_part(struct reading *self)
     VIEW_WRITE(self->state, source_state, .removed = buf_span(&removed));
     int result = append_groups(self);
     result = result == 0 ? cursor->removed != 0 : result;
-    if (result == 0 && self->has_news) {
+    if (result == 0 && self->has_news && !stream->spec.is_timers) {
         append_needs(stream, self->state);
     }
     return result;
@@ -180,7 +202,11 @@ static int answer_state(struct groups *groups, const struct read_state_view *ask
         VIEW_WRITE(&state, source_state, .frozen = frozen);
     }
     VIEW_WRITE(&state, source_state, .end_offset = stream->next_offset,
-               .first_offset = stream->first_offset);
+               .first_offset = stream->first_offset,
+               .timer_mark = buf_span(&stream->removal.timer_mark));
+    if (ask->head_only && stream->spec.is_timers) {
+        append_runs(stream, ask, &state);
+    }
     struct span spec = entry_config_view(buf_span(&stream->config)).spec;
     VIEW_WRITE(out, read_state_ok, .state = buf_span(&state), .next = buf_span(&next),
                .stream_id = uuid_span(stream_id(stream)), .version = stream->version,
@@ -201,6 +227,28 @@ static int answer_ids(struct stream *stream, const struct read_state_view *ask, 
     return error;
 }
 
+/* An earlier release would drop these settings in silence. Its copy would lack the timers, and take
+ * the messages that a group has passed over for finished ones. It may still copy the records. */
+static bool is_too_new(const struct groups *self, const struct read_state_view *ask)
+{
+    const struct stream *stream = self->stream;
+    if (ask->takes_jobs || ask->has_ids) {
+        return false;
+    }
+    if (ask->head_only) { /* only copiers send `known` */
+        return stream->spec.is_timers && ask->has_known;
+    }
+    bool has_any = stream->spec.is_timers ||
+                   stream_spec_view(entry_config_view(buf_span(&stream->config)).spec).timers;
+    struct known_group *all = groups_known(self);
+    for (const struct known_group *group = all; group->id != 0; group++) {
+        struct group_spec_view spec = group_spec_view(group->spec);
+        has_any |= spec.priorities || spec.rate != 0;
+    }
+    mem_free(all);
+    return has_any;
+}
+
 void groups_handle_read_state(const struct request *request)
 {
     struct groups *self = request->groups;
@@ -213,6 +261,10 @@ void groups_handle_read_state(const struct request *request)
         answer_error(
             stream->logd, ticket,
             &(struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)});
+        return;
+    }
+    if (is_too_new(self, ask)) {
+        groups_refuse(self, ticket, ERR_UNSUPPORTED, MIRROR_NEEDS_JOBS);
         return;
     }
     /* Only the catalogue has the groups that nobody has used. */

@@ -201,15 +201,23 @@ static void add_outputs(struct repair_entries *self, const struct stream *stream
         }
         struct buf *out = add(self, LOG_KIND_TXN, 0);
         struct offset_range_view input = {WITH(first, item.first), WITH(last, item.first)};
-        VIEW_WRITE(out, entry_txn,
-                   WITH_MESSAGE(acks, entry_acks__of_group, WITH(group_id, NO_GROUP),
-                                .acked_view = &input),
+        struct entry_acks__of_group_view acks = {WITH(group_id, NO_GROUP), .acked_view = &input};
+        bool is_round = item.first == 0; /* of timers: it has no inputs */
+        VIEW_WRITE(out, entry_txn, .acks_view = is_round ? NULL : &acks, .has_remove = is_round,
                    WITH(revision, item.revision),
                    WITH_MESSAGE(outputs, txn_output, WITH(log_group, item.log_group),
                                 WITH(stream_id, item.stream_id), WITH(count, item.count),
                                 WITH(batch, item.batch)));
     }
     hash64_destroy(&own);
+}
+
+static void add_mark(struct repair_entries *self, struct span timer_mark)
+{
+    if (timer_mark.size != 0) {
+        struct buf *out = add(self, LOG_KIND_REMOVE, 0);
+        VIEW_WRITE(out, entry_remove, .timer_mark = timer_mark);
+    }
 }
 
 /* --- groups --- */
@@ -358,6 +366,7 @@ int repair_entries_make(struct repair_entries *self, struct stream *stream,
     add_ends(self, stream, knows_more);
     if (is_newer) { /* before their inputs count as done */
         add_outputs(self, stream, state_content_view(grouping.head).stream);
+        add_mark(self, stored_state(stored).timer_mark);
     }
     add_groups(&grouping, stream);
     /* The last entry has the present time. Otherwise the stream's clock would continue from that of

@@ -13,6 +13,8 @@
 #include "logd/stream/trim.h"
 #include "logd/stream/table.h"
 
+enum { MARK_BYTES_MAX = 256 };
+
 /* What a request has and was not proposed yet. */
 struct restoring {
     struct stream *stream;
@@ -272,6 +274,24 @@ int restore_propose_removed(struct stream *stream, struct span removed)
     return error;
 }
 
+int restore_propose_mark(struct stream *stream, struct span mark)
+{
+    struct timer_mark_view fields;
+    uint64_t index;
+    if (!stream->spec.is_timers || mark.size > MARK_BYTES_MAX ||
+        timer_mark_view_check(mark, &fields) != 0) {
+        return ERR_BAD_REQUEST;
+    }
+    if (span_equal(mark, buf_span(&stream->removal.timer_mark))) {
+        return 0;
+    }
+    /* No records come with the marks of a copy, so they could use up the reserve of a full disk. */
+    return journal_is_full(stream->logd->journal)
+               ? ERR_STORAGE_FULL
+               : removal_propose(stream, (struct entry_remove_view){WITH(timer_mark, mark)},
+                                 &index);
+}
+
 int restore_propose_skip(struct stream *stream)
 {
     return propose_blank(&(struct restoring){.stream = stream, .skip = 1});
@@ -301,6 +321,9 @@ static int restore_propose(struct restoring *self)
                                                              .source_id = self->ask.source_id,
                                                              .source_end = self->ask.fork,
                                                              .fork = self->ask.fork});
+    }
+    if (self->ask.has_timer_mark) {
+        return restore_propose_mark(stream, self->ask.timer_mark);
     }
     if (self->ask.has_removed) {
         return restore_propose_removed(stream, self->ask.removed);

@@ -22,6 +22,8 @@ void restore_handle(const struct request *request);
 int restore_propose_page(struct stream *stream, struct span page, struct answer_error *ret_refusal);
 int restore_propose_removed(struct stream *stream, struct span removed);
 int restore_propose_skip(struct stream *stream);
+/* Give a table of timers this TimerMark, even if it is lower than its own. */
+int restore_propose_mark(struct stream *stream, struct span mark);
 /* Send the refusal if it has an error. Otherwise answer when all proposed entries are applied. */
 void restore_answer(const struct request *request, struct answer_error *refusal);
 /* Apply the part of an EntryShipped that is only for a stream that is being restored. Returns 0 or

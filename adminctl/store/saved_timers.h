@@ -1,0 +1,17 @@
+/* saved_timers: fits a table of timers to its stream. The two were uploaded at different moments,
+ * so the store may lack runs of timers that the table's newest state calls fired. Then removals,
+ * mark and waiting runs come from the newest state whose runs it has, and those timers fire again.
+ * The table keeps its newer records, so timers stay set, moved and cancelled. */
+#ifndef ADMINCTL_STORE_SAVED_TIMERS_H
+#define ADMINCTL_STORE_SAVED_TIMERS_H
+
+#include "adminctl/store/saved_streams.h"
+
+/* Call it before the table gets its records. Its stream is restored up to `runs_end`. Returns 0, or
+ * an exit code after printing the error. */
+int lost_timers_fit(struct ctl *ctl, struct span masters, struct recents *recents,
+                    struct lost_stream *table, uint64_t runs_end);
+/* The records from `first` to before `end` were removed, and cannot come back. */
+void lost_timers_give_up(struct lost_stream *table, uint64_t first, uint64_t end);
+
+#endif
