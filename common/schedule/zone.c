@@ -1,5 +1,6 @@
 /* zone: see the header. Only this file uses GLib. GLib never gets a name as it was typed, because
- * it would also take paths, and rules such as "UTC+2", which means two hours west. */
+ * it would also take paths, and rules such as "UTC+2", which means two hours west.
+ * GLib 2.74 has wrong offsets for Europe/Dublin from 2038 on. */
 #include "common/schedule/zone.h"
 
 #include <limits.h>

@@ -66,7 +66,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t i = 0; rest.size != 0; i++) {
         struct span line = str_take(&rest, '\n');
         struct span name = str_take(&line, ':');
-        batch_header_append(&fields, name, line);
+        if (pb_is_text(name)) { /* the gateway has refused other names before */
+            batch_header_append(&fields, name, line);
+        }
         if (i < sizeof(values) / sizeof(values[0])) {
             values[i] = line;
         }

@@ -28,7 +28,8 @@ BUDGETS = {
     "judges, simulators": 200,
 }
 NATS_STORIES = (
-    "buckets1,consumers1,crew,deadlines,jobs1,keys1,messages1,objects1,refusals1,schedules1,streams1"
+    "buckets1,consumers1,crew,deadlines,jobs1,keys1,messages1,objects1,refusals1,"
+    "schedules1,streams1"
 )
 # These jobs of `make check` get sanitizers only in the long run, as do the long unit tests.
 SLOW_WITH_SANITIZERS = re.compile(
