@@ -36,10 +36,10 @@ def set_all(side: Side, timers: Timers, batches: int = 1) -> int:
     pieces = side.encode(timers).split(NUMBER.encode())
     end = time.monotonic() + PATIENCE
     sent = 0
-    with contextlib.closing(side.connect()) as link:
+    with contextlib.closing(side.connect()):
         while sent < batches and time.monotonic() < end:
-            link.socket.sendall((b"%08d" % sent).join(pieces))
             sent += 1
+            side.send((b"%08d" % sent).join(pieces), sent)
             if sent > BATCHES_AHEAD:
                 side.await_answer(len(timers))
         for _ in range(min(sent, BATCHES_AHEAD)):

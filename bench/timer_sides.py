@@ -39,8 +39,11 @@ class OurTimers:
     def encode(self, timers: Timers) -> bytes:
         records = [{1: PAYLOAD, 3: name, 5: bytearray(int(due * 1e6).to_bytes(8, "little")), 12: {}}
                    for name, due in timers]
-        frame = plain.encode({2: 1, plain.PUBLISH: {1: "jobs._timers", 2: {1: records}}})
-        return len(frame).to_bytes(4, "little") + frame
+        return plain.encode({plain.PUBLISH: {1: "jobs._timers", 2: {1: records}}})
+
+    def send(self, batch: bytes, number: int) -> None:
+        frame = plain.encode({2: number}) + batch
+        self.link.socket.sendall(len(frame).to_bytes(4, "little") + frame)
 
     def await_answer(self, _count: int) -> None:
         self.link.receive(2)
@@ -114,6 +117,9 @@ class NatsSchedules:
             text += (f"HPUB jobs.{name} {reply} {len(head)} {len(head + PAYLOAD)}\r\n"
                      f"{head}{PAYLOAD}\r\n")
         return text.encode()
+
+    def send(self, batch: bytes, _number: int) -> None:
+        self.link.socket.sendall(batch)
 
     def await_answer(self, count: int) -> None:
         self.link.receive()

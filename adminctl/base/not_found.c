@@ -220,6 +220,9 @@ void not_found_explain(const char *failure, struct buf *detail, struct buf *reme
             break;
         }
     }
+    if (remedy->size == 0 && things_of_argument(running_row, 1) == THING_TIMER) {
+        buf_printf(remedy, "see which timers wait: `adminctl timer ls %s`", running->arguments[0]);
+    }
     rg_close(&own.client);
 }
 

@@ -2,8 +2,8 @@
  * never let a line replace the timer of another one by a fixed name. */
 #include "adminctl/messages/pub_timers.h"
 
+#include "common/base/causes.h"
 #include "common/base/err.h"
-#include "common/base/str.h"
 #include "common/show/timers.h"
 #include "common/show/words.h"
 #include "common/wire/client.view.h"
@@ -138,11 +138,12 @@ static int send_timers(struct pub *pub, void *ud, const struct pub_lines *some)
         append_timer(&batch, pub, &some->messages[i], some->line + i, buf_span(ud));
     }
     int error = ask_to_set(pub, buf_span(&batch));
-    if (error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST) {
+    if (some->count > 1 && (error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST)) {
         return error; /* one line may be to blame */
     }
     if (error != 0) {
-        pub_note_failure(pub, some->line, some->count, error, rg_last_error(pub->ctl->client));
+        pub_note_failure(pub, some->line, some->count, error,
+                         cause_skip(CAUSE_OF_RECORD, rg_last_error(pub->ctl->client)));
         return 0;
     }
     for (size_t i = 0; i < newest_answer->n_timers; i++) {

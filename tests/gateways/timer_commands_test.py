@@ -61,7 +61,7 @@ def test_a_timer_is_set_moved_shown_and_cancelled(node: Node) -> None:
     assert ctl(node, "completion words -- timer cancel jobs cart") == "cart.7\n"
     assert data(node, "timer cancel jobs cart.7")["result"] == "cancelled"
     ctl(node, "timer info jobs cart.7", 3)
-    ctl(node, "timer cancel jobs never", 3)
+    assert "timer ls jobs" in ctl(node, "timer cancel jobs never", 3)
 
 
 def test_a_run_has_all_of_its_record_and_an_id_sets_it_once(node: Node) -> None:
