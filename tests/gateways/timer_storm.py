@@ -85,7 +85,7 @@ class Storm(Clients):
             site.insist("cluster status --wait")
 
     def switch(self) -> None:
-        """In every second one, the copies are behind at the freeze."""
+        """In about half of them, the copies are behind at the freeze."""
         source, standby = self.sites
         with cut_link() if self.dice.random() < 0.5 else nullcontext():
             self.wait_for_progress(5)
