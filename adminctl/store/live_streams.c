@@ -405,7 +405,7 @@ static void merge_spec(struct backup *backup, const Railgun__CatalogStream *list
     backup->spec->epochs_above = epoch;
 }
 
-/* After a renaming, only the catalogue is sure to have names that fit for a stream and its table. */
+/* After a renaming, only the catalogue surely has matching names for a stream and its table. */
 static void merge_pair(struct lost_stream *stream, const struct lost_entry *entry)
 {
     const Railgun__StreamSpec *listed = entry->stream->spec;

@@ -142,7 +142,7 @@ def test_timers_also_come_back_from_recent_changes(_: Node) -> None:
         for path in objects(lost, jobs):
             path.unlink()
         with restored(lost, code=1) as (site, said):
-            assert "'default/jobs' is empty" in said and "may be missing" not in said, said
+            assert "'jobs' is empty" in said and "may be missing" not in said, said
             unblock(site)
             fire(site, "last")
             assert payloads(site)[:2] == ["first", "second"]
@@ -167,4 +167,4 @@ def test_a_repair_takes_mark_and_waiting_runs_from_the_store(_: Node) -> None:
 
 
 if __name__ == "__main__":
-    main(globals(), *PLAIN)
+    main(globals())
