@@ -169,7 +169,8 @@ static void count_one(void *ud, uint32_t partition, const Railgun__ListItem *ite
 int rebuild_check_topic(struct ctl *ctl, const char *stream, const struct backup *backup,
                         bool *ret_is_whole)
 {
-    uint32_t count = stored_partitions(backup->spec);
+    /* Some partitions may have no timers, and so no table. */
+    uint32_t count = backup_timers_of(backup).size != 0 ? 1 : stored_partitions(backup->spec);
     struct census census = {.count = count, .missing = count};
     int result =
         count > 1 ? partitions_walk(ctl, stream, PARTITIONS_LIVING, count_one, &census) : 0;

@@ -91,6 +91,25 @@ def test_a_copy_follows_when_timers_are_turned_on_and_off(node: Node) -> None:
     west.do("mirror delete m --yes m")
 
 
+def test_jobs_that_urgent_ones_have_passed_are_not_lost(node: Node) -> None:
+    east, west = Site(node, "passed"), Site(WEST, "passed")
+    usual = [str(number) for number in range(20_000)]
+    east.do("stream ensure jobs")
+    east.do("group ensure jobs g --priorities strict --set max_in_flight_member=1000")
+    east.do("pub jobs", "\n".join(usual))
+    east.do("pub jobs first --priority 2")
+    assert east.do("consume jobs -g g -n 1") == "first\n"
+    east.do("pub jobs second --priority 2")
+    east.do(f"stream backup jobs {node.dir}/passed.tar")
+    west.do(f"stream restore {node.dir}/passed.tar --as file")
+    west.mirror(east)
+    east.switch_to(west)
+    for stream, urgent in ("jobs", ["second"]), ("file", ["first", "second"]):
+        got = west.do(f"consume {stream} -g g -n {len(urgent + usual)} --prefetch 1000").split()
+        assert got[: len(urgent)] == urgent and sorted(got) == sorted(urgent + usual)
+    west.do("mirror delete m --yes m")
+
+
 if __name__ == "__main__":
     with WEST:
         main(globals())

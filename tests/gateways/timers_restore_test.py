@@ -166,5 +166,25 @@ def test_a_repair_takes_mark_and_waiting_runs_from_the_store(_: Node) -> None:
         assert payloads(full) == ["full", "first", "second"]
 
 
+def test_lost_timers_follow_their_stream_to_another_name(_: Node) -> None:
+    with Node(*PLAIN) as node:
+        site, catalogue = Site(node, "default"), node.dir / "data/raftd"
+        site.do("down")
+        shutil.copytree(catalogue, node.dir / "old")
+        node.up()
+        prepare(site)
+        site.do("down")
+        shutil.rmtree(catalogue)
+        (node.dir / "old").rename(catalogue)
+        site.do(f"node restored {node.dir}")
+        node.up()
+        wait_for(lambda: "--accept-loss" in site.error("stream repair --all"))
+        site.do("stream ensure jobs --timers")
+        renamed = site.ask("stream repair --all --accept-loss")[0]["stream"]
+        fire(site, "new", renamed)
+        assert names(site, renamed) == ["moved", "weekly"]
+        assert not payloads(site) and not names(site)
+
+
 if __name__ == "__main__":
     main(globals())
