@@ -105,7 +105,7 @@ def test_mistakes_are_explained_and_store_nothing(node: Node) -> None:
         done = in_terminal(node.command("pub", *shlex.split(words)))
         assert done.code != 0 and text in done.text, (words, done)
     assert "{n}" in ctl(node, "pub wrong --after 1d --timer t", 2, "a\nb\n")
-    for line, status, headers in [
+    requests: list[tuple[str, int, dict[str, str]]] = [
         ("PUT wrong/timers/t", 400, {}),
         ("PUT wrong/timers/t", 400, {"At": "2060-01-01"}),
         ("POST wrong/records", 400, {"Every": "1h"}),
@@ -114,7 +114,8 @@ def test_mistakes_are_explained_and_store_nothing(node: Node) -> None:
         ("POST wrong/records", 400, {"Priority": "high"}),
         ("PUT wrong/keys/k", 412, {"After": "1h"}),
         ("GET wrong/timers?after=xyz", 400, {}),
-    ]:
+    ]
+    for line, status, headers in requests:
         web(node, line, b"", status, **headers)
     assert data(node, "timer ls wrong") == [] and web(node, "GET wrong")["records"] == 0
 
