@@ -27,7 +27,7 @@ struct span timer_table_target(struct span table, char room[NAME_SIZE_MAX])
         return span_of("");
     }
     (void) kafka_partition_of(table, &first); /* its number is copied as text */
-    size_t size = first.size - strlen(TIMER_TABLE_SUFFIX);
+    size_t size = first.size - span_of(TIMER_TABLE_SUFFIX).size;
     memcpy(room, first.data, size);
     memcpy(room + size, table.data + first.size, table.size - first.size);
     struct span target = span_make(room, size + table.size - first.size);

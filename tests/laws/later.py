@@ -13,7 +13,7 @@ def begin(world: World) -> dict[str, int]:
 
     def put(name: str, **when: str) -> int:
         url = f"{PATH}/timers/{name}"
-        return int(eventually(lambda: world.node.http("PUT", url, name, **when))["due_us"])
+        return eventually(lambda: int(world.node.http("PUT", url, name, **when)["due_us"]))
 
     due = {}
     with world.checking(Law.SUCCESS, "set timers", "later"):
