@@ -39,6 +39,7 @@ static uint64_t next_run = 1; /* the offset of the first one that the test has n
 
 static void turn(void)
 {
+    LED->logd->turn_now = (struct logd_now){0}; /* a request has read it outside a turn */
     logd_mark_dirty(LED->logd, LED);
     rig_flush(RIG_STREAM);
 }
@@ -278,8 +279,12 @@ TEST(timers_that_were_moved_do_not_come_back)
 {
     begin();
     SET("a", AFTER(100), .payload = span_of("1"));
-    IS(SET("a", AFTER(0), .payload = span_of("2")), MOVED);
-    fail_over(0);
+    uint64_t ticket = SEND("a", AFTER(0), .payload = span_of("2"));
+    rig_commit(RIG_STREAM, rig_open_count(RIG_STREAM));
+    rig_apply(LEADER, RIG_STREAM, UINT64_MAX);
+    ck_assert(removal_is_in_flight(LED));
+    fail_over(rig_open_count(RIG_STREAM));
+    IS(told(ticket), MOVED);
     pass(200);
     FIRED("a2");
 }
