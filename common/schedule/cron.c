@@ -258,7 +258,7 @@ static int64_t match(const struct cron *self, int64_t local_s, enum direction di
     }
 }
 
-/* The nearest run, which may be at `time_s` itself. Outside 1970 to 2399, the search may give up. */
+/* The nearest run, which may be at `time_s` itself. Outside 1970 to 2399, it may give up. */
 static int64_t nearest_run_s(const struct cron *self, int64_t time_s, enum direction direction)
 {
     if (self->names_hours) {

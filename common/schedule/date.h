@@ -5,8 +5,8 @@
 #include "common/base/buf.h"
 
 /* Read 2030-05-17T09:30:00.25+02:00 to microseconds since 1970, at least 1. A space may stand for
- * the T, and the seconds or the whole time may be missing. The date ends with Z, UTC, an offset or a
- * zone's name; otherwise `zone` must name one. Skipped and repeated times are treated as in cron.h.
+ * the T, and the seconds or the whole time may be missing. The date ends with Z, UTC, an offset or
+ * a zone's name; otherwise `zone` must name one. Skipped and repeated times count as in cron.h.
  * A number of ten digits is in seconds since 1970, and one of thirteen in milliseconds.
  *
  * Returns 0, ERR_BAD_FORMAT, or ERR_NOT_FOUND for an unknown zone. An error appends the reason and

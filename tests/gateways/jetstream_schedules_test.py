@@ -123,13 +123,15 @@ def test_the_author_needs_the_right_for_the_target(node: Node) -> None:
     create(node, "ruled")
     users = {
         "subjects": ["allow pub subject:>", "deny pub subject:ruled.no", "allow sub subject:>"],
-        "streams": ["allow pub,sub,manage stream:ruled", "deny pub topic:ruled.no"],
+        "streams": ["allow pub,sub,manage stream:ruled", "deny pub topic:ruled.no",
+                    "allow sub topic:_INBOX.#"],
     }
     for name, rules in users.items():
         client = Raw(node, auth_token=token_of(node, name, *(f"--rule={rule}" for rule in rules)))
-        client.ask("SUB _INBOX.set s\r\n")
+        assert client.ask("SUB _INBOX.set s\r\n") == ""
         for target, word in ("ruled.no", "no permission"), ("ruled.yes", '"seq":1000'):
-            block = f"NATS/1.0\r\nNats-Schedule: {DISTANT}\r\nNats-Schedule-Target: {target}\r\n\r\n"
+            block = f"NATS/1.0\r\nNats-Schedule: {DISTANT}\r\n"
+            block += f"Nats-Schedule-Target: {target}\r\n\r\n"
             client.send(f"HPUB ruled.later _INBOX.set {len(block)} {len(block)}\r\n{block}\r\n")
             answer = client.line() + client.line()
             assert word in answer, answer

@@ -51,7 +51,7 @@ def test_a_name_moves_and_cancels(node: Node) -> None:
 
 def test_a_wrong_timer_is_refused_and_the_producer_goes_on(node: Node) -> None:
     producer, topic = producer_of(node, "wrong"), "wrong._timers"
-    wrong = [{}, {"after": "60"}, {"at": "2090-01-01 10:00"}, {"every": "1h"}]
+    wrong = [{"after": "60"}, {"at": "2090-01-01 10:00"}, {"every": "1h"}, {"other": ""}]
     wrong += [{"timer": "a", "cron": "soon"}, {"timer": "a", "every": "1ms"}]
     for words in wrong:
         assert send(producer, topic, "job", 0, **words) == "INVALID_RECORD", words
@@ -82,7 +82,7 @@ def test_a_header_gives_the_priority(node: Node) -> None:
     assert send(producer, "urgent._timers", "middle", priority="1", after="0") == ""
     wait_for(lambda: len(stored(node, "urgent")) == 3)
     node.adminctl("group", "ensure", "urgent", "workers", "--priorities", "strict")
-    got = node.adminctl("consume", "urgent", "workers", "--count", "3")
+    got = node.adminctl("consume", "urgent", "-g", "workers", "--count", "3")
     assert got.index("high") < got.index("middle") < got.index("low")
 
 
