@@ -51,7 +51,7 @@ def test_a_lost_site_loses_no_run_whose_name_was_used_again(node: Node) -> None:
     east.do("stream ensure jobs --timers")
     west.mirror(east)
     # An open transaction keeps all later records of the stream from its copy.
-    config = {"transactional.id": "open", "transaction.timeout.ms": 600_000}
+    config = {"transactional.id": "open", "transaction.timeout.ms": "600000"}
     producer = Producer({"bootstrap.servers": node.address("kafka"), **config})
     producer.init_transactions(PATIENCE)
     producer.begin_transaction()
