@@ -174,6 +174,12 @@ int cron_parse(struct span text, struct span zone, struct buf *why, struct cron 
                    STR_ESCAPE(40, text));
         return ERR_BAD_FORMAT;
     }
+    /* In EventBridge, "0 12 * * ? *" is noon. Here it would run each hour. */
+    if (span_is(lists[HOUR], "?") || span_is(lists[MONTH], "?")) {
+        buf_append_text(why, "cron: '?' is for the day or the weekday; if the last field is a "
+                             "year, leave it out; " EXAMPLE);
+        return ERR_BAD_FORMAT;
+    }
     for (enum field field = SECOND; field < FIELD_COUNT; field++) {
         bits[field] = list_read(field, lists[field]);
         if (bits[field] == 0) {

@@ -95,6 +95,34 @@ static bool is_name(struct span name)
     return name.size < NAME_SIZE;
 }
 
+static GTimeZone *rules_read(struct span name)
+{
+    char line[LINE_SIZE];
+    const char *path =
+        STR_FORMAT(PATH_MAX, "%s/%.*s", data.folder, (int) name.size, (const char *) name.data);
+    return file_begins_with(path, "TZif", line) ? g_time_zone_new_identifier(path) : NULL;
+}
+
+/* Debian 13 has no files for former names, but its index has "L Asia/Kolkata Asia/Calcutta". */
+static GTimeZone *rules_read_linked(struct span name)
+{
+    char *index = NULL;
+    GTimeZone *rules = NULL;
+    if (!g_file_get_contents(STR_FORMAT(PATH_MAX, "%s/tzdata.zi", data.folder), &index, NULL,
+                             NULL)) {
+        return NULL;
+    }
+    for (struct span rest = span_or_empty(strstr(index, "\nL "));
+         rest.size != 0 && rules == NULL;) {
+        struct span line = str_take(&rest, '\n');
+        bool is_link = span_is(str_take(&line, ' '), "L");
+        struct span target = str_take(&line, ' ');
+        rules = is_link && span_equal(line, name) ? rules_read(target) : NULL;
+    }
+    g_free(index);
+    return rules;
+}
+
 static const struct zone *zone_load(struct span name)
 {
     for (const struct zone *known = data.zones; known != NULL; known = known->next) {
@@ -102,11 +130,8 @@ static const struct zone *zone_load(struct span name)
             return known;
         }
     }
-    char line[LINE_SIZE];
-    const char *path =
-        STR_FORMAT(PATH_MAX, "%s/%.*s", data.folder, (int) name.size, (const char *) name.data);
-    GTimeZone *rules =
-        file_begins_with(path, "TZif", line) ? g_time_zone_new_identifier(path) : NULL;
+    GTimeZone *rules = rules_read(name);
+    rules = rules != NULL ? rules : rules_read_linked(name);
     if (rules == NULL) {
         return NULL;
     }

@@ -13,6 +13,7 @@
 
 struct order {
     struct span name;
+    struct span own_name; /* the last one that was not copied from a run */
     struct when_words words;
     bool has_words;
 };
@@ -40,9 +41,16 @@ static bool header_take(struct order *self, struct span name, struct span value)
 static struct order order_read(const struct batch_record *record, struct buf *fields)
 {
     struct order self = {0};
+    struct span earlier_name = {0};
     struct view_list headers = record_view(record->raw).headers;
     for (struct span bytes; view_next_bytes(&headers, &bytes);) {
         struct header_view header = header_view(bytes);
+        if (str_is_any_case(header.name, "railgun-timer")) {
+            earlier_name = self.own_name;
+            self.own_name = header.value;
+        } else if (span_is(header.name, "railgun-due")) {
+            self.own_name = earlier_name;
+        }
         if (!header_take(&self, header.name, header.value)) {
             pb_append_bytes(fields, RECORD__HEADERS, bytes);
         }
@@ -50,16 +58,20 @@ static struct order order_read(const struct batch_record *record, struct buf *fi
     return self;
 }
 
+static bool repeats(const struct order *self)
+{
+    return self->words.every.data != NULL || self->words.cron.data != NULL;
+}
+
 static const char *problem_of(const struct order *self, bool is_null)
 {
-    bool repeats = self->words.every.data != NULL || self->words.cron.data != NULL;
     if (is_null && self->has_words) {
         return "a timer needs a value, because a null value cancels it";
     }
     if (!is_null && !self->has_words) {
         return "a timer needs the header railgun-after, railgun-at, railgun-every or railgun-cron";
     }
-    if (self->name.size == 0 && (is_null || repeats || self->name.data != NULL)) {
+    if (self->name.size == 0 && (is_null || repeats(self) || self->name.data != NULL)) {
         return "the header railgun-timer must have the timer's name";
     }
     return NULL;
@@ -96,6 +108,8 @@ bool kafka_timer_append(struct buf *batch, const struct batch_record *record, st
     } else if (!time_append(&fields, &order.words, record->key, why)) {
         return false;
     }
+    /* A retry usually copies all headers of a run. It must not replace the run's schedule. */
+    order.name = record->is_null || repeats(&order) ? order.name : order.own_name;
     if (order.name.size == 0) {
         uint64_t bits[2];
         entropy_fill(bits, sizeof(bits));

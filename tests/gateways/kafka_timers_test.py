@@ -49,6 +49,17 @@ def test_a_name_moves_and_cancels(node: Node) -> None:
     assert "leap" in left and "moved" not in left and "cancelled" not in left
 
 
+def test_a_retry_with_the_headers_of_a_run_spares_its_schedule(node: Node) -> None:
+    producer, topic = producer_of(node, "retried"), "retried._timers"
+    copied = {"timer": "nightly", "due": "2020-01-01T00:00:00Z"}
+    assert send(producer, topic, "job", timer="nightly", every="24h") == ""
+    assert send(producer, topic, "again", 0, **copied, after="0") == ""
+    assert kcat(node, "-C", "-t", "retried", "-c", "1") == "again\n"
+    assert "nightly" in node.adminctl("timer", "ls", "retried")
+    assert send(producer, topic, None, 0, **copied) == ""
+    assert "nightly" not in node.adminctl("timer", "ls", "retried")
+
+
 def test_a_wrong_timer_is_refused_and_the_producer_goes_on(node: Node) -> None:
     producer, topic = producer_of(node, "wrong"), "wrong._timers"
     wrong = [{"after": "60"}, {"at": "2090-01-01 10:00"}, {"every": "1h"}, {"other": ""}]

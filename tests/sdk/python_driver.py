@@ -26,8 +26,9 @@ def record_of(line: Line) -> railgun.NewRecord:
 
 
 def timer_arguments(message: Line, when: Line) -> Line:
-    record = record_of(message)._asdict()
-    given = {name: record[name] for name in ("payload", "key", "id", "headers", "priority")}
+    record = record_of(message)
+    given = {name: getattr(record, name)
+             for name in ("payload", "key", "id", "headers", "priority")}
     for name, value in when.items():
         given[name.removesuffix("_ms")] = value / 1000 if name.endswith("_ms") else value
     if "at" in given:

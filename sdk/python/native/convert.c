@@ -193,15 +193,31 @@ static bool timer_from(struct keep *keep, PyObject *dict, struct rg_message *mes
     return when_from(dict, when);
 }
 
-/* `item` has at least the first eight fields of NewRecord. */
+/* The priority of a NewRecord is an attribute. Other tuples have none. */
+static bool attributes_from(struct keep *keep, PyObject *item, struct rg_message *message)
+{
+    static PyObject *name;
+    name = name != NULL ? name : PyUnicode_InternFromString("_priority");
+    PyObject *value = name != NULL ? PyObject_GetAttr(item, name) : NULL;
+    if (value == NULL && PyErr_ExceptionMatches(PyExc_AttributeError)) {
+        PyErr_Clear();
+        return true;
+    }
+    bool is_good = value != NULL && priority_from(keep, value, message);
+    Py_XDECREF(value);
+    return is_good;
+}
+
+/* `item` is a NewRecord, or a timer. */
 static bool extras_from(struct keep *keep, PyObject *item, struct rg_message *message)
 {
     return time_from(keep, PyTuple_GetItem(item, 4), "event_ms", rg_with_event_ms, message) &&
            flag_from(keep, PyTuple_GetItem(item, 5), "is_null", rg_with_null(), message) &&
            time_from(keep, PyTuple_GetItem(item, 6), "ttl_ms", rg_with_ttl_ms, message) &&
            flag_from(keep, PyTuple_GetItem(item, 7), "replaces", rg_with_replaces(), message) &&
-           (PyTuple_Size(item) <= 8 || priority_from(keep, PyTuple_GetItem(item, 8), message)) &&
-           (PyTuple_Size(item) <= 9 || timer_from(keep, PyTuple_GetItem(item, 9), message));
+           (PyTuple_Size(item) == 8 ? attributes_from(keep, item, message)
+                                    : priority_from(keep, PyTuple_GetItem(item, 8), message) &&
+                                          timer_from(keep, PyTuple_GetItem(item, 9), message));
 }
 
 const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count)
@@ -216,7 +232,7 @@ const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, si
         PyObject *item = PyTuple_GetItem(items, i);
         PyObject *parts[4] = {item, Py_None, Py_None, Py_None};
         Py_ssize_t size = PyTuple_Check(item) ? PyTuple_Size(item) : 0;
-        bool has_extras = size >= 8 && size <= 10;
+        bool has_extras = size == 8 || size == 10;
         for (int j = 0; j < 4 && (size == 4 || has_extras); j++) {
             parts[j] = PyTuple_GetItem(item, j);
         }

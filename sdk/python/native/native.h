@@ -153,7 +153,7 @@ void header_add(struct keep *keep, const struct rg_header **headers, size_t *cou
 /* From a dict, which must outlive the result. */
 bool when_from(PyObject *dict, struct rg_when *ret_when);
 /* From an iterable of tuples with these parts, and perhaps the other fields of NewRecord. A timer
- * has a dict for when_from after them. */
+ * has its priority and a dict for when_from after them. */
 const struct rg_message *messages_from(struct keep *keep, PyObject *iterable, size_t *ret_count);
 PyObject *bytes_to(struct rg_bytes bytes);
 PyObject *text_to(const char *text);

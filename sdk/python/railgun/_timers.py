@@ -113,7 +113,8 @@ def outputs_of(outputs: Mapping[str, Any]) -> tuple[tuple[str, Iterable[Any]], .
         items: Iterable[Any] = (given,) if type(given) in FOR_TABLE else records_of(given)
         if not FOR_TABLE.isdisjoint(map(type, items)):
             timers = [parts_of(item) for item in items if type(item) in FOR_TABLE]
-            batches.append((table_of(stream), [(*record, when) for record, when in timers]))
+            batches.append((table_of(stream),
+                            [(*record, record.priority, when) for record, when in timers]))
             items = [item for item in items if type(item) not in FOR_TABLE]
         batches.append((stream, items))
     return tuple(batches)

@@ -3,7 +3,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, Self
 
 from ._errors import USAGE, UsageError
 
@@ -17,8 +17,8 @@ MODES = (None, "shared", "exclusive", "relaxed", "keyed")
 ZERO = 2**64 - 1  # in a specification, 0 would keep the stored value
 
 
-class NewRecord(NamedTuple):
-    """A record for a batch or a commit, if it has more than a payload."""
+class RecordItems(NamedTuple):
+    """Programs may unpack a NewRecord, so it must keep exactly these items."""
     payload: Data
     key: Data | None = None
     id: Data | None = None
@@ -27,7 +27,35 @@ class NewRecord(NamedTuple):
     is_null: bool = False  # it has no payload, not even an empty one: give b""
     ttl_ms: int | None = None  # in a table: it expires after this time; 0: never
     replaces: bool = False  # in a table: it displaces all older records of its key
-    priority: int = 0  # up to 255; a group with priorities delivers the highest first
+
+
+class NewRecord(RecordItems):
+    """A record for a batch or a commit, if it has more than a payload."""
+    _priority = 0
+
+    def __new__(cls, payload: Data, key: Data | None = None, id: Data | None = None,
+                headers: Headers | None = None, event_ms: int | None = None, is_null: bool = False,
+                ttl_ms: int | None = None, replaces: bool = False, *, priority: int = 0) -> Self:
+        self = tuple.__new__(cls, (payload, key, id, headers, event_ms, is_null, ttl_ms, replaces))
+        if priority != 0:
+            self._priority = priority
+        return self
+
+    @property
+    def priority(self) -> int:
+        """Up to 255; a group with priorities delivers the highest first. No item of the tuple."""
+        return self._priority
+
+    def _asdict(self) -> dict[str, Any]:
+        return super()._asdict() | ({"priority": self._priority} if self._priority else {})
+
+    def _replace(self, **changes: Any) -> Self:
+        priority = changes.pop("priority", self._priority)
+        changed = super()._replace(**changes)
+        changed._priority = priority
+        return changed
+
+    __replace__ = _replace
 
 
 Records = Data | NewRecord | Iterable[Data | NewRecord]

@@ -56,7 +56,7 @@ class Stream:
         if (is_null or replaces or priority
                 or (expect_offset, expect_last_id, fence, event_ms, ttl_ms) != (None,) * 5):
             record = NewRecord(payload, key, id, headers, event_ms, is_null, ttl_ms, replaces,
-                               priority)
+                               priority=priority)
             return await self.publish_batch(record, fence=fence, expect_offset=expect_offset,
                                             expect_last_id=expect_last_id)
         session = self._session
@@ -74,7 +74,7 @@ class Stream:
         session = self._session
         if is_null or replaces or priority or event_ms is not None or ttl_ms is not None:
             batch = (NewRecord(payload, key, id, headers, event_ms, is_null, ttl_ms, replaces,
-                               priority),)
+                               priority=priority),)
             receipt: _native.Receipt | None = await session.start(self.name, functools.partial(
                 _native.publish_batch, session.link, self.name, batch))
         else:

@@ -1,10 +1,11 @@
 """What only Python has of timers and priorities: its dates, its outputs and its threads."""
+import pickle
 import threading
 from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from railgun import Client, Message, NewTimer, UsageError
+from railgun import Client, Message, NewRecord, NewTimer, UsageError
 
 
 def test_a_date_needs_a_zone(client: Client) -> None:
@@ -25,6 +26,16 @@ def test_an_output_may_be_a_single_timer(client: Client) -> None:
     with jobs.consume("g", transactional=True) as consumer:
         consumer.commit(next(consumer), {"single": NewTimer("tomorrow", after=0)})
         assert next(consumer).text == "tomorrow"
+
+
+def test_a_record_keeps_its_eight_items(client: Client) -> None:
+    record = NewRecord("x", "a", priority=3)
+    assert tuple(record) == ("x", "a", None, None, None, False, None, False)
+    assert NewRecord(**record._asdict()).priority == 3
+    jobs = client.ensure_stream("items")
+    jobs.publish_batch([pickle.loads(pickle.dumps(record)), record._replace(key="b"),
+                        record._replace(key="c", priority=4), NewRecord("x", "d")])
+    assert [found.priority for key in "abcd" if (found := jobs.get(key))] == [3, 3, 4, 0]
 
 
 def test_jobs_with_priorities_fill_all_places(client: Client) -> None:

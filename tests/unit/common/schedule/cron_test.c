@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "common/base/err.h"
 #include "common/base/str.h"
@@ -114,6 +115,8 @@ TEST(an_error_names_the_field_and_gives_an_example)
                                            {"*/90 * * * *", "the minute"},
                                            {"*/0 * * * *", "the minute"},
                                            {"1, * * * *", "the minute"},
+                                           {"0 12 * * ? *", "is a year"},
+                                           {"0 12 ? * 2 *", "is a year"},
                                            {"0 24 * * *", "the hour"},
                                            {"0 22-2 * * *", "the hour"},
                                            {"0 0 0 * *", "the day"},
@@ -134,6 +137,18 @@ TEST(only_the_names_of_zones_are_taken)
                       "such as " BERLIN);
     }
     ck_assert(span_begins_with(span_of(zone_data_version()), span_of("20")));
+}
+
+TEST(a_former_name_of_a_zone_needs_no_file)
+{
+    const char *folder = test_folder();
+    ck_assert_int_eq(symlink("/usr/share/zoneinfo/Europe", STR_FORMAT(512, "%s/Europe", folder)),
+                     0);
+    ck_assert_int_eq(
+        symlink("/usr/share/zoneinfo/tzdata.zi", STR_FORMAT(512, "%s/tzdata.zi", folder)), 0);
+    ck_assert_int_eq(setenv("TZDIR", folder, 1), 0);
+    check_runs("0 9 * * *", "Poland", "2024-03-30T09:00+01 2024-03-31T09:00+02");
+    check_refused("@daily", "Japan", ERR_NOT_FOUND, "unknown");
 }
 
 static uint64_t time_take_us(struct span *line)
