@@ -156,6 +156,9 @@ void groups_resume(struct groups *self)
     inactive_keep_for_return(self);
     inactive_look(self);
     aways_prolong(self);
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
+        group_restart_rate(hosted->group, groups_now_ms(self));
+    }
 }
 
 void groups_usable_again(struct groups *self)

@@ -26,9 +26,6 @@ void groups_lead(struct groups *self)
     self->finished = (struct finished){0};
     self->starts_at_ms = 0;
     self->given_up = (struct groups_given_up){0};
-    HASH64_EACH (struct hosted, hosted, self->hosted) {
-        group_restart_rate(hosted->group, self->leads_since_ms);
-    }
     drop_deleted(self);
     groups_resume(self);
     logd_mark_dirty(stream_logd(self->stream), self->stream);

@@ -422,7 +422,9 @@ static void drop_filter(struct world *self)
     }
     commit_all(self);
     for (struct job *job = self->jobs + self->first; job < self->jobs + self->end; job++) {
-        *job = job->is_unwanted ? (struct job){.priority = job->priority} : *job;
+        if (job->is_unwanted) {
+            *job = (struct job){.priority = job->priority};
+        }
     }
     configure(self);
 }
