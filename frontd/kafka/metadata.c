@@ -147,12 +147,12 @@ static bool has_second_partition(const struct kafka_call *call, struct span topi
                                kafka_partition_name(topic, 1, room)) != NULL;
 }
 
-/* An ordinary topic with such a name would take timers, and never fire them. */
-static bool is_meant_for_timers(const struct kafka_call *call, struct span topic)
+/* An ordinary topic with such a name would take timers, and never fire them. It would also keep
+ * their stream from being created or undeleted. */
+static bool is_meant_for_timers(struct span topic)
 {
     size_t size = topic.size - min_u64(topic.size, strlen(TIMER_TABLE_SUFFIX));
-    return span_is(span_after(topic, size), TIMER_TABLE_SUFFIX) &&
-           session_stream(call->session, span_make(topic.data, size)) != NULL;
+    return span_is(span_after(topic, size), TIMER_TABLE_SUFFIX);
 }
 
 void kafka_metadata(struct kafka_call *call)
@@ -194,7 +194,7 @@ void kafka_metadata(struct kafka_call *call)
         }
         wanted->is_to_create =
             creates != 0 && may(call, NEED_CREATE, wanted->name) &&
-            !is_meant_for_timers(call, wanted->name) &&
+            !is_meant_for_timers(wanted->name) &&
             (settings->kafka_partitions > 1 || !has_second_partition(call, wanted->name));
         has_new |= wanted->is_to_create;
         if (!wanted->is_to_create) {

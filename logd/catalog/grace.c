@@ -5,6 +5,7 @@
 #include "common/base/name.h"
 #include "common/base/search.h"
 #include "common/bus/nodes.h"
+#include "common/gateways/timer_table.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
 #include "logd/base/events.h"
@@ -72,11 +73,31 @@ static uint64_t bytes_of(const struct stream *stream)
            extents_live_bytes(&stream->extents);
 }
 
+/* A table of timers comes after its stream, which was deleted at the same time. */
 static int by_deletion(const void *a, const void *b)
 {
-    uint64_t a_us = (*(const struct stream *const *) a)->closed_us;
-    uint64_t b_us = (*(const struct stream *const *) b)->closed_us;
-    return (a_us > b_us) - (a_us < b_us);
+    const struct stream *one = *(const struct stream *const *) a;
+    const struct stream *other = *(const struct stream *const *) b;
+    int order = (one->closed_us > other->closed_us) - (one->closed_us < other->closed_us);
+    return order != 0 ? order : (int) one->spec.is_timers - (int) other->spec.is_timers;
+}
+
+/* What removing the first of these streams frees here; 0 if it must stay. A table of timers goes
+ * only with its stream, or that could be undeleted without its timers. */
+static uint64_t gain_of_first(const struct stream *const *sorted, size_t count)
+{
+    const struct stream *first = sorted[0];
+    if (first->spec.is_timers || first->outbox.bytes != 0) {
+        return 0;
+    }
+    char room[NAME_SIZE_MAX];
+    struct span table = timer_table_name(stream_name(first), room);
+    for (size_t i = 1; i < count && sorted[i]->closed_us == first->closed_us; i++) {
+        if (sorted[i]->spec.is_timers && span_equal(stream_name(sorted[i]), table)) {
+            return bytes_of(first) + bytes_of(sorted[i]);
+        }
+    }
+    return bytes_of(first);
 }
 
 static void on_timer(struct wheel_timer *timer, void *ud)
@@ -97,16 +118,20 @@ static void on_timer(struct wheel_timer *timer, void *ud)
         }
         self->was_full = is_full && !is_due;
         loop_timer_start(logd->loop, timer, LOOK_MS);
-        if (is_due && bytes_of(stream) != 0 && stream->outbox.bytes == 0) {
+        if (is_due) {
             MEM_GROW(found, count, capacity, 2);
             found[count++] = stream;
         }
     }
     sort_items(found, count, sizeof(*found), by_deletion);
-    for (uint64_t i = 0, bytes = 0;
-         i < count && i < ASKS_MAX && bytes < logd->options.journal.file_bytes; i++) {
-        bytes += bytes_of(found[i]);
-        ask(found[i], link);
+    for (uint64_t i = 0, asks = 0, bytes = 0;
+         i < count && asks < ASKS_MAX && bytes < logd->options.journal.file_bytes; i++) {
+        uint64_t gain = gain_of_first(found + i, count - i);
+        if (gain != 0) {
+            bytes += gain;
+            asks++;
+            ask(found[i], link);
+        }
     }
     mem_free(found);
 }

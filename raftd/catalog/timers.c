@@ -377,8 +377,7 @@ void catalog_timers_undelete(struct catalog *self, struct catalog_stream *target
                              struct catalog_stream *table)
 {
     if (table == NULL && spec_has_timers(&target->spec) && !is_filled(&target->spec)) {
-        spec_set(&target->spec, SPEC_STREAM_TIMERS,
-                 0); /* a full disk has ended the table's grace */
+        spec_set(&target->spec, SPEC_STREAM_TIMERS, 0); /* the table was erased by its own name */
         target->version++;
     }
     catalog_undelete_stream(self, target);

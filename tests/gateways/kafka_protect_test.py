@@ -218,6 +218,16 @@ def test_a_group_that_was_just_deleted_is_not_listed(node: Node) -> None:
         assert "brief" not in dict(client.receive().groups)
 
 
+def test_a_producer_of_timers_does_not_take_the_name_of_their_table(node: Node) -> None:
+    client = Client(node)
+    request = metadata.MetadataRequest[1](["later._timers"])
+    assert client.send(request).receive().topics[0][0] != 0
+    node.adminctl("stream", "ensure", "later", "--timers")
+    node.adminctl("stream", "delete", "later", "--yes", "later")
+    wait_for(lambda: client.send(request).receive().topics[0][0] != 0)
+    node.adminctl("stream", "undelete", "later")
+
+
 def test_on_a_full_disk_only_deleted_streams_give_up_their_space(_: Node) -> None:
     env = {"RAILGUN_LOGD_JOURNAL_FILE_SIZE": "4M", "RAILGUN_LOGD_LIMITS_BATCH_SIZE": "1M"}
     with Node("--kafka-port", "0", env=env) as node:
@@ -226,7 +236,9 @@ def test_on_a_full_disk_only_deleted_streams_give_up_their_space(_: Node) -> Non
             node.adminctl("stream", "ensure", name)
             for _batch in range(batches):
                 assert client.produce(name, batch(bytes(500_000)))[0] == 0
-        for name in "back", "empty", "older", "newer":
+        node.adminctl("stream", "ensure", "timed", "--timers")
+        node.adminctl("pub", "timed", "job", "--after", "1d")
+        for name in "back", "empty", "older", "timed", "newer":
             node.adminctl("stream", "delete", name, "--yes", name)
         node.adminctl("stream", "undelete", "back")
         node.adminctl("down")
@@ -236,7 +248,8 @@ def test_on_a_full_disk_only_deleted_streams_give_up_their_space(_: Node) -> Non
             while next_event("GRACE_ENDED")["stream"] != "newer":
                 pass
         log = (node.dir / "log/logd.log").read_text()
-        assert re.findall(r'its grace period".* stream=(\w+)', log) == ["older", "newer"]
+        assert re.findall(r'its grace period".* stream=(\S+)', log) == ["older", "timed", "newer"]
+        assert "timed" not in node.adminctl("stream", "ls", "--deleted")
         node.adminctl("stream", "undelete", "empty")
         client = Client(node)
         assert [find(client, name, -1)[2] for name in ("live", "back")] == [1, 1]
