@@ -1,12 +1,14 @@
 /* report: see the header. Reads only memory, and never wakes a stream that sleeps. */
 #include "logd/report.h"
 
+#include <stdlib.h>
 #include <sys/statvfs.h>
 
 #include "common/daemon/report.h"
 #include "common/replica/voters.h"
 #include "common/run/loop_chores.h"
 #include "common/run/turns.h"
+#include "common/schedule/zone.h"
 #include "common/wire/report.view.h"
 #include "logd/base/clocks.h"
 #include "logd/chunk/chunks.h"
@@ -376,6 +378,13 @@ struct reporter *reporter_new(struct logd *logd, reporter_done_fn *done, void *u
     return self;
 }
 
+static uint64_t tzdata_number(void)
+{
+    char *letter = NULL;
+    uint64_t year = strtoull(zone_data_version(), &letter, 10);
+    return *letter >= 'a' ? year * 100 + (uint64_t) (*letter - 'a' + 1) : 0;
+}
+
 static void put_metrics(void *ud, const struct metrics_out *out)
 {
     const struct logd *logd = ud;
@@ -418,6 +427,8 @@ static void put_metrics(void *ud, const struct metrics_out *out)
                 "Waiting timers and schedules in the tables that this node leads.");
     metrics_put(out, "railgun_timers_late_seconds", late_ms / 1000,
                 "The longest time for which such a timer has been overdue or held.");
+    metrics_put(out, "railgun_tzdata_version", tzdata_number(),
+                "The version of the time zones: 202502 is 2025b. It should be equal on all nodes.");
     LOCAL_BUF(problems);
     metrics_put(out, "railgun_mirror_lag_seconds",
                 (copy_report_write(logd, &problems) + 999) / 1000,
