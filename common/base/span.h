@@ -56,10 +56,10 @@ static inline int span_compare(struct span a, struct span b)
     return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
 }
 
-/* All but the first `count` bytes, which must exist. */
+/* All but the first `count` bytes, which must exist. An empty span may point nowhere. */
 static inline struct span span_after(struct span a, size_t count)
 {
-    return span_make(a.data + count, a.size - count);
+    return count != 0 ? span_make(a.data + count, a.size - count) : a;
 }
 
 /* The position of the first such byte; the size if there is none. */

@@ -106,12 +106,9 @@ static bool matcher_take(struct span *list, struct span matcher, char separator)
  * but an update may repeat the matchers of `old` that have one, in their order. */
 static bool matcher_append(struct buf *out, struct span subject, bool is_topic, struct span *old)
 {
-    if (subject.size == 0) {
-        return false;
-    }
     size_t start = out->size;
     bool is_native = false;
-    bool is_valid = subject.data[subject.size - 1] != '.';
+    bool is_valid = subject.size != 0 && subject.data[subject.size - 1] != '.';
     for (size_t count = 1, size = subject.size; subject.size != 0; count++) {
         struct span word = str_take(&subject, '.');
         struct span rest = span_of(!is_topic || nats_has_room_for_word(count, size) ? "*.#" : "*");

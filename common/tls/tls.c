@@ -201,7 +201,7 @@ static int session_flush(struct tls *self)
     if (result == 0) {
         result = session_push(self, buf_span(output), &sent);
     }
-    buf_append(&self->unsent, span_make(output->data + sent, output->size - sent));
+    buf_append(&self->unsent, span_after(buf_span(output), sent));
     buf_reset(output);
     /* A limit is needed, because the other side may ask for answers that it never reads. */
     return self->unsent.size > UNSENT_MAX ? ERR_OVERLOADED : result;
