@@ -48,12 +48,12 @@ def builds() -> list[Job]:
     """Return what must be built and fetched before the tests."""
     make = f"make -s -j{PROCESSORS} all"
     lines = {
-        "release": f"{make} test-bins sdk-bins BUILD=release",
-        "asan": f"{make} test-bins sdk-bins BUILD=asan",
-        "old": "bash tests/compat/run.sh build",
+        # These two share the generated files, so they take turns.
+        "own": " && ".join(f"{make} test-bins sdk-bins BUILD={b.name}" for b in (RELEASE, ASAN)),
         "debian-13": "bash tests/packages/debian.sh --keep trixie "
         f"'sh tests/lib/deps.sh demo; {make} CCACHE_DEPEND=1 CFLAGS=\"-O0 -g0\"'",
         "kafka": "sh tests/lib/jars.sh kafka",
+        "old": "bash tests/compat/run.sh build",
     }
     return [shell(f"build/{name}", line, is_online=True) for name, line in lines.items()]
 
@@ -103,9 +103,9 @@ def tests() -> dict[str, list[Job]]:
 
 
 def build(queue: Queue, jobs: list[Job]) -> bool:
-    """Run the builds in turn, until one fails or warns. Have all passed?"""
+    """Run the builds and print their times. Have all passed without a warning?"""
+    queue.run(jobs, 2)  # one compiles while the other waits for a download
     for job in jobs:
-        queue.run([job], 1)
         print(f"{job.name} took {job.seconds:.0f} s")
         warnings = WARNING.findall(job.output)
         if warnings or job.status:

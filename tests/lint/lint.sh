@@ -4,7 +4,8 @@
 #   fast     all but clang-tidy and cppcheck
 #   slow     these two
 #   changed  the quick checks, for the files that `git diff HEAD` shows
-# With UNRELEASED=1, linters that judge a file alone get only those changed since the last release.
+# With UNRELEASED=1, linters that judge a file alone get only those changed since the last release,
+# and clang-tidy follows fewer paths through each function.
 set -u
 build=$1 gen=$2
 here=tests/lint
