@@ -142,9 +142,19 @@ static const struct zone *zone_load(struct span name)
     return self;
 }
 
+static bool is_utc(struct span name)
+{
+    return name.size == 0 || str_is_any_case(name, "UTC") || span_is(name, "Etc/UTC");
+}
+
+bool zone_is_same(struct span one, struct span other)
+{
+    return span_equal(one, other) || (is_utc(one) && is_utc(other));
+}
+
 int zone_find(struct span name, struct buf *why, const struct zone **ret_zone)
 {
-    if (name.size == 0 || str_is_any_case(name, "UTC") || span_is(name, "Etc/UTC")) {
+    if (is_utc(name)) {
         *ret_zone = NULL;
         return 0;
     }

@@ -12,6 +12,8 @@ struct zone;
 /* Find a zone by a name such as Europe/Berlin. An empty name is UTC, which needs no tzdata.
  * Returns 0, or ERR_NOT_FOUND and appends the reason to `why`. */
 int zone_find(struct span name, struct buf *why, const struct zone **ret_zone);
+/* Are the names equal, or do both mean UTC? */
+bool zone_is_same(struct span one, struct span other);
 /* The version of tzdata when it was first needed, such as "2025b"; "" if it is unknown. */
 const char *zone_data_version(void);
 
