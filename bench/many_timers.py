@@ -3,6 +3,8 @@ many others, for scale.py. docs/reference/performance.md describes the method.""
 import contextlib
 import http.client
 import json
+import os
+import random
 import sys
 import time
 from collections.abc import Iterator
@@ -16,89 +18,126 @@ from settings import Settings
 from timer_sides import NatsSchedules, OurTimers, Timers
 
 SIZES = [1_000_000, 10_000_000]
-BATCH, BATCHES_AHEAD, ONE_IN, SAMPLES = 1000, 4, 100, 200
-MONTH, PATIENCE = 30 * 86400, 120  # seconds
+PARTS = ["one", "three", "urgent", "nats-one", "nats-three"]
+BATCH, BATCHES_AHEAD, PATTERNS, ONE_IN = 1000, 8, 50, 100
+MONTH, PATIENCE, SAMPLE_SECONDS = 30 * 86400, 20, 4  # seconds
 NUMBER = "########"  # in a name: becomes the number of its batch
 
-WAITING, MEMORY, PAUSE, SET = "timers that wait", "memory, MB", "longest pause, ms", "set a second"
+WAITING, MEMORY = "timers that wait", "memory, MB"
+PAUSE, DISK = "longest pause, ms", "that of the bare disk, ms"
+SET, MOVED = "set a second", "moved a second"
 ADJACENT, SCATTERED = "fired a second, adjacent", "fired a second, scattered"
 LATE, FAILOVER = "lateness, p99, ms", "lateness after a failover, ms"
 SCAN, URGENT = "urgent job behind as many: the first, ms", "later ones, at most, ms"
-GOALS = {WAITING: 10_000_000, MEMORY: 800, PAUSE: 50, SET: 500_000, ADJACENT: 100_000,
-         SCATTERED: 20_000, LATE: 100, FAILOVER: 15_000, SCAN: 0, URGENT: 50}
+GOALS = {WAITING: 10_000_000, MEMORY: 800, PAUSE: 50, DISK: 0, SET: 500_000, MOVED: 0,
+         ADJACENT: 100_000, SCATTERED: 20_000, LATE: 100, FAILOVER: 15_000, SCAN: 0, URGENT: 50}
 
 Side = OurTimers | NatsSchedules
 Figures = Iterator[tuple[str, float]]
 
 
-def set_all(side: Side, timers: Timers, batches: int = 1) -> int:
-    """Returns how many batches were set before the patience ended."""
-    pieces = side.encode(timers).split(NUMBER.encode())
-    end = time.monotonic() + PATIENCE
-    sent = 0
+def seconds_to_set(side: Side, size: int) -> float:
+    return min(5 + size / side.slowest, 50)
+
+
+def set_all(side: Side, patterns: list[Timers], batches: int, end: float) -> tuple[int, float]:
+    """Each batch follows one of the patterns. Stops at the date `end`. Returns how many timers were
+    set, and how many a second."""
+    encoded = [side.encode(timers) for timers in patterns]
+    count, sent = len(patterns[0]), 0
     with contextlib.closing(side.connect()):
-        while sent < batches and time.monotonic() < end:
+        began = time.monotonic()
+        while sent < batches and time.time() < end:
             sent += 1
-            side.send((b"%08d" % sent).join(pieces), sent)
+            side.send(random.choice(encoded).replace(NUMBER.encode(), b"%08d" % sent), sent)
             if sent > BATCHES_AHEAD:
-                side.await_answer(len(timers))
+                side.await_answer(count)
         for _ in range(min(sent, BATCHES_AHEAD)):
-            side.await_answer(len(timers))
-    return sent
+            side.await_answer(count)
+    return sent * count, sent * count / (time.monotonic() - began)
 
 
 def batch_of(prefix: str, due: float) -> Timers:
     return [(f"{prefix}{NUMBER}-{number}", due) for number in range(BATCH)]
 
 
-def lateness(side: Side, due: float, fired: int) -> float:
-    """The seconds from `due` until so many runs are stored."""
+def with_some_due(due: float) -> Timers:
+    timers = batch_of("far", due + MONTH)
+    for at in random.sample(range(BATCH), BATCH // ONE_IN):
+        timers[at] = timers[at][0], due + random.random() / 1000
+    return timers
+
+
+def watch(side: Side, due: float, runs: int, pause: float) -> Iterator[tuple[int, float]]:
+    """Tells how many of the runs are stored, and the date, until all are."""
+    before, fired = side.awaited, 0
+    side.awaited += runs
+    if runs == 0 or time.time() > due:
+        raise TimeoutError("the timers were due before all were set")
     time.sleep(max(0, due - time.time()))
-    while side.fired() < fired:
+    while fired < runs:
         if time.time() > due + PATIENCE:
-            raise TimeoutError("the timers have not fired")
-        time.sleep(0.001 + (time.time() - due) / 50)
-    return time.time() - due
+            raise TimeoutError(f"only {fired:,} of {runs:,} timers have fired")
+        time.sleep(pause)
+        fired = max(fired, side.fired() - before)
+        yield fired, time.time()
+    if fired > runs:
+        sys.exit(f"{fired:,} runs of {runs:,} timers")
+
+
+def seconds_to_fire(side: Side, due: float, runs: int) -> float:
+    return max(date for _, date in watch(side, due, runs, 0.01)) - due
+
+
+def lateness(side: Side) -> float:
+    first = time.time() + 1
+    dues = sorted(first + random.random() * SAMPLE_SECONDS for _ in range(BATCH))
+    set_all(side, [[(f"one{number}", due) for number, due in enumerate(dues)]], 1, first)
+    delays: list[float] = []
+    for fired, date in watch(side, first, BATCH, 0.002):
+        delays += [date - due for due in dues[len(delays):fired]]
+    if min(delays) < 0:
+        sys.exit("a timer has fired early")
+    return sorted(delays)[int(BATCH * 0.99)]
 
 
 def on_one_node(side: Side, size: int) -> Figures:
-    far = batch_of("far", time.time() + MONTH)
-    neighbour = SmallProgram(side.server, side.protocol, side.port)
-    neighbour.start_or_stop()
-    empty, began = side.server.memory("RssAnon"), time.monotonic()
-    batches = set_all(side, far, size // BATCH)
-    took = time.monotonic() - began
-    yield WAITING, batches * BATCH
-    yield SET, batches * BATCH / took
-    yield PAUSE, neighbour.start_or_stop()["longest"]
+    neighbours = {PAUSE: SmallProgram(side.server, side.protocol, side.port),
+                  DISK: SmallProgram(side.server, "disk", os.path.join(side.server.folder, "bare"))}
+    for neighbour in neighbours.values():
+        neighbour.start_or_stop()
+    yield from as_far_as_possible(set_and_fire(side, size))
+    for row, neighbour in neighbours.items():
+        yield row, neighbour.start_or_stop()["longest"]
+
+
+def set_and_fire(side: Side, size: int) -> Figures:
+    empty, due = side.server.memory("RssAnon"), time.time() + seconds_to_set(side, size)
+    patterns = [with_some_due(due) for _ in range(PATTERNS)]
+    size, rate = set_all(side, patterns, size // BATCH, due - 2)
+    yield WAITING, size
+    yield SET, rate
+    time.sleep(max(0, due - 0.5 - time.time()))
     yield MEMORY, (side.server.memory("RssAnon") - empty) / 1e6
+    yield SCATTERED, size / ONE_IN / seconds_to_fire(side, due, size // ONE_IN)
+    yield LATE, lateness(side) * 1000
 
-    delays = []
-    for fired in range(1, min(SAMPLES, batches) + 1):
-        due = time.time() + 0.1
-        set_all(side, [(f"one{fired}", due)])
-        delays.append(lateness(side, due, fired))
-    yield LATE, sorted(delays)[int(len(delays) * 0.99)] * 1000
-
-    for row, count in (ADJACENT, max(1, batches // 20)), (SCATTERED, batches):
-        due = time.time() + 2 + 4 * took * count / batches
-        timers = batch_of("near", due) if row == ADJACENT else [
-            (name, later if number % ONE_IN else due + number / 1e6)
-            for number, (name, later) in enumerate(far)]
-        runs = set_all(side, timers, count) * (BATCH if row == ADJACENT else BATCH // ONE_IN)
-        if time.time() > due:
-            raise TimeoutError("the timers were due before all were set")
-        fired += runs
-        yield row, runs / lateness(side, due, fired)
+    batches = max(1, size // BATCH // 20)
+    due = time.time() + 2 + 2 * batches * BATCH / rate
+    runs, _ = set_all(side, [batch_of("near", due)], batches, due - 1)
+    yield ADJACENT, runs / seconds_to_fire(side, due, runs)
+    half = batch_of("far", due + MONTH)[::2]
+    yield MOVED, set_all(side, [half], size // BATCH, time.time() + PATIENCE)[1]
 
 
 def on_three_nodes(side: Side, size: int) -> Figures:
-    if set_all(side, batch_of("far", time.time() + MONTH), size // BATCH) < size // BATCH:
+    end = time.time() + 2 * seconds_to_set(side, size)
+    if set_all(side, [batch_of("far", end + MONTH)], size // BATCH, end)[0] < size // BATCH * BATCH:
         raise TimeoutError("three nodes have not taken all timers")
-    due = time.time() + 2
-    set_all(side, [("one", due)])
-    side.kill_leader(due - 0.1)
-    yield FAILOVER, lateness(side, due, 1) * 1000
+    due = time.time() + 3
+    set_all(side, [[("one", due)]], 1, due)
+    side.kill_leader(due - 0.2)
+    yield FAILOVER, seconds_to_fire(side, due, 1) * 1000
 
 
 def urgent_job(server: Railgun, size: int) -> Figures:
@@ -124,36 +163,50 @@ def urgent_job(server: Railgun, size: int) -> Figures:
 
 def as_far_as_possible(figures: Figures) -> Figures:
     try:
-        for row, value in figures:
-            print(f"[{row}: {value:,.0f}]", file=sys.stderr)
-            yield row, value
+        yield from figures
     except (TimeoutError, ConnectionError) as error:
         print(f"[given up: {error}]", file=sys.stderr)
 
 
-def of_railgun(settings: Settings, size: int) -> Figures:
-    for nodes, measure in (1, on_one_node), (3, on_three_nodes):
-        server = Railgun(settings, settings.programs, nodes=nodes)
-        server.daemon_env["RAILGUN_LOGD_MEMORY_KEYS"] = "2G"
-        with server:
-            yield from as_far_as_possible(measure(OurTimers(server), size))
-    with Railgun(settings, settings.programs) as server:
-        yield from as_far_as_possible(urgent_job(server, size))
+def noted(title: str, figures: Figures) -> dict[str, float]:
+    found, began = {}, time.monotonic()
+    for row, value in as_far_as_possible(figures):
+        print(f"[{title}, {time.monotonic() - began:.0f} s: {row}: {value:,.0f}]", file=sys.stderr)
+        found[row] = value
+    return found
 
 
-def of_nats(settings: Settings, size: int) -> Figures:
-    for nodes, measure in (1, on_one_node), (3, on_three_nodes):
+def of_railgun(settings: Settings, size: int, parts: list[str]) -> dict[str, float]:
+    found: dict[str, float] = {}
+    for part, nodes, measure in ("one", 1, on_one_node), ("three", 3, on_three_nodes):
+        if part in parts:
+            server = Railgun(settings, settings.programs, nodes=nodes)
+            server.daemon_env["RAILGUN_LOGD_MEMORY_KEYS"] = "2G"
+            with server:
+                found |= noted(part, measure(OurTimers(server), size))
+    if "urgent" in parts:
+        with Railgun(settings, settings.programs) as server:
+            found |= noted("urgent", urgent_job(server, size))
+    return found
+
+
+def of_nats(settings: Settings, size: int, parts: list[str]) -> dict[str, float]:
+    found: dict[str, float] = {}
+    for part, nodes, measure in ("nats-one", 1, on_one_node), ("nats-three", 3, on_three_nodes):
+        if part not in parts or found.get(WAITING, size) + BATCH <= size:
+            continue
         with Nats(settings, nodes=nodes) as server:
             try:
-                yield from as_far_as_possible(measure(NatsSchedules(server), size))
+                found |= noted(part, measure(NatsSchedules(server), size))
             except SystemExit as end:
                 if not isinstance(end.code, str):  # a signal, and no refusal
                     raise
                 print(f"[given up: {end.code}]", file=sys.stderr)
+    return found
 
 
-def table(settings: Settings, sizes: list[int]) -> str:
-    sides = [[dict(measure(settings, size)) for size in sizes] for measure in (of_railgun, of_nats)]
+def table(settings: Settings, sizes: list[int], parts: list[str]) -> str:
+    sides = [[each(settings, size, parts) for size in sizes] for each in (of_railgun, of_nats)]
     return report.table(["timers", "goal", "Railgun", "JetStream, no sync"], [
         [row, f"{goal:,}" if goal else "",
          *(" / ".join(f"{run[row]:,.0f}" if row in run else "–" for run in runs) for runs in sides)]

@@ -86,6 +86,8 @@ def main() -> None:
     parser.add_argument("--bin", default="build/release/bin", help="the programs to measure")
     parser.add_argument("--timers", type=int, nargs="+", default=many_timers.SIZES, metavar="N",
                         help="how many timers wait; at least 1,000")
+    parser.add_argument("--parts", nargs="+", default=many_timers.PARTS, choices=many_timers.PARTS,
+                        help="of the timers' table: on one node, on three, or the urgent job")
     part = parser.add_mutually_exclusive_group()
     part.add_argument("--only", metavar="NAME,...", help="some of: " + ", ".join(known))
     part.add_argument("--write", action="store_true", help=f"put the table into {pages.MANUAL}")
@@ -103,7 +105,8 @@ def main() -> None:
             for row in measure(settings, things[first:first + NODES_AT_ONCE])]
     tables = [report.table(["", *COLUMNS], rows)] if rows else []
     tables += [ageing.table(settings, aged)] if aged else []
-    tables += [many_timers.table(settings, arguments.timers)] if "timers" in names else []
+    if "timers" in names:
+        tables.append(many_timers.table(settings, arguments.timers, arguments.parts))
     tables += [many_disks.table(settings)] if "disks" in names else []
     text = f"- Machine: {machine.hardware()}\n\n" + "\n".join(tables)
     print(text, end="")

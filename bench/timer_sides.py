@@ -3,7 +3,9 @@ import contextlib
 import http.client
 import json
 import os
+import random
 import signal
+import socket
 import sys
 import time
 from datetime import datetime, timezone
@@ -13,16 +15,24 @@ import plain_clients as plain
 from our_server import Railgun
 from peer_servers import Nats
 from processes import START_SECONDS_MAX, output_of
-from small_program import PAYLOAD, STREAM
+from small_program import STREAM
 
 Timers = list[tuple[str, float]]  # names, and due times in seconds since 1970
 
 
+def payload() -> str:
+    """100 bytes, which compress like those of a real job."""
+    return (f'{{"job":"remind","cart":"{random.getrandbits(128):032x}",'
+            f'"user":{random.randrange(10**8, 10**9)},"template":"left-a-cart"}}')
+
+
 class OurTimers:
     protocol = "railgun"
+    slowest = 200_000  # timers set a second, for which the benchmark leaves time
 
     def __init__(self, server: Railgun) -> None:
         self.server = server
+        self.awaited = 0  # runs
         output_of([*server.ctl(), "stream", "ensure", STREAM])
         output_of([*server.ctl(), "stream", "ensure", "jobs", "--timers"])
         self.turn_to(0)
@@ -37,13 +47,15 @@ class OurTimers:
         return self.link
 
     def encode(self, timers: Timers) -> bytes:
-        records = [{1: PAYLOAD, 3: name, 5: bytearray(int(due * 1e6).to_bytes(8, "little")), 12: {}}
-                   for name, due in timers]
+        records = [{1: payload(), 3: name, 5: bytearray(int(due * 1e6).to_bytes(8, "little")),
+                    12: {}} for name, due in timers]
         return plain.encode({plain.PUBLISH: {1: "jobs._timers", 2: {1: records}}})
 
     def send(self, batch: bytes, number: int) -> None:
-        frame = plain.encode({2: number}) + batch
-        self.link.socket.sendall(len(frame).to_bytes(4, "little") + frame)
+        head = plain.encode({2: number})
+        size = (len(head) + len(batch)).to_bytes(4, "little")
+        self.link.socket.sendall(size + head, socket.MSG_MORE)
+        self.link.socket.sendall(batch)
 
     def await_answer(self, _count: int) -> None:
         self.link.receive(2)
@@ -73,9 +85,11 @@ class OurTimers:
 
 class NatsSchedules:
     protocol = "nats"
+    slowest = 35_000
 
     def __init__(self, server: Nats) -> None:
         self.server = server
+        self.awaited = 0  # runs
         self.port = server.ports[0]
         self.published = 0
         self.insist(f"CREATE.{STREAM}", name=STREAM)
@@ -114,8 +128,8 @@ class NatsSchedules:
             head = (f"NATS/1.0\r\nNats-Schedule: @at {date}\r\n"
                     "Nats-Schedule-Target: jobs.due\r\n\r\n")
             reply = "answers.jobs" if name == timers[-1][0] else ""
-            text += (f"HPUB jobs.{name} {reply} {len(head)} {len(head + PAYLOAD)}\r\n"
-                     f"{head}{PAYLOAD}\r\n")
+            whole = head + payload()
+            text += f"HPUB jobs.{name} {reply} {len(head)} {len(whole)}\r\n{whole}\r\n"
         return text.encode()
 
     def send(self, batch: bytes, _number: int) -> None:

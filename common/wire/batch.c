@@ -5,6 +5,7 @@
  * can read. Records with only a payload have a fast path; all others go through field_next. */
 #include "common/wire/batch.h"
 
+#include "common/base/bytes.h"
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/wire/client.view.h"
@@ -45,13 +46,13 @@ static inline bool is_simple_tag(uint8_t tag)
 static inline const uint8_t *simple_field(const uint8_t *at, const uint8_t *end, uint8_t tag,
                                           size_t *ret_size)
 {
-    if (end - at < 3 || at[0] != tag) {
+    if (end - at < 2 || at[0] != tag) {
         return NULL;
     }
     size_t size = at[1];
     at += 2;
     if (size >= 0x80) {
-        if (*at >= 0x80) {
+        if (at == end || *at >= 0x80) {
             return NULL;
         }
         size = (size & 0x7f) | (size_t) *at << 7;
@@ -128,10 +129,20 @@ static inline __attribute__((always_inline)) int field_next(struct span *rest,
         *rest = span_make(bytes + size, (size_t) (end - bytes) - size);
         return 1;
     }
+    if (tag == PB_TAG(RECORD__NOT_BEFORE_US, PB_FIXED64) && rest->size > sizeof(uint64_t)) {
+        *ret_field = (struct pb_field){.number = RECORD__NOT_BEFORE_US,
+                                       .type = PB_FIXED64,
+                                       .value = bytes_get_u64(rest->data + 1)};
+        *rest = span_after(*rest, 1 + sizeof(uint64_t));
+        return 1;
+    }
     struct span after = span_make(rest->data, rest->size);
     struct pb_field field = {0};
     int result = pb_next(&after, &field);
-    *ret_field = field;
+    *ret_field = (struct pb_field){.number = field.number,
+                                   .type = field.type,
+                                   .value = field.value,
+                                   .bytes = span_make(field.bytes.data, field.bytes.size)};
     *rest = span_make(after.data, after.size);
     return result;
 }
@@ -199,11 +210,12 @@ static inline void record_read_extra(const struct pb_field *field, struct batch_
     }
 }
 
-/* Read and check the fields of a record. Returns 0 or ERR_PROTOCOL. */
+/* Read and check the fields of a record. Returns 0 or ERR_PROTOCOL. It fills *record in place,
+ * because a copy would wait for each of the small writes. */
 static inline __attribute__((always_inline)) int
-record_read(struct span raw, struct batch_record *ret_record, struct record_extent *ret_extent)
+record_read(struct span raw, struct batch_record *record, struct record_extent *ret_extent)
 {
-    struct batch_record record = {.raw = raw};
+    *record = (struct batch_record){.raw = raw};
     struct record_extent extent = {0};
     struct pb_field field;
     struct span name;
@@ -212,7 +224,7 @@ record_read(struct span raw, struct batch_record *ret_record, struct record_exte
 
     while ((result = field_next(&raw, &field)) == 1) {
         if (field.number == 0 || field.number > RECORD__NOT_BEFORE_US) {
-            record_read_extra(&field, &record);
+            record_read_extra(&field, record);
             continue;
         }
         if (field.type != (field.number == RECORD__NOT_BEFORE_US ? PB_FIXED64 : PB_BYTES)) {
@@ -220,29 +232,28 @@ record_read(struct span raw, struct batch_record *ret_record, struct record_exte
         }
         switch (field.number) {
         case RECORD__PAYLOAD:
-            record.payload = field.bytes;
+            record->payload = field.bytes;
             break;
         case RECORD__ID:
-            record.id = field.bytes;
+            record->id = field.bytes;
             extent.has_id = true;
             break;
         case RECORD__KEY:
-            record.key = field.bytes;
+            record->key = field.bytes;
             break;
         case RECORD__HEADERS:
             if (header_read(field.bytes, &name, &value) < 0) {
                 return ERR_PROTOCOL;
             }
-            record.headers++;
+            record->headers++;
             extent.header_bytes += field.bytes.size;
             break;
         default:
-            record.not_before_us = field.value;
+            record->not_before_us = field.value;
             break;
         }
     }
     if (result == 0) {
-        *ret_record = record;
         *ret_extent = extent;
     }
     return result;

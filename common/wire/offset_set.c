@@ -41,6 +41,9 @@ static size_t find_page(const struct offset_set *self, uint64_t offset)
 /* The first run that contains the offset or comes after it. */
 static size_t find_run(const struct offset_page *page, uint64_t offset)
 {
+    if (page->run_count == 0 || page->base + page->runs[page->run_count - 1].last < offset) {
+        return page->run_count; /* as when a set is filled in order */
+    }
     /* Without branches: tables add offsets at random, so the processor cannot predict them. */
     size_t at = 0;
     for (size_t left = page->run_count; left != 0; left /= 2) {
@@ -303,6 +306,13 @@ uint64_t offset_set_pass(const struct offset_set *self, uint64_t from, uint64_t 
 
 /* --- encoding --- */
 
+/* In a large set, most numbers take one byte. */
+static inline uint8_t *put_number(uint8_t *at, uint64_t number)
+{
+    *at = (uint8_t) number;
+    return number < 0x80 ? at + 1 : pb_put_varint(at, number);
+}
+
 /* Encode the page's runs after *last and before `end`, without searching for each. Its last run is
  * left out, because that may go on in the next page. */
 static void page_write(const struct offset_page *page, uint64_t *last, uint64_t end,
@@ -317,8 +327,8 @@ static void page_write(const struct offset_page *page, uint64_t *last, uint64_t 
            (size_t) (at - room) < bytes_max;
          i++) {
         struct offset_run run = page->runs[i];
-        at = pb_put_varint(at, page->base + run.first - previous);
-        at = pb_put_varint(at, (uint64_t) run.last - run.first);
+        at = put_number(at, page->base + run.first - previous);
+        at = put_number(at, (uint64_t) run.last - run.first);
         previous = page->base + run.last;
     }
     buf_advance(out, (size_t) (at - room));

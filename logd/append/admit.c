@@ -274,18 +274,29 @@ static int await_timers(struct publish *publish, struct span batch)
     return publish->held_for != 0 ? ERR_AGAIN : 0;
 }
 
+static int set_timers(struct publish *publish, const struct slice *batch,
+                      struct timers_setting setting, struct answer_error *refusal)
+{
+    buf_reset(&publish->told);
+    buf_reset(setting.batch);
+    (void) buf_reserve(setting.batch, batch->bytes.size + batch->bytes.size / 4); /* to grow once */
+    int error = setting.looks ? await_timers(publish, batch->bytes) : 0;
+    return error == 0 ? timers_set(publish->stream, batch->bytes, &setting, &refusal->detail)
+                      : error;
+}
+
 static int admit_timers(struct publish *publish, struct slice *batch, struct answer_error *refusal)
 {
     LOCAL_BUF(stored);
     struct timers_setting setting = {.cancels = publish->expect.cancels_timer,
                                      .batch = &stored,
                                      .told = publish->sent.owner != NULL ? &publish->told : NULL};
-    setting.looks =
-        setting.cancels || setting.told != NULL || timers_batch_has_schedule(batch->bytes);
-    buf_reset(&publish->told);
-    int error = setting.looks ? await_timers(publish, batch->bytes) : 0;
-    error =
-        error == 0 ? timers_set(publish->stream, batch->bytes, &setting, &refusal->detail) : error;
+    setting.looks = setting.cancels || setting.told != NULL;
+    int error = set_timers(publish, batch, setting, refusal);
+    if (error == ERR_INCOMPLETE) {
+        setting.looks = true;
+        error = set_timers(publish, batch, setting, refusal);
+    }
     if (error != 0) {
         return error;
     }

@@ -437,12 +437,12 @@ void database_encode_stream(const struct stream *stream, struct buf *out)
     producer_txns_save(stream, out);
 }
 
-static int database_save_stream(struct database *self, struct stream *stream)
+static int database_save_stream(struct database *self, struct stream *stream, uint64_t *ret_bytes)
 {
     uint8_t key[8];
     bytes_put_big_u64(key, stream->log_group);
     struct buf *value = &self->value;
-    buf_reset(value);
+    db_writer_reuse(self->writer, value);
     database_encode_stream(stream, value);
     outbox_write(&stream->outbox, true, value);
     peaks_write(stream, value);
@@ -456,7 +456,12 @@ static int database_save_stream(struct database *self, struct stream *stream)
     if (stream->ids != NULL) {
         pb_append_varint(value, STREAM_STATE__IDS_FROM, ids_from(stream->ids));
     }
-    db_writer_put(self->writer, self->streams, span_make(key, sizeof(key)), buf_span(value));
+    *ret_bytes = value->size;
+    if (value->size >= STATE_HEAVY_BYTES) {
+        db_writer_lend(self->writer, self->streams, span_make(key, sizeof(key)), value);
+    } else {
+        db_writer_put(self->writer, self->streams, span_make(key, sizeof(key)), buf_span(value));
+    }
     int error = 0;
     if (stream_is_deleted(stream) || stream->groups_replaced) {
         stream->groups_replaced = false;
@@ -472,10 +477,10 @@ static int database_save_stream(struct database *self, struct stream *stream)
 /* Decide when the stream, which was just saved, is saved again. Its log must grow in proportion to
  * what was written. It also waits one second for each STATE_HEAVY_BYTES of its groups and its
  * outbox. Nothing is lost: the journal has everything. */
-static void database_pause(const struct database *self, struct stream *stream, uint64_t now_ms)
+static void database_pause(struct stream *stream, uint64_t own_bytes, uint64_t now_ms)
 {
     uint64_t groups = stream->groups == NULL ? 0 : groups_saved_bytes(stream->groups);
-    uint64_t bytes = groups + self->value.size;
+    uint64_t bytes = groups + own_bytes;
     stream->save_debt = (bytes - min_u64(bytes, STATE_LIGHT_BYTES)) * STATE_LOG_PER_BYTE;
     stream->save_at_ms = now_ms + (groups + stream->outbox.bytes) / STATE_HEAVY_BYTES * 1000;
 }
@@ -498,11 +503,12 @@ static int database_save_list(struct database *self, struct list *unsaved)
     LIST_POP_EACH (struct stream, stream, unsaved, unsaved_link) {
         stream->unsaved = STREAM_SAVED;
         stream->in_sweep = false;
-        int error = database_save_stream(self, stream);
+        uint64_t bytes;
+        int error = database_save_stream(self, stream, &bytes);
         if (error != 0) {
             return error;
         }
-        database_pause(self, stream, self->began_ms);
+        database_pause(stream, bytes, self->began_ms);
         if (--self->streams_left == 0 || ++count == STATE_STREAMS_PER_TXN || stint_is_over(stint)) {
             break;
         }

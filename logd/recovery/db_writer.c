@@ -13,6 +13,7 @@ struct change {
     struct buf key;
     struct buf value;
     bool deletes;
+    bool is_lent;
 };
 
 struct db_writer {
@@ -23,6 +24,7 @@ struct db_writer {
     struct work work;
     /* While the database is lent, these belong to the thread: */
     struct list changes;
+    struct buf spare; /* see db_writer_lend */
     struct bdb_txn *txn;
     bool with_checkpoint;
     int error;
@@ -33,6 +35,18 @@ static void change_free(struct change *self)
     buf_release(&self->key);
     buf_release(&self->value);
     mem_free(self);
+}
+
+/* Both are empty afterwards, and only `to` has memory. */
+static void take_larger(struct buf *to, struct buf *from)
+{
+    if (from->capacity > to->capacity) {
+        struct buf smaller = *to;
+        *to = *from;
+        *from = smaller;
+    }
+    buf_reset(to);
+    buf_release(from);
 }
 
 /* @thread any */
@@ -46,6 +60,9 @@ static void write_changes(void *ud)
             error = change->deletes
                         ? bdb_delete(change->table, self->txn, key)
                         : bdb_put(change->table, self->txn, key, buf_span(&change->value));
+        }
+        if (change->is_lent) {
+            take_larger(&self->spare, &change->value);
         }
         change_free(change);
     }
@@ -93,6 +110,7 @@ void db_writer_destroy(struct db_writer **self)
     LIST_POP_EACH (struct change, change, &(*self)->changes, link) {
         change_free(change);
     }
+    buf_release(&(*self)->spare);
     MEM_FREE(*self);
 }
 
@@ -117,6 +135,19 @@ void db_writer_move(struct db_writer *self, struct bdb_table *table, struct span
 {
     add_change(self, table, key)->value = *value;
     *value = (struct buf){0};
+}
+
+void db_writer_lend(struct db_writer *self, struct bdb_table *table, struct span key,
+                    struct buf *value)
+{
+    db_writer_move(self, table, key, value);
+    LIST_ENTRY(self->changes.previous, struct change, link)->is_lent = true;
+}
+
+void db_writer_reuse(struct db_writer *self, struct buf *value)
+{
+    INVARIANT(!bdb_is_lent(self->bdb));
+    take_larger(value, &self->spare);
 }
 
 void db_writer_delete(struct db_writer *self, struct bdb_table *table, struct span key)

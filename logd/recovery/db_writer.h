@@ -22,6 +22,11 @@ void db_writer_delete(struct db_writer *self, struct bdb_table *table, struct sp
 /* Like db_writer_put, but it takes the memory of `value`, and leaves it empty. */
 void db_writer_move(struct db_writer *self, struct bdb_table *table, struct span key,
                     struct buf *value);
+/* The same, but the memory is kept after the write, because new memory is slow to touch.
+ * db_writer_reuse empties `value`, and gives it that memory if it has less. */
+void db_writer_lend(struct db_writer *self, struct bdb_table *table, struct span key,
+                    struct buf *value);
+void db_writer_reuse(struct db_writer *self, struct buf *value);
 /* Write the changes. Until that is done, the database is lent. Errors as bdb_begin. */
 int db_writer_start(struct db_writer *self, bool with_checkpoint);
 /* Wait for the last transaction, and return its result. */

@@ -180,8 +180,9 @@ static void parts_split(struct key_index *self)
 {
     self->parts = mem_resize(self->parts, self->part_count + 1, sizeof(*self->parts));
     struct key_part *part = part_to_split(self);
-    self->parts[self->part_count++] = part_for(part->keys / 2);
-    part_rebuild(self, part, part->keys / 2);
+    uint32_t keys = part->keys * 3 / 4; /* so each half has room until it is split itself */
+    self->parts[self->part_count++] = part_for(keys);
+    part_rebuild(self, part, keys);
 }
 
 static void parts_join(struct key_index *self)

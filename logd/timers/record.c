@@ -2,13 +2,12 @@
  * mirrors bring records that were never checked here. */
 #include "logd/timers/record.h"
 
-#include <inttypes.h>
-
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
 #include "common/base/key_filter.h"
 #include "common/base/minmax.h"
 #include "common/schedule/date.h"
+#include "common/schedule/zone.h"
 #include "common/wire/fields.h"
 
 #define HEADER_NAME "railgun-timer"
@@ -226,8 +225,10 @@ void timer_record_append(const struct timer_record *self, struct buf *batch)
 {
     size_t record = pb_begin(batch, RECORD_BATCH__RECORDS);
     append_fields(&self->record, TIME_FIELDS, batch);
-    VIEW_WRITE(batch, record, .not_before_us = self->record.not_before_us,
-               .timer_view = &self->timer);
+    pb_append_fixed64(batch, RECORD__NOT_BEFORE_US, self->record.not_before_us);
+    size_t timer = pb_begin(batch, RECORD__TIMER);
+    timer_view_write(batch, &self->timer);
+    pb_end(batch, timer);
     pb_end(batch, record);
 }
 
@@ -247,7 +248,7 @@ bool timer_record_continues(const struct timer_record *sent, const struct timer_
     const struct timer_view *own = &sent->timer;
     const struct timer_view *old = &stored->timer;
     return timer_is_schedule(own) && own->every_ms == old->every_ms &&
-           span_equal(own->cron, old->cron) && span_equal(own->zone, old->zone) &&
+           span_equal(own->cron, old->cron) && zone_is_same(own->zone, old->zone) &&
            own->has_after_ms == old->has_after_ms && own->after_ms == old->after_ms &&
            sent->record.not_before_us == old->start_us;
 }
@@ -275,6 +276,18 @@ bool timer_record_has_same_runs(const struct timer_record *a, const struct timer
     return span_equal(buf_span(&first), buf_span(&second));
 }
 
+/* Append a hyphen, and at least so many digits. buf_printf would take longer than all the rest. */
+static void append_hex(struct buf *out, uint64_t number, size_t digits)
+{
+    char text[1 + 2 * sizeof(number)];
+    size_t at = sizeof(text);
+    for (; number != 0 || sizeof(text) - at < digits; number >>= 4) {
+        text[--at] = "0123456789abcdef"[number & 15];
+    }
+    text[--at] = '-';
+    buf_append(out, span_make(text + at, sizeof(text) - at));
+}
+
 void timer_record_append_run(const struct timer_record *self, uint64_t offset, uint64_t due_us,
                              struct buf *batch)
 {
@@ -285,10 +298,13 @@ void timer_record_append_run(const struct timer_record *self, uint64_t offset, u
     date_append(&text, due_us, (struct span){0});
     batch_header_append(batch, span_of(HEADER_DUE), buf_span(&text));
     /* A copy or a restored table makes the same ID. After a restore, offsets are used again. */
-    buf_reset(&text);
-    buf_printf(&text, "timer-%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64,
-               crc32c_extend(0, self->record.key), offset, self->timer.set_us, due_us);
-    pb_append_bytes(batch, RECORD__ID, buf_span(&text));
+    size_t id = pb_begin(batch, RECORD__ID);
+    buf_append_text(batch, "timer");
+    append_hex(batch, crc32c_extend(0, self->record.key), 8);
+    append_hex(batch, offset, 1);
+    append_hex(batch, self->timer.set_us, 1);
+    append_hex(batch, due_us, 1);
+    pb_end(batch, id);
     pb_end(batch, record);
 }
 

@@ -8,6 +8,8 @@
 enum {
     ROUND_RUNS = 4096,
     ROUND_BYTES = 1 << 20,
+    IN_ROW_MIN = 16, /* after so many adjacent timers, as many are read at once */
+    AHEAD_BYTES = 64 << 10,
     BUSY_MS = 20, /* until a log without room is tried again */
 };
 
@@ -18,6 +20,9 @@ struct round {
     uint64_t until_us; /* of the steady clock */
     struct buf room;
     struct timer_record timer; /* the one that was read last */
+    uint64_t next_offset;      /* after that one */
+    uint32_t in_row;           /* so many were adjacent */
+    struct span ahead;         /* in `room`: the records from next_offset on */
     struct buf runs;
     struct taken {
         struct timer_run run;
@@ -57,6 +62,29 @@ static bool has_first(const struct lane *lane)
     return lane->queue.count != 0 && lane->trouble.size == 0;
 }
 
+/* As stored_timer_read, to which it leaves whatever goes wrong. */
+static int read_timer(struct round *self, uint64_t offset)
+{
+    struct stream *stream = self->timers->stream;
+    struct buf *why = &self->lane->trouble;
+    struct stream_page page;
+    uint64_t last;
+    if (offset != self->next_offset) {
+        self->in_row = 0;
+        self->ahead = (struct span){0};
+    }
+    self->next_offset = offset + 1;
+    if (++self->in_row > IN_ROW_MIN && self->ahead.size == 0 &&
+        stream_read(stream, offset, self->in_row, AHEAD_BYTES, &page, &last) == 0) {
+        buf_set(&self->room, page.batch.bytes);
+        stream_page_release(&page);
+        self->ahead = buf_span(&self->room);
+    }
+    return self->ahead.size != 0
+               ? timer_record_next(&self->ahead, why, &self->timer)
+               : stored_timer_read(stream, offset, &self->room, why, &self->timer);
+}
+
 /* Read the lane's first timer. Returns false if it has left the queue, or the lane has trouble. */
 static bool read_first(struct round *self)
 {
@@ -67,8 +95,7 @@ static bool read_first(struct round *self)
         (void) timer_queue_pop(&lane->queue); /* it was moved or cancelled */
         return false;
     }
-    int error =
-        stored_timer_read(timers->stream, offset, &self->room, &lane->trouble, &self->timer);
+    int error = read_timer(self, offset);
     if (error == ERR_BAD_FORMAT) {
         timer_queue_push(&timers->unusable, timer_queue_pop(&lane->queue));
         buf_reset(&lane->trouble);

@@ -26,17 +26,6 @@ struct previous {
     bool is_in_batch;
 };
 
-bool timers_batch_has_schedule(struct span batch)
-{
-    for (struct batch_record record; batch_next(&batch, &record) == 1;) {
-        struct timer_view timer = timer_view(record.timer);
-        if (timer_is_schedule(&timer)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* --- answers --- */
 
 static void tell_cancelled(const struct stream *stream, struct span name, struct buf *out)
@@ -70,11 +59,12 @@ void timers_tell_repeated(struct stream *stream, struct span batch, uint64_t off
         tell_cancelled(stream, sent.record.key, out);
         return;
     }
-    if (offset < stream->next_offset && !stored_timer_is_gone(stream, offset) &&
+    bool is_gone = stored_timer_is_gone(stream, offset);
+    if (offset < stream->next_offset && !is_gone &&
         stored_timer_read(stream, offset, &room, &why, &kept) == 0) {
         sent = kept;
         due_us = stored_timer_due_us(stream, &kept, offset, stream_wall_us(stream));
-    } else if (error == 0 && ts_us != 0 && !timer_is_schedule(&sent.timer)) {
+    } else if (!is_gone && error == 0 && ts_us != 0 && !timer_is_schedule(&sent.timer)) {
         due_us = timer_record_begin_us(&sent, ts_us);
     }
     tell_set(&sent, due_us, CHANGE(UNCHANGED), out);
@@ -155,6 +145,9 @@ static int put_next(struct work *self, struct span *rest)
     struct key_record own = {.offset = self->setting->batch->size + 1, .has_key = true};
     buf_reset(&self->why);
     int error = timer_record_next(rest, &self->why, &sent);
+    if (!self->setting->looks && timer_is_schedule(&sent.timer)) {
+        return ERR_INCOMPLETE;
+    }
     if (self->setting->looks) {
         own.hash = table_hash(self->stream, sent.record.key);
         own.is_tombstone = sent.record.is_null;
@@ -194,7 +187,7 @@ int timers_set(struct stream *stream, struct span batch, const struct timers_set
     key_index_release(&work.earlier);
     buf_release(&work.room);
     buf_release(&work.why);
-    if (error != 0) {
+    if (error != 0 && error != ERR_INCOMPLETE) {
         *ret_detail =
             error == ERR_NOT_FOUND ? TIMER_IS_MISSING : "the timer of this name cannot be read";
     }

@@ -6,9 +6,6 @@
 
 struct stream;
 
-/* Does the checked batch have a schedule? */
-bool timers_batch_has_schedule(struct span batch);
-
 struct timers_setting {
     /* Look at the timers that the batch replaces. Schedules, cancels and `told` need that. Then no
      * removal may be in flight, and no record with one of the batch's names. */
@@ -17,7 +14,8 @@ struct timers_setting {
     struct buf *batch; /* gets the records to store */
     struct buf *told;  /* gets PublishOk.timers for each of them; may be NULL */
 };
-/* Returns 0, or an error and its static *ret_detail. ERR_OVERLOADED: try again soon. */
+/* Returns 0, or an error and its static *ret_detail. ERR_OVERLOADED: try again soon. Only
+ * ERR_INCOMPLETE has no detail: the batch has a schedule, so call it again with `looks`. */
 int timers_set(struct stream *stream, struct span batch, const struct timers_setting *setting,
                const char **ret_detail);
 

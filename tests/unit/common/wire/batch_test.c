@@ -318,16 +318,16 @@ static void walk_all(struct span batch)
     exact_free(copy);
 }
 
-/* Earlier releases stored any field with the numbers from event_ms to size, so we still read
- * other types there. protobuf-c does not. */
+/* Earlier releases stored any field with the numbers from event_ms to priority, so we still read
+ * other types there, and any bytes as a timer. protobuf-c does not. */
 static bool has_new_field_of_another_type(struct span batch)
 {
     struct batch_record record;
     struct pb_field field;
     while (batch_next(&batch, &record) == 1) {
         while (pb_next(&record.raw, &field) == 1) {
-            if (field.number >= RECORD__EVENT_MS && field.number <= RECORD__SIZE &&
-                field.type != PB_VARINT) {
+            if (field.number >= RECORD__EVENT_MS && field.number <= RECORD__PRIORITY &&
+                (field.type != PB_VARINT || field.number == RECORD__TIMER)) {
                 return true;
             }
         }

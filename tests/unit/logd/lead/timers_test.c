@@ -282,11 +282,33 @@ TEST(timers_that_were_moved_do_not_come_back)
     uint64_t ticket = SEND("a", AFTER(0), .payload = span_of("2"));
     rig_commit(RIG_STREAM, rig_open_count(RIG_STREAM));
     rig_apply(LEADER, RIG_STREAM, UINT64_MAX);
+    turn(); /* the entry may have been applied at the very end of a turn */
     ck_assert(removal_is_in_flight(LED));
     fail_over(rig_open_count(RIG_STREAM));
     IS(told(ticket), MOVED);
     pass(200);
     FIRED("a2");
+}
+
+TEST(adjacent_timers_fire_without_those_between_them)
+{
+    enum { COUNT = 120, CANCELLED = 40, LATER = 70 };
+    LOCAL_BUF(batch);
+    begin();
+    for (unsigned i = 0; i < COUNT; i++) {
+        PUT(&batch, STR_FORMAT(8, "%u", i), AFTER(i == LATER ? 100 : 10));
+    }
+    answer_of(publish(RIG_STREAM, buf_span(&batch)), 0);
+    IS(told(CANCEL("40")), CANCELLED);
+    pass(11);
+    for (unsigned i = 0; i < COUNT; i++) {
+        if (i != CANCELLED && i != LATER) {
+            struct span name = header_of(run_at(next_run++), "railgun-timer");
+            ck_assert(span_is(name, STR_FORMAT(8, "%u", i)));
+        }
+    }
+    pass(100);
+    FIRED("70");
 }
 
 TEST(timers_are_either_cancelled_or_fired)
@@ -314,7 +336,7 @@ TEST(timers_are_set_once_for_each_message_id)
     begin();
     for (unsigned i = 0; i < 4; i++) {
         struct timer_info_view info = SET("a", AFTER(10), .id = span_of("x"));
-        ck_assert(span_is(info.name, "a") && info.due_us.count == 1);
+        ck_assert(span_is(info.name, "a") && info.due_us.count == (i > 1 ? 0 : 1));
         ck_assert(i > 1 || due_us(info, 0) == AT(10));
         fail_over(0);
         pass(6);
