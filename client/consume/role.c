@@ -7,6 +7,8 @@
 
 #include "client/consume/consume.h"
 
+enum { RATE_AHEAD_MS = 20 };
+
 void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok)
 {
     struct group_spec_view spec = group_spec_view(ok->spec);
@@ -17,6 +19,8 @@ void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok
     self->has_gaps = self->is_keyed || spec.filter.size != 0 || spec.priorities;
     /* In strict order, the credit also limits what the program may hold. */
     self->window.is_sparing = (spec.priorities || spec.rate != 0) && !atomic_load(&self->is_strict);
+    uint64_t per_ms = spec.rate_per_ms != 0 ? spec.rate_per_ms : 1000;
+    self->window.sparing_max = spec.priorities ? 0 : spec.rate * RATE_AHEAD_MS / per_ms;
     self->group_drain_ms = spec.drain_timeout_ms != DRAIN_MS_DEFAULT ? spec.drain_timeout_ms : 0;
     consumer_set_ack_wait(self, spec.ack_wait_ms);
     self->is_active = self->is_active && ok->kept;

@@ -26,9 +26,9 @@ bool window_adapts(const struct rg_consumer *self)
 static uint64_t size_of(const struct rg_consumer *self)
 {
     return self->options.prefetch_messages != 0 ? self->options.prefetch_messages
-           : self->window.is_sparing            ? 0
-           : self->is_exclusive                 ? EXCLUSIVE_WINDOW
-                                                : self->window.pace.window;
+           : self->window.is_sparing ? min_u64(self->window.pace.window, self->window.sparing_max)
+           : self->is_exclusive      ? EXCLUSIVE_WINDOW
+                                     : self->window.pace.window;
 }
 
 static void grant(struct rg_consumer *self, uint64_t messages, uint64_t bytes)

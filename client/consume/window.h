@@ -23,8 +23,10 @@ struct window {
     struct call revoke; /* while it is open, all that arrives must go back */
     bool is_revoked;    /* the server has no credit, not even for bytes */
     /* The group has priorities or a rate, which messages that wait here would escape. So by
-     * default, one is fetched when the program asks. */
+     * default, one is fetched when the program asks. A high rate needs some ahead, or the round
+     * trips would limit it. */
     bool is_sparing;
+    uint64_t sparing_max;
 };
 
 /* All functions need the client's lock. */

@@ -138,6 +138,11 @@ static int topics_find(struct kafka_call *call, struct heartbeat *self, bool is_
     KAFKA_WRITE(&self->names, PUT(BYTES, 0));
     parts[JOIN_TOPICS].bytes = buf_span(&self->names.bytes);
     parts[JOIN_SIZES].bytes = buf_span(&self->sizes.bytes);
+    if (groups_has_rate(call, self->who.group,
+                        mixed_subscription(parts[JOIN_TOPICS].bytes).topics)) {
+        return refuse(self, KAFKA_INVALID_REQUEST,
+                      "the group has a rate: remove it with `--rate 0`, or use a share group");
+    }
     return work <= PATTERN_WORK_MAX ? 0
                                     : refuse(self, KAFKA_INVALID_REGULAR_EXPRESSION,
                                              "the pattern takes too long for so many topics");

@@ -6,6 +6,7 @@
 
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka_groups/share_type.h"
+#include "frontd/kafka_groups/topic_walk.h"
 
 /* A group with members stays with its broker while that is live and not drained: clients follow
  * best while their old broker still answers. Otherwise rendezvous hashing decides. A node that is
@@ -113,6 +114,28 @@ int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
     return error == 0 && !call->is_catalog_confirmed && is_in_doubt(call, who)
                ? KAFKA_COORDINATOR_NOT_AVAILABLE
                : error;
+}
+
+bool groups_has_rate(struct kafka_call *call, struct span group, struct span topics)
+{
+    const struct catalog_group **all = catalog_find_groups(
+        call->frontd->catalog, call->session->namespace_, groups_native_name(call, group));
+    bool has_rate = false;
+    for (size_t i = 0; all[i] != NULL && !has_rate; i++) {
+        const struct catalog_stream *stream = group_spec_view(all[i]->spec).rate != 0
+                                                  ? session_stream(call->session, all[i]->stream)
+                                                  : NULL;
+        if (stream == NULL) {
+            continue;
+        }
+        struct span topic;
+        (void) kafka_topic_of(stream, &topic); /* any partition counts */
+        for (struct topic_walk walk = topic_walk_of(topics); topic_walk_next_name(&walk);) {
+            has_rate |= span_equal(walk.name, topic);
+        }
+    }
+    mem_free(all);
+    return has_rate;
 }
 
 int groups_check_member(struct kafka_call *call, const struct group_caller *who)

@@ -26,6 +26,9 @@ int groups_check_caller(struct kafka_call *call, const struct group_caller *who,
                         struct span *ret_native);
 /* The same, and the group must have a name. */
 int groups_check_member(struct kafka_call *call, const struct group_caller *who);
+/* Has the group a rate in one of these topics (topic_walk.h)? Members would escape it, because a
+ * Fetch names no group. */
+bool groups_has_rate(struct kafka_call *call, struct span group, struct span topics);
 /* It is freed with the call. */
 struct span groups_native_name(struct kafka_call *call, struct span group);
 /* Like kafka_error_of, with the codes that clients expect from a coordinator. */

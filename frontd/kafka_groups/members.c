@@ -130,6 +130,10 @@ static void join_begin(struct kafka_call *call)
     int error = count > COORDINATOR_PROTOCOLS_MAX ? KAFKA_INCONSISTENT_GROUP_PROTOCOL
                                                   : groups_check_member(call, &who);
     error = error == KAFKA_GROUP_ID_NOT_FOUND ? KAFKA_INCONSISTENT_GROUP_PROTOCOL : error;
+    if (error == 0 && span_is(join.type, "consumer") &&
+        groups_has_rate(call, who.group, mixed_subscription(join.protocols[0].bytes).topics)) {
+        error = KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    }
     if (error != 0) {
         join_done(waiter, error, NULL);
     } else {

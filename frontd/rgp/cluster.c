@@ -85,10 +85,8 @@ static struct cluster_leads_view *leads_of(struct hash64 *by_node, uint32_t node
 static void put_with_leads(struct frontd *frontd, struct span status, struct buf *out)
 {
     struct hash64 *by_node = hash64_new();
-    bool knows_leaders = !reach_is_partial(to_logd_reach(frontd->logd)); /* otherwise raftd does */
-    VIEW_EACH (cluster_leads, told, cluster_ok_view(status).leads) {
-        leads_of(by_node, told.node)->streams = knows_leaders ? 0 : told.streams;
-    }
+    bool knows_leaders = !reach_is_partial(to_logd_reach(frontd->logd));
+    bool knows_all = knows_leaders && catalog_is_known(frontd->catalog);
     WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, frontd->catalog) {
         if (!stream->is_replicated || stream_spec_view(stream->spec).replicas <= 1) {
             struct span moved = view_last_bytes(catalog_stream_view(stream->message).placement);
@@ -100,6 +98,15 @@ static void put_with_leads(struct frontd *frontd, struct span status, struct buf
             knows_leaders ? leaders_find(frontd->leaders, stream->log_group) : NULL;
         if (logd != NULL && to_logd_node(frontd, logd) != 0) {
             leads_of(by_node, to_logd_node(frontd, logd))->streams++;
+        } else {
+            knows_all = false;
+        }
+    }
+    /* A node whose logd this frontd has not heard must not look drained. raftd has asked it. */
+    VIEW_EACH (cluster_leads, told, cluster_ok_view(status).leads) {
+        struct cluster_leads_view *leads = leads_of(by_node, told.node);
+        if (!knows_all && told.streams > leads->streams) {
+            leads->streams = told.streams;
         }
     }
     pb_append_without(out, status, CLUSTER_OK__LEADS);

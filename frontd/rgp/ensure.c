@@ -101,6 +101,27 @@ static bool allow_change(struct session *self, const struct frame_view *view,
     return true;
 }
 
+/* The members of a Kafka group would escape a new rate. Later ones cannot join. */
+static bool allow_rate(struct session *self, const struct frame_view *view,
+                       const Railgun__Ensure *ensure)
+{
+    const Railgun__GroupSpec *spec = ensure->group_spec;
+    if (spec == NULL || spec->rate == 0 || spec->copied) {
+        return true;
+    }
+    struct span name = span_of_field(ensure->group);
+    const struct catalog_stream *stream = session_stream(self, span_of_field(ensure->name));
+    const struct catalog_group *group =
+        stream != NULL ? catalog_find_group(self->frontd->catalog, stream, name) : NULL;
+    if (stream == NULL || (group != NULL && group_spec_view(group->spec).rate != 0) ||
+        describe_kafka_members(self->frontd, stream->namespace_, stream->name, name, NULL) == 0) {
+        return true;
+    }
+    return session_refuse(self, view, ERR_BAD_CONFIG,
+                          "rate: not for a Kafka consumer group, whose members fetch by offset. "
+                          "Use a share group") != 0;
+}
+
 bool ensure_allow(struct session *self, const struct frame_view *view, Railgun__Ensure *ensure,
                   struct buf *body, struct ensure_allowed *ret_allowed)
 {
@@ -111,7 +132,7 @@ bool ensure_allow(struct session *self, const struct frame_view *view, Railgun__
     }
     bool is_push = ensure->group_spec != NULL && ensure->group_spec->push != NULL;
     if ((is_push && !pushes_allow_ensure(self, view, ensure)) ||
-        !allow_change(self, view, ensure, ret_allowed)) {
+        !allow_change(self, view, ensure, ret_allowed) || !allow_rate(self, view, ensure)) {
         return false;
     }
     ensure->allow_data_loss = ensure->allow_data_loss && !ret_allowed->hides_loss;

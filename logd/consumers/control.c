@@ -72,10 +72,10 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
 static void control_empty_note(struct hosted *hosted)
 {
     LOCAL_BUF(note);
-    if (group_note(hosted->group).size != 0 &&
+    if (group_note_view(group_note(hosted->group)).has_text &&
         !group_has_rule(hosted->group, NULL, RULE_NOTE_IS_REPORT)) {
-        pb_append_bytes(&note, GROUP_NOTE__TEXT, span_of(""));
-        groups_keep(hosted->groups, 0, &note);
+        VIEW_WRITE(&note, group_note, WITH(text, span_of("")),
+                   .used_us = group_noted_delivery_us(hosted->group));
         group_set_note(hosted->group, buf_span(&note));
     }
 }

@@ -8,6 +8,7 @@
 #include "logd/consumers/body.h"
 #include "logd/group/removed.h"
 #include "logd/keys/selection.h"
+#include "logd/stream/body.h"
 #include "logd/stream/read_rate.h"
 #include "logd/stream/removal.h"
 #include "logd/stream/retention.h"
@@ -90,6 +91,9 @@ void groups_deliver_end(struct groups *self, struct hosted *hosted, const struct
                         const struct stream_page *read, uint64_t redelivered)
 {
     struct member *member = member_of(page->member);
+    if (group_replicated(hosted->group)->limits.is_slow) {
+        group_note_delivery(hosted->group, stream_steady_us(self->stream));
+    }
     groups_propose_soon(self, hosted);
     away_note_first(member);
     if (member->is_revived) {

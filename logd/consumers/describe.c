@@ -121,7 +121,7 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, bool wit
             item, list_item, WITH(floor, numbers.floor),
             WITH(paused, hosted != NULL && group_pause_reason(hosted->group) != 0),
             WITH(dead, hosted != NULL ? group_replicated(hosted->group)->dead.dead.total : 0),
-            .of_kafka = hosted != NULL && group_note(hosted->group).size != 0);
+            .of_kafka = hosted != NULL && group_note_view(group_note(hosted->group)).has_text);
     }
 }
 

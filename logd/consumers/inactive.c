@@ -157,7 +157,7 @@ void groups_resume(struct groups *self)
     inactive_look(self);
     aways_prolong(self);
     HASH64_EACH (struct hosted, hosted, self->hosted) {
-        group_restart_rate(hosted->group, groups_now_ms(self));
+        group_restart_rate(hosted->group, groups_now_ms(self), stream_steady_us(self->stream));
     }
 }
 

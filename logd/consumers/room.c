@@ -53,7 +53,7 @@ static bool was_set_up(const struct group_state *state)
 {
     struct group_spec_view spec = group_spec_view(buf_span(&state->spec));
     return spec.inactive_ttl_ms != 0 || state->limits.has_gaps || state->limits.is_exclusive ||
-           spec.description.size != 0 || spec.labels.size != 0 ||
+           spec.rate != 0 || spec.description.size != 0 || spec.labels.size != 0 ||
            dlq_spec_view(spec.dlq).stream.size != 0;
 }
 

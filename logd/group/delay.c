@@ -124,9 +124,9 @@ uint64_t group_next_ms(struct group *self)
         at_ms = min_u64(at_ms, self->now_ms + min_u64(wait_ms, DELAYED_LATE_MS));
     }
     if (self->ready_count != 0 && group_tokens(self) == 0) {
-        at_ms = min_u64(at_ms,
-                        self->now_ms + group_bucket_wait_ms(&self->bucket, self->state.limits.rate,
-                                                            self->now_ms));
+        at_ms =
+            min_u64(at_ms, self->now_ms + group_bucket_wait_ms(
+                                              self->bucket, self->state.limits.rate, self->now_ms));
     }
     return group_scans(self) ? min_u64(at_ms, keys_next_ms(self)) : at_ms;
 }

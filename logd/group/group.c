@@ -5,6 +5,7 @@
 
 #include "common/base/mem.h"
 #include "common/base/ranges_walk.h"
+#include "common/wire/log.view.h"
 #include "logd/group/private.h"
 
 struct group *group_new(struct group_state *state)
@@ -58,6 +59,7 @@ void group_destroy(struct group **self)
         group_stop(*self);
     }
     suspects_release(*self);
+    mem_free((*self)->bucket);
     group_state_release(&(*self)->state);
     MEM_FREE(*self);
 }
@@ -303,10 +305,26 @@ void group_reconfigured(struct group *self, uint64_t ack_wait_ms_before)
     }
 }
 
-void group_restart_rate(struct group *self, uint64_t now_ms)
+void group_note_delivery(struct group *self, uint64_t steady_us)
+{
+    LOCAL_BUF(bytes);
+    struct group_note_view note = group_note_view(group_note(self));
+    note.used_us = steady_us;
+    group_note_view_write(&bytes, &note);
+    group_set_note(self, buf_span(&bytes));
+}
+
+uint64_t group_noted_delivery_us(const struct group *self)
+{
+    return self->state.limits.is_slow ? group_note_view(group_note(self)).used_us : 0;
+}
+
+void group_restart_rate(struct group *self, uint64_t now_ms, uint64_t steady_us)
 {
     if (self->state.limits.rate.count != 0) {
-        group_bucket_empty(&self->bucket, self->state.limits.rate, now_ms);
+        uint64_t last_us = self->state.limits.is_slow ? group_noted_delivery_us(self) : steady_us;
+        uint64_t ago_us = last_us != 0 ? steady_us - min_u64(steady_us, last_us) : UINT64_MAX;
+        group_bucket_restart(&self->bucket, self->state.limits.rate, now_ms, ago_us / 1000);
     }
 }
 

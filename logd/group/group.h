@@ -108,8 +108,12 @@ void group_tick(struct group *self, uint64_t clock_ms, uint64_t now_ms);
 /* Returns the monotonic time of the next call of group_tick: when the first delay or deadline may
  * end. UINT64_MAX: there is none. */
 uint64_t group_next_ms(struct group *self);
-/* Another leader may have used up the rate until now. */
-void group_restart_rate(struct group *self, uint64_t now_ms);
+/* The note of a slow group (limits.h) has the time of its last delivery, by the log's steady clock;
+ * 0: there was none. A new leader continues the rate from then. In other groups, it assumes that
+ * the rate was used up until now. */
+void group_note_delivery(struct group *self, uint64_t steady_us);
+uint64_t group_noted_delivery_us(const struct group *self);
+void group_restart_rate(struct group *self, uint64_t now_ms, uint64_t steady_us);
 /* When the last delayed message is due, by the clock of delays; 0: none. Looks at all of them. */
 uint64_t group_last_due_ms(const struct group *self);
 /* Take back a range whose deadline has passed; suspects.h decides what has failed. Returns false if

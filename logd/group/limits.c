@@ -71,6 +71,7 @@ static void limits_read_rate(struct group_limits *limits, const struct group_spe
     limits->rate.count = min_u64(group->rate, RATE_MAX);
     limits->rate.per_ms =
         min_u64(or_default(group->rate_per_ms, RATE_PER_MS_DEFAULT), RATE_PER_MS_MAX);
+    limits->is_slow = group->rate != 0 && limits->rate.count * 1000 < limits->rate.per_ms;
     /* After a slow answer, pushd would post all that it has got meanwhile without a pause. */
     if (group->rate != 0 &&
         push_spec_view(group->push).format == RAILGUN__PUSH_SPEC__FORMAT__FORMAT_SINGLE) {

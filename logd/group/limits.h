@@ -34,6 +34,7 @@ struct group_limits {
     bool is_push; /* these two choose its rules (rules.h) */
     bool is_share;
     bool has_gaps; /* it scans or has a filter: deliveries have `skips` */
+    bool is_slow;  /* its rate is below one message a second */
     uint64_t in_flight_max;
     uint64_t member_in_flight_max;
     uint64_t holes_max;

@@ -84,7 +84,7 @@ struct group {
     struct group_suspects suspects;
     struct group_counting counting;
     struct group_priorities *priorities; /* NULL: it has none, or is not started */
-    struct group_bucket bucket;          /* it outlasts the rest of the leader's memory */
+    struct group_bucket *bucket;         /* it outlasts the rest of the leader's memory */
 };
 
 /* Update whether `member` can take messages. */
@@ -199,7 +199,7 @@ static inline uint64_t group_unready(struct group *self, uint64_t first, uint64_
 static inline uint64_t group_tokens(const struct group *self)
 {
     struct group_rate rate = self->state.limits.rate;
-    return rate.count != 0 ? group_bucket_tokens(&self->bucket, rate, self->now_ms) : UINT64_MAX;
+    return rate.count != 0 ? group_bucket_tokens(self->bucket, rate, self->now_ms) : UINT64_MAX;
 }
 
 static inline uint64_t group_in_flight(const struct group *self)

@@ -85,7 +85,7 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
     pb_end(out, info);
 }
 
-/* In a large cluster, frontd does not know how many replicated streams each node leads. */
+/* A frontd does not know all leaders in a large cluster, after its start, or if a link is cut. */
 static void put_leads(const struct reports *reports, struct buf *out)
 {
     uint64_t *counts = MEM_NEW_ARRAY(reports->count, uint64_t);
@@ -111,9 +111,7 @@ static void on_reports(void *ud, const struct reports *reports)
         for (size_t i = 0; i < reports->count; i++) {
             put_node(self->raftd, reports, &reports->nodes[i], self->with_daemons, &meta);
         }
-        if (reports->is_large) {
-            put_leads(reports, &meta);
-        }
+        put_leads(reports, &meta);
         VIEW_WRITE(&meta, cluster_ok, .no_quorum = !health_has_catalog_leader(reports),
                    WITH(level, catalog_level(raftd_catalog(self->raftd))));
         pb_append_bytes(&meta, CLUSTER_OK__HEALTH,

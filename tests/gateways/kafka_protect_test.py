@@ -249,7 +249,7 @@ def test_on_a_full_disk_only_deleted_streams_give_up_their_space(_: Node) -> Non
                 pass
         log = (node.dir / "log/logd.log").read_text()
         assert re.findall(r'its grace period".* stream=(\S+)', log) == ["older", "timed", "newer"]
-        assert "timed" not in node.adminctl("stream", "ls", "--deleted")
+        wait_for(lambda: "timed" not in node.adminctl("stream", "ls", "--deleted"))
         node.adminctl("stream", "undelete", "empty")
         client = Client(node)
         assert [find(client, name, -1)[2] for name in ("live", "back")] == [1, 1]

@@ -11,8 +11,17 @@ from typing import Any
 
 from confluent_kafka import Producer  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, wait_for
+from jetstream_config_test import consumer
+from jetstream_peer import Peer
+from kafka.protocol.group import JoinGroupRequest  # type: ignore[import]
+from kafka_broker import array as kafka_array
+from kafka_broker import text as kafka_text
+from kafka_consumer_test import Member
+from kafka_share_test import start
+from kafka_wire_test import Client
 from mirror_sites import Site
 
+INCONSISTENT_GROUP_PROTOCOL, INVALID_REQUEST = 23, 42
 SMALL = "--priorities strict --max-waiting 8"  # nearly all is passed over, and read again
 
 
@@ -127,15 +136,64 @@ def test_a_rate_holds_for_all_members_until_it_is_removed(node: Node) -> None:
     do(node, "pub slow", lines("", 30))
     assert len(post(node, "slow", "fetch?limit=9&wait=60s&lease=1h")["messages"]) == 1
     assert post(node, "slow", "fetch?limit=9&wait=100ms")["messages"] == []
+    do(node, "group seek slow g --to first --yes g")  # then the log has the time of the delivery
     crash(node)
     do(node, "pub slow last")
-    assert post(node, "slow", "fetch?limit=9&wait=100ms")["messages"] == []
+    assert post(node, "slow", "fetch?limit=9&wait=500ms")["messages"] == []
     began = time.monotonic()
     do(node, "group set slow g --rate 20/s")
     count = len(do(node, "consume slow -g g -n 10 --prefetch 100").split())
     assert count <= 20 * (time.monotonic() - began) + 2  # a slow machine only allows more
     do(node, "group set slow g --rate 0")
     assert len(post(node, "slow", "fetch?limit=9&wait=60s")["messages"]) == 9
+
+
+def test_a_slow_rate_goes_on_after_a_restart_and_at_another_site(node: Node) -> None:
+    with Node("--listen", "127.0.0.1") as other:
+        east, west = Site(node, "daily"), Site(other, "daily")
+        east.do("stream ensure jobs")
+        east.do("pub jobs", lines("", 3))
+        east.do("group ensure jobs g --rate 1/24h")
+        east.do("group seek jobs g --to first --yes g")
+        crash(node)
+        assert east.do("consume jobs -g g -n 1") == "0\n"
+        west.mirror(east)
+        east.switch_to(west)
+        assert not west.do("consume jobs -g g --idle 500ms")
+
+
+def test_a_rate_holds_for_share_groups_and_jetstream(node: Node) -> None:
+    worker, peer = start(node, "shared", 0), Peer(node.address("nats"))
+    peer.api("STREAM.CREATE.jet", {})
+    consumer(peer, "jet.pull", {})
+    consumer(peer, "jet.push", {"deliver_subject": "out", "ack_policy": "none"})
+    for group in "shared shared", "jet pull", "jet push":
+        do(node, f"group set {group} --rate 1/24h")
+    consumer(peer, "jet.pull", {"description": "an update keeps the rate"})
+    for stream in "shared", "jet":
+        do(node, f"pub {stream}", lines("", 5))
+    assert len(worker.take(1)) == 1 and worker.fetch() == []
+    assert peer.pull("jet.pull", 1) and not peer.pull("jet.pull", 1, no_wait=True)
+    peer.send("SUB out out")
+    peer.receive("out")
+    assert ask(node, "group info jet push")["next_offset"] == 2
+
+
+def test_a_rate_and_the_members_of_a_kafka_group_exclude_each_other(node: Node) -> None:
+    for stream in "limited", "free":
+        do(node, f"stream ensure {stream} --partitions 2")
+    do(node, "group ensure limited._p1 k --rate 5/s")
+    wish = bytes(2) + kafka_array(kafka_text("limited")) + bytes(4)
+    join = JoinGroupRequest[0]("k", 600_000, "", "consumer", [("range", wish)])
+    assert Client(node).send(join).receive().error_code == INCONSISTENT_GROUP_PROTOCOL
+    member = Member(Client(node), "k", "m")
+    assert member.beat(topics=["limited"]) == member.beat(pattern="lim.*") == INVALID_REQUEST
+    assert member.beat(topics=["free"]) == 0
+    do(node, "group ensure free k")
+    wait_for(lambda: member.partitions() and ask(node, "group info free k")["members"])
+    assert "share group" in Site(node, "default").error("group set free k --rate 5/s")
+    do(node, "group set limited._p1 k --rate 0")
+    assert member.beat(topics=["limited"]) == 0
 
 
 def test_a_push_with_a_rate_collects_nothing_while_its_receiver_hangs(node: Node) -> None:

@@ -61,7 +61,9 @@ def test_a_lost_site_loses_no_run_whose_name_was_used_again(node: Node) -> None:
     west.wait("jobs._timers", end=2)
     east.do("pub jobs precious --after 2s --timer cart")
     wait_for(lambda: east.ask("stream info jobs")["next_offset"] == 3)
-    assert "open transaction" in east.error(f"stream backup jobs {node.dir}/a.tar --timeout 2s")
+    backup = f"stream backup jobs {node.dir}/a.tar --timeout 2s"
+    wait_for(lambda: "open transaction" in east.error(backup))  # a stall gives another error
+    assert not (node.dir / "a.tar").exists()
     east.do("pub jobs again --after 30d --timer cart")
     west.wait("jobs._timers", source_end=4)
     with east.link.cut():

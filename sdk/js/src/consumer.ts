@@ -456,9 +456,10 @@ export class Consumer extends Channel<Message> {
       || (this.#options.filter && !link.hello.takesFilters)) {
       throw new RailgunError(Code.UNSUPPORTED, "filters and transactions need a newer server");
     }
-    const { priorities, rate } = this.#spec = ok.spec ?? {};
+    const { priorities, rate = 0, ratePerMs = 0 } = this.#spec = ok.spec ?? {};
+    const perMs = priorities ? 0 : rate / (ratePerMs || 1000);
     // In strict order, the credit also limits what the program may hold.
-    this.#window.spare(Boolean(priorities || rate) && !this.#isStrict);
+    this.#window.spare(Boolean(priorities || rate) && !this.#isStrict, perMs);
     this.#busy.attached();
     this.#streamId ??= ok.streamId?.slice();
     this.#group ??= ok.group;

@@ -11,6 +11,7 @@ export const WINDOW_MAX = 8192;
 /** Nobody else could get the messages of an exclusive group. */
 const EXCLUSIVE_WINDOW = 4096;
 const SPELL_MS = 1000;
+const RATE_AHEAD_MS = 20;
 const GROWTH_MAX = 16;
 /** So long, a program waits for messages that only the window has held up. */
 const ROUND_TRIP_MS = 100;
@@ -57,9 +58,13 @@ export class Window {
     this.#wasFull = this.#adapts;
   }
 
-  /** Messages that wait here would escape priorities and a rate: fetch only what can begin. */
-  spare(isSparing: boolean): void {
-    this.#sizeMax = isSparing ? 0 : WINDOW_MAX;
+  /**
+   * Messages that wait here would escape priorities and a rate: fetch only what can begin. A high
+   * rate needs some ahead, or the round trips would limit it.
+   */
+  spare(isSparing: boolean, perMs: number): void {
+    const ahead = isSparing ? Math.floor(perMs * RATE_AHEAD_MS) : WINDOW_MAX;
+    this.#sizeMax = Math.min(ahead, WINDOW_MAX);
     if (this.#adapts) this.#resize(this.#size);
   }
 
@@ -68,7 +73,7 @@ export class Window {
     this.#adapts = false;
     this.#spell = undefined;
     // All at once, because in strict order a member holds no more than its largest credit.
-    if (this.#sizeMax > 0) this.#grant(this.#size = EXCLUSIVE_WINDOW, WINDOW_MAX);
+    if (this.#sizeMax === WINDOW_MAX) this.#grant(this.#size = EXCLUSIVE_WINDOW, WINDOW_MAX);
   }
 
   delivered(queued: number): void {

@@ -12,6 +12,7 @@
 #include "client/railgun.h"
 #include "tests/lib/test.h"
 #include "tests/system/lib/cluster.h"
+#include "tests/system/lib/links.h"
 
 enum { NODES = 3, LONG = 60, PROGRESS = 30 };
 
@@ -81,6 +82,13 @@ static bool all_are_drained(struct cluster *cluster)
     return count == NODES;
 }
 
+/* Does this condition of jq hold for `node ls`? */
+static bool nodes_are(struct cluster *cluster, int index, const char *condition)
+{
+    return cluster_shell(cluster, index, "$A -o json node ls | jq -en 'input | %s'", condition) ==
+           0;
+}
+
 /* Nobody can take over what node 1 leads, because the others are drained, too. */
 static void interrupt_a_drain(struct cluster *cluster)
 {
@@ -122,9 +130,10 @@ TEST_WITHIN(nobody_notices_that_nodes_are_drained_and_restarted, 240)
             wait_for_more(&traffic);
             ck_assert_int_eq(cluster_up(&cluster, i, NULL), 0);
         }
-        ck_assert_int_eq(CLUSTER_CTL(&cluster, i, "node", "ls"), 0);
-        ck_assert_ptr_nonnull(strstr(buf_text(&cluster.said.out), "\"is_drained\": true"));
-        ck_assert_ptr_nonnull(strstr(buf_text(&cluster.said.out), "\"leads\": 1"));
+        /* during an election, nobody leads */
+        ck_assert(WAIT_FOR(
+            nodes_are(&cluster, i, "map(select(.is_drained).leads) == [0] and any(.leads == 1)"),
+            LONG));
         ck_assert_int_eq(CLUSTER_CTL(&cluster, i, "node", "undrain", number), 0);
     }
     atomic_store(&traffic.is_over, true);
@@ -162,4 +171,24 @@ TEST_WITHIN(a_drain_does_not_wait_for_a_single_replica_that_has_moved, 120)
                       "[.replicas[] | .node, .leads] == [2, true] and (.copying | not)'") == 0,
         LONG));
     ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "node", "drain", "2"), 0);
+}
+
+TEST_WITHIN(a_frontd_that_has_not_heard_a_leader_does_not_show_it_as_drained, 180)
+{
+    struct cluster cluster CLOSED_BY(cluster_close);
+    cluster_open(&cluster, NODES);
+    if (!links_open(&cluster)) {
+        return;
+    }
+    cluster_start(&cluster);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "ensure", "orders"), 0);
+    ck_assert_int_eq(CLUSTER_CTL(&cluster, 0, "stream", "move", "orders", "--to", "2,1,3"), 0);
+    ck_assert(WAIT_FOR(nodes_are(&cluster, 0, ".[1].leads == 1"), LONG));
+    links_part(&cluster, 1, 2, true);
+    cluster_kill(&cluster, 2, "frontd-0");
+    /* Under load, another node may have taken over the stream, or node 3 may not reach the
+     * catalogue's leader. */
+    ck_assert(
+        WAIT_FOR(nodes_are(&cluster, 2, "any(.leads == 1) or (.[0].leads_catalogue | not)"), LONG));
+    links_part(&cluster, 1, 2, false);
 }

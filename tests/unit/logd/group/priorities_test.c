@@ -613,8 +613,8 @@ TEST(a_rate_limits_all_deliveries_of_each_kind_of_group)
         ck_assert_uint_eq(deliveries_in(self, 3000, GROUP_ACK), 30);
         pass_time(self, 60000); /* nothing is saved up */
         ck_assert_uint_eq(deliveries_in(self, 1000, GROUP_NACK), 10);
-        group_restart_rate(self->group, self->now_ms);
-        ck_assert_uint_eq(deliveries_in(self, 1000, GROUP_ACK), 9);
+        group_restart_rate(self->group, self->now_ms, 1);
+        ck_assert_uint_eq(deliveries_in(self, 1000, GROUP_ACK), 7);
 
         self->spec.rate_per_ms = 3600000;
         configure(self);
@@ -622,7 +622,7 @@ TEST(a_rate_limits_all_deliveries_of_each_kind_of_group)
         self->spec.rate = 1500;
         self->spec.rate_per_ms = 0;
         configure(self);
-        ck_assert_uint_eq(deliveries_in(self, 1001, GROUP_ACK), 1500 + 30);
+        ck_assert_uint_eq(deliveries_in(self, 1000, GROUP_ACK), 1500);
         drop_leader(self);
     }
 }
