@@ -1,6 +1,9 @@
 /* timers: see the header. Changes nothing. */
 #include "adminctl/base/timers.h"
 
+#include "common/base/err.h"
+#include "common/gateways/timer_table.h"
+
 #include "adminctl/base/request.h"
 
 enum { PAGE_TIMERS = 1000 };
@@ -33,4 +36,22 @@ int timers_walk(struct ctl *ctl, const char *stream, const char *what, timers_vi
         buf_set(&after, bytes_of(page->next));
     } while (after.size != 0);
     return 0;
+}
+
+struct span timers_chosen_as(struct ctl *ctl, struct span stream, char room[NAME_SIZE_MAX])
+{
+    LOCAL_BUF(name);
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    struct span target = timer_table_target(stream, room);
+    if (target.size == 0) {
+        return stream;
+    }
+    buf_append(&name, target);
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                                 .name = borrowed(buf_text(&name)), WITH(only_settings, true)};
+    int error = ASK_QUIETLY(ctl, &request, &answer, NULL);
+    if (error != 0 || answer->stream == NULL || answer->stream->spec == NULL) {
+        return error == ERR_NOT_FOUND ? stream : target;
+    }
+    return answer->stream->spec->timers ? target : stream;
 }

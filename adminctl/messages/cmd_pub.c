@@ -17,6 +17,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/gateways/timer_table.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -427,6 +428,18 @@ static void ask_why(struct pub *self)
     }
 }
 
+static void hint_at_timers(struct pub *self)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    if (timer_table_may_be(span_of(self->stream)) &&
+        ask_describe(self->ctl, self->stream, NULL, NULL, &answer) == 0 &&
+        answer->stream->spec != NULL && or_empty(answer->stream->spec->timers_of)[0] != '\0') {
+        (void) snprintf(self->detail, sizeof(self->detail),
+                        "this is a table of timers: set one with `adminctl pub %s TEXT --after 1h`",
+                        answer->stream->spec->timers_of);
+    }
+}
+
 /* Print which line failed and why. `us`: how long publishing took. Returns an exit code. */
 static int explain(struct pub *self, bool has_rest, uint64_t us)
 {
@@ -442,6 +455,9 @@ static int explain(struct pub *self, bool has_rest, uint64_t us)
                         record_max > 0 ? "a record of this stream has at most %" PRIu64 " bytes"
                                        : "it is larger than a record may be",
                         record_max);
+    }
+    if (self->error == RG_ERR_BAD_REQUEST && self->ctl->client != NULL) {
+        hint_at_timers(self);
     }
     if (self->error == RG_ERR_BAD_REQUEST && self->id == NULL && self->detail[0] == 0) {
         (void) snprintf(self->detail, sizeof(self->detail),

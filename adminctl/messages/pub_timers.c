@@ -37,6 +37,7 @@ static const struct option_spec timer_specs[] = {
 static struct when when;
 static uint64_t moved;
 static uint64_t unchanged;
+static uint64_t duplicates;
 static Railgun__TimersOk *newest_answer;
 
 size_t pub_timers_options(struct option_spec *specs)
@@ -82,7 +83,8 @@ static struct span span_of_bytes(struct rg_bytes bytes)
     return span_make(bytes.data, bytes.size);
 }
 
-static void append_timer(struct buf *batch, const struct pub *pub, const struct rg_message *message,
+/* Returns false if the pattern gives it an empty name. */
+static bool append_timer(struct buf *batch, const struct pub *pub, const struct rg_message *message,
                          uint64_t number, struct span headers)
 {
     LOCAL_BUF(line);
@@ -103,6 +105,7 @@ static void append_timer(struct buf *batch, const struct pub *pub, const struct 
     }
     bool is_random = name.size == 0 && message->id.size == 0;
     timer_of_run(batch, is_random ? span_of(made) : buf_span(&name), &when, &run, headers);
+    return given.name == NULL || name.size != 0;
 }
 
 /* Returns 0 or an rg_err. */
@@ -134,21 +137,26 @@ static int send_timers(struct pub *pub, void *ud, const struct pub_lines *some)
                          "make one record with --whole");
         return 0;
     }
+    bool has_names = true;
     for (size_t i = 0; i < some->count; i++) {
-        append_timer(&batch, pub, &some->messages[i], some->line + i, buf_span(ud));
+        has_names &= append_timer(&batch, pub, &some->messages[i], some->line + i, buf_span(ud));
     }
-    int error = ask_to_set(pub, buf_span(&batch));
+    int error = has_names ? ask_to_set(pub, buf_span(&batch)) : ERR_BAD_REQUEST;
     if (some->count > 1 && (error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST)) {
         return error; /* one line may be to blame */
     }
     if (error != 0) {
         pub_note_failure(pub, some->line, some->count, error,
-                         cause_skip(CAUSE_OF_RECORD, rg_last_error(pub->ctl->client)));
+                         has_names ? cause_skip(CAUSE_OF_RECORD, rg_last_error(pub->ctl->client))
+                                   : "an empty line cannot name a timer");
         return 0;
     }
     for (size_t i = 0; i < newest_answer->n_timers; i++) {
-        moved += newest_answer->timers[i]->change == RAILGUN__TIMER_INFO__CHANGE__MOVED;
-        unchanged += newest_answer->timers[i]->change == RAILGUN__TIMER_INFO__CHANGE__UNCHANGED;
+        const Railgun__TimerInfo *info = newest_answer->timers[i];
+        moved += info->change == RAILGUN__TIMER_INFO__CHANGE__MOVED;
+        unchanged +=
+            info->change == RAILGUN__TIMER_INFO__CHANGE__UNCHANGED && !timer_is_duplicate(info);
+        duplicates += timer_is_duplicate(info);
     }
     pub->published += some->count;
     progress_step(&pub->progress, some->count);
@@ -191,15 +199,20 @@ int pub_timers_show(const struct pub *pub, bool has_rest)
     if (pub->error != 0 && pub->published == 0 && (pub->is_one || pub->is_brief)) {
         return 0; /* the error says all */
     }
+    if (duplicates != 0 && pub->id != NULL) {
+        ctl_note("a duplicate sets no timer: the one with its ID has fired, or was moved or "
+                 "cancelled. To set it again, give another --id");
+    }
     if (is_single && pub->is_brief) {
         return show_briefly(pub, answer->timers[0]);
     }
     struct output *out = report_object(pub->ctl);
     output_text(out, "stream", span_of(pub->stream));
     if (!pub->is_one) {
-        output_number(out, "created", pub->published - moved - unchanged);
+        output_number(out, "created", pub->published - moved - unchanged - duplicates);
         output_number(out, "moved", moved);
         output_number(out, "unchanged", unchanged);
+        output_number(out, "duplicates", duplicates);
         output_number(out, "unknown", pub->unknown);
         output_number(out, "failed", pub->failed);
         report_number_if(out, "not_tried", has_rest, pub->untried);

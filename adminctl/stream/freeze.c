@@ -7,6 +7,7 @@
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/parallel.h"
 #include "adminctl/base/partitions.h"
+#include "adminctl/base/timers.h"
 #include "adminctl/stream/unmatched.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
@@ -35,6 +36,7 @@ struct round {
     bool is_first;
     uint32_t partition; /* of --partition */
     bool is_held;       /* by members of a Kafka group */
+    struct ctl *ctl;
     struct output *out;
     struct buf named; /* for unmatched_warn */
     uint64_t unknown; /* other streams whose leaders do not answer */
@@ -44,12 +46,12 @@ struct round {
 };
 
 /* A matcher stands for whole topics, also in scripts. */
-static bool is_named(const struct round *self, const char *stream)
+static bool is_named(const struct round *self, struct span stream)
 {
     struct span topic;
-    return mirror_matches(self->filter, span_of(stream)) &&
+    return mirror_matches(self->filter, stream) &&
            (!options_has(span_of("partition")) ||
-            kafka_partition_of(span_of(stream), &topic) == self->partition);
+            kafka_partition_of(stream, &topic) == self->partition);
 }
 
 static int set_step(struct ctl *ctl, const struct list_item_view *item, void *ud)
@@ -91,9 +93,9 @@ static void look_at_other(struct round *self, const Railgun__ListItem *item)
 {
     self->unknown += !item->has_next_offset;
     for (size_t i = 0; i < item->n_owes; i++) {
-        struct span timed = mirror_timed_topic(span_of(item->owes[i]));
-        if (is_named(self, item->owes[i]) ||
-            (timed.size != 0 && mirror_matches(self->filter, timed))) {
+        char room[NAME_SIZE_MAX];
+        struct span owed = span_of(item->owes[i]);
+        if (is_named(self, owed) || is_named(self, timers_chosen_as(self->ctl, owed, room))) {
             self->error = ERR_DIFFERS;
             (void) snprintf(
                 self->detail, sizeof(self->detail),
@@ -108,7 +110,7 @@ static int look(void *ud, const Railgun__ListItem *item)
     struct round *self = ud;
     if (item->copy_of == NULL && strcmp(item->name, KAFKA_TXN_TABLE) != 0 &&
         strcmp(item->name, KAFKA_BROKER_STREAM) != 0 &&
-        is_named(self, item->timers_of != NULL ? item->timers_of : item->name)) {
+        is_named(self, span_of(item->timers_of != NULL ? item->timers_of : item->name))) {
         look_at_named(self, item);
     } else if (!given_undo) {
         look_at_other(self, item);
@@ -122,7 +124,11 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
 {
     uint64_t began_ms = 0;
     for (bool has_told = false;; (void) poll(NULL, 0, LOOK_MS)) {
-        struct round round = {filter, step, began_ms == 0, ctl->partitions->current,
+        struct round round = {.filter = filter,
+                              .step = step,
+                              .is_first = began_ms == 0,
+                              .partition = ctl->partitions->current,
+                              .ctl = ctl,
                               .out = report_list(ctl)};
         Railgun__List list = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
                               WITH(counts, true)};

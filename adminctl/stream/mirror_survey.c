@@ -12,6 +12,7 @@
 #include "common/wire/mirror_problem.h"
 
 #include "adminctl/base/namespaces.h"
+#include "adminctl/base/timers.h"
 #include "adminctl/stream/unmatched.h"
 
 enum { POLL_MS = 100, NOTE_MS = 5000, ASK_MS = 10000, TIMEOUT_MS = 60000 };
@@ -92,9 +93,9 @@ static void look_at_remarks(struct survey *self)
     mirror_remarks_of_mirror(self->ctl, &item, &all);
     buf_reset(&self->remarks);
     VIEW_EACH (remark, remark, remarks_view(buf_span(&all)).items) {
-        struct span timed = mirror_timed_topic(remark.stream);
+        char room[NAME_SIZE_MAX];
         if (remark.stream.size == 0 || mirror_matches(self->filter, remark.stream) ||
-            (timed.size != 0 && mirror_matches(self->filter, timed))) {
+            mirror_matches(self->filter, timers_chosen_as(self->ctl, remark.stream, room))) {
             pb_append_bytes(&self->remarks, REMARKS__ITEMS, remark.encoded);
         }
     }

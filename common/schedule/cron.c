@@ -57,7 +57,12 @@ static bool contains(struct span text, char sign)
 
 static bool is_any(struct span text)
 {
-    return span_is(text, "*") || span_is(text, "?") || span_is(text, "*/1");
+    return span_is(text, "*") || span_is(text, "?");
+}
+
+static bool begins_with_any(struct span list)
+{
+    return is_any(span_make(list.data, min_u64(list.size, 1)));
 }
 
 static bool number_read(enum field field, struct span text, uint64_t *ret_number)
@@ -156,7 +161,7 @@ static bool has_a_date(const struct cron *self)
             return true;
         }
     }
-    return self->weekdays != 0;
+    return self->takes_either;
 }
 
 int cron_parse(struct span text, struct span zone, struct buf *why, struct cron *ret_cron)
@@ -191,14 +196,14 @@ int cron_parse(struct span text, struct span zone, struct buf *why, struct cron 
             return ERR_BAD_FORMAT;
         }
     }
-    bool names_weekdays = !is_any(lists[WEEKDAY]);
     struct cron self = {
         .seconds = bits[SECOND],
         .minutes = bits[MINUTE],
         .hours = (uint32_t) bits[HOUR],
-        .days = names_weekdays && is_any(lists[DAY]) ? 0 : (uint32_t) bits[DAY],
+        .days = (uint32_t) bits[DAY],
         .months = (uint16_t) bits[MONTH],
-        .weekdays = names_weekdays ? (uint8_t) bits[WEEKDAY] : 0,
+        .weekdays = (uint8_t) bits[WEEKDAY],
+        .takes_either = !begins_with_any(lists[DAY]) && !begins_with_any(lists[WEEKDAY]),
         .names_hours = !contains(lists[HOUR], '*') && bits[HOUR] != item_read(HOUR, span_of("*")),
     };
     if (!has_a_date(&self)) {
@@ -240,7 +245,7 @@ static int64_t match_in_day(const struct cron *self, int64_t at_s, enum directio
     return at_s;
 }
 
-/* The nearest local time that matches. Because of has_a_date, it is at most eight years away. */
+/* The nearest local time that matches. Because of has_a_date, it is at most 40 years away. */
 static int64_t match(const struct cron *self, int64_t local_s, enum direction direction)
 {
     for (;;) {
@@ -248,11 +253,13 @@ static int64_t match(const struct cron *self, int64_t local_s, enum direction di
         gmtime_r(&(time_t){local_s}, &date);
         int days = days_of(date.tm_year + 1900, date.tm_mon + 1);
         int64_t passed_s = date.tm_hour * HOUR_S + date.tm_min * MINUTE_S + date.tm_sec;
+        bool is_day =
+            has(self->days, date.tm_mday) || (has(self->days, LAST_DAY) && date.tm_mday == days);
+        bool is_weekday = has(self->weekdays, date.tm_wday);
         if (!has(self->months, date.tm_mon + 1)) {
             local_s =
                 leave(local_s, (date.tm_mday - 1) * DAY_S + passed_s, days * DAY_S, direction);
-        } else if (has(self->days, date.tm_mday) || has(self->weekdays, date.tm_wday) ||
-                   (has(self->days, LAST_DAY) && date.tm_mday == days)) {
+        } else if (self->takes_either ? is_day || is_weekday : is_day && is_weekday) {
             int64_t at_s = match_in_day(self, passed_s, direction);
             local_s += at_s - passed_s;
             if (at_s >= 0 && at_s < DAY_S) {

@@ -2,8 +2,8 @@
  *
  * The fields are [second] minute hour day month weekday. Each is a list of values, ranges or `*`,
  * which may have a /step. Months and weekdays also have names, Sunday is 0 or 7, and the day L is
- * the last of a month. If both day and weekday are given, one of them must match. There are also
- * @hourly, @daily, @midnight, @weekly, @monthly, @yearly and @annually.
+ * the last of a month. If neither day nor weekday begins with a star, it is enough that one of them
+ * matches. There are also @hourly, @daily, @midnight, @weekly, @monthly, @yearly and @annually.
  *
  * If the expression names hours, a time that the zone's clocks skip runs at the end of the gap, and
  * one that they repeat runs the first time. Other expressions run whenever the clocks match. */
@@ -22,9 +22,10 @@ struct cron {
     uint64_t seconds;
     uint64_t minutes;
     uint32_t hours;
-    uint32_t days; /* bit 0: the last one. A date must match this or `weekdays` */
+    uint32_t days; /* bit 0: the last one */
     uint16_t months;
     uint8_t weekdays;
+    bool takes_either; /* of `days` and `weekdays`; otherwise a date must match both */
     bool names_hours;
 };
 

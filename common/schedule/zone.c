@@ -1,6 +1,5 @@
 /* zone: see the header. Only this file uses GLib. GLib never gets a name as it was typed, because
- * it would also take paths, and rules such as "UTC+2", which means two hours west.
- * GLib 2.74 has wrong offsets for Europe/Dublin from 2038 on. */
+ * it would also take paths, and rules such as "UTC+2", which means two hours west. */
 #include "common/schedule/zone.h"
 
 #include <limits.h>
@@ -95,12 +94,28 @@ static bool is_name(struct span name)
     return name.size < NAME_SIZE;
 }
 
+/* Ireland's rule has summer as its standard time, which GLib 2.74 misreads. */
+static bool has_irish_rule(const char *path)
+{
+    static const char rule[] = "\nIST-1GMT0,M10.5.0,M3.5.0/1\n";
+    char *bytes = NULL;
+    gsize size = 0;
+    bool has = g_file_get_contents(path, &bytes, &size, NULL) &&
+               memmem(bytes, size, rule, strlen(rule)) != NULL;
+    g_free(bytes);
+    return has;
+}
+
 static GTimeZone *rules_read(struct span name)
 {
     char line[LINE_SIZE];
     const char *path =
         STR_FORMAT(PATH_MAX, "%s/%.*s", data.folder, (int) name.size, (const char *) name.data);
-    return file_begins_with(path, "TZif", line) ? g_time_zone_new_identifier(path) : NULL;
+    if (!file_begins_with(path, "TZif", line)) {
+        return NULL;
+    }
+    /* This gives the same times from 1996 on. */
+    return g_time_zone_new_identifier(has_irish_rule(path) ? "GMT0IST,M3.5.0/1,M10.5.0" : path);
 }
 
 /* Debian 13 has no files for former names, but its index has "L Asia/Kolkata Asia/Calcutta". */

@@ -34,8 +34,16 @@ void timer_of_run(struct buf *batch, struct span name, const struct when *when,
                  buf_span(&fields));
 }
 
+bool timer_is_duplicate(const Railgun__TimerInfo *info)
+{
+    return info->change == RAILGUN__TIMER_INFO__CHANGE__UNCHANGED && info->n_due_us == 0;
+}
+
 const char *show_timer_change(const Railgun__TimerInfo *info)
 {
+    if (timer_is_duplicate(info)) {
+        return "duplicate";
+    }
     static const char *const words[] = {"unknown", "created", "moved", "unchanged", "cancelled"};
     return words[(size_t) info->change < sizeof(words) / sizeof(words[0]) ? info->change : 0];
 }

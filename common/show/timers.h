@@ -18,7 +18,9 @@ void show_timer(struct output *out, const Railgun__TimerInfo *info);
 /* Adds nothing for NULL. */
 void show_timers_state(struct output *out, const char *name, const Railgun__TimersState *state);
 
-/* "created", "moved", "unchanged" or "cancelled". */
+/* Was its ID used before, for a timer that has since fired, or was moved or cancelled? */
+bool timer_is_duplicate(const Railgun__TimerInfo *info);
+/* "created", "moved", "unchanged", "duplicate" or "cancelled". */
 const char *show_timer_change(const Railgun__TimerInfo *info);
 /* Append "2030-05-17T09:30:00+02:00 (in 3 d)". `zone` may be NULL. */
 void show_timer_due(struct buf *out, uint64_t due_us, const char *zone);

@@ -11,7 +11,9 @@ struct commit_counts {
 };
 
 /* Read {"receipts": [...], "outputs": [{"stream": S, "records": [...]}, ...]}, and append its parts
- * to `txn` as the fields of a Txn. Returns NULL, or what is wrong. */
-const char *commit_read(struct span body, struct buf *txn, struct commit_counts *ret_counts);
+ * to `txn` as the fields of a Txn. An output may have "timers" instead of "records". Returns NULL,
+ * or what is wrong; that text may be in `why`, which must be empty. */
+const char *commit_read(struct span body, struct buf *txn, struct buf *why,
+                        struct commit_counts *ret_counts);
 
 #endif

@@ -1,5 +1,5 @@
 /* publish: POST /v1/streams/S/records, and PUT and DELETE of a key, which store one record; also
- * the PUT of a timer. The body of a POST is one record, or JSON Lines. These are stored in
+ * setting a timer. The body of a POST is one record, or JSON Lines. These are stored in
  * batches, of which one is open at a time while the next one is filled. So the stored lines are
  * always the first ones of the body. Must never count a line as stored before its PublishOk. */
 #include "frontd/api/records.h"
@@ -20,6 +20,7 @@
 
 #include "frontd/api/lines.h"
 #include "frontd/api/timers.h"
+#include "frontd/session/auth.h"
 #include "frontd/session/quotas.h"
 
 enum {
@@ -158,16 +159,27 @@ static bool read_ttl(struct publish *self)
     return true;
 }
 
-/* Returns false after web_fail. */
-static bool read_priority(struct publish *self)
+/* As in the gateways, no value is refused: programs that know no priorities may send any. */
+static void read_priority(struct publish *self)
 {
     const char *text = web_header(self->call, "Railgun-Priority");
     uint64_t number = 0;
-    if (text != NULL && (str_to_u64(span_of(text), &number) != 0 || number > UINT8_MAX)) {
-        web_fail(self->call, ERR_BAD_REQUEST, "Railgun-Priority must be a number from 0 to 255");
+    if (text != NULL && str_to_u64(span_of(text), &number) == 0) {
+        struct batch_record extras = {.priority = (uint8_t) min_u64(number, UINT8_MAX)};
+        batch_extras_append(&self->headers, &extras);
+    }
+}
+
+/* Only a stream with timers gives these headers a meaning. Returns false after web_fail. */
+static bool check_no_time(struct web_call *call)
+{
+    const struct catalog_stream *stream = api_timer_is_meant(call) ? stream_of(call) : NULL;
+    if (stream != NULL && stream_spec_view(stream->spec).timers &&
+        auth_sees(call->session, stream->name)) {
+        web_fail(call, ERR_BAD_REQUEST,
+                 "this request cannot wait for a timer: use POST /v1/streams/STREAM/timers");
         return false;
     }
-    batch_extras_append(&self->headers, &(struct batch_record){.priority = (uint8_t) number});
     return true;
 }
 
@@ -534,8 +546,9 @@ static struct publish *publish_new(struct web_call *call, const struct web_event
     self->call = call;
     self->sets_timer = events->on_body == timer_body;
     wheel_timer_init(&self->timer, lines_linger, self);
+    read_priority(self);
     bool is_good = read_conditions(self) && api_key_and_headers(call, &self->key, &self->headers) &&
-                   read_ttl(self) && read_priority(self);
+                   read_ttl(self) && (self->sets_timer || check_no_time(call));
     return is_good ? self : NULL;
 }
 
@@ -549,7 +562,7 @@ static void set_timer(struct web_call *call)
     }
 }
 
-static void publish_now(struct web_call *call)
+static void publish(struct web_call *call)
 {
     static const struct web_events one = {
         .on_body = one_body, .on_answer = one_answer, .on_end = publish_end};
@@ -569,17 +582,6 @@ static void publish_now(struct web_call *call)
     } else {
         self->has_length = web_header(call, "Content-Length") != NULL;
         pin_stream(self);
-    }
-}
-
-static void publish(struct web_call *call)
-{
-    if (!web_has_timer_header(call)) {
-        publish_now(call);
-    } else if (api_is_json_lines(call)) {
-        web_fail(call, ERR_BAD_REQUEST, "a timer has one record, not JSON Lines");
-    } else {
-        set_timer(call);
     }
 }
 
@@ -660,9 +662,9 @@ static void delete_key(struct web_call *call)
 static const struct web_route routes[] = {
     {"PUT", "/v1/streams/{stream}/keys/{key}", put_key, NULL, WEB_BODY_IN_PIECES | WEB_TAGS},
     {"DELETE", "/v1/streams/{stream}/keys/{key}", delete_key, NULL, WEB_TAGS},
-    {"POST", "/v1/streams/{stream}/records", publish, "key", WEB_BODY_IN_PIECES | WEB_TIMERS},
-    {"PUT", "/v1/streams/{stream}/timers/{timer}", set_timer, "key",
-     WEB_BODY_IN_PIECES | WEB_TIMERS},
+    {"POST", "/v1/streams/{stream}/records", publish, "key", WEB_BODY_IN_PIECES},
+    {"POST", "/v1/streams/{stream}/timers", set_timer, "key", WEB_BODY_IN_PIECES},
+    {"PUT", "/v1/streams/{stream}/timers/{timer}", set_timer, "key", WEB_BODY_IN_PIECES},
     {0},
 };
 

@@ -352,7 +352,8 @@ static void commit(struct web_call *call)
     struct commit_counts *counts = web_use_state(call, &events, sizeof(*counts));
     VIEW_WRITE(&txn, txn, WITH(stream, span_of(web_param(call, "stream"))),
                WITH(group, span_of(web_param(call, "group"))));
-    const char *problem = commit_read(call->body, &txn, counts);
+    LOCAL_BUF(why);
+    const char *problem = commit_read(call->body, &txn, &why, counts);
     if (problem != NULL) {
         buf_reset(&txn);
         buf_printf(&txn,

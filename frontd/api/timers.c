@@ -1,11 +1,15 @@
 /* timers: see the header. The answers are the JSON of `adminctl -o json` (common/show). */
 #include "frontd/api/timers.h"
 
+#include <strings.h>
+
 #include "common/base/err.h"
 #include "common/base/hex.h"
 #include "common/show/timers.h"
 #include "common/wire/client.view.h"
 #include "common/wire/scan.h"
+
+#include "frontd/api/records.h"
 
 WEB_FILE(timers_json, "frontd/api/timers.json");
 
@@ -15,6 +19,20 @@ static struct span header_of(const struct web_call *call, const char *name)
 {
     const char *value = web_header(call, name);
     return value != NULL ? span_of(value) : (struct span){0};
+}
+
+bool api_timer_is_meant(const struct web_call *call)
+{
+    const char *name = NULL;
+    const char *value = NULL;
+    for (size_t at = 0; web_next_header(call, &at, &name, &value);) {
+        if ((name[0] | ' ') == 'r' &&
+            (strcasecmp(name, "Railgun-After") == 0 || strcasecmp(name, "Railgun-At") == 0 ||
+             strcasecmp(name, "Railgun-Every") == 0 || strcasecmp(name, "Railgun-Cron") == 0)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool api_timer_read(struct web_call *call, struct span *ret_name, struct when *ret_when)
@@ -32,10 +50,10 @@ bool api_timer_read(struct web_call *call, struct span *ret_name, struct when *r
     } else if (ret_name->size == 0 && (words.every.data != NULL || words.cron.data != NULL)) {
         web_fail(call, ERR_BAD_REQUEST,
                  "a schedule needs a name: PUT /v1/streams/STREAM/timers/NAME");
-    } else if (web_header(call, "Railgun-Expected-Offset") != NULL ||
-               web_header(call, "Railgun-Fence") != NULL) {
-        web_fail(call, ERR_BAD_REQUEST,
-                 "Railgun-Expected-Offset and Railgun-Fence do not work with timers");
+    } else if (in_path == NULL && api_is_json_lines(call)) {
+        web_fail(call, ERR_BAD_REQUEST, "a timer has one record, not JSON Lines");
+    } else if (web_header(call, "Railgun-Fence") != NULL) {
+        web_fail(call, ERR_BAD_REQUEST, "Railgun-Fence does not work with timers");
     } else {
         return true;
     }

@@ -9,6 +9,8 @@
 
 extern const struct web_part api_timers;
 
+/* Do the request's headers give a time? */
+bool api_timer_is_meant(const struct web_call *call);
 /* Read the timer's name, which may be empty, and when it is due. Returns false after web_fail. */
 bool api_timer_read(struct web_call *call, struct span *ret_name, struct when *ret_when);
 /* For on_answer: respond with the one timer of a TimersOk. */

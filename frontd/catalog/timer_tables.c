@@ -31,7 +31,8 @@ const struct catalog_stream *timer_tables_target_by_name(const struct catalog *c
 const char *timer_tables_explain(const struct catalog_stream *stream, struct buf *out)
 {
     struct span topic;
-    (void) kafka_partition_of(stream->name, &topic); /* the command changes all partitions */
+    bool is_partition = kafka_partition_of(stream->name, &topic) != 0 ||
+                        stream_spec_view(stream->spec).partitions > 1;
     if (timer_tables_target(stream).size != 0) {
         buf_append_text(out, "this is a table of timers: name its stream, ");
         buf_append(out, timer_tables_target(stream));
@@ -39,8 +40,9 @@ const char *timer_tables_explain(const struct catalog_stream *stream, struct buf
         buf_append_text(out, "the stream's timers are not copied or restored yet");
     } else {
         buf_printf(
-            out, "the stream has no timers: turn them on with `adminctl stream set %.*s --timers`",
-            (int) topic.size, (const char *) topic.data);
+            out,
+            "the stream has no timers: turn them on with `adminctl stream set %.*s --timers%s`",
+            (int) topic.size, (const char *) topic.data, is_partition ? " --all-partitions" : "");
     }
     return buf_text(out);
 }

@@ -70,6 +70,13 @@ static void check_records(struct kafka_conversion *self, struct span records)
             buf_reset(&self->bad_records);
             return;
         }
+        if (rules->refuses_timers && kafka_timer_is_meant(&record)) {
+            refuse(self, KAFKA_INVALID_RECORD,
+                   "an ordinary topic fires no timers: delete it with --now, and run `adminctl "
+                   "stream set NAME --timers --all-partitions`");
+            note_bad_record(self, i);
+            continue;
+        }
         bool lacks_key = rules->needs_keys && record.key.data == NULL;
         if (!lacks_key && (!record.has_event_ms || allows_time(rules, record.event_ms))) {
             continue;
@@ -137,7 +144,7 @@ static void finish_plain(struct kafka_conversion *self, size_t begin, struct buf
     struct span records = span_after(buf_span(&self->publish), begin);
     if (rules->too_large != NULL && batch_check(records, &rules->native, &summary, &wrong) != 0) {
         refuse(self, KAFKA_MESSAGE_TOO_LARGE, rules->too_large);
-    } else if (rules->needs_keys || rules->times.last_ms != UINT64_MAX ||
+    } else if (rules->needs_keys || rules->refuses_timers || rules->times.last_ms != UINT64_MAX ||
                records.size > rules->record_bytes_max) {
         check_records(self, records);
     }

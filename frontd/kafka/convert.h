@@ -27,6 +27,7 @@ struct kafka_rules {
     bool compresses_anew; /* Kafka would */
     bool may_pack;
     bool sets_timers;
+    bool refuses_timers; /* the topic only has the name of a table of timers */
 };
 
 struct kafka_conversion {

@@ -4,6 +4,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/label.h"
+#include "common/gateways/timer_table.h"
 #include "common/wire/large.h"
 
 #include "frontd/kafka/records.h"
@@ -128,6 +129,9 @@ struct kafka_rules kafka_rules_of(const struct kafka_call *call,
     if (stream != NULL && kafka_is_for_timers(stream)) {
         rules.sets_timers = true;
         rules.needs_keys = runs_need_keys(call, stream);
+    } else if (stream != NULL && timer_table_may_be(stream->name)) {
+        rules.refuses_timers = true;
+        rules.may_pack = false; /* the headers must be read */
     }
     limit_sizes(&rules, call->frontd, stream, partition->records.size);
     return rules;

@@ -4,8 +4,6 @@
 
 #include <stdlib.h>
 
-#include "common/gateways/timer_table.h"
-
 #include "frontd/kafka/brokers.h"
 #include "frontd/kafka/replicas.h"
 #include "frontd/kafka/topics.h"
@@ -147,12 +145,12 @@ static bool has_second_partition(const struct kafka_call *call, struct span topi
                                kafka_partition_name(topic, 1, room)) != NULL;
 }
 
-/* An ordinary topic with such a name would take timers, and never fire them. It would also keep
- * their stream from being created or undeleted. */
-static bool is_meant_for_timers(struct span topic)
+/* A new topic of this name would keep the table's stream from being undeleted. */
+static bool is_deleted_timer_table(const struct kafka_call *call, struct span topic)
 {
-    size_t size = topic.size - min_u64(topic.size, strlen(TIMER_TABLE_SUFFIX));
-    return span_is(span_after(topic, size), TIMER_TABLE_SUFFIX);
+    const struct catalog_stream *deleted =
+        catalog_find_deleted(call->frontd->catalog, call->session->namespace_, topic);
+    return deleted != NULL && kafka_is_for_timers(deleted);
 }
 
 void kafka_metadata(struct kafka_call *call)
@@ -194,7 +192,7 @@ void kafka_metadata(struct kafka_call *call)
         }
         wanted->is_to_create =
             creates != 0 && may(call, NEED_CREATE, wanted->name) &&
-            !is_meant_for_timers(wanted->name) &&
+            !is_deleted_timer_table(call, wanted->name) &&
             (settings->kafka_partitions > 1 || !has_second_partition(call, wanted->name));
         has_new |= wanted->is_to_create;
         if (!wanted->is_to_create) {

@@ -63,6 +63,13 @@ static bool repeats(const struct order *self)
     return self->words.every.data != NULL || self->words.cron.data != NULL;
 }
 
+bool kafka_timer_is_meant(const struct batch_record *record)
+{
+    LOCAL_BUF(fields);
+    struct order order = order_read(record, &fields);
+    return order.words.after.data != NULL || order.words.at.data != NULL || repeats(&order);
+}
+
 static const char *problem_of(const struct order *self, bool is_null)
 {
     if (is_null && self->has_words) {

@@ -7,5 +7,7 @@
 
 /* Append the table's record to `batch`. Or return false, and append the reason to `why`. */
 bool kafka_timer_append(struct buf *batch, const struct batch_record *record, struct buf *why);
+/* Do its headers give a time? */
+bool kafka_timer_is_meant(const struct batch_record *record);
 
 #endif

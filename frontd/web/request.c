@@ -189,30 +189,6 @@ const char *web_head_problem(const struct web_client *self)
     return web_header(call, "Host") == NULL ? "the header Host is missing" : NULL;
 }
 
-static bool is_timer_header(const char *name)
-{
-    static const char *const names[] = {"Railgun-After", "Railgun-At",   "Railgun-Every",
-                                        "Railgun-Cron",  "Railgun-Zone", "Railgun-Timer"};
-    for (size_t i = 0; (name[0] | ' ') == 'r' && i < sizeof(names) / sizeof(names[0]); i++) {
-        if (strcasecmp(name, names[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool web_has_timer_header(const struct web_call *call)
-{
-    const char *name = NULL;
-    const char *value = NULL;
-    for (size_t at = 0; web_next_header(call, &at, &name, &value);) {
-        if (is_timer_header(name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Only keys have entity tags, and nothing has a time of modification. So elsewhere, If-Match with
  * a tag never holds, and If-None-Match with a tag always does. */
 const char *web_condition_problem(const struct web_client *self)
@@ -244,9 +220,6 @@ const char *web_condition_problem(const struct web_client *self)
         }
         if (strcasecmp(name, "Railgun-Expected-Offset") == 0 && !is_get && !is_publish) {
             return "Railgun-Expected-Offset works only with a publish to a stream";
-        }
-        if (!is_get && (route->flags & WEB_TIMERS) == 0 && is_timer_header(name)) {
-            return "this request cannot wait for a timer: use PUT /v1/streams/STREAM/timers/NAME";
         }
     }
     return NULL;

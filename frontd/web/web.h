@@ -90,7 +90,6 @@ enum {
     WEB_TAGS = 32,          /* it honours all of If-Match and If-None-Match */
     WEB_LATE_TOKEN = 64,    /* with WEB_NO_LOGIN: the token comes later; see `needs_token` */
     WEB_BY_QUERY = 128,     /* it serves only requests that have one of its parameters */
-    WEB_TIMERS = 256,       /* it honours the headers of a timer; other routes refuse them */
 };
 
 struct web_route {
@@ -131,8 +130,6 @@ const char *web_header(const struct web_call *call, const char *name);
 /* Visit all headers. *cursor begins at 0. */
 bool web_next_header(const struct web_call *call, size_t *cursor, const char **ret_name,
                      const char **ret_value);
-/* Does the request have Railgun-After, -At, -Every, -Cron, -Zone or -Timer? */
-bool web_has_timer_header(const struct web_call *call);
 /* Is `word` in the list of this header, as in Accept, Content-Type or Connection? */
 bool web_header_has(const struct web_call *call, const char *name, const char *word);
 /* In `start` of a route with WEB_BODY_IN_PIECES: call on_body only once, with the whole body. If it

@@ -24,7 +24,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         INVARIANT(problem == NULL && span_equal(buf_span(&read), buf_span(&again)));
     }
     struct commit_counts counts;
-    INVARIANT(commit_read(span_make(data, size), &text, &counts) != NULL ||
+    LOCAL_BUF(why);
+    INVARIANT(commit_read(span_make(data, size), &text, &why, &counts) != NULL ||
               (counts.receipts != 0 && counts.records >= counts.outputs));
     buf_release(&read);
     buf_release(&text);

@@ -143,12 +143,14 @@ def test_the_author_needs_the_right_for_the_target(node: Node) -> None:
 
 def test_a_header_gives_the_priority(node: Node) -> None:
     peer = create(node, "urgent")
-    peer.request("urgent.low", "")
+    peer.request("urgent.low", "", "railgun-priority: low\r\n")
     peer.request("urgent.high", "", "railgun-priority: 2\r\n")
     schedule(peer, "urgent.later", PAST, "Railgun-Priority: 1")
     wait_for(lambda: peer.api("STREAM.INFO.urgent")["state"]["messages"] == 3)
     node.adminctl("group", "ensure", "urgent", "workers", "--priorities", "strict")
-    assert [peer.pull("urgent.workers", 1)[0].seq for _ in range(3)] == [2, 3, 1]
+    got = [peer.pull("urgent.workers", 1)[0] for _ in range(3)]
+    assert [each.seq for each in got] == [2, 3, 1]
+    assert "railgun-priority: 2" in got[0].headers and "railgun-priority: low" in got[2].headers
 
 
 if __name__ == "__main__":

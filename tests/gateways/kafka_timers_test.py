@@ -80,10 +80,25 @@ def test_a_transaction_sets_no_timer(node: Node) -> None:
     assert "never" not in node.adminctl("timer", "ls", "atomic")
 
 
-def test_no_ordinary_topic_is_created_for_timers(node: Node) -> None:
+def test_an_ordinary_topic_with_such_a_name_takes_all_but_timers(node: Node) -> None:
+    producer, topic = producer_of(node, "with"), "without._timers"
     node.adminctl("stream", "ensure", "without")
-    assert "Unknown topic" in kcat(node, "-L", "-t", "without._timers")
-    node.adminctl("stream", "set", "without", "--timers")
+    for value in "short", LONG:
+        assert send(producer, topic, value, after="1h") == "INVALID_RECORD"
+        assert send(producer, topic, value, zone="west", timer="egg") == ""
+        assert send(producer, "without", value, after="1h") == ""
+    assert [each["payload"] for each in stored(node, topic)] == ["short", LONG]
+    node.adminctl("stream", "delete", "with", "--all-partitions", "--yes", "with")
+    assert "Unknown topic" in kcat(node, "-L", "-t", "with._timers")
+    node.adminctl("stream", "undelete", "with", "--all-partitions")
+
+
+def test_any_priority_reaches_the_consumers(node: Node) -> None:
+    producer, words = producer_of(node, "odd"), ["high", "-1", "999", "2"]
+    for word in words:
+        assert send(producer, "odd", LONG, priority=word) == ""
+    got = kcat(node, "-C", "-t", "odd", "-c", "4", "-f", "%h ").split()
+    assert got == [f"none=NULL,railgun-priority={word}" for word in words]
 
 
 def test_a_header_gives_the_priority(node: Node) -> None:

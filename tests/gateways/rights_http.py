@@ -39,7 +39,7 @@ class Link:
         """Does not wait for events."""
         port = self.monitor if url.startswith(MONITOR) else self.main
         headers = {} if "ticket=" in url else {"Authorization": f"Bearer {self.token}"}
-        if method == "PUT" and "/timers/" in url:
+        if method in ("PUT", "POST") and "/timers" in url:
             headers["Railgun-After"] = "1d"
         port.request(method, url.removeprefix(MONITOR), body or None, headers)
         answer = port.getresponse()
@@ -80,6 +80,7 @@ row(f"PUT {STREAM}/keys/{{key}}", stream("pub"), body="x")
 row(f"GET {STREAM}/keys/{{key}}", stream("sub"))
 row(f"DELETE {STREAM}/keys/{{key}}", stream("pub"))
 row(f"GET {STREAM}/timers", stream("sub"))
+row(f"POST {STREAM}/timers", stream("pub"), body="x")
 row(f"PUT {STREAM}/timers/{{timer}}", stream("pub"), body="x")
 row(f"GET {STREAM}/timers/{{timer}}", stream("sub"))
 row(f"DELETE {STREAM}/timers/{{timer}}", stream("pub"))

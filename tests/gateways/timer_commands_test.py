@@ -8,7 +8,7 @@ import subprocess
 from contextlib import closing
 from typing import Any
 
-from gateway_node import PATIENCE, Node, main
+from gateway_node import PATIENCE, Node, main, wait_for
 from terminal import in_terminal
 
 NIGHTLY = "--timer nightly --cron '30 2 * * *' --zone Europe/Berlin --at 2060-03-27"
@@ -30,6 +30,11 @@ def data(node: Node, line: str, stdin: str = "") -> Any:
 def shows(node: Node, line: str, *texts: str) -> None:
     done = in_terminal(node.command(*shlex.split(line)))
     assert done.code == 0 and all(text in done.text for text in texts), done
+
+
+def shows_soon(node: Node, line: str, text: str) -> None:
+    """The state of timers is left out while their table is slow to answer."""
+    wait_for(lambda: text in in_terminal(node.command(*shlex.split(line))).text)
 
 
 def web(node: Node, line: str, body: bytes = b"", status: int = 200, **headers: str) -> Any:
@@ -55,9 +60,9 @@ def test_a_timer_is_set_moved_shown_and_cancelled(node: Node) -> None:
     assert "spares timers" in ctl(node, "stream purge jobs --yes jobs")
     assert [each["name"] for each in data(node, "timer ls jobs")] == [earlier, "cart.7"]
     assert data(node, "timer info jobs cart.7")["payload"] == "new"
-    assert data(node, "stream info jobs")["timers"]["waiting"] == 2
-    shows(node, "stream info jobs", "2 waiting")
-    shows(node, "stream ls --prefix jobs", "timers, 2 waiting")
+    wait_for(lambda: data(node, "stream info jobs")["timers"].get("waiting") == 2)
+    shows_soon(node, "stream info jobs", "2 waiting")
+    shows_soon(node, "stream ls --prefix jobs", "timers, 2 waiting")
     assert ctl(node, "completion words -- timer cancel jobs cart") == "cart.7\n"
     assert data(node, "timer cancel jobs cart.7")["result"] == "cancelled"
     ctl(node, "timer info jobs cart.7", 3)
@@ -73,9 +78,27 @@ def test_a_run_has_all_of_its_record_and_an_id_sets_it_once(node: Node) -> None:
     assert (run["payload"], run["key"], run["priority"]) == ("x", "ann", 3), run
     assert (headers["a"], headers["railgun-timer"]) == ("b", name)
     ctl(node, f"timer cancel runs {name}", 3)
-    assert data(node, line)["result"] == "unchanged"
+    assert data(node, line)["result"] == "duplicate"
     ctl(node, "pub runs last --after 1ms")
     assert data(node, "consume runs -g g -n 1")["payload"] == "last"
+
+
+def test_a_repeated_id_tells_whether_its_timer_still_waits(node: Node) -> None:
+    ctl(node, "stream ensure again --timers")
+    for name, time in ("a", "--after 1d"), ("b", "--every 1d"):
+        line = f"pub again x {time} --timer {name} --id {name}"
+        assert [data(node, line)["result"] for _ in range(2)] == ["created", "unchanged"]
+        ctl(node, f"timer cancel again {name}")
+        assert data(node, line)["due"] is None
+        shows(node, line, ": duplicate", "sets no timer")
+
+
+def test_a_schedule_without_a_zone_is_one_in_utc(node: Node) -> None:
+    ctl(node, "stream ensure utc --timers")
+    line = "pub utc x --timer t --cron @yearly"
+    zones = "", "--zone UTC", "--zone Etc/UTC", "", "--zone Asia/Tokyo"
+    results = [data(node, f"{line} {zone}")["result"] for zone in zones]
+    assert results == ["created", "unchanged", "unchanged", "unchanged", "moved"]
 
 
 def test_a_schedule_tells_its_next_three_runs(node: Node) -> None:
@@ -93,6 +116,8 @@ def test_mistakes_are_explained_and_store_nothing(node: Node) -> None:
     ctl(node, "stream ensure wrong --timers")
     for words, text in {
         "plain x --after 1d": "--timers",
+        "wrong._timers x": "adminctl pub wrong TEXT --after",
+        "wrong._timers x --after 1d": "name its stream, wrong",
         "wrong x --after 30": "has no unit",
         "wrong x --at '2060-01-01 10:00'": "zone",
         "wrong x --timer t": "needs one of",
@@ -105,14 +130,15 @@ def test_mistakes_are_explained_and_store_nothing(node: Node) -> None:
         done = in_terminal(node.command("pub", *shlex.split(words)))
         assert done.code != 0 and text in done.text, (words, done)
     assert "{n}" in ctl(node, "pub wrong --after 1d --timer t", 2, "a\nb\n")
+    assert "empty line" in ctl(node, "pub wrong --after 1d --timer {line}", 2, "\nb\n")
     requests: list[tuple[str, int, dict[str, str]]] = [
         ("PUT wrong/timers/t", 400, {}),
         ("PUT wrong/timers/t", 400, {"At": "2060-01-01"}),
-        ("POST wrong/records", 400, {"Every": "1h"}),
-        ("POST wrong/records", 400, {"After": "1h", "Content_Type": "application/jsonl"}),
-        ("POST wrong/records", 400, {"After": "1h", "Railgun_Expected_Offset": "1"}),
-        ("POST wrong/records", 400, {"Priority": "high"}),
-        ("PUT wrong/keys/k", 412, {"After": "1h"}),
+        ("POST wrong/timers", 400, {"Every": "1h"}),
+        ("POST wrong/timers", 400, {"After": "1h", "Content_Type": "application/jsonl"}),
+        ("POST wrong/timers", 412, {"After": "1h", "Railgun_Expected_Offset": "1"}),
+        ("POST wrong/records", 400, {"After": "1h"}),
+        ("PUT wrong/keys/k", 400, {"After": "1h"}),
         ("GET wrong/timers?after=xyz", 400, {}),
     ]
     for line, status, headers in requests:
@@ -146,6 +172,69 @@ def test_a_topic_has_timers_in_each_partition(node: Node) -> None:
     ctl(node, "timer info wide t --all-partitions", 3)
 
 
+def test_a_partition_without_timers_names_the_command_for_the_whole_topic(node: Node) -> None:
+    ctl(node, "stream ensure half --partitions 2")
+    web(node, "PUT half?version=2", b'{"timers": true}')
+    refusal = web(node, "PUT half._p1/timers/t", b"", 422, After="1d")
+    ctl(node, refusal["detail"].split("`")[1].removeprefix("adminctl"))
+    web(node, "PUT half._p1/timers/t", After="1d")
+
+
+def test_a_stream_without_timers_takes_any_http_headers(node: Node) -> None:
+    ctl(node, "stream ensure old")
+    for line in "POST old/records", "PUT old/keys/k", "DELETE old/keys/k":
+        web(node, line, After="1d", At="noon", Zone="west", Timer="egg", Priority="high")
+    web(node, "POST old/records", b'{"payload": "x"}', Every="1h", Priority="1000",
+        Content_Type="application/jsonl")
+    web(node, "PUT old/groups/g", b"{}", 201, Zone="west")
+    assert web(node, "GET old")["records"] == 4
+
+
+def test_an_ordinary_stream_may_have_the_name_of_a_table(node: Node) -> None:
+    for name in "own", "own._timers":
+        ctl(node, f"stream ensure {name} --dedup optional")
+        ctl(node, f"pub {name} {name}")
+    for name, copy in ("own", "copy"), ("own._timers", "copy._timers"):
+        ctl(node, f"stream backup {name} {node.dir}/{name}.tar")
+        ctl(node, f"stream restore {node.dir}/{name}.tar --as {copy}")
+        assert data(node, f"consume {copy} -g g -n 1")["payload"] == name
+    assert "own._timers" in ctl(node, "stream plan --prefix own")
+    assert "own._timers" in ctl(node, "stream ls")
+    ctl(node, "group ensure copy failing --dlq own._timers")
+    ctl(node, "stream freeze own._timers")  # so a dead letter stays on its way
+    [message] = web(node, "POST copy/groups/failing/fetch?wait=80s&lease=10m")["messages"]
+    web(node, "POST copy/groups/failing/nack?reject=true", message["receipt"].encode())
+    assert [each["stream"] for each in data(node, "stream freeze own")] == ["own"]
+    ctl(node, "stream delete own --now --yes own")
+    assert data(node, "read own._timers")["payload"] == "own._timers"
+
+
+def test_a_commit_over_http_sets_and_cancels_timers(node: Node) -> None:
+    def commit(status: int, *timers: object, stream: str = "steps") -> Any:
+        outputs = [{"stream": "steps", "records": [{"payload": "now", "key": "n"}]},
+                   {"timers": timers, "stream": stream}]
+        body = json.dumps({"receipts": [message["receipt"]], "outputs": outputs})
+        return web(node, "POST steps/groups/g/commit", body.encode(), status)
+
+    for words in "steps --timers --table", "fake._timers":
+        ctl(node, f"stream ensure {words}")
+    ctl(node, "pub steps x -k k --after 1d --timer old")
+    ctl(node, "pub steps first -k k")
+    [message] = web(node, "POST steps/groups/g/fetch?wait=80s&lease=10m")["messages"]
+    record = {"payload": "later", "key": "k", "priority": 2, "ttl_ms": 9}
+    wrong = [{}, {"after": "5"}, {"every": "1h"}, {"cancel": "old"}, {"after": "1h", "typo": "x"}]
+    for words in wrong:
+        commit(400, {"record": record, **words})
+    commit(400, {"after": "1h"})
+    commit(400, {"cancel": "old"}, stream="fake")
+    refusal = commit(400, {"cancel": "old"}, {"record": record, "name": "n", "cron": "soon"})
+    assert (refusal["output"], refusal["record"]) == (1, 1), refusal
+    commit(200, {"cancel": "old"}, {"record": record, "name": "new", "after": "1d"})
+    assert [each["name"] for each in data(node, "timer ls steps")] == ["new"]
+    assert record.items() <= data(node, "timer info steps new").items()
+    assert web(node, "GET steps")["next_offset"] == 3
+
+
 def test_http_sets_gets_and_cancels_timers(node: Node) -> None:
     web(node, "PUT web", b'{"timers": true}', 201)
     timer = "web/timers/a%2Fb"
@@ -158,10 +247,10 @@ def test_http_sets_gets_and_cancels_timers(node: Node) -> None:
     assert (got["payload_base64"], got["key"], got["priority"]) == ("/w==", "k", 2), got
     assert web(node, f"DELETE {timer}")["result"] == "cancelled"
     web(node, f"GET {timer}", status=404)
-    first = web(node, "POST web/records", b"soon", After="1ms", Idempotency_Key="i")
+    first = web(node, "POST web/timers", b"soon", After="1ms", Idempotency_Key="i")
     assert web(node, "GET web/records?wait=80s")["payload"] == "soon"
-    again = web(node, "POST web/records", b"soon", After="1ms", Idempotency_Key="i")
-    assert (again["name"], again["result"]) == (first["name"], "unchanged")
+    again = web(node, "POST web/timers", b"soon", After="1ms", Idempotency_Key="i")
+    assert (again["name"], again["result"]) == (first["name"], "duplicate")
 
 
 def test_every_way_to_publish_gives_a_priority(node: Node) -> None:

@@ -59,7 +59,8 @@ def test_refusals_name_the_commands_that_turn_timers_on_and_off(node: Node) -> N
     published = link.ask("publish", {"stream": "plain._timers", "batch": batch("a")})
     assert command in error_of(published) and "timers" not in info(link, "plain")
     node.adminctl(*command.split()[1:])
-    assert not put(link, "plain", "a") and state(link, "plain")["waiting"] == 1
+    assert not put(link, "plain", "a")
+    wait_for(lambda: state(link, "plain").get("waiting") == 1)
     assert "allow-data-loss" in refusal(node, "stream set plain timers=false")
     deleted = link.ask("delete", {"kind": "STREAM", "name": "plain._timers"})
     node.adminctl(*error_of(deleted).split("adminctl")[1].replace("STREAM", "plain").split())
@@ -76,6 +77,18 @@ def test_wrong_requests_are_refused(node: Node) -> None:
     large = {"records": batch("a")["records"] | {"payload": "x" * 600}}
     assert error_of(ask(link, "strict", "SET", batch=large)).startswith("TOO_LARGE")
     assert "name its stream, strict" in put(link, "strict._timers", "a")
+
+
+def test_an_ordinary_stream_keeps_other_bytes_in_the_fields_of_timers(node: Node) -> None:
+    link = Link(node, "")
+    node.adminctl("stream", "ensure", "other")
+    fields = b"\x29" + b"\x7f" * 8, b"\x62\x02\xff\xff", b"\x60\x05", b"\x68\xff\x7f", b"\x6a\x01a"
+    records = [b"\x0a\x01x\x1a\x01k" + field for field in fields]
+    for record in records:
+        assert not error_of(link.ask("publish", {"stream": "other", "batch": {"records": record}}))
+    assert node.adminctl("consume", "other", "-g", "g", "-n", "5", "-f", "%p") == "xxxxx"
+    page = link.ask("read", {"stream": "other"})["read_ok"]
+    assert all(record in page for record in records)
 
 
 def test_timers_follow_their_stream_to_a_new_name(node: Node) -> None:

@@ -5,7 +5,7 @@ import { Code, RailgunError, checkName, usage, withoutJobs } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import { type Message, rangesOf } from "./message.js";
-import { type NewRecord, encodeRecord } from "./records.js";
+import { type NewRecord, encodeRecord, hasPriority } from "./records.js";
 import type { Session } from "./session.js";
 import { type When, encodeCancel, encodeTimer, tableOf } from "./timers.js";
 
@@ -94,14 +94,14 @@ export class Committer {
     const batches = new Map<string, Writer>();
     let needsJobs = false;
     for (const record of records as Iterable<Output & CancelTimer>) {
-      const isTimer = record.timer != null || record.cancel !== undefined;
+      const isTimer = record.timer != null || (record.cancel != null && record.payload == null);
       const stream = isTimer ? tableOf(checkName("stream", record.stream)) : record.stream;
       if (!batches.has(stream)) batches.set(checkName("stream", stream), new Writer());
       const out = batches.get(stream)!;
       if (!isTimer) encodeRecord(out, record.payload, record);
       else if (record.timer) encodeTimer(this.session, out, record.payload, record, record.timer);
       else encodeCancel(out, record.cancel);
-      needsJobs ||= isTimer || Boolean(record.priority);
+      needsJobs ||= isTimer || hasPriority(record);
     }
     const outputs = [...batches].map(([stream, batch]) => ({ stream, batch: batch.view() }));
     const size = outputs.reduce((sum, { stream, batch }) => sum + stream.length + batch.length + 16,

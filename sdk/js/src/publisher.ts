@@ -7,7 +7,7 @@ import {
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import {
-  type NewRecord, type RecordOptions, encodeRecord, idOf, tableFieldsOf,
+  type NewRecord, type RecordOptions, encodeRecord, hasPriority, idOf, tableFieldsOf,
 } from "./records.js";
 import type { Part, Session } from "./session.js";
 
@@ -143,7 +143,7 @@ export class Publisher implements Part {
       throw new RailgunError(Code.TOO_LARGE, `a record may have at most ${limit} bytes`);
     }
     batch.count++;
-    if (options?.priority) batch.needsJobs = true;
+    if (hasPriority(options)) batch.needsJobs = true;
     if (tableFieldsOf(options)) batch.needsTables = true;
     if (options && idOf(options) != null) batch.withId++;
   }

@@ -84,6 +84,18 @@ export function newRecord(item: Data | NewRecord): NewRecord {
   return typeof item === "object" && item !== null && "payload" in item ? item : { payload: item };
 }
 
+/** The items of a batch may be a program's own objects, whose `priority` means something else. */
+export function hasPriority(options: RecordOptions | undefined): boolean {
+  const priority = options?.priority ?? 0;
+  return Number.isInteger(priority) && priority > 0 && priority <= 255;
+}
+
+export function checkPriority(options: RecordOptions | undefined): void {
+  if (options?.priority && !hasPriority(options)) {
+    throw usage("a priority is a number from 0 to 255");
+  }
+}
+
 /** Appends a record to a batch. After an error, the batch is as before. */
 export function encodeRecord(
   out: Writer, payload: Data, options: RecordOptions | undefined, more?: wire.Record,
@@ -99,10 +111,7 @@ export function encodeRecord(
       if (headers) encode(out, "Record", { headers });
     }
     if (options?.eventMs != null) encode(out, "Record", { eventMs: options.eventMs });
-    if (options?.priority) {
-      if (options.priority > 255) throw usage("a priority is a number from 0 to 255");
-      encode(out, "Record", { priority: options.priority });
-    }
+    if (hasPriority(options)) encode(out, "Record", { priority: options?.priority });
     if (more) encode(out, "Record", more);
     const forTable = tableFieldsOf(options);
     if (forTable) encode(out, "Record", forTable);
@@ -208,7 +217,7 @@ function decodeRecord(from: Reader, record: StoredRecord): void {
     else if (tag === 0x38) record.isNull = from.uint() !== 0;
     else if (tag === 0x40) (record.ofTable ??= {}).replaces = from.uint() !== 0;
     else if (tag === 0x48) (record.ofTable ??= {}).ttlMs = from.uint();
-    else if (tag === 0x68) record.priority = from.uint();
+    else if (tag === 0x68) record.priority = Math.min(from.uint(), 255);
     else from.skip(tag % 8);
   }
   if (headers) record.rawHeaders = headers;

@@ -12,7 +12,8 @@ import { Message } from "./message.js";
 import type { Conditions, Published, Publisher } from "./publisher.js";
 import { type ReadOptions, Reader, isEmpty, readPage } from "./reader.js";
 import {
-  type NewRecord, type RecordOptions, type Start, type StoredRecord, newRecord, wireStart,
+  type NewRecord, type RecordOptions, type Start, type StoredRecord, checkPriority, newRecord,
+  wireStart,
 } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import { type Opening, opening } from "./source.js";
@@ -106,6 +107,7 @@ export class Stream {
   publish(data: Data, options?: PublishOptions): Promise<bigint> {
     try {
       if (options != null) checkOptions(options, PUBLISH_OPTIONS);
+      checkPriority(options);
     } catch (error) {
       return Promise.reject(error);
     }

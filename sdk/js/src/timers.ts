@@ -4,7 +4,7 @@ import { type Data, EMPTY, Writer, textOf } from "./codec.js";
 import { checkOptions, malformed, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import {
-  type RecordOptions, StoredRecord, encodeRecord, headerPair, keyOf, tableFieldsOf,
+  type RecordOptions, StoredRecord, checkPriority, encodeRecord, headerPair, keyOf, tableFieldsOf,
 } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 
@@ -15,6 +15,7 @@ import type { Abortable, Session } from "./session.js";
 export interface When {
   /** A timer of this name that waits is replaced. Default: a random name; a schedule needs one. */
   name?: string | undefined;
+  /** A negative delay is due at once, like a date in the past. */
   afterMs?: number | undefined;
   at?: Date | undefined;
   everyMs?: number | undefined;
@@ -82,13 +83,15 @@ export function encodeTimer(
 ): void {
   if (when !== run) checkOptions(when, WHEN);
   checkWhen(when);
+  checkPriority(run);
   if (run.isNull && !("rawHeaders" in run)) throw usage("a timer cannot publish a null record");
   const { name = nameFor(id ?? randomId(session)), afterMs, at, everyMs, cron, zone } = when;
   const record = { ...run, key: wireName(name), id, ttlMs: undefined, isNull: false };
   encodeRecord(out, payload, record, {
     notBeforeUs: at && Math.max(at.getTime() * 1000, 1),
     timer: {
-      afterMs: roundedUp(afterMs), everyMs: roundedUp(everyMs), cron, zone,
+      afterMs: afterMs && afterMs < 0 ? 0 : roundedUp(afterMs),
+      everyMs: roundedUp(everyMs), cron, zone,
       key: (keyOf(run) ?? undefined) as Uint8Array, ttlMs: tableFieldsOf(run)?.ttlMs,
     },
   });

@@ -1,7 +1,9 @@
 // Timers: lost answers, older servers, and dates.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Writer } from "../dist/codec.js";
 import { Code } from "../dist/node.js";
+import { encodeRecord } from "../dist/records.js";
 import { tableOf } from "../dist/timers.js";
 import { clientFor, scriptedServer } from "./helpers.js";
 
@@ -45,6 +47,21 @@ test("an older server gets no timers, priorities and rates", async (t) => {
     jobs.schedule("x", { afterMs: 1 }), jobs.timers(),
   ].map((call) => assert.rejects(call, /too old for timers/)));
   assert.deepEqual(requests, []);
+});
+
+test("a negative delay is due at once", async (t) => {
+  const { jobs, requests } = await scripted(t, []);
+  for (const afterMs of [0, -0.5, -60000]) await jobs.schedule("x", { afterMs, id: "i" });
+  assert.equal(new Set(requests).size, 1);
+});
+
+test("an item of a batch may have a priority of another kind", () => {
+  const sizes = [undefined, "high", -1, 0.5, 1000, 3].map((priority) => {
+    const out = new Writer();
+    encodeRecord(out, "x", Object({ priority }));
+    return out.size;
+  });
+  assert.deepEqual(sizes.map((size) => size - sizes[0]), [0, 0, 0, 0, 0, 2]);
 });
 
 test("no time is guessed", async (t) => {

@@ -78,6 +78,14 @@ def us_of(at: datetime) -> int:
     return max((at - EPOCH) // MICROSECOND, 1)
 
 
+def delay_ms_of(after: Seconds) -> int:
+    """A negative delay is due at once, like a date in the past."""
+    seconds = after.total_seconds() if isinstance(after, timedelta) else after
+    is_past = hasattr(seconds, "__float__") and seconds < 0
+    # To librailgun, 0 is no delay, and a schedule would begin only after its first period.
+    return ms_of("after", 0 if is_past else after) or 1
+
+
 def parts_of(timer: NewTimer | CancelTimer) -> tuple[NewRecord, Mapping[str, object]]:
     """The record, and the members of rg_when."""
     if isinstance(timer, CancelTimer):
@@ -86,8 +94,7 @@ def parts_of(timer: NewTimer | CancelTimer) -> tuple[NewRecord, Mapping[str, obj
         raise UsageError(USAGE, "give after, at, every or cron")
     if (every_ms := ms_of("every", timer.every)) == 0:
         raise UsageError(USAGE, "every is at least a second")
-    # To librailgun, 0 is no delay, and a schedule would begin only after its first period.
-    after_ms = None if timer.after is None else ms_of("after", timer.after) or 1
+    after_ms = None if timer.after is None else delay_ms_of(timer.after)
     record = NewRecord(timer.payload, timer.key, timer.id, timer.headers,
                        ttl_ms=ms_of("ttl", timer.ttl), priority=timer.priority)
     return record, {"name": timer.name, "after_ms": after_ms, "every_ms": every_ms,

@@ -20,6 +20,16 @@ def test_a_date_needs_a_zone(client: Client) -> None:
     assert len(jobs.timers(limit=1)) == 1
 
 
+def test_a_negative_delay_is_due_at_once(client: Client) -> None:
+    jobs = client.ensure_stream("overdue", timers=True)
+    jobs.schedule("x", after=-0.5)
+    jobs.schedule("x", after=timedelta(days=-1))
+    with pytest.raises(UsageError):
+        jobs.schedule("x", after=float("nan"))
+    with jobs.consume("g") as consumer:
+        assert [next(consumer).text for _ in range(2)] == ["x", "x"]
+
+
 def test_an_output_may_be_a_single_timer(client: Client) -> None:
     jobs = client.ensure_stream("single", timers=True)
     jobs.publish("today")

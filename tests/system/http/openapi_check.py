@@ -156,7 +156,7 @@ def succeed(method: str, path: str) -> Response:
         ctl("stream", "set", "orders", "--timers")
         yearly = {"Railgun-Cron": "@yearly", "Railgun-Header-a": "b"}
         was_set = call("PUT", "/v1/streams/orders/timers/t", yearly)
-        return was_set if method == "PUT" else call(method, url)
+        return was_set if method == "PUT" else call(method, url, {"Railgun-After": "1d"})
     if path.endswith("/keys/{key}"):
         call("POST", "/v1/streams/orders/records?key=k")
     if (method, path) == ("DELETE", "/v1/streams/{stream}/records"):

@@ -73,6 +73,24 @@ TEST(expressions_have_names_steps_and_aliases)
     check_runs("5/30 0 0 * * *", "", "2024-01-01T00:00:05 2024-01-01T00:00:35 2024-01-02T00:00:05");
 }
 
+TEST(with_a_star_in_day_or_weekday_both_must_match)
+{
+    check_runs("0 0 */2 * MON", "", "2024-01-01 2024-01-15 2024-01-29 2024-02-05");
+    check_runs("0 0 1-7 * */7", "", "2024-01-07 2024-02-04 2024-03-03");
+    check_runs("0 0 29 2 */7", "", "2060-02-29 2088-02-29 2128-02-29");
+    check_runs("0 0 1-31/2 * MON", "", "2024-01-07 2024-01-08 2024-01-09 2024-01-11");
+    check_refused("0 0 30 2 */2", "", ERR_BAD_FORMAT, "has no day");
+}
+
+TEST(irish_clocks_change_after_2038_as_before)
+{
+    check_runs("0 9 1 1,7 *", "Europe/Dublin",
+               "2037-07-01T09:00+01 2038-01-01T09:00Z 2038-07-01T09:00+01");
+    check_runs("30 1 * * *", "Europe/Dublin",
+               "2040-03-24T01:30Z 2040-03-25T02:00+01 2040-03-26T01:30+01");
+    check_runs("30 1 * * *", "Eire", "2040-10-28T01:30+01 2040-10-29T01:30Z");
+}
+
 TEST(a_skipped_time_runs_once_after_the_gap)
 {
     check_runs("30 2 * * *", BERLIN, "2024-03-30T02:30+01 2024-03-31T03:00+02 2024-04-01T02:30+02");

@@ -35,7 +35,8 @@ def draw_case() -> str:
     zone = ZoneInfo(random.choice(ZONES.split()))
     time = random.randrange(1_700_000_000, 2_100_000_000)
     local = datetime.fromtimestamp(time, zone).replace(tzinfo=None)
-    runs = croniter(" ".join(fields), local)
+    takes_either = "*" not in fields[2] + fields[4]  # as in Vixie cron
+    runs = croniter(" ".join(fields), local, day_or=takes_either)
     first, second = runs.get_next(datetime), runs.get_next(datetime)
     if not all(is_plain(each, zone) for each in (local, first, second)):
         return ""
