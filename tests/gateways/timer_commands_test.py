@@ -222,9 +222,9 @@ def test_a_commit_over_http_sets_and_cancels_timers(node: Node) -> None:
     ctl(node, "pub steps first -k k")
     [message] = web(node, "POST steps/groups/g/fetch?wait=80s&lease=10m")["messages"]
     record = {"payload": "later", "key": "k", "priority": 2, "ttl_ms": 9}
-    wrong = [{}, {"after": "5"}, {"every": "1h"}, {"cancel": "old"}, {"after": "1h", "typo": "x"}]
-    for words in wrong:
-        commit(400, {"record": record, **words})
+    wrong = [{"name": "n"}, {"after": "5"}, {"every": "1h"}, {"cancel": "old"}, {"typo": "x"}]
+    for members in wrong:
+        commit(400, {"record": record, **members})
     commit(400, {"after": "1h"})
     commit(400, {"cancel": "old"}, stream="fake")
     refusal = commit(400, {"cancel": "old"}, {"record": record, "name": "n", "cron": "soon"})
