@@ -221,7 +221,7 @@ def test_a_commit_over_http_sets_and_cancels_timers(node: Node) -> None:
     ctl(node, "pub steps x -k k --after 1d --timer old")
     ctl(node, "pub steps first -k k")
     [message] = web(node, "POST steps/groups/g/fetch?wait=80s&lease=10m")["messages"]
-    record = {"payload": "later", "key": "k", "priority": 2, "ttl_ms": 9}
+    record: Any = {"payload": "later", "key": "k", "priority": 2, "ttl_ms": 9}
     wrong = [{"name": "n"}, {"after": "5"}, {"every": "1h"}, {"cancel": "old"}, {"typo": "x"}]
     for members in wrong:
         commit(400, {"record": record, **members})
