@@ -3,6 +3,7 @@
 #include "logd/base/clocks.h"
 
 #include "common/base/hash.h"
+#include "common/store/steady.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/cluster.h"
 #include "logd/base/core.h"
@@ -227,52 +228,69 @@ uint64_t clocks_median_us(struct logd *logd, const struct raft_members *members,
     return steady_us + (uint64_t) (llabs(median_us - own_us) <= SAME_US ? own_us : median_us);
 }
 
-/* The other clock counts as equal to this node's as far as its readings allow that. */
-static int64_t nearest_us(const struct other *other, int64_t own_us)
+/* --- the middle, for timers --- */
+
+struct readings {
+    size_t count;
+    int64_t least_us[CLUSTER_NODES_MAX];
+    int64_t most_us[CLUSTER_NODES_MAX];
+};
+
+static void readings_begin(struct readings *self, struct logd *logd)
 {
-    return own_us < other->least_us  ? other->least_us
-           : own_us > other->most_us ? other->most_us
-                                     : own_us;
+    begin_round(logd->clocks);
+    self->least_us[0] = self->most_us[0] = own_ahead_us(logd);
+    self->count = 1;
 }
 
-static struct clocks_middle middle_of(struct logd *logd, int64_t *values, size_t count)
+static void readings_add(struct readings *self, struct logd *logd, const struct other *other)
 {
-    uint64_t steady_us = logd_now(logd).steady_us;
-    qsort(values, count, sizeof(*values), compare);
-    return (struct clocks_middle){steady_us + (uint64_t) values[(count - 1) / 2],
-                                  steady_us + (uint64_t) values[count / 2]};
+    if (self->count < CLUSTER_NODES_MAX && count_machine(logd->clocks, other->node)) {
+        self->least_us[self->count] = other->least_us;
+        self->most_us[self->count++] = other->most_us;
+    }
+}
+
+static struct clocks_middle readings_middle(struct readings *self, struct logd *logd)
+{
+    uint64_t turn_us = logd_now(logd).steady_us;
+    uint64_t now_us = steady_us(logd->steady); /* a request may be younger than this turn */
+    qsort(self->least_us, self->count, sizeof(int64_t), compare);
+    qsort(self->most_us, self->count, sizeof(int64_t), compare);
+    return (struct clocks_middle){turn_us + (uint64_t) self->least_us[(self->count - 1) / 2],
+                                  now_us + (uint64_t) self->most_us[(self->count - 1) / 2],
+                                  now_us + (uint64_t) self->most_us[self->count / 2]};
 }
 
 bool clocks_find_middle(struct logd *logd, const struct raft_members *members,
                         struct clocks_middle *ret_middle)
 {
-    struct clocks *self = logd->clocks;
-    int64_t own_us = own_ahead_us(logd);
-    int64_t values[RAFT_MEMBERS_MAX + 1] = {own_us};
+    struct readings readings;
     size_t voters = 0;
     size_t heard = 1; /* this node is not among the others */
-    size_t count = 1;
-    begin_round(self);
+    readings_begin(&readings, logd);
     for (const struct raft_member *member = members->member;
          member < members->member + members->count; member++) {
-        const struct other *other = hash64_get(self->others, member->id.node);
-        if ((member->set & (RAFT_VOTER | RAFT_OLD)) == 0) {
-            continue;
-        }
-        voters++;
-        heard += other != NULL;
-        if (other != NULL && count_machine(self, other->node)) {
-            values[count++] = nearest_us(other, own_us);
+        const struct other *other = hash64_get(logd->clocks->others, member->id.node);
+        bool votes = (member->set & (RAFT_VOTER | RAFT_OLD)) != 0;
+        voters += votes;
+        if (votes && other != NULL) {
+            heard++;
+            readings_add(&readings, logd, other);
         }
     }
-    *ret_middle = middle_of(logd, values, count);
-    bool is_tie = ret_middle->upper_us - ret_middle->lower_us > SAME_US;
-    size_t others = 0;
-    int64_t error_us = is_tie || count == 1 ? own_error_us(logd, &others) : 0;
-    if (others >= 2 && others >= count) {
-        uint64_t real_us =
-            logd_now(logd).real_us - (uint64_t) (llabs(error_us) > SAME_US ? error_us : 0);
-        *ret_middle = (struct clocks_middle){real_us, real_us};
+    *ret_middle = readings_middle(&readings, logd);
+    size_t machines = readings.count;
+    if (machines == 1 || ret_middle->upper_us - ret_middle->lower_us > SAME_US) {
+        readings_begin(&readings, logd);
+        HASH64_EACH (const struct other, other, logd->clocks->others) {
+            if (other->is_up) {
+                readings_add(&readings, logd, other);
+            }
+        }
+        if (readings.count > 2 && readings.count > machines) {
+            *ret_middle = readings_middle(&readings, logd);
+        }
     }
     return 2 * heard > voters;
 }

@@ -39,9 +39,12 @@ bool clocks_any_differs(struct logd *logd);
 uint64_t clocks_median_us(struct logd *logd, const struct raft_members *members,
                           uint64_t expected_us);
 
-struct clocks_middle { /* they differ only for an even number of clocks */
-    uint64_t lower_us;
-    uint64_t upper_us;
+/* Another clock is known only within the round trip of a message. Of an even number of clocks, two
+ * are in the middle. */
+struct clocks_middle {
+    uint64_t reached_us; /* the lower one shows at least this, */
+    uint64_t lower_us;   /* and at most this */
+    uint64_t upper_us;   /* the upper one shows at most this */
 };
 /* The middle clocks of the voters' machines, as exactly as they are known. If these disagree, or
  * there is only one machine, other nodes help. Returns false until most voters were heard. */

@@ -21,7 +21,7 @@ bool timers_date(const struct stream *stream, struct timers_date *ret_date)
     if (!clocks_find_middle(logd, &members, &middle)) {
         return false;
     }
-    *ret_date = (struct timers_date){middle.lower_us, middle.upper_us};
+    *ret_date = (struct timers_date){middle.reached_us, middle.upper_us};
     uint64_t apart_us = middle.upper_us - middle.lower_us;
     if (apart_us <= AGREED_US) {
         return true;

@@ -124,6 +124,12 @@ class Site(Cluster):
         with ThreadPoolExecutor() as threads:
             list(threads.map(Node.up, nodes))
 
+    def finish(self) -> None:
+        """Compare the replicas, stop the nodes, and check what they leave."""
+        verify(self.nodes[0])
+        for node in self.nodes:
+            stop_and_check(node)
+
     def faults(self, victim: int) -> dict[str, Fault]:
         self.victim = self.nodes[victim]
         faults: dict[str, Fault] = {
@@ -341,9 +347,7 @@ def main() -> None:
         storm.check()
         storm.lose_the_source()
         for site in storm.source, storm.standby:
-            verify(site.nodes[0])
-            for node in site.nodes:
-                stop_and_check(node)
+            site.finish()
     print("1 passed, 0 failed")
 
 

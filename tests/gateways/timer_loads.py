@@ -12,7 +12,6 @@ import railgun
 from gateway_node import wait_for
 from table_loads import DAY, NUMBERS, Load
 
-CLOCK_ERROR = 0.25  # seconds; nodes learn each other's clocks by messages, which take time
 NEVER, ONCE, UNKNOWN = (0,), (1,), (0, 1)  # how many runs a timer may have
 
 
@@ -102,7 +101,7 @@ class Reminders(Watched):
                 stream.cancel(setting.name)
             self.note(setting, "cancelled", NEVER)
         except railgun.NotFoundError:
-            assert time.time() > setting.earliest - CLOCK_ERROR, f"it is gone early: {setting}"
+            assert time.time() > setting.earliest, f"it is gone early: {setting}"
             self.note(setting, "too late to cancel", ONCE)
 
     def write(self, stream: railgun.Stream, dice: random.Random) -> Iterator[bool]:
@@ -128,7 +127,7 @@ class Reminders(Watched):
         for record, seen in self.seen:
             if setting := self.settings.get(record.text):
                 early = setting.earliest - seen
-                assert early < CLOCK_ERROR, f"{early:.2f} s early: {setting}"
+                assert early <= 0, f"{early:.6f} s early: {setting}"
         for timer in (stream.timer(each.name) for each in stream.timers()):
             assert timer.record
             setting = self.settings[timer.record.text]
@@ -179,7 +178,7 @@ class Schedules(Watched):
                 header = dict(record.headers)["railgun-due"].decode()
                 due = datetime.fromisoformat(header).timestamp()
                 assert due > dues[name] + 0.99, f"{record} repeats the run of {header}"
-                assert self.began[name] - CLOCK_ERROR < due < seen + CLOCK_ERROR, (record, header)
+                assert self.began[name] <= due <= seen, (record, header)
                 assert record.offset <= self.ends.get(name, record.offset), f"cancelled: {record}"
                 dues[name] = due
 

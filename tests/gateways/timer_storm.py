@@ -19,7 +19,7 @@ from gateway_cluster import enter_network
 from gateway_node import SEED, Node, build_dir
 from mirror_storm import ROUTING, Site, cut_link
 from table_loads import DAY
-from table_storm import SETTINGS, Clients, connect, stop_and_check, tell, verify
+from table_storm import SETTINGS, Clients, connect, tell
 from timer_loads import Relay, Reminders, Schedules
 
 CLOCK_ERRORS = (3, 2 * DAY, -3, -5 * 3600)  # seconds
@@ -125,9 +125,7 @@ def main() -> None:
         storm.blow(switches, faults)
         storm.check()
         for site in storm.sites:
-            verify(site.nodes[0])
-            for node in site.nodes:
-                stop_and_check(node)
+            site.finish()
     print("1 passed, 0 failed")
 
 

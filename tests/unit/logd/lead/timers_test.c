@@ -649,6 +649,36 @@ TEST(timers_ignore_one_wrong_clock_even_that_of_a_new_leader)
     FIRED("ab");
 }
 
+/* The leader knows the other clocks only to within 400 ms, and its own is off by `seconds`. */
+static void hear_slowly(int64_t seconds)
+{
+    struct logd *logd = LED->logd;
+    uint64_t now_us = steady_us(logd->steady);
+    for (unsigned i = 1; i < RIG_NODES; i++) {
+        unsigned other = (LEADER + i) % RIG_NODES;
+        uint64_t real_us = rig.node[other].hands.real_us;
+        clocks_lose(logd->clocks, other + 1);
+        ck_assert(clocks_note(logd->clocks, other + 1, real_us - 400000, now_us - 800000, now_us));
+        rig.node[LEADER].hands.real_us = real_us + (uint64_t) seconds * 1000000;
+    }
+    turn();
+}
+
+TEST(timers_are_not_early_if_a_wrong_leader_hears_the_others_slowly)
+{
+    begin();
+    pass(1);
+    hear_slowly(-3);
+    uint64_t due = due_us(SET("a", AFTER(10)), 0);
+    ck_assert_uint_ge(due, AT(11));
+    hear_slowly(3);
+    rig_wait_ms((due - AT(1)) / 1000 - 1);
+    settle();
+    FIRED("");
+    pass(1);
+    FIRED("a");
+}
+
 TEST(timers_continue_after_all_clocks_were_far_ahead)
 {
     begin();
