@@ -18,7 +18,7 @@ import crashes
 from . import ROOT
 from .nodes import Machine
 from .rounds import rounds_of
-from .rows import NEWEST, ROWS
+from .rows import JOBS, ROWS
 from .verdict import Late, Law, Unsure
 from .world import Stop, World
 
@@ -45,7 +45,7 @@ def read_options() -> argparse.Namespace:
 
 
 def play_inside(options: argparse.Namespace) -> int:
-    for row in NEWEST if options.earlier else ():
+    for row in JOBS if options.earlier else ():
         del ROWS[row]
     (chosen,) = (r for r in rounds_of(options.seed, options.stream) if r.name == options.round)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=0700", "none", options.inside], check=True)
@@ -63,7 +63,8 @@ def play_inside(options: argparse.Namespace) -> int:
     if reports or world.failures:
         logs = ROOT / f"build/laws/{options.seed}-{chosen.name}"
         for node in machine.nodes:
-            shutil.copytree(node.dir / "log", logs / node.dir.name, dirs_exist_ok=True)
+            if (node.dir / "log").exists():  # it may never have started
+                shutil.copytree(node.dir / "log", logs / node.dir.name, dirs_exist_ok=True)
         print(f"{reports}the daemons' logs are in {logs}")
     if reports or not all(isinstance(each, (Late, Unsure)) for each in world.failures):
         return 1

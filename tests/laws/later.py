@@ -18,10 +18,12 @@ def begin(world: World) -> dict[str, int]:
     due = {}
     with world.checking(Law.SUCCESS, "set timers", "later"):
         world.node.ensure(PATH, {"timers": True})
+        world.node.ensure(f"{PATH}/groups/urgent", {"priorities": True})
         put("daily", Railgun_Every="24h")
-        for hours in HOURS:
-            put(f"moved{hours}", Railgun_After="6h")
-            due[f"moved{hours}"] = put(f"moved{hours}", Railgun_After=f"{hours}h")
+        for priority, hours in enumerate(HOURS, 1):
+            name = f"moved{hours}"
+            put(name, Railgun_After="6h")
+            due[name] = put(name, Railgun_After=f"{hours}h", Railgun_Priority=str(priority))
             put("cancelled", Railgun_After=f"{hours}h")
             world.node.insist("timer", "cancel", "later", "cancelled")
     return due
@@ -46,3 +48,12 @@ def judge(world: World, due: dict[str, int], step: str) -> None:
     if due:
         with world.checking(Law.MAINTENANCE, step, "later"):
             eventually(check)
+
+
+def finish(world: World, due: dict[str, int]) -> None:
+    """All have fired. The later a run has come, the more urgent it is."""
+    if due:
+        with world.checking(Law.MAINTENANCE, "priorities", "later"):
+            jobs = world.node.adminctl("consume", "later", "-g", "urgent", "-n", len(due))
+            order = [job["payload"] for job in jobs]
+            require(order == [*reversed(due)], f"the jobs come in the order {order}")

@@ -52,14 +52,33 @@ def kinds_of(world: World) -> list[str]:
     return [kind for kind, (_, fits) in maintenance.KINDS.items() if fits(world.setup)]
 
 
+def begin_jobs(world: World) -> dict[str, int]:
+    """Return what `later.begin` does."""
+    world.has_jobs = True
+    for use in uses.JOB_USES:
+        use_all(world, 1, use)
+    return later.begin(world)
+
+
+def raise_the_level(world: World) -> dict[str, int]:
+    """The streams that the earlier release has known get timers. Return what `later.begin` does."""
+    world.machine.earlier = None
+    with world.checking(Law.MAINTENANCE, "cluster upgrade"):
+        maintenance.succeed(world.node, "cluster", "upgrade")
+    use_all(world, 1, uses.switch_timers)
+    due = begin_jobs(world)
+    maintenance.maintain(world, "crash")
+    later.judge(world, due, "crash")
+    return due
+
+
 def live(world: World, draws: dict[str, Settings]) -> None:
     with world.checking(Law.SUCCESS, "create", "users"):
         users.enrol(world)
     before = costs.measure(world)
-    world.sets_timers = not world.machine.earlier
-    due = later.begin(world) if world.sets_timers else {}
+    has_level = not world.machine.earlier
     with world.checking(Law.SUCCESS, "create", "packed"):  # most draws rule packed batches out
-        uses.create(world, "packed", FIXED | {"stream timers": world.sets_timers})
+        uses.create(world, "packed", FIXED | {"stream timers": has_level})
     use_all(world, 1, uses.produce_with_each_codec)
     for _, use in dict.fromkeys(uses.USES):
         use_all(world, 1, use)
@@ -68,6 +87,7 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             uses.create(world, name, settings)
     use_all(world, 5, uses.publish)
     use_all(world, 1, uses.wait_for_the_push)
+    due = begin_jobs(world) if has_level else {}
     events = [k for k in kinds_of(world) if not ONLY or k in ONLY.split(",")] + ["day"] * DAYS
     world.dice.shuffle(events)
     for event in events:
@@ -79,10 +99,12 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             users.judge_after(world, event)
             maintenance.visit_earlier_release(world, partial(users.judge_after, kind="restart"))
         later.judge(world, due, event)
+    due = due if has_level else raise_the_level(world)
     pass_days(world, 4)
     use_all(world, 1, uses.finish_all_jobs)
     pass_days(world, 10)
     later.judge(world, due, "time passes")
+    later.finish(world, due)
     for name, subject in list(world.subjects.items()):
         with world.checking(Law.GONE, "groups are unused", name):
             idle = {*world.idle_groups(subject)} - {"push"}

@@ -77,8 +77,8 @@ APART = [
     {"group priorities", "group dlq.max_distance"},
     {"group weights", "group dlq.max_distance"},
 ]
-# The last release does not have these.
-NEWEST = "stream timers", "group priorities", "group weights", "group rate", "group rate_per_ms"
+# These need a higher level than the last release has.
+JOBS = "stream timers", "group priorities", "group weights", "group rate", "group rate_per_ms"
 # A request that gives only the first resets the second.
 RESETS = {"priorities": "weights", "rate": "rate_per_ms"}
 
@@ -114,6 +114,7 @@ def read_rows() -> dict[str, list[Any]]:
 
 
 ROWS = read_rows()
+JOB_ROWS = {row: ROWS[row] for row in JOBS}
 KINDS = {"stream", "group", "exchange"}
 assert {row.split()[0] for row in ROWS} == KINDS, "uses.create must learn the new kind of settings"
 

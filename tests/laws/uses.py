@@ -61,6 +61,9 @@ class Turn:
 
 Use = Callable[[Turn], None]
 USES: list[tuple[Law, Use]] = []
+# Timers, priorities and rates have their own turns and dice. So the other uses tell the same story
+# with and without them, and the bugs of tests/planted/laws.txt rely on that.
+JOB_USES: list[Use] = []
 
 
 def use(law: Law, weight: int = 1) -> Callable[[Use], Use]:
@@ -71,8 +74,13 @@ def use(law: Law, weight: int = 1) -> Callable[[Use], Use]:
     return register
 
 
+def job_use(function: Use) -> Use:
+    JOB_USES.append(function)
+    return function
+
+
 def take_turn(world: World, subject: Subject, law: Law, function: Use) -> None:
-    dice = Random(subject.dice.random())
+    dice = Random((subject.job_dice if function in JOB_USES else subject.dice).random())
     turn = Turn(world, subject, subject.view, dice.choice(world.nodes), dice)
     step = function.__name__.replace("_", " ")
     with world.checking(law, step, subject.name):
@@ -136,12 +144,14 @@ def create(world: World, name: str, settings: Settings) -> None:
     world.judge(world.watch(name))
 
 
-def set_one(turn: Turn, kind: str, spec: Spec, url: str, *names: str) -> str:
-    choices = {p: v for p, v in rows.of_kind(kind, rows.ROWS).items() if "push." not in p}
+def set_one(turn: Turn, kind: str, spec: Spec, url: str, *names: str, only: str = "") -> str:
+    """`only` is a path of `rows.JOB_ROWS`. Without it, one of the other rows is drawn."""
+    jobs, usual = rows.of_kind(kind, rows.JOB_ROWS), rows.of_kind(kind, rows.ROWS)
+    choices = {p: v for p, v in usual.items() if "push." not in p and p not in jobs}
     if spec.get("mode") == "keyed" or "priorities" in spec:
         del choices["filter"]  # afterwards, no list would show which messages were passed over
-    path = turn.dice.choice(list(choices))
-    value = turn.dice.choice(choices[path])
+    path = only or turn.dice.choice(list(choices))
+    value = turn.dice.choice((choices | jobs)[path])
     change = filled(turn.world, names[0], {path: path not in spec if value is True else value})
     if path.startswith("start."):  # one value in several fields
         change = {"start.at": spec.get("start.at", "first")} | change
@@ -214,6 +224,12 @@ def set_a_field_through_kafka(turn: Turn) -> None:
 # --- records ---
 
 
+def post(turn: Turn, record: Record) -> int:
+    url, fence = f"{turn.subject.path}/records", turn.view.spec.get("fence", "")
+    headers = {"Content_Type": "application/jsonl", "Railgun_Fence": fence}
+    return int(turn.node.http("POST", url, record, **headers)["first_offset"])
+
+
 def send(turn: Turn, record: Record) -> int:
     """Publish through any protocol that can carry the record. Return its offset."""
     node, name, spec = turn.node, turn.view.name, turn.view.spec
@@ -234,8 +250,7 @@ def send(turn: Turn, record: Record) -> int:
             "id" in record
         )
         return int(node.adminctl("pub", name, payload, "--key", key, *options)["first_offset"])
-    headers = {"Content_Type": "application/jsonl", "Railgun_Fence": fence}
-    return int(node.http("POST", f"streams/{name}/records", record, **headers)["first_offset"])
+    return post(turn, record)
 
 
 def with_room(turn: Turn, request: Callable[[], int]) -> int:
@@ -336,15 +351,30 @@ def delete_and_undelete(turn: Turn) -> None:
     turn.node.adminctl("stream", "undelete", turn.view.name)
 
 
-# --- timers ---
+# --- timers, priorities and rates ---
+
+
+def urgent_record(turn: Turn) -> Record:
+    payload = f"{turn.dice.getrandbits(32):x}"
+    return {"key": turn.key(), "payload": payload, "priority": turn.dice.choice([1, 2, 255])}
+
+
+@job_use
+def publish_with_a_priority(turn: Turn) -> None:
+    record, spec = urgent_record(turn), turn.view.spec
+    if spec["dedup.mode"] != "off":
+        record["id"] = record["payload"]
+    turn.allowed = {*refusals.of_publish(turn.view, [record], has_fence=True)}
+    stored(turn, record, with_room(turn, lambda: post(turn, record)))
 
 
 def set_timer(turn: Turn, after: str) -> tuple[str, Record]:
     """Set or move one. Return its name, and the record that it will publish."""
     view, name = turn.view, turn.dice.choice("abc")
-    record = {"key": turn.key(), "payload": f"{turn.dice.getrandbits(32):x}"}
+    record = urgent_record(turn)
     turn.allow_if("timers" not in view.spec, "BAD_CONFIG")
     url, headers = f"{turn.subject.path}/timers/{name}", {"Railgun_Key": record["key"]}
+    headers["Railgun_Priority"] = str(record["priority"])
     answer = turn.node.http("PUT", url, record["payload"], Railgun_After=after, **headers)
     result = "moved" if name in view.timers else "created"
     require(answer["result"] == result, f"the timer {name} is not {result}: {answer}")
@@ -352,13 +382,13 @@ def set_timer(turn: Turn, after: str) -> tuple[str, Record]:
     return name, record
 
 
-@use(Law.SUCCESS, 2)
-def set_a_timer(turn: Turn) -> None:
-    if turn.world.sets_timers:
+@job_use
+def set_timers(turn: Turn) -> None:
+    for _ in range(2):
         set_timer(turn, "3000d")
 
 
-@use(Law.SUCCESS)
+@job_use
 def cancel_a_timer(turn: Turn) -> None:
     name = turn.dice.choice([*turn.view.timers] or ["none"])
     turn.allow_if(name == "none", "NOT_FOUND" if "timers" in turn.view.spec else "BAD_CONFIG")
@@ -366,10 +396,10 @@ def cancel_a_timer(turn: Turn) -> None:
     require(turn.view.timers.pop(name, None), "a timer that was never set is cancelled")
 
 
-@use(Law.SUCCESS)
+@job_use
 def let_a_timer_fire(turn: Turn) -> None:
     view, path = turn.view, turn.subject.path
-    if not turn.world.sets_timers or "refuse_when_full" in view.spec:  # then it might wait
+    if "refuse_when_full" in view.spec:  # then it might wait
         return
     name, record = set_timer(turn, "1ms")
     eventually(
@@ -377,6 +407,20 @@ def let_a_timer_fire(turn: Turn) -> None:
     )
     del view.timers[name]
     view.add(record)
+
+
+def switch_timers(turn: Turn) -> None:
+    set_one(turn, "stream", turn.view.spec, turn.subject.path, turn.view.name, only="timers")
+
+
+@job_use
+def set_a_field_for_jobs(turn: Turn) -> None:
+    kind, path = turn.dice.choice(rows.JOBS).split()
+    if kind == "stream":
+        switch_timers(turn)
+    else:
+        name, group, url = turn.group()
+        set_one(turn, kind, group.spec, url, turn.view.name, name, only=path)
 
 
 # --- groups ---
@@ -630,6 +674,8 @@ def use_all(world: World, turns: int, only: Use | None = None) -> None:
             if name in world.subjects and not name.endswith("-letters"):
                 law, use = (Law.SUCCESS, only) if only else subject.dice.choice(USES)
                 take_turn(world, subject, law, use)
+        if world.has_jobs and not only and name in world.subjects and not name.endswith("-letters"):
+            take_turn(world, subject, Law.SUCCESS, subject.job_dice.choice(JOB_USES))
     for name, subject in list(world.subjects.items()):
         if name.endswith("-letters"):
             with world.checking(Law.LOOKING, "the use of its source", name):

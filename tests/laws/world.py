@@ -38,6 +38,7 @@ class Subject:
 
     view: View
     dice: Random
+    job_dice: Random  # see uses.JOB_USES
     free: set[str] = field(default_factory=set)  # what else the step may have changed
     makes_letters: bool = False  # dead letters may come at any time
     excuses: set[str] = field(default_factory=set)  # all exceptions that have applied to it
@@ -94,7 +95,7 @@ class World:
         self.store = machine.folder
         self.failures: list[Broken] = []
         self.unsure = 0
-        self.sets_timers = False  # in a disaster, a table may go back without its stream
+        self.has_jobs = False  # not in disasters: a table of timers may go back without its stream
         # From the last copy of the data until its loss. See `traffic`.
         self.clients_rest: Callable[[], AbstractContextManager[None]] = nullcontext
         self.wait_for_clients: Callable[[int], None] = lambda _: None  # to handle so many records
@@ -189,7 +190,8 @@ class World:
 
     def watch(self, name: str) -> Subject:
         view = eventually(lambda: see(self.node, name))
-        self.subjects[name] = Subject(view, Random(f"{self.seed} {name}"))
+        seed = f"{self.seed} {name}"
+        self.subjects[name] = Subject(view, Random(seed), Random(f"{seed} jobs"))
         return self.subjects[name]
 
     def idle_groups(self, subject: Subject) -> Iterator[str]:
