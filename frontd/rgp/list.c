@@ -359,6 +359,38 @@ static int list_answer(struct session *self, const struct frame_view *view,
     return 0;
 }
 
+/* Does the stream have timers, or a group with priorities or a rate? */
+static bool has_jobs(struct catalog *catalog, const struct catalog_stream *stream)
+{
+    const struct span all = span_of("");
+    struct stream_spec_view spec = stream_spec_view(stream->spec);
+    bool has_any = spec.timers || spec.timers_of.size != 0;
+    const struct catalog_group *group = NULL;
+    for (struct span after = all;
+         !has_any && (group = catalog_next_group(catalog, stream->namespace_, stream->name, after,
+                                                 stream->name, all)) != NULL;
+         after = group->name) {
+        has_any = group_spec_view(group->spec).priorities || group_spec_view(group->spec).rate != 0;
+    }
+    return has_any;
+}
+
+/* adminctl before 0.5.0 would leave those out of a backup or a plan, and report success. It asks
+ * for the bare names of a stream's groups only in order to copy their settings. */
+static bool would_lose_jobs(const struct session *self, const Railgun__List *list)
+{
+    struct span client = span_of(self->client);
+    if (list->kind != RAILGUN__KIND__KIND_GROUP || list->has_counts || list->has_pushes ||
+        list->prefix != NULL || !span_is(str_take(&client, '.'), "adminctl/0")) {
+        return false;
+    }
+    struct span minor = str_take(&client, '.');
+    struct catalog *catalog = self->frontd->catalog;
+    const struct catalog_stream *stream =
+        catalog_find_stream(catalog, namespace_of(self, list), span_of_field(list->stream));
+    return minor.size == 1 && minor.data[0] < '5' && stream != NULL && has_jobs(catalog, stream);
+}
+
 int handle_list(struct session *self, const struct frame_view *view, const Railgun__Frame *frame)
 {
     const Railgun__List *list = frame->list;
@@ -397,6 +429,11 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
             catalog_find_deleted(frontd->catalog, namespace_of(self, list), only) != NULL;
         return session_refuse(self, view, is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND,
                               is_deleted ? NULL : "no such stream");
+    }
+    if (would_lose_jobs(self, list)) {
+        return session_refuse(self, view, ERR_UNSUPPORTED,
+                              "this adminctl would leave out the stream's timers, priorities or "
+                              "rates: use adminctl 0.5.0 or later");
     }
     const char *problem =
         list->has_known && list->kind == RAILGUN__KIND__KIND_STREAM && !list->deleted

@@ -3,6 +3,7 @@ from argparse import Namespace
 from pathlib import Path
 
 import clients
+import jobs
 import logins
 import questions
 import upgrade
@@ -41,6 +42,8 @@ def check_all_at_once(folder: str, arguments: Namespace) -> None:
             count(*questions.ask(cluster, name, new, 1, write))
         check_program(cluster, arguments, '4 partitions, the last is clicks._p3\n')
         expect(cluster.level(), upgrade.LEVEL)
+        if not write:
+            jobs.are_not_dropped(cluster, old)
     count(1, 0)
 
 

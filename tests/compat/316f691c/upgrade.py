@@ -4,6 +4,7 @@ import os
 from collections.abc import Callable
 
 import clients
+import jobs
 import logins
 from disks import Cluster
 from gateways import fail_jobs, finish_jobs
@@ -41,6 +42,7 @@ def run(folder: str, built: str, new: str, check_data: Callable[[Cluster, str], 
             pipeline.wait_for_progress()
             if name == 'up' and number != order[-1]:
                 change_catalogue(cluster, f'mixed-{number}')
+                jobs.are_refused(cluster, new)
                 if 'older version' not in cluster.run(number, 'cluster', 'upgrade').stderr:
                     raise Failed(f'an old node does not prevent the new level: {cluster.said}')
         expect(cluster.level(), LEVEL)
