@@ -59,6 +59,8 @@ struct writing {
     size_t earlier_sums;
     uint64_t earlier_records;
     uint64_t held_back; /* offsets */
+    uint64_t timers;
+    uint32_t tables; /* of timers */
     uint32_t partitions;
     struct hash *groups;
 };
@@ -228,6 +230,7 @@ static int take_record(struct writing *self, const struct rg_record *record)
     pb_append_bytes(&self->run, RECORD_BATCH__RECORDS,
                     span_make(record->raw.data, record->raw.size));
     self->run_count++;
+    self->backup.timers += backup_timers_of(&self->backup).size != 0 && !rg_record_is_null(record);
     return result;
 }
 
@@ -445,6 +448,8 @@ static int write_table(struct writing *self)
     result = result == 0 ? end_run(self) : result;
     result = result == 0 ? write_chunk(self) : result;
     self->progress.count = self->earlier_records;
+    self->timers += self->backup.timers;
+    self->tables++;
     settle_ends(self);
     result = result == 0 ? write_description(self) : result;
     return result == 0 ? runs_find(self->ctl, &self->backup, &self->runs) : result;
@@ -553,6 +558,9 @@ static int show(const struct writing *self, const char *path)
         output_number(out, "next_offset", self->backup.next_offset);
     }
     output_number(out, "groups", hash_count(self->groups));
+    if (self->tables != 0) {
+        output_number(out, "timers", self->timers);
+    }
     if (self->held_back != 0) {
         output_number(out, "held_back", self->held_back);
     }

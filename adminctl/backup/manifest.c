@@ -102,6 +102,9 @@ void backup_write(const struct backup *self, struct buf *json)
     if (self->timer_mark.size != 0) {
         put_base64(out, "timer_mark_base64", &self->timer_mark);
     }
+    if (self->timers != 0) {
+        output_number(out, "timers", self->timers);
+    }
     if (self->fork != 0) {
         output_text(out, "mirror", buf_span(&self->mirror));
         output_number(out, "fork", self->fork);
@@ -265,6 +268,8 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         } else if (is(field, "timer_mark_base64")) {
             struct text mark = parser_base64(parser);
             buf_set(&self.timer_mark, span_make(mark.data, mark.size));
+        } else if (is(field, "timers")) {
+            self.timers = take_number(parser);
         } else if (is(field, "mirror")) {
             char *text = take_value(parser);
             buf_set(&self.mirror, span_of(text));

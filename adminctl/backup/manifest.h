@@ -56,6 +56,7 @@ struct backup {
     struct buf mirror;     /* the same */
     uint64_t fork;         /* the same; 0: it is no promoted stream */
     struct buf timer_mark; /* a TimerMark; empty: none */
+    uint64_t timers;       /* the records that set one; only in a file */
     Railgun__StreamSpec *spec;
     struct backup_group *groups;
     size_t group_count;

@@ -334,8 +334,12 @@ static int show(const struct restore *self)
 {
     struct output *out = report_object(self->from.ctl);
     struct hash *groups = hash_new();
-    for (uint32_t i = 0; i < self->count; i++) {
-        backup_name_groups(&self->parts[i].backup, groups);
+    bool takes_timers = false;
+    uint64_t timers = 0;
+    for (const struct restoring *part = self->parts; part < self->parts + self->count; part++) {
+        backup_name_groups(&part->backup, groups);
+        takes_timers = takes_timers || part->backup.spec->timers;
+        timers += part->timers != NULL ? part->timers->backup.timers : 0;
     }
     output_text(out, "stream", span_of(given_name != NULL ? given_name : self->parts[0].stream));
     output_number(out, "records", self->from.progress.count);
@@ -345,6 +349,9 @@ static int show(const struct restore *self)
         output_number(out, "partitions", self->count);
     }
     output_number(out, "groups", hash_count(groups));
+    if (takes_timers) {
+        output_number(out, "timers", timers);
+    }
     hash_destroy_all(&groups);
     return report_end(&out);
 }

@@ -1,4 +1,4 @@
-/* listing: see the header. Must never shorten what a script reads. */
+/* listing: see the header. Must never shorten a row that a script reads. */
 #include "adminctl/base/listing.h"
 
 #include <sys/ioctl.h>
@@ -57,6 +57,11 @@ size_t listing_sort_option(const struct command *row, struct option_spec *specs)
 bool listing_is_short(const struct ctl *ctl)
 {
     return ctl_is_for_person(ctl) && !given_all;
+}
+
+bool listing_shows(const struct ctl *ctl, const Railgun__ListItem *item)
+{
+    return item->timers_of == NULL || given_all || ctl_is_for_person(ctl);
 }
 
 void listing_set_form(const struct ctl *ctl, const char *form)

@@ -3,6 +3,8 @@
 #ifndef ADMINCTL_BASE_LISTING_H
 #define ADMINCTL_BASE_LISTING_H
 
+#include "common/wire/client.pb-c.h"
+
 #include "adminctl/base/command.h"
 
 /* For `more_options`. */
@@ -11,6 +13,9 @@ size_t listing_namespaces_option(struct option_spec *specs);
 size_t listing_both_options(struct option_spec *specs);
 
 bool listing_is_short(const struct ctl *ctl);
+/* A table of timers is backed up, restored and deleted only with its stream. So a script that does
+ * that to each listed name gets such tables only with --all. */
+bool listing_shows(const struct ctl *ctl, const Railgun__ListItem *item);
 /* Set the short form of the command's result (common/show/arrange.h). The text is borrowed. */
 void listing_set_form(const struct ctl *ctl, const char *form);
 

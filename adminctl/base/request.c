@@ -189,10 +189,12 @@ static int add_rows(struct ctl *ctl, void *ud)
         request.counts = false;
         for (size_t i = 0; i < answer->n_items; i++) {
             const Railgun__ListItem *item = answer->items[i];
-            output_object(self->out, NULL);
-            self->put(self->out, item);
-            listing_end_row(ctl, self->out);
-            self->lacks_counts |= self->request->counts && !item->has_next_offset;
+            if (listing_shows(ctl, item)) {
+                output_object(self->out, NULL);
+                self->put(self->out, item);
+                listing_end_row(ctl, self->out);
+                self->lacks_counts |= self->request->counts && !item->has_next_offset;
+            }
             request.counts = request.counts || show_item_is_answered(item);
             (void) snprintf(after, sizeof(after), "%s%s%s", or_empty(item->name),
                             item->group != NULL ? "/" : "", or_empty(item->group));

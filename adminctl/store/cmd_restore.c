@@ -547,8 +547,8 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
     for (size_t i = 0; result == 0 && i < count; i++) {
         const struct lost_stream *timed = lost_live_stream_of(&self->live, &all[i]);
         if (timed != NULL && (checks || !timed->is_open)) { /* by its name, it came earlier */
-            result = lost_timers_fit(ctl, buf_span(&self->keys), self->live.recents, &all[i],
-                                     timed->backup.next_offset);
+            result =
+                lost_timers_fit(ctl, buf_span(&self->keys), self->live.recents, &all[i], timed);
         }
         result = result != 0       ? result
                  : !all[i].is_open ? add_stream(self, ctl, &all[i])
@@ -586,6 +586,9 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
         progress_step(&progress, 1);
     }
     (void) progress_stop(&progress); /* the time is not shown */
+    if (result == 0) {
+        lost_timers_count(ctl, all, count);
+    }
     return result;
 }
 
@@ -763,11 +766,13 @@ static int show(const struct restore_all *self)
     uint64_t records = 0;
     uint64_t missing = 0;
     for (size_t i = 0; i < live->count; i++) {
-        records += live->items[i].is_open ? 0 : records_of(&live->items[i]);
-        missing += live->items[i].is_open ? 0 : live->items[i].missing;
+        const struct lost_stream *stream = &live->items[i];
+        records += stream->is_open ? 0 : records_of(stream);
+        missing += stream->is_open ? 0 : stream->missing + stream->timers.not_uploaded;
     }
     output_number(out, "streams", live->count - self->existing);
     output_number(out, "records", records);
+    lost_timers_put(live->items, live->count, out);
     output_number(out, "existing", self->existing);
     output_number(out, "deleted", live->deleted);
     output_number(out, "not_uploaded", missing);

@@ -34,6 +34,9 @@ struct lost_timers {
     struct buf state;       /* its newest StreamState */
     uint64_t trimmed_below; /* if an older state is used: the first offset of the newest, */
     uint64_t known_below;   /* and the end of the older one */
+    uint64_t not_uploaded;  /* records of its stream, of which only the table knows */
+    uint64_t waiting;       /* right after the restore, */
+    bool is_counted;        /* if that is known */
     bool lacks_runs;        /* the store may have neither some timers nor their runs */
 };
 

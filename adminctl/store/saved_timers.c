@@ -2,6 +2,8 @@
  * that would count as damage, which stops all timers of the table. */
 #include "adminctl/store/saved_timers.h"
 
+#include <inttypes.h>
+
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/chunk/recents.h"
@@ -9,30 +11,35 @@
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 
-#include "adminctl/base/ctl.h"
+#include "adminctl/base/command.h"
+#include "adminctl/base/request.h"
 
 struct search {
     struct stream_state_view newest;
     uint64_t runs_end;
-    struct buf found; /* a StreamState */
+    struct buf found;  /* a StreamState */
+    uint64_t found_us; /* when that was saved */
 };
 
-static bool has_runs(const struct search *self, const struct stream_state_view *state)
+/* The offset after the last run that the stream has taken. */
+static uint64_t fed_end(const struct stream_state_view *state)
 {
-    return forwarded_view(view_last_bytes(state->fed)).next_offset <= self->runs_end;
+    return forwarded_view(view_last_bytes(state->fed)).next_offset;
 }
 
 static bool offer(void *ud, struct span content)
 {
     struct search *self = ud;
     struct stream_state_view state = stream_state_view(state_content_view(content).stream);
-    bool fits = has_runs(self, &state) && state.applied_index < self->newest.applied_index &&
+    bool fits = fed_end(&state) <= self->runs_end &&
+                state.applied_index < self->newest.applied_index &&
                 state.next_offset <= self->newest.next_offset &&
                 state.first_offset <= self->newest.first_offset &&
                 recent_history(state.config) == recent_history(self->newest.config) &&
                 !stream_spec_view(entry_config_view(state.config).spec).restoring;
     if (fits && state.applied_index > stream_state_view(buf_span(&self->found)).applied_index) {
         buf_set(&self->found, state.encoded);
+        self->found_us = state_content_view(content).saved_us;
     }
     return fits;
 }
@@ -107,24 +114,77 @@ static void go_back(struct lost_stream *table, const struct stream_state_view *n
     buf_set(&table->outbox, buf_span(&outbox));
 }
 
+/* A newer record may have displaced a timer that fired, or may be gone with its own run. */
+static void tell(const struct search *self, const struct lost_stream *stream, uint64_t changes)
+{
+    ctl_note("stream '%s': the store lacks its records %" PRIu64 " to %" PRIu64
+             ", with the last runs of its timers. Those timers fire again",
+             stream->path, self->runs_end, fed_end(&self->newest) - 1);
+    if (changes != 0) {
+        ctl_note("warning: stream '%s': such a run may be lost if its timer's name was set or "
+                 "cancelled after %s. Changes of timers since then: %" PRIu64,
+                 stream->path, TIME_TEXT(self->found_us), changes);
+    }
+}
+
 int lost_timers_fit(struct ctl *ctl, struct span masters, struct recents *recents,
-                    struct lost_stream *table, uint64_t runs_end)
+                    struct lost_stream *table, const struct lost_stream *stream)
 {
     struct search search = {.newest = stream_state_view(buf_span(&table->timers.state)),
-                            .runs_end = runs_end};
-    if (has_runs(&search, &search.newest)) {
+                            .runs_end = stream->backup.next_offset};
+    uint64_t end = fed_end(&search.newest);
+    if (end <= search.runs_end) {
         return 0;
     }
+    /* Otherwise, the report counts them with the stream. */
+    table->timers.not_uploaded = stream->is_whole ? end - search.runs_end : 0;
     recents_look_back(recents, &table->backup.stream_id, offer, &search);
     int result = lost_look_back(ctl, masters, recents, table, offer, &search);
     table->timers.lacks_runs = search.found.size == 0;
     if (result == 0 && search.found.size != 0) {
         struct stream_state_view older = stream_state_view(buf_span(&search.found));
         go_back(table, &search.newest, &older);
-        ctl_note("stream '%s': the timers that fired last fire again, because the store lacks "
-                 "some of their runs",
-                 table->path);
+        tell(&search, stream, search.newest.next_offset - older.next_offset);
     }
     buf_release(&search.found);
     return result;
+}
+
+/* --- the report --- */
+
+static bool is_new_table(const struct lost_stream *stream)
+{
+    return !stream->is_open && backup_timers_of(&stream->backup).size != 0;
+}
+
+void lost_timers_count(struct ctl *ctl, struct lost_stream *all, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        LOCAL_MESSAGE(Railgun__TimersOk, page);
+        const Railgun__Timers request = {MESSAGE(timers), .stream = all[i].backup.spec->timers_of,
+                                         WITH(op, RAILGUN__TIMERS__OP__LIST), WITH(limit, 1)};
+        if (!is_new_table(&all[i])) {
+            continue;
+        }
+        if (ASK_QUIETLY(ctl, &request, &page, NULL) != 0 || page->state == NULL) {
+            return;
+        }
+        all[i].timers.waiting = page->state->waiting;
+        all[i].timers.is_counted = true;
+    }
+}
+
+void lost_timers_put(const struct lost_stream *all, size_t count, struct output *out)
+{
+    uint64_t waiting = 0;
+    size_t tables = 0;
+    size_t counted = 0;
+    for (size_t i = 0; i < count; i++) {
+        waiting += all[i].timers.waiting;
+        tables += is_new_table(&all[i]);
+        counted += all[i].timers.is_counted;
+    }
+    if (tables != 0) {
+        report_number_if(out, "timers", counted == tables, waiting);
+    }
 }

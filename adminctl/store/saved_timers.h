@@ -7,11 +7,18 @@
 
 #include "adminctl/store/saved_streams.h"
 
-/* Call it before the table gets its records. Its stream is restored up to `runs_end`. Returns 0, or
- * an exit code after printing the error. */
+struct output;
+
+/* Call it after the stream has got its records, and before the table does. Returns 0, or an exit
+ * code after printing the error. */
 int lost_timers_fit(struct ctl *ctl, struct span masters, struct recents *recents,
-                    struct lost_stream *table, uint64_t runs_end);
+                    struct lost_stream *table, const struct lost_stream *stream);
 /* The records from `first` to before `end` were removed, and cannot come back. */
 void lost_timers_give_up(struct lost_stream *table, uint64_t first, uint64_t end);
+
+/* Ask how many timers wait in the streams that were just opened. It gives up at the first error. */
+void lost_timers_count(struct ctl *ctl, struct lost_stream *all, size_t count);
+/* Add their sum to the report, if there is a table among these. */
+void lost_timers_put(const struct lost_stream *all, size_t count, struct output *out);
 
 #endif

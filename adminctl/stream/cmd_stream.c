@@ -57,7 +57,8 @@ const struct command stream_commands[] = {
      .summary = "list streams",
      .help =
          "List the streams by name, with kind, size, limits, working replicas and last write. At a "
-         "terminal, a Kafka topic is one row, and the column STATE appears if a stream is not ok.",
+         "terminal, a Kafka topic is one row, and the column STATE appears if a stream is not ok. "
+         "A script gets the tables of timers only with --all.",
      .more_options = listing_both_options,
      OPTIONS(stream_ls_specs),
      .run = stream_ls},

@@ -54,6 +54,9 @@ static int add_rows(struct ctl *ctl, void *ud)
             row.undelete_until_us =
                 min_u64(row.undelete_until_us, page->items[i]->undelete_until_us);
         }
+        if (!listing_shows(ctl, &row)) {
+            continue;
+        }
         output_object(self->out, NULL);
         output_text(self->out, "name", span_or_empty(row.name));
         ensure_put_stream_id(self->out, row.stream_id);

@@ -1,7 +1,9 @@
 """Timers, priorities and rates in backups, exports, the object store and repairs."""
 
 import json
+import select
 import shutil
+import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -29,13 +31,15 @@ def restored(lost: Site, *options: str, code: int = 0) -> Iterator[tuple[Site, s
     words = "restore", "--from", f"dir:{lost.node.dir}/store", "--key", f"{lost.node.dir}/key"
     with Node(*PLAIN) as node:
         site = Site(node, "default")
+        said = ""
         for _ in range(2):
             command = node.command(*words, *options)
             done = subprocess.run(
                 command, capture_output=True, text=True, timeout=PATIENCE, check=False
             )
             assert done.returncode == code, done
-        yield site, done.stderr
+            said += done.stdout
+        yield site, " ".join((said + done.stderr).split())
 
 
 def objects(site: Site, stream_id: str) -> set[Path]:
@@ -46,13 +50,14 @@ def test_a_file_has_the_timers(node: Node) -> None:
     site, file = Site(node, "file"), node.dir / "file.tar"
     prepare(site)
     before = seen(site)
-    assert site.ask(f"stream backup jobs {file}")["records"] == 3
+    counts = {"records": 3, "timers": 2}.items()
+    assert site.ask(f"stream backup jobs {file}").items() >= counts
     assert "name 'jobs'" in site.error(f"stream backup jobs._timers {file}2")
     assert "exists" in site.error(f"stream restore {file}")
-    assert site.ask(f"stream restore {file} --as other")["records"] == 3
+    assert site.ask(f"stream restore {file} --as other").items() >= counts
     goes_on(site, before, "other")
     assert seen(site) == before
-    site.do(f"stream restore {file} --as bare --no-timers")
+    assert site.ask(f"stream restore {file} --as bare --no-timers")["timers"] == 0
     fire(site, "new", "bare")
     assert not names(site, "bare")
     site.do("stream ensure taken._timers")
@@ -63,6 +68,27 @@ def test_a_file_has_the_timers(node: Node) -> None:
     site.do("stream ensure imported")
     site.do("stream import imported", site.do("stream export jobs"))
     assert json.loads(site.do("read imported -n 1 -o json"))["priority"] == 2
+
+
+def test_a_script_can_handle_each_listed_stream(node: Node) -> None:
+    def listed(options: str = "") -> list[str]:
+        return [each["name"] for each in site.ask(f"stream ls {options}")]
+
+    site, own = Site(node, "loop"), ["jobs", "jobs._p1", "plain._timers"]
+    site.do("stream ensure jobs --timers --partitions 2")
+    site.do("stream ensure plain._timers")
+    site.do("pub jobs._p1 later --after 30d --timer later")
+    assert listed() == own and "jobs._timers" in listed("--all")
+    for name in own:
+        site.do(f"stream backup {name} {node.dir}/loop-{name}.tar")
+    for way_back in "stream undelete {}", f"stream restore {node.dir}/loop-{{}}.tar":
+        for name in own:
+            site.do(f"stream delete {name} --yes {name}")
+        assert not listed("--all") and sorted(listed("--deleted")) == own
+        assert "jobs._timers" not in listed("--deleted --all-partitions")
+        for name in own:
+            site.do(way_back.format(name))
+        assert names(site, "jobs._p1") == ["later"]
 
 
 def test_a_file_has_the_runs_that_a_full_stream_refuses(node: Node) -> None:
@@ -101,7 +127,8 @@ def test_the_store_has_the_timers_also_of_a_deleted_stream(_: Node) -> None:
         lost.do("stream ensure old --timers")
         lost.do("store ship --wait")
         lost.do("down")
-        with restored(lost, "--id", old) as (site, _said):
+        with restored(lost, "--id", old) as (site, said):
+            assert " timers 3 " in said, said
             goes_on(site, before)
             assert names(site, "old") == ["later"]
 
@@ -115,6 +142,7 @@ def test_timers_fire_again_if_the_store_lacks_their_runs(_: Node) -> None:
         lost.do("store ship --wait")
         early = objects(lost, jobs)
         unblock(lost)
+        wait_for(lambda: "weekly" in payloads(lost))
         lost.do("timer cancel jobs cancelled")
         lost.do("pub jobs later --after 30d --timer later")
         lost.do("store ship --wait")
@@ -122,11 +150,46 @@ def test_timers_fire_again_if_the_store_lacks_their_runs(_: Node) -> None:
         for path in objects(lost, jobs) - early:
             path.unlink()
         with restored(lost) as (site, said):
-            assert "fire again" in said
+            assert "fire again" in said and " not_uploaded 3 " in said, said
             unblock(site)
             fire(site, "last")
             assert sorted(payloads(site)) == ["first", "full", "last", "second", "weekly"]
             assert names(site) == ["later", "weekly"]
+
+
+def test_a_restore_warns_of_runs_that_cannot_come_again(_: Node) -> None:
+    with with_store() as lost:
+        block(lost)
+        jobs = lost.ask("stream info jobs")["stream_id"]
+        lost.do("store ship --wait")
+        early = objects(lost, jobs)
+        unblock(lost)
+        fire(lost, "brief")
+        lost.do("pub jobs again --after 30d --timer second")
+        lost.do("store ship --wait")
+        lost.do("down")
+        for path in objects(lost, jobs) - early:
+            path.unlink()
+        with restored(lost) as (site, said):
+            assert "may be lost" in said and "since then: 2 " in f"{said} ", said
+            assert names(site) == ["second"]
+
+
+def test_a_drill_fires_timers_but_pushes_nothing(_: Node) -> None:
+    with with_store() as lost, socket.create_server(("127.0.0.1", 0)) as receiver:
+        block(lost)
+        lost.do(f"push ensure jobs hook --url http://127.0.0.1:{receiver.getsockname()[1]}/")
+        lost.do(f"stream backup jobs {lost.node.dir}/jobs.tar")
+        lost.do("store ship --wait")
+        lost.do("down")
+        while select.select([receiver], [], [], 0)[0]:
+            receiver.accept()[0].close()
+        with restored(lost) as (site, _said):
+            site.do(f"stream restore {lost.node.dir}/jobs.tar --as file")
+            for stream in "jobs", "file":
+                unblock(site, stream)
+            assert [push["state"] for push in site.ask("push ls")] == ["no_secret"] * 2
+        assert not select.select([receiver], [], [], 0)[0]
 
 
 def test_timers_also_come_back_from_recent_changes(_: Node) -> None:
