@@ -210,7 +210,7 @@ bool clocks_any_differs(struct logd *logd)
 uint64_t clocks_median_us(struct logd *logd, const struct raft_members *members,
                           uint64_t expected_us)
 {
-    uint64_t steady_us = logd_now(logd).steady_us;
+    uint64_t turn_us = logd_now(logd).steady_us;
     int64_t own_us = own_ahead_us(logd);
     int64_t values[RAFT_MEMBERS_MAX + 1] = {own_us};
     size_t count = 1;
@@ -224,8 +224,8 @@ uint64_t clocks_median_us(struct logd *logd, const struct raft_members *members,
     if (count == 1) { /* as for an only replica */
         return clocks_real_us(logd);
     }
-    int64_t median_us = median(values, count, (int64_t) (expected_us - steady_us));
-    return steady_us + (uint64_t) (llabs(median_us - own_us) <= SAME_US ? own_us : median_us);
+    int64_t median_us = median(values, count, (int64_t) (expected_us - turn_us));
+    return turn_us + (uint64_t) (llabs(median_us - own_us) <= SAME_US ? own_us : median_us);
 }
 
 /* --- the middle, for timers --- */
