@@ -5,6 +5,7 @@ import http.client
 import json
 import os
 import random
+import re
 import sys
 import time
 from collections.abc import Iterator
@@ -40,16 +41,27 @@ def seconds_to_set(side: Side, size: int) -> float:
     return min(5 + size / side.slowest, 50)
 
 
+def put_number(batch: bytearray, places: list[int], number: int) -> None:
+    """The places are equally far apart. `replace` would take much of the server's processors."""
+    step = places[1] - places[0]
+    for at, digit in enumerate(b"%08d" % number):
+        batch[places[0] + at:places[-1] + at + 1:step] = bytes([digit]) * len(places)
+
+
 def set_all(side: Side, patterns: list[Timers], batches: int, end: float) -> tuple[int, float]:
     """Each batch follows one of the patterns. Stops at the date `end`. Returns how many timers were
     set, and how many a second."""
-    encoded = [side.encode(timers) for timers in patterns]
+    encoded = [bytearray(side.encode(timers)) for timers in patterns]
+    places = [found.start() for found in re.finditer(NUMBER.encode(), encoded[0])]
     count, sent = len(patterns[0]), 0
     with contextlib.closing(side.connect()):
         began = time.monotonic()
         while sent < batches and time.time() < end:
             sent += 1
-            side.send(random.choice(encoded).replace(NUMBER.encode(), b"%08d" % sent), sent)
+            batch = random.choice(encoded)
+            if places:
+                put_number(batch, places, sent)
+            side.send(batch, sent)
             if sent > BATCHES_AHEAD:
                 side.await_answer(count)
         for _ in range(min(sent, BATCHES_AHEAD)):
@@ -58,7 +70,7 @@ def set_all(side: Side, patterns: list[Timers], batches: int, end: float) -> tup
 
 
 def batch_of(prefix: str, due: float) -> Timers:
-    return [(f"{prefix}{NUMBER}-{number}", due) for number in range(BATCH)]
+    return [(f"{prefix}{NUMBER}-{number:03}", due) for number in range(BATCH)]
 
 
 def with_some_due(due: float) -> Timers:

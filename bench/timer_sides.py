@@ -51,7 +51,7 @@ class OurTimers:
                     12: {}} for name, due in timers]
         return plain.encode({plain.PUBLISH: {1: "jobs._timers", 2: {1: records}}})
 
-    def send(self, batch: bytes, number: int) -> None:
+    def send(self, batch: bytearray, number: int) -> None:
         head = plain.encode({2: number})
         size = (len(head) + len(batch)).to_bytes(4, "little")
         self.link.socket.sendall(size + head, socket.MSG_MORE)
@@ -124,7 +124,7 @@ class NatsSchedules:
         """Only the last one is answered."""
         text = ""
         for name, due in timers:
-            date = datetime.fromtimestamp(due, timezone.utc).isoformat()
+            date = datetime.fromtimestamp(due, timezone.utc).isoformat(timespec="microseconds")
             head = (f"NATS/1.0\r\nNats-Schedule: @at {date}\r\n"
                     "Nats-Schedule-Target: jobs.due\r\n\r\n")
             reply = "answers.jobs" if name == timers[-1][0] else ""
@@ -132,7 +132,7 @@ class NatsSchedules:
             text += f"HPUB jobs.{name} {reply} {len(head)} {len(whole)}\r\n{whole}\r\n"
         return text.encode()
 
-    def send(self, batch: bytes, _number: int) -> None:
+    def send(self, batch: bytearray, _number: int) -> None:
         self.link.socket.sendall(batch)
 
     def await_answer(self, count: int) -> None:

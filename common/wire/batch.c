@@ -147,6 +147,12 @@ static inline __attribute__((always_inline)) int field_next(struct span *rest,
     return result;
 }
 
+/* To compare number and type one by one, gcc writes both to memory, and waits to read them back. */
+static inline uint64_t tag_of(const struct pb_field *field)
+{
+    return (uint64_t) field->number << 3 | field->type;
+}
+
 /* Read the two fields of a Header. Returns 0 or ERR_PROTOCOL. */
 static int header_read(struct span bytes, struct span *ret_name, struct span *ret_value)
 {
@@ -187,24 +193,25 @@ struct record_extent {
 /* Earlier releases have stored any field with these numbers, so another type is no error. */
 static inline void record_read_extra(const struct pb_field *field, struct batch_record *record)
 {
-    if (field->type == PB_VARINT && field->number == RECORD__EVENT_MS) {
+    uint64_t tag = tag_of(field);
+    if (tag == PB_TAG(RECORD__EVENT_MS, PB_VARINT)) {
         record->event_ms = field->value;
         record->has_event_ms = true;
-    } else if (field->type == PB_VARINT && field->number == RECORD__IS_NULL) {
+    } else if (tag == PB_TAG(RECORD__IS_NULL, PB_VARINT)) {
         record->is_null = field->value != 0;
-    } else if (field->type == PB_VARINT && field->number == RECORD__REPLACES) {
+    } else if (tag == PB_TAG(RECORD__REPLACES, PB_VARINT)) {
         record->replaces = field->value != 0;
-    } else if (field->type == PB_VARINT && field->number == RECORD__TTL_MS) {
+    } else if (tag == PB_TAG(RECORD__TTL_MS, PB_VARINT)) {
         record->ttl_ms = field->value;
         record->has_ttl_ms = true;
-    } else if (field->type == PB_VARINT && field->number == RECORD__SIZE) {
+    } else if (tag == PB_TAG(RECORD__SIZE, PB_VARINT)) {
         record->has_size = true;
-    } else if (field->type == PB_VARINT && field->number == RECORD__SHOWS_STORED_TIME) {
+    } else if (tag == PB_TAG(RECORD__SHOWS_STORED_TIME, PB_VARINT)) {
         record->has_shows_stored_time = true;
         record->shows_stored_time = field->value != 0;
-    } else if (field->type == PB_VARINT && field->number == RECORD__PRIORITY) {
+    } else if (tag == PB_TAG(RECORD__PRIORITY, PB_VARINT)) {
         record->priority = (uint8_t) min_u64(field->value, UINT8_MAX);
-    } else if (field->type == PB_BYTES && field->number == RECORD__TIMER) {
+    } else if (tag == PB_TAG(RECORD__TIMER, PB_BYTES)) {
         record->timer = field->bytes;
         record->has_timer = true;
     }
@@ -405,7 +412,7 @@ static __attribute__((noinline)) void record_measure(struct span raw, struct bat
         if (field.type == PB_VARINT) {
             most = field.number == RECORD__SIZE ? field.value : most;
             event_ms = field.number == RECORD__EVENT_MS ? field.value & INT64_MAX : event_ms;
-        } else if (field.type == PB_BYTES && field.number == RECORD__HEADERS) {
+        } else if (tag_of(&field) == PB_TAG(RECORD__HEADERS, PB_BYTES)) {
             content += header_content(field.bytes);
             frame += HEADER_FRAME_BYTES;
         } else if (field.type == PB_BYTES &&

@@ -240,7 +240,7 @@ bool offset_set_find_from(const struct offset_set *self, uint64_t from, struct r
     while (at < self->page_count && !page_find_from(&self->pages[at], from, ret_run)) {
         at++;
     }
-    if (at == self->page_count) {
+    if (at >= self->page_count) {
         return false;
     }
     struct range next;

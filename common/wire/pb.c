@@ -191,7 +191,8 @@ void pb_append_fixed64(struct buf *out, uint32_t number, uint64_t value)
 {
     uint8_t *start = buf_reserve(out, (size_t) PB_TAG_SIZE_MAX + 8);
     uint8_t *at = pb_put_tag(start, number, PB_FIXED64);
-    bytes_put_u64(at, value);
+    bytes_put_u32(at, (uint32_t) value); /* gcc makes a loop of bytes_put_u64 */
+    bytes_put_u32(at + 4, (uint32_t) (value >> 32));
     buf_advance(out, (size_t) (at - start) + 8);
 }
 

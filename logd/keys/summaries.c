@@ -321,7 +321,8 @@ void summaries_applied(struct stream *stream, const struct stored *batch,
                        struct batch_measure measure)
 {
     struct summaries_pool *pool = stream->logd->summaries;
-    if (pool == NULL || (stream->summaries == NULL && !measure.has_keys)) {
+    bool is_searched = measure.has_keys && !stream->spec.is_timers; /* those go by their index */
+    if (pool == NULL || (stream->summaries == NULL && !is_searched)) {
         return;
     }
     struct summaries *self = begin(stream);

@@ -138,6 +138,16 @@ static size_t position_of(const struct key_index *self, uint64_t from)
     bool is_moved = self->gap_first != 0 && self->records[self->gap_first - 1].offset >= from;
     size_t first = is_moved ? 0 : self->gap_end;
     size_t count = is_moved ? self->gap_first : self->used - first;
+    /* Offsets rise by at least 1. Where few are missing, that leaves few positions to search. */
+    if (count != 0 && self->records[first].offset <= from &&
+        from <= self->records[first + count - 1].offset) {
+        size_t least =
+            count - 1 - min_u64(count - 1, self->records[first + count - 1].offset - from);
+        size_t most = min_u64(count - 1, from - self->records[first].offset);
+        INVARIANT(least <= most);
+        first += least;
+        count = most - least;
+    }
     size_t at;
     SEARCH_SORTED(at, count, self->records[first + at].offset < from);
     return first + at;
