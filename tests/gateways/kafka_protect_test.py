@@ -218,11 +218,11 @@ def test_a_group_that_was_just_deleted_is_not_listed(node: Node) -> None:
         assert "brief" not in dict(client.receive().groups)
 
 
-def test_a_producer_of_timers_does_not_take_the_name_of_their_table(node: Node) -> None:
+def test_a_producer_of_timers_does_not_take_the_name_of_their_deleted_table(node: Node) -> None:
     client = Client(node)
     request = metadata.MetadataRequest[1](["later._timers"])
-    assert client.send(request).receive().topics[0][0] != 0
     node.adminctl("stream", "ensure", "later", "--timers")
+    wait_for(lambda: client.send(request).receive().topics[0][0] == 0)
     node.adminctl("stream", "delete", "later", "--yes", "later")
     wait_for(lambda: client.send(request).receive().topics[0][0] != 0)
     node.adminctl("stream", "undelete", "later")
