@@ -19,19 +19,20 @@ from settings import Settings
 from timer_sides import NatsSchedules, OurTimers, Timers
 
 SIZES = [1_000_000, 10_000_000]
-PARTS = ["one", "three", "urgent", "nats-one", "nats-three"]
+PARTS = ["alone", "one", "three", "urgent", "nats-alone", "nats-one", "nats-three"]
 BATCH, BATCHES_AHEAD, PATTERNS, ONE_IN = 1000, 8, 50, 100
 MONTH, PATIENCE, SAMPLE_SECONDS = 30 * 86400, 20, 4  # seconds
 NUMBER = "########"  # in a name: becomes the number of its batch
 
 WAITING, MEMORY = "timers that wait", "memory, MB"
 PAUSE, DISK = "longest pause, ms", "that of the bare disk, ms"
-SET, MOVED = "set a second", "moved a second"
+SET, SET_BESIDE, MOVED = "set a second", "set beside a small publisher", "moved beside it"
 ADJACENT, SCATTERED = "fired a second, adjacent", "fired a second, scattered"
 LATE, FAILOVER = "lateness, p99, ms", "lateness after a failover, ms"
 SCAN, URGENT = "urgent job behind as many: the first, ms", "later ones, at most, ms"
-GOALS = {WAITING: 10_000_000, MEMORY: 800, PAUSE: 50, DISK: 0, SET: 500_000, MOVED: 0,
-         ADJACENT: 100_000, SCATTERED: 20_000, LATE: 100, FAILOVER: 15_000, SCAN: 0, URGENT: 50}
+GOALS = {WAITING: 10_000_000, MEMORY: 800, PAUSE: 50, DISK: 0, SET: 500_000, SET_BESIDE: 0,
+         MOVED: 0, ADJACENT: 100_000, SCATTERED: 20_000, LATE: 100, FAILOVER: 15_000, SCAN: 0,
+         URGENT: 50}
 
 Side = OurTimers | NatsSchedules
 Figures = Iterator[tuple[str, float]]
@@ -113,6 +114,12 @@ def lateness(side: Side) -> float:
     return sorted(delays)[int(BATCH * 0.99)]
 
 
+def set_alone(side: Side, size: int) -> Figures:
+    end = time.time() + seconds_to_set(side, size)
+    patterns = [batch_of("far", end + MONTH) for _ in range(PATTERNS)]
+    yield SET, set_all(side, patterns, size // BATCH, end)[1]
+
+
 def on_one_node(side: Side, size: int) -> Figures:
     neighbours = {PAUSE: SmallProgram(side.server, side.protocol, side.port),
                   DISK: SmallProgram(side.server, "disk", os.path.join(side.server.folder, "bare"))}
@@ -128,7 +135,7 @@ def set_and_fire(side: Side, size: int) -> Figures:
     patterns = [with_some_due(due) for _ in range(PATTERNS)]
     size, rate = set_all(side, patterns, size // BATCH, due - 2)
     yield WAITING, size
-    yield SET, rate
+    yield SET_BESIDE, rate
     time.sleep(max(0, due - 0.5 - time.time()))
     yield MEMORY, (side.server.memory("RssAnon") - empty) / 1e6
     yield SCATTERED, size / ONE_IN / seconds_to_fire(side, due, size // ONE_IN)
@@ -188,9 +195,12 @@ def noted(title: str, figures: Figures) -> dict[str, float]:
     return found
 
 
+STEPS = [("alone", 1, set_alone), ("one", 1, on_one_node), ("three", 3, on_three_nodes)]
+
+
 def of_railgun(settings: Settings, size: int, parts: list[str]) -> dict[str, float]:
     found: dict[str, float] = {}
-    for part, nodes, measure in ("one", 1, on_one_node), ("three", 3, on_three_nodes):
+    for part, nodes, measure in STEPS:
         if part in parts:
             server = Railgun(settings, settings.programs, nodes=nodes)
             server.daemon_env["RAILGUN_LOGD_MEMORY_KEYS"] = "2G"
@@ -204,7 +214,8 @@ def of_railgun(settings: Settings, size: int, parts: list[str]) -> dict[str, flo
 
 def of_nats(settings: Settings, size: int, parts: list[str]) -> dict[str, float]:
     found: dict[str, float] = {}
-    for part, nodes, measure in ("nats-one", 1, on_one_node), ("nats-three", 3, on_three_nodes):
+    for step, nodes, measure in STEPS:
+        part = f"nats-{step}"
         if part not in parts or found.get(WAITING, size) + BATCH <= size:
             continue
         with Nats(settings, nodes=nodes) as server:

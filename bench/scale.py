@@ -87,7 +87,7 @@ def main() -> None:
     parser.add_argument("--timers", type=int, nargs="+", default=many_timers.SIZES, metavar="N",
                         help="how many timers wait; at least 1,000")
     parser.add_argument("--parts", nargs="+", default=many_timers.PARTS, choices=many_timers.PARTS,
-                        help="of the timers' table: on one node, on three, or the urgent job")
+                        help="of the timers' table: only setting, one node, three, the urgent job")
     part = parser.add_mutually_exclusive_group()
     part.add_argument("--only", metavar="NAME,...", help="some of: " + ", ".join(known))
     part.add_argument("--write", action="store_true", help=f"put the table into {pages.MANUAL}")
