@@ -12,7 +12,7 @@
 enum {
     TIMERS_TOLD_RUNS = 3,
     TIMERS_AGAIN_MS = 1000, /* after a failure; also the longest sleep, because clocks can be set */
-    TIMERS_STEP_US = 10000, /* so long may one step read records */
+    TIMERS_STEP_US = 20000, /* so long may one step read records */
     TIMERS_TOLERATED_US = 60000000, /* dates that differ by more come from a wrong clock */
 };
 
