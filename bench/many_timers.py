@@ -25,14 +25,15 @@ MONTH, PATIENCE, SAMPLE_SECONDS = 30 * 86400, 20, 4  # seconds
 NUMBER = "########"  # in a name: becomes the number of its batch
 
 WAITING, MEMORY = "timers that wait", "memory, MB"
-PAUSE, DISK = "longest pause, ms", "that of the bare disk, ms"
+TURN = "longest turn of a daemon, processor ms"
+PAUSE, DISK = "longest wait of a small publisher, ms", "that of the bare disk, ms"
 SET, SET_BESIDE, MOVED = "set a second", "set beside a small publisher", "moved beside it"
 ADJACENT, SCATTERED = "fired a second, adjacent", "fired a second, scattered"
 LATE, FAILOVER = "lateness, p99, ms", "lateness after a failover, ms"
 SCAN, URGENT = "urgent job behind as many: the first, ms", "later ones, at most, ms"
-GOALS = {WAITING: 10_000_000, MEMORY: 800, PAUSE: 50, DISK: 0, SET: 500_000, SET_BESIDE: 0,
-         MOVED: 0, ADJACENT: 100_000, SCATTERED: 20_000, LATE: 100, FAILOVER: 15_000, SCAN: 0,
-         URGENT: 50}
+GOALS = {WAITING: 10_000_000, MEMORY: 800, TURN: 50, PAUSE: 0, DISK: 0, SET: 500_000,
+         SET_BESIDE: 0, MOVED: 0, ADJACENT: 100_000, SCATTERED: 20_000, LATE: 100,
+         FAILOVER: 15_000, SCAN: 0, URGENT: 50}
 
 Side = OurTimers | NatsSchedules
 Figures = Iterator[tuple[str, float]]
@@ -125,7 +126,13 @@ def on_one_node(side: Side, size: int) -> Figures:
                   DISK: SmallProgram(side.server, "disk", os.path.join(side.server.folder, "bare"))}
     for neighbour in neighbours.values():
         neighbour.start_or_stop()
-    yield from as_far_as_possible(set_and_fire(side, size))
+    turns = []
+    for row, value in as_far_as_possible(set_and_fire(side, size)):
+        yield row, value
+        if isinstance(side, OurTimers) and row in (SET_BESIDE, LATE, MOVED):
+            turns.append(side.longest_turn_ms())
+    if turns:
+        yield TURN, max(turns)
     for row, neighbour in neighbours.items():
         yield row, neighbour.start_or_stop()["longest"]
 

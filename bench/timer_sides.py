@@ -71,6 +71,11 @@ class OurTimers:
             self.web.close()
             return 0
 
+    def longest_turn_ms(self) -> float:
+        """Of the last one to two minutes."""
+        lines = output_of([*self.server.ctl(), "status", "--counters"]).splitlines()
+        return max(int(line.split()[-1]) for line in lines if "turn_processor_us" in line) / 1000
+
     def kill_leader(self, at: float) -> None:
         node = self.server.node_for("jobs._timers")
         status = json.loads(output_of([*self.server.ctl(node), "status", "-o", "json"]))
