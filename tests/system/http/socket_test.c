@@ -143,7 +143,7 @@ TEST(frames_before_the_close_of_a_websocket_are_processed)
 }
 
 /* Get a ticket, and write a path that ends with it. */
-static const char *with_ticket(struct caller *owner, const char *path, char out[1024])
+static char *with_ticket(struct caller *owner, const char *path, char out[1024])
 {
     char ticket[512];
     EXPECT(owner, "tickets", "", 200, "\"expires_ms\":30000");
