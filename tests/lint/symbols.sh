@@ -4,7 +4,9 @@
 set -eu
 ours=$(mktemp) theirs=$(mktemp)
 trap 'rm -f "$ours" "$theirs"' EXIT
-find "$1" -name '*.o' ! -path '*/tests/*' ! -name '*.pb-c.o' ! -path '*/lib/*' -exec nm --defined-only -g {} + 2> /dev/null |
+# What `make dist` leaves in mk/ replaces functions of glibc on purpose.
+find "$1" -name '*.o' ! -path '*/tests/*' ! -name '*.pb-c.o' ! -path '*/lib/*' ! -path '*/mk/*' \
+    -exec nm --defined-only -g {} + 2> /dev/null |
     awk 'NF == 3 && $3 != "main" { print $3 }' | sort -u > "$ours"
 for library in czmq zmq protobuf-c db config curl cjose jansson glib-2.0 crypt c m subunit; do
     path=$(gcc -print-file-name=lib$library.so)
