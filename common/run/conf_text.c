@@ -57,7 +57,7 @@ static void move(struct parser *self, size_t size)
 
 static bool begins(const struct parser *self, const char *text)
 {
-    return strncmp(self->at, text, strlen(text)) == 0;
+    return *self->at == *text && strncmp(self->at, text, strlen(text)) == 0;
 }
 
 /* Skip spaces and comments. Stop at a comment without an end, so that it is reported. */
