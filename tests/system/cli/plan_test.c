@@ -116,14 +116,13 @@ TEST_WITHIN(a_node_joins_a_cluster_whose_stream_has_many_large_groups, 400)
     cluster_open(&cluster, 2);
     ck_assert_int_eq(cluster_up(&cluster, 0, NULL), 0);
     for (int first = 0; first < 9000; first += 500) {
-        ck_assert_int_eq(
-            cluster_shell(
-                &cluster, 0,
-                "echo \"streams = ({name = \\\"s\\\"; groups = ($(seq -s, -f "
-                "'{name = \"g%%g\"; labels = \"a='$(printf %%08100d)'\";}' %d %d));});\" |"
-                "$A --timeout 5m stream ensure -f - > /dev/null",
-                first, first + 499),
-            0);
+        (void) cluster_shell(
+            &cluster, 0,
+            "echo \"streams = ({name = \\\"s\\\"; groups = ($(seq -s, -f "
+            "'{name = \"g%%g\"; labels = \"a='$(printf %%08100d)'\";}' %d %d));});\" |"
+            "$A --timeout 5m stream ensure -f - > /dev/null",
+            first, first + 499);
+        ck_assert_msg(process_exited_with(&cluster.said, OK), "%s", buf_text(&cluster.said.err));
     }
     ck_assert_int_eq(cluster_shell(&cluster, 0, "$A stream set s description=changed"), 0);
     ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A stream info s | grep changed") == 0, 60));

@@ -24,6 +24,6 @@ void node_expect(const struct node *node, const char *script, int code)
 {
     struct process said CLOSED_BY(process_release) = {0};
     int result = node_shell(node, &said, script);
-    ck_assert_msg(result == code, "exit code %d: %s\n%s%s", result, script, buf_text(&said.out),
-                  buf_text(&said.err));
+    ck_assert_msg(process_exited_with(&said, code), "exit code %d: %s\n%s%s", result, script,
+                  buf_text(&said.out), buf_text(&said.err));
 }

@@ -217,6 +217,13 @@ bool process_complained(struct process *self, const char *text)
     return strstr(buf_text(&self->err), text) != NULL;
 }
 
+bool process_exited_with(struct process *self, int code)
+{
+    bool is_late = test_slowness() > 1 && process_complained(self, "TIMEOUT (408)");
+    (void) test_in_time(self->exit == code || !is_late);
+    return self->exit == code;
+}
+
 /* Returns the start of the first value with this name in a JSON text, or NULL. */
 static const char *json_value(const char *text, const char *name)
 {

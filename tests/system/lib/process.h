@@ -66,6 +66,9 @@ void process_release(struct process *self);
 /* Does the output contain this text? */
 bool process_said(struct process *self, const char *text);
 bool process_complained(struct process *self, const char *text);
+/* The daemons' deadlines do not grow with sanitizers. There, a command that has missed one counts
+ * as a timeout of the test (test_in_time). */
+bool process_exited_with(struct process *self, int code);
 
 /* --- reading JSON, as far as tests need it --- */
 
