@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/bus/private.h"
 
@@ -62,9 +63,9 @@ static void kill_process(pid_t pid)
  * interval. */
 static void run_until_down(struct side *side)
 {
-    uint64_t start_ms = loop_now_ms(side->loop);
+    uint64_t start_us = clock_now_us(); /* the loop's time is that of its last turn */
     run_until(side->loop, side_is_down, side);
-    ck_assert(test_in_time(loop_now_ms(side->loop) - start_ms < 2000));
+    ck_assert(test_in_time(clock_now_us() - start_us < 2000000));
 }
 
 static void ask_open(struct side *side, unsigned count)
