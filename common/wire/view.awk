@@ -86,6 +86,6 @@ view != "" && /^const ProtobufCMessageDescriptor / {
     print "static const struct view_field " view "_fields[] = {\n" rows "    {0}};" > source
     defaults = defaults != "" ? "&(const struct " view "){" defaults "}" : "NULL"
     print "const struct view_type " view "_type = {sizeof(struct " view "), " defaults ", " \
-        view "_fields, " count "};" > source
+        view "_fields, " count "};\nVIEW_DEFINE(" view ")" > source
     view = ""
 }

@@ -132,23 +132,30 @@ struct span view_encode(const struct view_type *type, struct buf *out, const voi
 bool view_next_message(struct view_list *list, const struct view_type *type, void *ret_view);
 bool view_next_item(const struct view_type *type, const void *view, struct view_item *item);
 
+/* They are not inline, because most sources would then compile a thousand functions. */
 #define VIEW_FUNCTIONS(name)                                                                       \
     extern const struct view_type name##_type;                                                     \
-    static inline struct name name(struct span bytes)                                              \
+    struct name name(struct span bytes);                                                           \
+    int name##_read(struct span bytes, struct name *view);                                         \
+    int name##_check(struct span bytes, struct name *view);                                        \
+    struct span name##_write(struct buf *out, const struct name *view);
+
+#define VIEW_DEFINE(name)                                                                          \
+    struct name name(struct span bytes)                                                            \
     {                                                                                              \
         struct name view;                                                                          \
         (void) view_decode(&name##_type, bytes, &view);                                            \
         return view;                                                                               \
     }                                                                                              \
-    static inline int name##_read(struct span bytes, struct name *view)                            \
+    int name##_read(struct span bytes, struct name *view)                                          \
     {                                                                                              \
         return view_decode(&name##_type, bytes, view);                                             \
     }                                                                                              \
-    static inline int name##_check(struct span bytes, struct name *view)                           \
+    int name##_check(struct span bytes, struct name *view)                                         \
     {                                                                                              \
         return view_check(&name##_type, bytes, view);                                              \
     }                                                                                              \
-    static inline struct span name##_write(struct buf *out, const struct name *view)               \
+    struct span name##_write(struct buf *out, const struct name *view)                             \
     {                                                                                              \
         return view_encode(&name##_type, out, view);                                               \
     }
