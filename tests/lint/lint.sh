@@ -187,11 +187,11 @@ case ${LINT_ONLY:-all} in all | slow)
     [ -z "$release" ] || ours=$(echo "$ours" | grep -Fx "$(chosen_sources)")
     echo "analysing $(echo "$ours" | wc -w) files"
     glib=$(pkg-config --cflags-only-I glib-2.0 | xargs | sed 's/^-I//; s/ -I/:/g')
-    run clang-tidy on_each_source env "C_INCLUDE_PATH=$glib" sh $here/clang-tidy.sh "$cache/tidy" "$gen"
-    refuses clang-tidy braces-around-statements clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
-    refuses clang-tidy NullDereference clang-tidy --quiet $here/bad/common/base/bad.c -- -std=c17 -I$here/bad -include stddef.h -include stdint.h
-    run cppcheck on_each_source sh $here/cppcheck.sh "$cache/cppcheck"
-    refuses cppcheck nullPointer sh $here/cppcheck.sh "$cache/cppcheck" $here/bad/common/base/bad.c
+    set -- env "C_INCLUDE_PATH=$glib" sh $here/analyse.sh "$cache/analysed" "$build" "$gen"
+    run analysis on_each_source "$@"
+    for finding in braces-around-statements NullDereference nullPointer; do
+        refuses analysis $finding "$@" $here/bad/common/base/bad.c -I$here/bad -include stddef.h -include stdint.h
+    done
     ;;
 esac
 echo "lint: $passed passed, $failed failed"
