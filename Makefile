@@ -92,12 +92,13 @@ EXAMPLES  := $(patsubst examples/%.c,$(B)/examples/%,$(wildcard examples/*.c))
 
 .SECONDARY:
 .DELETE_ON_ERROR:
-.PHONY: all programs lib examples deps demo clean format fields help
+.PHONY: all programs lib examples objects deps demo clean format fields help
 
 all: programs lib examples ## build everything but the tests
 programs: $(addprefix $(PROGRAM_DIR)/,$(PROGRAMS) $(call copier,$(SOURCES)))
 lib: $(B)/lib/librailgun.so $(B)/lib/librailgun.a
 examples: $(EXAMPLES)
+objects: $(foreach d,$(ARCHIVES) $(PROGRAMS) $(SOURCES:%=copier/%),$(call objects,$(d)) $(call modules,$(d))) $(PB_OBJ)
 
 # Everything needs the generated headers, so missing packages are installed before anything is compiled.
 build/deps: tests/lib/deps.sh mk/libraries.sh

@@ -6,8 +6,8 @@
 #     run.sh install    installs and uninstalls
 #     run.sh RELEASE    checks build/release against this release, such as 80771a3
 # After `run.sh build` and `make BUILD=release all`, the parts need no network, and can run at once
-# in network namespaces. With UPGRADES=last, only the last release is upgraded node by node, and it
-# does not go back.
+# in network namespaces. With UPGRADES=last, only the last release's daemons run, and their
+# cluster does not go back. The data and the programs of all releases are still checked.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
 releases=(80771a3 c2207646 970d25a0 88a3927a 316f691c) # the oldest first
@@ -18,6 +18,9 @@ report() { # report CODE TEXT
     if [ "$1" -eq 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); echo "FAILED $2"; fi
 }
 has_source() { [ -f "tests/compat/$1/source.tar.xz" ]; }
+option_for() {
+    [ "${UPGRADES:-}" = last ] && [ "$1" != "${releases[-1]}" ] && has_source "$1" && echo --without-upgrade
+}
 
 check_install() {
     (umask 077 && make --no-print-directory install PREFIX="$prefix") > "$prefix.log" 2>&1 ||
@@ -55,11 +58,8 @@ check_uninstall() {
 }
 
 check_release() {
-    local options=()
-    if [ "${UPGRADES:-}" = last ] && [ "$1" != "${releases[-1]}" ] && has_source "$1"; then
-        options=(--without-upgrade)
-    fi
-    "tests/compat/$1/check.sh" "${options[@]}" "$prefix/bin" "$prefix" | tee "$prefix.log" |
+    # shellcheck disable=SC2046 # one word or none
+    "tests/compat/$1/check.sh" $(option_for "$1") "$prefix/bin" "$prefix" | tee "$prefix.log" |
         sed -u "s/^[0-9]* passed, /release $1: &/"
     if [[ $(tail -n 1 "$prefix.log") =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
         passed=$((passed + BASH_REMATCH[1])) failed=$((failed + BASH_REMATCH[2]))
@@ -77,7 +77,7 @@ case ${1:-} in
 build)
     for release in "${releases[@]}"; do
         has_source "$release" || continue
-        tests/compat/lib/build.sh "$release"
+        tests/compat/lib/build.sh "$release" "$(option_for "$release")"
         report $? "the programs of $release cannot be built"
     done
     ;;

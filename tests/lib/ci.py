@@ -46,14 +46,14 @@ def shell(name: str, line: str, guess: float = 60, *, is_online: bool = False) -
 
 def builds() -> list[Job]:
     """Return what must be built and fetched before the tests."""
-    make = f"make -s -j{PROCESSORS} all"
+    make = f"make -s -j{PROCESSORS}"
     lines = {
         # These two share the generated files, so they take turns.
-        "own": " && ".join(f"{make} test-bins sdk-bins BUILD={b.name}" for b in (RELEASE, ASAN)),
+        "own": " && ".join(f"{make} all test-bins sdk-bins BUILD={b.name}" for b in (RELEASE, ASAN)),
         "debian-13": "bash tests/packages/debian.sh --keep trixie "
-        f"'sh tests/lib/deps.sh demo; {make} CCACHE_DEPEND=1 CFLAGS=\"-O0 -g0\"'",
+        f"'sh tests/lib/deps.sh demo; {make} objects CCACHE_DEPEND=1 CFLAGS=-fsyntax-only'",
         "kafka": "sh tests/lib/jars.sh kafka",
-        "old": "bash tests/compat/run.sh build",
+        "old": "UPGRADES=last bash tests/compat/run.sh build",
     }
     return [shell(f"build/{name}", line, is_online=True) for name, line in lines.items()]
 

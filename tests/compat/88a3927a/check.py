@@ -44,6 +44,7 @@ def check_all_at_once(folder: str, arguments: Namespace) -> None:
         if not write:
             sites.restore(cluster, new)
             sites.restore_backups(cluster, new)
+        if not write and not arguments.without_upgrade:
             rights.check(cluster, old, new)
             downgrade.check(cluster, old, new)
         cluster.start_all(new)

@@ -30,7 +30,7 @@ def check_all_at_once(folder: str, arguments: Namespace) -> None:
         judge(receiver.of('news') == ['news 6', 'news 7', 'news 8'], f'the push goes on with {receiver.of("news")}')
         check_gateways(cluster)
         check_program(cluster, arguments, 'order 2\norder 5\n')
-    if not write:
+    if not write and not arguments.without_upgrade:
         upgrade.run_alone(folder + '/alone', old, new)
         count(1, 0)
 

@@ -13,7 +13,7 @@ unset "${!RAILGUN_@}" 2> /dev/null # a setting of the caller's own must not reac
 export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$kit/../lib:$kit/../../lib:$kit/../../gateways
 python=$(command -v /usr/bin/python3 || echo python3) # Debian's has the clients of Kafka
 
-if ! "$kit/../lib/build.sh" "$release"; then
+if ! "$kit/../lib/build.sh" "$release" "$1"; then
     printf '%s\n' "FAILED the programs of $release cannot be built" "0 passed, 1 failed"
     exit 1
 fi
