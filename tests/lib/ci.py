@@ -132,6 +132,7 @@ def main() -> int:
     # A version manager's wrapper script would slow down each start of Python.
     os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     os.environ["SIM_RUNS"] = "500"
+    os.environ["ROUNDS"] = "6"  # drawn users in gateways/rights
     os.environ["CCACHE_DEPEND"] = "1"  # with an empty cache, no file is preprocessed twice
     set_seed()
     for folder in LOGS, RELEASE, ASAN:  # ccache then repeats the warnings of each file
