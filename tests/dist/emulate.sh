@@ -6,6 +6,8 @@ set -euo pipefail
 sh tests/lib/deps.sh qemu
 # qemu's default processor signs pointers, which is very slow.
 export QEMU_LD_PREFIX=$1 QEMU_CPU=cortex-a72 RAILGUN_TEST_SLOW=1
+# Emulated programs see the sysroot's time zones, which may be newer than this machine's.
+export PYTHONTZPATH=$1/usr/share/zoneinfo
 shift
 
 # Only a process outside the namespace can give it all users, which some tests need.
