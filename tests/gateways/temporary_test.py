@@ -167,10 +167,11 @@ def test_three_nodes_listen_on_loopback_and_survive_kills(_: Node) -> None:
 
 
 def test_fifty_start_at_once(_: Node) -> None:
-    with nothing_left(), ExitStack() as stack, ThreadPoolExecutor(50) as pool:
-        starts = [pool.submit(railgun_server.Node, "--timeout", "5m") for _i in range(50)]
+    count = 5 if build_dir().name in ("asan", "tsan") else 50  # more would starve other tests
+    with nothing_left(), ExitStack() as stack, ThreadPoolExecutor(count) as pool:
+        starts = [pool.submit(railgun_server.Node, "--timeout", "5m") for _i in range(count)]
         nodes = [stack.enter_context(start.result()) for start in starts]
-        assert len({at for n in nodes for at in (n.address, n.kafka, n.nats)}) == 150
+        assert len({at for n in nodes for at in (n.address, n.kafka, n.nats)}) == 3 * count
         for node in nodes:
             use_all_protocols(node, "orders")
 
