@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "client/base/client.h"
 #include "client/railgun.h"
 #include "common/base/err.h"
 #include "common/wire/batch.h"
@@ -79,6 +80,9 @@ CLIENT_TEST(neighbouring_acknowledgements_become_one_range)
     for (uint64_t offset = 1; offset <= 20; offset++) {
         expect_message(consumer, offset);
     }
+    client_lock(client);
+    client->second_sender.is_stopping = true; /* it would send a part during a slow callback */
+    client_unlock(client);
     ck_assert_int_eq(rg_publish_async(client, "s", &message, settle_each, consumer), 0);
     ck_assert_int_eq(rg_flush(client, 30000), 0);
     rg_consumer_close(&consumer);
