@@ -10,9 +10,8 @@ page or part of a test's name (choose.py). The environment may have:
     TLS=1       all system tests have encrypted clients with a token
     QUICK=1     leave out long tests, and those that have not begun after half a minute
 
-Most tests wait most of the time. So more jobs start while a processor has time to spare, up to
-TEST_JOBS, and fewer while none has: under overload, idle daemons and polling take most of the time.
-Each job has a network namespace of its own, so that ports never collide.
+Most tests wait most of the time. So three jobs run for each processor, and more while one has time
+to spare, up to TEST_JOBS. Each job has a network namespace of its own, so that ports never collide.
 Where that is not allowed, the jobs with fixed ports take turns. Logs and times stay in
 BUILD_DIR/tests/log/.
 
@@ -145,14 +144,15 @@ class Queue:
     def run(self, jobs: list[Job], most: int, until: float = math.inf) -> list[Job]:
         """Run the jobs in their order. Return those that have not begun by the time `until`."""
         waiting = list(jobs)
-        wanted = least = min(most, PROCESSORS + 1)
+        # With sanitizers, even idle daemons keep a processor busy.
+        is_sanitized = bool({"asan", "tsan"} & set(self.logs.parts))
+        least = min(most, PROCESSORS + 1 if is_sanitized else 3 * PROCESSORS)
         ticks, measured, told = processor_ticks(), time.monotonic(), time.monotonic()
         while self.running or (waiting and time.monotonic() < until):
+            has_room = len(self.running) < least
             if time.monotonic() > measured + 0.4:
                 (spare, total), ticks, measured = ticks, processor_ticks(), time.monotonic()
-                has_spare = ticks[0] - spare > 0.15 * (ticks[1] - total)
-                wanted = min(most, max(least, len(self.running) + 1 if has_spare else wanted - 1))
-            has_room = len(self.running) < wanted
+                has_room |= len(self.running) < most and ticks[0] - spare > 0.2 * (ticks[1] - total)
             if time.monotonic() > told + 60 and len(jobs) > 1:
                 told = time.monotonic()
                 print(f"{len(waiting)} of {len(jobs)} jobs wait, {len(self.running)} run", flush=True)
