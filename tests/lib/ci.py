@@ -53,7 +53,7 @@ def builds() -> list[Job]:
         "debian-13": "bash tests/packages/debian.sh --keep trixie "
         f"'sh tests/lib/deps.sh demo; {make} objects CCACHE_DEPEND=1 CFLAGS=-fsyntax-only'",
         "kafka": "sh tests/lib/jars.sh kafka",
-        "old": "UPGRADES=last bash tests/compat/run.sh build",
+        "old": "bash tests/compat/run.sh build",
     }
     return [shell(f"build/{name}", line, is_online=True) for name, line in lines.items()]
 
@@ -90,7 +90,7 @@ def tests() -> dict[str, list[Job]]:
         "unit, system": in_full + of(RELEASE, "unit system tls"),
         "clients, manual": of(RELEASE, "docs gateways sdk"),
         "releases": [
-            shell(f"compat/{name}", f"UPGRADES=last bash tests/compat/run.sh {name}")
+            shell(f"compat/{name}", f"bash tests/compat/run.sh {name}")
             for name in ["install", *releases]
         ],
         "judges, simulators": [
@@ -132,6 +132,7 @@ def main() -> int:
     # A version manager's wrapper script would slow down each start of Python.
     os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     os.environ["SIM_RUNS"] = "500"
+    os.environ["UPGRADES"] = "last"  # for tests/compat
     os.environ["ROUNDS"] = "6"  # drawn users in gateways/rights
     os.environ["CCACHE_DEPEND"] = "1"  # with an empty cache, no file is preprocessed twice
     set_seed()
