@@ -82,7 +82,7 @@ view != "" && /^    "/ {
 }
 view != "" && /^const ProtobufCMessageDescriptor / {
     print "struct " view " {\n    struct span encoded;" > header
-    print members["large"] members["uint32_t"] members["bool"] "};\nVIEW_FUNCTIONS(" view ")" > header
+    print members["large"] members["uint32_t"] members["bool"] "};\nVIEW_DECLARE(" view ")" > header
     print "static const struct view_field " view "_fields[] = {\n" rows "    {0}};" > source
     defaults = defaults != "" ? "&(const struct " view "){" defaults "}" : "NULL"
     print "const struct view_type " view "_type = {sizeof(struct " view "), " defaults ", " \

@@ -133,7 +133,7 @@ bool view_next_message(struct view_list *list, const struct view_type *type, voi
 bool view_next_item(const struct view_type *type, const void *view, struct view_item *item);
 
 /* They are not inline, because most sources would then compile a thousand functions. */
-#define VIEW_FUNCTIONS(name)                                                                       \
+#define VIEW_DECLARE(name)                                                                         \
     extern const struct view_type name##_type;                                                     \
     struct name name(struct span bytes);                                                           \
     int name##_read(struct span bytes, struct name *view);                                         \
