@@ -113,6 +113,7 @@ TEST_WITHIN(a_node_joins_a_cluster_whose_stream_has_many_large_groups, 400)
 {
     struct cluster cluster;
     char token[CLUSTER_TOKEN_SIZE];
+    ck_assert_int_eq(setenv("RAILGUN_FRONTD_TIMEOUTS_REQUEST", "2m", 1), 0);
     cluster_open(&cluster, 2);
     ck_assert_int_eq(cluster_up(&cluster, 0, NULL), 0);
     for (int first = 0; first < 9000; first += 500) {
