@@ -33,9 +33,10 @@ NATS_STORIES = (
 )
 # These jobs of `make check` get sanitizers only in the long run, as do the long unit tests.
 SLOW_WITH_SANITIZERS = re.compile(
-    r"system/(cli|cluster|faults|store|stream)/"
-    r"|unit/routerd/|unit/logd/(ship|seal|fitness|chunk/shipped|lead/remove)$"
-    r"|gateways/(adminctl|kafka_protect|kafka_topics|mirror|passwords)"
+    r"system/(access|cli|cluster|faults|group/dlq|http/queue|store|stream)/"
+    r"|unit/(routerd|sim)/|unit/logd/lead/(freeze|remove|removing|table|timers)$"
+    r"|unit/logd/(chunk/shipped|consumers/memory_groups|dedup|fitness|join|seal|search|ship)$"
+    r"|gateways/(adminctl|kafka_(pause|protect|topics|whole)|mirror|passwords|timer_commands)"
 )
 
 
@@ -94,8 +95,8 @@ def tests() -> dict[str, list[Job]]:
             for name in ["install", *releases]
         ],
         "judges, simulators": [
-            make("laws", "laws ROUND=life1 MAINTENANCE=move,new-leader,crash"),
-            make("beside-kafka", "beside-kafka NODES=3 ROUND=1 PERCENT=30"),
+            make("laws", "laws ROUND=life1 TURNS=2 MAINTENANCE=move,new-leader,crash"),
+            make("beside-kafka", "beside-kafka NODES=3 ROUND=1 PERCENT=20"),
             make("beside-nats", f"beside-nats NODES=3 STORY={NATS_STORIES}"),
             *of(RELEASE, "all"),
         ],
@@ -134,6 +135,7 @@ def main() -> int:
     os.environ["SIM_RUNS"] = "500"
     os.environ["UPGRADES"] = "last"  # for tests/compat
     os.environ["ROUNDS"] = "6"  # drawn users in gateways/rights
+    os.environ["PARTITION_FAULTS"] = "2"
     os.environ["CCACHE_DEPEND"] = "1"  # with an empty cache, no file is preprocessed twice
     set_seed()
     for folder in LOGS, RELEASE, ASAN:  # ccache then repeats the warnings of each file

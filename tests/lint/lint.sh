@@ -5,7 +5,7 @@
 #   slow     these two
 #   changed  the quick checks, for the files that `git diff HEAD` shows
 # With UNRELEASED=1, linters that judge a file alone get only those changed since the last release,
-# and clang-tidy follows fewer paths through each function.
+# clang-tidy follows fewer paths through each function, and cppcheck is left out.
 set -u
 build=$1 gen=$2
 here=tests/lint
@@ -189,7 +189,9 @@ case ${LINT_ONLY:-all} in all | slow)
     glib=$(pkg-config --cflags-only-I glib-2.0 | xargs | sed 's/^-I//; s/ -I/:/g')
     set -- env "C_INCLUDE_PATH=$glib" sh $here/analyse.sh "$cache/analysed" "$build" "$gen"
     run analysis on_each_source "$@"
-    for finding in braces-around-statements NullDereference nullPointer; do
+    findings="braces-around-statements NullDereference"
+    [ -n "${UNRELEASED:-}" ] || findings="$findings nullPointer"
+    for finding in $findings; do
         refuses analysis $finding "$@" $here/bad/common/base/bad.c -I$here/bad -include stddef.h -include stdint.h
     done
     ;;
