@@ -1,4 +1,6 @@
 /* `stream ensure -f`: a file changes everything or nothing, and its dry run says which. */
+#include <stdlib.h>
+
 #include "common/base/str.h"
 #include "tests/system/lib/cluster.h"
 #include "tests/system/lib/ctl.h"
