@@ -5,8 +5,8 @@
 PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
 WHEEL   := $(B)/sdk/wheel
 TARBALL := $(B)/sdk/railgun-$(VERSION).tgz
-# Python cannot load code with sanitizers. Such builds test the extension of the debug build.
-WHEEL_BUILD := $(if $(filter release,$(BUILD)),release,debug)
+# Python cannot load code with sanitizers. Such builds test the extension of the release build.
+WHEEL_BUILD := $(if $(filter debug,$(BUILD)),debug,release)
 WHEEL_ARCHIVES := $(foreach a,$(under_client),build/$(WHEEL_BUILD)/lib/$(subst /,_,$(a)).a)
 ifneq ($(WHEEL_BUILD),$(BUILD))
 .PHONY: wheel-archives
