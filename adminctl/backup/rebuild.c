@@ -115,6 +115,14 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
     return 0;
 }
 
+uint64_t rebuild_max_age_ms(const struct backup *backup)
+{
+    const Railgun__StreamSpec *spec = backup->spec;
+    bool has_limits =
+        spec->retention == RAILGUN__STREAM_SPEC__RETENTION__LIMITS || spec->retention_force;
+    return has_limits ? spec->max_age_ms : 0;
+}
+
 int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backup)
 {
     Railgun__StreamSpec spec = {MESSAGE(stream_spec), WITH(restoring, false)};

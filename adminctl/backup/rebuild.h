@@ -31,6 +31,8 @@ int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, str
                  uint64_t *next);
 int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group,
                   const struct uuid *origin);
+/* The age at which the open stream removes records; 0 if their age does not matter. */
+uint64_t rebuild_max_age_ms(const struct backup *backup);
 /* Let everybody use the stream, and wait until they can. */
 int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backup);
 /* Warn if the stream begins a Kafka topic of which the cluster lacks partitions. */

@@ -250,7 +250,7 @@ static int choose_max_age(struct restore *self)
             spec->has_max_age_ms = true;
             spec->max_age_ms = given_max_age_ms;
         }
-        if (spec->max_age_ms == 0 || spec->max_age_ms >= now_ms) {
+        if (rebuild_max_age_ms(&self->parts[i].backup) == 0 || spec->max_age_ms >= now_ms) {
             continue;
         }
         int result = restoring_find_times(&self->parts[i], &oldest_us, &newest_us);

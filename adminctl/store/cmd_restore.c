@@ -384,7 +384,7 @@ static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
     const struct backup *backup = &stream->backup;
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     uint64_t now_ms = timesource_real_us(timesource_system()) / 1000;
-    uint64_t max_age_ms = backup->spec->max_age_ms;
+    uint64_t max_age_ms = rebuild_max_age_ms(backup);
     int result =
         max_age_ms != 0 ? ask_describe(ctl, backup->name, NULL, "restore a stream", &answer) : 0;
     if (answer != NULL && answer->stream->records != 0 &&
