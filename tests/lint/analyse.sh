@@ -1,6 +1,7 @@
 #!/bin/sh
 # analyse: check one file with clang-tidy and cppcheck, unless CACHE_DIR shows that it has passed
 # with the same headers. The build's .d file lists them; without one, the file is always checked.
+# With UNRELEASED=1, as in CI, only clang-tidy runs.
 # Usage: analyse.sh CACHE_DIR BUILD_DIR GENERATED_DIR FILE [COMPILER_OPTION...]
 set -u
 cache=$1 gen=$3 file=$4 needs=$2/${4%.c}.d
