@@ -11,6 +11,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/retention_spec.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/partitions.h"
@@ -117,10 +118,7 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
 
 uint64_t rebuild_max_age_ms(const struct backup *backup)
 {
-    const Railgun__StreamSpec *spec = backup->spec;
-    bool has_limits =
-        spec->retention == RAILGUN__STREAM_SPEC__RETENTION__LIMITS || spec->retention_force;
-    return has_limits ? spec->max_age_ms : 0;
+    return retention_spec_has_limits(backup->spec) ? backup->spec->max_age_ms : 0;
 }
 
 int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backup)

@@ -272,7 +272,9 @@ static int choose_max_age(struct restore *self)
                  DURATION_TEXT(limit_ms), self->parts[0].stream, limit_ms,
                  self->count > 1 ? " --all-partitions" : "");
         for (uint32_t i = 0; i < self->count; i++) {
-            self->parts[i].backup.spec->max_age_ms = 0;
+            if (rebuild_max_age_ms(&self->parts[i].backup) != 0) {
+                self->parts[i].backup.spec->max_age_ms = 0;
+            }
         }
     }
     return 0;

@@ -6,13 +6,13 @@
 
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
+#include "common/wire/retention_spec.h"
 
 enum { RECORD_OVERHEAD_MAX = 1024 }; /* in a batch of its own, with the longest ID */
 
 static bool is_trimmed(const Railgun__StreamSpec *spec)
 {
-    return spec != NULL && !spec->refuse_when_full &&
-           (spec->retention == RAILGUN__STREAM_SPEC__RETENTION__LIMITS || spec->retention_force);
+    return spec != NULL && !spec->refuse_when_full && retention_spec_has_limits(spec);
 }
 
 static bool may_exceed_bytes(const Railgun__StreamInfo *info)

@@ -11,6 +11,7 @@
 #include "common/show/timers.h"
 #include "common/show/words.h"
 #include "common/wire/message.h"
+#include "common/wire/retention_spec.h"
 #include "common/wire/scan.h"
 #include "common/wire/settings.h"
 
@@ -125,7 +126,7 @@ static void put_keeps(struct output *out, const Railgun__StreamSpec *spec)
         return;
     }
     LOCAL_BUF(words);
-    bool has_limits = !is_queue(spec) || spec->retention_force;
+    bool has_limits = retention_spec_has_limits(spec);
     if (is_queue(spec)) {
         words_add(&words, "until acked");
     }
