@@ -120,6 +120,26 @@ static void restart_all(struct world *self)
     expect_rest(self, (uint64_t) 10 * MINUTE, "a rolling restart");
 }
 
+/* Replicas do not move because of their rates. So a few nodes that share busy streams may all lead
+ * much, but none may keep a stream that another of its nodes could take and still lead less. */
+static void expect_spread_leaders(struct world *self)
+{
+    double mean = 0;
+    for (size_t i = 0; i < self->node_count; i++) {
+        mean += (double) self->nodes[i].rate / (double) self->node_count;
+    }
+    for (size_t i = 0; i < self->stream_count; i++) {
+        const struct plan_stream *stream = &self->streams[i];
+        double led = (double) self->nodes[stream->nodes[0]].rate;
+        for (unsigned k = 1; k < stream->count && led > 1.15 * mean; k++) {
+            double other = (double) (self->nodes[stream->nodes[k]].rate + 2 * stream->rate);
+            /* The planner also weighs the number of streams a little. */
+            world_expect(self, led <= other + 0.03 * mean,
+                         "a node keeps a stream that it should pass on");
+        }
+    }
+}
+
 static void single_events(struct world *self, bool *is_dead)
 {
     size_t nodes = self->node_count;
@@ -131,7 +151,8 @@ static void single_events(struct world *self, bool *is_dead)
     }
     (void) settle(self, "the streams have grown");
     expect_rest(self, HOUR, "nothing");
-    world_expect(self, measure(self).leader <= 1.2, "a node leads too much");
+    expect_spread_leaders(self);
+    world_expect(self, !has_figures || measure(self).leader <= 1.2, "a node leads too much");
     world_expect(self, !has_figures || measure(self).pairs <= 0.14, "too many partners");
     restart_all(self);
     for (size_t i = 0; i < (nodes / 10 + ZONES - 1) / ZONES * ZONES - has_figures; i++) {
