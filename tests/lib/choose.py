@@ -41,7 +41,8 @@ def costly() -> list[str]:
 
 def parts_of(word: str) -> list[str]:
     """Return the words for which "check", "all" or "costly" stands. For another word, nothing."""
-    parts = {"check": list(check_lines()), "all": ALL, "costly": ["system", "gateways", "sdk"]}
+    with_costly = ["unit", "system", "gateways", "sdk"]
+    parts = {"check": list(check_lines()), "all": ALL, "costly": with_costly}
     return parts.get(word, [])
 
 

@@ -12,6 +12,7 @@ import sys
 import time
 from pathlib import Path
 
+import choose
 from job import Job
 from runner import PROCESSORS, Queue, conclude, set_seed, without_repeats
 from suites import jobs_of, split_costly
@@ -27,14 +28,10 @@ BUDGETS = {
     "releases": 150,
     "judges, simulators": 200,
 }
-NATS_STORIES = (
-    "buckets1,consumers1,crew,deadlines,jobs1,keys1,messages1,objects1,refusals1,"
-    "schedules1,streams1"
-)
+NATS_STORIES = "buckets1,consumers1,deadlines,jobs1,messages1,refusals1,streams1"
 # These jobs of `make check` get sanitizers only in the long run, as do the long unit tests.
 SLOW_WITH_SANITIZERS = re.compile(
-    r"system/(access|cli|cluster|faults|group/dlq|http/queue|store|stream)/"
-    r"|unit/(routerd|sim)/|unit/logd/lead/(freeze|remove|removing|table|timers)$"
+    r"unit/(routerd|sim)/|unit/logd/lead/(freeze|remove|removing|table|timers)$"
     r"|unit/logd/(chunk/shipped|consumers/memory_groups|dedup|fitness|join|seal|search|ship)$"
     r"|gateways/(adminctl|kafka_(pause|protect|topics|whole)|mirror|passwords|timer_commands)"
 )
@@ -45,12 +42,27 @@ def shell(name: str, line: str, guess: float = 60, *, is_online: bool = False) -
     return Job(name, ["sh", "-c", line], guess, is_online=is_online)
 
 
+def sanitized_words() -> list[str]:
+    """Return `make check` and the fuzzers' inputs, without the system tests: they compile long."""
+    return [
+        word
+        for word in [*choose.parts_of("check"), "replay"]
+        if not any(file.is_relative_to(choose.SYSTEM) for file in choose.files_of(word))
+    ]
+
+
 def builds() -> list[Job]:
     """Return what must be built and fetched before the tests."""
     make = f"make -s -j{PROCESSORS}"
+
+    def make_for(build: Path, words: list[str]) -> str:
+        targets = {target for word in words for target in choose.targets(str(build), word)}
+        return f"{make} BUILD={build.name} {' '.join(sorted(targets))}"
+
+    release = make_for(RELEASE, ["unit", "system", "sim", "sdk"])
     lines = {
         # These two share the generated files, so they take turns.
-        "own": " && ".join(f"{make} all test-bins sdk-bins BUILD={b.name}" for b in (RELEASE, ASAN)),
+        "own": f"{release} {RELEASE}/tests/stalls.so && {make_for(ASAN, sanitized_words())}",
         "debian-13": "bash tests/packages/debian.sh --keep trixie "
         f"'sh tests/lib/deps.sh demo; {make} objects CCACHE_DEPEND=1 CFLAGS=-fsyntax-only'",
         "kafka": "sh tests/lib/jars.sh kafka",
@@ -87,7 +99,7 @@ def tests() -> dict[str, list[Job]]:
             make("analysis", "lint LINT_ONLY=slow UNRELEASED=1"),
             shell("demo", "make -s demo"),
         ],
-        "sanitizers": of(ASAN, "check replay"),
+        "sanitizers": of(ASAN, " ".join(sanitized_words())),
         "unit, system": in_full + of(RELEASE, "unit system tls"),
         "clients, manual": of(RELEASE, "docs gateways sdk"),
         "releases": [

@@ -36,12 +36,6 @@ lint) folders="sdk/js examples/receiver tests/gateways tests/lint" ;;
 *) folders= ;;
 esac
 [ -z "$folders" ] || command -v npm > /dev/null || packages="$packages npm"
-# Tests have no network, so nats.go and the newest nats-server are fetched now. Both are optional.
-case $purpose in check-all | lint)
-    timeout 300 go build github.com/nats-io/nats.go 2> /dev/null || true
-    PYTHONPATH=bench python3 -Bc 'import peer_programs as p; p.nats_server()' 2> /dev/null || true
-    ;;
-esac
 from_npm() {
     command -v npm > /dev/null || return 0
     # A test installs sdk/js without a network, from the cache in build/npm.
@@ -56,22 +50,33 @@ from_npm() {
     done
 }
 # Debian's librdkafka lacks Kafka's new consumer protocol. One attempt is made for each build folder.
-if [ "$purpose" = check-all ] || [ "$purpose" = lint ]; then
-    if [ -z "${KAFKA_CONDA:-}" ] && [ ! -e build/conda.log ] && command -v micromamba > /dev/null; then
-        mkdir -p build
-        timeout 300 micromamba create -y -p "$PWD/build/conda" --override-channels -c conda-forge \
-            'python-confluent-kafka>=2.12' > build/conda.log 2>&1 ||
-            { rm -rf build/conda; echo "no new librdkafka (build/conda.log): its tests are skipped" >&2; }
-    fi
-fi
+from_conda() {
+    [ -z "${KAFKA_CONDA:-}" ] && [ ! -e build/conda.log ] && command -v micromamba > /dev/null || return 0
+    mkdir -p build
+    timeout 300 micromamba create -y -p "$PWD/build/conda" --override-channels -c conda-forge \
+        'python-confluent-kafka>=2.12' > build/conda.log 2>&1 ||
+        { rm -rf build/conda; echo "no new librdkafka (build/conda.log): its tests are skipped" >&2; }
+}
+# Tests have no network, so all is fetched now. What runs in the background is optional.
+from_elsewhere() {
+    case $purpose in check-all | lint)
+        timeout 300 go build github.com/nats-io/nats.go 2> /dev/null &
+        PYTHONPATH=bench python3 -Bc 'import peer_programs as p; p.nats_server()' 2> /dev/null &
+        from_conda &
+        ;;
+    esac
+    from_npm
+    wait
+}
 missing=
 installed=" $(dpkg-query -W -f='${Package}=${db:Status-Status} ' 2> /dev/null || true)"
 for package in $packages; do
     case $installed in *" $package=installed "*) ;; *) missing="$missing $package" ;; esac
 done
-[ -n "$missing" ] || { from_npm; exit 0; }
+[ -n "$missing" ] || { from_elsewhere; exit 0; }
 command -v apt-get > /dev/null || {
     echo "not Debian: if something is missing below, install what these packages contain:$missing" >&2
+    from_elsewhere
     exit 0
 }
 root=
@@ -98,4 +103,4 @@ quiet $root env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -y --n
 for package in $missing; do # nor at the next boot
     case $package in nginx | haproxy | redis-server | memcached) $root systemctl disable "$package" > /dev/null 2>&1 || true ;; esac
 done
-from_npm
+from_elsewhere

@@ -110,7 +110,8 @@ def split_costly(jobs: list[Job]) -> tuple[list[Job], list[Job]]:
         if job.name in choose.costly():
             costly.append(job)
             continue
-        tests = [Path(line).name for line in choose.costly() if line.startswith(f"{job.name}/")]
+        lines = [] if job.tests else choose.costly()  # a costly test in C is a job of its own
+        tests = [Path(line).name for line in lines if line.startswith(f"{job.name}/")]
         cheap.append(replace(job, command=job.command + [f"-{test}" for test in tests]))
         if tests:
             costly.append(replace(job, command=job.command + tests))
