@@ -149,6 +149,7 @@ static void frontd_catalog_changed(struct frontd *self)
         log_info("the catalogue is known", "revision=%" PRIu64 " streams=%zu groups=%zu",
                  catalog_revision(self->catalog), catalog_stream_count(self->catalog),
                  catalog_group_count(self->catalog));
+        watchers_ask_given_up(self->watchers);
         daemon_ready(self->context);
     }
     bus_require_level(self->bus, catalog_mode(self->catalog)->level);

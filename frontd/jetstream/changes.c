@@ -35,7 +35,6 @@ struct changes {
     struct hash64 *elections; /* by log group */
     struct hash64 *pauses;    /* by the group's ID */
     struct wheel_timer timer;
-    struct wheel_timer start_timer;
 };
 
 static uint64_t real_us(void)
@@ -250,17 +249,6 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     }
 }
 
-/* What a logd gives up can be announced only with the catalogue. */
-static void on_start(struct wheel_timer *timer, void *ud)
-{
-    const struct changes *self = ud;
-    if (catalog_is_known(self->frontd->catalog)) {
-        watchers_follow_given_up(self->frontd->watchers, jet_advise_given_up, self->shared);
-    } else {
-        loop_timer_start(self->frontd->loop, timer, LOOK_MS);
-    }
-}
-
 static void on_end(void *ud)
 {
     const struct changes *self = ud;
@@ -277,10 +265,9 @@ void jet_changes_follow(struct jetstream *shared, struct owner *owner)
     self->started_us = real_us();
     self->elections = owner_hash64(owner, mem_free);
     self->pauses = owner_hash64(owner, mem_free);
-    owner_timer(owner, &self->start_timer, on_start, self);
-    loop_timer_start(self->frontd->loop, &self->start_timer, 0);
     owner_timer(owner, &self->timer, on_timer, self);
     owner_on_end(owner, on_end, self);
     catalog_follow(self->frontd->catalog, on_catalog, self);
     leaders_follow(self->frontd->leaders, on_leader, self);
+    watchers_follow_given_up(self->frontd->watchers, jet_advise_given_up, shared);
 }

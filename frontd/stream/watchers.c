@@ -207,7 +207,7 @@ void watchers_check_rights(struct watchers *self, const struct session *session)
 static void given_up_ask(const struct watchers *self, struct upstream *logd)
 {
     struct watcher gateway = {0};
-    if (self->on_given_up != NULL && upstream_link(logd) != NULL) {
+    if (self->on_given_up != NULL && self->frontd->is_ready && upstream_link(logd) != NULL) {
         struct request *request = frontd_request_new(self->frontd, session_pass_answer);
         request->is_session_bound = true;
         pb_append_bytes(&gateway.watch, WATCH__NAMESPACE, span_of("")); /* so it gets no Events */
@@ -216,14 +216,19 @@ static void given_up_ask(const struct watchers *self, struct upstream *logd)
     }
 }
 
+void watchers_ask_given_up(const struct watchers *self)
+{
+    WALK_EACH (struct upstream, logd, to_logd_next, self->frontd->logd) {
+        given_up_ask(self, logd);
+    }
+}
+
 void watchers_follow_given_up(struct watchers *self, watchers_given_up_fn *on_given_up, void *ud)
 {
     self->on_given_up = on_given_up;
     self->ud = ud;
     if (on_given_up != NULL) {
-        WALK_EACH (struct upstream, logd, to_logd_next, self->frontd->logd) {
-            given_up_ask(self, logd);
-        }
+        watchers_ask_given_up(self);
     }
 }
 

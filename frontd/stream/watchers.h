@@ -28,6 +28,8 @@ void watchers_check_rights(struct watchers *self, const struct session *session)
 /* For a NATS gateway: ask all logds for BUS_LOG_GIVEN_UP from now on. NULL: ignore these. */
 typedef void watchers_given_up_fn(void *ud, const struct bus_message *message);
 void watchers_follow_given_up(struct watchers *self, watchers_given_up_fn *on_given_up, void *ud);
+/* They can be announced only with the catalogue. Call this as soon as frontd is ready. */
+void watchers_ask_given_up(const struct watchers *self);
 void watchers_on_given_up(const struct watchers *self, const struct bus_message *message);
 
 /* Handle a BUS_LOG_EVENTS message. */

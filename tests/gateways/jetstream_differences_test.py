@@ -14,6 +14,16 @@ def change(worker: Worker, **settings: object) -> None:
     assert "error" not in worker.api(f"CONSUMER.CREATE.{worker.key}", {"config": config})
 
 
+def test_a_filtered_purge_announces_unacknowledged_messages(node: Node) -> None:
+    """It comes first, because a gateway must announce from its first moment on."""
+    monitor, worker = Worker(node, "sifted"), Worker(node, "sifted").create("abbab")
+    monitor.send("SUB $JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.sifted.c told")
+    monitor.api("INFO")
+    worker.answer(worker.take(5)[1], "+ACK")
+    assert worker.api("STREAM.PURGE.sifted", {"filter": "sifted.b"})["purged"] == 3
+    assert {json.loads(monitor.receive("told").payload)["stream_seq"] for _ in range(2)} == {3, 5}
+
+
 def test_an_update_without_subjects_keeps_them(node: Node) -> None:
     peer = with_stream(node, "kept")
     config = peer.api("STREAM.UPDATE.kept", {"max_msgs": 5})["config"]
@@ -35,15 +45,6 @@ def test_an_emptied_stream_begins_after_its_last_sequence(node: Node) -> None:
     assert peer.api("STREAM.PURGE.emptied", {"seq": 3})["purged"] == 2
     state = peer.api("STREAM.INFO.emptied")["state"]
     assert (state["messages"], state["first_seq"], state["last_seq"]) == (0, 4, 3)
-
-
-def test_a_filtered_purge_announces_unacknowledged_messages(node: Node) -> None:
-    monitor, worker = Worker(node, "sifted"), Worker(node, "sifted").create("abbab")
-    monitor.send("SUB $JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.sifted.c told")
-    monitor.api("INFO")
-    worker.answer(worker.take(5)[1], "+ACK")
-    assert worker.api("STREAM.PURGE.sifted", {"filter": "sifted.b"})["purged"] == 3
-    assert {json.loads(monitor.receive("told").payload)["stream_seq"] for _ in range(2)} == {3, 5}
 
 
 def test_a_replacing_message_needs_no_room(node: Node) -> None:
