@@ -75,7 +75,7 @@ static void control_empty_note(struct hosted *hosted)
     if (group_note_view(group_note(hosted->group)).has_text &&
         !group_has_rule(hosted->group, NULL, RULE_NOTE_IS_REPORT)) {
         VIEW_WRITE(&note, group_note, WITH(text, span_of("")),
-                   .used_us = group_noted_delivery_us(hosted->group));
+                   .delivered_us = group_noted_delivery_us(hosted->group));
         group_set_note(hosted->group, buf_span(&note));
     }
 }
@@ -114,7 +114,8 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
                          numbers.floor - group_replicated(hosted->group)->gap_records);
     }
     groups_keep(self, control->ask.keep_ms, &note);
-    VIEW_WRITE(&note, group_note, .rank = rank);
+    VIEW_WRITE(&note, group_note, .rank = rank,
+               .delivered_us = group_noted_delivery_us(hosted->group));
     group_set_note(hosted->group, buf_span(&note));
     inactive_use(self, group_replicated(hosted->group)->id);
     return 0;

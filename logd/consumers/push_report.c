@@ -22,7 +22,7 @@ static void store(struct group *group, struct span report, uint64_t gap)
 {
     LOCAL_BUF(note);
     VIEW_WRITE(&note, group_note, WITH(push, report), WITH(accepted_gap, gap),
-               .used_us = group_noted_delivery_us(group));
+               .delivered_us = group_noted_delivery_us(group));
     if (group_replicated(group)->limits.is_push) {
         group_set_note(group, buf_span(&note));
     }

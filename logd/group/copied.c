@@ -38,12 +38,13 @@ static void translate_note(struct group_state *self, uint64_t ahead_us)
     struct group_note_view note = group_note_view(buf_span(&self->note));
     struct buf bytes = {0};
     /* A rate goes on after the promotion, but the retention of Kafka's offsets begins again. */
-    note.has_used_us = self->limits.is_slow && note.used_us != 0;
-    note.used_us = note.has_used_us ? shifted(note.used_us, ahead_us) : 0;
+    note.delivered_us = note.delivered_us != 0 ? shifted(note.delivered_us, ahead_us) : 0;
+    note.has_used_us = false;
+    note.used_us = 0;
     if ((group_rules(&self->limits, NULL) & RULE_NOTE_IS_REPORT) != 0) {
         /* the receiver's position may lie beyond the copy's end */
         VIEW_WRITE(&bytes, group_note, WITH_MESSAGE(push, push_report, .foreign = true),
-                   .accepted_gap = note.accepted_gap, .used_us = note.used_us);
+                   .accepted_gap = note.accepted_gap, .delivered_us = note.delivered_us);
     } else {
         note.kept_until_us = note.kept_until_us != 0 ? shifted(note.kept_until_us, ahead_us) : 0;
         group_note_view_write(&bytes, &note);

@@ -309,14 +309,14 @@ void group_note_delivery(struct group *self, uint64_t steady_us)
 {
     LOCAL_BUF(bytes);
     struct group_note_view note = group_note_view(group_note(self));
-    note.used_us = steady_us;
+    note.delivered_us = steady_us;
     group_note_view_write(&bytes, &note);
     group_set_note(self, buf_span(&bytes));
 }
 
 uint64_t group_noted_delivery_us(const struct group *self)
 {
-    return self->state.limits.is_slow ? group_note_view(group_note(self)).used_us : 0;
+    return group_note_view(group_note(self)).delivered_us;
 }
 
 void group_restart_rate(struct group *self, uint64_t now_ms, uint64_t steady_us)
