@@ -231,16 +231,17 @@ func (m *member) changeFilter() {
 	m.supply()
 	m.drain() // else it is unknown how far each side has looked ahead
 	m.state()
-	goesBack, holdsOthers := false, false
+	matchesOlder, holdsOthers := false, false
 	for i, subject := range m.subjects {
 		if m.held[i+1] != nil {
 			holdsOthers = holdsOthers || !matches(subject, filter)
-		} else {
-			goesBack = goesBack || m.isQueue() && matches(subject, filter) && m.theyHave(i+1)
+		} else if m.isQueue() || m.isInterest() && m.acksAll() {
+			matchesOlder = matchesOlder || matches(subject, filter) && m.theyHave(i+1)
 		}
 	}
-	// nats-server would not notice that a limit removes such a message.
-	if goesBack || holdsOthers && (m.isInterest() || m.stream.MaxMsgs > 0) {
+	// nats-server would keep an older message that it never delivers. It would not notice that a
+	// limit removes a held one.
+	if matchesOlder || holdsOthers && (m.isInterest() || m.stream.MaxMsgs > 0) {
 		m.workOff()
 		m.state()
 	}
@@ -249,7 +250,7 @@ func (m *member) changeFilter() {
 	}
 	m.config.FilterSubject = filter
 	m.configure()
-	if goesBack {
+	if matchesOlder && m.isQueue() {
 		m.theirs.api("CONSUMER.RESET."+m.path, object{"seq": 1})
 	}
 	m.info()
