@@ -120,6 +120,24 @@ def test_a_held_message_outlasts_its_filter(node: Node) -> None:
         check_a_held_message_stays(Worker(node, retention))
 
 
+def test_a_wider_filter_keeps_no_message_that_its_consumer_has_passed(node: Node) -> None:
+    worker, other = Worker(node, "passed"), Worker(node, "passed")
+    worker.api("STREAM.CREATE.passed", {"subjects": ["passed.*"], "retention": "interest"})
+    other.key = "passed.other"
+    for key, policy, subject in (worker.key, "all", "a"), (other.key, "explicit", "b"):
+        config = {"durable_name": key.split(".")[1], "ack_policy": policy, "ack_wait": HOUR}
+        config["filter_subject"] = f"passed.{subject}"
+        worker.api(f"CONSUMER.CREATE.{key}", {"config": config})
+    for subject in "aba":
+        publish(worker, f"passed.{subject}")
+    assert [each.seq for each in worker.take(2)] == [1, 3]
+    change(worker, filter_subject="passed.>")
+    other.answer(other.take(1)[0], "+ACK")
+    wait_for(lambda: "error" in worker.api("STREAM.MSG.GET.passed", {"seq": 2}))
+    assert worker.api("STREAM.INFO.passed")["state"]["messages"] == 2
+    assert worker.info()["num_pending"] == 0
+
+
 def test_the_older_jobs_of_a_new_filter_wait_for_a_delayed_one(node: Node) -> None:
     worker = Worker(node, "older")
     worker.api("STREAM.CREATE.older", {"subjects": ["older.*"], "retention": "workqueue"})
