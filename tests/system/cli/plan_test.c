@@ -127,7 +127,8 @@ TEST_WITHIN(a_node_joins_a_cluster_whose_stream_has_many_large_groups, 400)
             first, first + 499);
         ck_assert_msg(process_exited_with(&cluster.said, OK), "%s", buf_text(&cluster.said.err));
     }
-    ck_assert_int_eq(cluster_shell(&cluster, 0, "$A stream set s description=changed"), 0);
+    (void) cluster_shell(&cluster, 0, "$A --timeout 5m stream set s description=changed");
+    ck_assert_msg(process_exited_with(&cluster.said, OK), "%s", buf_text(&cluster.said.err));
     ck_assert(WAIT_FOR(cluster_shell(&cluster, 0, "$A stream info s | grep changed") == 0, 60));
     cluster_token(&cluster, 0, token);
     ck_assert(WAIT_FOR(cluster_up(&cluster, 1, token) == 0, 120)); /* raftd may still be busy */
