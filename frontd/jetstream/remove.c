@@ -6,8 +6,6 @@
 #include "common/base/text.h"
 #include "common/base/topic.h"
 
-enum { RETRIES_MAX = 200, RETRY_MS = 25 };
-
 struct removal {
     uint64_t count;  /* of the messages that are gone */
     uint64_t offset; /* of the one message to delete */
@@ -21,7 +19,6 @@ struct removal {
     bool in_timers;
     struct buf choice; /* its fields that say what to remove */
     struct buf resume;
-    unsigned retries;
     jet_done_fn *done;
     /* A Purge: */
     bool is_repeated; /* up to the stream's end */
@@ -56,12 +53,11 @@ static bool may_remove(struct jet_call *call, const char *denial, enum jet_refus
 
 static jet_done_fn removed;
 
-static void remove_ask(struct jet_call *call, const struct gateway_answer *answer)
+static void remove_ask(struct jet_call *call)
 {
     const struct removal *self = jet_state(call, &job);
     LOCAL_BUF(body);
     char room[NAME_SIZE_MAX];
-    (void) answer;
     VIEW_WRITE(&body, remove, WITH(stream, jet_place_of(call, self->in_timers, room)),
                .resume = buf_span(&self->resume));
     buf_append(&body, buf_span(&self->choice));
@@ -73,11 +69,9 @@ static void removed(struct jet_call *call, const struct gateway_answer *answer)
     struct removal *self = jet_state(call, &job);
     struct remove_ok_view ok = remove_ok_view(answer->error == 0 ? answer->body : span_of(""));
     self->count += ok.removed;
-    if (answer->error == ERR_OVERLOADED && ++self->retries < RETRIES_MAX) {
-        jet_pause(call, RETRY_MS, remove_ask);
-    } else if (ok.resume.size != 0) {
+    if (ok.resume.size != 0) {
         buf_set(&self->resume, ok.resume);
-        remove_ask(call, answer);
+        remove_ask(call);
     } else if (answer->error == ERR_OUT_OF_RANGE || !jet_has_failed(call, answer)) {
         self->done(call, answer);
     }
@@ -88,7 +82,7 @@ static void remove_begin(struct jet_call *call, jet_done_fn *done)
     struct removal *self = jet_state(call, &job);
     self->done = done;
     if (jet_has_tables(call->jet)) {
-        remove_ask(call, NULL);
+        remove_ask(call);
     } else {
         jet_refuse(call, JET_REFUSED, "removing single messages" JET_NEEDS_LEVEL);
     }

@@ -121,6 +121,20 @@ def check_a_reader_is_created_during_step_downs(peer: Peer, other: Node) -> None
         assert (first.status, first.payload) == ("", name), first
 
 
+def check_purges_outlast_step_downs(peer: Peer, other: Node) -> None:
+    assert peer.api("STREAM.CREATE.swept", {"num_replicas": 3})["did_create"]
+    await_replicas(peer, "swept", 3)
+    sweeper = Peer(other.address("nats"))
+    with ThreadPoolExecutor() as pool:
+        for _ in range(10):
+            step_down = pool.submit(peer.api, "STREAM.LEADER.STEPDOWN.swept")
+            while not step_down.done():
+                answer = sweeper.api("STREAM.PURGE.swept")
+                assert answer.get("success"), answer
+            assert step_down.result()["success"]
+    peer.api("STREAM.DELETE.swept")
+
+
 def check_a_pull_outlasts_a_dead_leader(peer: Peer, second: Node) -> None:
     peer.api("STREAM.LEADER.STEPDOWN.jobs", {"placement": {"preferred": "railgun-2"}})
     assert cluster_of(peer, "jobs")["leader"] == "railgun-2"
@@ -199,6 +213,7 @@ def test_replicas_and_leaders_are_shown_and_changed(first: Node) -> None:
             check_leaders_step_down(peer)
         check_a_pull_outlasts_step_downs(peer)
         check_a_reader_is_created_during_step_downs(peer, others[0])
+        check_purges_outlast_step_downs(peer, others[0])
         check_a_pull_outlasts_a_dead_leader(peer, others[0])
         check_answers_are_those_of_a_cluster(peer)
         check_both_need_manage(first)
