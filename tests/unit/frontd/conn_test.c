@@ -362,6 +362,7 @@ TEST(conn_sends_all_that_is_queued_before_it_closes)
     for (unsigned i = 0; i < 200000; i++) {
         buf_append_text(&text, "abcd");
     }
+    fixture_turn(&f); /* the time for closing counts from the loop's last turn */
     conn_send_text(&f, buf_text(&text));
     conn_finish(f.conn);
     TURN_UNTIL(&f, f.peer_ended);

@@ -166,7 +166,8 @@ void run_through(struct loop *loop, struct side *from)
 {
     struct bus_outgoing out = {.type = THROUGH_TYPE};
     bool done = false;
-    ck_assert_int_eq(bus_request(from->link, &out, 8000, through_done, &done, NULL), 0);
+    uint64_t timeout_ms = 3600000; /* run_until limits the wait, and knows slow machines */
+    ck_assert_int_eq(bus_request(from->link, &out, timeout_ms, through_done, &done, NULL), 0);
     run_until(loop, through_is_done, &done);
 }
 
