@@ -166,7 +166,8 @@ var accepted = map[string][]rule{
 		"replica count exceeds", "max request expires", "optional filter subject is not set",
 		"forms a cycle", "ack wait needs to be", "length of backoff values"),
 		during("num_replicas=5: CONSUMER", theyRefuse("non-clustered")),
-		during(`"sealed":true`, theyRefuse("can not cancel deny", "roll-ups require"))},
+		during(`"sealed":true`, // sealing overrides these settings before they are checked
+			theyRefuse("can not cancel deny", "roll-ups require", "requires discard new policy"))},
 	"error codes": {during("MSG.DELETE", codes(10057, 10043)),
 		during("Nats-TTL:[soon]", codes(10166, 10165)),
 		during("Nats-TTL:[1ms]", codes(10166, 10165)),
