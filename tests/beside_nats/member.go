@@ -239,8 +239,8 @@ func (m *member) changeFilter() {
 			matchesOlder = matchesOlder || matches(subject, filter) && m.theyHave(i+1)
 		}
 	}
-	// nats-server would keep an older message that it never delivers. It would not notice that a
-	// limit removes a held one.
+	// nats-server would keep an older message for the new filter, but not deliver it. And it would
+	// not notice when a limit removes a held message that is outside the filter.
 	if matchesOlder || holdsOthers && (m.isInterest() || m.stream.MaxMsgs > 0) {
 		m.workOff()
 		m.state()
