@@ -591,7 +591,8 @@ static void on_message_try_all(void *ud, struct rg_subscription *subscription,
     ck_assert_int_eq(rg_reply_message(seen->client, (struct rg_bytes){"r", 1}, &message),
                      RG_ERR_USAGE);
     ck_assert_int_eq(rg_es_publish(seen->client, "out", "1", 1), 0);
-    ck_assert_int_eq(rg_es_publish_batch(seen->client, NULL, &message, 1), 0);
+    /* To another exchange, or timing would decide whether the two messages share a frame. */
+    ck_assert_int_eq(rg_es_publish_batch(seen->client, "other", &message, 1), 0);
     ck_assert_int_eq(rg_reply(seen->client, (struct rg_bytes){"r", 1}, "2", 1), 0);
     seen_note(seen, "done ", 5);
 }
@@ -606,7 +607,7 @@ TEST(a_callback_may_publish_and_reply_but_not_wait)
     fake_es_reset(fake);
     fake_es_deliver(fake, "a=x");
     seen_await(&seen, "done ");
-    fake_es_await(fake, "pub  out=1,out=x;rep r=2;");
+    fake_es_await(fake, "pub  out=1;pub other out=x;rep r=2;");
     rg_subscription_close(&subscription);
     rg_close(&seen.client);
     fake_destroy(&fake);

@@ -102,7 +102,13 @@ void front_open(struct front *front, const char *const *sets)
 
 void front_open_node(struct front *front, const char *const *sets)
 {
-    front_open(front, sets);
+    /* The catalogue will come, so requests must wait for it, however slow the machine is. */
+    const char *all[24] = {"timeouts.catalog=60s"};
+    for (unsigned i = 0; sets != NULL && sets[i] != NULL; i++) {
+        ck_assert_uint_lt(i + 2, sizeof(all) / sizeof(all[0]));
+        all[i + 1] = sets[i];
+    }
+    front_open(front, all);
     ck_assert_int_ne(front->pid, 0);
     front_add_stream(front, "orders");
     front_add_group(front, 1024, "billing");
