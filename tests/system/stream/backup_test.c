@@ -76,10 +76,11 @@ TEST_WITHIN(a_backup_that_is_damaged_or_in_the_way_changes_nothing, 60)
     ck_assert_int_eq(SHELL("$A stream restore $D/s.tar"), CONFLICT);
     ck_assert(process_complained(&said, "--as NAME"));
 
-    ck_assert_int_eq(SHELL("cd $D; cp s.tar bad; printf x | dd of=bad bs=1 seek=2500 conv=notrunc; "
+    /* The place of each file depends on how the records were batched. */
+    ck_assert_int_eq(SHELL("cd $D; sed s/retention/xetention/ s.tar > bad; "
                            "$A stream restore bad --as t"),
                      FAILED);
-    ck_assert(process_complained(&said, "is damaged (bytes "));
+    ck_assert(process_complained(&said, "stream.json is damaged (bytes "));
     ck_assert_int_eq(SHELL("cd $D; head -c 2500 s.tar > cut; $A stream restore cut --as t"),
                      FAILED);
     ck_assert(process_complained(&said, "it is cut off: it ends at byte 2500"));

@@ -71,7 +71,8 @@ static void *publish_all(void *ud)
             int result = rg_es_publish(self->client, topic_of(n, topic), payload, sizeof(payload));
             ck_assert_msg(result == RG_OK, "cannot publish: %s", rg_error_name(result));
         }
-        pause_us(2000);
+        /* Nothing slows a publisher down, so a slow build must get less than it can deliver. */
+        pause_us((unsigned) (2000 * test_slowness()));
     }
     return NULL;
 }
