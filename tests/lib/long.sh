@@ -2,13 +2,16 @@
 # long: the long checks, with the seed in FIRST (`make check-long`). Usage: long.sh [PART...]
 # A failure does not stop the others. The logs stay in build/long. Ends with "N passed, N failed".
 set -u
+other_system_tests=$(printf '%s\n' tests/system/*/ | grep -Ev '/(cluster|faults|store)/' | xargs)
 # A line has a part, and the arguments of one make. Each part must end within 45 minutes on two
 # cores. With SEED, a simulator would make only one run, and a short test might miss a planted bug.
 steps="
 analysis        lint
 stalls          test T='system docs gateways sdk' STALLS=1 SEED=$FIRST
 asan            test T='unit runner sim replay docs sdk' BUILD=asan SEED=$FIRST
-asan-system     test T='system tls' BUILD=asan SEED=$FIRST
+asan-cluster    test T=system/cluster BUILD=asan SEED=$FIRST
+asan-faults     test T='system/faults system/store' BUILD=asan SEED=$FIRST
+asan-system     test T='$other_system_tests tls' BUILD=asan SEED=$FIRST
 asan-gateways   test T=gateways BUILD=asan LIBRDKAFKA=bundled SEED=$FIRST
 threads         unit BUILD=tsan SEED=$FIRST
 planted         planted NOT_LISTS='laws beside_kafka beside_nats' BUILD=debug SEED=1 FIRST=1
