@@ -118,6 +118,11 @@ TEST_WITHIN(a_large_record_crosses_a_slow_link_once, 300)
         return;
     }
     int leader = (int) number_from(&cluster, 0, "$A stream info s | awk '$2 == \"leader\"'") - 1;
+    /* The copies take at least five seconds, which is too near to frontd's usual timeout. */
+    ck_assert_int_eq(cluster_shell(&cluster, leader,
+                                   "echo 'timeouts = {request = \"60s\";};' >> $D/etc/frontd.conf"),
+                     0);
+    cluster_kill(&cluster, leader, "frontd-0");
     for (int i = 0; i < 3; i++) {
         links_slow(&cluster, i, true);
     }
