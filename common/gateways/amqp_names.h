@@ -1,0 +1,17 @@
+/* amqp_names: the names that AMQP's queues, exchanges and vhosts have here. No I/O. */
+#ifndef COMMON_GATEWAYS_AMQP_NAMES_H
+#define COMMON_GATEWAYS_AMQP_NAMES_H
+
+#include "common/base/buf.h"
+
+#define AMQP_GROUP        "queue"
+#define AMQP_RELAY_STREAM "_amqp.relay"
+#define AMQP_RELAY_GROUP  "relay"
+#define AMQP_REPLY_QUEUE  "amq.rabbitmq.reply-to"
+
+/* Append the valid native name of a queue or an exchange, whose name is not empty. */
+void amqp_name_encode(struct buf *out, struct span name);
+/* Append the client's name. `gateway` is that field of the object's specification. */
+void amqp_name_decode(struct buf *out, struct span native, struct span gateway);
+
+#endif

@@ -1,0 +1,38 @@
+/* routes: finds the streams that get a message, by this frontd's catalogue. */
+#ifndef FRONTD_AMQP_ROUTING_ROUTES_H
+#define FRONTD_AMQP_ROUTING_ROUTES_H
+
+#include "common/gateways/amqp_message.h"
+
+#include "frontd/base/frontd.h"
+#include "frontd/catalog/catalog.h"
+
+struct amqp_routes *amqp_routes_new(struct frontd *frontd, struct owner *owner);
+
+struct amqp_target {
+    const struct catalog_stream *stream;
+    uint8_t priority_max; /* 255 for a stream that is no queue */
+    bool is_queue;
+    bool refuses_when_full;
+    bool is_transient;
+};
+
+/* Valid until the next call, or until the catalogue changes. */
+struct amqp_route {
+    const struct amqp_target *targets; /* each stream once */
+    size_t target_count;
+    /* The clients' names of the x-delayed-message exchanges at which the message has to wait. */
+    const struct span *delayers;
+    size_t delayer_count;
+    uint64_t delay_ms;
+    bool has_exchange;
+    bool is_internal;
+    /* It is the default exchange, and each key names a stream. A newer catalogue would add none. */
+    bool is_complete;
+};
+
+/* Route by the message's key, CC, BCC and headers, beginning at `exchange`. */
+struct amqp_route amqp_routes_find(struct amqp_routes *self, struct span namespace_,
+                                   struct span exchange, const struct amqp_message *message);
+
+#endif
