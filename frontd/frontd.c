@@ -328,6 +328,9 @@ static int frontd_check(const void *values, struct buf *problem)
                                  "the codecs are gzip, snappy, lz4 and zstd");
         return ERR_BAD_CONFIG;
     }
+    if (ports_check(settings, problem) != 0) {
+        return ERR_BAD_CONFIG;
+    }
     if (!jet_domain_is_valid(settings->nats_domain)) {
         buf_append_text(problem, "nats.domain: must have " JET_DOMAIN_RULE);
         return ERR_BAD_CONFIG;
@@ -426,7 +429,8 @@ static int frontd_start(struct daemon_context *context, void **ret_self)
         log_error("cannot begin to fetch the issuer's keys", "error=%s", err_name(result));
         return result;
     }
-    bool is_gateway = self->settings->nats.is_enabled || self->settings->kafka.is_enabled;
+    bool is_gateway = self->settings->nats.is_enabled || self->settings->kafka.is_enabled ||
+                      self->settings->amqp.is_enabled;
     result = is_gateway ? ports_open(self, gateway_modules)
                         : listener_open(self, session_open, &self->listener);
     if (result != 0) {
@@ -570,7 +574,8 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
                           freshness_is_stuck(self->freshness));
     const char *problem = certificates_problem(self->certificates);
     bool has_kafka = self->kafka_room != NULL;
-    if (problem[0] == '\0' && (has_kafka || self->nats != NULL) &&
+    if (problem[0] == '\0' &&
+        (has_kafka || self->nats != NULL || self->settings->amqp.is_enabled) &&
         or_empty(self->settings->tls_client_ca)[0] == '\0' &&
         passwords_kind_is_bound(self->passwords, BINDING_CERT)) {
         problem = "client certificates are bound, but ignored: set tls.client_ca, and restart";

@@ -16,10 +16,10 @@
 
 enum { SCALE_FILE_MAX = 64 << 10 };
 
-const char *const scale_protocols[SCALE_PROTOCOLS] = {"nats", "kafka", "nats_monitor",
-                                                      "nats_websocket"};
-const char *const scale_options[SCALE_PROTOCOLS] = {"nats", "kafka", "nats-monitor",
-                                                    "nats-websocket"};
+const char *const scale_protocols[SCALE_PROTOCOLS] = {
+    "nats", "kafka", "nats_monitor", "nats_websocket", "amqp", "amqp_tls", "amqp_monitor"};
+const char *const scale_options[SCALE_PROTOCOLS] = {
+    "nats", "kafka", "nats-monitor", "nats-websocket", "amqp", "amqp-tls", "amqp-monitor"};
 
 static const char scale_file[] = "scale.conf"; /* a file in DIR/etc */
 static const char state_file[] = "state";

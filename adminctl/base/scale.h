@@ -13,8 +13,17 @@
 
 enum { SCALE_MAX = 16, SCALE_TEXT_MAX = 2048, SCALE_PORT_SIZE = 8, SCALE_ADDRESS_SIZE = 64 };
 
-/* The ports of the gateway. The last two need the first. */
-enum { SCALE_NATS, SCALE_KAFKA, SCALE_NATS_MONITOR, SCALE_NATS_WEBSOCKET, SCALE_PROTOCOLS };
+/* The ports of the gateway. Those named after a protocol need that protocol. */
+enum {
+    SCALE_NATS,
+    SCALE_KAFKA,
+    SCALE_NATS_MONITOR,
+    SCALE_NATS_WEBSOCKET,
+    SCALE_AMQP,
+    SCALE_AMQP_TLS,
+    SCALE_AMQP_MONITOR,
+    SCALE_PROTOCOLS
+};
 /* Their names in options, and in settings and files. */
 extern const char *const scale_options[SCALE_PROTOCOLS];
 extern const char *const scale_protocols[SCALE_PROTOCOLS];
@@ -31,14 +40,16 @@ struct scale {
         listen[SCALE_ADDRESS_SIZE]; /* address given with the last `up --listen`; "": never given */
     char zone[SCALE_ADDRESS_SIZE];  /* given with the last `up --zone`; "": none */
     char machine[CLUSTER_MACHINE_SIZE]; /* "": none */
-    /* for each of scale_protocols: "": off; "on": on, at the configured port; else the port */
+    /* for each of scale_protocols: "": off; "on": on, at the configured port; else the port.
+     * AMQP's further ports are on by default, so for them only "off" means off. */
     char gateway[SCALE_PROTOCOLS][SCALE_PORT_SIZE];
     char nats_domain[SCALE_ADDRESS_SIZE]; /* given with the last `up --nats-domain`; "": none */
 };
 
 static inline bool scale_has_gateway(const struct scale *self)
 {
-    return self->gateway[SCALE_NATS][0] != '\0' || self->gateway[SCALE_KAFKA][0] != '\0';
+    return self->gateway[SCALE_NATS][0] != '\0' || self->gateway[SCALE_KAFKA][0] != '\0' ||
+           self->gateway[SCALE_AMQP][0] != '\0';
 }
 
 /* Read the wanted numbers; one of each if there is no file. Returns 0, ERR_IO, or ERR_BAD_FORMAT

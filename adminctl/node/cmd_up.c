@@ -41,10 +41,20 @@ static const struct option_spec up_specs[] = {
      "serve NATS clients, from now on"},
     {"kafka", 0, OPTION_FLAG, &given_options.gateway[SCALE_KAFKA], NULL,
      "serve Kafka clients, from now on"},
+    {"amqp", 0, OPTION_FLAG, &given_options.gateway[SCALE_AMQP], NULL,
+     "serve RabbitMQ's clients (AMQP 0-9-1), from now on"},
     {"nats-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS], "PORT",
      "like --nats, at this port instead of 4222; 0: any free one; off: serve them no more"},
     {"kafka-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_KAFKA], "PORT",
      "like --kafka, at this port instead of 9092; 0 and off as above"},
+    {"amqp-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_AMQP], "PORT",
+     "like --amqp, at this port instead of 5672; 0 and off as above"},
+    {"amqp-tls-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_AMQP_TLS], "PORT",
+     "like --amqp, with this second port (default: 5671 if the first is 5672); both accept TLS; 0 "
+     "and off as above"},
+    {"amqp-monitor-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_AMQP_MONITOR], "PORT",
+     "like --amqp, with queue lengths and health checks at this port (default: the AMQP port plus "
+     "10000); 0 and off as above"},
     {"nats-monitor-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS_MONITOR], "PORT",
      "like --nats, with NATS's monitoring pages at this port, such as 8222; 0 and off as above"},
     {"nats-websocket-port", 0, OPTION_TEXT, &given_options.gateway_port[SCALE_NATS_WEBSOCKET],
@@ -159,6 +169,7 @@ static int check_temporary(const struct ctl *ctl, const struct up_options *up)
 {
     static const char allowed[] =
         "temporary nodes set timeout port frontd routerd nats kafka "
+        "amqp amqp-port amqp-tls-port amqp-monitor-port "
         "nats-port kafka-port nats-monitor-port nats-websocket-port nats-domain";
     if (!up->is_temporary) {
         return options_has(span_of("nodes")) || given_settings.count != 0
@@ -239,7 +250,8 @@ static int cmd_up(struct ctl *ctl)
 
 const struct command up_commands[] = {
     {.usage = "adminctl up [--dir DIR] [--port PORT] [--listen ADDRESS] [--frontd N] [--routerd N] "
-              "[--nats] [--kafka] [--nats-port PORT] [--kafka-port PORT] "
+              "[--nats] [--kafka] [--amqp] [--nats-port PORT] [--kafka-port PORT] "
+              "[--amqp-port PORT] [--amqp-tls-port PORT] [--amqp-monitor-port PORT] "
               "[--nats-monitor-port PORT] [--nats-websocket-port PORT] [--nats-domain NAME] "
               "[--disk DIR] [--disk-port PORT] [--replace-disk DIR] [--forget-disk DIR] "
               "[--machine NAME] [--systemd] [--join TOKEN] "

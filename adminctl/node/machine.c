@@ -300,10 +300,11 @@ static void run_in_foreground(struct machine *self)
     for (size_t i = 0; i < self->disks.count; i++) {
         int port = self->disks.items[i].port;
         if (needs_starter(self, i) && port != 0) {
-            ctl_note("the node in %s has the ports %d (clients), %d (Kafka), %d (NATS), and %d to "
-                     "%d (other nodes)",
+            ctl_note("the node in %s has the ports %d (clients), %d (Kafka), %d (NATS), %d (AMQP), "
+                     "and %d to %d (other nodes)",
                      self->disks.items[i].path, port, port + DISK_PORT_KAFKA, port + DISK_PORT_NATS,
-                     port + DISK_PORT_CLUSTER, port + DISK_PORT_CLUSTER + CLUSTER_PORTS - 1);
+                     port + DISK_PORT_AMQP, port + DISK_PORT_CLUSTER,
+                     port + DISK_PORT_CLUSTER + CLUSTER_PORTS - 1);
         }
         if (needs_starter(self, i)) {
             fork_starter(self, i, -1);

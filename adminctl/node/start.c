@@ -251,7 +251,7 @@ static int tell_clients(const struct ctl *ctl, const char *dir)
     return result;
 }
 
-/* Show where NATS and Kafka clients connect. */
+/* Show where NATS, Kafka and AMQP clients connect. */
 static void tell_gateway(const char *dir, struct output *out)
 {
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
@@ -483,7 +483,7 @@ static int read_wish(struct ctl *ctl, const char *dir, const struct up_options *
 static int check_gateway(const struct scale *wish)
 {
     return scale_has_gateway(wish) && wish->frontd > PRESENCE_GATEWAY
-               ? ctl_usage("up: with NATS or Kafka, --frontd is at most %d", PRESENCE_GATEWAY)
+               ? ctl_usage("up: with NATS, Kafka or AMQP, --frontd is at most %d", PRESENCE_GATEWAY)
                : 0;
 }
 
@@ -529,6 +529,25 @@ static bool names_gateway(const struct up_options *up)
     return is_named;
 }
 
+static bool opens(const struct up_options *up, size_t protocol)
+{
+    return up->gateway_port[protocol] != NULL && strcmp(up->gateway_port[protocol], "off") != 0;
+}
+
+/* Switch a protocol on, because another option needs it. Returns 0 or an exit code. */
+static int imply(const struct up_options *up, size_t protocol, struct scale *wish)
+{
+    if (wish->gateway[protocol][0] != '\0') {
+        return 0;
+    }
+    if (up->gateway_port[protocol] != NULL) {
+        return ctl_usage("up: the other --%s options do not work with --%s-port off",
+                         scale_options[protocol], scale_options[protocol]);
+    }
+    (void) snprintf(wish->gateway[protocol], SCALE_PORT_SIZE, "on");
+    return 0;
+}
+
 /* Returns 0 or an exit code. */
 static int choose_gateway(const struct up_options *up, struct scale *wish)
 {
@@ -536,25 +555,23 @@ static int choose_gateway(const struct up_options *up, struct scale *wish)
         const char *port = up->gateway_port[i];
         if (port != NULL) {
             (void) snprintf(wish->gateway[i], SCALE_PORT_SIZE, "%s",
-                            strcmp(port, "off") != 0 ? port : "");
+                            strcmp(port, "off") != 0 || i > SCALE_AMQP ? port : "");
         } else if (up->gateway[i] && wish->gateway[i][0] == '\0') {
             (void) snprintf(wish->gateway[i], SCALE_PORT_SIZE, "on");
         }
     }
-    bool needs_nats = up->nats_domain != NULL && up->nats_domain[0] != '\0';
-    for (size_t i = SCALE_NATS_MONITOR; i <= SCALE_NATS_WEBSOCKET; i++) {
-        needs_nats = needs_nats || (up->gateway_port[i] != NULL && wish->gateway[i][0] != '\0');
-    }
-    if (needs_nats && wish->gateway[SCALE_NATS][0] == '\0') {
-        if (up->gateway_port[SCALE_NATS] != NULL) {
-            return ctl_usage("up: the other --nats options do not work with --nats-port off");
-        }
-        (void) snprintf(wish->gateway[SCALE_NATS], SCALE_PORT_SIZE, "on");
-    }
     if (up->nats_domain != NULL) {
         (void) snprintf(wish->nats_domain, sizeof(wish->nats_domain), "%s", up->nats_domain);
     }
-    return check_gateway(wish);
+    int result = 0;
+    if (or_empty(up->nats_domain)[0] != '\0' || opens(up, SCALE_NATS_MONITOR) ||
+        opens(up, SCALE_NATS_WEBSOCKET)) {
+        result = imply(up, SCALE_NATS, wish);
+    }
+    if (result == 0 && (opens(up, SCALE_AMQP_TLS) || opens(up, SCALE_AMQP_MONITOR))) {
+        result = imply(up, SCALE_AMQP, wish);
+    }
+    return result != 0 ? result : check_gateway(wish);
 }
 
 /* Use and remember the given port. If none is given, use the remembered one, but not if the
@@ -664,7 +681,7 @@ static void drop_ports(struct supervisor_options *options)
     options->port = NULL;
     options->scale.cluster_port[0] = '\0';
     for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
-        if (options->scale.gateway[i][0] != '\0') {
+        if (options->scale.gateway[i][0] != '\0' && strcmp(options->scale.gateway[i], "off") != 0) {
             take_text(options->scale.gateway[i], SCALE_PORT_SIZE, "on");
         }
     }

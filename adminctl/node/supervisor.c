@@ -175,9 +175,10 @@ static void mark_failing(struct supervisor *self, struct child *child, int code)
               "daemon=%s exit=%d action=\"the node runs without it and tries again\"", child->name,
               code);
     failing_text(self, child, why, sizeof(why));
-    report(self,
-           STR_FORMAT(SCALE_TEXT_MAX + 96, "%s; the node runs without it%s\n", why,
-                      is_gateway(self, child) ? ", so it serves no NATS or Kafka clients" : ""));
+    report(
+        self,
+        STR_FORMAT(SCALE_TEXT_MAX + 96, "%s; the node runs without it%s\n", why,
+                   is_gateway(self, child) ? ", so it serves no NATS, Kafka or AMQP clients" : ""));
 }
 
 static void child_ended(struct supervisor *self, struct child *child, int status)
@@ -304,10 +305,11 @@ static const char *setting_of(const struct supervisor *self, const struct child 
         LOCAL_BUF(text);
         for (size_t i = 0; i < SCALE_PROTOCOLS; i++) {
             const char *wish = self->options->scale.gateway[i];
+            bool is_off = strcmp(wish, "off") == 0;
             if (wish[0] != '\0') {
-                buf_printf(&text, "%s.enabled=true ", scale_protocols[i]);
+                buf_printf(&text, "%s.enabled=%s ", scale_protocols[i], is_off ? "false" : "true");
             }
-            if (wish[0] != '\0' && strcmp(wish, "on") != 0) {
+            if (wish[0] != '\0' && !is_off && strcmp(wish, "on") != 0) {
                 buf_printf(&text, "%s.port=%s ", scale_protocols[i], wish);
             }
         }

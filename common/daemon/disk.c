@@ -158,7 +158,10 @@ static void set_ports(struct settings *self, unsigned first)
                                             [DISK_PORT_NATS] = "nats",
                                             [DISK_PORT_NATS_WEBSOCKET] = "nats_websocket",
                                             [DISK_PORT_NATS_MONITOR] = "nats_monitor",
-                                            [DISK_PORT_KAFKA_PUBLISHED] = "kafka_published"};
+                                            [DISK_PORT_KAFKA_PUBLISHED] = "kafka_published",
+                                            [DISK_PORT_AMQP] = "amqp",
+                                            [DISK_PORT_AMQP_TLS] = "amqp_tls",
+                                            [DISK_PORT_AMQP_MONITOR] = "amqp_monitor"};
     /* in the order of their default ports for HTTP */
     static const char *const daemons[] = {"frontd", "logd", "routerd", "raftd", "tierd", "pushd"};
     for (unsigned i = 0; i < sizeof(listeners) / sizeof(listeners[0]); i++) {

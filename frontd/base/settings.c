@@ -87,6 +87,25 @@ static const struct conf_key keys[] = {
      false,
      "Like listen.advertise, only for these clients. `adminctl node announce` replaces it while "
      "the node runs."},
+    {"amqp.enabled", CONF_BOOL, AT(amqp.is_enabled), "false", 0, 0, false,
+     "Serve AMQP clients instead of native ones. Set it for one instance, not in the shared file."},
+    {"amqp.port", CONF_NUMBER, AT(amqp.port), "5672", 0, 65535, false,
+     "Port for AMQP clients, with or without TLS. 0: any free port, written to "
+     "RUN_DIR/frontd-INSTANCE.amqp.port."},
+    {"amqp.advertise", CONF_STRING, AT(amqp.advertise), "", 0, 253, false,
+     "Like listen.advertise, for AMQP clients. Empty: the host of listen.advertise."},
+    {"amqp.consumer_timeout", CONF_DURATION, AT(amqp_consumer_timeout_ms), "30m", 0,
+     UINT64_C(3650) * 86400000, true,
+     "Close a channel that has held a message for so long without acknowledging it. 0: never."},
+    {"amqp_tls.enabled", CONF_BOOL, AT(amqp_tls.is_enabled), "true", 0, 0, false,
+     "With amqp.enabled: open a second port, for clients whose amqps:// URL names none."},
+    {"amqp_tls.port", CONF_STRING, AT(amqp_tls.port), "auto", 1, 5, false,
+     "That port. 0: any free port. auto: 5671 if it is free and amqp.port is 5672, else none."},
+    {"amqp_monitor.enabled", CONF_BOOL, AT(amqp_monitor.is_enabled), "true", 0, 0, false,
+     "With amqp.enabled: serve the queue lengths and health checks of RabbitMQ's HTTP API."},
+    {"amqp_monitor.port", CONF_STRING, AT(amqp_monitor.port), "auto", 1, 5, false,
+     "Port for them. 0: any free port. auto: amqp.port plus 10000 if that is free; any free port "
+     "if amqp.port is 0 or above 55535."},
     {"insecure_listen", CONF_BOOL, AT(insecure_listen), "false", 0, 0, false,
      "Clients on other machines need neither a token nor encryption."},
     {"tls.certificate", CONF_STRING, AT(tls_certificate), "", 0, 4096, false,
@@ -96,7 +115,7 @@ static const struct conf_key keys[] = {
      "File with the key of tls.certificate, without a password. Both are PEM or DER."},
     {"tls.names", CONF_STRING, AT(tls_names), "", 0, 2048, false,
      "Up to 8 further names or addresses for the cluster's certificate, separated by commas, such "
-     "as that of a load balancer. NATS and Kafka clients check them."},
+     "as that of a load balancer. NATS, Kafka and AMQP clients check them."},
     {"tls.lifetime", CONF_DURATION, AT(tls_life_ms), "30 days", 1000, UINT64_C(31536000000), false,
      "How long the certificates that the cluster makes are valid. Each is renewed after a third "
      "of this time."},

@@ -15,6 +15,12 @@ struct gateway_settings {
     char *advertise;
 };
 
+/* A port that is opened with AMQP's. */
+struct side_port_settings {
+    bool is_enabled;
+    char *port; /* a number, or "auto" */
+};
+
 /* The issuer of the tokens with which Kafka clients log in. */
 struct oidc_settings {
     char *issuer; /* "": none */
@@ -58,6 +64,10 @@ struct settings {
     uint64_t kafka_transactional_id_ms;
     bool kafka_creates_topics;
     char *kafka_fetch_codecs;
+    struct gateway_settings amqp;
+    struct side_port_settings amqp_tls;
+    struct side_port_settings amqp_monitor;
+    uint64_t amqp_consumer_timeout_ms; /* 0: none */
     uint64_t workers;
 
     uint64_t connections_max;

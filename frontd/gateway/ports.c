@@ -4,6 +4,7 @@
 #include <netinet/tcp.h>
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/run/advertise.h"
 #include "common/run/log.h"
 #include "common/store/fs.h"
@@ -13,7 +14,17 @@
 #include "frontd/conn/listener.h"
 #include "frontd/rgp/frames.h"
 
-enum { PORT_NATS, PORT_KAFKA, PORT_WEBSOCKET, PORT_MONITOR, PORT_PUBLISHED, PORT_COUNT };
+enum {
+    PORT_NATS,
+    PORT_KAFKA,
+    PORT_WEBSOCKET,
+    PORT_MONITOR,
+    PORT_AMQP,
+    PORT_PUBLISHED,
+    PORT_AMQP_TLS,
+    PORT_COUNT
+};
+enum { USUAL_AMQP = 5672, USUAL_AMQP_TLS = 5671 };
 enum { KEEPALIVE_IDLE_S = 60, KEEPALIVE_STEP_S = 10, KEEPALIVE_PROBES = 3 };
 
 struct port {
@@ -26,6 +37,7 @@ struct port {
 struct ports {
     struct owner *owner;
     struct port all[PORT_COUNT];
+    struct gateway_settings amqp_tls;
     unsigned published_number; /* 0: that port is off. It stays while this frontd drains. */
 };
 
@@ -70,17 +82,66 @@ static int port_open(struct port *self, const struct gateway_module *const *modu
     return result;
 }
 
-/* Kafka's second port shares the module and its state with the first. */
-static int published_open(struct ports *self, const struct gateway_settings *settings)
+/* A second port shares the module and its state with the first. */
+static int second_open(struct port *port, const struct port *first, const char *name,
+                       const struct gateway_settings *settings)
 {
-    struct port *port = &self->all[PORT_PUBLISHED];
-    *port = self->all[PORT_KAFKA];
+    *port = *first;
     port->listener = NULL;
     struct listener_gateway gateway = {
-        .name = "kafka_published", .settings = settings, .on_accepted = port_accepted, .ud = port};
-    int result = listener_open_gateway(port->frontd, &gateway, &port->listener);
-    self->published_number = listener_port(port->listener);
+        .name = name, .settings = settings, .on_accepted = port_accepted, .ud = port};
+    return listener_open_gateway(port->frontd, &gateway, &port->listener);
+}
+
+static bool side_is_auto(const struct side_port_settings *side)
+{
+    return strcmp(side->port, "auto") == 0;
+}
+
+/* The result is too large for a port if the setting is wrong. */
+static uint64_t side_number(const struct side_port_settings *side, uint64_t automatic)
+{
+    uint64_t number = automatic;
+    return side_is_auto(side) || str_to_u64(span_of(side->port), &number) == 0 ? number
+                                                                               : UINT64_MAX;
+}
+
+/* A port that nobody has asked for must not keep the gateway from starting. */
+static int side_result(const struct side_port_settings *side, const char *name, int error)
+{
+    if (error != 0 && side_is_auto(side)) {
+        log_warn("a port is not open", "protocol=%s action=\"the gateway runs without it\"", name);
+        return 0;
+    }
+    return error;
+}
+
+static int sides_open(struct ports *self, const struct settings *settings)
+{
+    const struct side_port_settings *tls = &settings->amqp_tls;
+    int result = 0;
+    if (tls->is_enabled && (!side_is_auto(tls) || settings->amqp.port == USUAL_AMQP)) {
+        self->amqp_tls.port = side_number(tls, USUAL_AMQP_TLS);
+        result = second_open(&self->all[PORT_AMQP_TLS], &self->all[PORT_AMQP], "amqp_tls",
+                             &self->amqp_tls);
+        result = side_result(tls, "amqp_tls", result);
+    }
     return result;
+}
+
+int ports_check(const struct settings *settings, struct buf *problem)
+{
+    struct advertised advertised;
+    const char *cause = advertise_parse(settings->amqp.advertise, &advertised);
+    const char *side = side_number(&settings->amqp_tls, 0) > UINT16_MAX       ? "amqp_tls"
+                       : side_number(&settings->amqp_monitor, 0) > UINT16_MAX ? "amqp_monitor"
+                                                                              : NULL;
+    if (cause != NULL) {
+        buf_printf(problem, "amqp.advertise: %s", cause);
+    } else if (side != NULL) {
+        buf_printf(problem, "%s.port: must be 0 to 65535, or auto", side);
+    }
+    return cause != NULL || side != NULL ? ERR_BAD_CONFIG : 0;
 }
 
 int ports_open(struct frontd *frontd, const struct gateway_module *const *modules)
@@ -100,6 +161,7 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
         [PORT_WEBSOCKET] = {"nats_websocket", &settings->nats_websocket,
                             CATALOG_WATCH__NATS_WEBSOCKET, true},
         [PORT_MONITOR] = {"nats_monitor", &settings->nats_monitor, 0, true},
+        [PORT_AMQP] = {"amqp", &settings->amqp, CATALOG_WATCH__AMQP, false},
     };
     int result = 0;
     for (size_t i = 0; result == 0 && i < PORT_PUBLISHED; i++) {
@@ -110,9 +172,12 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
         }
     }
     if (result == 0 && settings->kafka.is_enabled && settings->kafka_published.is_enabled) {
-        result = published_open(self, &settings->kafka_published);
+        struct port *port = &self->all[PORT_PUBLISHED];
+        result = second_open(port, &self->all[PORT_KAFKA], "kafka_published",
+                             &settings->kafka_published);
+        self->published_number = listener_port(port->listener);
     }
-    return result;
+    return result == 0 && settings->amqp.is_enabled ? sides_open(self, settings) : result;
 }
 
 /* The file is read each time, so a new address holds as soon as the command has written it. */

@@ -17,6 +17,8 @@ struct gateway_module {
     void (*begin)(void *state, struct session *session);
 };
 
+/* Check the settings of AMQP's ports. Returns 0, or ERR_BAD_CONFIG with `problem`. */
+int ports_check(const struct settings *settings, struct buf *problem);
 /* Sets frontd->ports. `modules` ends with NULL. Return values: see listener_open. */
 int ports_open(struct frontd *frontd, const struct gateway_module *const *modules);
 /* These three accept NULL. The first two: see listener_ignore_new and listener_take_waiting. */

@@ -85,6 +85,7 @@ static bool is_gateway_name(const struct settings *settings, struct span name)
         }
     }
     return is_advertised(settings->nats.advertise, name) ||
+           is_advertised(settings->amqp.advertise, name) ||
            is_advertised(settings->nats_websocket.advertise, name);
 }
 

@@ -1,4 +1,4 @@
-"""gateway_node: real nodes for the tests of NATS and Kafka clients.
+"""gateway_node: real nodes for the tests of NATS, Kafka and AMQP clients.
 
 Each NAME_test.py in this folder is one job of the runner (`make test T=gateways/NAME`):
 
@@ -83,7 +83,7 @@ def wait_for(condition: Callable[[], object]) -> None:
 
 
 class Node:
-    """A node with both gateways, on free ports. Use it with `with`. `options` go to `up`."""
+    """A node, by default for NATS and Kafka. Use it with `with`. `options` go to `up`."""
 
     def __init__(self, *options: str, env: Mapping[str, str] | None = None) -> None:
         self.folder = tempfile.TemporaryDirectory(prefix="rg-")
@@ -122,18 +122,22 @@ class Node:
                 os.kill(int(pid), how)
 
     def address(self, protocol: str) -> str:
-        """Return host:port for "nats" or "kafka"."""
+        """Return host:port for a protocol, such as "nats", "kafka" or "amqp"."""
         address = (self.dir / f"run/frontd-15.{protocol}.address").read_text().strip()
         host = self.env.get("RAILGUN_FRONTD_LISTEN_ADVERTISE") if self.prefix else None
         return f"{host}:{address.rpartition(':')[2]}" if host else address
+
+    def amqp_url(self, login: str = "guest:guest", vhost: str = "%2F") -> str:
+        """Return the URL for AMQP clients. The node needs the options "--amqp-port", "0"."""
+        return f"amqp://{login}@{self.address('amqp')}/{vhost}"
 
     def log(self) -> str:
         """Return the log of the gateway."""
         return (self.dir / "log/frontd-15.log").read_text(errors="replace")
 
-    def metric(self, name: str) -> int:
-        """Return the sum of a metric of logd. `name` is without "railgun_"."""
-        address = (self.dir / "run/logd-0.http").read_text().strip()
+    def metric(self, name: str, daemon: str = "logd-0") -> int:
+        """Return the sum of a daemon's metric. `name` is without "railgun_"."""
+        address = (self.dir / f"run/{daemon}.http").read_text().strip()
         text = run(*self.prefix, "curl", "-sf", "--noproxy", "*", f"http://{address}/metrics")
         values = re.findall(rf"^railgun_{name}\b.* (\d+)$", text, re.M)
         assert values, f"there is no metric {name}"
@@ -169,9 +173,9 @@ class Node:
         return run(*self.command(*words), stdin=stdin)
 
     def javascript(self, file: str, *words: str) -> str:
-        """Run a file of this folder, with NATS, KAFKA, ADMINCTL and NODE_DIR in its environment."""
+        """Run a file of this folder, with the variables NATS, KAFKA, AMQP, ADMINCTL, NODE_DIR."""
         env = {"ADMINCTL": str(self.program), "NODE_DIR": str(self.dir)}
-        for protocol in "nats", "kafka":
+        for protocol in "nats", "kafka", "amqp":
             if f"--{protocol}-port" in self.options:
                 env[protocol.upper()] = self.address(protocol)
         return run(*node_command(file), *words, env=env)
