@@ -21,6 +21,11 @@
 #define PHRASE_UNKNOWN_CHANGE    "op: this is no change"
 #define PHRASE_FOREIGN_ORIGIN    "may not call"
 
+/* queues */
+#define PHRASE_HAS_CONSUMERS "has consumers"
+#define PHRASE_HAS_MEMBERS   "has members"
+#define PHRASE_NOT_EMPTY     "not empty"
+
 /* names and records */
 #define PHRASE_BAD_CHARACTER "character not allowed"
 #define PHRASE_NATS_WILDCARD "'>' alone is no word"
@@ -55,6 +60,9 @@ enum cause {
     CAUSE_OF_RECORD,
     CAUSE_UNKNOWN_CHANGE,
     CAUSE_FOREIGN_ORIGIN,
+    CAUSE_HAS_CONSUMERS,
+    CAUSE_HAS_MEMBERS,
+    CAUSE_NOT_EMPTY,
     CAUSE_BAD_CHARACTER,
     CAUSE_NATS_WILDCARD,
     CAUSE_BAD_PAYLOAD,
