@@ -5,7 +5,8 @@
 #include "common/gateways/amqp_message.h"
 #include "common/gateways/amqp_names.h"
 
-#define AMQP_DELAY_TABLE AMQP_RELAY_STREAM "._timers"
+#define AMQP_DELAY_TABLE  AMQP_RELAY_STREAM "._timers"
+#define AMQP_DELAY_HEADER "rg-delayed-at" /* the exchange where routing goes on */
 
 /* Append the key and the `headers` (batch_append) of that record. Its payload is the body. */
 void amqp_delay_put(const struct amqp_message *message, struct span delayer, uint64_t delay_ms,
