@@ -40,6 +40,7 @@ int cluster_node_from(const struct Railgun__ClusterNode *message, struct cluster
          !text_read(message->client, node.client, sizeof(node.client))) ||
         (message->nats != NULL && !text_read(message->nats, node.nats, sizeof(node.nats))) ||
         (message->kafka != NULL && !text_read(message->kafka, node.kafka, sizeof(node.kafka))) ||
+        (message->amqp != NULL && !text_read(message->amqp, node.amqp, sizeof(node.amqp))) ||
         (message->nats_websocket != NULL &&
          !text_read(message->nats_websocket, node.nats_websocket, sizeof(node.nats_websocket))) ||
         message->cluster_port == 0 || message->cluster_port > UINT16_MAX - CLUSTER_PORTS ||
@@ -82,7 +83,8 @@ void cluster_node_write(const struct cluster_node *self, struct buf *out)
     VIEW_WRITE(out, cluster_node, .incarnation = self->incarnation,
                .disk = uuid_is_nil(&self->disk) ? span_of("") : uuid_span(&self->disk),
                .client = span_of(self->client), .nats = span_of(self->nats),
-               .kafka = span_of(self->kafka), .nats_websocket = span_of(self->nats_websocket));
+               .kafka = span_of(self->kafka), .nats_websocket = span_of(self->nats_websocket),
+               .amqp = span_of(self->amqp));
     if (!uuid_is_nil(&self->first_disk) &&
         !span_equal(uuid_span(&self->first_disk), uuid_span(&self->disk))) {
         pb_append_bytes(out, CLUSTER_NODE__FIRST_DISK, uuid_span(&self->first_disk));
@@ -96,7 +98,7 @@ bool cluster_node_equal(const struct cluster_node *a, const struct cluster_node 
            strcmp(a->client, b->client) == 0 && strcmp(a->host, b->host) == 0 &&
            strcmp(a->zone, b->zone) == 0 && strcmp(a->machine, b->machine) == 0 &&
            strcmp(a->nats, b->nats) == 0 && strcmp(a->kafka, b->kafka) == 0 &&
-           strcmp(a->nats_websocket, b->nats_websocket) == 0 &&
+           strcmp(a->nats_websocket, b->nats_websocket) == 0 && strcmp(a->amqp, b->amqp) == 0 &&
            memcmp(a->public_key, b->public_key, CLUSTER_KEY_SIZE) == 0;
 }
 

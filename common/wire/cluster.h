@@ -45,6 +45,7 @@ struct cluster_node {
     char nats[CLUSTER_CLIENT_SIZE];   /* the same for its gateways; empty: it has none */
     char kafka[CLUSTER_CLIENT_SIZE];
     char nats_websocket[CLUSTER_CLIENT_SIZE];
+    char amqp[CLUSTER_CLIENT_SIZE];
     uint64_t drained; /* 0: not drained; else see ClusterNode */
 };
 

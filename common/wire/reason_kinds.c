@@ -67,6 +67,13 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_TIMERS_LATE] = {"timers_late", false,
                             "adminctl timer ls STREAM says what they wait for; see "
                             "docs/use/timers.md"},
+    [REASON_RELAY_LATE] = {"relay_late", false,
+                           "start an AMQP gateway. If one runs, a queue that they go to is full, "
+                           "frozen or without a leader: see adminctl stream ls"},
+    [REASON_PUBLISHERS_BLOCKED] =
+        {"publishers_blocked", true,
+         "mend the other reasons. If there are none, a quota is used up, or a queue is frozen or a "
+         "mirror's copy: see adminctl quota ls and adminctl stream ls"},
     [REASON_TRANSACTION_HANGS] =
         {"transaction_hangs", false,
          "start a Kafka gateway, or: adminctl stream end-transaction STREAM ID"},
