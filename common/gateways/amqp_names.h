@@ -9,9 +9,15 @@
 #define AMQP_RELAY_GROUP  "relay"
 #define AMQP_REPLY_QUEUE  "amq.rabbitmq.reply-to"
 
-/* Append the valid native name of a queue or an exchange, whose name is not empty. */
+/* Append the valid native name of a queue or an exchange, whose name is not empty. It is that of
+ * foreign_name.h. A name that is reserved here, or too long for that, gets the long form of
+ * kafka_group.h, which shows only its first 45 bytes. */
 void amqp_name_encode(struct buf *out, struct span name);
 /* Append the client's name. `gateway` is that field of the object's specification. */
 void amqp_name_decode(struct buf *out, struct span native, struct span gateway);
+/* Append the line of `gateway` that keeps the name, if the native one does not show it. */
+void amqp_name_put_line(struct buf *gateway, struct span name);
+/* Could the server give this name to a stream of its own, a table of timers or a partition? */
+bool amqp_name_is_reserved(struct span name);
 
 #endif

@@ -18,6 +18,8 @@ gateway_step_fn amqp_bind; /* binds and unbinds queues and exchanges */
 enum amqp_access { AMQP_CONFIGURE, AMQP_WRITE, AMQP_READ };
 bool amqp_allows_queue(struct amqp_channel *channel, enum amqp_access access, struct span name);
 bool amqp_allows_exchange(struct amqp_channel *channel, enum amqp_access access, struct span name);
+/* May the client go on consuming, after its rights have changed? If not, that is logged. */
+bool amqp_may_read(struct amqp_client *client, const struct catalog_stream *stream);
 
 struct amqp_source {
     const struct catalog_stream *stream;

@@ -35,4 +35,24 @@ struct amqp_route {
 struct amqp_route amqp_routes_find(struct amqp_routes *self, struct span namespace_,
                                    struct span exchange, const struct amqp_message *message);
 
+/* The queue of this name, or else the native stream, unless that is the server's own; or NULL. */
+const struct catalog_stream *amqp_routes_stream(struct amqp_routes *self, struct span namespace_,
+                                                struct span name);
+
+/* One of the two has bindings. */
+struct amqp_bound {
+    const struct catalog_stream *stream;
+    const struct catalog_exchange *exchange;
+};
+/* Find up to `max` destinations of the bindings from an exchange. Returns their number. */
+size_t amqp_routes_bound(struct amqp_routes *self, struct span namespace_, struct span exchange,
+                         struct amqp_bound *ret_bound, size_t max);
+
+/* These two are for WALK_EACH, and cover all namespaces. */
+/* The auto-delete exchanges that have lost their last binding. Routing treats them as gone. Delete
+ * them with Delete.unchanged_since. */
+const struct catalog_exchange *amqp_routes_walk_unused(struct amqp_routes *self, size_t *cursor);
+/* The streams AMQP_RELAY_STREAM. */
+const struct catalog_stream *amqp_routes_walk_relays(struct amqp_routes *self, size_t *cursor);
+
 #endif

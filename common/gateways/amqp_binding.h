@@ -1,0 +1,34 @@
+/* amqp_binding: a binding is a line in the field `bindings` of its destination. No I/O.
+ *
+ *     SOURCE [KEY] [NAME=VALUE...]            orders order.*.paid
+ *                                             amq.headers x-match=any kind=pdf pages=1
+ *
+ * SOURCE is the client's name of an exchange. amqp_text.h has the syntax. */
+#ifndef COMMON_GATEWAYS_AMQP_BINDING_H
+#define COMMON_GATEWAYS_AMQP_BINDING_H
+
+#include "common/gateways/amqp_codec.h"
+
+struct amqp_binding {
+    struct span source;
+    struct span key;
+    struct span arguments; /* a table */
+};
+
+/* Append its line, without a newline. Equal bindings get equal lines. */
+void amqp_binding_put(struct buf *out, const struct amqp_binding *self);
+/* Read the next valid line. The result borrows from `room`, whose content is replaced. */
+bool amqp_binding_next(struct span *rest, struct buf *room, struct amqp_binding *ret_binding);
+/* Are all lines valid or empty? If not, append "line 3: " and a reason. */
+bool amqp_bindings_check(struct span lines, struct buf *problem);
+
+/* These three return true if they have changed `lines`. Other lines stay as they were written.
+ * amqp_bindings_add appends those of `more` that are missing. */
+bool amqp_bindings_add(struct buf *lines, struct span more);
+bool amqp_bindings_remove(struct buf *lines, const struct amqp_binding *binding);
+bool amqp_bindings_remove_source(struct buf *lines, struct span source);
+
+/* Would a headers exchange take these arguments? If not, append the words for code 406. */
+bool amqp_binding_check_match(struct span arguments, struct buf *problem);
+
+#endif

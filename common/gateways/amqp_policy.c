@@ -1,0 +1,185 @@
+/* amqp_policy: see the header. Owns nothing. A pattern must not hold up its caller for long. */
+#include "common/gateways/amqp_policy.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define PCRE2_CODE_UNIT_WIDTH 8
+#include <pcre2.h>
+
+#include "common/base/label.h"
+#include "common/base/text.h"
+#include "common/gateways/amqp_queue.h"
+#include "common/gateways/amqp_text.h"
+
+#define LINE_START "amqp.policy="
+
+#define NUMBER_KEYS                                                                                \
+    "expires message-ttl max-length max-length-bytes delivery-limit consumer-timeout"
+#define TEXT_KEYS "dead-letter-exchange dead-letter-routing-key alternate-exchange overflow"
+#define HINT_KEYS                                                                                  \
+    "queue-mode queue-version queue-master-locator queue-leader-locator dead-letter-strategy "     \
+    "max-in-memory-length max-in-memory-bytes target-group-size initial-cluster-size max-age "     \
+    "stream-max-segment-size-bytes stream-filter-size-bytes"
+
+enum { STEPS_MAX = 200000 };
+
+/* --- patterns --- */
+
+static pcre2_code *compile(struct span pattern)
+{
+    int error;
+    size_t error_at;
+    return pcre2_compile(pattern.size != 0 ? pattern.data : span_of("").data, pattern.size,
+                         PCRE2_AUTO_CALLOUT, &error, &error_at, NULL);
+}
+
+/* The library's own limit begins anew at each byte of the name. */
+static int take_step(pcre2_callout_block *block, void *ud)
+{
+    unsigned *steps = ud;
+    (void) block;
+    return ++*steps > STEPS_MAX ? PCRE2_ERROR_CALLOUT : 0;
+}
+
+static bool matches(struct span pattern, struct span name)
+{
+    unsigned steps = 0;
+    pcre2_code *code = compile(pattern);
+    pcre2_match_context *context = pcre2_match_context_create(NULL);
+    pcre2_match_data *match = pcre2_match_data_create(1, NULL);
+    bool is_match = code != NULL && context != NULL && match != NULL &&
+                    pcre2_set_callout(context, take_step, &steps) == 0 &&
+                    pcre2_match(code, name.data, name.size, 0, 0, match, context) >= 0;
+    pcre2_match_data_free(match);
+    pcre2_match_context_free(context);
+    pcre2_code_free(code);
+    return is_match;
+}
+
+/* --- checking --- */
+
+/* What follows the key in a refusal; NULL: we obey it, or it is a hint. */
+static const char *key_problem(struct span definition, struct span key, struct amqp_value value)
+{
+    struct span overflow = amqp_table_find(definition, span_of("overflow")).bytes;
+    int64_t min = span_is(key, "delivery-limit") ? INT64_MIN : span_is(key, "expires");
+    int64_t number;
+    if (span_is(key, "overflow") && !text_is_among(overflow, "drop-head reject-publish")) {
+        return " other than drop-head or reject-publish" AMQP_UNSUPPORTED;
+    }
+    if (span_is(key, "max-length-bytes") && !span_is(overflow, "reject-publish")) {
+        return " without overflow 'reject-publish'" AMQP_UNSUPPORTED;
+    }
+    if (text_is_among(key, NUMBER_KEYS)) {
+        return !amqp_value_integer(value, &number) ? " must be a whole number"
+               : number < min                      ? " is too low"
+                                                   : NULL;
+    }
+    if (text_is_among(key, TEXT_KEYS)) {
+        return value.type != 'S' || value.bytes.size > AMQP_SHORT_MAX
+                   ? " must be a text of at most 255 bytes"
+                   : NULL;
+    }
+    bool is_hint = text_is_among(key, HINT_KEYS) || span_begins_with(key, span_of("ha-"));
+    return is_hint ? NULL : AMQP_UNSUPPORTED;
+}
+
+bool amqp_policy_check(const struct amqp_policy *self, struct buf *problem)
+{
+    pcre2_code *code = compile(self->pattern);
+    struct amqp_value value;
+    if (code == NULL) {
+        buf_append_text(problem, "the pattern is no regular expression");
+        return false;
+    }
+    pcre2_code_free(code);
+    if (!text_is_among(self->apply_to,
+                       "all exchanges queues classic_queues quorum_queues streams")) {
+        buf_printf(problem, "apply-to '%s'" AMQP_UNSUPPORTED, STR_ESCAPE(64, self->apply_to));
+        return false;
+    }
+    for (struct span rest = self->definition, key; amqp_table_next(&rest, &key, &value);) {
+        const char *reason = key_problem(self->definition, key, value);
+        if (reason != NULL) {
+            buf_printf(problem, "%s%s", STR_ESCAPE(64, key), reason);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* --- lines --- */
+
+/* Append what follows the name. */
+static void put_rest(struct buf *line, const struct amqp_policy *self)
+{
+    LOCAL_BUF(obeyed);
+    struct amqp_value value;
+    uint8_t room[8];
+    for (struct span rest = self->definition, key; amqp_table_next(&rest, &key, &value);) {
+        if (text_is_among(key, NUMBER_KEYS " " TEXT_KEYS)) {
+            amqp_put_field(&obeyed, key, amqp_value_plain(value, room));
+        }
+    }
+    amqp_text_put_word(line, self->pattern);
+    buf_append_byte(line, ' ');
+    amqp_text_put_word(line, self->apply_to);
+    buf_printf(line, " %" PRId64 "%s", self->priority, obeyed.size != 0 ? " " : "");
+    amqp_text_put_table(line, buf_span(&obeyed));
+}
+
+void amqp_policy_set(struct buf *gateway, const struct amqp_policy *self)
+{
+    LOCAL_BUF(line);
+    LOCAL_BUF(all);
+    bool is_placed = false;
+    buf_append_text(&line, LINE_START);
+    amqp_text_put_word(&line, self->name);
+    buf_append_byte(&line, ' ');
+    size_t start_size = line.size;
+    put_rest(&line, self);
+    for (struct span rest = buf_span(gateway); rest.size != 0 || !is_placed;) {
+        bool is_place = rest.size == 0 || span_begins_with(rest, span_make(line.data, start_size));
+        struct span old = str_take(&rest, '\n');
+        buf_append_text(&all, all.size != 0 ? "\n" : "");
+        buf_append(&all, is_place ? buf_span(&line) : old);
+        is_placed |= is_place;
+    }
+    buf_set(gateway, buf_span(&all));
+}
+
+static bool applies(struct span apply_to, const struct amqp_declared *object)
+{
+    return text_is_among(apply_to, object->is_exchange            ? "all exchanges"
+                                   : amqp_queue_is_quorum(object) ? "all queues quorum_queues"
+                                                                  : "all queues classic_queues");
+}
+
+struct span amqp_policy_find(struct span gateway, const struct amqp_declared *object,
+                             struct buf *room)
+{
+    struct span best = span_of("");
+    long long best_priority = INT64_MIN;
+    for (struct span label, line; label_next(&gateway, &label, &line);) {
+        LOCAL_BUF(name);
+        LOCAL_BUF(pattern);
+        LOCAL_BUF(apply_to);
+        LOCAL_BUF(number);
+        if (!span_is(label, "amqp.policy") || amqp_text_take_word(&line, &name) != NULL ||
+            amqp_text_take_word(&line, &pattern) != NULL ||
+            amqp_text_take_word(&line, &apply_to) != NULL ||
+            amqp_text_take_word(&line, &number) != NULL) {
+            continue;
+        }
+        long long priority = strtoll(buf_text(&number), NULL, 10);
+        if (priority > best_priority && applies(buf_span(&apply_to), object) &&
+            matches(buf_span(&pattern), object->name)) {
+            best = line;
+            best_priority = priority;
+        }
+    }
+    buf_reset(room);
+    (void) amqp_text_read_table(best, room); /* what comes before a fault counts */
+    return buf_span(room);
+}

@@ -1,0 +1,27 @@
+/* amqp_policy: RabbitMQ's policies, as defaults for new queues and exchanges. Each is a line in the
+ * field `gateway` of the relay's stream; amqp_text.h has the syntax. No I/O.
+ *
+ *     amqp.policy=NAME PATTERN APPLY-TO PRIORITY dead-letter-exchange=failed message-ttl=60000 */
+#ifndef COMMON_GATEWAYS_AMQP_POLICY_H
+#define COMMON_GATEWAYS_AMQP_POLICY_H
+
+#include "common/gateways/amqp_declared.h"
+
+struct amqp_policy {
+    struct span name;
+    struct span pattern;  /* a regular expression, which may match any part of a name */
+    struct span apply_to; /* all, exchanges, queues, classic_queues, quorum_queues or streams */
+    int64_t priority;
+    struct span definition; /* a table */
+};
+
+/* Can we obey it? Hints about storage and placement are ignored. If not, append a reason. */
+bool amqp_policy_check(const struct amqp_policy *self, struct buf *problem);
+/* Add a checked policy to that text, or replace the one of its name. */
+void amqp_policy_set(struct buf *gateway, const struct amqp_policy *self);
+/* Returns the definition of the matching policy with the highest priority, for `object->policy`;
+ * empty if there is none. It is in `room`, whose content is replaced. */
+struct span amqp_policy_find(struct span gateway, const struct amqp_declared *object,
+                             struct buf *room);
+
+#endif
