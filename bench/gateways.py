@@ -32,7 +32,7 @@ class MockBroker(Server):
 
 
 class Gateway(Railgun):
-    """Nodes whose clients use the protocol "nats" or "kafka"."""
+    """Nodes whose clients use the protocol "nats", "kafka" or "amqp"."""
 
     def __init__(self, settings: Settings, programs: str, protocol: str, nodes: int = 1) -> None:
         super().__init__(settings, programs, nodes=nodes)

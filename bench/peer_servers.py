@@ -71,12 +71,15 @@ class Nats(Server):
 
 
 class RabbitMq(Server):
-    """Three nodes. They use fixed ports, so they need a network namespace of their own."""
+    """The nodes use fixed ports, so they need a network namespace of their own."""
 
-    def __init__(self, installation: str) -> None:
+    def __init__(self, installation: str, nodes: int = 3) -> None:
         super().__init__()
         self.installation = installation
-        self.ports = [5672, 5673, 5674]
+        self.ports = list(range(5672, 5672 + nodes))
+
+    def address(self) -> str:
+        return f"127.0.0.1:{self.ports[0]}"
 
     def start(self) -> None:
         env = ["env", f"HOME={self.folder}", f"PATH={self.installation}/lib/rabbitmq/sbin:"
@@ -93,11 +96,14 @@ class RabbitMq(Server):
         for port in self.ports:
             values = {"NODENAME": f"n{port}@localhost", "NODE_PORT": port, "CONFIG_FILE": conf,
                       "MNESIA_BASE": self.folder, "LOG_BASE": self.folder,
+                      "PID_FILE": os.path.join(self.folder, f"{port}.pid"),
                       "ENABLED_PLUGINS_FILE": os.path.join(self.folder, "no-plugins")}
             self.spawn([*env, *(f"RABBITMQ_{key}={value}" for key, value in values.items()),
                         "rabbitmq-server"])
         for port in self.ports:  # they wait for each other
             self.await_port(["rabbitmq-server"], port)
+            with open(os.path.join(self.folder, f"{port}.pid"), encoding="ascii") as file:
+                self.pids.append(int(file.read()))
         status = output_of([*env, "rabbitmqctl", "-n", f"n{self.ports[0]}@localhost",
                             "cluster_status", "--formatter", "json"])
         if len(json.loads(status)["running_nodes"]) != len(self.ports):

@@ -10,7 +10,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
@@ -152,8 +152,9 @@ class Server:
                 total += sum(int(line.split()[1]) for line in status if line.startswith(name))
         return total * 1024
 
-    def timed(self, command: Command) -> tuple[str, Run]:
-        """Runs a client. Returns its output, and the processor time of both sides."""
+    def timed(self, command: Command, mark_of: Callable[[str], str] = str.strip) -> tuple[str, Run]:
+        """Runs a client. Returns its output, and the processor time of both sides.
+        `mark_of` says which of its lines stand for `begin` and `end`."""
         output = ""
         marks = {"begin": self.cpu_seconds()}
         before = os.times()
@@ -164,7 +165,7 @@ class Server:
                 limit.start()
                 for line in process.stdout or []:
                     output += line
-                    marks[line.strip()] = self.cpu_seconds()
+                    marks[mark_of(line)] = self.cpu_seconds()
                 process.wait()
             finally:
                 limit.cancel()

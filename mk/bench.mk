@@ -1,13 +1,14 @@
 # The benchmarks, which measure Railgun beside its peers in one run.
-.PHONY: bench bench-start bench-cluster bench-kafka bench-scale bench-nodes bench-moves bench-raft bench-tools
+.PHONY: bench bench-start bench-cluster bench-kafka bench-rabbit bench-scale bench-nodes bench-moves bench-raft bench-tools
 
 BENCH    := /usr/bin/python3 -B bench/bench.py
 BENCH_CC  = $(CC) -std=c17 -D_GNU_SOURCE -O2 -g -Wall -Wextra -I. $(filter %.c,$^) -o $@
 
-bench: ## measure one node beside NATS, Valkey and Mosquitto; BENCH_ARGS=--help lists the options
+bench: ## measure one node beside NATS, Valkey and Mosquitto, then run bench-rabbit and bench-start; BENCH_ARGS=--help lists the options
 	@sh tests/lib/deps.sh bench
 	@$(BUILD_NOW) BUILD=release all bench-tools
 	@$(BENCH) $(BENCH_ARGS)
+	@$(if $(BENCH_ARGS),,python3 -B bench/beside_rabbit.py)
 	@$(if $(BENCH_ARGS),,python3 -B bench/startup.py)
 
 bench-start: ## measure time, memory and disk to start, beside nats-server and Kafka; BIN=folder
@@ -22,6 +23,10 @@ bench-cluster: ## measure three nodes beside NATS and RabbitMQ, all on this mach
 bench-kafka: ## measure beside Apache Kafka, with its own load tools; BENCH_ARGS=--help; BIN=folder
 	@$(if $(BIN),,$(BUILD_NOW) BUILD=release programs)
 	@python3 -B bench/beside_kafka.py $(if $(BIN),--bin $(BIN)) $(BENCH_ARGS)
+
+bench-rabbit: ## measure beside RabbitMQ, with its own PerfTest; BENCH_ARGS=--help; BIN=folder
+	@$(if $(BIN),,$(BUILD_NOW) BUILD=release programs)
+	@python3 -B bench/beside_rabbit.py $(if $(BIN),--bin $(BIN)) $(BENCH_ARGS)
 
 bench-scale: ## measure what many streams, groups, clients and more cost; BENCH_ARGS=--help
 	@sh tests/lib/deps.sh bench
