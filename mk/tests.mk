@@ -215,6 +215,14 @@ kafka-frameworks: ## kill nodes, Kafka Streams, Connect and Flink, and check the
 kafka-move: ## follow the manual's move from a real Kafka, and try each kind of login (needs Java); T=word: some tests
 	@sh tests/lib/deps.sh check && $(BUILD_NOW) LIBRDKAFKA=bundled programs
 	@jars=$$(sh tests/lib/jars.sh kafka) && KAFKA_JARS=$$jars /usr/bin/python3 -B tests/gateways/kafka_move.py $(B) $(T)
+.PHONY: amqp-frameworks amqp-move
+amqp-frameworks: ## kill nodes under Celery, Spring AMQP, NestJS and Symfony: SEEDS (1) times FAULTS (6) kills; T=spring: only that
+	@sh tests/lib/deps.sh frameworks && $(BUILD_NOW) programs
+	@$(call for_seeds,1) /usr/bin/python3 -B tests/gateways/amqp_frameworks.py $(B) \
+	        $(or $(FAULTS),6) $(T) $(done)
+amqp-move: ## follow the manual's move from a real RabbitMQ, while Celery works (needs micromamba)
+	@sh tests/lib/deps.sh check && $(BUILD_NOW) programs
+	@/usr/bin/python3 -B tests/gateways/amqp_move.py $(B)
 JUDGED := laws beside_kafka beside_nats
 LISTS  ?= $(filter-out $(NOT_LISTS),$(basename $(notdir $(sort $(wildcard tests/planted/*.txt)))))
 planted: ## plant each known bug and let the tests find it (LISTS=history: only of that list; PLANTED=n,m: only those)

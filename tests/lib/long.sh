@@ -40,6 +40,8 @@ partitions      partitions SEEDS=3
 kafka-storms    kafka-storms
 kafka-storms    kafka-txn-storms
 frameworks      kafka-frameworks
+amqp-frameworks amqp-frameworks
+amqp-move       amqp-move
 worker-storms   jetstream-storms
 worker-storms   worker-storms SEEDS=2
 table-storms    table-storms
