@@ -2,6 +2,7 @@
 # rabbit: install RabbitMQ from conda-forge, and run it on loopback. The login is guest, guest.
 # Usage: rabbit.sh install        prints its folder; without micromamba, it says so and exits with 77
 #        rabbit.sh start FOLDER PORT [NODES [SETTING=VALUE...]]
+#        rabbit.sh with FOLDER COMMAND...      the command can use RabbitMQ's tools
 #        rabbit.sh ctl FOLDER WORD...          rabbitmqctl on the first node
 #        rabbit.sh stop FOLDER
 # The nodes serve AMQP from PORT on, and the management API from PORT + 10,000. Erlang takes the
@@ -83,10 +84,12 @@ start() {
     trap - EXIT
 }
 
-ctl() {
+with() {
     use_folder "$1"
-    exec rabbitmqctl -n rabbit1@localhost "${@:2}"
+    exec env RABBITMQ_{NODENAME=rabbit1@localhost,ENABLED_PLUGINS_FILE="$HOME/1/plugins"} "${@:2}"
 }
+
+ctl() { with "$1" rabbitmqctl "${@:2}"; }
 
 stop() {
     local file
@@ -98,6 +101,6 @@ stop() {
 }
 
 case ${1:-} in
-install | start | ctl | stop) "$@" ;;
-*) sed -n '3,9s/^# //p' "$0" >&2 && exit 2 ;;
+install | start | with | ctl | stop) "$@" ;;
+*) sed -n '3,10s/^# //p' "$0" >&2 && exit 2 ;;
 esac
