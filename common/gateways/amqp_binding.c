@@ -5,12 +5,12 @@
 #include <stdlib.h>
 
 #include "common/base/hash.h"
-#include "common/base/mem.h"
+#include "common/base/search.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/gateways/amqp_text.h"
 
-/* --- one line --- */
+/* --- matching headers --- */
 
 struct field {
     struct span name;
@@ -26,26 +26,58 @@ static int field_order(const void *a, const void *b)
     return order != 0 ? order : (one->place > other->place) - (one->place < other->place);
 }
 
+void amqp_binding_sort_fields(struct buf *fields, struct span table)
+{
+    struct field field = {0};
+    for (; amqp_table_next(&table, &field.name, &field.value); field.place++) {
+        buf_append(fields, span_make(&field, sizeof(field)));
+    }
+    if (field.place > 1) {
+        qsort(fields->data, field.place, sizeof(field), field_order);
+    }
+}
+
+/* The last field of this name. */
+static struct amqp_value fields_find(const struct buf *fields, struct span name)
+{
+    const struct field *all = (const void *) fields->data;
+    size_t end = 0;
+    SEARCH_SORTED(end, fields->size / sizeof(*all), span_compare(all[end].name, name) <= 0);
+    return end != 0 && span_equal(all[end - 1].name, name) ? all[end - 1].value
+                                                           : (struct amqp_value){0};
+}
+
+bool amqp_binding_matches(struct span arguments, const struct buf *fields)
+{
+    struct span mode = amqp_table_find(arguments, span_of("x-match")).bytes;
+    bool takes_x = span_is(mode, "all-with-x") || span_is(mode, "any-with-x");
+    bool is_any = span_is(mode, "any") || span_is(mode, "any-with-x");
+    struct amqp_value wanted;
+    for (struct span name; amqp_table_next(&arguments, &name, &wanted);) {
+        if (takes_x ? span_is(name, "x-match") : span_begins_with(name, span_of("x-"))) {
+            continue;
+        }
+        struct amqp_value found = fields_find(fields, name);
+        if (is_any == (wanted.type == 'V' ? found.type != 0 : amqp_values_equal(wanted, found))) {
+            return is_any;
+        }
+    }
+    return !is_any;
+}
+
+/* --- one line --- */
+
 static void put_arguments(struct buf *out, struct span table)
 {
+    LOCAL_BUF(fields);
     LOCAL_BUF(sorted);
-    struct field *fields = NULL;
-    struct field field = {0};
-    size_t capacity = 0;
-    for (; amqp_table_next(&table, &field.name, &field.value); field.place++) {
-        MEM_GROW(fields, field.place, capacity, 4);
-        fields[field.place] = field;
-    }
-    if (fields == NULL) {
-        return;
-    }
-    qsort(fields, field.place, sizeof(field), field_order);
-    for (size_t i = 0; i < field.place; i++) {
+    amqp_binding_sort_fields(&fields, table);
+    const struct field *all = (const void *) fields.data;
+    for (size_t i = 0; i < fields.size / sizeof(*all); i++) {
         uint8_t room[8];
-        amqp_put_field(&sorted, fields[i].name, amqp_value_plain(fields[i].value, room));
+        amqp_put_field(&sorted, all[i].name, amqp_value_plain(all[i].value, room));
     }
-    mem_free(fields);
-    buf_append_byte(out, ' ');
+    buf_append_text(out, sorted.size != 0 ? " " : "");
     amqp_text_put_table(out, buf_span(&sorted));
 }
 

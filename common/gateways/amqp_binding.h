@@ -30,5 +30,9 @@ bool amqp_bindings_remove_source(struct buf *lines, struct span source);
 
 /* Would a headers exchange take these arguments? If not, append the words for code 406. */
 bool amqp_binding_check_match(struct span arguments, struct buf *problem);
+/* Fill an empty buffer with the fields of a message's headers, which it then borrows. */
+void amqp_binding_sort_fields(struct buf *fields, struct span table);
+/* Does a headers exchange send that message along a binding with these arguments? */
+bool amqp_binding_matches(struct span arguments, const struct buf *fields);
 
 #endif

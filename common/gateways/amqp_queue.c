@@ -351,8 +351,7 @@ void amqp_queue_put_group(struct buf *spec, const struct amqp_declared *self)
     LOCAL_BUF(note);
     uint64_t length =
         overflows_by(self, "reject-publish") ? NO_LIMIT : limit_of(self, "x-max-length");
-    uint64_t idle_ms =
-        min_u64(limit_of(self, "x-expires"), self->owner.size != 0 ? AMQP_ORPHAN_MS : NO_LIMIT);
+    uint64_t idle_ms = self->owner.size != 0 ? AMQP_ORPHAN_MS : limit_of(self, "x-expires");
     if (amqp_queue_dead_exchange(self).data != NULL) {
         put_note(&note, self);
     }

@@ -19,6 +19,7 @@
 
 #include "frontd/catalog/dead_sources.h"
 #include "frontd/catalog/exchanges.h"
+#include "frontd/catalog/observer.h"
 #include "frontd/catalog/subjects.h"
 
 struct stream {
@@ -54,6 +55,7 @@ struct catalog {
     void *ud;
     catalog_event_fn *on_event;
     void *event_ud;
+    struct catalog_observer observer;
     struct catalog_exchanges *exchanges;
     struct dead_sources *dead_sources;
     struct subjects *subjects;
@@ -82,7 +84,7 @@ struct catalog *catalog_new(void)
     self->groups = hash64_new();
     self->pushes = hash64_new();
     self->namesakes = hash_new();
-    self->exchanges = catalog_exchanges_new();
+    self->exchanges = catalog_exchanges_new(&self->observer);
     self->dead_sources = dead_sources_new();
     self->subjects = subjects_new(self);
     self->rosters.by_key = hash_new();
@@ -100,6 +102,11 @@ void catalog_follow(struct catalog *self, catalog_event_fn *on_event, void *ud)
 {
     self->on_event = on_event;
     self->event_ud = ud;
+}
+
+void catalog_observe(struct catalog *self, struct catalog_observer observer)
+{
+    self->observer = observer;
 }
 
 static void tell(const struct catalog *self, const struct catalog_event *event)
@@ -191,6 +198,9 @@ static void stream_announce(struct catalog *self, struct stream *stream, bool ha
     self->streams_serial++;
     if (self->on_stream != NULL) {
         self->on_stream(self->ud, &stream->view, has_come);
+    }
+    if (self->observer.on_stream != NULL) {
+        self->observer.on_stream(self->observer.ud, &stream->view, has_come);
     }
 }
 

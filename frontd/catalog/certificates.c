@@ -265,13 +265,16 @@ void certificates_renew(struct certificates *self)
     (void) advertise_parse(frontd->settings->nats_websocket.advertise, &websocket);
     (void) advertise_parse(frontd->settings->nats.advertise, &nats);
     (void) advertise_parse(frontd->settings->kafka.advertise, &kafka);
+    struct advertised amqp;
+    (void) advertise_parse(or_empty(frontd->settings->amqp.advertise), &amqp);
     struct advertised published;
     (void) advertise_parse(or_empty(frontd->settings->kafka_published.advertise), &published);
     const char *own = frontd->settings->listen_address;
     bool is_everywhere = own[strspn(own, "0.:")] == '\0';
     const char *names[] = {"localhost", "127.0.0.1",     "::1",
                            host,        advertised.host, is_everywhere ? "" : own,
-                           nats.host,   kafka.host,      websocket.host};
+                           nats.host,   kafka.host,      websocket.host,
+                           amqp.host};
     pb_append_bytes(&meta, CATALOG_SIGN__PUBLIC_KEY, buf_span(&key));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (names[i][0] != '\0') {

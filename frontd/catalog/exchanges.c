@@ -12,7 +12,7 @@
 #include "common/base/search.h"
 #include "common/wire/catalog.view.h"
 
-#include "frontd/catalog/catalog.h"
+#include "frontd/catalog/observer.h"
 
 struct exchange_entry {
     struct catalog_exchange view;
@@ -24,17 +24,28 @@ struct exchange_entry {
 struct catalog_exchanges {
     struct hash *by_key;            /* table of struct exchange_entry; owns them */
     struct exchange_entry **sorted; /* NULL until needed */
+    const struct catalog_observer *observer;
 };
 
-struct catalog_exchanges *catalog_exchanges_new(void)
+struct catalog_exchanges *catalog_exchanges_new(const struct catalog_observer *observer)
 {
     struct catalog_exchanges *self = MEM_NEW(struct catalog_exchanges);
     self->by_key = hash_new();
+    self->observer = observer;
     return self;
+}
+
+static void announce(const struct catalog_exchanges *self, const struct exchange_entry *entry,
+                     bool has_come)
+{
+    if (self->observer->on_exchange != NULL) {
+        self->observer->on_exchange(self->observer->ud, &entry->view, has_come);
+    }
 }
 
 static void exchange_entry_remove(struct catalog_exchanges *self, struct exchange_entry *entry)
 {
+    announce(self, entry, false);
     MEM_FREE(self->sorted);
     (void) hash_remove(self->by_key, entry->key);
     buf_release(&entry->bytes);
@@ -79,6 +90,7 @@ int catalog_exchanges_put(struct catalog_exchanges *self, struct span message, u
     entry->generation = generation;
     (void) hash_put(self->by_key, entry->key, entry); /* the key was not in the table */
     MEM_FREE(self->sorted);
+    announce(self, entry, true);
     return 0;
 }
 

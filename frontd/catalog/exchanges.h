@@ -10,8 +10,10 @@
 
 struct catalog_exchange; /* catalog.h */
 struct catalog_exchanges;
+struct catalog_observer;
 
-struct catalog_exchanges *catalog_exchanges_new(void);
+/* It borrows `observer`. */
+struct catalog_exchanges *catalog_exchanges_new(const struct catalog_observer *observer);
 void catalog_exchanges_destroy(struct catalog_exchanges **self); /* accepts NULL */
 
 /* Apply a CatalogExchange message: add, change or remove the exchange. Returns 0 or ERR_PROTOCOL.

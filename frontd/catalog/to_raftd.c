@@ -33,7 +33,7 @@ struct to_raftd {
     struct to_raftd_events events;
     struct upstream *own;      /* the raftd of this node */
     struct upstream *upstream; /* the raftd in use */
-    struct standby *standby;   /* NULL: this frontd does not serve Kafka */
+    struct standby *standby;   /* NULL: this frontd serves neither Kafka nor AMQP */
     struct catch_up *catch_up;
     bool has_switched; /* changes belong to an earlier watch until the new one is answered */
     struct wheel_timer watch_timer;
@@ -115,7 +115,7 @@ struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events even
     };
     self->upstream = self->own = upstream_new(&options);
     self->catch_up = catch_up_new(frontd, &self->upstream);
-    if (frontd->settings->kafka.is_enabled) {
+    if (frontd->settings->kafka.is_enabled || frontd->settings->amqp.is_enabled) {
         self->standby = standby_new(frontd, self->own, &options, use_raftd, self);
     }
     return self;
