@@ -9,6 +9,7 @@
 
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/gateways/amqp_text.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
@@ -155,17 +156,6 @@ static bool expiration_check(struct span text, struct buf *problem)
     return false;
 }
 
-const char *amqp_type_name(uint8_t type)
-{
-    static const char *const names[] = {
-        ['S'] = "longstr",    ['I'] = "signedint", ['D'] = "decimal",      ['T'] = "timestamp",
-        ['F'] = "table",      ['A'] = "array",     ['b'] = "byte",         ['d'] = "double",
-        ['f'] = "float",      ['l'] = "long",      ['L'] = "long",         ['s'] = "short",
-        ['t'] = "bool",       ['x'] = "binary",    ['B'] = "unsignedbyte", ['u'] = "unsignedshort",
-        ['i'] = "unsignedint"};
-    return type < sizeof(names) / sizeof(names[0]) && names[type] != NULL ? names[type] : "void";
-}
-
 static bool keys_check(struct span table, const char *name, struct buf *problem)
 {
     uint8_t type = amqp_table_find(table, span_of(name)).type;
@@ -173,7 +163,7 @@ static bool keys_check(struct span table, const char *name, struct buf *problem)
         return true;
     }
     buf_printf(problem, "invalid message: {unacceptable_type_in_header,\"%s\",%s}", name,
-               amqp_type_name(type));
+               amqp_text_type(type));
     return false;
 }
 

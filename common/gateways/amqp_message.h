@@ -44,8 +44,6 @@ struct amqp_message {
 bool amqp_properties_read(struct span bytes, struct amqp_message *message);
 void amqp_properties_write(struct buf *out, const struct amqp_message *message);
 
-/* What RabbitMQ's errors call a type of field: "longstr". */
-const char *amqp_type_name(uint8_t type);
 /* Would RabbitMQ take its expiration, CC and BCC? If not, append the words for code 406. */
 bool amqp_message_check(const struct amqp_message *self, struct buf *problem);
 /* Returns false if it has no valid expiration. */

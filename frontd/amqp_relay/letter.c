@@ -1,0 +1,82 @@
+/* letter: reads a record of the relay's stream. Owns a copy of it. A queue's native publishers
+ * choose their headers, so only those that logd adds may say where a dead letter goes. */
+#include "frontd/amqp_relay/private.h"
+
+#include "common/gateways/amqp_death.h"
+#include "common/gateways/amqp_queue.h"
+
+#include "frontd/amqp_routing/delay.h"
+
+static const char *reason_of(struct span native)
+{
+    return span_is(native, "REJECTED")     ? "rejected"
+           : span_is(native, "MAX_AGE")    ? "expired"
+           : span_is(native, "MAX_FAILED") ? "delivery_limit"
+                                           : "maxlen";
+}
+
+static void letter_read(struct letter *self, const struct batch_record *record, uint64_t ts_us)
+{
+    struct amqp_sending *sending = &self->sending;
+    struct span rest = record->raw;
+    struct span reason = {0};
+    struct span text = span_of("");
+    struct span delayer = {0};
+    struct span value;
+    struct amqp_note note;
+    for (struct span name; batch_header_next(&rest, &name, &value) == 1;) {
+        reason = span_is(name, "rg-dlq-reason") ? value : reason;
+        text = span_is(name, "rg-dlq-note") ? value : text;
+        delayer = span_is(name, AMQP_DELAY_HEADER) ? value : delayer;
+    }
+    if (reason.size == 0 && delayer.size != 0) {
+        self->kind = LETTER_DELAYED;
+        sending->exchange = delayer;
+        sending->message = amqp_message_of_letter(record, span_of(""), &self->table);
+    } else if (reason.size != 0 && amqp_note_read(text, &self->note, &note)) {
+        LOCAL_BUF(table);
+        const struct amqp_death death = {note.queue, reason_of(reason), ts_us / 1000000,
+                                         note.exchange, note.key};
+        self->kind = LETTER_DEAD;
+        sending->exchange = note.exchange;
+        sending->message = amqp_message_of_letter(record, note.queue, &table);
+        amqp_death_apply(&death, &sending->message, &self->table);
+    }
+}
+
+struct letter *letter_new(const struct record_walk *walk)
+{
+    struct letter *self = MEM_NEW(struct letter);
+    struct batch_record record;
+    list_init(&self->link);
+    self->itself = self;
+    self->offset = walk->offset;
+    self->failed = walk->failed;
+    batch_append(&self->record, span_of(""), span_of(""), span_of(""), walk->record.raw);
+    struct span copy = buf_span(&self->record);
+    if (batch_next(&copy, &record) == 1) {
+        letter_read(self, &record, walk->ts_us);
+    }
+    return self;
+}
+
+void letter_free(struct letter *self)
+{
+    list_remove(&self->link);
+    buf_release(&self->sending.served);
+    buf_release(&self->tried);
+    buf_release(&self->record);
+    buf_release(&self->note);
+    buf_release(&self->table);
+    mem_free(self);
+}
+
+bool letter_is_in_cycle(const struct letter *self, const struct catalog_stream *stream)
+{
+    LOCAL_BUF(name);
+    if (self->kind != LETTER_DEAD) {
+        return false;
+    }
+    amqp_name_decode(&name, stream->name, stream_spec_view(stream->spec).gateway);
+    return amqp_death_is_cycle(&self->sending.message, buf_span(&name));
+}
