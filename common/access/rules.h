@@ -1,7 +1,8 @@
-/* rules: what a user may do with which streams, topics, transactional IDs and NATS subjects:
+/* rules: what a user may do with streams, topics, exchanges, transactional IDs and NATS subjects:
  *
  *     allow|deny VERB[,VERB] stream:PATTERN[@GROUP]
  *     allow|deny VERB[,VERB] topic:PATTERN
+ *     allow|deny VERB[,VERB] exchange:PATTERN
  *     allow|deny VERB[,VERB] txn:PATTERN
  *     allow|deny VERB[,VERB] subject:SUBJECT[ QUEUE]
  *
@@ -28,12 +29,14 @@ const char *rule_problem(struct span text);
 const char *rules_problem(const Railgun__User *user);
 /* Would a node below level 5 be unable to read these valid rules? */
 bool rules_need_level_5(char *const *texts, size_t count);
+bool rules_need_level_6(char *const *texts, size_t count);
 
 enum rules_kind {
     RULES_STREAM,
     RULES_TOPIC,
     RULES_TXN,     /* the name is any text. `pub` uses the ID, and includes `sub`, which shows it */
     RULES_SUBJECT, /* name and group are a subject and a queue, as a NATS client sent them */
+    RULES_EXCHANGE, /* `pub` routes messages through it, and `consume` binds something to it */
 };
 
 /* An operation on a resource, for which permission is checked. */
@@ -72,10 +75,13 @@ bool rules_equal(const struct rules *a, const struct rules *b);
  * refused a subject only by rules_narrow: their topics and streams must be checked, too. */
 bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wish *wish,
                  const char **ret_reason);
-/* The same with the StreamSpec of the wish's stream, if rules_need_spec; else it may be empty. */
+/* The same with the spec of the stream or exchange, if rules_need_spec; else it may be empty. */
 bool rules_allow_stream(const struct rules *self, uint32_t verbs, const struct rules_wish *wish,
                         struct span spec, const char **ret_reason);
 bool rules_need_spec(struct span stream);
+/* Like rules_allow, for a queue or an exchange that a client calls `written`. It need not exist. */
+bool rules_allow_written(const struct rules *self, uint32_t verbs, const struct rules_wish *wish,
+                         struct span written, const char **ret_reason);
 /* The text of a rule that denies any part of the wish, or NULL. */
 const char *rules_denial(const struct rules *self, const struct rules_wish *wish);
 /* Visit the patterns of all such rules, for topics or subjects. A prefix comes without its `*`. */

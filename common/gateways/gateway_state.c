@@ -35,6 +35,12 @@ static enum line_type type_of(enum gateway_kind kind, struct span line)
     return is_setting || span_is(name, JET_SETTING_CONFIG) ? LINE_SETTING : LINE_OF_USER;
 }
 
+/* In labels, a line with AMQP's prefix is the user's. */
+static enum line_type type_in(enum gateway_kind kind, bool is_in_labels, struct span line)
+{
+    return !is_in_labels && span_begins_with(line, span_of(GATEWAY_AMQP_PREFIX)) ? LINE_SETTING : type_of(kind, line);
+}
+
 /* --- reading --- */
 
 struct gateway_state gateway_state_of_labels(enum gateway_kind kind, struct span labels)
@@ -110,6 +116,16 @@ bool gateway_state_is_given(const struct gateway_state *self)
            self->has_kept_while_delayed;
 }
 
+bool gateway_state_needs_fields(const struct gateway_state *self)
+{
+    for (struct span rest = self->settings; !self->is_in_labels && rest.size != 0;) {
+        if (span_begins_with(str_take(&rest, '\n'), span_of(GATEWAY_AMQP_PREFIX))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void gateway_state_fill(struct gateway_state *self, const struct gateway_state *other)
 {
     INVARIANT(self->kind == other->kind);
@@ -175,7 +191,7 @@ const char *gateway_state_difference(const struct gateway_state *self,
 
 /* Append the lines of this type, with newlines between them. After a last newline comes an empty
  * line, which is the user's. */
-static void put_lines(enum gateway_kind kind, enum line_type type, struct span lines,
+static void put_lines(enum gateway_kind kind, bool is_in_labels, enum line_type type, struct span lines,
                       struct buf *out)
 {
     const char *separator = "";
@@ -183,7 +199,7 @@ static void put_lines(enum gateway_kind kind, enum line_type type, struct span l
         size_t size = lines.size;
         struct span line = str_take(&lines, '\n');
         has_more = line.size != size;
-        if (type_of(kind, line) == type) {
+        if (type_in(kind, is_in_labels, line) == type) {
             buf_append_text(out, separator);
             buf_append(out, line);
             separator = "\n";
@@ -199,7 +215,7 @@ static void add_lines(struct buf *text, struct span lines)
 
 void gateway_state_put_settings(const struct gateway_state *self, struct buf *out)
 {
-    put_lines(self->kind, LINE_SETTING, self->settings, out);
+    put_lines(self->kind, self->is_in_labels, LINE_SETTING, self->settings, out);
 }
 
 void gateway_state_put_labels(const struct gateway_state *self, enum gateway_form form,
@@ -214,11 +230,11 @@ void gateway_state_put_labels(const struct gateway_state *self, enum gateway_for
             add_lines(&text, span_of(PARTITIONS_LABEL));
             buf_printf(&text, "=%" PRIu32, self->partitions);
         }
-        gateway_state_put_settings(self, &lines);
+        put_lines(self->kind, true, LINE_SETTING, self->settings, &lines);
         add_lines(&text, buf_span(&lines));
         buf_reset(&lines);
     }
-    put_lines(self->kind, LINE_OF_USER, self->labels, &lines);
+    put_lines(self->kind, true, LINE_OF_USER, self->labels, &lines);
     add_lines(&text, buf_span(&lines));
     buf_append(out, buf_span(&text));
 }
@@ -243,6 +259,7 @@ struct span gateway_state_write(const struct gateway_state *self, enum gateway_f
     }
     LOCAL_BUF(labels);
     LOCAL_BUF(settings);
+    form = gateway_state_needs_fields(self) ? GATEWAY_AS_FIELDS : form;
     const struct gateway_state none = {0};
     const struct gateway_state *fields = form == GATEWAY_AS_FIELDS ? self : &none;
     gateway_state_put_labels(self, form, &labels);
@@ -290,9 +307,10 @@ void gateway_settings_replace(enum gateway_kind kind, struct span old, const cha
                               struct span lines, struct buf *spec)
 {
     LOCAL_BUF(text);
-    for (struct span rest = gateway_state_of(kind, old).settings; rest.size != 0;) {
+    const struct gateway_state state = gateway_state_of(kind, old);
+    for (struct span rest = state.settings; rest.size != 0;) {
         struct span line = str_take(&rest, '\n');
-        if (type_of(kind, line) == LINE_SETTING && !span_begins_with(line, span_of(prefix))) {
+        if (type_in(kind, state.is_in_labels, line) == LINE_SETTING && !span_begins_with(line, span_of(prefix))) {
             add_lines(&text, line);
         }
     }

@@ -9,7 +9,9 @@
  *     GroupSpec.kept_while_delayed      implied by nats.config
  *
  * All other labels are the user's. The second form stays in use: in objects that have not changed
- * since level 4, and in backups and mirrors, whose other side may be an earlier release. */
+ * since level 4, and in backups and mirrors, whose other side may be an earlier release.
+ *
+ * The lines amqp.* of `gateway` have no second form, so a state with one always stays in fields. */
 #ifndef COMMON_GATEWAYS_GATEWAY_STATE_H
 #define COMMON_GATEWAYS_GATEWAY_STATE_H
 
@@ -19,6 +21,7 @@
 
 /* The names of the lines of `gateway`. */
 #define KAFKA_SETTING_PREFIX "kafka.config."
+#define GATEWAY_AMQP_PREFIX "amqp."
 #define JET_SETTING_CONFIG   "nats.config"
 /* last_per_subject: below this offset, only the last record of each subject is delivered */
 #define JET_SETTING_UNTIL "nats.until"
@@ -51,6 +54,8 @@ struct span gateway_setting(enum gateway_kind kind, struct span spec, const char
 
 /* Does it give more than the user's labels? */
 bool gateway_state_is_given(const struct gateway_state *self);
+/* Has it a line that labels cannot hold? */
+bool gateway_state_needs_fields(const struct gateway_state *self);
 /* Take what it does not give from `other`. */
 void gateway_state_fill(struct gateway_state *self, const struct gateway_state *other);
 /* The first of the gateways' fields that it gives, and that `other` has differently; or NULL. */

@@ -55,6 +55,9 @@ static struct change change_of(const struct session *session, struct span body)
 /* The field whose value no gateway writes, so that a backup would lose it; or NULL. */
 static const char *invalid_field(const struct gateway_state *wanted)
 {
+    if (gateway_state_needs_fields(wanted)) { /* only the lines of no gateway are lost */
+        return gateway_state_difference(wanted, wanted);
+    }
     LOCAL_BUF(labels);
     gateway_state_put_labels(wanted, GATEWAY_AS_LABELS, &labels);
     struct gateway_state restored = gateway_state_of_labels(wanted->kind, buf_span(&labels));
@@ -110,7 +113,8 @@ static int check_user(const struct session *session, struct change *change, stru
     }
     const char *field = invalid_field(&change->wanted);
     int error = field != NULL ? ERR_BAD_CONFIG : ERR_IMMUTABLE;
-    if (field == NULL && change->stored_version != 0) {
+    bool acts_as_gateway = (session->who.verbs & ACCESS_OPERATE) != 0 && change->ensure.has_unchanged_since;
+    if (field == NULL && change->stored_version != 0 && !acts_as_gateway) {
         field = limit_to_user(session, change);
     }
     if (field == NULL) {

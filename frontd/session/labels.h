@@ -3,6 +3,7 @@
  * - A user changes only the labels, and a gateway only its fields.
  * - A user may repeat the gateways' state, and may give it to a new object, as a restore does.
  * - A user may add existing streams to a topic's partitions. That mends a topic that lost them.
+ * - An operator may change the gateways' fields under Ensure.unchanged_since, as an import does.
  * - A mirror's copy gets both from its source. */
 #ifndef FRONTD_SESSION_LABELS_H
 #define FRONTD_SESSION_LABELS_H

@@ -65,6 +65,7 @@ static int amend_stream(struct catalog *self, const Railgun__CatalogStream *mess
     }
     if (message->version >= stream->version + (message->name == NULL)) {
         take_settings(stream, message);
+        catalog_stamp(self, &stream->changed_at);
     }
     if (message->name != NULL) {
         (void) lock_read(SPEC_STREAM, message->locked, message->n_locked, &stream->locked,
@@ -101,6 +102,7 @@ static void amend_exchange(struct catalog *self, const Railgun__CatalogExchange 
         catalog_add_exchange(self, exchange);
     }
     exchange->version = message->version;
+    catalog_stamp(self, &exchange->changed_at);
     spec_from_exchange(message->spec, &spec);
     catalog_restore_spec(&exchange->spec, &spec);
     catalog_tell(self,

@@ -307,7 +307,7 @@ static bool keeps_subjects(const struct catalog *self, const struct spec *curren
            !spec_field_differs(current, next, SPEC_STREAM_SUBJECTS);
 }
 
-void catalog_decide(const struct catalog *self, const struct ensure_request *request,
+void catalog_decide_by_version(const struct catalog *self, const struct ensure_request *request,
                     struct ensure_decision *ret_decision)
 {
     if (request->kind == SPEC_EXCHANGE) {
@@ -472,6 +472,7 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
     uint64_t before[SPEC_FIELDS_MAX];
     memcpy(before, stream->spec.numbers, sizeof(before));
     take_decision(self, decision, &stream->version, &stream->spec);
+    catalog_stamp(self, &stream->changed_at);
     if (old == NULL) {
         stream->id = fresh->id;
         stream->log_group = self->next_log_group++;
@@ -513,6 +514,7 @@ static void put_exchange(struct catalog *self, const struct ensure_request *requ
         catalog_add_exchange(self, exchange);
     }
     take_decision(self, decision, &exchange->version, &exchange->spec);
+    catalog_stamp(self, &exchange->changed_at);
     catalog_tell(self,
                  &(struct catalog_change){.kind = CATALOG_EXCHANGE_PUT, .exchange = exchange});
 }

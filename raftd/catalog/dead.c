@@ -155,6 +155,7 @@ static void create(struct catalog *self, const struct ensure_request *request,
     stream->log_group = self->next_log_group++;
     stream->version = 1;
     stream->created_us = fresh->now_us;
+    catalog_stamp(self, &stream->changed_at);
     spec_init(&stream->spec, SPEC_STREAM);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_MODE, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
     spec_set(&stream->spec, SPEC_STREAM_DEDUP_WINDOW, DEAD_WINDOW_MS);

@@ -8,6 +8,7 @@
 #include "common/wire/message.h"
 #include "common/wire/mirror.h"
 #include "raftd/spec/mirror.h"
+#include "raftd/spec/queues.h"
 
 static const char DELETE_IN_USE[] =
     "the name is in use by another stream: delete that one first, or give a new name (--as)";
@@ -88,6 +89,7 @@ void catalog_mark_deleted(struct catalog *self, struct catalog_stream *stream,
 void catalog_undelete_stream(struct catalog *self, struct catalog_stream *stream)
 {
     stream->deleted_us = 0;
+    catalog_stamp_return(self, stream);
     void *old = hash_put(self->streams, span_of(stream->key), stream);
     INVARIANT(old == NULL);
     LIST_EACH (struct catalog_group, group, &stream->groups, link) {
@@ -225,6 +227,12 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
     }
 }
 
+/* A mirror or a restore may replace the group. */
+static bool ends_with_group(const struct catalog_stream *stream, const struct catalog_group *group)
+{
+    return spec_is_queues_group(&stream->spec, span_of(group->name)) && !spec_is_copied(&stream->spec) && stream->spec.numbers[SPEC_STREAM_RESTORING] == 0;
+}
+
 int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *message,
                          const struct catalog_time *time, struct catalog_outcome *outcome)
 {
@@ -232,7 +240,13 @@ int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *mes
     if (what == NULL || message->namespace_ == NULL || what->name == NULL || !what->has_kind) {
         return ERR_BAD_FORMAT;
     }
-    if (what->kind == RAILGUN__KIND__KIND_EXCHANGE) {
+    bool is_exchange = what->kind == RAILGUN__KIND__KIND_EXCHANGE;
+    if (what->has_unchanged_since && !catalog_is_unchanged(self, is_exchange, span_of(message->namespace_), span_of(what->name), what->unchanged_since)) {
+        outcome->error = ERR_VERSION_CONFLICT;
+        outcome->detail = CATALOG_HAS_CHANGED;
+        return 0;
+    }
+    if (is_exchange) {
         struct catalog_exchange *exchange =
             catalog_exchange_of(self, span_of(message->namespace_), span_of(what->name));
         outcome->error = exchange == NULL ? ERR_NOT_FOUND : 0;
@@ -258,6 +272,8 @@ int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *mes
     if (group != NULL && spec_is_frozen(&stream->spec) && !message->has_group_id) {
         outcome->error = ERR_READ_ONLY;
         outcome->detail = SPEC_FROZEN_PROBLEM;
+    } else if (group != NULL && ends_with_group(stream, group)) {
+        catalog_delete_found(self, stream, !what->now, time, outcome); /* it keeps the group */
     } else if (group != NULL) {
         catalog_drop_group(self, group);
     } else if (stream != NULL) {

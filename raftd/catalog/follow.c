@@ -35,6 +35,7 @@ static int follow_known_stream(struct catalog *self, struct catalog_stream *stre
     bool was_deleted = stream->deleted_us != 0;
     bool is_deleted = message->deleted_us != 0;
     stream->version = message->version;
+    stream->changed_at = message->changed_at;
     stream->locked = locked;
     stream->deleted_us = message->deleted_us;
     stream->deleted_steady_us =

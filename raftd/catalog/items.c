@@ -254,7 +254,7 @@ void catalog_stream_pack(const struct catalog_stream *self, struct buf *out)
     }
     pack_replicas(out, CATALOG_STREAM__FOUNDERS, self->founders.items, self->founders.count);
     VIEW_WRITE(out, catalog_stream, .grows = self->grows, .mirror_secret = secret,
-               .former_name = buf_span(&self->former_name), .lowered = self->is_lowered);
+               .former_name = buf_span(&self->former_name), .lowered = self->is_lowered, .changed_at = self->changed_at);
     catalog_placement_pack(self->placement, out);
 }
 
@@ -284,7 +284,7 @@ void catalog_exchange_pack(const struct catalog_exchange *self, struct buf *out)
     scan_pack(&packed, &spec.exchange.base);
     catalog_exchange_pack_name(self, out);
     VIEW_WRITE(out, catalog_exchange, WITH(version, self->version), WITH(spec, buf_span(&packed)),
-               WITH(created_us, self->created_us));
+               WITH(created_us, self->created_us), .changed_at = self->changed_at);
 }
 
 void catalog_exchange_pack_name(const struct catalog_exchange *self, struct buf *out)

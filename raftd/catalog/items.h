@@ -63,6 +63,7 @@ struct catalog_stream {
     uint64_t log_group;
     uint64_t version;
     uint64_t created_us;
+    uint64_t changed_at; /* a revision; 0: below level 6 */
     uint64_t deleted_us; /* 0: not deleted */
     uint64_t deleted_steady_us;
     struct buf former_name;           /* so that an Undelete with a new name can be repeated */
@@ -95,6 +96,7 @@ struct catalog_exchange {
     const char *name; /* points into the key */
     uint64_t version;
     uint64_t created_us;
+    uint64_t changed_at; /* as in a stream */
     struct spec spec;
     uint64_t snapshot; /* in a follower: the last snapshot that contained the exchange */
 };

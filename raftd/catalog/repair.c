@@ -134,6 +134,7 @@ static struct catalog_stream *make_stream(const struct catalog *self, uint64_t l
     stream->log_group = log_group;
     stream->version = message->version;
     stream->created_us = message->created_us;
+    catalog_stamp(self, &stream->changed_at);
     spec_from_stream(message->spec, &spec);
     catalog_restore_spec(&stream->spec, &spec);
     return stream;

@@ -48,6 +48,7 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
     stream->log_group = message->log_group;
     stream->version = message->version;
     stream->created_us = message->created_us;
+    stream->changed_at = message->changed_at;
     stream->deleted_us = message->deleted_us;
     stream->deleted_steady_us =
         message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
@@ -120,6 +121,7 @@ int catalog_restore_exchange(struct catalog *self, struct span bytes)
         catalog_exchange_new(span_of(message->namespace_), span_of(message->name));
     exchange->version = message->version;
     exchange->created_us = message->created_us;
+    exchange->changed_at = message->changed_at;
     struct spec spec;
     spec_from_exchange(message->spec, &spec);
     catalog_restore_spec(&exchange->spec, &spec);

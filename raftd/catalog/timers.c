@@ -273,8 +273,9 @@ void catalog_timers_decide(const struct catalog *self, const struct ensure_reque
 
 /* --- changing --- */
 
-static void tell(const struct catalog *self, const struct catalog_stream *table)
+static void tell(const struct catalog *self, struct catalog_stream *table)
 {
+    catalog_stamp(self, &table->changed_at);
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = table});
 }
 

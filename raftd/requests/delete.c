@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/wire/client.view.h"
+#include "raftd/base/level_need.h"
 #include "raftd/base/raftd.h"
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
@@ -76,9 +77,14 @@ int handle_delete(struct raftd *self, struct call *call)
         catalog_level(raftd_catalog(self)) < CLUSTER_LEVEL_FIVE) {
         return call_refuse(call, ERR_UNSUPPORTED, "copy_of needs `adminctl cluster upgrade`");
     }
+    bool has_condition = request->delete_->has_unchanged_since;
+    int error = has_condition ? level_need(self, CLUSTER_LEVEL_QUEUES, "unchanged_since", &call->detail) : 0;
+    if (error != 0) {
+        return error;
+    }
     LOCAL_BUF(key);
     name_join(&key, span_of(namespace_), span_of(request->delete_->name));
-    if (handle_delete_exists(self, kind, request->delete_, buf_span(&key)) ||
+    if (has_condition || handle_delete_exists(self, kind, request->delete_, buf_span(&key)) ||
         raftd_is_pending(self, buf_span(&key))) {
         Railgun__CatalogDelete command = {MESSAGE(catalog_delete),
                                           .namespace_ = borrowed(namespace_),

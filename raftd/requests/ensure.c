@@ -18,6 +18,7 @@
 #include "raftd/spec/jobs.h"
 #include "raftd/spec/mirror.h"
 #include "raftd/spec/push.h"
+#include "raftd/spec/queues.h"
 
 static const uint64_t HANDLE_VERSION_MAX = UINT64_C(1) << 62;
 
@@ -282,6 +283,9 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
                      request->kind == SPEC_STREAM ? "a stream with timers"
                                                   : "a group with priorities or a rate",
                      problem);
+    }
+    if (error == 0 && spec_uses_queues(request)) {
+        error = need(self, CLUSTER_LEVEL_QUEUES, "a queue or a binding", problem);
     }
     uint32_t replicas = 0;
     if (error == 0 && may_create(self, request, decision, &replicas)) {

@@ -10,6 +10,7 @@
 #include "common/wire/fields.h"
 #include "raftd/base/raftd.h"
 #include "raftd/spec/jobs.h"
+#include "raftd/spec/queues.h"
 
 enum { DIFFS_BYTES_MAX = 16 << 20 }; /* then the answer leaves them out, to fit into a frame */
 
@@ -27,7 +28,7 @@ struct parts {
     struct part *items;
     size_t count;
     bool has_errors;
-    bool uses_jobs;
+    bool needs_level_6;
     bool has_news; /* an object is missing, or gets a higher version */
 };
 
@@ -91,7 +92,7 @@ static struct parts parts_read(struct raftd *self, struct span namespace_, struc
             part->error = handle_ensure_read(self, &part->message, &part->request, &part->problem);
         }
         parts.has_news |= part->error == 0 && part_prepare(self, part);
-        parts.uses_jobs |= spec_uses_jobs(&part->request.wanted);
+        parts.needs_level_6 |= spec_uses_jobs(&part->request.wanted) || spec_uses_queues(&part->request);
         parts.has_errors |= part->error != 0 || part->change_error != 0;
     }
     return parts;
@@ -157,7 +158,7 @@ int handle_ensure_all(struct raftd *self, struct call *call)
     LOCAL_SECRET(message);
     LOCAL_SECRET(field);
     int error = 0;
-    unsigned level = parts.uses_jobs ? CLUSTER_LEVEL_JOBS : CLUSTER_LEVEL_FIVE;
+    unsigned level = parts.needs_level_6 ? CLUSTER_LEVEL_JOBS : CLUSTER_LEVEL_FIVE;
     bool has_level = catalog_level(raftd_catalog(self)) >= level;
     bool fits = catalog_steps_compress(parts_write(&parts, &message), &field) == 0 &&
                 raftd_log_takes(self, field.size);

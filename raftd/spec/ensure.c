@@ -8,6 +8,7 @@
 #include "common/base/name.h"
 #include "raftd/spec/jobs.h"
 #include "raftd/spec/push.h"
+#include "raftd/spec/queues.h"
 
 /* --- the request --- */
 
@@ -131,6 +132,8 @@ int ensure_read(const char *namespace_, const Railgun__Ensure *message,
     request.allow_data_loss = message->has_allow_data_loss && message->allow_data_loss != 0;
     request.one_replica = message->has_one_replica && message->one_replica != 0;
     request.has_origin = message->origin.len != 0;
+    request.has_condition = message->has_unchanged_since;
+    request.unchanged_since = message->unchanged_since;
     error = ensure_read_spec(message, &request, problem);
     if (error == 0) {
         *ret_request = request;
@@ -207,6 +210,7 @@ static bool ensure_refuses_mix(const struct spec *current, const struct spec *wa
     spec_merge(&merged, wanted, ~locked);
     decision->detail = spec_uses_removal(&merged) ? spec_removal_problem(&merged) : NULL;
     decision->detail = decision->detail != NULL ? decision->detail : spec_jobs_problem(&merged);
+    decision->detail = decision->detail != NULL ? decision->detail : spec_queues_problem(&merged);
     decision->error = decision->detail != NULL ? ERR_BAD_CONFIG : 0;
     spec_release(&merged);
     return decision->error != 0;

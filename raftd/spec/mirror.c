@@ -71,22 +71,11 @@ int spec_mirror_check(const struct ensure_request *request, struct buf *problem)
     return ERR_BAD_CONFIG;
 }
 
-/* The fields in which the request differs, one bit each. */
-static uint64_t differences(const struct spec *current, const struct spec *wanted)
-{
-    uint64_t fields = 0;
-    for (unsigned i = 0; i < SPEC_FIELDS_MAX; i++) {
-        fields |=
-            spec_is_given(wanted, i) && spec_field_differs(current, wanted, i) ? SPEC_BIT(i) : 0;
-    }
-    return fields;
-}
-
 /* Change the object, whatever is locked, also if `change` has the same version. */
 static void decide_anyway(struct ensure_request *change, const struct spec *current,
                           uint64_t version, struct ensure_decision *decision)
 {
-    bool would_conflict = change->version == version && differences(current, &change->wanted) != 0;
+    bool would_conflict = change->version == version && spec_differences(current, &change->wanted) != 0;
     change->allow_data_loss = true;
     ensure_decide(change, current, version - would_conflict, 0, decision);
     decision->version = max_u64(decision->version, version);
@@ -119,7 +108,7 @@ static bool takes_copier(const struct spec *stream, const struct spec *wanted)
     if (wanted->kind == SPEC_GROUP) {
         return spec_is_copied(stream);
     }
-    uint64_t changed = differences(stream, wanted) & ROLE;
+    uint64_t changed = spec_differences(stream, wanted) & ROLE;
     bool goes_back = spec_is_frozen(stream) && wanted->numbers[SPEC_STREAM_FROZEN] == 0;
     return changed == 0 || (changed == ROLE && goes_back);
 }
@@ -158,7 +147,7 @@ void spec_mirror_decide(const struct ensure_request *request, const struct spec 
         decide_role(&change, stream, version, ret_decision);
     } else {
         ensure_decide(request, current, version, locked, ret_decision);
-        uint64_t changed = current != NULL ? differences(current, wanted) & ~locked : ~0ULL;
+        uint64_t changed = current != NULL ? spec_differences(current, wanted) & ~locked : ~0ULL;
         bool acts =
             ret_decision->result == ENSURE_UPDATED || ret_decision->result == ENSURE_CREATED;
         const char *problem = acts ? change_problem(stream, current, changed) : NULL;

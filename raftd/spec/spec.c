@@ -197,6 +197,16 @@ bool spec_field_differs(const struct spec *a, const struct spec *b, unsigned fie
            memcmp(a->lists[row->slot], b->lists[row->slot], size) != 0;
 }
 
+uint64_t spec_differences(const struct spec *current, const struct spec *wanted)
+{
+    uint64_t fields = 0;
+    for (unsigned i = 0; i < SPEC_FIELDS_MAX; i++) {
+        fields |=
+            spec_is_given(wanted, i) && spec_field_differs(current, wanted, i) ? SPEC_BIT(i) : 0;
+    }
+    return fields;
+}
+
 /* Does this setting keep a limit of the stream from removing the oldest records? */
 static bool spec_holds_back_limit(const struct spec *self, unsigned field)
 {

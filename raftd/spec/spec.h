@@ -93,6 +93,8 @@ void spec_merge(struct spec *self, const struct spec *from, uint64_t allowed);
 
 /* Do the two specs have different values in this field? Both must give it. */
 bool spec_field_differs(const struct spec *a, const struct spec *b, unsigned field);
+/* The fields that `wanted` gives differently, one bit each. */
+uint64_t spec_differences(const struct spec *current, const struct spec *wanted);
 /* Returns the class of this change, a constant text: "dynamic", "immutable" or "shrinks_data". */
 const char *spec_class_of(const struct spec *from, const struct spec *to, unsigned field);
 /* Append the value as text for people. */
