@@ -20,7 +20,7 @@ static const struct option_spec bind_specs[] = {
     {"secret-file", 0, OPTION_TEXT, &given_secret_file, "FILE",
      "for password:NAME, the file with the password; - is standard input"},
     {"hashed", 0, OPTION_FLAG, &given_hashed, NULL,
-     "the file has a bcrypt hash from NATS, or SCRAM credentials from Kafka"},
+     "the file has a hash from NATS or RabbitMQ, or SCRAM credentials from Kafka"},
 };
 
 static bool given_bar;
@@ -47,7 +47,8 @@ static const char *take_password(struct span text, struct password_room *room,
     if (text_trim(line).size != line.size) {
         ctl_note("warning: the password begins or ends with white space, which is kept");
     }
-    if (password_import(line, room, &imported) == NULL) {
+    /* a random password may look like RabbitMQ's hash */
+    if (password_import(line, room, &imported) == NULL && !imported.has_salted) {
         return "the file has the hash of a password: add --hashed";
     }
     return password_make(line, room, binding);
@@ -162,7 +163,9 @@ static void put_bindings(struct output *out, const Railgun__User *user)
     for (size_t i = 0; i < user->n_bindings; i++) {
         const Railgun__UserBinding *binding = user->bindings[i];
         LOCAL_BUF(hashes);
-        buf_append_text(&hashes, binding->bcrypt != NULL ? "bcrypt" : "");
+        buf_append_text(&hashes, binding->bcrypt != NULL ? "bcrypt"
+                                 : binding->has_salted   ? "RabbitMQ"
+                                                         : "");
         for (size_t k = 0; k < binding->n_scram; k++) {
             buf_printf(&hashes, "%sSCRAM-SHA-%u", k != 0 ? "," : "", binding->scram[k]->bits);
         }
@@ -202,7 +205,7 @@ static int user_acls(struct ctl *ctl)
 const struct command user_bind_commands[] = {
     {.usage = "adminctl user bind USER KIND:NAME [--secret-file FILE [--hashed]]",
      .summary = "let an outside identity log in as a user",
-     .help = "Let Kafka and NATS clients with this identity log in as the user.\n"
+     .help = "Let Kafka, NATS and AMQP clients with this identity log in as the user.\n"
              "password:NAME: a login name; binding it again changes the password.\n"
              "cert:NAME: the subject of a client certificate (CN=shop,O=Corp), or one of its "
              "alternative names (dns:, uri:, email:).\n"

@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/hash.h"
 #include "common/wire/message.h"
+#include "common/wire/mode.h"
 
 enum { SCRAM_HASHES = 2, ISSUER_SIZE_MAX = 1024 };
 
@@ -60,6 +61,11 @@ static int take_password(struct draft *self, const Railgun__UserBinding *given,
     if (self->detail != NULL) {
         return ERR_BAD_REQUEST;
     }
+    if (given->has_salted && self->level < CLUSTER_LEVEL_QUEUES) {
+        return draft_refuse(self, ERR_UNSUPPORTED, "a password with RabbitMQ's hash");
+    }
+    binding->has_salted = given->has_salted;
+    binding->salted = given->salted;
     binding->bcrypt = given->bcrypt;
     binding->scram = draft_array(self, given->n_scram);
     for (size_t i = 0; i < given->n_scram; i++) {
@@ -83,7 +89,7 @@ static int binding_fill(struct draft *self, const Railgun__UserBinding *given,
     if (kind == BINDING_PASSWORD) {
         return take_password(self, given, binding);
     }
-    if (given->n_scram != 0 || given->bcrypt != NULL) {
+    if (given->n_scram != 0 || given->bcrypt != NULL || given->has_salted) {
         return draft_refuse(self, ERR_BAD_REQUEST, "only password:NAME has a secret");
     }
     if (kind == BINDING_OIDC && (issuer_size == 0 || issuer_size > ISSUER_SIZE_MAX)) {

@@ -4,6 +4,7 @@
 #include <crypt.h>
 #include <ctype.h>
 #include <openssl/crypto.h>
+#include <openssl/sha.h>
 
 #include "common/access/base64.h"
 #include "common/access/token.h"
@@ -19,6 +20,7 @@ enum {
     BCRYPT_HEAD_SIZE = 7,  /* "$2a$11$" */
     BCRYPT_READ_SIZE = 72, /* it ignores the rest of a password */
     BCRYPT_ROUND_US = 60,
+    SALT_SIZE = 4, /* of UserBinding.salted */
 };
 static const char TWICE[] = "a password has only one verifier for each hash";
 
@@ -65,8 +67,19 @@ static const char *verifier_problem(const Railgun__UserScram *verifier)
     return has_salt ? NULL : "a salt must have 1 to 256 bytes";
 }
 
+static bool is_salted_size(size_t size)
+{
+    return size == SALT_SIZE + SHA256_DIGEST_LENGTH || size == SALT_SIZE + SHA512_DIGEST_LENGTH;
+}
+
 const char *password_problem(const Railgun__UserBinding *binding)
 {
+    if (binding->has_salted) {
+        return is_salted_size(binding->salted.len) && binding->bcrypt == NULL &&
+                       binding->n_scram == 0
+                   ? NULL
+                   : "RabbitMQ's hash must be the only one, and be made with SHA-256 or SHA-512";
+    }
     if ((binding->bcrypt != NULL) == (binding->n_scram != 0)) {
         return "a password needs either verifiers of SCRAM or a bcrypt hash";
     }
@@ -220,8 +233,9 @@ static const char *add_parts(const struct span parts[PART_COUNT], struct passwor
 static const char *import_verifiers(struct span text, struct password_room *room,
                                     Railgun__UserBinding *binding)
 {
-    static const char INCOMPLETE[] = "expected a bcrypt hash, or Kafka's salt, stored_key, "
-                                     "server_key and iterations";
+    static const char INCOMPLETE[] =
+        "expected a bcrypt hash, RabbitMQ's password_hash, or Kafka's salt, stored_key, "
+        "server_key and iterations";
     struct span parts[PART_COUNT] = {0};
     const char *problem = INCOMPLETE;
     while (text.size != 0) {
@@ -247,6 +261,19 @@ static const char *import_verifiers(struct span text, struct password_room *room
     return problem;
 }
 
+static bool import_salted(struct span text, struct password_room *room,
+                          Railgun__UserBinding *binding)
+{
+    LOCAL_SECRET(bytes);
+    struct span hash = base64_decode(take_word(&text), &bytes);
+    if (!is_salted_size(hash.size) || take_word(&text).size != 0) {
+        return false;
+    }
+    binding->has_salted = true;
+    binding->salted = binary_of(memcpy(room->salted, hash.data, hash.size), hash.size);
+    return true;
+}
+
 const char *password_import(struct span text, struct password_room *room,
                             Railgun__UserBinding *binding)
 {
@@ -254,7 +281,7 @@ const char *password_import(struct span text, struct password_room *room,
         text.size--;
     }
     if (text.size == 0 || text.data[0] != '$') {
-        return import_verifiers(text, room, binding);
+        return import_salted(text, room, binding) ? NULL : import_verifiers(text, room, binding);
     }
     (void) str_copy(room->bcrypt, sizeof(room->bcrypt), text); /* an empty one is refused */
     binding->bcrypt = room->bcrypt;
@@ -274,10 +301,25 @@ static bool bcrypt_fits(const char *hash, struct span password)
     return fits;
 }
 
+static bool salted_fits(struct span salted, struct span password)
+{
+    LOCAL_SECRET(text);
+    uint8_t digest[SHA512_DIGEST_LENGTH];
+    struct span hash = span_after(salted, SALT_SIZE);
+    buf_append(&text, span_make(salted.data, SALT_SIZE));
+    buf_append(&text, password);
+    return (hash.size == SHA256_DIGEST_LENGTH ? SHA256 : SHA512)(text.data, text.size, digest) !=
+               NULL &&
+           CRYPTO_memcmp(digest, hash.data, hash.size) == 0;
+}
+
 struct span password_check(const Railgun__UserBinding *binding, struct span password)
 {
     if (!password_is_valid(password) || password_problem(binding) != NULL) {
         return span_of("");
+    }
+    if (binding->has_salted && salted_fits(bytes_of(binding->salted), password)) {
+        return bytes_of(binding->salted);
     }
     if (binding->bcrypt != NULL && bcrypt_fits(binding->bcrypt, password)) {
         return span_of(binding->bcrypt);
@@ -295,7 +337,7 @@ struct span password_check(const Railgun__UserBinding *binding, struct span pass
 
 uint64_t password_cost(const Railgun__UserBinding *binding)
 {
-    uint64_t cost = 0;
+    uint64_t cost = binding->has_salted ? 1 : 0;
     if (password_problem(binding) != NULL) {
         return 0;
     }
@@ -313,5 +355,6 @@ bool password_has_verifier(const Railgun__UserBinding *binding, struct span veri
             return true;
         }
     }
-    return binding->bcrypt != NULL && span_is(verifier, binding->bcrypt);
+    return binding->has_salted ? span_equal(verifier, bytes_of(binding->salted))
+                               : binding->bcrypt != NULL && span_is(verifier, binding->bcrypt);
 }

@@ -6,7 +6,7 @@
 #include "common/access/scram.h"
 #include "common/wire/client.pb-c.h"
 
-enum { PASSWORD_SIZE_MAX = 1024, PASSWORD_BCRYPT_SIZE = 60 };
+enum { PASSWORD_SIZE_MAX = 1024, PASSWORD_BCRYPT_SIZE = 60, PASSWORD_SALTED_SIZE_MAX = 4 + 64 };
 
 bool password_is_valid(struct span password);
 
@@ -17,6 +17,7 @@ struct password_room {
     uint8_t salts[2][SCRAM_SALT_SIZE_MAX];
     struct scram_keys keys[2];
     char bcrypt[PASSWORD_BCRYPT_SIZE + 1];
+    uint8_t salted[PASSWORD_SALTED_SIZE_MAX];
 };
 
 /* These four return NULL, or a reason for people. */
@@ -24,7 +25,7 @@ struct password_room {
 /* Give an empty binding both verifiers of SCRAM, with one new salt. Takes some milliseconds. */
 const char *password_make(struct span password, struct password_room *room,
                           Railgun__UserBinding *binding);
-/* Give it the verifiers in a text: a bcrypt hash, or what Kafka's tools print or take. */
+/* Give it the verifiers in a text: a hash of bcrypt or RabbitMQ, or what Kafka's tools use. */
 const char *password_import(struct span text, struct password_room *room,
                             Railgun__UserBinding *binding);
 /* Add one verifier from SCRAM's SaltedPassword, whose size tells the hash. */
@@ -36,7 +37,7 @@ const char *password_problem(const Railgun__UserBinding *binding);
 /* Are its verifiers from password_make, and so of one password? Their common salt shows it. */
 bool password_is_pair(const Railgun__UserBinding *binding);
 
-/* The StoredKey or bcrypt hash in the binding that the password fits; empty: none. Takes up to
+/* The StoredKey or hash in the binding that the password fits; empty: none. Takes up to
  * seconds: not for the loop of a daemon. */
 struct span password_check(const Railgun__UserBinding *binding, struct span password);
 /* Roughly how many microseconds password_check takes for a wrong password. */

@@ -21,7 +21,8 @@ static bool cut(struct span *rest, char end, struct span *ret_part)
 /* In the order of their enums. */
 static const char *const verb_names[RULE_VERB_COUNT] = {"pub", "sub", "consume", "ensure",
                                                         "manage"};
-static const char *const kind_names[RULE_KIND_COUNT] = {"stream", "topic", "txn", "subject"};
+static const char *const kind_names[RULE_KIND_COUNT] = {"stream", "topic", "txn", "subject",
+                                                        "exchange"};
 
 static uint32_t verb_find(struct span name)
 {
@@ -135,7 +136,8 @@ static const char *target_split(struct span text, struct rule *rule)
         kind++;
     }
     if (kind == RULE_KIND_COUNT) {
-        return "a resource is stream:PATTERN, topic:PATTERN, txn:PATTERN or subject:SUBJECT";
+        return "a resource is stream:PATTERN, topic:PATTERN, exchange:PATTERN, txn:PATTERN or "
+               "subject:SUBJECT";
     }
     rule->kind = (enum rules_kind) kind;
     rule->has_group = (kind == RULES_STREAM && cut(&text, '@', &rule->name.text)) ||
@@ -151,6 +153,9 @@ static const char *target_read(struct rule *rule)
     if ((rule->kind == RULES_TXN || rule->kind == RULES_SUBJECT) &&
         (rule->verbs & ~(uint32_t) (ACCESS_PUB | ACCESS_SUB)) != 0) {
         return "only pub and sub apply to txn: and subject:";
+    }
+    if (rule->kind == RULES_EXCHANGE && (rule->verbs & ACCESS_SUB) != 0) {
+        return "sub does not apply to exchange:. Binding to an exchange needs consume";
     }
     if (rule->kind == RULES_TXN) {
         return id_read(name, &rule->name) ? NULL
@@ -169,7 +174,7 @@ static const char *target_read(struct rule *rule)
         return "the group after @ is no valid pattern";
     }
     return matcher_read(name, &rule->name) &&
-                   (rule->kind == RULES_TOPIC || topic_is_plain(rule->name.text))
+                   (rule->kind != RULES_STREAM || topic_is_plain(rule->name.text))
                ? NULL
                : "the pattern is not valid: it has words, * and #, separated by dots, and may end "
                  "in a prefix such as red-*";
@@ -187,7 +192,7 @@ const char *rule_read(struct span text, struct rule *ret_rule)
     if (!cut(&text, ' ', &word) || (!span_is(word, "allow") && !span_is(word, "deny")) ||
         !cut(&text, ' ', &verbs)) {
         return "a rule is: allow|deny VERB[,VERB] "
-               "stream:PATTERN[@GROUP]|topic:PATTERN|txn:PATTERN|subject:SUBJECT";
+               "stream:PATTERN[@GROUP]|topic:PATTERN|exchange:PATTERN|txn:PATTERN|subject:SUBJECT";
     }
     rule.is_deny = span_is(word, "deny");
     for (bool more = true; more;) {
@@ -273,6 +278,17 @@ bool rules_need_level_5(char *const *texts, size_t count)
         }
     }
     return count > RULES_MAX_AT_LEVEL_4;
+}
+
+bool rules_need_level_6(char *const *texts, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct rule rule;
+        if (rule_read(span_of(texts[i]), &rule) == NULL && rule.kind == RULES_EXCHANGE) {
+            return true;
+        }
+    }
+    return false;
 }
 
 const char *rules_read_wish(struct span verb, struct span resource, struct rules_wish *ret_wish)

@@ -7,7 +7,7 @@
 #include "common/base/buf.h"
 
 enum { RULE_VERB_COUNT = 5, RULE_VERBS = (1 << RULE_VERB_COUNT) - 1 };
-enum { RULE_KIND_COUNT = RULES_SUBJECT + 1 };
+enum { RULE_KIND_COUNT = RULES_EXCHANGE + 1 };
 
 struct rule {
     struct pattern name; /* the first member, because the index returns it */

@@ -4,9 +4,10 @@
 
 #include "common/access/rules.h"
 #include "common/base/foreign_name.h"
+#include "common/gateways/amqp_names.h"
 #include "common/gateways/jet_config.h"
-#include "common/gateways/jet_message.h"
 #include "common/gateways/kafka_topic.h"
+#include "common/wire/client.view.h"
 
 enum {
     MAPPED_END_SIZE = 27, /* "._t" and the hash */
@@ -17,6 +18,12 @@ enum {
 static bool is_encoded(struct span name)
 {
     return span_begins_with(name, span_of("_b64-"));
+}
+
+static bool is_cut(struct span name)
+{
+    return name.size == LONG_GROUP_SIZE && is_encoded(name) &&
+           span_find(name, '.') == LONG_GROUP_DOT;
 }
 
 static bool is_mapped(struct span first)
@@ -35,7 +42,7 @@ bool rules_need_spec(struct span stream)
 {
     struct span first;
     (void) kafka_partition_of(stream, &first); /* any partition */
-    return is_mapped(first) || has_dead_suffix(stream);
+    return is_mapped(first) || is_cut(first) || has_dead_suffix(stream);
 }
 
 /* A topic that is being created has no specification yet. Most mapped names still show it. */
@@ -62,6 +69,21 @@ static bool guess_topic(const struct stream_names *names, int64_t partition, str
     return false;
 }
 
+/* NATS's encoded names are among those of AMQP. Returns `stored` itself if it stands for no other. */
+static struct span decoded(struct span stored, struct span gateway, struct buf *room)
+{
+    amqp_name_decode(room, stored, gateway);
+    return span_equal(buf_span(room), stored) ? stored : buf_span(room);
+}
+
+struct stream_names exchange_names_of(struct span exchange, struct span spec, struct buf *room)
+{
+    return (struct stream_names){exchange, exchange,
+                                 is_encoded(exchange)
+                                     ? decoded(exchange, exchange_spec_view(spec).gateway, room)
+                                     : exchange};
+}
+
 struct stream_names stream_names_of(struct span stream, struct span spec, struct buf *room)
 {
     struct stream_names names = {.stored = stream};
@@ -73,8 +95,7 @@ struct stream_names stream_names_of(struct span stream, struct span spec, struct
             names.written = buf_span(room);
         }
     } else if (is_encoded(names.first)) {
-        jet_show_name(room, names.first, false);
-        names.written = jet_name_is_foreign(buf_span(room)) ? buf_span(room) : names.first;
+        names.written = decoded(names.first, stream_spec_view(spec).gateway, room);
     }
     return names;
 }
@@ -94,7 +115,7 @@ struct group_names group_names_of(struct span group, struct buf *room)
         return names;
     }
     LOCAL_BUF(again);
-    names.is_cut = group.size == LONG_GROUP_SIZE && span_find(group, '.') == LONG_GROUP_DOT;
+    names.is_cut = is_cut(group);
     foreign_name_decode(room, names.is_cut ? span_make(group.data, LONG_GROUP_DOT) : group);
     foreign_name_encode(&again, buf_span(room));
     if (names.is_cut || span_equal(buf_span(&again), group)) {

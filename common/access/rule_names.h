@@ -8,11 +8,12 @@
 struct stream_names {
     struct span stored;  /* "a._.b._tHASH._p1" */
     struct span first;   /* without the partition: "a._.b._tHASH" */
-    struct span written; /* by a Kafka or NATS client: "a..b" */
+    struct span written; /* by the client of a gateway: "a..b" */
 };
 
 /* `spec` may be empty. The result points into the arguments; `room` is empty at first. */
 struct stream_names stream_names_of(struct span stream, struct span spec, struct buf *room);
+struct stream_names exchange_names_of(struct span exchange, struct span spec, struct buf *room);
 /* The JetStream queue whose dead letters this stream keeps; empty: none. Other dead-letter streams
  * belong to no stream, because any group may name them. */
 struct span stream_names_queue(struct span stream, struct span spec);

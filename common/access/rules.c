@@ -149,6 +149,7 @@ struct search {
     const struct rules *rules;
     const struct rules_wish *wish;
     struct group_names group;
+    struct span written; /* by the client; empty: it follows from the name */
     bool is_for_any_group;
     bool is_dead_letters; /* the name is that of their queue */
     unsigned allows_see;
@@ -269,7 +270,12 @@ static void search_pattern(struct search *self, const struct pattern *wanted, un
 static void search_names(struct search *self, struct span stream, struct span spec)
 {
     LOCAL_BUF(room);
-    const struct stream_names names = stream_names_of(stream, spec, &room);
+    struct stream_names names = self->wish->kind == RULES_EXCHANGE
+                                    ? exchange_names_of(stream, spec, &room)
+                                    : stream_names_of(stream, spec, &room);
+    if (self->written.size != 0 && !span_equal(self->written, stream)) {
+        names.written = self->written;
+    }
     unsigned current = self->rules->is_current ? SEES_ALL : 0;
     unsigned always = self->is_dead_letters ? current : SEES_ALL;
     bool is_partition = names.first.size != names.stored.size;
@@ -357,6 +363,7 @@ struct question {
     const struct rules_wish *wish;
     struct span spec;
     bool is_pattern; /* for subjects: `*` and `>` in the name are wildcards */
+    struct span written;
 };
 
 static struct verdict verdict_of(const struct search *found, uint32_t verbs)
@@ -387,14 +394,17 @@ static struct verdict judge_by(const struct rules *self, uint32_t verbs,
         return (struct verdict){RULES_NONE, NULL, problem};
     }
     LOCAL_BUF(room);
-    struct search search = {.rules = self, .wish = wish, .group.stored = wish->group};
+    struct search search = {
+        .rules = self, .wish = wish, .group.stored = wish->group, .written = question->written};
     bool is_subject = wish->kind == RULES_SUBJECT;
     const struct pattern wanted = {wish->name, is_subject ? PATTERN_SUBJECT : PATTERN_MATCHER,
                                    false};
     if (wish->kind == RULES_STREAM) {
         search.group = group_names_of(wish->group, &room);
         search_stream(&search, question->spec);
-    } else if ((is_subject ? question->is_pattern : wish->kind == RULES_TOPIC) &&
+    } else if (wish->kind == RULES_EXCHANGE && !pattern_has_wildcard(&wanted)) {
+        search_names(&search, wish->name, question->spec);
+    } else if ((is_subject ? question->is_pattern : wish->kind != RULES_TXN) &&
                pattern_has_wildcard(&wanted)) {
         search_pattern(&search, &wanted, SEES_ALL);
     } else {
@@ -509,7 +519,14 @@ static enum rules_reach tell(struct verdict verdict, const char **ret_reason)
 bool rules_allow_stream(const struct rules *self, uint32_t verbs, const struct rules_wish *wish,
                         struct span spec, const char **ret_reason)
 {
-    const struct question question = {wish, spec, wish->verb != ACCESS_PUB};
+    const struct question question = {wish, spec, wish->verb != ACCESS_PUB, {0}};
+    return tell(judge(self, verbs, &question), ret_reason) == RULES_ALL;
+}
+
+bool rules_allow_written(const struct rules *self, uint32_t verbs, const struct rules_wish *wish,
+                         struct span written, const char **ret_reason)
+{
+    const struct question question = {.wish = wish, .written = written};
     return tell(judge(self, verbs, &question), ret_reason) == RULES_ALL;
 }
 
@@ -521,7 +538,8 @@ bool rules_allow(const struct rules *self, uint32_t verbs, const struct rules_wi
 
 const char *rules_denial(const struct rules *self, const struct rules_wish *wish)
 {
-    return judge(self, 0, &(struct question){wish, span_of(""), wish->verb != ACCESS_PUB}).denial;
+    return judge(self, 0, &(struct question){wish, span_of(""), wish->verb != ACCESS_PUB, {0}})
+        .denial;
 }
 
 const char *rules_current_denial(const struct rules *self, enum access_verb verb,
@@ -533,7 +551,7 @@ const char *rules_current_denial(const struct rules *self, enum access_verb verb
     if (base == NULL || ask_acls(base->acls, &wish, ACL_BY_VERB, spec, &reason) == ACL_DENIES) {
         return reason;
     }
-    const struct question question = {&wish, spec, false};
+    const struct question question = {.wish = &wish, .spec = spec};
     return base->is_current ? judge_by(base, 0, &question).denial : NULL;
 }
 
@@ -557,7 +575,7 @@ void rules_each_denial(const struct rules *self, const struct rules_wish *wish,
 enum rules_reach rules_reach(const struct rules *self, uint32_t verbs,
                              const struct rules_wish *wish, const char **ret_reason)
 {
-    return tell(judge(self, verbs, &(struct question){wish, span_of(""), true}), ret_reason);
+    return tell(judge(self, verbs, &(struct question){wish, span_of(""), true, {0}}), ret_reason);
 }
 
 uint32_t rules_verbs(const struct rules *self, uint32_t verbs, struct span stream, struct span spec)

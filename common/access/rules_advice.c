@@ -57,7 +57,7 @@ static const char *deny_warning(const struct rules *self, uint32_t verbs, const 
     if (allows_nothing(self, verbs)) {
         return "the user may do nothing at all: give it a role, or a rule that allows something";
     }
-    if ((rule->verbs & ACCESS_CONSUME) != 0 && !rule->has_group &&
+    if ((rule->verbs & ACCESS_CONSUME) != 0 && !rule->has_group && rule->kind != RULES_EXCHANGE &&
         is_still_read(self, verbs, rule)) {
         return "the user can still read these records without a group: `deny sub` stops both";
     }

@@ -120,6 +120,9 @@ static int set_roles(struct draft *draft, const Railgun__Access *change)
         return draft_refuse(draft, user->n_rules > RULES_MAX ? ERR_QUOTA : ERR_BAD_REQUEST,
                             problem);
     }
+    if (draft->level < CLUSTER_LEVEL_QUEUES && rules_need_level_6(user->rules, user->n_rules)) {
+        return draft_refuse(draft, ERR_UNSUPPORTED, "a rule with exchange:");
+    }
     if (!user->current_rules && rules_need_level_5(user->rules, user->n_rules)) {
         return draft_refuse(draft, ERR_UNSUPPORTED,
                             "a user with over 16 rules, a prefix, txn: or subject:");
@@ -291,6 +294,15 @@ static int set_quota(const struct users *self, const struct room *room, const Ra
         scan_pack_field(out, USER_CHANGE__QUOTA, &quota->base);
     }
     return result;
+}
+
+bool users_need_level_6(const Railgun__Access *request)
+{
+    bool is_salted = request->binding != NULL && request->binding->has_salted;
+    for (size_t i = 0; i < request->n_bindings; i++) {
+        is_salted = is_salted || request->bindings[i]->has_salted;
+    }
+    return is_salted || rules_need_level_6(request->rules, request->n_rules);
 }
 
 int users_decide(const struct users *self, const Railgun__Access *request, uint64_t now_us,

@@ -38,7 +38,9 @@ static enum line_type type_of(enum gateway_kind kind, struct span line)
 /* In labels, a line with AMQP's prefix is the user's. */
 static enum line_type type_in(enum gateway_kind kind, bool is_in_labels, struct span line)
 {
-    return !is_in_labels && span_begins_with(line, span_of(GATEWAY_AMQP_PREFIX)) ? LINE_SETTING : type_of(kind, line);
+    return !is_in_labels && span_begins_with(line, span_of(GATEWAY_AMQP_PREFIX))
+               ? LINE_SETTING
+               : type_of(kind, line);
 }
 
 /* --- reading --- */
@@ -191,8 +193,8 @@ const char *gateway_state_difference(const struct gateway_state *self,
 
 /* Append the lines of this type, with newlines between them. After a last newline comes an empty
  * line, which is the user's. */
-static void put_lines(enum gateway_kind kind, bool is_in_labels, enum line_type type, struct span lines,
-                      struct buf *out)
+static void put_lines(enum gateway_kind kind, bool is_in_labels, enum line_type type,
+                      struct span lines, struct buf *out)
 {
     const char *separator = "";
     for (bool has_more = lines.size != 0; has_more;) {
@@ -310,7 +312,8 @@ void gateway_settings_replace(enum gateway_kind kind, struct span old, const cha
     const struct gateway_state state = gateway_state_of(kind, old);
     for (struct span rest = state.settings; rest.size != 0;) {
         struct span line = str_take(&rest, '\n');
-        if (type_in(kind, state.is_in_labels, line) == LINE_SETTING && !span_begins_with(line, span_of(prefix))) {
+        if (type_in(kind, state.is_in_labels, line) == LINE_SETTING &&
+            !span_begins_with(line, span_of(prefix))) {
             add_lines(&text, line);
         }
     }

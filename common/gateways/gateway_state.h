@@ -21,7 +21,7 @@
 
 /* The names of the lines of `gateway`. */
 #define KAFKA_SETTING_PREFIX "kafka.config."
-#define GATEWAY_AMQP_PREFIX "amqp."
+#define GATEWAY_AMQP_PREFIX  "amqp."
 #define JET_SETTING_CONFIG   "nats.config"
 /* last_per_subject: below this offset, only the last record of each subject is delivered */
 #define JET_SETTING_UNTIL "nats.until"

@@ -44,6 +44,7 @@ static void put_binding(struct buf *out, const Railgun__UserBinding *binding)
                                   .name = binding->name,
                                   WITH(created_us, binding->created_us),
                                   .bcrypt = binding->bcrypt != NULL ? borrowed("") : NULL,
+                                  .has_salted = binding->has_salted,
                                   .issuer = binding->issuer,
                                   WITH(barred, binding->barred)};
     scan_pack(out, &shown.base);
@@ -368,6 +369,10 @@ int handle_access(struct session *self, const struct frame_view *view, const Rai
     }
     if (access->op == RAILGUN__ACCESS__OP__USERS || access->op == RAILGUN__ACCESS__OP__QUOTAS) {
         return list(self, view, access);
+    }
+    if (self->frontd->peers->node_count > 1 && users_need_level_6(access) &&
+        session_need_level_of(self, view, CLUSTER_LEVEL_QUEUES, USERS_OF_LEVEL_6) != 0) {
+        return 0; /* refused and answered */
     }
     if (self->frontd->peers->node_count > 1 && has_new_rules(access)) {
         result = session_need_level_of(self, view, CLUSTER_LEVEL_FIVE,

@@ -15,6 +15,7 @@
 #include "frontd/session/labels.h"
 #include "frontd/session/mirrors.h"
 #include "frontd/session/pushes.h"
+#include "frontd/session/queue_rights.h"
 #include "frontd/session/spec_rights.h"
 
 static const struct pass ENSURE = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
@@ -86,6 +87,7 @@ static bool allow_change(struct session *self, const struct frame_view *view,
     bool may_manage = ensure->kind == RAILGUN__KIND__KIND_EXCHANGE || auth_may(self, &manage) ||
                       session_is_marked(self, view->corr, SESSION_CORR_OWN);
     if ((ensure->has_origin && !auth_allows(self, view, ACCESS_ROOT)) ||
+        !queue_rights_allow_ensure(self, view, ensure) ||
         !spec_rights_allow_dlq(self, view, ensure->name, ensure->group, ensure->group_spec) ||
         !spec_rights_allow_delivery(self, view, ensure->name, ensure->group, ensure->group_spec) ||
         (!may_manage && !spec_rights_allow_change(self, view, ensure))) {
@@ -148,6 +150,9 @@ int handle_ensure(struct session *self, const struct frame_view *view, const Rai
 {
     LOCAL_SECRET(body);
     struct ensure_allowed allowed = {0};
+    if (queue_rights_raise_level(self, view->body) != 0) {
+        return ERR_AGAIN;
+    }
     if (!ensure_allow(self, view, frame->ensure, &body, &allowed)) {
         return 0;
     }
@@ -166,6 +171,10 @@ int handle_delete(struct session *self, const struct frame_view *view, const Rai
         names_problem(delete->kind, delete->name, delete->group, text, sizeof(text));
     if (problem != NULL) {
         return session_refuse(self, view, ERR_BAD_REQUEST, problem);
+    }
+    if (delete->has_unchanged_since &&
+        !spec_rights_allow_level(self, view, CLUSTER_LEVEL_QUEUES, "unchanged_since")) {
+        return 0;
     }
     bool is_guarded = delete->kind == RAILGUN__KIND__KIND_STREAM && !delete->reads_unconfirmed;
     const struct catalog_stream *guarded =

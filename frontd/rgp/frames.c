@@ -24,6 +24,7 @@
 #include "frontd/session/auth.h"
 #include "frontd/rgp/list_marks.h"
 #include "frontd/session/mirrors.h"
+#include "frontd/session/queue_rights.h"
 #include "frontd/session/quotas.h"
 #include "frontd/session/readers.h"
 #include "frontd/session/removal.h"
@@ -63,6 +64,7 @@ static int frame_wish(const struct frame_view *view, const struct frame_kind *ki
         struct describe_view head; /* these messages begin like a Describe */
         result = describe_view_read(view->body, &head);
         what = head.kind;
+        wish.kind = what == RAILGUN__KIND__KIND_EXCHANGE ? RULES_EXCHANGE : RULES_STREAM;
         wish.name = head.name;
         wish.group = head.group;
     } else {
@@ -88,7 +90,7 @@ static int frame_wish(const struct frame_view *view, const struct frame_kind *ki
 static int frame_check(struct session *self, const struct frame_view *view,
                        const struct frame_kind *kind)
 {
-    struct rules_wish wish;
+    struct rules_wish wish = {0};
     if (kind->about == ABOUT_TOPICS && self->who.rules != NULL) {
         return 0;
     }
@@ -100,7 +102,14 @@ static int frame_check(struct session *self, const struct frame_view *view,
         readers_allow(self, wish.name, wish.group, consume_view(view->body).spec)) {
         return 0;
     }
-    if (result == 0) {
+    bool ends_group = view->field == BODY(DELETE) ||
+                      (view->field == BODY(GROUP_CONTROL) &&
+                       group_control_view(view->body).op == RAILGUN__GROUP_CONTROL__OP__END);
+    if (result == 0 && ends_group && !queue_rights_allow_end(self, view, wish.name, wish.group)) {
+        return 1;
+    }
+    if (result == 0 || (result > 0 && wish.kind == RULES_EXCHANGE &&
+                        rules_have(self->who.rules, RULES_EXCHANGE))) {
         return !auth_allows_wish(self, view, &wish);
     }
     return result < 0 ? result : !auth_allows(self, view, kind->verb);

@@ -13,6 +13,7 @@
 
 #include "frontd/rgp/timers.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/named_rules.h"
 #include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/catalog/peers.h"
@@ -136,7 +137,8 @@ static int publish_admit_large(struct session *self, const struct frame_view *vi
             return session_refuse_step(self, view, ERR_BAD_REQUEST, "large: a record has `size`");
         }
     }
-    return !auth_allows_wish(self, view, &wish);
+    return !session_is_marked(self, view->corr, SESSION_CORR_OWN) &&
+           !auth_allows_wish(self, view, &wish);
 }
 
 int handle_publish(struct session *self, const struct frame_view *view, struct payload *owner)
@@ -163,6 +165,12 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     }
     if (span_is(publish.stream, KAFKA_TXN_TABLE) && !auth_allows(self, view, ACCESS_OPERATE)) {
         return 0;
+    }
+    if (named_rules_is_relay(publish.stream) &&
+        !session_is_marked(self, view->corr, SESSION_CORR_OWN)) {
+        return !auth_deny(self, view,
+                          &(struct rules_wish){ACCESS_PUB, RULES_STREAM, publish.stream, {0}},
+                          RELAY_IS_CLOSED);
     }
     int result = session_find_stream(self, view, publish.stream, publish.stream_id,
                                      ERR_ENSURE_FIRST, &stream);

@@ -49,6 +49,16 @@ bool auth_still_allows(const struct session *session, enum access_verb verb, str
 bool auth_allows_topic(const struct session *session, enum access_verb verb, struct span matcher);
 /* The same for a topic in a frame. If the NATS gateway has folded it, that has checked the right. */
 bool auth_allows_routed(const struct session *session, enum access_verb verb, struct span matcher);
+/* May the client do this with the queue or exchange that AMQP's clients call `name`? `kind` is
+ * RULES_STREAM or RULES_EXCHANGE. The second function logs a refusal; the caller must answer. */
+bool auth_may_foreign(const struct session *session, enum access_verb verb, enum rules_kind kind,
+                      struct span name);
+bool auth_allows_foreign(const struct session *session, enum access_verb verb, enum rules_kind kind,
+                         struct span name);
+/* The same for having messages passed on to an exchange. In the default exchange, the key names the
+ * queue, and each message's own key could name any. */
+bool auth_allows_dead_letters(const struct session *session, struct span exchange, bool has_key,
+                              struct span key);
 /* Has another user reserved this transactional ID or inbox, and the client's user has not? */
 bool auth_is_reserved(const struct session *session, enum rules_kind kind, struct span name);
 /* May the client do anything with this stream? If not, the stream is not shown to it. */

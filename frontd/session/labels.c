@@ -113,7 +113,8 @@ static int check_user(const struct session *session, struct change *change, stru
     }
     const char *field = invalid_field(&change->wanted);
     int error = field != NULL ? ERR_BAD_CONFIG : ERR_IMMUTABLE;
-    bool acts_as_gateway = (session->who.verbs & ACCESS_OPERATE) != 0 && change->ensure.has_unchanged_since;
+    bool acts_as_gateway =
+        (session->who.verbs & ACCESS_OPERATE) != 0 && change->ensure.has_unchanged_since;
     if (field == NULL && change->stored_version != 0 && !acts_as_gateway) {
         field = limit_to_user(session, change);
     }

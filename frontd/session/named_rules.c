@@ -7,6 +7,7 @@
 #include "common/access/users.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/gateways/amqp_names.h"
 #include "common/gateways/jet_message.h"
 #include "common/gateways/timer_table.h"
 #include "common/wire/client.view.h"
@@ -151,9 +152,64 @@ static bool allow_table(struct named_rules self, uint32_t verbs, const struct ru
            allow_sources(self, &of_target, ret_reason);
 }
 
+static bool allow_exchange(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
+                           const char **ret_reason)
+{
+    const struct catalog_exchange *exchange =
+        self.rules != NULL && rules_need_spec(wish->name)
+            ? catalog_find_exchange(self.catalog, self.namespace_, wish->name)
+            : NULL;
+    return rules_allow_stream(self.rules, verbs, wish,
+                              exchange != NULL ? exchange->spec : span_of(""), ret_reason);
+}
+
+bool named_rules_is_relay(struct span stream)
+{
+    return span_is(stream, AMQP_RELAY_STREAM) ||
+           span_is(stream, AMQP_RELAY_STREAM TIMER_TABLE_SUFFIX);
+}
+
+/* The relay has messages of all queues and exchanges, also of those that are gone. So a pattern that
+ * only happens to match its name opens nothing. */
+static const char *relay_problem(struct named_rules self, uint32_t verbs, enum access_verb verb)
+{
+    const struct rules_wish all_streams = {verb, RULES_STREAM, span_of("#"), {0}};
+    const struct rules_wish all_exchanges = {ACCESS_CONSUME, RULES_EXCHANGE, span_of("#"), {0}};
+    const struct rules_wish relay = {verb, RULES_STREAM, span_of(AMQP_RELAY_STREAM), {0}};
+    const char *rule = NULL;
+    if ((verb & ACCESS_PUB) != 0) {
+        return RELAY_IS_CLOSED;
+    }
+    if ((verbs & ACCESS_OPERATE) != 0 || verb == ACCESS_FREE) {
+        return NULL;
+    }
+    if (verb != ACCESS_SUB) {
+        return "only operators may consume or change the stream of AMQP's dead letters";
+    }
+    bool is_named = rules_allow(self.rules, 0, &relay, &rule) && rule != NULL &&
+                    strstr(rule, "stream:" AMQP_RELAY_STREAM) != NULL;
+    return is_named || (rules_allow(self.rules, verbs, &all_streams, NULL) &&
+                        rules_denial(self.rules, &all_exchanges) == NULL)
+               ? NULL
+               : "AMQP's dead letters need the right to read everything, or a rule that names "
+                 "their stream";
+}
+
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason)
 {
+    const char *problem = wish->kind == RULES_STREAM && named_rules_is_relay(wish->name)
+                              ? relay_problem(self, verbs, wish->verb & (ACCESS_OPERATE - 1))
+                              : NULL;
+    if (problem != NULL) {
+        if (ret_reason != NULL) {
+            *ret_reason = problem;
+        }
+        return false;
+    }
+    if (wish->kind == RULES_EXCHANGE) {
+        return allow_exchange(self, verbs, wish, ret_reason);
+    }
     if (self.has_checked_subjects && (wish->kind == RULES_STREAM || wish->kind == RULES_TOPIC)) {
         return allow_step(self, wish, ret_reason);
     }
@@ -169,6 +225,15 @@ bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rul
     struct span spec = wish->kind == RULES_STREAM ? spec_of(self, wish->name) : span_of("");
     return rules_allow_stream(self.rules, verbs, wish, spec, ret_reason) &&
            allow_sources(self, wish, ret_reason);
+}
+
+bool named_rules_allow_written(struct named_rules self, uint32_t verbs,
+                               const struct rules_wish *wish, struct span written,
+                               const char **ret_reason)
+{
+    return written.size == 0 ? named_rules_allow(self, verbs, wish, ret_reason)
+                             : rules_allow_written(self.rules, verbs, wish, written, ret_reason) &&
+                                   allow_sources(self, wish, ret_reason);
 }
 
 bool named_rules_deny(struct named_rules self, const struct rules_wish *wish)

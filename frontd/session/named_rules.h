@@ -25,6 +25,14 @@ struct named_rules named_rules_of(const struct session *session);
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason);
 uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span stream);
+/* Like rules_allow_written. */
+bool named_rules_allow_written(struct named_rules self, uint32_t verbs,
+                               const struct rules_wish *wish, struct span written,
+                               const char **ret_reason);
+/* Is it the stream of AMQP's dead letters, or its table of timers? Who could write there could
+ * publish to every exchange. */
+bool named_rules_is_relay(struct span stream);
+#define RELAY_IS_CLOSED "only the AMQP gateway writes to this stream"
 /* Does a rule or an ACL deny this wish about a stream? A missing right is no denial. */
 bool named_rules_deny(struct named_rules self, const struct rules_wish *wish);
 /* Is the verb denied for the stream that stores this subject? */

@@ -3,6 +3,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
+#include "common/gateways/amqp_names.h"
 #include "common/gateways/folded.h"
 #include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_topic.h"
@@ -48,8 +49,10 @@ bool auth_is_reserved(const struct session *session, enum rules_kind kind, struc
     return named_rules_is_reserved(named_rules_of(session), kind, name);
 }
 
-/* Why the client may not do this; NULL: it may. Valid until the next call. */
-static const char *wish_problem(const struct session *session, const struct rules_wish *wish)
+/* Why the client may not do this; NULL: it may. Valid until the next call. `written` may be empty:
+ * see rules_allow_written. */
+static const char *wish_problem(const struct session *session, const struct rules_wish *wish,
+                                struct span written)
 {
     static char detail[64];
     const char *reason = NULL;
@@ -67,7 +70,8 @@ static const char *wish_problem(const struct session *session, const struct rule
     if (wish->kind == RULES_TOPIC && session->who.rules != NULL && folded_has_hash(wish->name)) {
         return "the topic stands for a longer subject, so rules cannot judge it";
     }
-    if (named_rules_allow(named_rules_of(session), session->who.verbs, wish, &reason)) {
+    if (named_rules_allow_written(named_rules_of(session), session->who.verbs, wish, written,
+                                  &reason)) {
         return NULL;
     }
     if (session->who.rules != NULL || reason != NULL) {
@@ -80,13 +84,13 @@ static const char *wish_problem(const struct session *session, const struct rule
 bool auth_allows_wish(struct session *session, const struct frame_view *view,
                       const struct rules_wish *wish)
 {
-    const char *problem = wish_problem(session, wish);
+    const char *problem = wish_problem(session, wish, span_of(""));
     return problem == NULL || auth_deny(session, view, wish, problem);
 }
 
 static bool allows_or_logs(const struct session *session, const struct rules_wish *wish)
 {
-    const char *problem = wish_problem(session, wish);
+    const char *problem = wish_problem(session, wish, span_of(""));
     if (problem != NULL) {
         audit_denial(session, wish, problem);
     }
@@ -98,6 +102,46 @@ bool auth_still_allows(const struct session *session, enum access_verb verb, str
 {
     struct rules_wish wish = {.verb = verb, .kind = RULES_STREAM, .name = stream, .group = group};
     return allows_or_logs(session, &wish);
+}
+
+static bool judge_foreign(const struct session *session, enum access_verb verb,
+                          enum rules_kind kind, struct span name, bool logs)
+{
+    LOCAL_BUF(native);
+    if (name.size != 0) {
+        amqp_name_encode(&native, name);
+    }
+    bool is_group = kind == RULES_STREAM && verb == ACCESS_CONSUME;
+    const struct rules_wish wish = {verb, kind, buf_span(&native),
+                                    span_of(is_group ? AMQP_GROUP : "")};
+    const char *problem =
+        wish_problem(session, &wish, span_equal(name, wish.name) ? span_of("") : name);
+    if (problem != NULL && logs) {
+        audit_denial(session, &wish, problem);
+    }
+    return problem == NULL;
+}
+
+bool auth_may_foreign(const struct session *session, enum access_verb verb, enum rules_kind kind,
+                      struct span name)
+{
+    return judge_foreign(session, verb, kind, name, false);
+}
+
+bool auth_allows_foreign(const struct session *session, enum access_verb verb, enum rules_kind kind,
+                         struct span name)
+{
+    return judge_foreign(session, verb, kind, name, true);
+}
+
+bool auth_allows_dead_letters(const struct session *session, struct span exchange, bool has_key,
+                              struct span key)
+{
+    if (exchange.size != 0) {
+        return auth_allows_foreign(session, ACCESS_PUB, RULES_EXCHANGE, exchange);
+    }
+    return has_key ? key.size == 0 || auth_allows_foreign(session, ACCESS_PUB, RULES_STREAM, key)
+                   : auth_still_allows(session, ACCESS_PUB, span_of("#"), span_of(""));
 }
 
 bool auth_allows_topic(const struct session *session, enum access_verb verb, struct span matcher)

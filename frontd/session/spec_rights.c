@@ -110,6 +110,10 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
         is_queues_own(session, span_of_field(stream), span_of_field(group), spec->dlq)) {
         return true;
     }
+    if (named_rules_is_relay(target)) { /* for an Ensure, queue_rights has decided */
+        return view->field == RAILGUN__FRAME__BODY_ENSURE ||
+               auth_deny(session, view, &wish, RELAY_IS_CLOSED);
+    }
     if (session_is_marked(session, view->corr, SESSION_CORR_OWN) &&
         kafka_is_share_group(span_of_field(spec->gateway))) {
         return true; /* the gateway has checked the user who gave the group this setting */
@@ -247,6 +251,13 @@ static const char *group_problem(const struct session *session, const struct cat
         return "a lower dlq.max_failed, dlq.max_age_ms or dlq.max_distance takes messages from the "
                "group: this needs manage";
     }
+    if (spec->dlq != NULL && is_lowered(dlq.ready_below, spec->dlq->ready_below)) {
+        return "a lower dlq.ready_below takes messages from the group: this needs manage";
+    }
+    if (current.queue && dlq.stream.size != 0 && spec->dlq != NULL && spec->dlq->stream != NULL &&
+        target.size == 0) {
+        return "a queue without dlq.stream discards messages that fail: this needs manage";
+    }
     bool clears_dlq = spec->dlq != NULL && spec->dlq->stream != NULL && target.size == 0;
     if (kafka_is_share_group(gateway_state_of(GATEWAY_GROUP, group->spec).settings)
             ? clears_dlq && dlq.stream.size != 0
@@ -307,6 +318,12 @@ bool spec_rights_allow_level(struct session *session, const struct frame_view *v
 bool spec_rights_allow_keys(struct session *session, const struct frame_view *view,
                             const Railgun__GroupSpec *spec)
 {
+    if (spec != NULL && view->field == RAILGUN__FRAME__BODY_CONSUME &&
+        (spec->queue || (spec->dlq != NULL && (span_of_field(spec->dlq->note).size != 0 ||
+                                               spec->dlq->ready_below != 0)))) {
+        return session_refuse(session, view, ERR_BAD_REQUEST,
+                              "spec: only Ensure makes the group of a queue") != 0;
+    }
     if (spec != NULL &&
         (spec->priorities || spec->n_weights != 0 || spec->rate != 0 || spec->rate_per_ms != 0)) {
         return spec_rights_allow_level(session, view, CLUSTER_LEVEL_JOBS,

@@ -308,7 +308,7 @@ static bool keeps_subjects(const struct catalog *self, const struct spec *curren
 }
 
 void catalog_decide_by_version(const struct catalog *self, const struct ensure_request *request,
-                    struct ensure_decision *ret_decision)
+                               struct ensure_decision *ret_decision)
 {
     if (request->kind == SPEC_EXCHANGE) {
         catalog_decide_exchange(self, request, ret_decision);

@@ -90,6 +90,9 @@ void catalog_undelete_stream(struct catalog *self, struct catalog_stream *stream
 {
     stream->deleted_us = 0;
     catalog_stamp_return(self, stream);
+    if (stream->spec.numbers[SPEC_STREAM_QUEUE] != 0) { /* this tells logd that its end is void */
+        stream->spec.numbers[SPEC_STREAM_EPOCHS_ABOVE]++;
+    }
     void *old = hash_put(self->streams, span_of(stream->key), stream);
     INVARIANT(old == NULL);
     LIST_EACH (struct catalog_group, group, &stream->groups, link) {
@@ -227,10 +230,20 @@ static void catalog_delete_stream(struct catalog *self, const Railgun__CatalogDe
     }
 }
 
+/* Has logd ended the queue before it was undeleted, thawed or repaired? */
+static bool is_late_end(const struct catalog_stream *stream, const Railgun__CatalogDelete *message)
+{
+    return message->has_epochs_above &&
+           (message->epochs_above != stream->spec.numbers[SPEC_STREAM_EPOCHS_ABOVE] ||
+            !span_equal(bytes_of(message->delete_->stream_id),
+                        uuid_span(catalog_stream_sender(stream))));
+}
+
 /* A mirror or a restore may replace the group. */
 static bool ends_with_group(const struct catalog_stream *stream, const struct catalog_group *group)
 {
-    return spec_is_queues_group(&stream->spec, span_of(group->name)) && !spec_is_copied(&stream->spec) && stream->spec.numbers[SPEC_STREAM_RESTORING] == 0;
+    return spec_is_queues_group(&stream->spec, span_of(group->name)) &&
+           !spec_is_copied(&stream->spec) && stream->spec.numbers[SPEC_STREAM_RESTORING] == 0;
 }
 
 int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *message,
@@ -241,7 +254,9 @@ int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *mes
         return ERR_BAD_FORMAT;
     }
     bool is_exchange = what->kind == RAILGUN__KIND__KIND_EXCHANGE;
-    if (what->has_unchanged_since && !catalog_is_unchanged(self, is_exchange, span_of(message->namespace_), span_of(what->name), what->unchanged_since)) {
+    if (what->has_unchanged_since &&
+        !catalog_is_unchanged(self, is_exchange, span_of(message->namespace_), span_of(what->name),
+                              what->unchanged_since)) {
         outcome->error = ERR_VERSION_CONFLICT;
         outcome->detail = CATALOG_HAS_CHANGED;
         return 0;
@@ -268,6 +283,9 @@ int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *mes
         stream != NULL ? catalog_group_of(self, stream, span_of(what->group)) : NULL;
     if (group != NULL && message->has_group_id && message->group_id != group->id) {
         group = NULL; /* this is another group with the same name */
+    }
+    if (group != NULL && is_late_end(stream, message)) {
+        group = NULL;
     }
     if (group != NULL && spec_is_frozen(&stream->spec) && !message->has_group_id) {
         outcome->error = ERR_READ_ONLY;

@@ -23,7 +23,8 @@ int lock_read(enum spec_kind kind, char *const *paths, size_t count, uint64_t *r
         for (unsigned row = 0; paths[i][0] != '\0' && row < row_count; row++) {
             /* "dlq" must mean the same as in the releases that lack these rows */
             bool needs_own_name = kind == SPEC_GROUP && row >= SPEC_GROUP_DLQ_NOTE;
-            bool is_meant = needs_own_name ? strcmp(paths[i], rows[row].path) == 0 : lock_covers(paths[i], rows[row].path);
+            bool is_meant = needs_own_name ? strcmp(paths[i], rows[row].path) == 0
+                                           : lock_covers(paths[i], rows[row].path);
             found |= is_meant ? SPEC_BIT(row) : 0;
         }
         if (found == 0) {

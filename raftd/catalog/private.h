@@ -75,10 +75,12 @@ void catalog_stamp(const struct catalog *self, uint64_t *changed_at);
  * about to be deleted because it had none. */
 void catalog_stamp_return(const struct catalog *self, struct catalog_stream *stream);
 /* The condition `unchanged_since`, for an exchange or else a stream. */
-bool catalog_is_unchanged(const struct catalog *self, bool is_exchange, struct span namespace_, struct span name, uint64_t since);
+bool catalog_is_unchanged(const struct catalog *self, bool is_exchange, struct span namespace_,
+                          struct span name, uint64_t since);
 #define CATALOG_HAS_CHANGED "unchanged_since: it was changed or deleted meanwhile"
 /* catalog_decide without the rules of queues.c. */
-void catalog_decide_by_version(const struct catalog *self, const struct ensure_request *request, struct ensure_decision *ret_decision);
+void catalog_decide_by_version(const struct catalog *self, const struct ensure_request *request,
+                               struct ensure_decision *ret_decision);
 
 /* Returns NULL if there is none. */
 struct catalog_stream *catalog_stream_of(const struct catalog *self, struct span namespace_,

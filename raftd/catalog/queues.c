@@ -22,9 +22,11 @@ void catalog_stamp_return(const struct catalog *self, struct catalog_stream *str
         return;
     }
     HASH_EACH (struct catalog_exchange, exchange, self->exchanges) {
-        if (span_equal(name_path_namespace(span_of(exchange->key)), catalog_stream_namespace(stream))) {
+        if (span_equal(name_path_namespace(span_of(exchange->key)),
+                       catalog_stream_namespace(stream))) {
             catalog_stamp(self, &exchange->changed_at);
-            catalog_tell(self, &(struct catalog_change){.kind = CATALOG_EXCHANGE_PUT, .exchange = exchange});
+            catalog_tell(
+                self, &(struct catalog_change){.kind = CATALOG_EXCHANGE_PUT, .exchange = exchange});
         }
     }
 }
@@ -37,20 +39,26 @@ struct object {
     bool has_locked_bindings;
 };
 
-static struct object object_of(const struct catalog *self, bool is_exchange, struct span namespace_, struct span name)
+static struct object object_of(const struct catalog *self, bool is_exchange, struct span namespace_,
+                               struct span name)
 {
-    const struct catalog_exchange *exchange = is_exchange ? catalog_exchange_of(self, namespace_, name) : NULL;
-    const struct catalog_stream *stream = is_exchange ? NULL : catalog_stream_of(self, namespace_, name);
+    const struct catalog_exchange *exchange =
+        is_exchange ? catalog_exchange_of(self, namespace_, name) : NULL;
+    const struct catalog_stream *stream =
+        is_exchange ? NULL : catalog_stream_of(self, namespace_, name);
     if (stream != NULL) {
         return (struct object){&stream->spec, stream->version, stream->changed_at,
                                (stream->locked & SPEC_BIT(SPEC_STREAM_BINDINGS)) != 0};
     }
-    return exchange != NULL ? (struct object){&exchange->spec, exchange->version, exchange->changed_at, false} : (struct object){0};
+    return exchange != NULL
+               ? (struct object){&exchange->spec, exchange->version, exchange->changed_at, false}
+               : (struct object){0};
 }
 
 /* Earlier steps of the same command do not count, as in its trial. A revision from before a
  * recovery may have had changes that are lost. */
-bool catalog_is_unchanged(const struct catalog *self, bool is_exchange, struct span namespace_, struct span name, uint64_t since)
+bool catalog_is_unchanged(const struct catalog *self, bool is_exchange, struct span namespace_,
+                          struct span name, uint64_t since)
 {
     struct object object = object_of(self, is_exchange, namespace_, name);
     return object.spec != NULL && since >= self->mode.began_at && since <= self->applied &&
@@ -59,11 +67,13 @@ bool catalog_is_unchanged(const struct catalog *self, bool is_exchange, struct s
 
 static size_t size_if_long(const struct spec *spec)
 {
-    return spec != NULL && spec_bindings_size(spec) > SHORT_BINDINGS_SIZE ? spec_bindings_size(spec) : 0;
+    return spec != NULL && spec_bindings_size(spec) > SHORT_BINDINGS_SIZE ? spec_bindings_size(spec)
+                                                                          : 0;
 }
 
 /* Each daemon keeps all bindings in memory. `current` may be NULL. */
-static bool bindings_fit(const struct catalog *self, const struct spec *current, const struct spec *next)
+static bool bindings_fit(const struct catalog *self, const struct spec *current,
+                         const struct spec *next)
 {
     if (size_if_long(next) <= size_if_long(current)) {
         return true;
@@ -99,11 +109,13 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
     bool is_exchange = request->kind == SPEC_EXCHANGE;
     bool is_group = request->kind == SPEC_GROUP;
     struct object object = object_of(self, is_exchange, request->namespace_, request->name);
-    if (request->has_condition && !catalog_is_unchanged(self, is_exchange, request->namespace_, request->name, request->unchanged_since)) {
+    if (request->has_condition && !catalog_is_unchanged(self, is_exchange, request->namespace_,
+                                                        request->name, request->unchanged_since)) {
         ensure_decide_error(ERR_VERSION_CONFLICT, CATALOG_HAS_CHANGED, ret_decision);
         return;
     }
-    if (!is_group && object.spec != NULL && request->version <= object.version && spec_only_routes(request, object.spec)) {
+    if (!is_group && object.spec != NULL && request->version <= object.version &&
+        spec_only_routes(request, object.spec)) {
         decide_routes(self, request, &object, ret_decision);
     } else {
         catalog_decide_by_version(self, request, ret_decision);
@@ -112,11 +124,18 @@ void catalog_decide(const struct catalog *self, const struct ensure_request *req
         return;
     }
     const struct spec *next = &ret_decision->effective;
-    if (is_group && spec_is_queues_group(object.spec, request->group) != (next->numbers[SPEC_GROUP_QUEUE] != 0)) {
+    if (is_group && spec_is_queues_group(object.spec, request->group) !=
+                        (next->numbers[SPEC_GROUP_QUEUE] != 0)) {
         ensure_decision_release(ret_decision);
-        ensure_decide_error(ERR_BAD_CONFIG, "queue: must be true for the group `queue` of a stream with that setting, and false for all others", ret_decision);
+        ensure_decide_error(ERR_BAD_CONFIG,
+                            "queue: must be true for the group `queue` of a stream with that "
+                            "setting, and false for all others",
+                            ret_decision);
     } else if (!bindings_fit(self, object.spec, next)) {
         ensure_decision_release(ret_decision);
-        ensure_decide_error(ERR_QUOTA, "bindings over 1 KiB may have 16 MiB in all streams and exchanges, deleted streams included", ret_decision);
+        ensure_decide_error(ERR_QUOTA,
+                            "bindings over 1 KiB may have 16 MiB in all streams and exchanges, "
+                            "deleted streams included",
+                            ret_decision);
     }
 }

@@ -38,7 +38,7 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
         if (error == 0) {
             return feature != NULL ? level_need(self, level, feature, problem) : 0;
         }
-        if (level >= CLUSTER_LEVEL_FIVE) {
+        if (level >= CLUSTER_LEVEL_NEWEST) {
             buf_append_text(problem, detail);
             return error;
         }
@@ -48,8 +48,12 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
 
 int handle_access(struct raftd *self, struct call *call)
 {
-    int error =
-        raftd_is_pending(self, span_of(KEY)) ? 0 : access_try(self, call->access, &call->detail);
+    int error = 0;
+    if (!raftd_is_pending(self, span_of(KEY))) {
+        error = access_try(self, call->access, &call->detail);
+    } else if (users_need_level_6(call->access)) {
+        error = level_need(self, CLUSTER_LEVEL_QUEUES, USERS_OF_LEVEL_6, &call->detail);
+    }
     if (error == 0) {
         raftd_propose(self, RAFTD_COMMAND(.access = call->access), call->ticket, span_of(KEY));
     }

@@ -78,7 +78,9 @@ int handle_delete(struct raftd *self, struct call *call)
         return call_refuse(call, ERR_UNSUPPORTED, "copy_of needs `adminctl cluster upgrade`");
     }
     bool has_condition = request->delete_->has_unchanged_since;
-    int error = has_condition ? level_need(self, CLUSTER_LEVEL_QUEUES, "unchanged_since", &call->detail) : 0;
+    int error = has_condition
+                    ? level_need(self, CLUSTER_LEVEL_QUEUES, "unchanged_since", &call->detail)
+                    : 0;
     if (error != 0) {
         return error;
     }
@@ -92,6 +94,8 @@ int handle_delete(struct raftd *self, struct call *call)
                                           WITH(grace, true),
                                           .has_group_id = request->has_group_id,
                                           .group_id = request->group_id,
+                                          .has_epochs_above = request->has_epochs_above,
+                                          .epochs_above = request->epochs_above,
                                           .has_deleted_us = request->has_deleted_us,
                                           .deleted_us = request->deleted_us};
         raftd_propose(self, RAFTD_COMMAND(.delete_ = &command), call->ticket, buf_span(&key));

@@ -92,7 +92,8 @@ static struct parts parts_read(struct raftd *self, struct span namespace_, struc
             part->error = handle_ensure_read(self, &part->message, &part->request, &part->problem);
         }
         parts.has_news |= part->error == 0 && part_prepare(self, part);
-        parts.needs_level_6 |= spec_uses_jobs(&part->request.wanted) || spec_uses_queues(&part->request);
+        parts.needs_level_6 |=
+            spec_uses_jobs(&part->request.wanted) || spec_uses_queues(&part->request);
         parts.has_errors |= part->error != 0 || part->change_error != 0;
     }
     return parts;

@@ -75,7 +75,8 @@ int spec_mirror_check(const struct ensure_request *request, struct buf *problem)
 static void decide_anyway(struct ensure_request *change, const struct spec *current,
                           uint64_t version, struct ensure_decision *decision)
 {
-    bool would_conflict = change->version == version && spec_differences(current, &change->wanted) != 0;
+    bool would_conflict =
+        change->version == version && spec_differences(current, &change->wanted) != 0;
     change->allow_data_loss = true;
     ensure_decide(change, current, version - would_conflict, 0, decision);
     decision->version = max_u64(decision->version, version);
