@@ -10,6 +10,7 @@
 struct amqp_routing {
     struct amqp_routes *routes;
     struct amqp_fresh *fresh;
+    struct buf *producers; /* see chains.h */
 };
 
 enum amqp_outcome {
@@ -32,6 +33,7 @@ struct amqp_sending {
 
     /* only for sender.c */
     struct list link;
+    uint64_t give_up_ms;
     uint32_t open_copies;
     bool has_lost_target;
 };

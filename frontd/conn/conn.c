@@ -143,10 +143,34 @@ void conn_abort(struct conn *self)
 
 static void conn_watch(struct conn *self, unsigned interest)
 {
-    if (self->interest != interest) {
-        self->interest = interest;
-        loop_fd_change(self->watch, interest);
+    self->interest = self->is_broken ? interest & LOOP_READ : interest;
+    if (self->is_broken && self->interest == 0) {
+        loop_fd_remove(&self->watch); /* or each turn would report the hang-up */
+    } else if (self->watch != NULL) {
+        loop_fd_change(self->watch, self->interest);
+    } else if (conn_is_open(self)) {
+        self->watch = loop_fd_add(self->set->loop, self->fd, self->interest, conn_event, self);
     }
+}
+
+void conn_break(struct conn *self)
+{
+    if (self->protocol == NULL || !self->protocol->outlives_peer || !conn_takes_frames(self) ||
+        self->sm.state == CONN_CONNECTED) {
+        conn_abort(self);
+        return;
+    }
+    self->is_broken = true;
+    (void) shutdown(self->fd, SHUT_RDWR); /* fails if the peer has reset the connection */
+    list_remove(&self->of_dirty);
+    outq_release(&self->out);
+    conn_update_watch(self, false);
+    conn_wake(self);
+}
+
+bool conn_is_broken(const struct conn *self)
+{
+    return self->is_broken;
 }
 
 void conn_update_watch(struct conn *self, bool is_full)
@@ -162,7 +186,7 @@ void conn_update_watch(struct conn *self, bool is_full)
 void conn_touch(struct conn *self)
 {
     struct conn_set *set = self->set;
-    if (!list_is_linked(&self->of_dirty)) {
+    if (!list_is_linked(&self->of_dirty) && !self->is_broken) {
         if (list_is_empty(&set->dirty)) {
             /* The write hook may have run in this turn already, so start another turn. */
             loop_timer_start(set->loop, &set->write_timer, 0);
@@ -182,6 +206,9 @@ static void conn_last_word(struct conn *self, int error, const char *detail)
 void conn_finish(struct conn *self)
 {
     conn_last_word(self, 0, NULL);
+    if (self->is_broken) {
+        conn_abort(self);
+    }
     if (!conn_takes_frames(self)) {
         return;
     }
@@ -303,7 +330,7 @@ static void conn_queued(struct conn *self, int result)
             conn_set_each(set, largest_visit, &largest);
             if (largest.conn != NULL) {
                 set->counts.overloaded++;
-                conn_abort(largest.conn);
+                conn_break(largest.conn);
             }
         } while (largest.is_stalled &&
                  outq_pool_bytes(set->pool) > set->options.outbound_total_bytes_max);
@@ -313,7 +340,7 @@ static void conn_queued(struct conn *self, int result)
 void conn_send(struct conn *self, const struct span *parts, size_t part_count,
                const struct slice *tail)
 {
-    if (!conn_takes_frames(self)) {
+    if (!conn_takes_frames(self) || self->is_broken) {
         return;
     }
     int result = 0;
@@ -380,7 +407,7 @@ void conn_write(struct conn *self)
         self->sent_ms = conn_now_ms(self);
     }
     if (result != 0 && result != ERR_AGAIN) {
-        conn_abort(self);
+        conn_break(self);
         return;
     }
     bool is_done = outq_is_empty(&self->out) && result == 0;

@@ -69,6 +69,8 @@ struct conn_protocol {
     /* As in conn_events, and called before them. on_room may be NULL. */
     void (*on_room)(void *ud);
     void (*on_closed)(void *ud);
+    /* A broken socket only ends the output. What has arrived is still read, and on_end follows. */
+    bool outlives_peer;
 };
 
 /* Settings shared by all connections. */
@@ -194,6 +196,9 @@ void conn_end_input(struct conn *self);
 void conn_end_means_whole(struct conn *self, bool is_whole);
 /* Fail with this error soon, unless the client begins TLS, another protocol, or a session. */
 void conn_refuse_if_silent(struct conn *self, int error);
+/* The peer is gone, or is to go. Without `outlives_peer`, this is conn_abort. */
+void conn_break(struct conn *self);
+bool conn_is_broken(const struct conn *self);
 /* Write queued output, then close. */
 void conn_finish(struct conn *self);
 /* Close at once; the session is told at the end of the turn. */

@@ -60,6 +60,7 @@ struct conn {
     bool is_blocked;
     bool is_shut;     /* this frontd has closed its side */
     bool is_ended;    /* the peer has closed its side */
+    bool is_broken;   /* see conn_break; `watch` is then NULL while nothing is to be read */
     bool is_end_held; /* do not finish yet: see conn_hold_end */
     bool resets;      /* closing the socket resets the connection */
     bool is_cut;      /* see conn_end_means_whole */

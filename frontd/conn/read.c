@@ -300,9 +300,14 @@ void conn_take(struct conn *self, struct payload *chunk, struct span run)
 
 void conn_input_ended(struct conn *self, int result)
 {
-    if (result != ERR_CLOSED || !self->is_ended) {
-        conn_abort(self);
-    } else if (self->is_end_held) {
+    if (result != ERR_CLOSED || !self->is_ended || self->is_broken) {
+        self->is_ended = true;
+        conn_break(self);
+        if (!conn_is_open(self)) {
+            return;
+        }
+    }
+    if (self->is_end_held) {
         conn_touch(self); /* nothing more is read from this connection */
     } else if (self->protocol != NULL && self->protocol->on_end != NULL &&
                conn_takes_frames(self)) {
@@ -414,6 +419,6 @@ void conn_event(void *ud, unsigned events)
             conn_encrypted_readable(self);
         }
     } else if ((events & LOOP_HANGUP) != 0) {
-        conn_abort(self);
+        conn_break(self);
     }
 }

@@ -261,9 +261,10 @@ void gateway_begin_owned(struct buf *body)
     buf_set(body, span_make(room, sizeof(room)));
 }
 
-struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint32_t type, struct buf *body)
+struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint64_t marks, uint32_t type,
+                                        struct buf *body)
 {
-    struct gateway_frame *frame = gateway_expect(call, 0);
+    struct gateway_frame *frame = gateway_expect(call, marks);
     uint8_t head[FRAME_HEAD_SIZE_MAX];
     size_t body_size = body->size - sizeof(head);
     size_t size = frame_put_head(head, 0, frame->corr, type, body_size) - FRAME_PREFIX_SIZE;

@@ -110,9 +110,10 @@ struct gateway_frame *gateway_consumer_open(const struct gateway_consumer *self,
                .stream_id = membership->stream_id, .consumer = membership->name,
                .spec = membership->spec, .ephemeral = membership->is_in_memory,
                .on_gap = RAILGUN__CONSUME__ON_GAP__GAP_FIRST, .takes_skips = true,
-               .counts_remaining = membership->has_strict_deadlines,
+               .priority = membership->priority, .passive = membership->is_passive,
+               .sole = membership->is_sole, .counts_remaining = membership->has_strict_deadlines,
                .strict_deadlines = membership->has_strict_deadlines);
-    return gateway_ask(call, self->channel, 0, BODY(CONSUME), buf_span(&body));
+    return gateway_ask(call, self->channel, membership->marks, BODY(CONSUME), buf_span(&body));
 }
 
 /* Send a frame whose answer goes to on_frame. Returns its corr. */
@@ -152,6 +153,13 @@ void gateway_consumer_forget(struct gateway_consumer *self)
     gateway_consumer_drop(self);
     self->channel = 0;
     self->pull_corr = 0;
+}
+
+void gateway_consumer_grant(const struct gateway_consumer *self, uint64_t messages)
+{
+    LOCAL_BUF(body);
+    gateway_send(self->of->client, self->channel, 0, BODY(CREDIT),
+                 VIEW_WRITE(&body, credit, .messages = messages));
 }
 
 /* --- pulling --- */

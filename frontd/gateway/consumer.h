@@ -84,6 +84,10 @@ struct gateway_membership {
     struct span group;     /* empty: one of its own, in memory */
     struct span name;      /* of the member, for people */
     struct span spec;      /* a GroupSpec, in case the group is new */
+    uint64_t marks;        /* as for gateway_ask */
+    uint32_t priority;     /* these three: see Consume */
+    bool is_passive;
+    bool is_sole;
     bool is_in_memory;
     bool has_strict_deadlines; /* see Consume; deliveries then also say how many records remain */
 };
@@ -103,6 +107,9 @@ struct gateway_frame *gateway_consumer_abandon(const struct gateway_consumer *se
 void gateway_consumer_close(struct gateway_consumer *self);
 /* The session has ended the channel. What was not sent is dropped. */
 void gateway_consumer_forget(struct gateway_consumer *self);
+
+/* Let so many more records come, without a Pull. */
+void gateway_consumer_grant(const struct gateway_consumer *self, uint64_t messages);
 
 /* --- pulling: one Pull is open at a time --- */
 

@@ -139,7 +139,8 @@ struct gateway_frame *gateway_ask(struct gateway_call *call, uint32_t channel, u
 /* The same without a copy. gateway_begin_owned leaves room for the frame's head in an empty buffer,
  * and the caller appends the message. gateway_ask_owned takes it, unless memory is short. */
 void gateway_begin_owned(struct buf *body);
-struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint32_t type, struct buf *body);
+struct gateway_frame *gateway_ask_owned(struct gateway_call *call, uint64_t marks, uint32_t type,
+                                        struct buf *body);
 /* Send nothing, but wait for a gateway_deliver with the corr of the result. */
 struct gateway_frame *gateway_expect(struct gateway_call *call, uint64_t marks);
 /* Send nothing, but get an answer after a while: an empty one, or this error. A call has one pause
@@ -155,6 +156,10 @@ void gateway_call_go_on(struct gateway_call *call);
 /* Zeroed memory that ends with the call. */
 void *gateway_new_array(struct gateway_call *call, size_t count, size_t size);
 
+/* May the same request succeed later? */
+bool gateway_error_may_pass(int error);
+/* Does it say that the stream is missing, ends, or was replaced? */
+bool gateway_error_is_gone(int error);
 /* Append one line about an error, for clients that have no field for the detail. */
 void gateway_error_text(struct buf *out, int error, struct span detail);
 

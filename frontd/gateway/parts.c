@@ -6,6 +6,18 @@
 #include "common/base/err.h"
 #include "common/wire/client.view.h"
 
+bool gateway_error_may_pass(int error)
+{
+    const struct err_info *info = error != 0 ? err_find(error) : NULL;
+    return info != NULL && (info->class_ == ERR_CLASS_RETRY || info->class_ == ERR_CLASS_UNSURE);
+}
+
+bool gateway_error_is_gone(int error)
+{
+    return error == ERR_STREAM_DELETED || error == ERR_STREAM_CHANGED || error == ERR_NOT_FOUND ||
+           error == ERR_ENSURE_FIRST;
+}
+
 void gateway_error_text(struct buf *out, int error, struct span detail)
 {
     const char *text = err_text(error);

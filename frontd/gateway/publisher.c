@@ -8,7 +8,9 @@
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
 
-enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 32 };
+#include "frontd/gateway/chains.h"
+
+enum { BATCH_BYTES = 256 << 10, BATCH_RECORDS = 2048, BATCHES_MAX = 128 };
 enum { TRIAL_RECORDS = 1000, TRIAL_PAYLOAD_MAX = 16 << 10 };
 
 struct gateway_publisher {
@@ -21,6 +23,7 @@ struct gateway_publisher {
     struct list sent;
     unsigned collecting_count;
     uint64_t unsent_bytes; /* of the records that are collected, or follow a trial */
+    struct chains *chains; /* NULL: it does not persist */
     uint64_t seed;         /* for the hashes of keys */
 };
 
@@ -41,9 +44,10 @@ struct batch {
     uint32_t count;
     struct buf stream;
     struct buf expect;
-    struct buf records;    /* after sending, only a trial keeps them */
-    struct buf items;      /* for each record, a struct item and the bytes of its note */
-    struct hash64 *keys;   /* KIND_CONDITIONAL: their hashes, until it is sent */
+    struct buf records;  /* after sending, only a trial and a chain keep them */
+    struct buf items;    /* for each record, a struct item and the bytes of its note */
+    struct hash64 *keys; /* KIND_CONDITIONAL: their hashes, until it is sent */
+    struct chained chained;
     struct list followers; /* of a trial: the later batches for its stream */
 };
 
@@ -187,12 +191,16 @@ static void batch_ask(struct batch *batch)
     for (struct span rest = buf_span(&batch->items); is_conditional && item_next(&rest, &item);) {
         pb_append_varint(&batch->expect, field, item.key_offset);
     }
+    list_move_back(is_trial(batch) ? &batch->of->trials : &batch->of->sent, &batch->link);
+    if (batch->of->chains != NULL) {
+        batch->chained.stream = buf_span(&batch->stream);
+        batch->chained.batch = buf_span(&batch->records);
+        chains_add(batch->of->chains, &batch->chained);
+        return;
+    }
     VIEW_WRITE(&body, publish, WITH(stream, buf_span(&batch->stream)), WITH(atomic, is_conditional),
                .expect = buf_span(&batch->expect), .batch = buf_span(&batch->records));
-    if (is_trial(batch)) {
-        list_move_back(&batch->of->trials, &batch->link);
-    } else {
-        list_move_back(&batch->of->sent, &batch->link);
+    if (!is_trial(batch)) {
         buf_release(&batch->records);
     }
     (void) gateway_ask(&batch->call, 0, 0, BODY(PUBLISH), buf_span(&body)); /* it needs no note */
@@ -220,6 +228,8 @@ static void batch_split(const struct batch *batch)
     struct item item;
     while (item_next(&items, &item) && batch_next(&records, &record) == 1) {
         struct batch *one = batch_new(batch->of, buf_span(&batch->stream), batch->kind);
+        one->chained.stream_id = batch->chained.stream_id;
+        one->chained.give_up_ms = batch->chained.give_up_ms;
         pb_append_bytes(&one->records, RECORD_BATCH__RECORDS, record.raw);
         item_append(one, &item);
         batch_ask(one);
@@ -247,11 +257,19 @@ static void batch_answered(struct gateway_call *call, void *note,
     batch_free(batch);
 }
 
+static void chained_answered(struct chained *chained, const struct gateway_answer *answer)
+{
+    batch_answered(&LIST_ENTRY(chained, struct batch, chained)->call, NULL, answer);
+}
+
 /* --- collecting --- */
 
 bool gateway_publisher_is_full(const struct gateway_publisher *self)
 {
     const struct gateway_client *client = self->client;
+    if (self->chains != NULL) {
+        return chains_are_full(self->chains);
+    }
     return hash64_count(client->asked) != 0 &&
            client->session->publish_bytes + client->queued_bytes >
                client->frontd->settings->publish_window_bytes / 2;
@@ -268,6 +286,9 @@ void gateway_publisher_flush(struct gateway_publisher *self)
 {
     batches_send(self, &self->collecting);
     self->collecting_count = 0;
+    if (self->chains != NULL) {
+        chains_flush(self->chains);
+    }
 }
 
 static bool is_only_about_own_key(const struct expect_view *expect)
@@ -294,22 +315,27 @@ static enum kind kind_of(const struct gateway_message *message)
 }
 
 /* The stream's newest batch, or a new one if the record cannot join it. */
-static struct batch *batch_for(struct gateway_publisher *self, struct span stream, enum kind kind,
-                               struct span key)
+static struct batch *batch_for(struct gateway_publisher *self,
+                               const struct gateway_message *message, enum kind kind)
 {
+    struct span stream = message->stream;
     struct batch *batch = batch_find(&self->collecting, stream);
     struct batch *trial = batch == NULL ? batch_find(&self->trials, stream) : NULL;
-    uint64_t hash = kind == KIND_CONDITIONAL ? hash_bytes(key, self->seed) : 0;
+    uint64_t hash = kind == KIND_CONDITIONAL ? hash_bytes(message->key, self->seed) : 0;
     if (trial != NULL && !list_is_empty(&trial->followers)) {
         batch = LIST_ENTRY(trial->followers.previous, struct batch, link);
     }
     if (batch == NULL || batch->kind != kind || kind == KIND_ALONE ||
+        !uuid_equal(&batch->chained.stream_id, &message->stream_id) ||
+        (batch->chained.give_up_ms == 0) != (message->give_up_ms == 0) ||
         batch->count == (kind == KIND_PLAIN ? BATCH_RECORDS : TRIAL_RECORDS) ||
         (kind == KIND_CONDITIONAL && hash64_get(batch->keys, hash) != NULL)) {
         if (batch != NULL || self->collecting_count == BATCHES_MAX) {
             gateway_publisher_flush(self);
         }
         batch = batch_new(self, stream, kind);
+        batch->chained.stream_id = message->stream_id;
+        batch->chained.give_up_ms = message->give_up_ms;
         batch->keys = kind == KIND_CONDITIONAL ? hash64_new() : NULL;
         list_push_back(&self->collecting, &batch->link);
         self->collecting_count++;
@@ -323,7 +349,7 @@ static struct batch *batch_for(struct gateway_publisher *self, struct span strea
 void gateway_publisher_add(struct gateway_publisher *self, const struct gateway_message *message)
 {
     enum kind kind = kind_of(message);
-    struct batch *batch = batch_for(self, message->stream, kind, message->key);
+    struct batch *batch = batch_for(self, message, kind);
     const struct expect_view *expect = message->expect;
     size_t size = batch->records.size;
     if (kind == KIND_ALONE && expect != NULL) {
@@ -351,6 +377,13 @@ struct gateway_publisher *gateway_publisher_new(struct gateway_client *client, v
     return self;
 }
 
+const struct chains *gateway_publisher_persist(struct gateway_publisher *self,
+                                               struct buf *producers)
+{
+    self->chains = chains_new(self->client, producers, chained_answered);
+    return self->chains;
+}
+
 void gateway_publisher_list_open(const struct gateway_publisher *self, gateway_results_fn *visit)
 {
     const struct gateway_answer answer = {.error = ERR_GOING_AWAY};
@@ -370,6 +403,7 @@ void gateway_publisher_destroy(struct gateway_publisher **self)
     if (*self == NULL) {
         return;
     }
+    chains_destroy(&(*self)->chains);
     struct list *all = &(*self)->sent;
     list_move_all(all, &(*self)->collecting);
     list_move_all(all, &(*self)->trials);

@@ -1,6 +1,6 @@
 /* publisher: stores single messages. Those that a connection has read together share a Publish for
  * each stream, and each gets its own result when it is durable. It has no timeouts, and sends
- * nothing again after a passing fault.
+ * nothing again after a passing fault, unless it is told to persist.
  *
  * logd refuses a whole batch if one condition fails, or if one record does not fit. So such a batch
  * is only a *trial*: after a refusal, each of its records is sent alone. To keep the order, the
@@ -28,6 +28,8 @@ struct gateway_message {
     bool is_tombstone;
     bool may_not_fit; /* its stream refuses records when it is full */
     bool goes_alone;
+    struct uuid stream_id; /* these two only if the publisher persists: see struct chained */
+    uint64_t give_up_ms;
 };
 
 /* The results for the messages of one batch, in their order. Valid during the callback. */
@@ -57,6 +59,10 @@ typedef void gateway_results_fn(void *ud, struct gateway_results *results);
 
 struct gateway_publisher *gateway_publisher_new(struct gateway_client *client, void *ud,
                                                 gateway_results_fn *on_results);
+/* Repeat its batches after passing faults (chains.h). Its messages then have no conditions, and it
+ * must be flushed whenever the client was woken. */
+const struct chains *gateway_publisher_persist(struct gateway_publisher *self,
+                                               struct buf *producers);
 /* Call it before gateway_free. The messages that are left get no results. */
 void gateway_publisher_destroy(struct gateway_publisher **self);
 

@@ -48,7 +48,8 @@ void kafka_ask_owned(struct kafka_call *call, uint32_t type, struct buf *body,
                      kafka_answer_fn *answer, void *ud)
 {
     struct span bytes = span_after(buf_span(body), FRAME_HEAD_SIZE_MAX); /* they do not move */
-    note_frame(call, gateway_ask_owned(&open_call_of(call)->inner, type, body), bytes, answer, ud);
+    note_frame(call, gateway_ask_owned(&open_call_of(call)->inner, 0, type, body), bytes, answer,
+               ud);
 }
 
 void kafka_ask_as_server(struct kafka_call *call, uint32_t type, struct span body,

@@ -1,0 +1,260 @@
+/* chains: see the header. Owns the chains, which exist only while they have Publishes. Must never
+ * give a new number to a Publish that may be stored. */
+#include "frontd/gateway/chains.h"
+
+#include "common/base/backoff.h"
+#include "common/base/err.h"
+#include "common/base/rand.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+#include "common/wire/hot.h"
+
+#include "frontd/stream/stored.h"
+
+enum {
+    PAUSE_MS_MIN = 10,
+    PAUSE_MS_MAX = 500,
+    EPOCH_MAX = (1 << (63 - HOT_EPOCH_SHIFT)) - 1,
+    NUMBER_MAX = INT32_MAX,
+    PUBLISH_COST = 2048, /* in the window, besides its bytes */
+};
+
+struct producer {
+    uint64_t id;
+    uint64_t epoch;
+};
+
+struct chain {
+    struct gateway_call call; /* the first member */
+    struct chains *of;
+    struct list of_ready;
+    struct uuid stream_id;
+    struct producer producer;
+    uint32_t last_number;
+    struct list sent; /* struct chained; they come before `unsent` */
+    struct list unsent;
+    bool has_failure; /* among `sent` */
+    int trouble;      /* not 0: one Publish is sent at a time */
+    uint64_t pause_ms;
+};
+
+struct chains {
+    struct gateway_client *client;
+    struct buf *producers;
+    chained_result_fn *on_result;
+    struct hash *by_stream;
+    struct list ready; /* chains that may have something to send */
+    uint64_t cost;
+};
+
+static void begin_epoch(struct chain *self)
+{
+    if (self->producer.id == 0 || ++self->producer.epoch > EPOCH_MAX) {
+        self->producer = (struct producer){entropy_u64() >> 1 | 1, 0};
+    }
+    self->last_number = 0;
+    LIST_EACH (struct chained, each, &self->unsent, link) {
+        if (each->number == 0) {
+            break;
+        }
+        each->number = 0;
+    }
+}
+
+static void chain_free(struct chain *self)
+{
+    (void) hash_remove(self->of->by_stream, uuid_span(&self->stream_id)); /* returns `self` */
+    gateway_call_end(&self->call);
+    list_remove(&self->of_ready);
+    mem_free(self);
+}
+
+/* --- answers --- */
+
+static void finish(struct chain *self, struct chained *chained, const struct gateway_answer *answer)
+{
+    list_remove(&chained->link);
+    self->of->cost -= chained->batch.size + PUBLISH_COST;
+    self->of->on_result(chained, answer);
+}
+
+static void recover(struct chain *self)
+{
+    const struct session *session = self->of->client->session;
+    struct chained *first = LIST_PEEK(&self->sent, struct chained, link);
+    const struct catalog_stream *stream = session_stream(session, first->stream);
+    bool is_gone = stream == NULL || !uuid_equal(&stream->id, &self->stream_id);
+    const struct gateway_answer answer = {.error = is_gone ? ERR_STREAM_DELETED : first->error};
+    while (!list_is_empty(&self->sent)) {
+        struct list *last = self->sent.previous;
+        list_remove(last);
+        list_push_front(&self->unsent, last);
+    }
+    self->has_failure = false;
+    self->trouble = answer.error;
+    /* If the stream ends, the catalogue will soon show what takes its place. */
+    if (!gateway_error_may_pass(answer.error) && !gateway_error_is_gone(answer.error)) {
+        begin_epoch(self);
+        if (answer.error != ERR_WRONG_OFFSET) {
+            finish(self, first, &answer);
+        }
+        return;
+    }
+    uint64_t now_ms = loop_now_ms(session->frontd->loop);
+    LIST_EACH (struct chained, each, &self->unsent, link) {
+        if (is_gone || (each->give_up_ms != 0 && now_ms >= each->give_up_ms)) {
+            finish(self, each, is_gone ? &answer : &(struct gateway_answer){.error = ERR_TIMEOUT});
+        }
+    }
+    self->pause_ms = backoff_next(self->pause_ms, PAUSE_MS_MIN, PAUSE_MS_MAX);
+    (void) gateway_pause(&self->call, self->pause_ms, 0); /* it needs no note */
+}
+
+static void chain_answered(struct gateway_call *call, void *note,
+                           const struct gateway_answer *answer)
+{
+    struct chain *self = (struct chain *) call;
+    struct chained *chained = note != NULL ? *(struct chained **) note : NULL;
+    if (chained != NULL && answer->error == 0) {
+        self->trouble = 0;
+        self->pause_ms = 0;
+        finish(self, chained, answer);
+    } else if (chained != NULL) {
+        const struct session *session = call->client->session;
+        bool is_at_quota = answer->error == ERR_QUOTA &&
+                           stored_is_full(session->frontd->stored, session->namespace_);
+        chained->error = is_at_quota ? ERR_STORAGE_FULL : answer->error;
+        self->has_failure = true;
+    }
+    if (self->has_failure && list_is_empty(&call->frames)) {
+        recover(self);
+    }
+    list_push_once(&self->of->ready, &self->of_ready);
+    gateway_wake(call->client);
+}
+
+/* --- sending --- */
+
+static bool may_send(const struct chain *self)
+{
+    bool goes_alone = self->has_failure || self->trouble != 0 || self->last_number == NUMBER_MAX;
+    return !list_is_empty(&self->unsent) && (!goes_alone || list_is_empty(&self->call.frames));
+}
+
+static void send_next(struct chain *self)
+{
+    struct chained *next = LIST_PEEK(&self->unsent, struct chained, link);
+    LOCAL_BUF(body);
+    if (next->number == 0 && self->last_number == NUMBER_MAX) {
+        begin_epoch(self);
+    }
+    next->number = next->number != 0 ? next->number : ++self->last_number;
+    list_move_back(&self->sent, &next->link);
+    gateway_begin_owned(&body);
+    VIEW_WRITE(&body, publish, WITH(stream, next->stream), .stream_id = uuid_span(&self->stream_id),
+               WITH(atomic, true), .producer = self->producer.id,
+               .number = self->producer.epoch << HOT_EPOCH_SHIFT | next->number,
+               .oldest = LIST_PEEK(&self->sent, struct chained, link)->number,
+               .after = next->number > 1 ? next->number - 1 : UINT32_MAX);
+    pb_append_bytes(&body, PUBLISH__BATCH, next->batch);
+    gateway_ask_owned(&self->call, SESSION_CORR_OWN, BODY(PUBLISH), &body)->note =
+        mem_copy(&next, sizeof(struct chained *));
+}
+
+void chains_flush(struct chains *self)
+{
+    const struct gateway_client *client = self->client;
+    LIST_EACH (struct chain, chain, &self->ready, of_ready) {
+        while (may_send(chain)) {
+            if (client->session->publish_bytes + client->queued_bytes >
+                client->frontd->settings->publish_window_bytes) {
+                return;
+            }
+            send_next(chain);
+        }
+        list_remove(&chain->of_ready);
+        if (list_is_empty(&chain->sent) && list_is_empty(&chain->unsent)) {
+            buf_append(self->producers, span_make(&chain->producer, sizeof(chain->producer)));
+            chain_free(chain);
+        }
+    }
+}
+
+static struct chain *chain_new(struct chains *of, const struct uuid *stream_id)
+{
+    struct chain *self = MEM_NEW(struct chain);
+    gateway_call_begin(&self->call, of->client, chain_answered);
+    self->of = of;
+    self->stream_id = *stream_id;
+    list_init(&self->of_ready);
+    list_init(&self->sent);
+    list_init(&self->unsent);
+    if (of->producers->size != 0) {
+        of->producers->size -= sizeof(self->producer);
+        memcpy(&self->producer, of->producers->data + of->producers->size, sizeof(self->producer));
+    }
+    begin_epoch(self);
+    (void) hash_put(of->by_stream, uuid_span(&self->stream_id), self); /* the key is new */
+    return self;
+}
+
+void chains_add(struct chains *self, struct chained *chained)
+{
+    struct chain *chain = hash_get(self->by_stream, uuid_span(&chained->stream_id));
+    chain = chain != NULL ? chain : chain_new(self, &chained->stream_id);
+    list_push_back(&chain->unsent, &chained->link);
+    list_push_once(&self->ready, &chain->of_ready);
+    self->cost += chained->batch.size + PUBLISH_COST;
+}
+
+bool chains_are_full(const struct chains *self)
+{
+    return self->cost > self->client->frontd->settings->publish_window_bytes / 2;
+}
+
+bool chains_have_replaced(const struct chains *self)
+{
+    HASH_EACH (const struct chain, chain, self->by_stream) {
+        const struct chained *first = LIST_PEEK(
+            list_is_empty(&chain->sent) ? &chain->unsent : &chain->sent, struct chained, link);
+        const struct catalog_stream *stream =
+            first != NULL ? session_stream(self->client->session, first->stream) : NULL;
+        if (stream != NULL && !uuid_equal(&stream->id, &chain->stream_id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int chains_trouble(const struct chains *self)
+{
+    HASH_EACH (const struct chain, chain, self->by_stream) {
+        if (gateway_error_may_pass(chain->trouble)) {
+            return chain->trouble;
+        }
+    }
+    return 0;
+}
+
+/* --- life cycle --- */
+
+struct chains *chains_new(struct gateway_client *client, struct buf *producers,
+                          chained_result_fn *on_result)
+{
+    struct chains *self = MEM_NEW(struct chains);
+    *self = (struct chains){client, producers, on_result, .by_stream = hash_new()};
+    list_init(&self->ready);
+    return self;
+}
+
+void chains_destroy(struct chains **self)
+{
+    if (*self == NULL) {
+        return;
+    }
+    HASH_EACH (struct chain, chain, (*self)->by_stream) {
+        chain_free(chain); /* a new epoch of its producer would shut out what is on its way */
+    }
+    hash_destroy(&(*self)->by_stream);
+    MEM_FREE(*self);
+}
