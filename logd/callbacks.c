@@ -5,6 +5,7 @@
 #include "logd/catalog/client.h"
 #include "logd/consumers/finished.h"
 #include "logd/consumers/groups.h"
+#include "logd/consumers/queue.h"
 #include "logd/keys/key_events.h"
 #include "logd/readers/reader_events.h"
 #include "logd/readers/readers.h"
@@ -55,6 +56,8 @@ static const struct stream_listeners LISTENERS = {
     .groups_matched_upto = groups_matched_upto,
     .groups_apply_filters = groups_apply_filters,
     .finished_remove = finished_remove,
+    .groups_make_room = groups_make_room,
+    .queue_end_error = queue_end_error,
     .groups_count = groups_count,
     .groups_append_counts = groups_append_counts,
     .groups_append_freeze = groups_append_freeze,

@@ -106,7 +106,7 @@ static const struct handler HANDLERS[] = {
     [TYPE(LOG_READ_STATE)] = {AS_REQUEST | TO_LEADER | CONFIRMED, groups_handle_read_state,
                               &read_state_view_type, .malformed = "ReadState"},
     /* consumers */
-    [TYPE(LOG_DETACH)] = {AS_REQUEST, .of_member = member_handle_detach},
+    [TYPE(LOG_DETACH)] = {AS_REQUEST | AS_EVENT, .of_member = member_handle_detach},
     [TYPE(LOG_ACK)] = {AS_REQUEST, .of_member = member_handle_ack},
     [TYPE(LOG_ACK_ONEWAY)] = {AS_EVENT, .of_member = member_handle_ack},
     [TYPE(LOG_TXN)] = {AS_REQUEST, .of_member = member_handle_txn},

@@ -64,6 +64,7 @@ int hot_deliver_read(struct span body, struct hot_delivery *ret_delivery)
     int result = deliver_view_check(body, &deliver);
     *ret_delivery = (struct hot_delivery){
         .epoch = deliver.epoch,
+        .maybe_seen_below = deliver.maybe_seen_below,
         .isolate_ms = deliver.isolate_ms,
         .announce = deliver.announce,
         .base_offset = deliver.base_offset,

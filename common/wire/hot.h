@@ -14,7 +14,8 @@ enum { HOT_ACK_RANGES_MAX = 65536 }; /* maximum number of ranges and nacks in on
 
 /* The common part of Deliver and ReadOk. */
 struct hot_delivery {
-    uint64_t epoch; /* these three: Deliver only */
+    uint64_t epoch; /* these four: Deliver only */
+    uint64_t maybe_seen_below;
     uint32_t isolate_ms;
     bool announce;
     uint64_t base_offset;

@@ -130,6 +130,19 @@ static int cancel_ask(struct session *self, const struct frame_view *view, struc
     return 0;
 }
 
+static int cancel_leave(struct session *self, const struct frame_view *view,
+                        struct channel *channel)
+{
+    if (session_corr_is_open(self, view->corr)) {
+        return session_refuse(self, view, ERR_BAD_REQUEST, "corr is in use by an open request");
+    }
+    channel->is_leaving = true;
+    channel->leave_corr = view->corr;
+    session_corr_open(self, view->corr);
+    channel_tell_leaving(channel);
+    return 0;
+}
+
 static int cancel_consumer(struct session *self, const struct frame_view *view,
                            struct payload *owner)
 {
@@ -137,8 +150,12 @@ static int cancel_consumer(struct session *self, const struct frame_view *view,
     struct channel *channel = session_find_channel(self, view->channel);
     (void) owner;
     if (channel == NULL || channel->sm.state == CHANNEL_CLOSING ||
-        (channel->sm.state == CHANNEL_DRAINING && cancel.drain)) {
+        ((channel->sm.state == CHANNEL_DRAINING || channel->is_leaving) && cancel.drain)) {
         return session_refuse(self, view, ERR_CHANNEL, "nothing is open on this channel");
+    }
+    if (channel->is_queue && channel->corr == 0 && cancel.drain && cancel.drain_ms == 0 &&
+        !cancel.lease && !(channel->consume.returns && conn_state(self->conn) == CONN_DRAINING)) {
+        return cancel_leave(self, view, channel);
     }
     if (deferred_is_needed(channel) &&
         (!channel->comeback.is_keeping || comeback_has_work(channel))) {

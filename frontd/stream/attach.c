@@ -150,6 +150,7 @@ static void attach_opened(struct channel *channel, struct span meta)
     }
     sm_move(&channel->sm, CHANNEL_OPEN);
     channel_touch(channel);
+    channel_tell_leaving(channel);
     comeback_end(channel, meta, is_first);
 }
 
@@ -226,7 +227,7 @@ static void attach_encode(struct buf *out, struct channel *channel,
     uint64_t messages = 0;
     uint64_t bytes = 0;
     credit_forget_told(&channel->credit);
-    if (!comeback_waits(channel) && !pull_is_ending(channel)) {
+    if (!comeback_waits(channel) && !pull_is_ending(channel) && !channel->is_leaving) {
         (void) credit_tell(
             &channel->credit,
             credit_share(settings->outbound_bytes_max, channel->session->channel_count,
@@ -261,6 +262,8 @@ static void attach_encode(struct buf *out, struct channel *channel,
         .has_strict_deadlines = consume->has_strict_deadlines,
         .strict_deadlines = consume->strict_deadlines,
         .tells_busy = consume->tells_busy,
+        .passive = consume->passive || channel->is_leaving,
+        .sole = consume->sole,
     };
     log_attach_view_write(out, &attach);
 }
@@ -283,6 +286,7 @@ void channel_attach(struct channel *self)
     }
     self->log_group = stream->log_group;
     self->is_replicated = stream->is_replicated;
+    self->is_queue = group != NULL && group_spec_view(group->spec).queue;
     LOCAL_BUF(meta);
     attach_encode(&meta, self, group);
     struct request *request = frontd_request_new(frontd, attach_done);

@@ -5,6 +5,7 @@
 
 #include "common/base/search.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
 
@@ -126,8 +127,13 @@ void channel_remove(struct channel *self)
 {
     struct session *session = self->session;
     sm_move(&self->sm, CHANNEL_GONE);
-    pull_finish(self);
+    pull_finish(self, (struct span){0});
     deferred_release(self);
+    session_corr_close(session, self->leave_corr);
+    if (self->leave_corr != 0 && !session->is_dead) {
+        session_send(session, self->number, self->leave_corr, RAILGUN__FRAME__BODY_CANCEL_OK,
+                     (struct span){0});
+    }
     ledger_release(&self->comeback.ledger);
     session_corr_close(session, self->corr);
     (void) hash64_remove(session->by_number, self->number);
@@ -183,8 +189,8 @@ static bool channel_tell(struct channel *self, struct bus_link *link)
     struct credit credit = self->credit;
     uint64_t messages = 0;
     uint64_t bytes = 0;
-    if (self->sm.state != CHANNEL_OPEN || comeback_waits(self) || pull_is_ending(self) ||
-        !credit_tell(&credit, channel_share(self), &messages, &bytes)) {
+    if (self->sm.state != CHANNEL_OPEN || self->is_leaving || comeback_waits(self) ||
+        pull_is_ending(self) || !credit_tell(&credit, channel_share(self), &messages, &bytes)) {
         return true;
     }
     uint8_t meta[(PB_TAG_SIZE_MAX + PB_VARINT_SIZE_MAX) * 2];
@@ -338,6 +344,15 @@ void channel_send(struct channel *self, uint16_t type, struct span meta)
 {
     struct bus_outgoing out = {.type = type, .subject = self->consumer, .meta = meta};
     upstream_tell(self->logd, frontd_request_new(self->session->frontd, NULL), &out);
+}
+
+void channel_tell_leaving(struct channel *self)
+{
+    LOCAL_BUF(meta);
+    if (self->is_leaving && self->sm.state == CHANNEL_OPEN) {
+        channel_send(self, RAILGUN__BUS_TYPE__BUS_LOG_DETACH,
+                     VIEW_WRITE(&meta, log_detach, .drain = true));
+    }
 }
 
 static void detach_done(struct request *request, enum bus_outcome outcome,

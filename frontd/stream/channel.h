@@ -103,6 +103,11 @@ struct channel {
     bool is_ephemeral; /* its group is in logd's memory only, and ends with the session to logd */
     /* for in-memory groups: everything up to this offset is acknowledged, according to logd */
     uint64_t floor;
+    bool is_queue;
+    /* It drains a queue, without a time limit. That may take hours, so no request stays open at logd,
+     * and the channel goes through the states of one that is OPEN. */
+    bool is_leaving;
+    uint64_t leave_corr; /* of that Cancel */
 };
 
 struct channels;
@@ -153,6 +158,8 @@ void channel_ask(struct channel *self, struct request *request, uint16_t type, s
                  uint64_t wait_ms);
 void channel_send(struct channel *self, uint16_t type, struct span meta);
 
+/* Tell logd if the channel is leaving. It sends a Cancel when the member holds nothing. */
+void channel_tell_leaving(struct channel *self);
 /* Ask logd to make the consumer a member of its group, as the catalogue shows it (attach.c). This
  * may remove the channel. */
 void channel_attach(struct channel *self);

@@ -93,7 +93,9 @@ static void deliver_cancel(struct channel *channel, struct span cancel)
         return;
     }
     if (channel->corr == 0) {
-        session_send(session, channel->number, 0, RAILGUN__FRAME__BODY_CANCEL, cancel);
+        if (!channel->is_leaving || code != (uint64_t) -ERR_RS_CANCELLED) {
+            session_send(session, channel->number, 0, RAILGUN__FRAME__BODY_CANCEL, cancel);
+        }
         channel_remove(channel);
         return;
     }

@@ -22,7 +22,7 @@ bool pull_is_ending(const struct channel *channel)
     return channel->pull != NULL && channel->pull->is_ending;
 }
 
-void pull_finish(struct channel *channel)
+void pull_finish(struct channel *channel, struct span more_fields)
 {
     struct session *session = channel->session;
     struct pull *pull = channel->pull;
@@ -35,6 +35,7 @@ void pull_finish(struct channel *channel)
     VIEW_WRITE(&body, pull_ok,
                WITH(messages, credit->delivered_messages - pull->before.delivered_messages),
                WITH(bytes, credit->delivered_bytes - pull->before.delivered_bytes));
+    buf_append(&body, more_fields);
     *credit = (struct credit){0};
     wheel_cancel(loop_wheel(session->frontd->loop), &pull->timer);
     MEM_FREE(channel->pull);
@@ -44,6 +45,25 @@ void pull_finish(struct channel *channel)
     }
 }
 
+static bool is_used_up(const struct credit *credit)
+{
+    return credit->delivered_messages >= credit->granted_messages ||
+           credit->delivered_bytes >= credit->granted_bytes;
+}
+
+/* Only a leader that has got the credit may say that a queue has no more. */
+static bool needs_leader(const struct channel *channel)
+{
+    return channel->is_queue && !channel->is_leaving && !is_used_up(&channel->credit);
+}
+
+static bool has_told_credit(const struct channel *channel)
+{
+    const struct credit *credit = &channel->credit;
+    return channel->sm.state == CHANNEL_OPEN && credit->told_messages >= credit->granted_messages &&
+           credit->told_bytes > credit->delivered_bytes;
+}
+
 static void credit_ended(struct request *request, enum bus_outcome outcome,
                          const struct bus_message *reply)
 {
@@ -51,8 +71,9 @@ static void credit_ended(struct request *request, enum bus_outcome outcome,
     if (channel == NULL || channel->pull == NULL) {
         return;
     }
-    if (outcome == BUS_OK && reply->status == 0) {
-        pull_finish(channel);
+    if (outcome == BUS_OK && reply->status == 0 &&
+        (reply->meta.size != 0 || !needs_leader(channel))) {
+        pull_finish(channel, reply->meta);
     } else {
         loop_timer_start(request->frontd->loop, &channel->pull->timer, RETRY_MS);
     }
@@ -62,22 +83,24 @@ static void pull_end(struct wheel_timer *timer, void *ud)
 {
     struct channel *channel = ud;
     struct frontd *frontd = channel->session->frontd;
+    if (needs_leader(channel)) {
+        channel->pull->is_ending = false;
+        channel_touch(channel);
+    }
     channels_flush(frontd->channels); /* logd must get the credit first */
+    if (needs_leader(channel) && !has_told_credit(channel)) {
+        loop_timer_start(frontd->loop, timer, RETRY_MS);
+        return;
+    }
     channel->pull->is_ending = true;
     if (channel->sm.state == CHANNEL_LOST) {
-        pull_finish(channel); /* the credit has ended with the member */
+        pull_finish(channel, (struct span){0}); /* the credit has ended with the member */
     } else if (channel->logd == NULL) {
         loop_timer_start(frontd->loop, timer, RETRY_MS);
     } else {
         struct request *request = frontd_request_new(frontd, credit_ended);
         channel_ask(channel, request, RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT, (struct span){0}, 0);
     }
-}
-
-static bool is_used_up(const struct credit *credit)
-{
-    return credit->delivered_messages >= credit->granted_messages ||
-           credit->delivered_bytes >= credit->granted_bytes;
 }
 
 void pull_begin(struct channel *channel, uint64_t corr, uint64_t wait_ms)

@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/span.h"
+
 struct channel;
 
 /* The channel must have no open Pull, and has got the credit already. */
@@ -17,6 +19,6 @@ void pull_end_now(struct channel *channel);
 /* While this is true, logd must get no more credit. */
 bool pull_is_ending(const struct channel *channel);
 /* Answer the open Pull, if there is one. Nothing more may be delivered. */
-void pull_finish(struct channel *channel);
+void pull_finish(struct channel *channel, struct span more_fields);
 
 #endif

@@ -15,6 +15,7 @@ enum {
     SCAN_WAIT_US = 2000000,
     SCAN_WAIT_SHORT_US = 100000, /* if that holds up a publish that needs no scan */
     SCAN_POLL_MS = 5,
+    ROOM_WAIT_US = 500000, /* for a full queue to remove what it has settled */
 };
 
 #define NO_KEY_MEMORY "memory.keys: logd has no memory for more records in tables"
@@ -426,6 +427,11 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
         publish->held_for = stream->next_proposed - 1; /* their growth may be smaller */
         return ERR_AGAIN;
     }
+    if (refusal->detail != NULL && stream->spec.queue &&
+        loop_now_us(stream->logd->loop) - publish->arrived_us < ROOM_WAIT_US &&
+        stream->logd->listeners->groups_make_room(stream->groups)) {
+        return ERR_OVERLOADED;
+    }
     return refusal->detail != NULL ? ERR_QUOTA : error;
 }
 
@@ -449,7 +455,8 @@ static bool waits_for_settings(const struct publish *publish)
     }
     struct stream_spec_view wanted =
         stream_spec_view(entry_config_view(buf_span(&stream->wanted)).spec);
-    return stream->spec.table || wanted.table || has_limits(stream) || wanted.refuse_when_full;
+    return publish->needs_table || stream->spec.table || wanted.table || has_limits(stream) ||
+           wanted.refuse_when_full;
 }
 
 static bool may_wait_for_scan(const struct publish *publish)
@@ -459,6 +466,21 @@ static bool may_wait_for_scan(const struct publish *publish)
                         !expect_is_by_key(&publish_of(stream->held.previous)->expect);
     return loop_now_us(stream->logd->loop) - publish->arrived_us <
            (holds_others ? SCAN_WAIT_SHORT_US : SCAN_WAIT_US);
+}
+
+/* A queue takes `ttl_ms`, too. */
+static bool lacks_table(const struct publish *publish, struct span batch)
+{
+    const struct stream_settings *spec = &publish->stream->spec;
+    if (!publish->needs_table || spec->table || publish->own != NULL) {
+        return false;
+    }
+    for (struct batch_record record; spec->queue && batch_next(&batch, &record) == 1;) {
+        if (record.replaces) {
+            return true;
+        }
+    }
+    return !spec->queue;
 }
 
 int publish_admit(struct append *self, struct publish *publish, struct screening *screening,
@@ -471,12 +493,16 @@ int publish_admit(struct append *self, struct publish *publish, struct screening
     if (waits_for_settings(publish) || table_holds_publishes(stream)) {
         return ERR_AGAIN;
     }
-    if (publish->needs_table && !stream->spec.table && publish->own == NULL) {
+    if (lacks_table(publish, screening->batch.bytes)) {
         refusal->detail = "replaces and ttl_ms need a stream with the setting `table`";
         return ERR_BAD_REQUEST;
     }
-    int error = producer_txns_admit(stream, &publish->origin, publish->is_transactional,
-                                    buf_span(&publish->transaction_id));
+    int error = stream->spec.queue ? self->logd->listeners->queue_end_error(stream->groups) : 0;
+    if (error != 0) {
+        return error;
+    }
+    error = producer_txns_admit(stream, &publish->origin, publish->is_transactional,
+                                buf_span(&publish->transaction_id));
     if (error != 0) {
         refusal->detail = "the batch does not belong to the producer's open transaction";
         return error;

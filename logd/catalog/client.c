@@ -826,10 +826,16 @@ bool catalog_client_expire_group(struct logd *logd, struct stream *stream, uint6
         stream_name(stream).size == 0) {
         return false;
     }
+    bool is_queue = stream->spec.queue; /* the request must not outlast an undelete */
     VIEW_WRITE(&meta, catalog_delete, WITH(namespace_, name_path_namespace(stream_path(stream))),
                WITH_MESSAGE(delete_, delete, WITH(kind, RAILGUN__KIND__KIND_GROUP),
-                            WITH(name, stream_name(stream)), WITH(group, span_of(name))),
+                            WITH(name, stream_name(stream)), WITH(group, span_of(name)),
+                            .stream_id = is_queue ? uuid_span(stream_id(stream)) : span_of("")),
                WITH(group_id, group_id));
+    if (is_queue) {
+        VIEW_WRITE(&meta, catalog_delete, .grace = true,
+                   WITH(epochs_above, stream->spec.epochs_above));
+    }
     struct expiry *expiry = MEM_NEW(struct expiry);
     *expiry = (struct expiry){self->logd, group_id};
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_DELETE,

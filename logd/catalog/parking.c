@@ -7,6 +7,7 @@
 #include "common/run/stall.h"
 #include "common/wire/log.view.h"
 #include "logd/catalog/client.h"
+#include "logd/consumers/queue.h"
 #include "logd/stream/body.h"
 
 enum {
@@ -102,6 +103,9 @@ static bool must_hold(const struct stream *stream, const struct bus_message *mes
     if (catalog_client_is_creating(stream->logd->catalog, stream->log_group)) {
         return !stream->logd->draining;
     }
+    if (stream->groups != NULL && !stream->logd->draining && queue_holds(stream->groups, message)) {
+        return true;
+    }
     return (logd_lacks_change(stream) || is_behind_after_stall(stream->logd->parking)) &&
            stream_leads(stream) && !stream->logd->draining &&
            message->type != RAILGUN__BUS_TYPE__BUS_LOG_STREAM_INFO &&
@@ -127,7 +131,9 @@ static struct answer_error late_error(const struct parking *self, const struct p
     }
     return (struct answer_error){
         .error = may_be_stored(stream, &parked->message) ? ERR_TIMEOUT : ERR_NO_QUORUM,
-        .detail = "the node that leads the stream has an outdated catalogue: check its raftd",
+        .detail = stream->spec.queue && !logd_lacks_change(stream)
+                      ? "the queue waits for its log"
+                      : "the node that leads the stream has an outdated catalogue: check its raftd",
     };
 }
 

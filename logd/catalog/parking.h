@@ -3,7 +3,7 @@
  * time.
  *
  * A change is answered without a logd that stands still. So shortly after a stall, a request also
- * waits if its sender has a newer catalogue. */
+ * waits if its sender has a newer catalogue. A queue lets requests wait, too (queue_holds). */
 #ifndef LOGD_CATALOG_PARKING_H
 #define LOGD_CATALOG_PARKING_H
 

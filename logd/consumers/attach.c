@@ -82,33 +82,8 @@ static void begin_counts(struct logd *logd, struct hosted *hosted, const struct 
     }
 }
 
-static void attach_join(struct groups *self, struct attach *attach, struct hosted *hosted)
+static void attach_accept(struct groups *self, struct attach *attach, struct hosted *hosted)
 {
-    struct logd *logd = stream_logd(self->stream);
-    const char *why = groups_why_closed(self, hosted, span_of(""));
-    if (why != NULL && !groups_freeze_takes_acks(self, hosted)) {
-        groups_refuse(self, attach->ticket, ERR_READ_ONLY, why);
-        return;
-    }
-    if (inactive_is_expiring(self, group_replicated(hosted->group)->id)) {
-        groups_refuse(self, attach->ticket, ERR_OVERLOADED,
-                      "the group was not used for long and is being deleted");
-        return;
-    }
-    if (group_replicated(hosted->group)->limits.has_gaps && !attach->ask.takes_skips) {
-        groups_refuse(
-            self, attach->ticket, ERR_UNSUPPORTED,
-            "the group has keys, priorities or a filter: this client's library is too old for it");
-        return;
-    }
-    if (self->member_count >= GROUPS_MEMBERS_MAX) {
-        groups_refuse(self, attach->ticket, ERR_QUOTA, "too many consumers of this stream");
-        return;
-    }
-    if (members_find(logd_members(logd), attach->link, attach->ask.consumer) != NULL) {
-        groups_refuse(self, attach->ticket, ERR_BAD_REQUEST, "this consumer id is in use");
-        return;
-    }
     bool is_kept;
     struct member *member = attach_member(self, attach, hosted, &is_kept);
     group_identify(hosted->group, &member->share, attach->ask.identity);
@@ -117,7 +92,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     member->counts_remaining = attach->ask.counts_remaining;
     member->share.is_jetstream = attach->ask.has_strict_deadlines ? attach->ask.strict_deadlines
                                                                   : attach->ask.counts_remaining;
-    begin_counts(logd, hosted, member);
+    begin_counts(stream_logd(self->stream), hosted, member);
     group_member_set_standing(hosted->group, &member->share, attach->ask.priority,
                               span_of(member->name[0] != 0 ? member->name : member->address));
     member->share.is_transactional = attach->ask.transactional && !hosted->is_in_memory;
@@ -125,6 +100,7 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     if (!is_kept) {
         groups_exclusive_joined(self, member, &attach->comeback);
     }
+    queue_joined(member, &attach->ask);
     group_grant(hosted->group, &member->share, attach->ask.credit_messages,
                 attach->ask.credit_bytes);
     hosted->spec_revision = max_u64(hosted->spec_revision, attach->ask.revision);
@@ -153,11 +129,47 @@ static void attach_join(struct groups *self, struct attach *attach, struct hoste
     if (attach->ask.counts_remaining) {
         pb_append_varint(meta, CONSUME_OK__ACKED_TOTAL, last_sequence(hosted));
     }
+    queue_append_counts(self, state->id, CONSUME_OK__QUEUE, meta);
     groups_answer(self, attach->ticket, attach->type,
                   meta); /* if the link is lost, groups_link_down removes the member */
     groups_tell_paused(self, member);
     away_note_first(member);
     groups_touched(self, hosted);
+}
+
+static void attach_join(struct groups *self, struct attach *attach, struct hosted *hosted)
+{
+    struct logd *logd = stream_logd(self->stream);
+    const char *why = groups_why_closed(self, hosted, span_of(""));
+    if (why != NULL && !groups_freeze_takes_acks(self, hosted)) {
+        groups_refuse(self, attach->ticket, ERR_READ_ONLY, why);
+        return;
+    }
+    if (inactive_is_expiring(self, group_replicated(hosted->group)->id)) {
+        groups_refuse(self, attach->ticket, ERR_OVERLOADED,
+                      "the group was not used for long and is being deleted");
+        return;
+    }
+    if (group_replicated(hosted->group)->limits.has_gaps && !attach->ask.takes_skips) {
+        groups_refuse(
+            self, attach->ticket, ERR_UNSUPPORTED,
+            "the group has keys, priorities or a filter: this client's library is too old for it");
+        return;
+    }
+    if (self->member_count >= GROUPS_MEMBERS_MAX) {
+        groups_refuse(self, attach->ticket, ERR_QUOTA, "too many consumers of this stream");
+        return;
+    }
+    if (members_find(logd_members(logd), attach->link, attach->ask.consumer) != NULL) {
+        groups_refuse(self, attach->ticket, ERR_BAD_REQUEST, "this consumer id is in use");
+        return;
+    }
+    int error = queue_admit(hosted, &attach->ask, attach->comeback.token, &why);
+    if (error != 0) {
+        groups_refuse(self, attach->ticket, error, why);
+        return;
+    }
+    attach_accept(self, attach, hosted);
 }
 
 void groups_attach_applied(struct groups *self, uint64_t group_id, struct hosted *hosted,
@@ -296,6 +308,10 @@ int wish_check(const struct groups *self, const struct wish *wish, const char **
     }
     if (wish->ask.ephemeral && group_spec_view(wish->ask.spec).priorities) {
         *ret_detail = "an in-memory group cannot have priorities";
+        return ERR_BAD_CONFIG;
+    }
+    if (wish->ask.ephemeral && group_spec_view(wish->ask.spec).queue) {
+        *ret_detail = "an in-memory group cannot be a queue";
         return ERR_BAD_CONFIG;
     }
     if (self->attach_count >= GROUPS_ATTACHES_MAX) {

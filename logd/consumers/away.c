@@ -21,11 +21,10 @@ static bool may_note(const struct hosted *hosted)
            logd_has_level(stream_logd(hosted->groups->stream), CLUSTER_LEVEL_FIVE);
 }
 
-/* In another history, the same offsets may be other records. */
-static uint64_t history(const struct groups *self)
+uint64_t groups_history(const struct groups *self)
 {
     return bytes_get_u64(stream_id(self->stream)->bytes + 8) + stream_repairs(self->stream) +
-           stream_epochs_above(self->stream);
+           stream_settings(self->stream)->epochs_above;
 }
 
 /* --- writing Holders --- */
@@ -89,11 +88,17 @@ void away_note(struct member *member)
     member->away.noted = member->token != 0 ? member->token : member->lease;
     member->away.noted_taken = sum_taken(member);
     member->away.noted_kept = sum_kept(member);
-    VIEW_WRITE(&holder, holder, .token = member->away.noted, .history = history(member->groups),
-               .name = span_of(member->name), .return_ms = member->away.return_ms,
-               .lease_ms = member->lease_ms, .is_jetstream = member->share.is_jetstream,
+    VIEW_WRITE(&holder, holder, .token = member->away.noted,
+               .history = groups_history(member->groups), .name = span_of(member->name),
+               .return_ms = member->away.return_ms, .lease_ms = member->lease_ms,
+               .is_jetstream = member->share.is_jetstream,
                .epoch = is_exclusive ? member->share.standing.epoch : 0,
                .window = is_exclusive ? member->share.standing.window : 0);
+    if (group_replicated(group)->limits.is_queue) {
+        VIEW_WRITE(&holder, holder, .passive = !queue_is_consumer(member),
+                   .sole = member->role.is_sole, .active = member->role.is_active,
+                   .rank = member->role.rank);
+    }
     append_held(member, &holder);
     group_note_holder(group, buf_span(&holder));
     groups_propose_soon(member->groups, member->hosted);
@@ -104,7 +109,7 @@ void away_note_first(struct member *member)
 {
     const struct group_member *share = &member->share;
     if (member->away.noted == 0 && (member->token != 0 || member->lease != 0) &&
-        (share->tells_busy || ranges_count(share->held) != 0) &&
+        (share->tells_busy || queue_is_consumer(member) || ranges_count(share->held) != 0) &&
         !group_is_fenced(member->hosted->group, share, 0)) {
         away_note(member);
     }
@@ -240,7 +245,7 @@ static void expire(struct groups *self)
         if (away_ms >= member->away.return_ms ||
             (!member->away.is_awaited && ranges_total(member->share.held) == 0)) {
             member->comes_back = false; /* an exclusive group has waited long enough */
-            member_destroy(&member, false);
+            member_destroy(&member, member_has_rule(member, RULE_ABSENCE_IS_LOSS));
         }
     }
 }
@@ -274,7 +279,7 @@ static void restore_one(struct groups *self, struct hosted *hosted,
     const struct group_state *state = group_replicated(group);
     bool is_exclusive = state->limits.is_exclusive;
     groups_tick(self, hosted);
-    if (holder->history != history(self) || token_find(self, holder->token) != NULL ||
+    if (holder->history != groups_history(self) || token_find(self, holder->token) != NULL ||
         (is_exclusive && (holder->epoch == 0 || holder->epoch != state->epoch.epoch ||
                           group_member_count(group) != 0))) {
         note_left(hosted, holder->token);
@@ -282,6 +287,7 @@ static void restore_one(struct groups *self, struct hosted *hosted,
     }
     struct member *member = member_new(self, hosted, holder->name);
     member->share.is_jetstream = holder->is_jetstream;
+    member->role = (struct queue_role){holder->passive, holder->sole, holder->active, holder->rank};
     if (is_exclusive) {
         group_restore_active(group, &member->share, holder->window);
     }

@@ -195,6 +195,7 @@ struct groups {
     struct inactive inactive;
     struct txns txns;
     struct news news;
+    struct queue *queue;   /* NULL: it has none with a position */
     struct hash64 *unused; /* see unused.c; NULL: none */
     struct hash64 *leases; /* members with a lease, by its number; NULL: there was none yet */
     size_t attach_count;
@@ -241,6 +242,8 @@ struct groups {
     struct buf part;
 };
 
+/* In another history of the stream, the same offsets may be other records. */
+uint64_t groups_history(const struct groups *self);
 /* The time of the loop. */
 uint64_t groups_now_ms(const struct groups *self);
 /* groups_answer answers a request with the fields in `meta` (NULL: none). groups_refuse answers

@@ -199,6 +199,7 @@ bool groups_configure(struct groups *self, uint64_t group_id, struct span name, 
 void groups_configured(struct groups *self, struct hosted *hosted, uint64_t ack_wait_ms)
 {
     uint64_t now_wait_ms = group_replicated(hosted->group)->limits.ack_wait_ms;
+    queue_choose_again(self);
     if (group_member_count(hosted->group) == 0) {
         return;
     }

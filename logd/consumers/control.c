@@ -115,6 +115,7 @@ static int control_move(struct groups *self, struct hosted *hosted, const struct
     }
     groups_keep(self, control->ask.keep_ms, &note);
     VIEW_WRITE(&note, group_note, .rank = rank,
+               .ended_in = group_note_view(group_note(hosted->group)).ended_in,
                .delivered_us = group_noted_delivery_us(hosted->group));
     group_set_note(hosted->group, buf_span(&note));
     inactive_use(self, group_replicated(hosted->group)->id);
@@ -160,7 +161,7 @@ static bool control_resume(struct groups *self, struct hosted *hosted,
 static const char *control_problem(const struct control *control)
 {
     if (control->ask.op < RAILGUN__GROUP_CONTROL__OP__PAUSE ||
-        control->ask.op > RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
+        control->ask.op > RAILGUN__GROUP_CONTROL__OP__DISCARD) {
         return "op: PAUSE, RESUME, SEEK or RELEASE is needed";
     }
     if (control->ask.op == RAILGUN__GROUP_CONTROL__OP__SEEK && control->to.at == START_DEFAULT) {
@@ -231,13 +232,24 @@ static int control_do(struct groups *self, struct hosted *hosted, const struct c
     return error;
 }
 
+static bool is_for_queue(const struct control *control)
+{
+    return control->ask.op == RAILGUN__GROUP_CONTROL__OP__END ||
+           control->ask.op == RAILGUN__GROUP_CONTROL__OP__DISCARD;
+}
+
 static void control_answer(struct groups *self, struct hosted *hosted,
                            const struct control *control, uint64_t ticket, uint16_t type)
 {
     uint64_t released = 0;
     bool changed = false;
     groups_tick(self, hosted);
-    int error = control_do(self, hosted, control, &released, &changed);
+    int error = control->ask.op != RAILGUN__GROUP_CONTROL__OP__END ? queue_end_error(self) : 0;
+    if (error == 0 && is_for_queue(control) && queue_of_group(hosted) != NULL) {
+        queue_control(self, &control->ask, ticket, type);
+        return;
+    }
+    error = error == 0 ? control_do(self, hosted, control, &released, &changed) : error;
     if (error != 0) {
         groups_refuse(self, ticket, error, error == ERR_FENCED ? "the group has consumers" : NULL);
         return;
@@ -270,6 +282,8 @@ static int control_unopened(struct groups *self, const struct control *control,
         opening.start = control->to;
         opening.ask.on_gap = control->ask.on_gap;
         return groups_open(self, message, &opening, ret_detail);
+    case RAILGUN__GROUP_CONTROL__OP__END:
+    case RAILGUN__GROUP_CONTROL__OP__DISCARD:
     case RAILGUN__GROUP_CONTROL__OP__PAUSE:
         return groups_open(self, message, &opening, ret_detail);
     case RAILGUN__GROUP_CONTROL__OP__RESUME:
@@ -330,6 +344,9 @@ void groups_handle_control(const struct request *request)
     } else if (error == 0 && hosted == NULL && !outer->has_spec) {
         error = ERR_NOT_FOUND;
         detail = "no such group";
+    } else if (error == 0 && is_for_queue(&control) && !group_spec_view(outer->spec).queue) {
+        error = ERR_BAD_REQUEST;
+        detail = "op: only a queue takes END and DISCARD";
     } else if (error == 0 && self->sync_count >= GROUPS_SYNCS_MAX) {
         error = ERR_OVERLOADED;
         detail = "too many requests wait";

@@ -83,6 +83,7 @@ struct origin_room {
 static struct deadletter_origin origin_of(const struct groups *groups, struct hosted *hosted,
                                           struct origin_room *room)
 {
+    struct span spec = buf_span(&group_replicated(hosted->group)->spec);
     uuid_format(stream_id(groups->stream), room->id);
     return (struct deadletter_origin){
         .stream = stream_name(groups->stream),
@@ -90,7 +91,8 @@ static struct deadletter_origin origin_of(const struct groups *groups, struct ho
         .stream_id = span_of(room->id),
         .has_kafka_headers = group_replicated(hosted->group)->limits.is_share,
         .stream_spec = entry_config_view(buf_span(&groups->stream->config)).spec,
-        .group_spec = buf_span(&group_replicated(hosted->group)->spec),
+        .group_spec = spec,
+        .note = dlq_spec_view(group_spec_view(spec).dlq).note,
     };
 }
 

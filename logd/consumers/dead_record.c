@@ -30,6 +30,8 @@ const char *deadletter_reason(uint32_t reason)
         return "MAX_AGE";
     case RAILGUN__DEAD__REASON__REJECTED:
         return "REJECTED";
+    case RAILGUN__DEAD__REASON__MAX_READY:
+        return "MAX_READY";
     default:
         return "NONE";
     }
@@ -134,6 +136,7 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     put_number(&headers, "rg-dlq-attempts", letters->attempts);
     put_text(&headers, "rg-dlq-last-error", span_or_empty(letters->error));
     put_text(&headers, "rg-dlq-consumer", span_or_empty(letters->consumer));
+    put_text(&headers, "rg-dlq-note", origin->note);
     if (origin->has_kafka_headers) {
         put_for_kafka(&headers, origin, letters, offset);
     }

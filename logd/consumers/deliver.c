@@ -76,6 +76,10 @@ bool groups_deliver_send(struct groups *self, const struct group_page *page,
         VIEW_WRITE(&self->meta, deliver, .announce = true,
                    .isolate_ms = group_page_isolate_ms(member->hosted->group, page));
     }
+    const struct queue *queue = queue_of_group(member->hosted);
+    if (queue != NULL && read->base_offset < queue->maybe_seen_below) {
+        VIEW_WRITE(&self->meta, deliver, .maybe_seen_below = queue->maybe_seen_below);
+    }
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_DELIVER,
                                .subject = member->key.consumer,
                                .meta = buf_span(&self->meta),
@@ -140,13 +144,15 @@ static uint32_t page_count_old(const struct groups *self, uint64_t max_age_us,
 
 /* Records above max_age become dead letters instead of being delivered. */
 static bool page_is_too_old(struct groups *self, struct hosted *hosted,
-                            const struct group_page *page, const struct stream_page *read)
+                            const struct group_page *page, struct stream_page *read)
 {
     const struct group_dlq_limits *limits = &group_replicated(hosted->group)->limits.dlq;
-    if (!limits->is_on || limits->max_age_ms == 0) {
-        return false;
+    uint32_t old = 0;
+    if (queue_of_group(hosted) != NULL) {
+        old = queue_cut_expired(self, read);
+    } else if (limits->is_on && limits->max_age_ms != 0) {
+        old = page_count_old(self, limits->max_age_ms * 1000, read);
     }
-    uint32_t old = page_count_old(self, limits->max_age_ms * 1000, read);
     if (old == 0 || group_die_of_age(hosted->group, page->first, old, page->is_again) == 0) {
         return false;
     }
@@ -438,9 +444,9 @@ void groups_before_trim(struct groups *self)
 static bool visit(struct groups *self, struct hosted *hosted, struct stint stint, unsigned *pages)
 {
     uint64_t end = stream_stable_offset(self->stream);
-    bool is_readable = groups_may_read(self, hosted);
+    bool is_readable = groups_may_read(self, hosted) && queue_before_delivery(self, hosted);
     groups_tell_lost_tombstone(self, hosted);
-    bool finishes = self->finished.retention != 0 && !hosted->is_in_memory;
+    bool finishes = self->finished.retention != 0 && !hosted->is_in_memory && self->queue == NULL;
     group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
     group_heed_removed(hosted->group, removal_hidden(self->stream),
                        retention_is_queue(self->stream) || retention_is_interest(self->stream),
@@ -464,6 +470,7 @@ static bool visit(struct groups *self, struct hosted *hosted, struct stint stint
         }
     } while (!self->is_settling && is_readable &&
              groups_watch_turn(self, hosted, progress(self) != before, end));
+    queue_note_offers(self);
     groups_end_credits(self, hosted, is_readable && *pages < GROUPS_WAKE_PAGES);
     groups_propose_soon(self, hosted); /* a delay may have ended with a dead letter */
     full_tell(self, hosted);

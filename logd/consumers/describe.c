@@ -37,18 +37,19 @@ static void info_append_members(struct groups *self, const struct group *group)
          share != NULL && count < INFO_MEMBERS_MAX; share = group_member_next(group, share)) {
         const struct member *member = member_of(share);
         struct buf *meta = &self->meta;
-        VIEW_WRITE(meta, group_info,
-                   WITH_MESSAGE(members, member_info, WITH(member, share->number),
-                                WITH(consumer, span_of(member->name)),
-                                WITH(in_flight, group_member_in_flight(share)),
-                                WITH(credit_messages, share->credit_messages),
-                                WITH(credit_bytes,
-                                     share->credit_bytes > 0 ? (uint64_t) share->credit_bytes : 0),
-                                WITH(delivered, share->delivered), WITH(acked, share->acked),
-                                WITH(address, span_of(member->address)),
-                                .active = group_member_is_active(group, share),
-                                .priority = share->standing.priority,
-                                .draining = share->is_draining));
+        VIEW_WRITE(
+            meta, group_info,
+            WITH_MESSAGE(
+                members, member_info, WITH(member, share->number),
+                WITH(consumer, span_of(member->name)),
+                WITH(in_flight, group_member_in_flight(share)),
+                WITH(credit_messages, share->credit_messages),
+                WITH(credit_bytes, share->credit_bytes > 0 ? (uint64_t) share->credit_bytes : 0),
+                WITH(delivered, share->delivered), WITH(acked, share->acked),
+                WITH(address, span_of(member->address)),
+                .active = group_member_is_active(group, share) || member->role.is_active,
+                .passive = member->role.is_passive, .priority = share->standing.priority,
+                .draining = share->is_draining));
         count++;
     }
 }
@@ -116,6 +117,7 @@ void groups_append_counts(const struct groups *self, uint64_t group_id, bool wit
     if (hosted != NULL) {
         push_report_append_item(hosted->group, item);
     }
+    queue_append_counts(self, group_id, LIST_ITEM__QUEUE, item);
     if (with_details) {
         VIEW_WRITE(
             item, list_item, WITH(floor, numbers.floor),
@@ -197,6 +199,11 @@ void groups_handle_info(const struct request *request)
 {
     struct groups *self = request->groups;
     struct hosted *hosted;
+    if (queue_end_error(self) != 0) {
+        groups_refuse(self, request->message->ticket, queue_end_error(self), NULL);
+        return;
+    }
+    (void) queue_tidy(self); /* the request has waited while much was left */
     if (!group_ref_find(self, request, &hosted)) {
         return;
     }
@@ -209,6 +216,7 @@ void groups_handle_info(const struct request *request)
     const struct log_group_ref_view *ref = request->fields;
     VIEW_WRITE(&self->meta, group_info,
                .position_pending = producer_txns_has_position(self->stream, ref->group_id));
+    queue_append_counts(self, ref->group_id, GROUP_INFO__QUEUE, &self->meta);
     info_put_behind(&self->meta, GROUP_INFO__BEHIND, self->stream);
     groups_answer(self, request->message->ticket, request->message->type, &self->meta);
 }

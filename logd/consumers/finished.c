@@ -43,7 +43,9 @@ void finished_note_acks(struct groups *self, struct hosted *hosted, struct span 
     }
     VIEW_EACH (buried, buried, acks.buried) {
         offset_set_add(&hosted->unjudged, buried.first, buried.last);
-        offset_set_add(&self->finished.handled, buried.first, buried.last);
+        if (self->queue == NULL) { /* that wants all records anyway */
+            offset_set_add(&self->finished.handled, buried.first, buried.last);
+        }
     }
     offset_set_drop_below(&self->finished.handled, self->stream->first_offset);
     self->finished.has_acks |= hosted->unjudged.total != 0;

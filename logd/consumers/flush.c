@@ -247,9 +247,11 @@ uint64_t groups_flush(struct groups *self, uint64_t now_ms)
     /* call these first, because they may add changes */
     bool is_draining = now_ms == UINT64_MAX;
     uint64_t give_up_again = is_draining ? UINT64_MAX : groups_give_up_turn(self);
+    uint64_t queue_again = queue_turn(self);
     uint64_t dead_again = groups_dead_turn(self, now_ms);
     uint64_t again = min_u64(dead_again, acks_flush(self, now_ms));
     again = min_u64(again, txns_again);
+    again = min_u64(again, queue_again);
     again = min_u64(again, give_up_again);
     again = min_u64(again, aways_again);
     again = min_u64(again, groups_start_unused(self));

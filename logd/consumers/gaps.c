@@ -20,6 +20,7 @@ struct gathering {
     const struct key_filter *filter;
     uint64_t old_us; /* records with a lower time become dead letters */
     uint64_t at;     /* all records before this offset were looked at */
+    bool is_queue;   /* it has its own rule for the age */
     bool is_full;
     struct pick pick;
 };
@@ -72,12 +73,14 @@ static bool gather_record(struct gathering *self, const struct page_walk *record
         }
         return true;
     }
-    if (record->ts_us < self->old_us && pick->page.count == 0) {
+    bool is_old =
+        self->is_queue ? queue_has_expired(self->groups, record) : record->ts_us < self->old_us;
+    if (is_old && pick->page.count == 0) {
         filter_out_before(self, record->offset);
         if (group_die_of_age(self->group, record->offset, 1, self->page->is_again) != 0) {
             return true;
         }
-    } else if (record->ts_us < self->old_us) {
+    } else if (is_old) {
         return false;
     }
     if (pick->page.count > 0 && pick->records.size + record->bytes.size > self->page->bytes_max) {
@@ -210,6 +213,7 @@ int groups_deliver_with_gaps(struct groups *groups, struct hosted *hosted,
                       ? stream_too_old(groups->stream, dlq->max_age_ms * 1000)
                       : 0,
         .at = page->first,
+        .is_queue = queue_of_group(hosted) != NULL,
     };
     int error = gather(&self, hosted, ret_corrupt_last);
     error = error != 0 ? error : pick_finish(&self.pick);

@@ -25,8 +25,9 @@ static const struct groups_counters *counters_of(struct logd *logd)
                                        "Records delivered again."),
         .acked = metrics_counter(metrics, "railgun_group_acked_records_total",
                                  "Records that consumer groups acknowledged."),
-        .discarded = metrics_counter(metrics, "railgun_group_discarded_records_total",
-                                     "Messages that share groups without dead letters gave up."),
+        .discarded =
+            metrics_counter(metrics, "railgun_group_discarded_records_total",
+                            "Messages that queues and share groups without dead letters gave up."),
         .nacked = metrics_counter(metrics, "railgun_group_nacked_records_total",
                                   "Records that consumers rejected or returned."),
         .skipped = metrics_counter(metrics, "railgun_group_skipped_records_total",
@@ -107,6 +108,9 @@ struct groups *groups_new(struct stream *stream, const struct txn_listeners *lis
 
 static void hosted_destroy(struct hosted *hosted)
 {
+    if (hosted->groups->queue != NULL && hosted->groups->queue->hosted == hosted) {
+        MEM_FREE(hosted->groups->queue);
+    }
     list_remove(&hosted->active);
     list_remove(&hosted->changed);
     list_remove(&hosted->unsaved);
@@ -316,6 +320,11 @@ struct hosted *groups_host(struct groups *groups, struct group_state *state)
     list_init(&self->item.node);
     list_init(&self->progress.node);
     news_note_all(self);
+    if (group_replicated(self->group)->limits.is_queue) {
+        /* A copy may get the group again before its predecessor is dropped. */
+        groups->queue = groups->queue != NULL ? groups->queue : MEM_NEW(struct queue);
+        *groups->queue = (struct queue){.hosted = self};
+    }
     hash64_put(groups->hosted, group_replicated(self->group)->id, self);
     return self;
 }
@@ -391,6 +400,9 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
             (stream_epochs_above(self->stream) + GROUP_EPOCH_REPAIR * stream_repairs(self->stream));
         memory_groups_yield(self, entry.name);
         hosted = groups_host(self, &state);
+        if (groups_is_opening(self, entry.group_id)) {
+            queue_created(hosted);
+        }
         if (self->drops_unsaved != NULL) {
             ranges_clear_range(self->drops_unsaved, entry.group_id, entry.group_id);
         }
@@ -452,6 +464,9 @@ static int groups_apply_acks(struct groups *self, uint64_t index, struct span pa
 
 int groups_apply(struct groups *self, uint8_t kind, uint64_t index, struct span payload)
 {
+    if (self->queue != NULL && stream_leads(self->stream)) { /* it may wait for this entry */
+        logd_mark_dirty(stream_logd(self->stream), self->stream);
+    }
     switch ((enum log_kind) kind) {
     case LOG_KIND_GROUP:
         return groups_apply_group(self, index, payload);

@@ -143,6 +143,14 @@ void inactive_keep_for_return(struct groups *self)
     }
 }
 
+void inactive_await_nobody(struct groups *self, uint64_t group_id)
+{
+    struct idle *idle = find(self, group_id);
+    if (idle != NULL) {
+        idle->kept_until_ms = 0;
+    }
+}
+
 void inactive_look(struct groups *self)
 {
     look_by(self, 0);
@@ -156,6 +164,7 @@ void groups_resume(struct groups *self)
     inactive_keep_for_return(self);
     inactive_look(self);
     aways_prolong(self);
+    queue_prolong(self);
     HASH64_EACH (struct hosted, hosted, self->hosted) {
         group_restart_rate(hosted->group, groups_now_ms(self), stream_steady_us(self->stream));
     }
@@ -166,6 +175,7 @@ void groups_usable_again(struct groups *self)
     HASH64_EACH (struct idle, idle, self->inactive.by_id) {
         want(self, idle, 0);
     }
+    self->starts_at_ms = 0;
     groups_resume(self);
 }
 
@@ -174,6 +184,10 @@ void groups_usable_again(struct groups *self)
 /* While raftd cannot be asked, consumers may still join. */
 static void ask(struct groups *self, struct idle *idle)
 {
+    if (group_spec_view(groups_known_one(self, idle->group_id).spec).queue) {
+        queue_expire(self);
+        return;
+    }
     struct span name = groups_known_one(self, idle->group_id).name;
     char *text = mem_text(name.data, name.size);
     idle->is_expiring |=

@@ -28,6 +28,8 @@ void inactive_use(struct groups *self, uint64_t group_id);
 void inactive_forget(struct groups *self, uint64_t group_id);
 /* Consumers lost their server: keep all groups until they had time to come back. */
 void inactive_keep_for_return(struct groups *self);
+/* The group is new, so none of its consumers has to come back. */
+void inactive_await_nobody(struct groups *self, uint64_t group_id);
 /* The groups may have been closed to consumers. */
 void inactive_look(struct groups *self);
 

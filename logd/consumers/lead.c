@@ -38,6 +38,7 @@ void groups_keep_deadlines(struct groups *self)
         group_keep_deadlines(hosted->group, PASSED_ON_MS);
         groups_propose_soon(self, hosted);
     }
+    queue_rest(self);
 }
 
 /* Members with a Holder keep their messages. A short wait lets most of them finish instead, so that
@@ -101,6 +102,9 @@ void groups_follow(struct groups *self)
         retry_reset(&progress->retry);
     }
     inactive_follow(self);
+    if (self->queue != NULL) {
+        self->queue->history = 0;
+    }
     news_drop_parcels(&self->news, UINT64_MAX);
     ranges_destroy(&self->drops_wanted);
     offset_set_release(&self->finished.handled); /* a transaction may not be committed */

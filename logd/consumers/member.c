@@ -93,6 +93,7 @@ static void member_leave(struct member *self, bool is_lost)
     struct hosted *hosted = self->hosted;
     groups_exclusive_leaves(self->groups, self);
     away_forget(self);
+    queue_choose_again(self->groups);
     self->hosted = NULL;
     groups_tick(self->groups, hosted);
     if (group_has_rule(hosted->group, &self->share, RULE_KEEPS_DEADLINES) &&
@@ -121,7 +122,7 @@ static void groups_drain_end(struct groups *self, struct member *member)
         return;
     }
     list_remove(&member->drain_node);
-    if (!self->is_closing) {
+    if (!self->is_closing && member->drain_ticket != 0) {
         groups_answer(self, member->drain_ticket, member->drain_type,
                       NULL); /* if this fails, the link is lost */
     }
@@ -191,17 +192,24 @@ bool members_tell_cancelled(struct groups *groups)
 /* --- draining: members that leave when they hold nothing, or when their time is over --- */
 
 /* Drain the member; the request is answered when it has left. The member may be gone afterwards.
- * `drain_ms` 0: the group's setting. */
+ * `drain_ms` 0: the group's setting. An event sets no limit, and is answered by a Cancel. */
 static void groups_drain(struct groups *self, struct member *member,
                          const struct bus_message *message, uint64_t drain_ms)
 {
     uint64_t limit_ms = group_replicated(member->hosted->group)->limits.drain_timeout_ms;
     groups_drain_end(self, member); /* answers an earlier request to drain */
-    member->drain_ticket = message->ticket;
+    member->drain_ticket = message->is_request ? message->ticket : 0;
     member->drain_type = message->type;
-    member->drain_until_ms = groups_now_ms(self) + (drain_ms != 0 ? drain_ms : limit_ms);
+    member->drain_until_ms = !message->is_request
+                                 ? UINT64_MAX
+                                 : groups_now_ms(self) + (drain_ms != 0 ? drain_ms : limit_ms);
     list_push_back(&self->draining, &member->drain_node);
+    bool was_consumer = queue_is_consumer(member);
     group_drain(member->hosted->group, &member->share);
+    if (was_consumer && member->away.noted != 0) {
+        away_note(member);
+    }
+    queue_choose_again(self);
     groups_touched(self, member->hosted);
 }
 
@@ -209,7 +217,11 @@ uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
     LIST_EACH (struct member, member, &self->draining, drain_node) {
-        if (member->away.follows_drain && now_ms >= member->drain_until_ms) {
+        if (member->drain_ticket == 0) {
+            if (member->hosted != NULL && ranges_total(member->share.held) == 0) {
+                member_cancel(member, ERR_RS_CANCELLED);
+            }
+        } else if (member->away.follows_drain && now_ms >= member->drain_until_ms) {
             away_begin(member);
         } else if (member->hosted == NULL || ranges_total(member->share.held) == 0 ||
                    now_ms >= member->drain_until_ms) {
@@ -218,6 +230,7 @@ uint64_t groups_drain_turn(struct groups *self, uint64_t now_ms)
             next_ms = member->drain_until_ms;
         }
     }
+    (void) members_tell_cancelled(self); /* members whose link is full are told later */
     return next_ms;
 }
 
@@ -231,13 +244,17 @@ void member_handle_detach(struct member *member, struct bus_message *message)
         member->away.return_ms = detach.return_ms;
         away_note(member); /* this logd may be the next to stop */
     }
-    if (message->is_request && member->hosted != NULL && detach.drain) {
+    if (!message->is_request && member->hosted == NULL && detach.drain) {
+        return; /* its Cancel follows */
+    }
+    if (member->hosted != NULL && detach.drain) {
         member->comes_back = detach.comes_back;
         member->away.follows_drain = detach.goes_away;
         groups_drain(self, member, message, detach.drain_ms);
         return;
     }
     if (message->is_request && detach.lease) {
+        queue_choose_again(self);
         if (!lease_begin(member, message)) {
             member_destroy(&member, false);
         }
@@ -264,6 +281,7 @@ void member_handle_credit(struct member *member, struct bus_message *message)
         (*self->count->bad_acks)++;
         return;
     }
+    queue_note_offers(self);
     group_grant(member->hosted->group, &member->share, credit.messages, credit.bytes);
     groups_touched(self, member->hosted);
 }

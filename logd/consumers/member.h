@@ -7,6 +7,7 @@
 #include "common/bus/bus.h"
 #include "common/wire/client.pb-c.h"
 #include "logd/consumers/away.h"
+#include "logd/consumers/queue.h"
 #include "logd/group/group.h"
 
 struct groups;
@@ -38,6 +39,7 @@ struct member {
     struct bus_link *link; /* NULL: it is away, or has a lease (lease.c) */
     uint64_t token;        /* see away.h; 0: it cannot return */
     struct away away;
+    struct queue_role role;
     struct member_key key;
     char *name;    /* the consumer's name, for people; may be empty */
     char *address; /* address of the consumer, for people; may be empty */

@@ -3,25 +3,51 @@
 
 #include "logd/consumers/body.h"
 #include "logd/group/counts.h"
+#include "logd/group/head.h"
 #include "logd/stream/body.h"
+#include "logd/stream/read_index.h"
 
 enum { SPENT_PER_TURN = 1024, SPENT_TURN_MS = 10 };
 
-void member_end_credit(struct member *member)
+/* With `counts`, the member of a queue is told that it has got all that it could. */
+static void end_credit(struct member *member, bool counts)
 {
+    struct groups *groups = member->groups;
+    bool has_credit = member->share.credit_messages != 0;
+    LOCAL_BUF(reply);
     if (member->end_ticket == 0) {
         return;
     }
     if (member->hosted != NULL) {
         group_end_credit(member->hosted->group, &member->share);
     }
-    groups_answer(member->groups, member->end_ticket, RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT, NULL);
+    if (counts && member->hosted != NULL && queue_of_group(member->hosted) != NULL) {
+        (void) queue_tidy(groups); /* the turns do the rest */
+        queue_append_counts(groups, group_replicated(member->hosted->group)->id, PULL_OK__QUEUE,
+                            &reply);
+    }
+    if (has_credit && reply.size != 0) { /* another leader might have more */
+        read_index_answer(groups->stream, member->end_ticket, RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT,
+                          buf_span(&reply), NULL);
+    } else {
+        groups_answer(groups, member->end_ticket, RAILGUN__BUS_TYPE__BUS_LOG_END_CREDIT, &reply);
+    }
     member->end_ticket = 0;
     member->groups->ending_count--;
 }
 
+void member_end_credit(struct member *member)
+{
+    end_credit(member, false);
+}
+
 void member_handle_end_credit(struct member *member, struct bus_message *message)
 {
+    if (member->end_ticket != 0 && queue_of_group(member->hosted) != NULL) {
+        groups_refuse(member->groups, member->end_ticket, ERR_TIMEOUT, NULL);
+        member->end_ticket = 0; /* a queue must not seem empty, so the wait goes on */
+        member->groups->ending_count--;
+    }
     /* frontd asks again when it has waited too long, such as for records from the object store */
     bool is_due =
         member->end_ticket != 0 || member->hosted == NULL || member->share.credit_messages == 0;
@@ -29,7 +55,7 @@ void member_handle_end_credit(struct member *member, struct bus_message *message
     member->end_ticket = message->ticket;
     member->groups->ending_count += message->ticket != 0;
     if (is_due) {
-        member_end_credit(member);
+        end_credit(member, true);
     } else {
         groups_touched(member->groups, member->hosted);
     }
@@ -37,11 +63,12 @@ void member_handle_end_credit(struct member *member, struct bus_message *message
 
 void groups_end_credits(struct groups *self, struct hosted *hosted, bool is_idle)
 {
+    is_idle = is_idle && !(queue_of_group(hosted) != NULL && group_is_backed_up(hosted->group));
     for (struct group_member *share = group_member_next(hosted->group, NULL);
          share != NULL && self->ending_count != 0;
          share = group_member_next(hosted->group, share)) {
         if ((is_idle && !share->is_blocked) || share->credit_messages == 0 || share->is_busy) {
-            member_end_credit(member_of(share));
+            end_credit(member_of(share), true);
         }
     }
 }

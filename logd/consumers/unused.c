@@ -1,13 +1,13 @@
 /* groups_unused: remembers the groups from which nobody has consumed yet. They have no position, so
  * only the catalogue has them, not the stream's log. A group whose start is relative to the end
- * gets its position as soon as possible. */
+ * gets its position as soon as possible, and so does a queue. */
 
 #include "common/base/search.h"
 #include "logd/consumers/body.h"
 #include "logd/stream/body.h"
 #include "logd/stream/lead.h"
 
-enum { START_AGAIN_MS = 1000 };
+enum { START_AGAIN_MS = 1000, OPEN_AGAIN_MS = 10 };
 
 struct unused {
     uint64_t group_id;
@@ -55,8 +55,10 @@ static int unused_start(struct groups *self, const struct unused *unused, bool i
     struct wish wish = {
         .ask = {.group_id = unused->group_id, .group = state.name, .spec = state.spec}};
     const char *detail;
+    bool is_queue =
+        group_spec_view(state.spec).queue && groups_why_closed(self, NULL, state.spec) == NULL;
     if (start_of_spec(state.spec, &wish.start) != 0 ||
-        (wish.start.at != START_LATEST && wish.start.at != START_LAST_N) ||
+        (!is_queue && wish.start.at != START_LATEST && wish.start.at != START_LAST_N) ||
         groups_find(self, unused->group_id) != NULL || groups_is_opening(self, unused->group_id)) {
         return 0;
     }
@@ -66,7 +68,7 @@ static int unused_start(struct groups *self, const struct unused *unused, bool i
     uint64_t end = UINT64_MAX;
     uint64_t floor = 0;
     int error = wish_check(self, &wish, &detail);
-    if (error == 0 && !is_news && unused->created_us != 0) {
+    if (error == 0 && !is_queue && !is_news && unused->created_us != 0) {
         error = stream_find_time(stream, unused->created_us, &end);
     }
     if (error == 0) {
@@ -95,7 +97,9 @@ uint64_t groups_start_unused(struct groups *self)
         self->starts_at_ms = UINT64_MAX;
         HASH64_EACH (const struct unused, unused, self->unused) {
             if (unused_start(self, unused, false) != 0) {
-                self->starts_at_ms = groups_now_ms(self) + START_AGAIN_MS;
+                self->starts_at_ms =
+                    groups_now_ms(self) +
+                    (stream_is_open(self->stream) ? START_AGAIN_MS : OPEN_AGAIN_MS);
             }
         }
     }

@@ -104,7 +104,7 @@ void group_make_ready(struct group *self, uint64_t first, uint64_t last, uint64_
 {
     const uint64_t due_max = (GROUP_IN_LINE >> GROUP_AVOID_BITS) - 1;
     uint64_t value = min_u64(due_ms, due_max) << GROUP_AVOID_BITS | (avoid & GROUP_AVOID_MASK);
-    ranges_set(self->ready, first, last, value);
+    ranges_set(self->ready, first, last, group_has_rule(self, NULL, RULE_KEEPS_PLACES) ? 0 : value);
     counts_judge_later(self, first, last);
     group_dues_note(&self->ready_dues, self->ready, first);
     if (self->priorities != NULL) {

@@ -6,6 +6,7 @@
 #include "common/base/mem.h"
 #include "common/wire/fields.h"
 #include "logd/group/dead_list.h"
+#include "logd/group/rules.h"
 #include "logd/group/state.h"
 
 void group_dead_release(struct group_dead *self)
@@ -107,7 +108,9 @@ void group_state_moved(struct group_state *self, uint64_t first, uint64_t last, 
         letters.dlq_first = dlq_first + (letters.first - first);
         letters.dlq_log_group = dlq_log_group;
         letters.consumer = NULL;
-        dead_list_put(&self->dead.dead, &letters);
+        if ((group_rules(&self->limits, NULL) & RULE_FORGETS_DEAD) == 0) {
+            dead_list_put(&self->dead.dead, &letters);
+        }
     }
     dead_list_release(&cut);
     dead_bound(&self->dead.dead);

@@ -230,21 +230,24 @@ uint64_t group_die_of_age(struct group *self, uint64_t first, uint64_t count, bo
     if (group_is_reopened(self, first, first + count - 1, &last)) {
         return 0;
     }
-    count = range_length(first, last);
+    INVARIANT(is_again == (first < self->cursor));
+    group_die_waiting(self, first, last, RAILGUN__DEAD__REASON__MAX_AGE);
+    return range_length(first, last);
+}
+
+void group_die_waiting(struct group *self, uint64_t first, uint64_t last, uint32_t reason)
+{
+    group_start(self);
     group_blame(self, (struct span){0}, (struct span){0});
-    if (is_again) {
-        count = group_unready(self, first, last);
-        INVARIANT(count == range_length(first, last));
-        deaths_die(self, first, last, RAILGUN__DEAD__REASON__MAX_AGE);
-    } else {
-        INVARIANT(first == self->cursor);
+    if (first == self->cursor) {
         self->cursor = last + 1;
-        die_alike(self, first, last, RAILGUN__DEAD__REASON__MAX_AGE, (struct group_tries){0});
-        group_settle(self, first, last);
-        group_head_moved(self);
+        ranges_set(self->tries, first, last, 0); /* they were never delivered */
+    } else {
+        uint64_t count = group_unready(self, first, last);
+        INVARIANT(count == range_length(first, last));
     }
+    deaths_die(self, first, last, reason);
     INVARIANT_SLOW(group_invariant(self));
-    return count;
 }
 
 void group_die_unread(struct group *self, uint64_t offset)

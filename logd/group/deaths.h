@@ -6,6 +6,7 @@
  *               highest acknowledged message; not in strict order
  *   MAX_AGE     it is older than max_age when it would be delivered
  *   REJECTED    the member that holds it rejected it
+ *   MAX_READY   it is the head of a queue in which too many messages wait
  *
  * DISTANCE and MAX_AGE do not apply to replayed messages: they would become dead letters again
  * before anybody saw them. A dead letter counts as settled at once. A log entry follows. When this
@@ -51,6 +52,8 @@ void group_check_distance(struct group *self);
  * the first replayed one. `is_again`: see struct group_page. Returns how many became dead
  * letters. */
 uint64_t group_die_of_age(struct group *self, uint64_t first, uint64_t count, bool is_again);
+/* These messages, which are ready or the next new ones, become dead letters. */
+void group_die_waiting(struct group *self, uint64_t first, uint64_t last, uint32_t reason);
 /* Is this message replayed? The answer is the same for all messages in [offset, *ret_last]. */
 bool group_is_reopened(const struct group *self, uint64_t offset, uint64_t last,
                        uint64_t *ret_last);

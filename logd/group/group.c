@@ -181,9 +181,9 @@ static bool is_large(const struct group *self)
 
 void group_rest(struct group *self)
 {
-    if (self->priorities != NULL &&
+    if ((self->priorities != NULL || (self->is_started && self->state.limits.is_queue)) &&
         (self->member_count != 0 || group_floor(self) + 1 < self->cursor)) {
-        return; /* each lease would have to read the priorities again */
+        return; /* each lease would have to read the priorities again, and a queue its head */
     }
     if (self->is_started && self->member_count == 0 && self->proposed == 0 && !is_large(self) &&
         !group_has_changes(self) && (self->keys == NULL || !keys_are_worth_keeping(self))) {
@@ -197,7 +197,7 @@ static bool member_is_able(const struct group *self, const struct group_member *
 {
     uint64_t held = ranges_total(member->held);
     if (member->is_blocked || member->is_draining || member->is_stale || member->is_busy ||
-        suspects_hold_up(self, member) || !exclusive_is_able(self, member) ||
+        member->stands_by || suspects_hold_up(self, member) || !exclusive_is_able(self, member) ||
         member->credit_messages == 0 || member->credit_bytes <= 0 ||
         group_member_in_flight(member) >= self->state.limits.member_in_flight_max) {
         return false;
@@ -281,6 +281,12 @@ void group_end_credit(struct group *self, struct group_member *member)
 void group_block(struct group *self, struct group_member *member, bool is_blocked)
 {
     member->is_blocked = is_blocked;
+    group_member_changed(self, member);
+}
+
+void group_stand_by(struct group *self, struct group_member *member, bool stands_by)
+{
+    member->stands_by = stands_by;
     group_member_changed(self, member);
 }
 

@@ -69,6 +69,7 @@ struct group_member {
     uint64_t need_bytes;
     bool is_blocked;  /* the link to the consumer is full */
     bool is_draining; /* the member leaves when it holds nothing */
+    bool stands_by;   /* another consumer of its queue is the active one */
     bool is_away;     /* see keep.h */
     /* Keyed groups: messages were taken from it. It must leave before its next report is handled,
      * which could free a key too early. */
@@ -141,6 +142,8 @@ void group_grant(struct group *self, struct group_member *member, uint64_t messa
 void group_end_credit(struct group *self, struct group_member *member);
 /* The member's link is full, or has room again. */
 void group_block(struct group *self, struct group_member *member, bool is_blocked);
+/* The member gets nothing while it stands by, but keeps what it holds. */
+void group_stand_by(struct group *self, struct group_member *member, bool stands_by);
 /* Deliver nothing more to the member. It leaves when it holds nothing. */
 void group_drain(struct group *self, struct group_member *member);
 /* The configuration in the replicated state was changed. `ack_wait_ms_before` is its former

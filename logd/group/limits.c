@@ -103,6 +103,18 @@ static void limits_lift(struct group_limits *self, struct span spec)
     }
 }
 
+/* Dead letters are ordinary in a queue, and nothing may change its order. */
+static void limits_for_queue(struct group_limits *self, const struct dlq_spec_view *dlq)
+{
+    self->is_queue = true;
+    self->has_one_active = self->is_exclusive;
+    self->is_exclusive = false;
+    self->on_crash = self->on_crash == GROUP_CRASH_COUNT ? GROUP_CRASH_COUNT : GROUP_CRASH_IGNORE;
+    self->dlq.ready_below = dlq->ready_below;
+    self->dlq.max_distance = 0;
+    self->dlq.breaker_ratio_percent = 0;
+}
+
 int group_limits_read(struct span spec, struct group_limits *ret_limits)
 {
     struct group_spec_view group;
@@ -152,6 +164,9 @@ int group_limits_read(struct span spec, struct group_limits *ret_limits)
     limits_read_weights(&limits, group.weights);
     limits_read_rate(&limits, &group);
     limits_lift(&limits, spec);
+    if (group.queue && !is_keyed) {
+        limits_for_queue(&limits, &dlq);
+    }
     *ret_limits = limits;
     return 0;
 }

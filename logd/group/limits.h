@@ -17,6 +17,7 @@ struct group_dlq_limits {
     uint32_t max_failed;            /* 0: not used */
     uint64_t max_distance;          /* 0: not used */
     uint64_t max_age_ms;            /* 0: not used */
+    uint64_t ready_below;           /* 0: not used */
     uint32_t breaker_ratio_percent; /* 0: not used */
     uint64_t breaker_window_ms;
     uint32_t breaker_min;
@@ -31,10 +32,12 @@ struct group_limits {
     bool is_keyed;
     bool has_priorities;
     bool scans;   /* one of these two: it reads ahead, and passes messages over (behind.h) */
-    bool is_push; /* these two choose its rules (rules.h) */
+    bool is_push; /* these three choose its rules (rules.h) */
     bool is_share;
-    bool has_gaps; /* it scans or has a filter: deliveries have `skips` */
-    bool is_slow;  /* its rate is below one message a second */
+    bool is_queue;
+    bool has_one_active; /* a queue has this instead of is_exclusive */
+    bool has_gaps;       /* it scans or has a filter: deliveries have `skips` */
+    bool is_slow;        /* its rate is below one message a second */
     uint64_t in_flight_max;
     uint64_t member_in_flight_max;
     uint64_t holes_max;

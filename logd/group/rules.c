@@ -4,7 +4,7 @@
 
 #include "logd/group/private.h"
 
-enum row { ROW_NATIVE, ROW_PUSH, ROW_JETSTREAM, ROW_SHARE };
+enum row { ROW_NATIVE, ROW_PUSH, ROW_JETSTREAM, ROW_SHARE, ROW_QUEUE };
 
 static const unsigned rows[] = {
     [ROW_NATIVE] = 0,
@@ -18,10 +18,18 @@ static const unsigned rows[] = {
     /* A client may renew its locks for ever, so a large record cannot wait until it holds none. */
     [ROW_SHARE] = RULE_MAY_EXCEED_CREDIT | RULE_DEADLINE_IS_FAILURE | RULE_LOSS_IS_FAILURE |
                   RULE_DISCARDS_WITHOUT_DLQ | RULE_DLQ_NEEDS_NO_IDS,
+    /* A client may hold messages for long, and retries are a loop of dead letters. */
+    [ROW_QUEUE] = RULE_MAY_EXCEED_CREDIT | RULE_LOSS_IS_FAILURE | RULE_DISCARDS_WITHOUT_DLQ |
+                  RULE_DLQ_NEEDS_NO_IDS | RULE_KEEPS_PLACES | RULE_ABSENCE_IS_LOSS |
+                  RULE_FORGETS_DEAD,
 };
 
 unsigned group_rules(const struct group_limits *limits, const struct group_member *member)
 {
+    if (limits->is_queue) {
+        return rows[ROW_QUEUE] |
+               (limits->on_crash != GROUP_CRASH_COUNT ? RULE_LOSS_IS_EXCUSED : 0U);
+    }
     return rows[limits->is_push ? ROW_PUSH : ROW_NATIVE] |
            rows[limits->is_share ? ROW_SHARE : ROW_NATIVE] |
            rows[member != NULL && member->is_jetstream ? ROW_JETSTREAM : ROW_NATIVE];

@@ -56,6 +56,15 @@ enum group_rule {
 
     /* It is a report on the receiver, and no position. */
     RULE_NOTE_IS_REPORT = 1 << 15,
+
+    /* --- queues; see also logd/consumers/queue.h --- */
+
+    /* A message that comes back takes its old place, and any member may get it. */
+    RULE_KEEPS_PLACES = 1 << 16,
+    /* A member that does not return in time is lost. */
+    RULE_ABSENCE_IS_LOSS = 1 << 17,
+    /* A dead letter is forgotten once its copy is stored, so it cannot be replayed. */
+    RULE_FORGETS_DEAD = 1 << 18,
 };
 
 /* The rules of a group together with those of a member, as bits. `member` may be NULL. */

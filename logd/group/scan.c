@@ -269,8 +269,9 @@ bool group_scan_begin(struct group *self, uint64_t end, struct group_scan *ret_s
     struct range highest;
     *scan = (struct group_scan){0};
     /* With priorities, it scans while the members work, so that they need not wait for it. */
+    bool is_paused = self->paused != 0 && !self->state.limits.is_queue; /* its head expires */
     if (keys != NULL ? !group_may_deliver(self)
-                     : self->priorities == NULL || self->paused != 0 || keys_are_backed_up(self)) {
+                     : self->priorities == NULL || is_paused || keys_are_backed_up(self)) {
         return false;
     }
     if (ranges_lowest(group_unread(self), &lowest) &&

@@ -220,6 +220,8 @@ int stream_take_config(struct stream *self, struct span packed)
         .recompress = spec.recompress,
         .restoring = spec.restoring,
         .has_mirror = spec.has_mirror,
+        .queue = spec.queue,
+        .transient = spec.transient,
         .is_timers = spec.timers_of.size != 0,
     };
     stream_take_fields(self, &fields);

@@ -60,6 +60,8 @@ struct stream_listeners {
     bool (*groups_matched_upto)(const struct groups *self, uint64_t *offset);
     bool (*groups_apply_filters)(struct groups *self, bool is_to_end);
     bool (*finished_remove)(struct groups *self);
+    bool (*groups_make_room)(struct groups *self);
+    int (*queue_end_error)(struct groups *self);
     size_t (*groups_count)(const struct groups *self);
     void (*groups_append_counts)(const struct groups *self, uint64_t group_id, bool with_details,
                                  struct buf *item);

@@ -212,7 +212,8 @@ bool stream_may_seal(const struct stream *self)
 
 bool stream_may_upload(const struct stream *self)
 {
-    return stream_may_seal(self) && stream_is_open(self) && !stream_is_ending(self);
+    return stream_may_seal(self) && stream_is_open(self) && !stream_is_ending(self) &&
+           !self->spec.transient;
 }
 
 bool stream_may_check(const struct stream *self)

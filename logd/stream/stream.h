@@ -44,7 +44,7 @@ struct stream_settings {
     uint64_t per_key, compact_after_ms, tombstone_ms;
     uint64_t epochs_above, restored_end;
     uint8_t retention, frozen;
-    bool table, refuse_when_full, remove_acked, recompress, restoring, has_mirror;
+    bool table, refuse_when_full, remove_acked, recompress, restoring, has_mirror, queue, transient;
     bool is_timers; /* it has `timers_of` */
 };
 /* The settings that were applied last. */

@@ -1,0 +1,116 @@
+/* queue: what the group `queue` of a stream with StreamSpec.queue has beyond its rules
+ * (logd/group/rules.h). Needs level 6.
+ *
+ * queue.c          its members and counts, and what an earlier leader may have delivered
+ * queue_limits.c   drops the head while it is too old, or while too many messages wait
+ * queue_end.c      ends it together with its stream, or discards its messages
+ *
+ * All functions accept streams and groups that are no queues, unless they say otherwise. */
+#ifndef LOGD_CONSUMERS_QUEUE_H
+#define LOGD_CONSUMERS_QUEUE_H
+
+#include "common/bus/bus.h"
+#include "common/wire/client.view.h"
+#include "common/wire/log.view.h"
+
+struct groups;
+struct hosted;
+struct member;
+struct page_walk;
+struct stream_page;
+
+/* Part of struct groups, only for a queue. In the leader's memory. */
+struct queue {
+    struct hosted *hosted;
+    uint64_t history; /* groups_history, for which the rest holds; 0: this leader has not begun */
+    uint64_t maybe_seen_below;
+    bool is_resting;           /* the log says that it has all deliveries */
+    uint64_t woken_index;      /* deliveries wait for the entry that takes this back */
+    uint64_t gathers_until_ms; /* members that the log lacks may return until then */
+    bool has_chosen;           /* no member has changed since the active one was chosen */
+    uint64_t offered_end;      /* no limit applies from here on: a member may take these at once */
+    bool doubts_count;         /* somebody has removed records that count as waiting */
+    uint64_t look_at_ms;       /* while the queue has members, its head is not read before */
+    struct queue_head {
+        uint64_t offset;
+        uint64_t ts_us;
+        uint64_t ttl_ms;
+    } head;             /* as it was last read */
+    uint64_t ask_at_ms; /* for the deletion */
+};
+
+/* Part of struct member. */
+struct queue_role {
+    bool is_passive;
+    bool is_sole;
+    bool is_active; /* with has_one_active */
+    uint64_t rank;  /* the lowest has waited longest */
+};
+
+/* --- queue.c --- */
+
+/* NULL unless this replica leads a queue that has a position. */
+struct queue *queue_of(struct groups *self);
+/* The same if `hosted` is that group. */
+struct queue *queue_of_group(const struct hosted *hosted);
+/* The group has got its position from this leader, so it has had no members. */
+void queue_created(struct hosted *hosted);
+/* Members could not return until now. */
+void queue_prolong(struct groups *self);
+/* May its messages be delivered or dropped now? Only for a queue. */
+bool queue_is_running(struct groups *self);
+/* Call it before deliveries. Returns false if they must wait. */
+bool queue_before_delivery(struct groups *self, struct hosted *hosted);
+/* This leader stops delivering in order, so the next one need not doubt the log. */
+void queue_rest(struct groups *self);
+/* Log this note, after all earlier changes. Errors as in stream_propose_control. */
+int queue_set_note(struct groups *self, const struct group_note_view *note);
+/* Must this request wait, because its answer is not certain yet? */
+bool queue_holds(struct groups *self, const struct bus_message *message);
+/* Returns the loop time of the next call. */
+uint64_t queue_turn(struct groups *self);
+
+bool queue_is_consumer(const struct member *member);
+/* Returns 0 if the group takes this member, which may return with `token`. */
+int queue_admit(struct hosted *hosted, const struct log_attach_view *ask, uint64_t token,
+                const char **ret_detail);
+void queue_joined(struct member *member, const struct log_attach_view *ask);
+/* A member is no consumer any more, or the settings have changed. */
+void queue_choose_again(struct groups *self);
+
+/* Only for a queue. */
+struct queue_counts_view queue_counts(const struct groups *self);
+/* Append the group's QueueCounts as field `number`. Call queue_tidy first. */
+void queue_append_counts(const struct groups *self, uint64_t group_id, uint32_t number,
+                         struct buf *out);
+
+/* --- queue_limits.c --- */
+
+/* How many messages wait, without the delayed ones. Only for a queue. */
+uint64_t queue_waiting(const struct groups *self);
+/* Call it before a member gets credit: it has not been waiting for what is stored. */
+void queue_note_offers(struct groups *self);
+/* Apply the limits. BUSY: more is left than one call may do. Overwrites groups.meta. */
+enum queue_tidiness { QUEUE_TIDY, QUEUE_BUSY, QUEUE_STUCK };
+enum queue_tidiness queue_tidy(struct groups *self);
+/* The rest is only for a queue. Does ready_below allow all that waits, once it is applied? */
+bool queue_shorten(struct groups *self);
+uint64_t queue_limits_turn(struct groups *self);
+bool queue_has_expired(const struct groups *self, const struct page_walk *record);
+/* Returns how many records at the page's front have expired. If none has, it cuts the page before
+ * the first that has. */
+uint32_t queue_cut_expired(const struct groups *self, struct stream_page *read);
+
+/* --- queue_end.c --- */
+
+/* Returns 0; ERR_STREAM_DELETED: the queue has ended; or ERR_AGAIN: the log will tell. */
+int queue_end_error(struct groups *self);
+/* The rest is only for a queue. Nobody has used it for its inactive_ttl: try to end it. */
+void queue_expire(struct groups *self);
+bool queue_end_must_wait(struct groups *self, const struct group_control_view *ask);
+/* Carry out and answer an END or a DISCARD. */
+void queue_control(struct groups *self, const struct group_control_view *ask, uint64_t ticket,
+                   uint16_t type);
+uint64_t queue_end_turn(struct groups *self);
+
+#endif

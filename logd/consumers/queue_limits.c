@@ -1,0 +1,268 @@
+/* queue_limits: drops the head of a queue while it has expired, or while too many messages wait.
+ * Must never drop a message that is held, that a waiting member can take on its arrival, or because
+ * of a count that may be too high. */
+#include "common/wire/batch.h"
+#include "common/wire/log.pb-c.h"
+#include "logd/consumers/body.h"
+#include "logd/group/head.h"
+#include "logd/stream/pick.h"
+#include "logd/stream/removal.h"
+
+enum {
+    STEPS_MAX = 256, /* in one call */
+    PAGE_STEPS = 16, /* reading a whole page counts as so many */
+    LOOK_MS = 10,    /* deliveries check the age themselves */
+    STUCK_MS = 1000,
+    SLEEP_MS_MAX = 3600000,
+};
+
+static const struct group_dlq_limits *limits_of(const struct groups *self)
+{
+    return &group_replicated(self->queue->hosted->group)->limits.dlq;
+}
+
+/* --- the length --- */
+
+/* A group learns of removed records only when it reaches them, but the stream knows at once. */
+uint64_t queue_waiting(const struct groups *self)
+{
+    struct queue *queue = self->queue;
+    struct group_numbers numbers = group_numbers(queue->hosted->group);
+    uint64_t known = numbers.ready + numbers.passed;
+    uint64_t kept = known != 0 ? removal_kept(self->stream, numbers.floor + 1, numbers.cursor) : 0;
+    kept -= min_u64(kept, numbers.in_flight + numbers.delayed + numbers.skipped);
+    queue->doubts_count = known != 0 && (queue->doubts_count || kept < known);
+    return min_u64(known, kept) +
+           removal_kept(self->stream, numbers.cursor, stream_stable_offset(self->stream));
+}
+
+void queue_note_offers(struct groups *self)
+{
+    struct queue *queue = queue_of(self);
+    uint64_t end = stream_stable_offset(self->stream);
+    if (queue != NULL && queue->offered_end != end && queue->hosted->awaited_count == 0 &&
+        (!group_has_taker(queue->hosted->group) || queue_waiting(self) == 0)) {
+        queue->offered_end = end;
+    }
+}
+
+/* Does the stream keep no record that is settled? */
+static bool is_swept(const struct groups *self)
+{
+    const struct group *group = self->queue->hosted->group;
+    return !group_has_changes(group) && self->acks_applied >= self->acks_proposed &&
+           group_dying_count(group) == 0 && !self->finished.has_acks && self->finished.is_complete;
+}
+
+static uint64_t count_excess(const struct groups *self)
+{
+    uint64_t below = limits_of(self)->ready_below;
+    if (below == 0) {
+        return 0;
+    }
+    uint64_t allowed = below - 1 + stream_stable_offset(self->stream) - self->queue->offered_end;
+    uint64_t waiting = queue_waiting(self);
+    return waiting > allowed && (!self->queue->doubts_count || is_swept(self)) ? waiting - allowed
+                                                                               : 0;
+}
+
+/* --- the age --- */
+
+static struct queue_head head_of(const struct page_walk *walk)
+{
+    struct span bytes = walk->bytes;
+    struct batch_record record;
+    return (struct queue_head){walk->offset, walk->ts_us,
+                               batch_next(&bytes, &record) == 1 ? record.ttl_ms : 0};
+}
+
+/* UINT64_MAX: it never expires. The shortest limit is over at once, however fast the disk is. */
+static uint64_t left_ms(const struct groups *self, struct queue_head head)
+{
+    uint64_t ttl_ms = limits_of(self)->max_age_ms;
+    ttl_ms = head.ttl_ms != 0 && (ttl_ms == 0 || head.ttl_ms < ttl_ms) ? head.ttl_ms : ttl_ms;
+    if (ttl_ms <= 1) {
+        return ttl_ms == 0 ? UINT64_MAX : 0;
+    }
+    return ttl_ms - min_u64(ttl_ms, stream_age_us(self->stream, head.ts_us) / 1000);
+}
+
+bool queue_has_expired(const struct groups *self, const struct page_walk *record)
+{
+    return record->offset < self->queue->offered_end && left_ms(self, head_of(record)) == 0;
+}
+
+uint32_t queue_cut_expired(const struct groups *self, struct stream_page *read)
+{
+    uint32_t expired = 0;
+    struct page_walk walk = page_walk_begin(read);
+    while (page_walk_next(&walk) && queue_has_expired(self, &walk)) {
+        expired++;
+    }
+    while (expired == 0 && walk.offset < self->queue->offered_end && page_walk_next(&walk)) {
+        if (queue_has_expired(self, &walk)) {
+            read->count = (uint32_t) (walk.offset - read->base_offset);
+            read->batch.bytes.size = (size_t) (walk.bytes.data - read->batch.bytes.data);
+            break;
+        }
+    }
+    while (read->times[read->time_count - 1].after >= read->count) {
+        read->time_count--;
+    }
+    return expired;
+}
+
+/* --- dropping the head --- */
+
+struct tidying {
+    struct groups *groups;
+    struct hosted *hosted;
+    unsigned steps;
+    uint64_t expired; /* so far; it reads ahead no further than that */
+    uint64_t excess;
+    uint64_t wait_ms; /* until the head expires */
+};
+
+static void drop(struct tidying *self, uint64_t first, uint64_t count, uint32_t reason)
+{
+    group_die_waiting(self->hosted->group, first, first + count - 1, reason);
+    self->excess -= min_u64(self->excess, count);
+}
+
+/* Drop the expired records at the front of the run, and remember the next one. */
+static enum queue_tidiness read_head(struct tidying *self, struct range run)
+{
+    struct groups *groups = self->groups;
+    struct stream_page read = {0};
+    uint64_t last = run.first;
+    uint64_t count = 0;
+    run.last = min_u64(run.last, run.first + self->expired);
+    int error =
+        groups_read(groups, self->hosted, run.first, run.last, GROUP_PAGE_BYTES_MAX, &read, &last);
+    if (error == ERR_CORRUPT) {
+        group_skip_head(self->hosted->group, run.first, min_u64(last, run.last));
+        groups_tell_skipped(groups, self->hosted, NULL, run.first, min_u64(last, run.last));
+        return QUEUE_BUSY;
+    }
+    if (error != 0) {
+        return QUEUE_STUCK;
+    }
+    struct page_walk walk = page_walk_begin(&read);
+    for (; page_walk_next(&walk) && walk.offset == run.first + count && walk.offset <= run.last;
+         count++) {
+        groups->queue->head = head_of(&walk);
+        if (left_ms(groups, groups->queue->head) != 0) {
+            break;
+        }
+    }
+    self->steps += (unsigned) (read.batch.bytes.size * PAGE_STEPS / GROUP_PAGE_BYTES_MAX);
+    stream_page_release(&read);
+    if (count != 0) {
+        drop(self, run.first, count, RAILGUN__DEAD__REASON__MAX_AGE);
+        self->expired += count;
+    }
+    return QUEUE_BUSY;
+}
+
+static enum queue_tidiness judge_head(struct tidying *self, struct range run)
+{
+    const struct queue *queue = self->groups->queue;
+    struct range removed;
+    if (run.first >= queue->offered_end) {
+        return QUEUE_TIDY;
+    }
+    run.last = min_u64(run.last, queue->offered_end - 1);
+    if (offset_set_find_from(removal_hidden(self->groups->stream), run.first, &removed)) {
+        if (removed.first <= run.first) {
+            group_filter_out(self->hosted->group, run.first, min_u64(run.last, removed.last));
+            return QUEUE_BUSY;
+        }
+        run.last = min_u64(run.last, removed.first - 1);
+    }
+    if (queue->head.offset != run.first || left_ms(self->groups, queue->head) == 0) {
+        return read_head(self, run);
+    }
+    if (self->excess != 0) {
+        drop(self, run.first, min_u64(self->excess, run.last - run.first + 1),
+             RAILGUN__DEAD__REASON__MAX_READY);
+        return QUEUE_BUSY;
+    }
+    self->wait_ms = left_ms(self->groups, queue->head);
+    return QUEUE_TIDY;
+}
+
+static enum queue_tidiness step(struct tidying *self)
+{
+    struct range run;
+    bool is_readable = true;
+    if (group_is_backed_up(self->hosted->group)) {
+        groups_propose_soon(self->groups, self->hosted);
+        return groups_propose_changes(self->groups) == 0 ? QUEUE_BUSY : QUEUE_STUCK;
+    }
+    enum group_head head =
+        group_find_head(self->hosted->group, stream_stable_offset(self->groups->stream), &run);
+    if (head == HEAD_UNREAD) {
+        self->steps += PAGE_STEPS;
+        return groups_scan(self->groups, self->hosted, &is_readable) && is_readable ? QUEUE_BUSY
+                                                                                    : QUEUE_STUCK;
+    }
+    return head == HEAD_FOUND  ? judge_head(self, run)
+           : head == HEAD_NONE ? QUEUE_TIDY
+                               : QUEUE_STUCK;
+}
+
+static enum queue_tidiness tidy(struct groups *self, uint64_t *ret_wait_ms)
+{
+    struct hosted *hosted = self->queue->hosted;
+    enum queue_tidiness result = QUEUE_BUSY;
+    group_tick(hosted->group, stream_wait_ms(self->stream), groups_now_ms(self));
+    struct tidying tidying = {self, hosted, .excess = count_excess(self), .wait_ms = UINT64_MAX};
+    for (; result == QUEUE_BUSY && tidying.steps < STEPS_MAX; tidying.steps++) {
+        result = step(&tidying);
+    }
+    groups_propose_soon(self, hosted);
+    *self->count->discarded += group_take_discarded(hosted->group);
+    *ret_wait_ms = result == QUEUE_TIDY ? tidying.wait_ms : result == QUEUE_BUSY ? 1 : STUCK_MS;
+    return result;
+}
+
+enum queue_tidiness queue_tidy(struct groups *self)
+{
+    uint64_t wait_ms;
+    if (queue_of(self) == NULL || !queue_is_running(self)) {
+        return QUEUE_STUCK;
+    }
+    queue_note_offers(self);
+    enum queue_tidiness result = tidy(self, &wait_ms);
+    if (group_has_changes(self->queue->hosted->group)) {
+        logd_mark_dirty(stream_logd(self->stream), self->stream);
+    }
+    return result;
+}
+
+bool queue_shorten(struct groups *self)
+{
+    uint64_t wait_ms;
+    bool is_busy = count_excess(self) != 0 && tidy(self, &wait_ms) == QUEUE_BUSY;
+    self->deliver_more |= is_busy;
+    return !is_busy;
+}
+
+uint64_t queue_limits_turn(struct groups *self)
+{
+    struct queue *queue = self->queue;
+    uint64_t now_ms = groups_now_ms(self);
+    uint64_t wait_ms;
+    if (!queue_is_running(self)) {
+        return UINT64_MAX;
+    }
+    queue_note_offers(self);
+    if (group_member_count(queue->hosted->group) != 0 && now_ms < queue->look_at_ms &&
+        count_excess(self) == 0) {
+        return queue_waiting(self) != 0 ? queue->look_at_ms : UINT64_MAX;
+    }
+    queue->look_at_ms = tidy(self, &wait_ms) != QUEUE_BUSY ? now_ms + LOOK_MS : 0;
+    uint64_t at_ms = wait_ms != UINT64_MAX ? now_ms + min_u64(wait_ms, SLEEP_MS_MAX) : UINT64_MAX;
+    return group_numbers(queue->hosted->group).delayed != 0 ? min_u64(at_ms, now_ms + STUCK_MS)
+                                                            : at_ms;
+}

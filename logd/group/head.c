@@ -1,0 +1,89 @@
+/* head: see the header. Owns nothing. Must never settle a message that a member holds. */
+#include "logd/group/head.h"
+
+#include "logd/group/private.h"
+
+static enum group_head find_in_lanes(struct group *self, uint64_t end, struct range *ret_run)
+{
+    struct group_page page = {0};
+    if (self->cursor < end || ranges_count(group_unread(self)) != 0 ||
+        !priorities_next(self, end, &page)) {
+        return HEAD_UNREAD;
+    }
+    return page.among != NULL && ranges_lowest(page.among, ret_run) ? HEAD_FOUND : HEAD_NONE;
+}
+
+enum group_head group_find_head(struct group *self, uint64_t end, struct range *ret_run)
+{
+    uint64_t cursor = group_cursor(self);
+    if (group_floor(self) + 1 < (self->state.limits.has_priorities ? end : cursor)) {
+        group_start(self);
+    }
+    if (self->is_started && group_holds_up_new(self)) {
+        return HEAD_HELD_UP;
+    }
+    if (self->priorities != NULL) {
+        return find_in_lanes(self, end, ret_run);
+    }
+    if (self->is_started && ranges_lowest(self->ready, ret_run)) {
+        return HEAD_FOUND;
+    }
+    *ret_run = (struct range){.first = cursor, .last = end - 1};
+    return cursor < end ? HEAD_FOUND : HEAD_NONE;
+}
+
+void group_skip_head(struct group *self, uint64_t first, uint64_t last)
+{
+    group_start(self);
+    group_skip(self, &(struct group_page){.first = first, .is_again = first < self->cursor}, last);
+}
+
+bool group_is_backed_up(const struct group *self)
+{
+    return group_scans(self) && keys_are_backed_up(self);
+}
+
+bool group_has_taker(const struct group *self)
+{
+    return self->ready_count != 0 && self->paused == 0 && group_room(self) != 0 &&
+           group_tokens(self) != 0 && !self->is_full && !deaths_hold_up(self);
+}
+
+/* They count as acknowledged already. The log says so once more, so that their records go. */
+static void discard_passed(struct group *self)
+{
+    uint64_t from = group_passed_from(self);
+    if (from <= self->floor) {
+        ranges_set(self->acked_new, from, self->floor, 0);
+    }
+    RANGE_EACH (run, self->acked) {
+        if (run.last >= from) {
+            ranges_set(self->acked_new, run.first, run.last, 0);
+        }
+    }
+    LANE_EACH (lane, self) {
+        passed_release(&lane->passed);
+    }
+    self->priorities->has_news |= from != UINT64_MAX;
+}
+
+void group_discard(struct group *self, uint64_t end)
+{
+    INVARIANT(!group_has_changes(self));
+    group_start(self);
+    for (struct range run; ranges_lowest(self->ready, &run);) {
+        group_unready(self, run.first, run.last);
+        group_count_as_acked(self, run.first, run.last);
+    }
+    for (struct range run;
+         ranges_lowest(self->delayed, &run) || ranges_lowest(self->skipped, &run);) {
+        group_filter_out(self, run.first, run.last);
+    }
+    if (self->cursor < end) {
+        group_filter_out(self, self->cursor, end - 1);
+    }
+    if (self->priorities != NULL) {
+        discard_passed(self);
+    }
+    INVARIANT_SLOW(group_invariant(self));
+}
