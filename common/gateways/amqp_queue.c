@@ -50,6 +50,17 @@ bool amqp_queue_is_quorum(const struct amqp_declared *self)
     return span_is(amqp_declared_argument(self, "x-queue-type").bytes, "quorum");
 }
 
+static bool is_true(struct span table, const char *name)
+{
+    return amqp_values_equal(amqp_table_find(table, span_of(name)),
+                             (struct amqp_value){'t', span_of("\1")});
+}
+
+bool amqp_queue_has_single_consumer(const struct amqp_declared *self)
+{
+    return is_true(self->arguments, "x-single-active-consumer");
+}
+
 static const char *names_of(const struct amqp_declared *self)
 {
     return amqp_queue_is_quorum(self) ? OF_QUORUM : OF_CLASSIC;
@@ -298,12 +309,6 @@ static struct span short_text(struct span table, const char *name)
     return value.type == 'S' && value.bytes.size <= AMQP_SHORT_MAX ? value.bytes : (struct span){0};
 }
 
-static bool is_true(struct span table, const char *name)
-{
-    return amqp_values_equal(amqp_table_find(table, span_of(name)),
-                             (struct amqp_value){'t', span_of("\1")});
-}
-
 bool amqp_note_read(struct span text, struct buf *room, struct amqp_note *ret_note)
 {
     buf_reset(room);
@@ -363,8 +368,7 @@ void amqp_queue_put_group(struct buf *spec, const struct amqp_declared *self)
         WITH(ready_below, length < SPEC_GROUP_DLQ_READY_BELOW_LIMIT ? length + 1 : 0),
         .on_error = RAILGUN__DLQ_SPEC__ON_ERROR__PARK,
     };
-    struct group_spec_view group =
-        roomy_group(is_true(self->arguments, "x-single-active-consumer"));
+    struct group_spec_view group = roomy_group(amqp_queue_has_single_consumer(self));
     group.queue = true;
     group.dlq_view = &dlq;
     group.priorities = amqp_queue_priority_max(self) != 0;

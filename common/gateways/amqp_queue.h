@@ -20,6 +20,7 @@ bool amqp_queue_agrees(const struct amqp_declared *wanted, const struct amqp_dec
 
 /* What the arguments and the policy say together. */
 bool amqp_queue_is_quorum(const struct amqp_declared *self);
+bool amqp_queue_has_single_consumer(const struct amqp_declared *self);
 uint8_t amqp_queue_priority_max(const struct amqp_declared *self);
 uint64_t amqp_queue_consumer_timeout_ms(const struct amqp_declared *self); /* 0: none is given */
 /* `data` is NULL if it has no dead-letter exchange. */

@@ -370,6 +370,9 @@ const char *amqp_text_read_table(struct span text, struct buf *table)
     for (text = text_trim(text); text.size != 0;) {
         size_t begin = table->size;
         const char *problem = take_field(&text, table);
+        if (problem == NULL && !amqp_table_is_valid(span_after(buf_span(table), begin))) {
+            problem = "a table or an array is malformed";
+        }
         if (problem != NULL) {
             table->size = begin;
             return problem;

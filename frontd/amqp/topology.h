@@ -29,7 +29,7 @@ struct amqp_source {
     bool has_single_consumer;
 };
 /* Find method.queue for a consumer or a get. An empty name becomes that of the last queue. If it is
- * missing, locked, forbidden or no queue, the command fails. */
+ * missing, locked, forbidden or no queue, the command fails, now or in a later step. */
 bool amqp_source_find(struct amqp_channel *channel, struct amqp_source *ret_source);
 /* An auto-delete queue has a consumer, so it must end even if this gateway dies. If that needs a
  * change, ask for it on the channel's call. */
