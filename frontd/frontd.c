@@ -1,6 +1,7 @@
 /* frontd: accepts client connections and passes their requests to the other daemons. This file is
  * main: it creates the parts, and forwards bus events to them. Client connections survive
  * restarts of logd and raftd. */
+#include "frontd/amqp/amqp.h"
 #include "frontd/base/frontd.h"
 
 #include <inttypes.h>
@@ -101,7 +102,7 @@ static const struct gateway_module kafka_module = {
 
 /* The other protocols. */
 static const struct gateway_module *const gateway_modules[] = {
-    &kafka_module, &nats_module, &nats_monitor_module, &nats_websocket_module, NULL,
+    &amqp_module, &kafka_module, &nats_module, &nats_monitor_module, &nats_websocket_module, NULL,
 };
 
 /* --- called by the parts --- */

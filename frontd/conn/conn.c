@@ -375,6 +375,11 @@ uint64_t conn_outbound_bytes(const struct conn *self)
     return self->out.bytes;
 }
 
+uint64_t conn_written_bytes(const struct conn *self)
+{
+    return self->written_bytes;
+}
+
 uint64_t conn_sent_ms(const struct conn *self)
 {
     return self->sent_ms;
@@ -398,11 +403,13 @@ void conn_want_room(struct conn *self)
 void conn_write(struct conn *self)
 {
     size_t written = 0;
+    uint64_t queued = self->out.bytes;
     int result = self->tls == NULL
                      ? outq_write(&self->out, self->fd, WRITE_BYTES_MAX, &written)
                      : outq_write_encrypted(&self->out, self->tls, WRITE_BYTES_MAX, &written);
 
     self->set->counts.bytes_out += written;
+    self->written_bytes += queued - self->out.bytes;
     if (written != 0) {
         self->sent_ms = conn_now_ms(self);
     }

@@ -158,6 +158,8 @@ void conn_allow_excess(struct conn *self, uint64_t bytes);
 /* Has the socket been full for some seconds? */
 bool conn_is_stalled(const struct conn *self);
 uint64_t conn_outbound_bytes(const struct conn *self);
+/* How much of all output has left the queue for the socket. */
+uint64_t conn_written_bytes(const struct conn *self);
 /* Call on_room when less than half of the allowed output is queued. */
 void conn_want_room(struct conn *self);
 /* Call on_room once, when less than `bytes` are queued. If several callers wait, the largest

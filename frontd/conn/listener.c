@@ -381,11 +381,13 @@ static int listener_start(struct listener *self, struct frontd *frontd,
         for (char *at = option; (at = strchr(at, '_')) != NULL;) {
             *at = '-';
         }
-        log_error("the port is in use",
-                  "address=%s port=%" PRIu64 " remedy=\"stop the other program, or choose another "
-                  "port: %s%s.port\"",
-                  settings->listen_address, self->wanted_port, is_published ? "" : option,
-                  name != NULL ? name : "listen");
+        log_error(
+            "the port is in use",
+            "address=%s port=%" PRIu64 " remedy=\"stop the other program%s, or choose another "
+            "port: %s%s.port\"",
+            settings->listen_address, self->wanted_port,
+            span_begins_with(span_or_empty(name), span_of("amqp")) ? ", such as RabbitMQ" : "",
+            is_published ? "" : option, name != NULL ? name : "listen");
         result = ERR_BAD_CONFIG;
         goto failed;
     }

@@ -66,6 +66,7 @@ struct conn {
     bool is_cut;      /* see conn_end_means_whole */
     int refusal;      /* see conn_refuse_if_silent */
     struct outq out;
+    uint64_t written_bytes;
     uint64_t allowed_bytes; /* see conn_allow_outbound */
     uint64_t room_below;    /* call on_room when less than this is queued; 0: do not call it */
 

@@ -182,8 +182,10 @@ static int publish_walk(struct publish *self)
 {
     struct span messages = self->messages;
     const struct frontd *frontd = self->session->frontd;
-    struct es_limits limits = message_limits(frontd, frontd->settings->record_bytes_max,
-                                             self->session->outlet->checks_limits);
+    uint64_t own_max = self->session->outlet->message_bytes_max;
+    struct es_limits limits =
+        message_limits(frontd, own_max != 0 ? own_max : frontd->settings->record_bytes_max,
+                       self->session->outlet->checks_limits);
     struct es_message message;
     struct publish_run *last = NULL;
     bool is_asking = self->view->corr != 0;

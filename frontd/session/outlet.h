@@ -27,6 +27,7 @@ struct outlet {
     bool checks_limits; /* the protocol has checked its batches: the large limits apply to them */
     bool knows_packed;  /* it makes and reads packed batches (common/wire/packed_summary.h) */
     bool checks_expiry; /* it starts no work for an expired login, so the connection may stay */
+    uint32_t message_bytes_max; /* of its ephemeral messages; 0: the setting for records */
     /* The words with which all keys begin that a new subscription wants. May be NULL. */
     struct span (*key_start)(const struct session *session, uint32_t channel);
     /* The NATS subject of a subscription. May be NULL. */

@@ -1,0 +1,192 @@
+/* acks: a channel's delivery tags, and the methods that settle them. Owns the unsettled deliveries,
+ * in the order of their tags. A settled one leaves a gap until half of them are gaps. */
+#include "frontd/amqp/consumer.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/base/str.h"
+
+enum { VERDICT_BYTES_MAX = 16 << 10, KEPT_CAPACITY = 1024 };
+
+enum verdict { ACCEPT, REQUEUE, REJECT };
+
+struct amqp_delivery {
+    uint64_t tag;                   /* the first member */
+    struct amqp_consumer *consumer; /* NULL: a gap */
+    uint64_t offset;
+    uint64_t sent_ms;
+    enum verdict verdict; /* that awaits the commit */
+};
+
+static void add(struct amqp_deliveries *self, struct amqp_delivery delivery)
+{
+    MEM_GROW(self->items, self->count, self->capacity, 16);
+    self->items[self->count++] = delivery;
+}
+
+static void clear(struct amqp_deliveries *self)
+{
+    mem_free(self->items);
+    *self = (struct amqp_deliveries){0};
+}
+
+static void close_gaps(struct amqp_deliveries *self)
+{
+    size_t count = 0;
+    for (size_t i = self->first; i < self->count; i++) {
+        if (self->items[i].consumer != NULL) {
+            self->items[count++] = self->items[i];
+        }
+    }
+    self->count = count;
+    self->first = self->settled_count = 0;
+    if (count == 0 && self->capacity > KEPT_CAPACITY) {
+        clear(self);
+    }
+}
+
+static int tag_compare(const void *a, const void *b)
+{
+    uint64_t one = *(const uint64_t *) a;
+    uint64_t other = *(const uint64_t *) b;
+    return (one > other) - (one < other);
+}
+
+void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset)
+{
+    struct amqp_channel *channel = consumer->channel;
+    add(&channel->unacked, (struct amqp_delivery){channel->last_tag, consumer, offset,
+                                                  .sent_ms = amqp_now_ms(channel->client)});
+    amqp_prefetch_count(consumer, true);
+}
+
+static void carry_out(const struct amqp_delivery *delivery)
+{
+    struct gateway_consumer *member = &delivery->consumer->member;
+    if (delivery->verdict == ACCEPT) {
+        gateway_consumer_accept(member, delivery->offset);
+    } else if (delivery->verdict == REQUEUE) {
+        verdicts_retry(&member->verdicts, delivery->offset, delivery->offset, 0);
+    } else {
+        verdicts_reject(&member->verdicts, delivery->offset, delivery->offset);
+    }
+    if (member->verdicts.ack.size > VERDICT_BYTES_MAX) {
+        amqp_consumer_send_verdicts(delivery->consumer);
+    }
+    amqp_prefetch_count(delivery->consumer, false);
+    amqp_consumer_touch(delivery->consumer);
+}
+
+static void settle(struct amqp_channel *channel, size_t from, size_t end, enum verdict verdict,
+                   bool awaits_commit)
+{
+    struct amqp_deliveries *self = &channel->unacked;
+    for (size_t i = from; i < end; i++) {
+        struct amqp_delivery *delivery = &self->items[i];
+        if (delivery->consumer == NULL) {
+            continue;
+        }
+        delivery->verdict = verdict;
+        if (awaits_commit) {
+            add(&channel->judged, *delivery);
+        } else {
+            carry_out(delivery);
+        }
+        delivery->consumer = NULL;
+        self->settled_count++;
+    }
+    while (self->first < self->count && self->items[self->first].consumer == NULL) {
+        self->first++;
+    }
+    if (self->settled_count > self->count / 2) {
+        close_gaps(self);
+    }
+}
+
+void amqp_ack(struct gateway_call *call)
+{
+    struct amqp_channel *channel = amqp_channel_of(call);
+    const struct amqp_method *method = &channel->method;
+    const struct amqp_deliveries *self = &channel->unacked;
+    size_t end = self->count;
+    if (method->tag != 0 || !method->multiple) {
+        const struct amqp_delivery *found =
+            end != 0 ? bsearch(&method->tag, self->items, end, sizeof(*found), tag_compare) : NULL;
+        if (found == NULL || found->consumer == NULL) {
+            amqp_fail(channel, AMQP_PRECONDITION_FAILED, "unknown delivery tag %" PRIu64,
+                      method->tag);
+            return;
+        }
+        end = (size_t) (found - self->items) + 1;
+    }
+    settle(channel, method->multiple ? self->first : end - 1, end,
+           method->id == AMQP_BASIC_ACK ? ACCEPT
+           : method->requeue            ? REQUEUE
+                                        : REJECT,
+           channel->mode == AMQP_TRANSACTS);
+    amqp_done(channel, NULL);
+}
+
+void amqp_recover(struct gateway_call *call)
+{
+    struct amqp_channel *channel = amqp_channel_of(call);
+    if (!channel->method.requeue) {
+        amqp_fail(channel, AMQP_NOT_IMPLEMENTED, "requeue=false");
+        return;
+    }
+    settle(channel, 0, channel->unacked.count, REQUEUE, false);
+    channel->method.no_wait = channel->method.id == AMQP_BASIC_RECOVER_ASYNC;
+    amqp_done(channel, &(struct amqp_method){.id = AMQP_BASIC_RECOVER_OK});
+}
+
+void amqp_acks_commit(struct amqp_channel *self)
+{
+    for (size_t i = 0; i < self->judged.count; i++) {
+        carry_out(&self->judged.items[i]);
+    }
+    clear(&self->judged);
+}
+
+void amqp_acks_roll_back(struct amqp_channel *self)
+{
+    if (self->judged.count == 0) {
+        return;
+    }
+    for (size_t i = 0; i < self->judged.count; i++) {
+        add(&self->unacked, self->judged.items[i]);
+    }
+    clear(&self->judged);
+    close_gaps(&self->unacked);
+    if (self->unacked.items != NULL) {
+        qsort(self->unacked.items, self->unacked.count, sizeof(struct amqp_delivery), tag_compare);
+    }
+}
+
+void amqp_acks_check_timeout(struct amqp_channel *self)
+{
+    if (self->unacked.count == 0) {
+        return;
+    }
+    const struct amqp_delivery *oldest = &self->unacked.items[self->unacked.first];
+    const struct amqp_command *waiting = LIST_PEEK(&self->commands, struct amqp_command, link);
+    uint64_t timeout_ms = oldest->consumer->timeout_ms;
+    /* its acknowledgement may be among the commands that wait */
+    uint64_t done_until_ms = waiting != NULL ? waiting->read_ms : amqp_now_ms(self->client);
+    if (timeout_ms != 0 && done_until_ms >= oldest->sent_ms + timeout_ms) {
+        amqp_channel_close(
+            self, AMQP_PRECONDITION_FAILED, 0,
+            STR_FORMAT(
+                256,
+                "delivery acknowledgement on channel %u timed out. Timeout value used: %" PRIu64
+                " ms. This timeout value can be configured: see amqp.consumer_timeout",
+                self->number, timeout_ms));
+    }
+}
+
+void amqp_acks_free(struct amqp_channel *self)
+{
+    clear(&self->unacked);
+    clear(&self->judged);
+    self->last_tag = 0;
+}
