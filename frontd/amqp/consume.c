@@ -5,6 +5,7 @@
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/gateways/amqp_text.h"
+#include "common/gateways/amqp_text.h"
 #include "common/wire/large.h"
 
 /* A client that is gone gets nothing. */
@@ -100,7 +101,7 @@ static bool check_arguments(struct amqp_channel *channel, const struct amqp_sour
     LOCAL_BUF(why);
     for (struct span name; amqp_table_next(&rest, &name, &value);) {
         if (span_is(name, "x-priority") && !amqp_value_integer(value, &number)) {
-            buf_printf(&why, ": \"expected integer, got %s\"", amqp_type_name(value.type));
+            buf_printf(&why, ": \"expected integer, got %s\"", amqp_text_type(value.type));
         } else if (span_begins_with(name, span_of("x-stream-"))) {
             buf_printf(&why, " of queue type rabbit_%s_queue",
                        source->is_quorum ? "quorum" : "classic");
