@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	. "railgun/tests/lib/judge"
 )
 
 const (
@@ -71,7 +73,7 @@ func isEqualByMeaning(e event, _ string) bool {
 }
 
 func isLess(ours, theirs string) bool {
-	return bothHave(ours, theirs) && must(strconv.Atoi(ours)) < must(strconv.Atoi(theirs))
+	return bothHave(ours, theirs) && Must(strconv.Atoi(ours)) < Must(strconv.Atoi(theirs))
 }
 
 // theyRefuse accepts that Railgun takes a setting if nats-server's error has one of these texts.

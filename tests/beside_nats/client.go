@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	. "railgun/tests/lib/judge"
 )
 
 const requestLimit = 20 * time.Second
@@ -30,13 +32,13 @@ type client struct {
 
 func (c *client) connect(url, stream string) {
 	c.timeout = requestLimit
-	c.nc = must(nats.Connect(url, nats.Timeout(startLimit)))
+	c.nc = Must(nats.Connect(url, nats.Timeout(StartLimit)))
 	c.first, c.url = c.nc, url
-	c.js = must(jetstream.New(c.nc, jetstream.WithDefaultTimeout(requestLimit)))
+	c.js = Must(jetstream.New(c.nc, jetstream.WithDefaultTimeout(requestLimit)))
 	c.advisories = make(chan *nats.Msg, 10000)
-	must(c.nc.ChanSubscribe("$JS.EVENT.ADVISORY.STREAM.*."+stream, c.advisories))
-	must(c.nc.ChanSubscribe("$JS.EVENT.ADVISORY.CONSUMER.*."+stream+".*", c.advisories))
-	until(startLimit, func() bool { return c.api("INFO", nil).ok() })
+	Must(c.nc.ChanSubscribe("$JS.EVENT.ADVISORY.STREAM.*."+stream, c.advisories))
+	Must(c.nc.ChanSubscribe("$JS.EVENT.ADVISORY.CONSUMER.*."+stream+".*", c.advisories))
+	Until(StartLimit, func() bool { return c.api("INFO", nil).ok() })
 }
 
 // A link is a connection whose socket is known.
@@ -52,7 +54,7 @@ func (l *link) Dial(network, address string) (_ net.Conn, err error) {
 
 func (c *client) connectToo(url string) {
 	l := &link{}
-	l.nc = must(nats.Connect(url, nats.Timeout(startLimit), nats.SetCustomDialer(l),
+	l.nc = Must(nats.Connect(url, nats.Timeout(StartLimit), nats.SetCustomDialer(l),
 		nats.NoReconnect()))
 	c.nc, c.url, c.later = l.nc, url, append(c.later, l)
 }
@@ -63,7 +65,7 @@ func (c *client) hangUp() {
 		if l.nc.FlushTimeout(c.timeout) == nil {
 			_ = l.socket.(*net.TCPConn).CloseWrite() // the server may have closed it
 		}
-		until(patience, l.nc.IsClosed)
+		Until(patience, l.nc.IsClosed)
 	}
 	c.later = nil
 }
@@ -108,8 +110,8 @@ func (c *client) api(subject string, body any) facts { return c.request(apiMessa
 func (c *client) ask(subject string, body any) *nats.Subscription {
 	m := apiMessage(subject, body)
 	m.Reply = nats.NewInbox()
-	inbox := must(c.nc.SubscribeSync(m.Reply))
-	check(c.nc.PublishMsg(m))
+	inbox := Must(c.nc.SubscribeSync(m.Reply))
+	Check(c.nc.PublishMsg(m))
 	return inbox
 }
 
@@ -134,14 +136,14 @@ func (c *client) collect(subject string, body any, most int) ([]*nats.Msg, error
 // listen subscribes to a push consumer for so many messages. It also returns one too many.
 func (c *client) listen(path string, config jetstream.ConsumerConfig,
 	count int) ([]*nats.Msg, error) {
-	inbox := must(c.nc.QueueSubscribeSync(config.DeliverSubject, config.DeliverGroup))
+	inbox := Must(c.nc.QueueSubscribeSync(config.DeliverSubject, config.DeliverGroup))
 	got, err := c.take(inbox, count)
 	err = cmp.Or(err, c.nc.FlushTimeout(c.timeout))
 	if extra, _ := inbox.NextMsg(0); extra != nil {
 		got = append(got, extra)
 	}
-	check(inbox.Unsubscribe())
-	until(patience, func() bool {
+	Check(inbox.Unsubscribe())
+	Until(patience, func() bool {
 		return c.api("CONSUMER.INFO."+path, nil)["push_bound"] != "true"
 	})
 	return got, err

@@ -165,8 +165,8 @@ func (c *crew) connectToo() {
 	}
 	node := c.IntN(c.round.nodes)
 	c.history = append(c.history, event{what: fmt.Sprint("connect to node ", node)})
-	c.ours.connectToo(c.round.ours.urls()[node])
-	c.theirs.connectToo(c.round.theirs.urls()[node])
+	c.ours.connectToo(c.round.ours.URLs()[node])
+	c.theirs.connectToo(c.round.theirs.URLs()[node])
 }
 
 func (c *crew) resume() {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	. "railgun/tests/lib/judge"
 )
 
 const shortWait = 10 * time.Millisecond
@@ -66,7 +68,7 @@ func (c *crew) neglect() {
 	}
 	m.takeAttempts(m.config.MaxDeliver, m.pending())
 	m.hasGivenUp = true
-	until(patience, func() bool { // nats-server gives up only while it has a pull
+	Until(patience, func() bool { // nats-server gives up only while it has a pull
 		m.pullBriefly(c.theirs)
 		return c.theirs.api("CONSUMER.INFO."+m.path, nil)["num_ack_pending"] == "0"
 	})

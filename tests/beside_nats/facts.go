@@ -13,6 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	. "railgun/tests/lib/judge"
 )
 
 // facts are all fields of an answer, by paths such as "config.subjects.0".
@@ -26,7 +28,7 @@ func text(value any) string {
 	var out strings.Builder
 	encoder := json.NewEncoder(&out)
 	encoder.SetEscapeHTML(false)
-	check(encoder.Encode(value))
+	Check(encoder.Encode(value))
 	return strings.TrimSpace(out.String())
 }
 
@@ -70,8 +72,8 @@ func (f facts) add(path string, value any) {
 		}
 	case string:
 		if path == "message.hdrs" { // nats.go sends headers in any order
-			headers, err := nats.DecodeHeadersMsg(must(base64.StdEncoding.DecodeString(value)))
-			f.add("message.headers", parse([]byte(text(must(headers, err)))))
+			headers, err := nats.DecodeHeadersMsg(Must(base64.StdEncoding.DecodeString(value)))
+			f.add("message.headers", parse([]byte(text(Must(headers, err)))))
 		} else if path == description {
 			f[path] = value
 		} else {

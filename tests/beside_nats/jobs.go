@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	. "railgun/tests/lib/judge"
 )
 
 const jobBytes = 1000
@@ -273,7 +275,7 @@ func (w *worker) stepDown() {
 	if w.do(api(kind+".LEADER.STEPDOWN."+name, nil)).ok() {
 		w.noteNewLeader()
 		hasty := &client{nc: w.theirs.nc, timeout: time.Second} // without a leader, it is silent
-		until(startLimit, func() bool {
+		Until(StartLimit, func() bool {
 			return hasty.api(kind+".INFO."+name, nil).has("cluster.leader")
 		})
 	}

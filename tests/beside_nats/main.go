@@ -7,14 +7,14 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	. "railgun/tests/lib/judge"
 )
 
 const storiesOfAKind = 3
@@ -24,8 +24,8 @@ var (
 	seed                               int
 
 	// How long the sides may take to agree.
-	patience    = time.Duration(option("PATIENCE", "30")) * time.Second
-	attemptsMax = option("ATTEMPTS", "5")
+	patience    = time.Duration(Option("PATIENCE", "30")) * time.Second
+	attemptsMax = Option("ATTEMPTS", "5")
 	compared    atomic.Int64
 )
 
@@ -35,57 +35,10 @@ var plots = map[string]func(*story){
 	"crew": crewStory, "deadlines": deadlineStory, "keys": keyStory, "refusals": refusalStory,
 }
 
-func option(name, usual string) int { return must(strconv.Atoi(cmp.Or(os.Getenv(name), usual))) }
-
-func check(err error) {
-	if err != nil {
-		panic(err)
-	}
-}
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
-}
-
-func together[T any](items []T, work func(T)) {
-	var all sync.WaitGroup
-	for _, item := range items {
-		all.Go(func() { work(item) })
-	}
-	all.Wait()
-}
-
-// until repeats an attempt until it succeeds or the time is over.
-func until(limit time.Duration, attempt func() bool) bool {
-	for start := time.Now(); !attempt(); time.Sleep(time.Millisecond + time.Since(start)/10) {
-		if time.Since(start) > limit {
-			return false
-		}
-	}
-	return true
-}
-
-func chosenStories() (names []string) {
-	for _, plot := range slices.Sorted(maps.Keys(plots)) {
-		for i := range storiesOfAKind {
-			name := fmt.Sprint(plot, i+1)
-			isChosen := func(start string) bool { return strings.HasPrefix(name, start) }
-			if slices.ContainsFunc(strings.Split(os.Getenv("STORY"), ","), isChosen) {
-				names = append(names, name)
-			}
-		}
-	}
-	if names == nil {
-		panic("no such story")
-	}
-	return names
-}
-
 // judge plays all stories on so many nodes. nats-server has races of its own, so a story that
 // differs is played again. A difference stands until nats-server gives that answer of Railgun, too.
 func judge(nodes int) (passed bool) {
-	open, names := map[string][]*story{}, chosenStories()
+	open, names := map[string][]*story{}, ChosenStories(plots, storiesOfAKind)
 	for attempt := 1; attempt <= attemptsMax && names != nil; attempt++ {
 		stories := playRound(nodes, attempt, names)
 		names = nil
@@ -117,10 +70,10 @@ func main() {
 		return
 	}
 	natsServer, programs, folder, logs = os.Args[1], os.Args[2], os.Args[4], os.Args[5]
-	seed = must(strconv.Atoi(os.Args[3]))
+	seed = Must(strconv.Atoi(os.Args[3]))
 	var failed atomic.Bool
-	together(strings.Split(cmp.Or(os.Getenv("NODES"), "1,3"), ","), func(nodes string) {
-		if !judge(must(strconv.Atoi(nodes))) {
+	Together(strings.Split(cmp.Or(os.Getenv("NODES"), "1,3"), ","), func(nodes string) {
+		if !judge(Must(strconv.Atoi(nodes))) {
 			failed.Store(true)
 		}
 	})

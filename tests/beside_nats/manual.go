@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	. "railgun/tests/lib/judge"
 )
 
 const manual = "docs/reference/nats-differences.md"
@@ -45,7 +47,7 @@ var avoided = map[string][]string{
 
 func checkManual() {
 	var rows []string
-	page := string(must(os.ReadFile(manual)))
+	page := string(Must(os.ReadFile(manual)))
 	for _, row := range regexp.MustCompile(`(?m)^\| (\w.*?) \|`).FindAllStringSubmatch(page, -1) {
 		if len(accepted[row[1]])+len(avoided[row[1]]) == 0 {
 			panic(fmt.Sprintf("the row %q has neither a rule nor a test", row[1]))
@@ -58,7 +60,7 @@ func checkManual() {
 		}
 		for _, test := range avoided[row] {
 			file, name, _ := strings.Cut(test, " ")
-			code := must(os.ReadFile("tests/gateways/jetstream_" + file + ".py"))
+			code := Must(os.ReadFile("tests/gateways/jetstream_" + file + ".py"))
 			if !regexp.MustCompile(`(?m)^(def test| +check)_` + name + `\(`).Match(code) {
 				panic(fmt.Sprintf("the row %q names the missing test %q", row, test))
 			}

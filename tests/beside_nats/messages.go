@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	. "railgun/tests/lib/judge"
 )
 
 type messages struct {
@@ -208,7 +210,7 @@ func (c *client) readInOrder(stream string, config jetstream.OrderedConsumerConf
 		if err != nil {
 			return nil, err
 		}
-		meta := must(m.Metadata())
+		meta := Must(m.Metadata())
 		meta.Consumer = strings.TrimPrefix(meta.Consumer, config.NamePrefix)
 		seen = append(seen, object{"subject": m.Subject(), "data": string(m.Data()),
 			"headers": m.Headers(), "meta": meta})

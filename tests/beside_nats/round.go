@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"sync"
+
+	. "railgun/tests/lib/judge"
 )
 
 // A round plays stories at the same time on new servers. In their middle, nodes restart.
@@ -17,18 +19,18 @@ type round struct {
 
 func playRound(nodes, attempt int, names []string) (stories []*story) {
 	name := fmt.Sprintf("%d-nodes-%d", nodes, attempt)
-	at := func(system string, port int) site {
-		return site{nodes, port + 1000*nodes, filepath.Join(folder, system+name),
-			filepath.Join(logs, system+name)}
+	at := func(system string, port int) Site {
+		return Site{Nodes: nodes, FirstPort: port + 1000*nodes, Protocol: "nats",
+			Folder: filepath.Join(folder, system+name), Logs: filepath.Join(logs, system+name)}
 	}
 	r := &round{nodes: nodes, restarted: make(chan struct{}),
-		ours: newRailgun(at("railgun-", 10000)), theirs: newPeer(at("nats-", 20000))}
+		ours: NewRailgun(at("railgun-", 10000), programs), theirs: newPeer(at("nats-", 20000))}
 	both := []cluster{r.ours, r.theirs}
-	together(both, func(c cluster) {
-		c.start()
+	Together(both, func(c cluster) {
+		c.Start()
 		awaitLeaders(c)
 	})
-	defer together(both, cluster.close)
+	defer Together(both, cluster.Close)
 
 	var all sync.WaitGroup
 	r.halfway.Add(len(names))
@@ -40,8 +42,8 @@ func playRound(nodes, attempt int, names []string) (stories []*story) {
 	r.halfway.Wait()
 	dice := rand.New(rand.NewPCG(uint64(seed), uint64(nodes)))
 	chosen, kills := dice.Perm(nodes)[:1+dice.IntN(nodes)], dice.IntN(2) == 0
-	together(both, func(c cluster) {
-		c.restart(chosen, kills)
+	Together(both, func(c cluster) {
+		c.Restart(chosen, kills)
 		awaitLeaders(c)
 	})
 	close(r.restarted)

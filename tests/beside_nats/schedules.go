@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nats.go"
+
+	. "railgun/tests/lib/judge"
 )
 
 const distantDate = "@at 2090-01-01T00:00:00+02:00"
@@ -81,7 +83,7 @@ func (t *schedules) set() {
 func (t *schedules) awaitRun(target, paths string) {
 	what, get := t.last(target, paths)
 	t.do(what, func(c *client) (f facts) {
-		until(patience, func() bool { f = get(c); return f.ok() })
+		Until(patience, func() bool { f = get(c); return f.ok() })
 		return f
 	})
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	. "railgun/tests/lib/judge"
 )
 
 const (
@@ -89,8 +91,8 @@ func (s *story) play() {
 
 func (s *story) connect() {
 	node := s.IntN(s.round.nodes)
-	s.ours.connect(s.round.ours.urls()[node], s.name)
-	s.theirs.connect(s.round.theirs.urls()[node], s.name)
+	s.ours.connect(s.round.ours.URLs()[node], s.name)
+	s.theirs.connect(s.round.theirs.URLs()[node], s.name)
 }
 
 func (s *story) disconnect() {
@@ -153,7 +155,7 @@ func sift(paths string, keeps bool, work operation) operation {
 
 func (s *story) compare(what string, work operation, again ...*client) facts {
 	start, asked, answers := time.Now(), []*client{s.ours, s.theirs}, map[*client]facts{}
-	until(patience, func() bool {
+	Until(patience, func() bool {
 		for _, c := range asked {
 			answers[c] = c.run(work)
 		}
@@ -197,7 +199,7 @@ func (s *story) report() {
 	for _, e := range s.history {
 		all = fmt.Appendf(all, "%s\n    Railgun %v\n    NATS    %v\n", e.what, e.ours, e.theirs)
 	}
-	check(os.WriteFile(fmt.Sprintf("%s/%s-on-%d.txt", logs, s.name, s.round.nodes), all, 0o600))
+	Check(os.WriteFile(fmt.Sprintf("%s/%s-on-%d.txt", logs, s.name, s.round.nodes), all, 0o600))
 	fmt.Printf("DIFFERENT: %s\n  %.500s\n    %s\n", s, s.history[len(s.history)-1].what,
 		strings.Join(s.differences[:min(len(s.differences), 12)], "\n    "))
 }
