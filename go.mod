@@ -3,7 +3,10 @@ module railgun
 
 go 1.26.0
 
-require github.com/nats-io/nats.go v1.56.0
+require (
+	github.com/nats-io/nats.go v1.56.0
+	github.com/rabbitmq/amqp091-go v1.17.0
+)
 
 require (
 	github.com/klauspost/compress v1.20.0 // indirect

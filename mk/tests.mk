@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
 .PHONY: test-bins replay-bins sim-bins runner-bins check check-all check-long test quick unit system replay unsanitized storms sim search life mesh plan \
-        laws beside-kafka beside-nats kills damage partitions kafka-storms kafka-txn-storms jetstream-storms planted store caches fuzz fuzz-bins docs compat lint
+        laws beside-kafka beside-nats beside-rabbit kills damage partitions kafka-storms kafka-txn-storms jetstream-storms planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -180,6 +180,9 @@ beside-kafka: ## give the same drawn operations to Apache Kafka and to Railgun; 
 beside-nats: ## the same with nats-server; MINUTES=n: with new seeds; also NODES, STORY, TRACE=1, BIN=folder, NATS_SERVER=program
 	@$(if $(BIN),,sh tests/lib/deps.sh check && $(BUILD_NOW) all)
 	@bash tests/beside_nats/run.sh $(or $(BIN),$(B)/bin) $(if $(MINUTES)$(SEED),$(FIRST),1) $(or $(MINUTES),0)
+beside-rabbit: ## the same with RabbitMQ (needs micromamba); MINUTES=n: with new seeds; also NODES, STORY, FAULT, TRACE=1, BIN=folder
+	@$(if $(BIN),,sh tests/lib/deps.sh check && $(BUILD_NOW) all)
+	@bash tests/beside_rabbit/run.sh $(or $(BIN),$(B)/bin) $(if $(MINUTES)$(SEED),$(FIRST),1) $(or $(MINUTES),0)
 kills: ## kill the leader of a stream with three replicas KILLS (1000) times while it is used, and show how long programs wait
 	@$(BUILD_NOW) all $(SYSTEM_BIN)
 	@: > $(B)/kills.log
@@ -223,7 +226,7 @@ amqp-frameworks: ## kill nodes under Celery, Spring AMQP, NestJS and Symfony: SE
 amqp-move: ## follow the manual's move from a real RabbitMQ, while Celery works (needs micromamba)
 	@sh tests/lib/deps.sh check && $(BUILD_NOW) programs
 	@/usr/bin/python3 -B tests/gateways/amqp_move.py $(B)
-JUDGED := laws beside_kafka beside_nats
+JUDGED := laws beside_kafka beside_nats beside_rabbit
 LISTS  ?= $(filter-out $(NOT_LISTS),$(basename $(notdir $(sort $(wildcard tests/planted/*.txt)))))
 planted: ## plant each known bug and let the tests find it (LISTS=history: only of that list; PLANTED=n,m: only those)
 	@$(BUILD_NOW) all $(B)/tests/machine.so $(if $(filter-out $(JUDGED),$(LISTS)),$(SYSTEM_BIN) $(UNIT_BINS) $(B)/tests/sim/sim $(B)/sdk/python)

@@ -110,6 +110,7 @@ def tests() -> dict[str, list[Job]]:
             make("laws", "laws ROUND=life1 TURNS=2 MAINTENANCE=move,new-leader,crash"),
             make("beside-kafka", "beside-kafka NODES=3 ROUND=1 PERCENT=20"),
             make("beside-nats", f"beside-nats NODES=3 STORY={NATS_STORIES}"),
+            make("beside-rabbit", "beside-rabbit NODES=3"),
             *of(RELEASE, "all"),
         ],
     }

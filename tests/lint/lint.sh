@@ -65,7 +65,7 @@ on_each_source() { echo "$ours" | xargs -r ls -S | xargs -r -P "$(nproc)" -n 1 "
 has() { command -v "$1" > /dev/null || { echo "skipped $1: it is not installed"; false; }; }
 is_formatted_go() { ! gofmt -e -l "$@" 2>&1 | grep .; }
 vet_go() {
-    go vet ./examples/go ./bench/peers/nats ./tests/beside_nats &&
+    go vet ./examples/go ./bench/peers/nats ./tests/lib/judge ./tests/beside_nats ./tests/beside_rabbit &&
         go vet tests/gateways/jetstream.go && go vet tests/gateways/nats_core.go
 }
 is_javascript() { for file; do node --check "$file" || return 1; done; }

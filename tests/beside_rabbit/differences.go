@@ -1,0 +1,158 @@
+// Shows each difference that the other stories avoid: what RabbitMQ does, and what Railgun does.
+
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// A scene gets a channel with confirms, and a name for its queue. Its result must match the
+// regular expression of the server.
+type scene struct {
+	row, rabbit, railgun string
+	play                 func(c *channel, queue string) string
+}
+
+const unsupported = "406 PRECONDITION_FAILED - .* is not supported by Railgun.*"
+
+var (
+	quorum = table{"x-queue-type": "quorum"}
+	single = table{"x-single-active-consumer": true}
+)
+
+var scenes = []scene{
+	{"server", "RabbitMQ", "Railgun", func(c *channel, _ string) string {
+		return fmt.Sprint(c.connection.Properties["product"])
+	}},
+	{"turns", "5:5", `\d+:\d+`, func(c *channel, queue string) string {
+		other := c.connection.channel()
+		c.declare(queue, durable, nil)
+		c.consume(queue, flags{}, nil)
+		other.consume(queue, flags{}, nil)
+		c.fill(queue, 10)
+		c.story.need("ten messages", func() bool {
+			return len(c.deliveries)+len(other.deliveries) == 10
+		})
+		return fmt.Sprint(len(c.deliveries), ":", len(other.deliveries))
+	}},
+	{"full queues", "true", "false", func(c *channel, queue string) string {
+		c.declare(queue, durable, table{"x-overflow": "reject-publish", "x-max-length": 1})
+		c.store(queue, "held")
+		c.get(queue, false)
+		return fmt.Sprint(c.store(queue, "next"))
+	}},
+	{"full queues", "ac", "ab", func(c *channel, queue string) string {
+		full, _ := c.declare(queue+".full", durable,
+			table{"x-overflow": "reject-publish", "x-max-length": 1})
+		c.declare(queue, durable, deadLettersTo(full, table{"x-max-length": 0}))
+		c.store(full, "a")
+		c.store(queue, "b")
+		c.story.settle()
+		first := c.take(full, 1, true)
+		if !c.story.round.isRailgun {
+			c.store(full, "c")
+		}
+		return first + c.take(full, 1, true)
+	}},
+	{"single active consumer", "0", "1", func(c *channel, queue string) string {
+		next := c.connection.channel()
+		c.declare(queue, durable, single)
+		c.consume(queue, flags{}, nil)
+		next.consume(queue, flags{}, nil)
+		c.store(queue, "held")
+		c.story.need("a message", func() bool { return len(c.deliveries) == 1 })
+		c.cancel()
+		c.store(queue, "next")
+		waiting := c.count(queue)["ready"]
+		c.answer("ack", 1, false)
+		c.sync()
+		c.story.need("the next consumer's turn", func() bool { return len(next.deliveries) == 1 })
+		return waiting
+	}},
+	{"quorum queues", "ba", "ab", func(c *channel, queue string) string {
+		c.declare(queue, durable, quorum)
+		c.store(queue, "a")
+		c.store(queue, "b")
+		c.take(queue, 2, false)
+		for returned, tag := range []uint64{2, 1} {
+			c.answer("requeue", tag, false)
+			c.story.need("a requeue", func() bool { return c.count(queue).number("ready") > returned })
+		}
+		return c.take(queue, 2, true)
+	}},
+	{"quorum queues", "urgent", "plain", func(c *channel, queue string) string {
+		c.declare(queue, durable, quorum)
+		c.store(queue, "plain")
+		m := c.story.message()
+		m.Body, m.Priority = []byte("urgent"), 9
+		c.publish("", queue, false, m)
+		c.sync()
+		return c.take(queue, 1, true)
+	}},
+	refusal(table{"x-queue-type": "stream"}, nil),
+	refusal(table{"x-overflow": "reject-publish-dlx"}, nil),
+	refusal(table{"x-max-length-bytes": 1000}, nil),
+	refusal(single, (*channel).drain),
+	refusal(single, (*channel).purge),
+	refusal(nil, func(c *channel, name string) {
+		c.declareExchange(name, "x-local-random", durable, nil)
+	}),
+	refusal(nil, func(c *channel, queue string) {
+		c.connection.config.FrameSize = 131072
+		c.do("reconnect", c.connection.Close)
+		args := table{"own": strings.Repeat("b", 100_000)}
+		for _, key := range []string{"a", "b", "c"} {
+			c.bind(binding{From: "amq.direct", To: queue, Key: queue + key, Args: args})
+		}
+	}),
+}
+
+// refusal declares a queue, and may use it. Only Railgun refuses the last operation.
+func refusal(args table, use func(c *channel, queue string)) scene {
+	return scene{"missing features", "", unsupported, func(c *channel, queue string) string {
+		if c.declare(queue, durable, args); use != nil {
+			use(c, queue)
+		}
+		return c.story.history[len(c.story.history)-1].seen["error"]
+	}}
+}
+
+// take waits for so many messages, and joins their bodies.
+func (c *channel) take(queue string, count int, noAck bool) (bodies string) {
+	for range count {
+		c.story.need("a message", func() bool {
+			delivery, found := c.get(queue, noAck)
+			bodies += string(delivery.Body)
+			return found
+		})
+	}
+	return bodies
+}
+
+// playAside plays a scene as a story without a script, so that its steps are not compared.
+func (s *story) playAside(what scene, name string) string {
+	aside := newStory(s.round, name, nil)
+	defer func() {
+		aside.disconnect()
+		s.differences = aside.differences
+	}()
+	aside.observer = aside.connect().channelWith("confirm")
+	return what.play(aside.observer, name)
+}
+
+func differenceStory(s *story) {
+	var wrong []string
+	for i, what := range scenes {
+		s.see("a scene of the row "+what.row, facts{})
+		result, expected := s.playAside(what, fmt.Sprint(s.name, ".", i)), what.rabbit
+		if s.round.isRailgun {
+			expected = what.railgun
+		}
+		if !regexp.MustCompile("^(" + expected + ")$").MatchString(result) {
+			wrong = append(wrong, fmt.Sprintf("scene %d (%s): %q, not %q", i, what.row, result, expected))
+		}
+	}
+	s.end(wrong...)
+}

@@ -1,0 +1,98 @@
+// Prepares a server, plays stories on it at the same time, and lets a fault happen in their middle.
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	. "railgun/tests/lib/judge"
+)
+
+// As long as "/", because the words of an error are cut at 255 bytes.
+const rabbitVhost = "r"
+
+type round struct {
+	ports     []int
+	vhost     string
+	isRailgun bool
+	leisure   time.Duration // between two looks at RabbitMQ
+	fault     string
+	halfway   sync.WaitGroup
+	resumed   chan struct{}
+}
+
+func (r *round) play(names []string, scripts map[string][]event, fault func()) (stories []*story) {
+	var all sync.WaitGroup
+	r.resumed = make(chan struct{})
+	r.halfway.Add(len(names))
+	for _, name := range names {
+		s := newStory(r, name, scripts[name])
+		stories = append(stories, s)
+		all.Go(s.play)
+	}
+	r.halfway.Wait()
+	fault()
+	close(r.resumed)
+	all.Wait()
+	return stories
+}
+
+func playOnRabbit(names []string, scripts map[string][]event, leisure time.Duration) []*story {
+	if names == nil {
+		return nil
+	}
+	askMonitor(rabbitPort, "DELETE", "vhosts/"+rabbitVhost)
+	status, answer := askMonitor(rabbitPort, "PUT", "vhosts/"+rabbitVhost)
+	if status != http.StatusCreated {
+		panic(fmt.Sprint("RabbitMQ has made no vhost: ", status, answer))
+	}
+	r := &round{ports: []int{rabbitPort}, vhost: rabbitVhost, leisure: leisure}
+	return r.play(names, scripts, func() {})
+}
+
+// record returns what RabbitMQ shows in each story. Later attempts give it more time.
+func record(names []string, attempt int) map[string][]event {
+	scripts := map[string][]event{}
+	for _, s := range playOnRabbit(names, nil, time.Duration(attempt*attempt)*10*time.Millisecond) {
+		if s.differences != nil {
+			fmt.Printf("RabbitMQ has not finished the story %s: %s\n", s.name, s.differences)
+			os.Exit(75)
+		}
+		scripts[s.name] = s.history
+	}
+	return scripts
+}
+
+func replay(nodes, attempt int, names []string, scripts map[string][]event) []*story {
+	if nodes == 0 {
+		return playOnRabbit(names, scripts, 0)
+	}
+	name := fmt.Sprintf("%d-nodes-%d", nodes, attempt)
+	cluster := NewRailgun(Site{Nodes: nodes, FirstPort: 15000, Protocol: "amqp",
+		Folder: filepath.Join(folder, name), Logs: filepath.Join(logs, name)}, programs)
+	cluster.Start()
+	defer cluster.Close()
+
+	dice := rand.New(rand.NewPCG(uint64(seed), uint64(nodes)))
+	faults := []string{"none", "stop-logd", "kill-logd", "kill-logd", "kill-raftd"}
+	r := &round{vhost: "/", isRailgun: true,
+		fault: cmp.Or(os.Getenv("FAULT"), faults[dice.IntN(len(faults))])}
+	for node := range nodes {
+		r.ports = append(r.ports, cluster.Port(node))
+	}
+	return r.play(names, scripts, func() {
+		signals := map[string]syscall.Signal{"stop": syscall.SIGTERM, "kill": syscall.SIGKILL}
+		if how, daemon, found := strings.Cut(r.fault, "-"); found {
+			cluster.EndDaemon(dice.IntN(nodes), daemon, signals[how])
+		}
+	})
+}
