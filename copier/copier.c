@@ -10,6 +10,7 @@
 #include "common/base/backoff.h"
 #include "common/base/bytes.h"
 #include "common/base/minmax.h"
+#include "common/gateways/amqp_names.h"
 #include "common/run/log.h"
 #include "common/wire/mirror.h"
 #include "common/wire/mirror_problem.h"
@@ -60,12 +61,15 @@ static void entry_turn(struct source_list *self, struct entry *entry)
     copy->period = entry->period;
     entry->began_us = client_now_us();
     LOCAL_BUF(refusal);
+    LOCAL_BUF(bindings);
     buf_append(&refusal, buf_span(&entry->refusal));
+    buf_append(&bindings, buf_span(&entry->bindings));
     lock_give(&self->lock);
     if (is_new) {
         copy_reset(copy);
     }
     buf_set(&copy->refusal, buf_span(&refusal));
+    buf_set(&copy->bindings, buf_span(&bindings));
     copy->sight = sight;
     if (sight.job != JOB_NONE) {
         copy_turn(copy);
@@ -127,12 +131,10 @@ struct round {
     struct buf why;
 };
 
-/* The stream was a copy of this mirror. Only a frozen Railgun stream can become one again. */
-static bool is_promoted(const struct source_list *self, const struct list_item_view *item)
+static bool has_other_bindings(const struct entry *entry)
 {
-    return item->copy_of.size == 0 &&
-           span_equal(copy_info_view(item->copy).mirror, self->mirror.name) &&
-           (item->frozen == 0 || !self->mirror.type->can_freeze);
+    return entry->source.name != NULL &&
+           !span_equal(entry->source.bindings, stream_spec_view(entry->item.spec).bindings);
 }
 
 /* Without IDs, only a shorter stream is known to be another one. */
@@ -150,7 +152,7 @@ static bool has_other_source(const struct entry *entry)
 static bool may_create(const struct source_list *self, const struct entry *entry)
 {
     if (!entry->is_table) {
-        return true;
+        return !entry->is_routed || !self->vhost.is_unsure;
     }
     const struct entry *stream = hash_get(self->entries, entry->source.timers_of);
     return stream != NULL && span_equal(stream->item.copy_of, self->mirror.name);
@@ -166,11 +168,11 @@ static enum job job_of(const struct source_list *self, const struct round *round
         bool is_over = entry->source.name == NULL ? info.orphaned : info.diverged && !info.orphaned;
         return leads && !is_over ? JOB_FILL : JOB_NONE;
     }
-    if (is_promoted(self, item) && leads && info.has_fork && info.source_end > info.fork &&
+    if (entry_is_promoted(self, item) && leads && info.has_fork && info.source_end > info.fork &&
         (entry->source.name == NULL || entry->is_replaced)) {
         return JOB_WATCH; /* a split is over */
     }
-    if (is_promoted(self, item) && !entry->is_replaced) {
+    if (entry_is_promoted(self, item) && !entry->is_replaced) {
         bool has_news = entry->source.end > max_u64(info.fork, info.source_end);
         return leads && info.has_fork && has_news ? JOB_WATCH : JOB_NONE;
     }
@@ -226,9 +228,10 @@ static bool entry_is_outdated(const struct source_list *self, const struct entry
 {
     struct copy_info_view info = copy_info_view(entry->item.copy);
     if (span_equal(entry->item.copy_of, self->mirror.name)) {
-        return entry->source.name != NULL && info.orphaned;
+        return (entry->source.name != NULL && info.orphaned) ||
+               (has_other_bindings(entry) && info.problem.size == 0);
     }
-    bool may_be_split = is_promoted(self, &entry->item) && !entry->is_replaced &&
+    bool may_be_split = entry_is_promoted(self, &entry->item) && !entry->is_replaced &&
                         entry->source.end > info.fork && info.source_end <= info.fork;
     return may_be_split && (self->mirror.type->find_client == NULL ||
                             (entry->sight.job == JOB_WATCH && entry->tried_us < self->asked_us));
@@ -236,7 +239,7 @@ static bool entry_is_outdated(const struct source_list *self, const struct entry
 
 static void entry_plan(struct source_list *self, struct round *round, struct entry *entry)
 {
-    entry->is_replaced = is_promoted(self, &entry->item) && has_other_source(entry);
+    entry->is_replaced = entry_is_promoted(self, &entry->item) && has_other_source(entry);
     enum job job = job_of(self, round, entry);
     if (job != entry->sight.job) {
         buf_reset(&entry->problem);
@@ -257,19 +260,22 @@ static void entry_plan(struct source_list *self, struct round *round, struct ent
                        .asked_us = self->asked_us,
                        .empty_end = entry->item.records == 0 ? entry->item.next_offset : 0,
                        .is_replaced = entry->is_replaced,
+                       .is_queue = stream_spec_view(entry->item.spec).queue,
+                       .has_other_bindings = job == JOB_FILL && has_other_bindings(entry),
                        .is_unlisted = entry->source.name == NULL};
     (void) uuid_from_bytes(entry->item.stream_id, &entry->sight.id); /* or it stays nil */
     if (entry->period.since_us / STATE_US != round->since_us / STATE_US ||
         entry->period.since_us < self->asked_us) {
         entry->period = entry->sight;
     }
-    if (entry->source.name != NULL && (entry->is_chosen || entry->item.copy_of.size != 0)) {
+    if (entry->source.name != NULL && (entry->is_chosen || entry->item.copy_of.size != 0) &&
+        !(entry->sight.is_queue && has_other_source(entry))) { /* that copy waits for the lap */
         lap_visit(&self->mirror.lap, &entry->goal, &entry->sight, &entry->item);
     }
     round->jobs += job != JOB_NONE;
     round->has_news |= !entry_is_quiet(entry);
     round->has_copies |= span_equal(entry->item.copy_of, self->mirror.name);
-    round->has_originals |= entry->source.name != NULL || is_promoted(self, &entry->item);
+    round->has_originals |= entry->source.name != NULL || entry_is_promoted(self, &entry->item);
     round->missing += entry_is_outdated(self, entry);
     if (job == JOB_CREATE || job == JOB_ADOPT || job == JOB_WAIT) {
         round->missing++;
@@ -317,8 +323,8 @@ static bool list_home(struct source_list *self, struct round *round, struct buf 
                 self->asked_us = client_now_us();
             }
         } else if (span_equal(copy_info_view(item.copy).mirror, self->mirror.name) ||
-                   mirror_chooses(&self->mirror.choice,
-                                  mirror_chosen_as(item.name, item.timers_of))) {
+                   mirror_takes(&self->mirror, mirror_chosen_as(item.name, item.timers_of)) ||
+                   (span_is(item.name, AMQP_RELAY_STREAM) && !item.has_next_offset)) {
             entry_get(self, item.name, item.timers_of)->item = item;
         }
         has_work |= leads;
@@ -395,6 +401,7 @@ static void round_run(struct source_list *self, struct round *round)
             client_now_us() + min_u64(max_u64(ROUND_US, round->streams * STREAM_US), RETRY_US_MAX);
         round->lacks_outcomes =
             !outcomes_turn(&self->outcomes, mirror, buf_span(&listed), until_us, &round->why);
+        round->missing += !vhost_turn(self, until_us, &round->why);
     }
     report(self, round);
     buf_release(&round->why);

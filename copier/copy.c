@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/minmax.h"
+#include "common/gateways/amqp_names.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 
@@ -45,6 +46,22 @@ int copy_tell(struct copy *self, struct copy_view request)
     return result;
 }
 
+int copy_delete(const struct copy *self)
+{
+    LOCAL_BUF(body);
+    VIEW_WRITE(&body, delete, .kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(self->name),
+               .stream_id = uuid_span(&self->sight.id), .copy_of = self->mirror->name,
+               .reads_unconfirmed = true);
+    return SITE_ASK(self->mirror->home, DELETE, &body);
+}
+
+bool mirror_takes(const struct mirror *self, struct span stream)
+{
+    return self->takes_relay && span_is(stream, AMQP_RELAY_STREAM)
+               ? !mirror_excludes(&self->choice, stream)
+               : mirror_chooses(&self->choice, stream);
+}
+
 bool copy_has_fellow(const struct copy *self, struct span stream)
 {
     LOCAL_BUF(body);
@@ -55,7 +72,7 @@ bool copy_has_fellow(const struct copy *self, struct span stream)
         stream_spec_view(info.spec).timers) {
         return span_equal(copy_info_view(info.copy).mirror, self->mirror->name);
     }
-    bool is_chosen = mirror_chooses(&self->mirror->choice, stream);
+    bool is_chosen = mirror_takes(self->mirror, stream);
     if (is_chosen || self->sight.job == JOB_PLAN) {
         return is_chosen;
     }
@@ -169,7 +186,9 @@ static void turn_failed(struct copy *self, int result)
     bool is_orphaned = self->sight.is_unlisted && self->why.size != 0 && /* the source says so */
                        (result == ERR_NOT_FOUND || result == ERR_STREAM_DELETED);
     (void) site_explain(result, "at this site", &self->why); /* returns `result` */
-    if (is_orphaned) {
+    if (ended_try_to_delete(self, is_orphaned)) {
+        is_orphaned = self->has_diverged = false;
+    } else if (is_orphaned) {
         buf_set(&self->why,
                 span_of("the source no longer has it. If that is intended, delete the copy"));
     } else if (self->has_diverged) {
@@ -195,6 +214,8 @@ void copy_turn(struct copy *self)
     self->failures = result != 0 ? self->failures + 1 : 0;
     if (result != 0) {
         turn_failed(self, result);
+    } else {
+        self->gone_us = 0;
     }
     copy_invariant(self);
 }
@@ -215,6 +236,7 @@ void copy_reset(struct copy *self)
     buf_release(&self->answer);
     buf_release(&self->why);
     buf_release(&self->refusal);
+    buf_release(&self->bindings);
     buf_release(&self->remarks);
     *self =
         (struct copy){.mirror = self->mirror, .name = self->name, .watched_end = self->watched_end};

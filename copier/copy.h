@@ -21,7 +21,13 @@ struct mirror {
     atomic_uint jobs;         /* how many streams this node works on */
     _Atomic uint64_t full_us; /* when a copy has last lacked room */
     struct lap lap;
+    atomic_bool takes_relay; /* whatever --streams says: see vhost.h */
+    /* When the last list was asked for, if it had the very stream of some copy; otherwise 0. */
+    _Atomic uint64_t same_source_us;
 };
+
+/* Should this stream of the source get a copy? */
+bool mirror_takes(const struct mirror *self, struct span stream);
 
 enum job {
     JOB_NONE,
@@ -47,6 +53,8 @@ struct sight {
     uint64_t empty_end; /* the copy's end if it has no records, else 0 */
     bool is_replaced;   /* as in struct entry */
     bool is_unlisted;   /* at the source */
+    bool is_queue; /* at home */
+    bool has_other_bindings;
 };
 
 /* What is forgotten after an error. */
@@ -102,11 +110,13 @@ struct copy {
     bool is_compacted; /* now or earlier; see sweep.h for these two */
     bool has_all_deletions;
     uint64_t watched_end; /* no client has written from the fork to here; copy_reset keeps it */
+    uint64_t gone_us; /* since when the source says that the copied queue is gone */
     bool is_behind;
     bool has_diverged;
     unsigned failures;  /* turns in a row */
     struct buf why;     /* the last turn has failed */
     struct buf refusal; /* set like `sight`: source_item.problem */
+    struct buf bindings; /* the same. They change without a version, so only the list counts */
     struct buf remarks; /* on a stream without a copy */
 };
 
@@ -126,6 +136,9 @@ int copy_collect_remarks(const struct copy *self, struct buf *remarks);
 
 /* Send a Copy, and learn from its answer where the copy stands. */
 int copy_tell(struct copy *self, struct copy_view request);
+
+/* Delete the copy, unless it was promoted meanwhile. */
+int copy_delete(const struct copy *self);
 
 /* Has `mirror verify` asked for a comparison that is not over? */
 static inline bool copy_awaits_verifying(const struct copy *self)
@@ -208,6 +221,11 @@ int history_verify(struct copy *self, uint64_t *ret_offset);
 void outdated_renew(struct copy *self);
 /* If an orphaned copy has the subjects that this new one needs, say so in `why`. */
 void outdated_name_rival(struct copy *self);
+
+/* --- ended.c: copies of queues that the source no longer has. Needs attempt.info --- */
+
+/* After a failed turn. Returns true if the copy is deleted, or may be after a later one. */
+bool ended_try_to_delete(struct copy *self, bool is_orphaned);
 
 /* --- settings.c: declares the copy and its groups. Needs attempt.info --- */
 

@@ -36,6 +36,7 @@ static void plan_all(struct source_list *self, struct buf *out)
         struct entry *entry = run.entries[i];
         entry->copy.sight = (struct sight){.job = JOB_PLAN, .since_us = self->asked_us};
         buf_set(&entry->copy.refusal, buf_span(&entry->refusal));
+        buf_set(&entry->copy.bindings, buf_span(&entry->bindings));
     }
     while (started + 1 < min_u64(self->mirror.type->threads, THREADS_MAX) &&
            thread_start_masked(&threads[started], work, &run) == 0) {
@@ -52,6 +53,7 @@ static void plan_all(struct source_list *self, struct buf *out)
         }
         remarks_append(out, copy->name, buf_span(&copy->remarks));
     }
+    vhost_remark(self, out);
     buf_append(out, buf_span(&self->remarks));
     mem_free(run.entries);
 }

@@ -7,6 +7,7 @@
 #include "client/base/to_wire.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/gateways/amqp_vhost.h"
 
 struct entry *entry_get(struct source_list *self, struct span name, struct span timers_of)
 {
@@ -19,8 +20,8 @@ struct entry *entry_get(struct source_list *self, struct span name, struct span 
         list_init(&entry->queued);
         (void) hash_put(self->entries, span_of(entry->name), entry);
     }
-    if (timers_of.size != 0) {
-        entry->is_chosen = mirror_chooses(&self->mirror.choice, timers_of);
+    if (timers_of.size != 0 || span_is(name, AMQP_RELAY_STREAM)) {
+        entry->is_chosen = mirror_takes(&self->mirror, mirror_chosen_as(name, timers_of));
     }
     return entry;
 }
@@ -30,10 +31,18 @@ void entry_remove(struct source_list *self, struct entry *entry)
     (void) hash_remove(self->entries, span_of(entry->name));
     copy_reset(&entry->copy);
     buf_release(&entry->refusal);
+    buf_release(&entry->bindings);
     buf_release(&entry->problem);
     buf_release(&entry->remarks);
     mem_free(entry->name);
     mem_free(entry);
+}
+
+bool entry_is_promoted(const struct source_list *self, const struct list_item_view *item)
+{
+    return item->copy_of.size == 0 &&
+           span_equal(copy_info_view(item->copy).mirror, self->mirror.name) &&
+           (item->frozen == 0 || !self->mirror.type->can_freeze);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -61,7 +70,7 @@ static bool wants(const struct source_list *list, struct span name)
 {
     const struct entry *entry = hash_get(list->entries, name);
     return entry != NULL ? entry->is_chosen || entry->item.has_name
-                         : mirror_chooses(&list->mirror.choice, name);
+                         : mirror_takes(&list->mirror, name);
 }
 
 bool source_list_wants(const struct source_list *list, const char *name)
@@ -88,12 +97,19 @@ void source_list_add(struct source_list *list, const struct source_item *item)
         return;
     }
     struct entry *entry = entry_get(list, span_of(item->name), item->timers_of);
+    if (item->is_routed && list->vhost.is_promoted && entry->item.copy_of.size == 0 &&
+        !span_equal(copy_info_view(entry->item.copy).mirror, list->mirror.name)) {
+        source_list_skip(list, item->name, "the queues of this namespace were promoted");
+        return;
+    }
     const char *flaw = name_check(span_of(item->name));
     entry->is_table = item->timers_of.size != 0;
+    entry->is_routed = item->is_routed;
     entry->source = *item;
     entry->source.name = entry->name;
     lock_take(&list->lock);
     buf_set(&entry->refusal, span_of_text(item->problem));
+    buf_set(&entry->bindings, item->bindings);
     if (flaw != NULL && item->problem == NULL) {
         buf_printf(&entry->refusal, "Railgun does not allow its name: %s", flaw);
     }
@@ -160,6 +176,7 @@ int entries_list_source(struct source_list *self, struct buf *why)
     struct mirror *mirror = &self->mirror;
     const char *secret = self->spec->secret != NULL ? self->spec->secret : "";
     update_matchers(self);
+    self->listing_us = client_now_us();
     buf_reset(&self->new_remarks);
     int result = mirror->source == NULL
                      ? mirror->type->connect(self->spec->from, secret, &mirror->source, why)
@@ -189,6 +206,7 @@ static bool has_remarks(const struct entry *entry)
 void entries_remark(struct source_list *self, struct buf *out)
 {
     LOCAL_BUF(details); /* they are the first to be cut */
+    const char *routed = NULL;
     size_t count;
     lock_take(&self->lock);
     struct entry **all = entries_sorted(self, has_remarks, &count);
@@ -200,6 +218,7 @@ void entries_remark(struct source_list *self, struct buf *out)
                         entry->problem.size != 0 ? buf_text(&entry->problem) : "it is new");
             remarks_append(out, entry->name, buf_span(&one));
             remarks_append(&details, entry->name, buf_span(&entry->remarks));
+            routed = routed == NULL && entry->is_routed ? entry->name : routed;
         } else {
             remarks_add(&one, REMARK(CHANGED),
                         "it is still copied, though --streams or --exclude now leaves it out. To "
@@ -208,6 +227,10 @@ void entries_remark(struct source_list *self, struct buf *out)
         }
     }
     lock_give(&self->lock);
+    if (routed != NULL) { /* this also stops a promotion that names only the other queues */
+        remarks_add(out, REMARK(MISSING), AMQP_VHOST_LACKS "'%s' has no copy", routed);
+    }
+    vhost_remark(self, out);
     buf_append(out, buf_span(&self->remarks));
     buf_append(out, buf_span(&details));
     mem_free(all);

@@ -4,6 +4,7 @@
 #define COPIER_ENTRIES_H
 
 #include "copier/outcomes.h"
+#include "copier/vhost.h"
 
 /* A stream that either list has named. */
 struct entry {
@@ -13,12 +14,14 @@ struct entry {
     struct list_item_view item; /* at home, in this round */
     struct source_item source;  /* in this round; no name: it is not listed */
     bool is_table;              /* of timers, when the source last listed it */
+    bool is_routed; /* as in source_item, at that time */
     bool is_replaced;           /* it was promoted, and the source has another stream of its name */
     uint64_t news;              /* stands for its last known end and settings, */
     uint64_t changed_us;        /* and when they or its job last changed */
     struct lap_goal goal;
     /* under the lock */
     struct buf refusal; /* source_item.problem */
+    struct buf bindings; /* when the source last listed it */
     struct sight sight, period;
     struct list queued;
     uint64_t began_us; /* of the turn that now owns `copy`; 0: there is none */
@@ -42,7 +45,9 @@ struct source_list {
     uint64_t ask;      /* CopyInfo.asked_us of that stream, */
     bool has_parent;   /* pushd reads the standard output */
     uint64_t asked_us; /* and when we first saw it */
+    uint64_t listing_us; /* when the source was last asked for its list */
     struct outcomes outcomes;
+    struct vhost vhost;
     pthread_mutex_t lock;
     pthread_cond_t has_work;
     struct list queue;
@@ -54,6 +59,8 @@ struct source_list {
 /* Find or add it. */
 struct entry *entry_get(struct source_list *self, struct span name, struct span timers_of);
 void entry_remove(struct source_list *self, struct entry *entry);
+/* The stream was a copy of this mirror. Only a frozen Railgun stream can become one again. */
+bool entry_is_promoted(const struct source_list *self, const struct list_item_view *item);
 /* Returns an owned array, sorted by name. `takes` NULL: all. */
 struct entry **entries_sorted(const struct source_list *self, bool (*takes)(const struct entry *),
                               size_t *ret_count);

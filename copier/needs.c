@@ -3,6 +3,7 @@
  * other. */
 #include "copier/needs.h"
 
+#include "common/gateways/amqp_names.h"
 #include "common/wire/mirror.h"
 #include "copier/copy.h"
 
@@ -14,6 +15,8 @@ void needs_begin(struct copy *self)
     needs->rest = source_state_view(buf_span(&self->attempt.state.needs)).needs;
     needs->read_us = needs->sound_us = client_now_us();
     needs->stamp_us = 0;
+    /* The relay does not note which queues have got its messages. */
+    self->attempt.state.needs_all |= strcmp(self->name, AMQP_RELAY_STREAM) == 0;
 }
 
 static void give_up(struct needs *self, struct span stream)

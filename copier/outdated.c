@@ -32,7 +32,6 @@ static int ask_if_ended(const struct copy *self, bool *ret_has_ended)
 void outdated_renew(struct copy *self)
 {
     const struct mirror *mirror = self->mirror;
-    LOCAL_BUF(body);
     if (self->info.diverged) { /* whatever the source has deleted since, it was not all of this */
         return;
     }
@@ -46,10 +45,7 @@ void outdated_renew(struct copy *self)
     if (!may_go) {
         return;
     }
-    VIEW_WRITE(&body, delete, .kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(self->name),
-               .stream_id = uuid_span(&self->sight.id), .copy_of = mirror->name,
-               .reads_unconfirmed = true);
-    int result = SITE_ASK(mirror->home, DELETE, &body);
+    int result = copy_delete(self);
     self->has_diverged = result == ERR_DENIED; /* below level 5 */
     if (result == 0) {
         log_warn("a copy cannot follow its source", "stream=%s action=\"it is copied anew\"",

@@ -37,6 +37,8 @@ static struct stream_spec_view spec_of_copy(const struct copy *self, struct span
     spec.has_restored_end = spec.has_epochs_above = false;
     spec.restored_end = spec.epochs_above = spec.replicas = spec.frozen = 0;
     spec.copy_of = self->mirror->name;
+    spec.has_bindings = false;
+    spec.bindings = buf_span(&self->bindings);
     return spec;
 }
 
@@ -45,7 +47,7 @@ int settings_apply(struct copy *self)
     struct attempt *attempt = &self->attempt;
     bool is_new = self->sight.job == JOB_CREATE;
     uint64_t settings = hash_bytes(buf_span(&attempt->info.spec), attempt->info.version);
-    if (settings == attempt->settings) {
+    if (settings == attempt->settings && !self->sight.has_other_bindings) {
         return 0;
     }
     LOCAL_BUF(room); /* during an upgrade, frontd may be older than this program */
@@ -59,9 +61,12 @@ int settings_apply(struct copy *self)
     if (spec.timers_of.size != 0 && !site_takes_jobs(self->mirror->home)) {
         return error_note(ERR_UNSUPPORTED, MIRROR_NEEDS_JOBS);
     }
+    if ((spec.queue || spec.bindings.size != 0) && !site_takes_jobs(self->mirror->home)) {
+        return error_note(ERR_UNSUPPORTED, MIRROR_NEEDS_QUEUES);
+    }
     attempt->settings = settings;
     /* An earlier release has copied this version without its timers. */
-    return spec.timers || request.version == 0 || request.version != self->sight.version
+    return spec.timers || self->sight.has_other_bindings || request.version == 0 || request.version != self->sight.version
                ? ensure(self, request, self->sight.version)
                : 0;
 }

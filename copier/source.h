@@ -32,9 +32,13 @@ struct source_item {
      * called only every five minutes, and when a command of the operator asks for news. */
     uint64_t activity;
     const char *problem;   /* not NULL: why this stream cannot be copied; the others go on */
-    struct span timers_of; /* only Railgun: as in StreamSpec */
+    struct span timers_of; /* only Railgun: these two as in StreamSpec, */
+    struct span bindings;
+    bool is_routed; /* and as amqp_vhost_has says */
 };
 struct source_list;
+/* Only Railgun: show the whole ListOk before the first item is added. */
+void source_list_preview(struct source_list *list, struct span listed);
 /* Does the mirror copy this stream? Only these need an item. */
 bool source_list_wants(const struct source_list *list, const char *name);
 void source_list_add(struct source_list *list, const struct source_item *item);

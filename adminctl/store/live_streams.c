@@ -521,7 +521,7 @@ static int add_copy(struct finding *self, size_t number)
     for (size_t i = 0; result == 0 && i < copy->count; i++) {
         const struct lost_entry *entry = &copy->entries[i];
         bool is_table = span_or_empty(entry->stream->spec->timers_of).size != 0;
-        if (is_listed(self, number, &entry->id) ||
+        if (is_listed(self, number, &entry->id) || entry->stream->spec->transient ||
             (is_table && !goes_with_stream(self, copy, entry))) {
             continue;
         }

@@ -83,7 +83,7 @@ static int say_lacking(const struct ctl *ctl, const char *name, const Railgun__S
 }
 
 /* Ask for the upload, or whether it is done. *ret_is_done is also true if the stream was
- * deleted. */
+ * deleted, or is transient. */
 static int ship_stream(struct ctl *ctl, struct ships *self, struct shipping *stream,
                        bool *ret_is_done)
 {
@@ -97,7 +97,8 @@ static int ship_stream(struct ctl *ctl, struct ships *self, struct shipping *str
         return *ret_is_done ? 0 : result;
     }
     const Railgun__StreamInfo *info = answer->stream;
-    if (info != NULL) {
+    *ret_is_done = info != NULL && info->spec != NULL && info->spec->transient;
+    if (info != NULL && !*ret_is_done) {
         stream->end = stream->end != 0 ? stream->end : info->next_offset;
         bool is_asked = request.ship || info->term == stream->term; /* else a new leader */
         *ret_is_done = is_asked && !info->shipping &&

@@ -9,6 +9,7 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/timers.h"
 #include "adminctl/stream/unmatched.h"
+#include "adminctl/stream/with_relay.h"
 #include "common/base/err.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_group.h"
@@ -108,6 +109,9 @@ static void look_at_other(struct round *self, const Railgun__ListItem *item)
 static int look(void *ud, const Railgun__ListItem *item)
 {
     struct round *self = ud;
+    if (item->spec != NULL && item->spec->transient) { /* it has no copy, and must be able to end */
+        return 0;
+    }
     if (item->copy_of == NULL && strcmp(item->name, KAFKA_TXN_TABLE) != 0 &&
         strcmp(item->name, KAFKA_BROKER_STREAM) != 0 &&
         is_named(self, span_of(item->timers_of != NULL ? item->timers_of : item->name))) {
@@ -142,7 +146,7 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
         } else if (result == 0 && round.is_first &&
                    step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES) {
             /* The same list may be given again after a stream was deleted. */
-            (void) unmatched_warn(key_filter_text(filter), buf_span(&round.named), "stream");
+            (void) unmatched_warn(span_of(ctl->partitions->topic), buf_span(&round.named), "stream");
         }
         buf_release(&round.named);
         if (result == 0 && round.error == 0 &&
@@ -181,11 +185,12 @@ static int stream_freeze(struct ctl *ctl)
         return ctl_usage("stream freeze: %s", problem);
     }
     struct key_filter *filter = key_filter_new(text);
+    int result = with_relay(ctl, &filter);
     ctl_note_if_stopped(given_undo ? "interrupted: some streams may still be frozen. Run this again"
                                    : "interrupted: the groups stay closed, but the streams may "
                                      "still take records. Run this again, or with --undo");
     /* A frozen stream takes no outputs, so all must finish their work before the first freezes. */
-    int result = take_step(ctl, filter,
+    result = result != 0 ? result : take_step(ctl, filter,
                            given_undo ? RAILGUN__STREAM_SPEC__FROZEN__FROZEN_NO
                                       : RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING);
     if (result == 0 && !given_undo) {

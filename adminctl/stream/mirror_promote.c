@@ -9,6 +9,7 @@
 #include "adminctl/base/report.h"
 #include "adminctl/stream/mirror_survey.h"
 #include "adminctl/stream/mirror_verbs.h"
+#include "adminctl/stream/with_relay.h"
 
 static const char ALL_PROMOTED[] =
     "All known copies are promoted, so keep your programs away from their source.\n"
@@ -37,6 +38,21 @@ static bool is_source_lost(const struct survey *self)
                                       ctl_now_ms() >= self->retried_ms);
 }
 
+/* Returns true if a stream that AMQP's exchanges route to would stay read-only beside the others. */
+static bool blame_closed(const struct survey *self, struct buf *why)
+{
+    struct list_item_view item = list_item_view(buf_span(&self->closed));
+    if (!self->has_routes || !item.has_name) {
+        return false;
+    }
+    survey_blame(why, item.name,
+                 span_of("it stays read-only, so AMQP's publishers would wait for it. "));
+    buf_append_text(why, item.copy_of.size != 0
+                             ? "A vhost switches as a whole: name this copy, too, or delete it"
+                             : "It is frozen, and no copy: delete it if the source has done so");
+    return true;
+}
+
 static bool check_equal(struct survey *self, struct buf *why)
 {
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->copies)).items) {
@@ -57,6 +73,9 @@ static bool check_equal(struct survey *self, struct buf *why)
         }
     }
     survey_check_listed(self, why);
+    if (why->size == 0 && blame_closed(self, why)) {
+        return false;
+    }
     if (why->size == 0 || self->equal_looks == 0 || !is_all_promoted(self)) {
         return true;
     }
@@ -157,8 +176,14 @@ int mirror_promote(struct ctl *ctl, bool accepts_loss, uint64_t timeout_ms)
         "Nothing was changed. Remove the cause and try again, or name only the other streams.\n"
         "To cancel the switch, run `adminctl stream freeze STREAMS --undo` at a Railgun source,\n"
         "for the streams that are not promoted. If the source is lost for good, add --accept-loss.";
-    int result =
-        accepts_loss ? survey_look(ctl, &survey) : survey_wait(ctl, &survey, check_equal, remedy);
+    int result = with_relay(ctl, &survey.filter);
+    if (result == 0) {
+        result = accepts_loss ? survey_look(ctl, &survey) : survey_wait(ctl, &survey, check_equal, remedy);
+    }
+    LOCAL_BUF(closed);
+    if (result == 0 && blame_closed(&survey, &closed)) {
+        ctl_note("warning: %s", buf_text(&closed));
+    }
     bool shows_loss = survey.copies.size != 0 && (result != 0 || accepts_loss);
     int shown = shows_loss ? mirror_show_copies(&survey, "lost_from") : 0;
     shown = shown != 0 ? shown : survey_show_remarks(NULL, &survey, shows_loss);

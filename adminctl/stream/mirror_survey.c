@@ -9,6 +9,7 @@
 #include "common/base/name.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/gateways/amqp_vhost.h"
 #include "common/wire/mirror_problem.h"
 
 #include "adminctl/base/namespaces.h"
@@ -23,6 +24,7 @@ void survey_release(struct survey *self)
     buf_release(&self->mirror);
     buf_release(&self->copies);
     buf_release(&self->orphans);
+    buf_release(&self->closed);
     buf_release(&self->remarks);
     buf_release(&self->warning);
     hash64_destroy(&self->alive);
@@ -71,9 +73,24 @@ static void take_copy(struct survey *self, Railgun__ListItem item)
     pb_end(list, begin);
 }
 
+static void note_routes(struct survey *self, const Railgun__ListItem *listed, bool is_chosen)
+{
+    LOCAL_BUF(bytes);
+    scan_pack(&bytes, &listed->base);
+    struct list_item_view item = list_item_view(buf_span(&bytes));
+    if (!amqp_vhost_has(&item)) {
+        return;
+    }
+    self->has_routes |= is_chosen && item.copy_of.size != 0;
+    if (!is_chosen && (span_is(item.copy_of, self->name) || item.frozen != 0)) {
+        buf_set(&self->closed, item.encoded);
+    }
+}
+
 static int take_item(void *ud, const Railgun__ListItem *item)
 {
     struct survey *self = ud;
+    size_t chosen_bytes = self->copies.size;
     const char *owner =
         item->copy_of == NULL && item->copy != NULL ? item->copy->mirror : item->copy_of;
     if (span_is(mirror_name(span_of(item->name)), self->name)) {
@@ -83,6 +100,7 @@ static int take_item(void *ud, const Railgun__ListItem *item)
                                                              span_or_empty(item->timers_of)))) {
         take_copy(self, *item);
     }
+    note_routes(self, item, self->copies.size != chosen_bytes);
     return 0;
 }
 
@@ -110,6 +128,8 @@ int survey_look(struct ctl *ctl, struct survey *self)
     buf_reset(&self->mirror);
     buf_reset(&self->copies);
     buf_reset(&self->orphans);
+    buf_reset(&self->closed);
+    self->has_routes = false;
     hash64_destroy(&self->alive);
     self->alive = hash64_new();
     int result = namespaces_walk(ctl, &request, ctl->what, take_item, self);
@@ -218,7 +238,9 @@ void survey_blame(struct buf *why, struct span stream, struct span reason)
 bool survey_blame_missing(const struct survey *self, struct buf *why)
 {
     VIEW_EACH (remark, remark, remarks_view(buf_span(&self->remarks)).items) {
-        if (REMARK_IS(remark, MISSING)) {
+        bool is_of_others = self->filter != NULL && !self->has_routes &&
+                            span_begins_with(remark.text, span_of(AMQP_VHOST_LACKS));
+        if (REMARK_IS(remark, MISSING) && !is_of_others) {
             buf_set(why, remark.text);
             if (remark.stream.size != 0) {
                 survey_blame(why, remark.stream, remark.text);

@@ -22,6 +22,8 @@
 
 #define MIRROR_NEEDS_JOBS "it has timers, priorities or a rate: upgrade the site of the copy"
 
+#define MIRROR_NEEDS_QUEUES "it is a queue, or has bindings: upgrade the site of the copy"
+
 /* A mirror's problem begins with this if no planned promotion may ignore it. */
 #define MIRROR_LACKS_OUTCOMES "the outcomes of Kafka's transactions are not copied yet"
 
@@ -93,10 +95,14 @@ static inline bool mirror_choice_set(struct mirror_choice *self, struct span str
     return true;
 }
 
+static inline bool mirror_excludes(const struct mirror_choice *self, struct span stream)
+{
+    return self->exclude != NULL && mirror_matches(self->exclude, stream);
+}
+
 static inline bool mirror_chooses(const struct mirror_choice *self, struct span stream)
 {
-    return mirror_matches(self->streams, stream) &&
-           (self->exclude == NULL || !mirror_matches(self->exclude, stream));
+    return mirror_matches(self->streams, stream) && !mirror_excludes(self, stream);
 }
 
 enum { MIRROR_REMARKS_BYTES_MAX = 256 << 10 };

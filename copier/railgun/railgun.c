@@ -7,6 +7,7 @@
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
+#include "common/gateways/amqp_vhost.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
@@ -155,6 +156,9 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
     VIEW_WRITE(&counted, mirror_spec, .streams = span_of(source_list_matchers(list)),
                .exclude = span_of(source_list_excluded(list)));
     int result = listing_update(&self->listing, self->lister, buf_span(&counted));
+    if (result == 0) {
+        source_list_preview(list, buf_span(&self->listing.items));
+    }
     VIEW_EACH (list_item, item, list_ok_view(buf_span(&self->listing.items)).items) {
         char *name = mem_text(item.name.data, item.name.size);
         if (item.copy_of.size != 0) {
@@ -170,7 +174,7 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
                                                         .end = item.next_offset,
                                                         .change = change,
                                                         .activity = item.activity,
-                                                        .timers_of = item.timers_of});
+                                                        .timers_of = item.timers_of, .bindings = stream_spec_view(item.spec).bindings, .is_routed = amqp_vhost_has(&item)});
         }
         mem_free(name);
     }
@@ -391,6 +395,9 @@ static int railgun_describe(struct reader *self, struct source_info *ret_info, s
         source_state_release(&state);
     }
     struct read_state_ok_view head = read_state_ok_view(buf_span(&self->head));
+    if (result == 0 && stream_spec_view(head.spec).transient) { /* it has just taken the name */
+        return explain(error_note(ERR_NOT_FOUND, "the queue is transient"), why);
+    }
     buf_append(&ret_info->id, head.stream_id);
     buf_append(&ret_info->spec, head.spec);
     buf_append(&ret_info->copy, head.copy);

@@ -54,6 +54,16 @@ static void stream_append(struct buf *out, const struct catalog_stream *stream,
     (void) list_item_view_write(out, &item); /* returns `out` */
 }
 
+/* What mirrors and their commands need to know of a stream's part in AMQP's routing. */
+static void routing_append(struct buf *out, const struct stream_spec_view *spec)
+{
+    if (spec->queue || spec->bindings.size != 0) {
+        VIEW_WRITE(out, list_item,
+                   WITH_MESSAGE(spec, stream_spec, .queue = spec->queue,
+                                .transient = spec->transient, .bindings = spec->bindings));
+    }
+}
+
 /* Is there no room for another item? Then the answer says that more follow. */
 static bool page_is_full(struct buf *out, uint32_t *left)
 {
@@ -109,7 +119,9 @@ static void list_streams(const struct session *self, struct list_items *items, u
     bool with_mirrors = self->mirror != NULL || span_begins_with(prefix, span_of(MIRROR_PREFIX));
     for (; (stream = catalog_next_stream(catalog, namespace_of(self, list), after, prefix)) != NULL;
          after = stream->name) {
-        if ((stream->is_mirror && !with_mirrors) || !auth_sees(self, stream->name)) {
+        struct stream_spec_view spec = stream_spec_view(stream->spec);
+        if ((stream->is_mirror && !with_mirrors) || !auth_sees(self, stream->name) ||
+            (list->has_known && spec.transient)) {
             continue;
         }
         struct listed_topic topic =
@@ -124,6 +136,9 @@ static void list_streams(const struct session *self, struct list_items *items, u
         size_t item = pb_begin(out, LIST_OK__ITEMS);
         held_topics_explain(&held, catalog, stream, &waits_for);
         stream_append(out, stream, buf_span(&waits_for));
+        if (list->counts && !list->details) {
+            routing_append(out, &spec);
+        }
         if (list->has_known) {
             bool is_counted = list_marks_counts(self->marks, stream->name, stream->spec);
             VIEW_WRITE(items->counts, log_counts,
@@ -226,6 +241,48 @@ static void list_exchanges(struct catalog *catalog, struct span namespace_,
                    .description = exchange_spec_view(exchange->spec).description);
         pb_end(out, item);
         after = exchange->name;
+    }
+}
+
+/* Returns 0 for an exchange that AMQP does not use. */
+static uint64_t mark_of(const struct catalog_exchange *exchange)
+{
+    struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
+    return spec.gateway.size + spec.bindings.size != 0
+               ? hash_bytes(exchange->spec, hash_bytes(exchange->name, 0)) | 1
+               : 0;
+}
+
+/* For a mirror: AMQP's exchanges with their settings, unless it knows them all. */
+static void list_routing_exchanges(const struct session *self, const Railgun__List *list,
+                                   uint32_t limit, struct buf *out)
+{
+    struct catalog *catalog = self->frontd->catalog;
+    const struct span all = span_of("");
+    const struct catalog_exchange *exchange = NULL;
+    struct span after = span_of_field(list->after);
+    uint64_t sum = 0;
+    for (struct span at = all;
+         (exchange = catalog_next_exchange(catalog, namespace_of(self, list), at, all)) != NULL;
+         at = exchange->name) {
+        sum += mark_of(exchange);
+    }
+    if (sum == list->known && after.size == 0) {
+        VIEW_WRITE(out, list_ok, .keeps_known = true);
+        return;
+    }
+    for (; (exchange = catalog_next_exchange(catalog, namespace_of(self, list), after, all)) != NULL;
+         after = exchange->name) {
+        struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
+        struct list_item_view item = {.name = exchange->name, .mark = mark_of(exchange),
+            WITH_MESSAGE(spec, stream_spec, .gateway = spec.gateway, .bindings = spec.bindings)};
+        if (item.mark == 0) {
+            continue;
+        }
+        if (page_is_full(out, &limit)) {
+            break;
+        }
+        VIEW_WRITE(out, list_ok, .items_view = &item);
     }
 }
 
@@ -337,6 +394,8 @@ static int list_answer(struct session *self, const struct frame_view *view,
         list_deleted(self, list, limit, &body);
     } else if (list->kind == RAILGUN__KIND__KIND_STREAM) {
         list_streams(self, &items, limit);
+    } else if (list->kind == RAILGUN__KIND__KIND_EXCHANGE && list->has_known) {
+        list_routing_exchanges(self, list, limit, &body);
     } else if (list->kind == RAILGUN__KIND__KIND_EXCHANGE) {
         list_exchanges(frontd->catalog, namespace_of(self, list), list, limit, &body);
     } else if (list->kind == RAILGUN__KIND__KIND_NAMESPACE) {
@@ -359,12 +418,12 @@ static int list_answer(struct session *self, const struct frame_view *view,
     return 0;
 }
 
-/* Does the stream have timers, or a group with priorities or a rate? */
+/* Is it a queue, or does it have bindings, timers, or a group with priorities or a rate? */
 static bool has_jobs(struct catalog *catalog, const struct catalog_stream *stream)
 {
     const struct span all = span_of("");
     struct stream_spec_view spec = stream_spec_view(stream->spec);
-    bool has_any = spec.timers || spec.timers_of.size != 0;
+    bool has_any = spec.timers || spec.timers_of.size != 0 || spec.queue || spec.bindings.size != 0;
     const struct catalog_group *group = NULL;
     for (struct span after = all;
          !has_any && (group = catalog_next_group(catalog, stream->namespace_, stream->name, after,
@@ -433,7 +492,7 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
     if (would_lose_jobs(self, list)) {
         return session_refuse(self, view, ERR_UNSUPPORTED,
                               "this adminctl would leave out the stream's timers, priorities or "
-                              "rates: use adminctl 0.5.0 or later");
+                              "rates, or its settings for AMQP: use adminctl 0.5.0 or later");
     }
     const char *problem =
         list->has_known && list->kind == RAILGUN__KIND__KIND_STREAM && !list->deleted

@@ -4,6 +4,7 @@
 #include "common/base/bytes.h"
 #include "common/base/hash.h"
 #include "common/base/mem.h"
+#include "common/gateways/amqp_names.h"
 #include "common/gateways/timer_table.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -51,7 +52,8 @@ bool list_marks_counts(const struct list_marks *self, struct span stream, struct
 {
     struct span timers_of =
         timer_table_may_be(stream) ? stream_spec_view(spec).timers_of : span_of("");
-    return mirror_chooses(&self->counted, mirror_chosen_as(stream, timers_of));
+    struct span name = mirror_chosen_as(stream, timers_of);
+    return mirror_chooses(&self->counted, name) || span_is(name, AMQP_RELAY_STREAM);
 }
 
 static void end_list(struct list_marks *self, struct buf *out)

@@ -249,6 +249,15 @@ static bool is_too_new(const struct groups *self, const struct read_state_view *
     return has_any;
 }
 
+/* The same for routing. A queue gets no copy at all: that could never become a queue. */
+static bool would_lose_routes(const struct stream *stream, const struct read_state_view *ask)
+{
+    struct stream_spec_view spec =
+        stream_spec_view(entry_config_view(buf_span(&stream->config)).spec);
+    return !ask->takes_queues && !ask->has_ids &&
+           (ask->head_only ? spec.queue && ask->has_known : spec.queue || spec.bindings.size != 0);
+}
+
 void groups_handle_read_state(const struct request *request)
 {
     struct groups *self = request->groups;
@@ -261,6 +270,10 @@ void groups_handle_read_state(const struct request *request)
         answer_error(
             stream->logd, ticket,
             &(struct answer_error){.error = ERR_STREAM_CHANGED, .stream_id = stream_id(stream)});
+        return;
+    }
+    if (would_lose_routes(stream, ask)) {
+        groups_refuse(self, ticket, ERR_UNSUPPORTED, MIRROR_NEEDS_QUEUES);
         return;
     }
     if (is_too_new(self, ask)) {

@@ -190,7 +190,7 @@ uint64_t shipper_round_ms(const struct shipper *self)
 
 void shipper_take_request(struct shipper *self, struct stream *stream, bool ships, uint32_t check)
 {
-    if (ships) {
+    if (ships && !stream->spec.transient) {
         shipper_ship(self, stream);
     }
     if (ships || check != 0) {
