@@ -53,7 +53,7 @@ struct sight {
     uint64_t empty_end; /* the copy's end if it has no records, else 0 */
     bool is_replaced;   /* as in struct entry */
     bool is_unlisted;   /* at the source */
-    bool is_queue; /* at home */
+    bool is_queue;      /* at home */
     bool has_other_bindings;
 };
 
@@ -110,14 +110,14 @@ struct copy {
     bool is_compacted; /* now or earlier; see sweep.h for these two */
     bool has_all_deletions;
     uint64_t watched_end; /* no client has written from the fork to here; copy_reset keeps it */
-    uint64_t gone_us; /* since when the source says that the copied queue is gone */
+    uint64_t gone_us;     /* since when the source says that the copied queue is gone */
     bool is_behind;
     bool has_diverged;
-    unsigned failures;  /* turns in a row */
-    struct buf why;     /* the last turn has failed */
-    struct buf refusal; /* set like `sight`: source_item.problem */
+    unsigned failures;   /* turns in a row */
+    struct buf why;      /* the last turn has failed */
+    struct buf refusal;  /* set like `sight`: source_item.problem */
     struct buf bindings; /* the same. They change without a version, so only the list counts */
-    struct buf remarks; /* on a stream without a copy */
+    struct buf remarks;  /* on a stream without a copy */
 };
 
 /* --- copy.c: the turns, and what all jobs use --- */

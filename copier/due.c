@@ -43,7 +43,8 @@ bool due_has_state(const struct copy *copy, const struct sight *sight)
     bool has_changed =
         (sight->end != 0 && sight->change != old->change) || sight->is_unlisted != old->is_unlisted;
     return due_phase(copy) == FILL_FOLLOWING &&
-           (has_changed || sight->has_other_bindings || due_has_verifying(copy) || sight->since_us >= due_state_us(copy, sight));
+           (has_changed || sight->has_other_bindings || due_has_verifying(copy) ||
+            sight->since_us >= due_state_us(copy, sight));
 }
 
 bool due_has_comparison(const struct copy *copy, uint64_t now_us)

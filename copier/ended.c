@@ -2,9 +2,11 @@
  * block publishers after a promotion. Must never delete what the source has lost by accident, nor
  * messages whose dead letters are not here yet. */
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "copier/copy.h"
 
 enum { SAME_SOURCE_US = 10000000 }; /* an election at this site hides which source it is */
+enum { KEPT_ID_BYTES = 8 };         /* a repair changes only the rest of a stream's ID */
 
 /* A queue that may end has no grace period, so the source keeps no trace of it. */
 static int ask_if_ended(const struct copy *self, bool *ret_has_ended)
@@ -25,13 +27,14 @@ static int ask_if_ended(const struct copy *self, bool *ret_has_ended)
     return *ret_has_ended || client_now_us() > self->gone_us + SAME_SOURCE_US ? 0 : ERR_AGAIN;
 }
 
-/* Has a client declared the queue again? A restore or a repair also gives it a new ID. */
+/* Has a client declared the queue again? */
 static bool is_replaced(const struct copy *self)
 {
     const struct source_info *info = &self->attempt.info;
     struct stream_spec_view spec = stream_spec_view(buf_span(&info->spec));
-    return self->has_diverged && !span_equal(buf_span(&info->id), self->info.source_id) &&
-           !spec.restoring && spec.restored_end == 0;
+    struct span kin = span_make(info->id.data, min_u64(info->id.size, KEPT_ID_BYTES));
+    return self->has_diverged && !span_begins_with(self->info.source_id, kin) && !spec.restoring &&
+           spec.restored_end == 0;
 }
 
 bool ended_try_to_delete(struct copy *self, bool is_orphaned)

@@ -14,13 +14,13 @@ struct entry {
     struct list_item_view item; /* at home, in this round */
     struct source_item source;  /* in this round; no name: it is not listed */
     bool is_table;              /* of timers, when the source last listed it */
-    bool is_routed; /* as in source_item, at that time */
+    bool is_routed;             /* as in source_item, at that time */
     bool is_replaced;           /* it was promoted, and the source has another stream of its name */
     uint64_t news;              /* stands for its last known end and settings, */
     uint64_t changed_us;        /* and when they or its job last changed */
     struct lap_goal goal;
     /* under the lock */
-    struct buf refusal; /* source_item.problem */
+    struct buf refusal;  /* source_item.problem */
     struct buf bindings; /* when the source last listed it */
     struct sight sight, period;
     struct list queued;
@@ -40,11 +40,11 @@ struct source_list {
     struct buf remarks;   /* of the last list that has succeeded */
     struct buf new_remarks;
     struct buf matchers;
-    bool has_strays;   /* some copies are no longer chosen */
-    bool has_listed;   /* since this node leads the mirror's stream */
-    uint64_t ask;      /* CopyInfo.asked_us of that stream, */
-    bool has_parent;   /* pushd reads the standard output */
-    uint64_t asked_us; /* and when we first saw it */
+    bool has_strays;     /* some copies are no longer chosen */
+    bool has_listed;     /* since this node leads the mirror's stream */
+    uint64_t ask;        /* CopyInfo.asked_us of that stream, */
+    bool has_parent;     /* pushd reads the standard output */
+    uint64_t asked_us;   /* and when we first saw it */
     uint64_t listing_us; /* when the source was last asked for its list */
     struct outcomes outcomes;
     struct vhost vhost;

@@ -66,7 +66,8 @@ int settings_apply(struct copy *self)
     }
     attempt->settings = settings;
     /* An earlier release has copied this version without its timers. */
-    return spec.timers || self->sight.has_other_bindings || request.version == 0 || request.version != self->sight.version
+    return spec.timers || self->sight.has_other_bindings || request.version == 0 ||
+                   request.version != self->sight.version
                ? ensure(self, request, self->sight.version)
                : 0;
 }

@@ -124,7 +124,8 @@ int site_state(struct rg_client *client, struct span stream, struct span id,
         LOCAL_BUF(body);
         VIEW_WRITE(&body, read_state, .stream = stream, .stream_id = id, .after = buf_span(&after),
                    .known_view = &ret_state->known, .takes_patches = ret_state->takes_patches,
-                   .head_only = ret_state->head_only, .takes_jobs = !ret_state->lacks_jobs, .takes_queues = !ret_state->lacks_jobs);
+                   .head_only = ret_state->head_only, .takes_jobs = !ret_state->lacks_jobs,
+                   .takes_queues = !ret_state->lacks_jobs);
         int result = SITE_ASK(client, READ_STATE, &body);
         if (result != 0) {
             return result;

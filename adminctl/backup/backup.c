@@ -22,6 +22,7 @@
 #include "adminctl/backup/archive.h"
 #include "adminctl/backup/held_back.h"
 #include "adminctl/backup/manifest.h"
+#include "adminctl/backup/routing.h"
 #include "adminctl/backup/runs.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
@@ -510,6 +511,7 @@ static int write_stream(struct writing *self)
     backup_name_groups(&self->backup, self->groups);
     self->partitions++;
     result = write_waiting_runs(self);
+    result = result == 0 ? routing_save(self->ctl, &self->backup) : result;
     return result == 0 ? write_description(self) : result;
 }
 

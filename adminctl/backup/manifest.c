@@ -9,6 +9,7 @@
 #include "common/base/str.h"
 #include "common/gateways/gateway_state.h"
 #include "common/show/fields.h"
+#include "common/wire/client.view.h"
 #include "common/wire/scan.h"
 
 void backup_group_release(struct backup_group *self)
@@ -27,6 +28,7 @@ void backup_release(struct backup *self)
     buf_release(&self->source_id);
     buf_release(&self->mirror);
     buf_release(&self->timer_mark);
+    buf_release(&self->exchanges);
     mem_free(self->name);
     SCAN_FREE(&self->spec);
     *self = (struct backup){0};
@@ -81,6 +83,21 @@ static void put_note(struct output *out, const struct backup_group *group)
     }
 }
 
+static void put_exchanges(struct output *out, struct span exchanges)
+{
+    output_list(out, "exchanges");
+    VIEW_EACH (list_item, item, list_ok_view(exchanges).items) {
+        if (item.has_spec) {
+            output_object(out, NULL);
+            output_text(out, "name", item.name);
+            output_text(out, "gateway", stream_spec_view(item.spec).gateway);
+            output_text(out, "bindings", stream_spec_view(item.spec).bindings);
+            output_end(out);
+        }
+    }
+    output_end(out);
+}
+
 void backup_write(const struct backup *self, struct buf *json)
 {
     struct output *out = output_new(OUTPUT_JSON);
@@ -112,6 +129,9 @@ void backup_write(const struct backup *self, struct buf *json)
     put_spec(out, &self->spec->base);
     if (self->spec->epochs_above != 0) { /* it is not shown with the other settings */
         output_number(out, "epochs_above", self->spec->epochs_above);
+    }
+    if (self->exchanges.size != 0) {
+        put_exchanges(out, buf_span(&self->exchanges));
     }
     output_list(out, "groups");
     for (size_t i = 0; i < self->group_count; i++) {
@@ -193,8 +213,9 @@ static ProtobufCMessage *take_spec(struct reading *self, const ProtobufCMessageD
     return spec;
 }
 
-static void take_group(struct reading *self, struct backup_group *group)
+static void take_group(struct reading *self, struct backup *backup)
 {
+    struct backup_group *group = backup_add_group(backup);
     struct parser *parser = &self->parser;
     struct text field;
     (void) parser_expect(parser, '{');
@@ -232,13 +253,36 @@ static void take_group(struct reading *self, struct backup_group *group)
     }
 }
 
-static void take_groups(struct reading *self, struct backup *backup)
+static void take_exchange(struct reading *self, struct backup *backup)
+{
+    struct parser *parser = &self->parser;
+    struct stream_spec_view spec = {0};
+    struct list_item_view item = {.spec_view = &spec};
+    struct text field;
+    (void) parser_expect(parser, '{');
+    for (bool first = true; parser_next_field(parser, first, &field); first = false) {
+        struct span *value = is(field, "name")       ? &item.name
+                             : is(field, "gateway")  ? &spec.gateway
+                             : is(field, "bindings") ? &spec.bindings
+                                                     : NULL;
+        if (value != NULL) {
+            struct text text = parser_text(parser);
+            *value = span_make(text.data, text.size);
+        } else {
+            parser_skip(parser);
+        }
+    }
+    VIEW_WRITE(&backup->exchanges, list_ok, .items_view = &item);
+}
+
+static void take_list(struct reading *self, struct backup *backup,
+                      void (*take)(struct reading *self, struct backup *backup))
 {
     if (!parser_expect(&self->parser, '[') || parser_take(&self->parser, ']')) {
         return;
     }
     do {
-        take_group(self, backup_add_group(backup));
+        take(self, backup);
     } while (parser_take(&self->parser, ','));
     (void) parser_expect(&self->parser, ']');
 }
@@ -288,7 +332,9 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         } else if (is(field, "epochs_above") && self.spec != NULL) {
             self.spec->epochs_above = take_number(parser);
         } else if (is(field, "groups") && self.groups == NULL) {
-            take_groups(&reading, &self);
+            take_list(&reading, &self, take_group);
+        } else if (is(field, "exchanges")) {
+            take_list(&reading, &self, take_exchange);
         } else {
             parser_skip(parser);
         }

@@ -57,6 +57,7 @@ struct backup {
     uint64_t fork;         /* the same; 0: it is no promoted stream */
     struct buf timer_mark; /* a TimerMark; empty: none */
     uint64_t timers;       /* the records that set one; only in a file */
+    struct buf exchanges;  /* a ListOk, see routing.h; only in a file */
     Railgun__StreamSpec *spec;
     struct backup_group *groups;
     size_t group_count;

@@ -9,6 +9,7 @@
 #include "common/base/err.h"
 #include "common/base/label.h"
 #include "common/base/mem.h"
+#include "common/gateways/amqp_names.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/timer_table.h"
 
@@ -358,12 +359,29 @@ static int show(const struct restore *self)
     return report_end(&out);
 }
 
+/* The relay would drop the messages for queues that are restored after it. */
+static void pause_relay(struct restoring *part)
+{
+    struct backup *backup = &part->backup;
+    bool is_empty = backup->first_offset + backup->removed == backup->next_offset &&
+                    (part->timers == NULL || part->timers->backup.timers == 0);
+    if (is_empty || strcmp(part->stream, AMQP_RELAY_STREAM) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < backup->group_count; i++) {
+        backup->groups[i].paused |= strcmp(backup->groups[i].name, AMQP_RELAY_GROUP) == 0;
+    }
+    ctl_note("warning: dead letters and delayed messages will wait. When all queues are restored, "
+             "run: adminctl group resume " AMQP_RELAY_STREAM " " AMQP_RELAY_GROUP);
+}
+
 static int restore_run(struct restore *self)
 {
     struct ctl *ctl = self->from.ctl;
     const struct restoring *first = &self->parts[0];
     bool is_whole = true;
     choose_names(self);
+    pause_relay(&self->parts[0]);
     int result = rebuild_check(ctl, first->stream);
     result = result == 0 && self->count > 1 ? check_names(self) : result;
     result = result == 0 ? choose_max_age(self) : result;

@@ -13,6 +13,7 @@
 
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/backup/refill.h"
+#include "adminctl/backup/routing.h"
 #include "adminctl/base/request.h"
 
 /* --- reading --- */
@@ -206,6 +207,7 @@ int restoring_create(struct restoring *self)
     bool is_new = false;
     if (strcmp(self->stream, self->backup.name) != 0) { /* a copy has its source's name */
         MEM_FREE(self->backup.spec->copy_of);
+        routing_rename(self->from->ctl, &self->backup, self->stream);
         for (size_t i = 0; i < self->backup.group_count; i++) {
             self->backup.groups[i].spec->has_copied = false;
         }
@@ -223,7 +225,7 @@ uint64_t restoring_left(const struct restoring *self)
 
 int restoring_add_groups(struct restoring *self)
 {
-    int result = 0;
+    int result = routing_restore(self->from->ctl, &self->backup);
     for (size_t i = 0; result == 0 && i < self->backup.group_count; i++) {
         result = rebuild_group(self->from->ctl, self->stream, &self->backup.groups[i], NULL);
     }

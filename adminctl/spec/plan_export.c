@@ -6,6 +6,7 @@
 #include "common/base/hash.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/gateways/amqp_names.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
@@ -38,6 +39,8 @@ struct exporting {
     uint32_t replicas; /* that a new stream gets here */
     struct hash *done; /* names of streams */
     size_t objects;
+    bool has_routes;    /* a stream is a queue, or has bindings */
+    bool needs_relay;   /* a group sends its dead letters there */
     struct buf remarks; /* lines that say what would differ in another cluster */
     /* of the present topic: */
     uint32_t partition;
@@ -112,6 +115,8 @@ static int take_group(void *ud, const Railgun__ListItem *item)
     buf_printf(&variant->partitions, "%s%" PRIu32, variant->count != 0 ? ", " : "",
                self->partition);
     variant->count++;
+    const Railgun__DlqSpec *dlq = answer->group->spec->dlq;
+    self->needs_relay |= dlq != NULL && strcmp(or_empty(dlq->stream), AMQP_RELAY_STREAM) == 0;
     self->objects++;
     remark_group(self, STR_FORMAT(520, "%s %s", item->name, item->group), answer->group);
     return 0;
@@ -188,7 +193,8 @@ static int put_stream(struct exporting *self, const Railgun__StreamInfo *info)
     if (info->spec->frozen != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_NO) {
         buf_printf(&self->remarks, "stream '%s' is frozen, but a new one is not\n", info->name);
     }
-    if (info->spec->timers) {
+    self->has_routes |= info->spec->queue || or_empty(info->spec->bindings)[0] != '\0';
+    if (info->spec->timers && strcmp(info->name, AMQP_RELAY_STREAM) != 0) {
         buf_printf(&self->remarks, "timers and schedules are left out: adminctl timer ls %s\n",
                    info->name);
     }
@@ -219,6 +225,11 @@ static int take_stream(struct exporting *self, const char *name, bool must_exist
         return result;
     }
     const Railgun__StreamSpec *spec = answer->stream->spec;
+    if (spec->transient && !must_exist) {
+        buf_printf(&self->remarks, "queue '%s' is left out: it is exclusive, or not durable\n",
+                   name);
+        return 0;
+    }
     if (or_empty(spec->timers_of)[0] != '\0') {
         return must_exist ? ctl_refuse(ERR_USAGE, "this table comes with stream '%s': export that",
                                        spec->timers_of)
@@ -335,13 +346,21 @@ static int take_all(struct exporting *self)
     for (int i = 0; result == 0 && i < ctl->argument_count; i++) {
         result = take_stream(self, PARTITION_NAME(ctl->arguments[i], 0), true);
     }
-    if (result == 0 && (ctl->argument_count == 0 || given_prefix != NULL)) {
+    bool lists = ctl->argument_count == 0 || given_prefix != NULL;
+    if (result == 0 && lists) {
         result = namespaces_walk(ctl, &request, reading, take_listed, self);
+    }
+    if (result == 0 && self->needs_relay) { /* or a plain dead-letter stream would take its name */
+        result = take_stream(self, AMQP_RELAY_STREAM, false);
+    }
+    if (self->has_routes && (!lists || given_prefix != NULL)) {
+        buf_append_text(&self->remarks, "only the plan of the whole namespace has all exchanges\n");
+    }
+    if (result == 0 && lists) {
         buf_append_text(&self->out, "\n);\nexchanges = (");
         self->separator = "";
         request.kind = RAILGUN__KIND__KIND_EXCHANGE;
-        result =
-            result == 0 ? namespaces_walk(ctl, &request, reading, take_exchange, self) : result;
+        result = namespaces_walk(ctl, &request, reading, take_exchange, self);
     }
     buf_append_text(&self->out, "\n);\n");
     return result;

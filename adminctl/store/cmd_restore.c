@@ -627,9 +627,23 @@ static int each_namespace(struct restore_all *self, streams_fn *visit)
 
 /* --- users and exchanges --- */
 
-static int add_exchanges(struct restore_all *self, const struct lost_copy *copy)
+/* *ret_copy is NULL if no users or exchanges are left to restore. */
+static int find_copy(struct restore_all *self, const struct lost_copy **ret_copy)
 {
-    int result = 0;
+    *ret_copy = self->wish.is_own ? NULL : self->live.copies[0];
+    return self->wish.is_own && !(self->has_users && self->has_streams)
+               ? lost_live_copy(self->ctl, buf_span(&self->keys), &self->live, 1, ret_copy)
+               : 0;
+}
+
+/* They come before the streams: an open queue sends its expired messages to an exchange at once. */
+static int add_exchanges(struct restore_all *self)
+{
+    const struct lost_copy *copy = NULL;
+    int result = find_copy(self, &copy);
+    if (copy == NULL || self->live.lacks_copy) {
+        return result;
+    }
     VIEW_EACH (catalog_exchange, exchange,
                catalog_changes_view(buf_span(&copy->content)).exchanges) {
         struct span name = exchange.namespace_;
@@ -652,13 +666,8 @@ static int add_access(struct restore_all *self)
 {
     const struct lost_copy *copy = self->live.copies[0];
     const Railgun__StoreRestored *before = copy->list != NULL ? copy->list->restored : NULL;
-    int result = 0;
-    if (self->wish.is_own && self->has_users && self->has_streams) {
-        return 0;
-    }
-    if (self->wish.is_own) {
-        result = lost_live_copy(self->ctl, buf_span(&self->keys), &self->live, 1, &copy);
-    } else if (before != NULL && !before->users && !self->has_users) {
+    int result = find_copy(self, &copy);
+    if (!self->wish.is_own && before != NULL && !before->users && !self->has_users) {
         self->doubts++;
         ctl_note(
             "the lost cluster had not restored all users of the one before it: they are missing");
@@ -680,7 +689,7 @@ static int add_access(struct restore_all *self)
         self->has_users = result == 0;
         result = result == 0 ? note_progress(self) : result;
     }
-    return result == 0 ? add_exchanges(self, copy) : result;
+    return result;
 }
 
 /* --- the command --- */
@@ -819,6 +828,7 @@ static int run(struct restore_all *self, const char *url)
     bool has_predecessor = !self->wish.is_own || !uuid_is_nil(&self->predecessor);
     message_catch_stop();
     result = has_predecessor ? note_progress(self) : 0;
+    result = result == 0 ? add_exchanges(self) : result;
     result = result == 0 ? each_namespace(self, add_streams) : result;
     result = result == 0 ? add_access(self) : result;
     if (result == 0 && has_predecessor && self->live.elsewhere + self->live.unreadable == 0) {

@@ -146,7 +146,8 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
         } else if (result == 0 && round.is_first &&
                    step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES) {
             /* The same list may be given again after a stream was deleted. */
-            (void) unmatched_warn(span_of(ctl->partitions->topic), buf_span(&round.named), "stream");
+            (void) unmatched_warn(span_of(ctl->partitions->topic), buf_span(&round.named),
+                                  "stream");
         }
         buf_release(&round.named);
         if (result == 0 && round.error == 0 &&
@@ -190,9 +191,10 @@ static int stream_freeze(struct ctl *ctl)
                                    : "interrupted: the groups stay closed, but the streams may "
                                      "still take records. Run this again, or with --undo");
     /* A frozen stream takes no outputs, so all must finish their work before the first freezes. */
-    result = result != 0 ? result : take_step(ctl, filter,
-                           given_undo ? RAILGUN__STREAM_SPEC__FROZEN__FROZEN_NO
-                                      : RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING);
+    result = result != 0 ? result
+                         : take_step(ctl, filter,
+                                     given_undo ? RAILGUN__STREAM_SPEC__FROZEN__FROZEN_NO
+                                                : RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING);
     if (result == 0 && !given_undo) {
         result = take_step(ctl, filter, RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES);
     }

@@ -178,7 +178,8 @@ int mirror_promote(struct ctl *ctl, bool accepts_loss, uint64_t timeout_ms)
         "for the streams that are not promoted. If the source is lost for good, add --accept-loss.";
     int result = with_relay(ctl, &survey.filter);
     if (result == 0) {
-        result = accepts_loss ? survey_look(ctl, &survey) : survey_wait(ctl, &survey, check_equal, remedy);
+        result = accepts_loss ? survey_look(ctl, &survey)
+                              : survey_wait(ctl, &survey, check_equal, remedy);
     }
     LOCAL_BUF(closed);
     if (result == 0 && blame_closed(&survey, &closed)) {

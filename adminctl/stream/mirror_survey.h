@@ -22,8 +22,8 @@ struct survey {
     struct buf orphans;   /* a ListOk of orphans and frozen former copies, with skips_orphans */
     struct hash64 *alive; /* hashes of the names of the streams that are no orphans */
     bool skips_orphans;   /* keep those out of `copies`, unless the filter names them exactly */
-    bool has_routes; /* a chosen copy belongs to the vhost (amqp_vhost.h) */
-    struct buf closed; /* the ListItem of another such stream that would stay read-only */
+    bool has_routes;      /* a chosen copy belongs to the vhost (amqp_vhost.h) */
+    struct buf closed;    /* the ListItem of another such stream that would stay read-only */
     struct buf remarks;   /* of the mirror, on the chosen streams */
     struct buf warning;   /* of the mirror, when its copies were equal to their sources */
     const char *remedy;   /* as given to survey_wait, unless its check knows a better one */

@@ -169,12 +169,15 @@ static int railgun_list(struct source *self, struct source_list *list, struct bu
                               (item.waits_for.size == 0 ? item.frozen : 0);
             struct uuid id = {{0}};
             (void) uuid_from_bytes(item.stream_id, &id); /* or it stays nil */
-            source_list_add(list, &(struct source_item){.name = name,
-                                                        .id = id,
-                                                        .end = item.next_offset,
-                                                        .change = change,
-                                                        .activity = item.activity,
-                                                        .timers_of = item.timers_of, .bindings = stream_spec_view(item.spec).bindings, .is_routed = amqp_vhost_has(&item)});
+            source_list_add(list,
+                            &(struct source_item){.name = name,
+                                                  .id = id,
+                                                  .end = item.next_offset,
+                                                  .change = change,
+                                                  .activity = item.activity,
+                                                  .timers_of = item.timers_of,
+                                                  .bindings = stream_spec_view(item.spec).bindings,
+                                                  .is_routed = amqp_vhost_has(&item)});
         }
         mem_free(name);
     }

@@ -271,10 +271,13 @@ static void list_routing_exchanges(const struct session *self, const Railgun__Li
         VIEW_WRITE(out, list_ok, .keeps_known = true);
         return;
     }
-    for (; (exchange = catalog_next_exchange(catalog, namespace_of(self, list), after, all)) != NULL;
+    for (;
+         (exchange = catalog_next_exchange(catalog, namespace_of(self, list), after, all)) != NULL;
          after = exchange->name) {
         struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
-        struct list_item_view item = {.name = exchange->name, .mark = mark_of(exchange),
+        struct list_item_view item = {
+            .name = exchange->name,
+            .mark = mark_of(exchange),
             WITH_MESSAGE(spec, stream_spec, .gateway = spec.gateway, .bindings = spec.bindings)};
         if (item.mark == 0) {
             continue;

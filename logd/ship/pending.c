@@ -156,7 +156,8 @@ static void begin_series(struct pendings *self, struct pending *pending, uint64_
 static void look_at_leader(struct pendings *self, struct pending *pending, bool is_new)
 {
     const struct stream *stream = pending->stream;
-    if (stream_is_gone(stream) || stream->is_restoring || stream->spec.transient || (stream_is_removed(stream) && !is_new)) {
+    if (stream_is_gone(stream) || stream->is_restoring || stream->spec.transient ||
+        (stream_is_removed(stream) && !is_new)) {
         return;
     }
     bool is_led = stream->replica != NULL && !stream_leads(stream) &&

@@ -1,0 +1,175 @@
+/* routing: see the header. Must never change an exchange that exists. */
+#include "adminctl/backup/routing.h"
+
+#include "common/base/err.h"
+#include "common/base/mem.h"
+#include "common/gateways/amqp_binding.h"
+#include "common/gateways/amqp_exchange.h"
+#include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_queue.h"
+#include "common/wire/client.view.h"
+#include "common/wire/fields.h"
+
+#include "adminctl/base/namespaces.h"
+#include "adminctl/base/request.h"
+#include "adminctl/spec/stored.h"
+
+/* Zeroed if the stream is no queue. It borrows from `packed` and `room`. */
+static struct amqp_declared queue_of(const struct backup *backup, struct buf *packed,
+                                     struct buf *room)
+{
+    struct amqp_declared queue;
+    scan_pack(packed, &backup->spec->base);
+    return amqp_queue_read(span_of(backup->name), buf_span(packed), room, &queue)
+               ? queue
+               : (struct amqp_declared){0};
+}
+
+/* --- saving --- */
+
+struct search {
+    struct hash *others; /* the encoded ListItems that are not chosen yet, by name */
+    const struct span **chosen;
+    size_t count;
+};
+
+static void choose(struct search *self, struct span exchange)
+{
+    LOCAL_BUF(native);
+    if (exchange.size != 0) {
+        amqp_name_encode(&native, exchange);
+        self->chosen[self->count] = hash_remove(self->others, buf_span(&native));
+        self->count += self->chosen[self->count] != NULL;
+    }
+}
+
+static void choose_sources(struct search *self, struct span bindings)
+{
+    LOCAL_BUF(room);
+    for (struct amqp_binding binding; amqp_binding_next(&bindings, &room, &binding);) {
+        choose(self, binding.source);
+    }
+}
+
+static void keep_related(struct backup *backup, struct view_list items)
+{
+    LOCAL_BUF(packed);
+    LOCAL_BUF(room);
+    struct amqp_declared queue = queue_of(backup, &packed, &room);
+    struct span *all = MEM_NEW_ARRAY(items.count + 1, struct span);
+    struct search search = {hash_new(), MEM_NEW_ARRAY(items.count + 1, const struct span *), 0};
+    for (struct span *each = all; view_next_bytes(&items, each); each++) {
+        (void) hash_put(search.others, list_item_view(*each).name, each); /* names are unique */
+    }
+    choose(&search, amqp_queue_dead_exchange(&queue));
+    choose_sources(&search, span_or_empty(backup->spec->bindings));
+    for (size_t i = 0; i < search.count; i++) {
+        struct list_item_view item = list_item_view(*search.chosen[i]);
+        if (!item.has_spec) {
+            ctl_note("warning: exchange '%.*s' is left out: this user's rules hide it",
+                     (int) item.name.size, item.name.data);
+        }
+        pb_append_bytes(&backup->exchanges, LIST_OK__ITEMS, item.encoded);
+        choose_sources(&search, stream_spec_view(item.spec).bindings);
+    }
+    hash_destroy(&search.others);
+    mem_free((void *) search.chosen);
+    mem_free(all);
+}
+
+static int take_listed(void *ud, const Railgun__ListItem *item)
+{
+    LOCAL_BUF(packed);
+    scan_pack(&packed, &item->base);
+    pb_append_bytes(ud, LIST_OK__ITEMS, buf_span(&packed));
+    return 0;
+}
+
+int routing_save(struct ctl *ctl, struct backup *backup)
+{
+    Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
+                             WITH(known, 0)};
+    bool is_relay = strcmp(backup->name, AMQP_RELAY_STREAM) == 0;
+    LOCAL_BUF(listed);
+    if (!is_relay && !backup->spec->queue && span_or_empty(backup->spec->bindings).size == 0) {
+        return 0;
+    }
+    int result = namespaces_walk(ctl, &request, "list the exchanges", take_listed,
+                                 is_relay ? &backup->exchanges : &listed);
+    keep_related(backup, list_ok_view(buf_span(&listed)).items);
+    return result;
+}
+
+/* --- restoring --- */
+
+int routing_restore(struct ctl *ctl, const struct backup *backup)
+{
+    LOCAL_BUF(packed);
+    LOCAL_BUF(room);
+    LOCAL_BUF(all);
+    struct amqp_declared queue = queue_of(backup, &packed, &room);
+    bool needs_relay = backup->spec->queue && amqp_queue_needs_relay(&queue);
+    VIEW_EACH (list_item, item, list_ok_view(buf_span(&backup->exchanges)).items) {
+        struct stream_spec_view spec = stream_spec_view(item.spec);
+        struct amqp_declared exchange = amqp_declared_read(item.name, spec.gateway, &room);
+        needs_relay |= amqp_exchange_delays(&exchange) || exchange.is_auto_delete;
+        VIEW_WRITE(&all, ensure_all,
+                   WITH_MESSAGE(ensures, ensure, .kind = RAILGUN__KIND__KIND_EXCHANGE,
+                                .name = item.name, .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
+                                WITH_MESSAGE(exchange, exchange_spec, .gateway = spec.gateway,
+                                             .bindings = spec.bindings)));
+    }
+    LOCAL_MESSAGE(Railgun__DescribeOk, relay);
+    needs_relay &= span_or_empty(backup->spec->copy_of).size == 0; /* or its mirror brings it */
+    relay = needs_relay ? stored_peek(ctl, AMQP_RELAY_STREAM, NULL) : NULL;
+    if (needs_relay && relay == NULL) {
+        amqp_relay_put_ensures(&all);
+    }
+    LOCAL_MESSAGE(Railgun__EnsureAll, request);
+    if (SCAN_UNPACK(buf_span(&all), railgun__ensure_all, &request) != 0) {
+        return ctl_refuse(ERR_BAD_FORMAT, "the exchanges of the backup are malformed");
+    }
+    int result = 0;
+    for (size_t i = 0; result == 0 && i < request->n_ensures; i++) {
+        const Railgun__Ensure *ensure = request->ensures[i];
+        result =
+            ASK(ctl, ensure,
+                STR_FORMAT(320, "create '%.255s' for the stream's routing", or_empty(ensure->name)),
+                NULL);
+    }
+    return result;
+}
+
+/* Its dead letters name the queue. */
+static void rename_in_note(struct backup *backup, const char *stream)
+{
+    LOCAL_BUF(packed);
+    LOCAL_BUF(room);
+    LOCAL_BUF(name);
+    LOCAL_BUF(group);
+    struct amqp_declared queue = queue_of(backup, &packed, &room);
+    amqp_name_decode(&name, span_of(stream), span_of(""));
+    queue.name = buf_span(&name);
+    amqp_queue_put_group(&group, &queue);
+    struct span note = dlq_spec_view(group_spec_view(buf_span(&group)).dlq).note;
+    for (size_t i = 0; note.size != 0 && i < backup->group_count; i++) {
+        const Railgun__GroupSpec *spec = backup->groups[i].spec;
+        if (spec->queue && spec->dlq != NULL) {
+            mem_free(spec->dlq->note);
+            spec->dlq->note = mem_text(note.data, note.size);
+        }
+    }
+}
+
+void routing_rename(struct ctl *ctl, struct backup *backup, const char *stream)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, original);
+    rename_in_note(backup, stream);
+    original = span_or_empty(backup->spec->bindings).size != 0
+                   ? stored_peek(ctl, backup->name, NULL)
+                   : NULL;
+    if (original != NULL) {
+        ctl_note("stream '%s' gets no bindings, because '%s' exists", stream, backup->name);
+        MEM_FREE(backup->spec->bindings);
+    }
+}
