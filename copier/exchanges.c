@@ -147,9 +147,7 @@ static void compare_all(struct pass *self, struct span theirs, struct span ours)
     }
     VIEW_EACH (list_item, item, list_ok_view(theirs).items) {
         const struct span *found = hash_remove(unseen, item.name);
-        if (item.has_mark && !item.has_spec) {
-            remark_missing(self, item.name, "the rules of the mirror's user hide it");
-        } else if (is_durable(&item)) {
+        if (is_durable(&item)) {
             compare(self, item.name, routes_of(item.encoded),
                     routes_of(found != NULL ? *found : span_of("")));
         }

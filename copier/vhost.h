@@ -10,6 +10,9 @@ struct vhost {
     bool is_copied;     /* the source is in use, and this site stands by */
     bool is_promoted;   /* a queue that has ended here since then must not return as a copy */
     bool is_unsure;     /* whether it is promoted: a leader is missing */
+    bool lacks_relay;   /* the source does not list that stream, and it is not excluded */
+    bool hides_relay;   /* by the rules of the mirror's user, */
+    uint64_t asked_us;  /* as the source has said then */
     struct buf outside; /* remarks on its streams that the matchers do not choose */
     struct exchanges exchanges;
 };

@@ -65,10 +65,6 @@ static void keep_related(struct backup *backup, struct view_list items)
     choose_sources(&search, span_or_empty(backup->spec->bindings));
     for (size_t i = 0; i < search.count; i++) {
         struct list_item_view item = list_item_view(*search.chosen[i]);
-        if (!item.has_spec) {
-            ctl_note("warning: exchange '%.*s' is left out: this user's rules hide it",
-                     (int) item.name.size, item.name.data);
-        }
         pb_append_bytes(&backup->exchanges, LIST_OK__ITEMS, item.encoded);
         choose_sources(&search, stream_spec_view(item.spec).bindings);
     }

@@ -352,6 +352,9 @@ static int check_own(struct doctor *doctor, struct ctl *ctl, bool is_further,
     } else {
         check_certificate(doctor, &place);
     }
+    if (*ret_status != NULL && (*ret_status)->level < CLUSTER_LEVEL_QUEUES) {
+        downgrade_warn_of_settings(place.etc);
+    }
     if (!has_finding(doctor, "daemon")) {
         check_failing(doctor, &place);
     }

@@ -5,7 +5,9 @@
 #include <inttypes.h>
 
 #include "adminctl/base/namespaces.h"
+#include "adminctl/base/node_conf.h"
 #include "adminctl/base/request.h"
+#include "adminctl/base/scale.h"
 #include "common/wire/retention_spec.h"
 
 enum { RECORD_OVERHEAD_MAX = 1024 }; /* in a batch of its own, with the longest ID */
@@ -51,5 +53,15 @@ void downgrade_warn(struct ctl *ctl)
     if (namespaces_each_stream(ctl, check_stream, NULL) != 0) {
         ctl_note("warning: cannot tell for all streams whether going back to version 0.3.0 would "
                  "delete records");
+    }
+}
+
+void downgrade_warn_of_settings(const char *etc)
+{
+    for (size_t i = SCALE_AMQP; i <= SCALE_AMQP_MONITOR; i++) {
+        if (node_conf_has(etc, "frontd", scale_protocols[i])) {
+            ctl_note("warning: before going back to version 0.4.0, remove '%s' from %s/frontd.conf",
+                     scale_protocols[i], etc);
+        }
     }
 }

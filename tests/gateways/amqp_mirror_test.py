@@ -2,7 +2,21 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from amqp_saved import DAY_MS, LARGE, OPTIONS, QUEUES, RELAY, channel_at, declare, fill, has_the_messages, routes, send, streams, take
+from amqp_saved import (
+    DAY_MS,
+    LARGE,
+    OPTIONS,
+    QUEUES,
+    RELAY,
+    channel_at,
+    declare,
+    fill,
+    has_the_messages,
+    routes,
+    send,
+    streams,
+    take,
+)
 from gateway_node import PATIENCE, Node, main, wait_for
 from mirror_sites import Site
 
@@ -93,6 +107,17 @@ def test_incomplete_routing_stops_a_planned_switch(node: Node) -> None:
     assert "only this site has the exchange 'own'" in remarks(west, "changed")
     assert "as a whole" in west.error("mirror promote m jobs")
     west.do("mirror promote m")
+    routes(west)
+    west.do("mirror delete m --yes m")
+
+
+def test_a_user_with_rules_must_be_allowed_to_read_the_relay(node: Node) -> None:
+    east, west = sites(node, "ruled")
+    for user, names in ("narrow", [*QUEUES]), ("wide", [*QUEUES, RELAY]):
+        rules = [f"--rule=allow sub stream:{name}" for name in names]
+        east.secret = node.adminctl("-N", "ruled", "user", "add", user, *rules)
+        assert (f"allow sub stream:{RELAY}" in mirror(west, east, "")) == (user == "narrow")
+    east.switch_to(west)
     routes(west)
     west.do("mirror delete m --yes m")
 

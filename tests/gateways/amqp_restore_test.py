@@ -5,7 +5,21 @@ import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from amqp_saved import DAY_MS, LARGE, OPTIONS, QUEUES, RELAY, channel_at, declare, fill, has_the_messages, routes, send, streams, take
+from amqp_saved import (
+    DAY_MS,
+    LARGE,
+    OPTIONS,
+    QUEUES,
+    RELAY,
+    channel_at,
+    declare,
+    fill,
+    has_the_messages,
+    routes,
+    send,
+    streams,
+    take,
+)
 from gateway_node import Node, main, wait_for
 from mirror_sites import Site
 
@@ -38,7 +52,13 @@ def test_a_plan_has_the_topology(node: Node) -> None:
     assert streams(new) == {*QUEUES, RELAY}
     silent, count = re.subn(r"^ +bindings = .*\n", "", plan, flags=re.M)
     assert count == 4
-    file.write_text(re.sub(r"version = \d+;", 'version = 9; description = "new";', re.sub(r" description = .*", "", silent)))
+    file.write_text(
+        re.sub(
+            r"version = \d+;",
+            'version = 9; description = "new";',
+            re.sub(r" description = .*", "", silent),
+        )
+    )
     new.do(f"stream ensure -f {file}")
     fill(new)
     has_the_messages(new)

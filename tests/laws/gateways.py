@@ -1,4 +1,4 @@
-"""gateways: single requests of Kafka and NATS clients, each on a connection of its own."""
+"""gateways: single requests of Kafka, NATS and AMQP clients, each on a connection of its own."""
 
 import json
 import socket
@@ -8,6 +8,7 @@ from contextlib import closing, contextmanager
 from functools import partial
 from typing import Any
 
+import pika  # type: ignore[import]
 from jetstream_peer import Peer
 from kafka.protocol import admin, commit, metadata, offset, produce  # type: ignore[import]
 from kafka_batches import JAVA_GREETING, Record, batches_in, compressed, fetch_request
@@ -136,3 +137,22 @@ def jetstream(node: Node, subject: str, body: object = None) -> Any:
 def jetstream_ask(node: Node, subject: str, body: object = None) -> Any:
     """For a request that is safe to repeat."""
     return eventually(partial(jetstream, node, subject, body))
+
+
+@contextmanager
+def amqp(node: Node) -> Iterator[Any]:
+    """Yield a channel with confirms."""
+    url = f"amqp://127.0.0.1:{node.amqp_port}/?heartbeat=0&blocked_connection_timeout={PATIENCE}"
+    try:
+        with pika.BlockingConnection(pika.URLParameters(url)) as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            yield channel
+    except (pika.exceptions.ChannelClosedByBroker, pika.exceptions.UnroutableError) as error:
+        raise Refused(type(error).__name__, repr(error)) from None
+    except (OSError, pika.exceptions.AMQPError) as error:
+        raise Unsure(f"AMQP: {error!r}") from None
+
+
+def amqp_publish(channel: Any, exchange: str, key: str, body: str, **properties: object) -> None:
+    channel.basic_publish(exchange, key, body, pika.BasicProperties(**properties), mandatory=True)

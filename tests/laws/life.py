@@ -3,16 +3,15 @@
 import os
 from functools import partial
 
-from . import costs, later, maintenance, users, uses
+from . import costs, later, maintenance, queues, users, uses
 from .compare import EXCEPTIONS
 from .rows import LIFETIMES_MS, Settings
 from .uses import use_all
 from .verdict import Law, eventually, expect, require
-from .world import DAY_S, World
+from .world import DAY_S, RETURN_S, World
 
 # The settings of one stream that meets every use, whatever the seed.
 FIXED = {"stream subjects": "NAME.#", "stream max_bytes": 900_000, "group max_in_flight_member": 5}
-RETURN_S = 20  # a jump of the clocks causes elections, and new leaders wait 15 s for consumers
 DAYS = 4  # that pass between the kinds of maintenance
 TURNS = int(os.environ.get("TURNS") or 4)  # of each stream, before each of these events
 ONLY = os.environ.get("MAINTENANCE", "").replace("-", " ")  # kinds, with commas between them
@@ -88,6 +87,7 @@ def live(world: World, draws: dict[str, Settings]) -> None:
     use_all(world, 5, uses.publish)
     use_all(world, 1, uses.wait_for_the_push)
     due = begin_jobs(world) if has_level else {}
+    sent = queues.begin(world) if has_level else queues.Sent()
     events = [k for k in kinds_of(world) if not ONLY or k in ONLY.split(",")] + ["day"] * DAYS
     world.dice.shuffle(events)
     for event in events:
@@ -99,12 +99,15 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             users.judge_after(world, event)
             maintenance.visit_earlier_release(world, partial(users.judge_after, kind="restart"))
         later.judge(world, due, event)
+        queues.judge(world, sent, event)
     due = due if has_level else raise_the_level(world)
+    sent = sent if has_level else queues.begin(world)
     pass_days(world, 4)
     use_all(world, 1, uses.finish_all_jobs)
     pass_days(world, 10)
     later.judge(world, due, "time passes")
     later.finish(world, due)
+    queues.judge(world, sent, "time passes")
     for name, subject in list(world.subjects.items()):
         with world.checking(Law.GONE, "groups are unused", name):
             idle = {*world.idle_groups(subject)} - {"push"}
@@ -116,6 +119,7 @@ def live(world: World, draws: dict[str, Settings]) -> None:
                 lambda: world.skip(4 * DAY_S),
                 calm_s=RETURN_S * (world.setup.nodes > 1),
             )
+    queues.finish(world, sent)
     with world.checking(Law.GONE, "all streams are deleted", "all"):
         require(world.unsure < max(len(draws), 2), "all streams had requests without an answer")
         for name in maintenance.own_names(world):

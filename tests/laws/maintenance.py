@@ -12,6 +12,7 @@ from random import Random
 from . import traffic, uses
 from .compare import EXCEPTIONS, is_older, size_of
 from .nodes import DAEMONS, Node
+from .queues import RELAY
 from .verdict import Law, NotYet, Refused, eventually, expect, require, tolerating
 from .views import View
 from .world import Setup, Subject, World
@@ -235,6 +236,7 @@ def repair_all(world: World) -> None:
 
 def restore_from_file(world: World) -> None:
     every = sorted(own_names(world), reverse=True)  # dead letters and partitions come first
+    every.sort(key=lambda name: name != RELAY)
     with world.clients_rest():
         for name in every:
             (world.machine.folder / f"{name}.tar").unlink(missing_ok=True)
@@ -243,6 +245,8 @@ def restore_from_file(world: World) -> None:
             delete(world, name)
     for name in every:
         world.node.insist("stream", "restore", f"{name}.tar")
+    if RELAY in every:
+        world.node.insist("group", "resume", RELAY, "relay")
 
 
 def save_key(world: World) -> None:

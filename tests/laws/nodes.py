@@ -96,7 +96,7 @@ class Node:
         self.env: dict[str, str] = {}
         self.dir = machine.folder / f"node{len(machine.nodes)}"
         self.port = 20000 + 200 * len(machine.nodes)
-        self.nats_port, self.kafka_port = self.port + 1, self.port + 2
+        self.nats_port, self.kafka_port, self.amqp_port = range(self.port + 1, self.port + 4)
         self.disk = self.dir / "data"
         self.disk.mkdir(parents=True)
         self.mount(f"size={machine.disk_bytes},mode=0700")
@@ -116,6 +116,8 @@ class Node:
 
     def up(self, *more: str) -> None:
         ports = f"--port {self.port} --nats-port {self.nats_port} --kafka-port {self.kafka_port}"
+        if self.machine.programs != self.machine.earlier:
+            ports += f" --amqp-port {self.amqp_port} --amqp-monitor-port off"
         self.run("up", "--detach", *ports.split(), "--cluster-port", self.port + 100, *more)
 
     def hold(self, daemon: str) -> None:

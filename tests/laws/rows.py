@@ -43,11 +43,14 @@ VALUES: dict[str, list[Any]] = {
     "group push.headers": ["X-Key: secret"],
 }
 # No user sets these rows. Every stream goes through the step that does, so they meet all others.
+# Queues are streams of their own, whose other settings the gateway chooses.
 SET_BY = {
     "restore from a file": r"stream (restoring|restored_end|epochs_above)",
     "planned switch": r"stream (copy_of|frozen|mirror\.(from|streams|exclude|max_lag_ms|secret))"
     "|group copied",
     "turning timers on": r"stream timers_of",
+    "an AMQP client, in queues.py": r"stream (queue|bindings|transient)|exchange (gateway|bindings)"
+    r"|group (queue|dlq\.note|dlq\.ready_below)",
     "push ensure, push rotate": r"group push\.(maker|maker_created_us|secret|old_secret)",
 }
 # With all of these rows, that one is needed, too.

@@ -16,6 +16,7 @@ from .verdict import Broken, Law, NotYet, Refused, eventually, expect, require
 from .views import Record, View, see
 
 DAY_S = 86400
+RETURN_S = 20  # a jump of the clocks causes elections, and new leaders wait 15 s for consumers
 KAFKA_KEEPS_MS = 7 * 24 * HOUR_MS
 COMMANDS_SHOWN = 40
 

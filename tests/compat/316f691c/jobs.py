@@ -1,4 +1,4 @@
-"""jobs: the release has no timers, priorities and rates. It must never drop them in silence."""
+"""jobs: the release has no timers, priorities, rates or queues. It must not drop them in silence."""
 import shutil
 from pathlib import Path
 
@@ -7,6 +7,7 @@ from nodes import KIT, NUMBERS, Done, Failed, client_port, expect, wait_for
 from sites import SITE
 
 STREAMS = {'timed': 'stream set timed timers=true',
+           'bound': 'stream set bound bindings=amq.fanout',
            'urgent': 'group ensure urgent workers --priorities strict',
            'slow': 'group ensure slow workers --rate 10/s'}
 
@@ -29,6 +30,11 @@ def are_refused(cluster: Cluster, new: str) -> None:
 def are_not_dropped(cluster: Cluster, old: str) -> None:
     """Raise the level. The release then makes no backup of such streams, and no planned switch."""
     adminctl = [old + '/adminctl', '--dir', cluster.dir(1)]
+    settings = Path(cluster.dir(1), 'etc/frontd.conf')
+    text = settings.read_text()
+    for more in '\namqp = { port = 5673; };\n', '':
+        settings.write_text(text + more)
+        expect("remove 'amqp'" in cluster.run(1, 'doctor').stderr, bool(more))
     cluster.ctl('cluster upgrade')
     token = Path(cluster.folder, 'jobs.token')
     token.touch(0o600)
@@ -38,7 +44,7 @@ def are_not_dropped(cluster: Cluster, old: str) -> None:
         expect(cluster.call([*adminctl, 'stream', 'backup', name, name + '.tar']).returncode, 0)
     shutil.copytree(KIT + '/etc', cluster.dir(SITE) + '/etc')
     cluster.start(SITE, old)
-    cluster.must(SITE, 'mirror', 'ensure', 'east', '--streams', ','.join(STREAMS),
+    cluster.must(SITE, 'mirror', 'ensure', 'east', '--streams', ','.join([*STREAMS, 'queue']),
                  '--from', f'railgun://127.0.0.1:{client_port(1)}', '--secret-file', str(token))
     cluster.must(SITE, 'mirror', 'verify', 'east')
     for name, command in STREAMS.items():
@@ -56,3 +62,7 @@ def are_not_dropped(cluster: Cluster, old: str) -> None:
     cluster.ctl('stream freeze timed')
     done = cluster.run(SITE, 'mirror', 'promote', 'east', 'timed', '--timeout', '2s')
     expect_refusal(cluster, done, 'cannot')
+    cluster.ctl('stream ensure queue --retention acked --set remove_acked=true --set queue=true')
+    wait_for(lambda: "stream 'queue': UNSUPPORTED" in cluster.must(SITE, 'mirror', 'info', 'east'),
+             lambda: cluster.said)
+    expect(cluster.run(SITE, 'stream', 'info', 'queue').returncode, 3)
