@@ -7,24 +7,34 @@
 #include "common/base/name.h"
 #include "common/gateways/amqp_text.h"
 #include "common/gateways/kafka_group.h"
+#include "common/gateways/kafka_share.h"
+#include "common/gateways/kafka_topic.h"
+#include "common/gateways/kafka_txn.h"
 
 #define NAME_SETTING "amqp.name"
 
 enum { ALWAYS_FITS = 180 }; /* bytes, also in base64 */
 
-bool amqp_name_is_reserved(struct span name)
+bool amqp_name_is_servers(struct span name)
+{
+    return span_begins_with(name, span_of("_")) &&
+           (span_begins_with(name, span_of("_amqp.")) ||
+            span_begins_with(name, span_of("_mirror.")) || span_is(name, KAFKA_TXN_TABLE) ||
+            span_is(name, KAFKA_GROUP_SETTINGS) || span_is(name, KAFKA_BROKER_STREAM));
+}
+
+bool amqp_name_is_derived(struct span name)
 {
     return span_find(name, '_') != name.size &&
-           (span_begins_with(name, span_of("_amqp")) ||
-            span_begins_with(name, span_of("_mirror")) ||
-            memmem(name.data, name.size, "._p", 3) != NULL ||
+           (memmem(name.data, name.size, "._p", 3) != NULL ||
             memmem(name.data, name.size, "._t", 3) != NULL) &&
-           name_check(name) == NULL;
+           name_check(name) == NULL && !amqp_name_is_servers(name);
 }
 
 static bool is_hashed(struct span name)
 {
-    return amqp_name_is_reserved(name) || (name.size > ALWAYS_FITS && kafka_group_is_long(name));
+    return amqp_name_is_servers(name) || amqp_name_is_derived(name) ||
+           (name.size > ALWAYS_FITS && kafka_group_is_long(name));
 }
 
 void amqp_name_encode(struct buf *out, struct span name)

@@ -17,7 +17,11 @@ void amqp_name_encode(struct buf *out, struct span name);
 void amqp_name_decode(struct buf *out, struct span native, struct span gateway);
 /* Append the line of `gateway` that keeps the name, if the native one does not show it. */
 void amqp_name_put_line(struct buf *gateway, struct span name);
-/* Could the server give this name to a stream of its own, a table of timers or a partition? */
-bool amqp_name_is_reserved(struct span name);
+
+/* Two kinds of names are reserved. Those of the server's own streams never lead to them. */
+bool amqp_name_is_servers(struct span name);
+/* A derived name, like that of a partition, leads to the native stream unless a queue has it. So it
+ * needs that stream's rights. */
+bool amqp_name_is_derived(struct span name);
 
 #endif

@@ -134,7 +134,8 @@ static void on_stream(void *ud, const struct catalog_stream *stream, bool has_co
         links_remove(self, end);
         mem_free(end);
     }
-    if (has_come && !stream->is_mirror && spec.timers_of.size == 0) {
+    bool is_servers = amqp_name_is_servers(stream->name) || spec.timers_of.size != 0;
+    if (has_come && (is_relay || !is_servers)) {
         end = end_new(stream, &spec);
         (void) hash64_put(table, stream->log_group, end); /* the key is new */
         links_add(self, end, stream->namespace_, is_relay ? span_of("") : spec.bindings);

@@ -50,7 +50,7 @@ static struct amqp_end *end_named(struct amqp_routes *self, struct span namespac
     amqp_name_encode(&self->native, name);
     const struct catalog_stream *stream =
         catalog_find_stream(catalog, namespace_, buf_span(&self->native));
-    if (stream == NULL && amqp_name_is_reserved(name)) {
+    if (stream == NULL && amqp_name_is_derived(name)) {
         stream = catalog_find_stream(catalog, namespace_, name); /* such as a partition */
     }
     return stream != NULL ? hash64_get(self->graph->streams, stream->log_group) : NULL;
