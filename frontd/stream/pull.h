@@ -18,7 +18,8 @@ void pull_delivered(struct channel *channel);
 void pull_end_now(struct channel *channel);
 /* While this is true, logd must get no more credit. */
 bool pull_is_ending(const struct channel *channel);
-/* Answer the open Pull, if there is one. Nothing more may be delivered. */
+/* Answer the open Pull, if there is one. Nothing more may be delivered. `more_fields` are logd's
+ * part of the PullOk. */
 void pull_finish(struct channel *channel, struct span more_fields);
 
 #endif

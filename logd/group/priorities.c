@@ -109,6 +109,17 @@ static void resume_some(struct group *self, struct lane *lane)
     }
 }
 
+/* A message that was given back unseen is fresh, but may be older than one that is owed. */
+static void keep_places(const struct lane *lane, struct group_page *page)
+{
+    struct range owed;
+    struct range fresh;
+    if (ranges_lowest(lane->owed, &owed) && ranges_lowest(lane->fresh, &fresh)) {
+        page->among = owed.first < fresh.first ? lane->owed : lane->fresh;
+        page->last = max_u64(owed.first, fresh.first) - 1;
+    }
+}
+
 bool priorities_next(struct group *self, uint64_t end, struct group_page *page)
 {
     if (!has_scanned_enough(self, end)) {
@@ -119,6 +130,9 @@ bool priorities_next(struct group *self, uint64_t end, struct group_page *page)
         resume_some(self, lane);
         page->priority = lane->priority;
         page->among = ranges_count(lane->owed) != 0 ? lane->owed : lane->fresh;
+        if (group_has_rule(self, NULL, RULE_KEEPS_PLACES)) {
+            keep_places(lane, page);
+        }
         if (ranges_count(page->among) == 0) {
             return false;
         }

@@ -175,7 +175,7 @@ static void stream_take_table(struct stream *self, const struct config_fields *f
         spec->tombstone_ms != self->spec.tombstone_ms || fields->config.repairs != self->repairs) {
         table_drop(self);
     }
-    if (spec->table) {
+    if (spec->table || spec->queue) {
         logd_mark_dirty(self->logd, self);
     }
 }
