@@ -27,8 +27,11 @@ static int check_timers(const struct publish *publish, struct span batch, bool h
     if (publish->own != NULL || !(has_timers || is_for_timers(stream))) {
         return 0;
     }
-    struct timer_rules rules = {is_for_timers(stream), &stream->logd->options.limits,
-                                stream_wall_us(stream)};
+    const struct logd_options *options = &stream->logd->options;
+    struct batch_limits limits = publish->is_large
+                                     ? large_limits(options->limits, options->journal.file_bytes)
+                                     : options->limits;
+    struct timer_rules rules = {is_for_timers(stream), &limits, stream_wall_us(stream)};
     return timer_batch_check(batch, &rules, ret_record, why);
 }
 

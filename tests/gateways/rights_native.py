@@ -68,7 +68,7 @@ def decode(message: str, data: bytes) -> Fields:
 
 def client_address(node: Node) -> tuple[str, int]:
     host, _, port = (node.dir / "run/frontd-0.address").read_text().strip().rpartition(":")
-    return host, int(port)
+    return node.env["RAILGUN_FRONTD_LISTEN_ADVERTISE"] if node.prefix else host, int(port)
 
 
 class Link:
