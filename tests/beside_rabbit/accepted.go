@@ -20,6 +20,19 @@ var accepted = map[string]func(s *story, path string, ours, theirs facts) bool{
 	"hints": func(_ *story, path string, ours, theirs facts) bool {
 		return strings.HasSuffix(path, "error") && strings.HasPrefix(ours[path], theirs[path]+": ")
 	},
+	"expiration": func(_ *story, path string, ours, theirs facts) bool {
+		return strings.HasSuffix(path, "xpiration") &&
+			strings.Replace(ours[path], paddedTime, paddedTime[1:], 1) == theirs[path]
+	},
+	"quorum queues": func(s *story, path string, ours, theirs facts) bool {
+		return strings.HasPrefix(s.name, "quorum") && path == "queue0.consumers" &&
+			ours.number(path) == len(s.channels[len(s.channels)-1].consumers) &&
+			theirs.number(path) > ours.number(path)
+	},
+	"direct reply-to": func(_ *story, _ string, ours, theirs facts) bool {
+		return strings.HasPrefix(theirs["error"], "404 NOT_FOUND - no queue '"+replyQueue+".") &&
+			ours["consumers"] == "1"
+	},
 	"after a crash": func(s *story, path string, ours, _ facts) bool {
 		at, isFlag := strings.CutSuffix(path, "Redelivered")
 		return isFlag && ours[path] == "true" && s.isPastFault &&

@@ -17,10 +17,7 @@ type scene struct {
 
 const unsupported = "406 PRECONDITION_FAILED - .* is not supported by Railgun.*"
 
-var (
-	quorum = table{"x-queue-type": "quorum"}
-	single = table{"x-single-active-consumer": true}
-)
+var quorum = table{"x-queue-type": "quorum"}
 
 var scenes = []scene{
 	{"server", "RabbitMQ", "Railgun", func(c *channel, _ string) string {
@@ -43,7 +40,7 @@ var scenes = []scene{
 		c.get(queue, false)
 		return fmt.Sprint(c.store(queue, "next"))
 	}},
-	{"full queues", "ac", "ab", func(c *channel, queue string) string {
+	{"dead letters", "ac", "ab", func(c *channel, queue string) string {
 		full, _ := c.declare(queue+".full", durable,
 			table{"x-overflow": "reject-publish", "x-max-length": 1})
 		c.declare(queue, durable, deadLettersTo(full, table{"x-max-length": 0}))
@@ -56,21 +53,13 @@ var scenes = []scene{
 		}
 		return first + c.take(full, 1, true)
 	}},
-	{"single active consumer", "0", "1", func(c *channel, queue string) string {
-		next := c.connection.channel()
-		c.declare(queue, durable, single)
+	{"quorum queues", "540 .*", "", lastError(quorum, func(c *channel, queue string) {
+		c.delete(queue, flags{IfUnused: true, IfEmpty: true})
+	})},
+	{"quorum queues", "540 .*", "", lastError(quorum, func(c *channel, queue string) {
+		c.qos(1, true)
 		c.consume(queue, flags{}, nil)
-		next.consume(queue, flags{}, nil)
-		c.store(queue, "held")
-		c.story.need("a message", func() bool { return len(c.deliveries) == 1 })
-		c.cancel()
-		c.store(queue, "next")
-		waiting := c.count(queue)["ready"]
-		c.answer("ack", 1, false)
-		c.sync()
-		c.story.need("the next consumer's turn", func() bool { return len(next.deliveries) == 1 })
-		return waiting
-	}},
+	})},
 	{"quorum queues", "ba", "ab", func(c *channel, queue string) string {
 		c.declare(queue, durable, quorum)
 		c.store(queue, "a")
@@ -91,11 +80,30 @@ var scenes = []scene{
 		c.sync()
 		return c.take(queue, 1, true)
 	}},
+	{"quorum queues", "b", "a", func(c *channel, queue string) string {
+		c.declare(queue, durable, table{"x-queue-type": "quorum", "x-delivery-limit": -1})
+		c.store(queue, "a")
+		c.store(queue, "b")
+		c.take(queue, 1, false)
+		c.answer("requeue", 1, false)
+		return c.take(queue, 1, true)
+	}},
+	{"dead letters", "ba", "ab", func(c *channel, queue string) string {
+		dead, _ := c.declare(queue+".dead", durable, nil)
+		c.declare(queue, durable, deadLettersTo(dead, table{}))
+		c.store(queue, "a")
+		c.store(queue, "b")
+		c.take(queue, 2, false)
+		c.answer("discard", 2, true)
+		return c.take(dead, 2, true)
+	}},
+	{"full queues", "true", "false", func(c *channel, queue string) string {
+		c.declare(queue, durable, table{"x-overflow": "reject-publish", "x-max-length-bytes": 4})
+		return fmt.Sprint(c.store(queue, "a") && c.store(queue, "b"))
+	}},
 	refusal(table{"x-queue-type": "stream"}, nil),
 	refusal(table{"x-overflow": "reject-publish-dlx"}, nil),
 	refusal(table{"x-max-length-bytes": 1000}, nil),
-	refusal(single, (*channel).drain),
-	refusal(single, (*channel).purge),
 	refusal(nil, func(c *channel, name string) {
 		c.declareExchange(name, "x-local-random", durable, nil)
 	}),
@@ -109,14 +117,18 @@ var scenes = []scene{
 	}),
 }
 
-// refusal declares a queue, and may use it. Only Railgun refuses the last operation.
-func refusal(args table, use func(c *channel, queue string)) scene {
-	return scene{"missing features", "", unsupported, func(c *channel, queue string) string {
+// lastError declares a queue, and may use it. The result is the last operation's error.
+func lastError(args table, use func(*channel, string)) func(*channel, string) string {
+	return func(c *channel, queue string) string {
 		if c.declare(queue, durable, args); use != nil {
 			use(c, queue)
 		}
 		return c.story.history[len(c.story.history)-1].seen["error"]
-	}}
+	}
+}
+
+func refusal(args table, use func(*channel, string)) scene {
+	return scene{"missing features", "", unsupported, lastError(args, use)}
 }
 
 // take waits for so many messages, and joins their bodies.

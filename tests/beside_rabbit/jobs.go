@@ -53,7 +53,7 @@ func lengthStory(s *story) {
 func singleStory(s *story) {
 	w := newWorkshop(s, 2, "", table{"x-single-active-consumer": true})
 	w.isSingle = true
-	w.work(30, w.consume)
+	w.work(30, w.consume, w.get, w.purge)
 }
 
 func txStory(s *story) {
@@ -72,7 +72,7 @@ func quorumStory(s *story) {
 	s.flush = func() { fence.store(name, "") }
 	args := table{"x-queue-type": "quorum"}
 	if !s.oneIn(4) {
-		args["x-delivery-limit"] = pick(s, -1, 0, 1, 2, 3)
+		args["x-delivery-limit"] = pick(s, 0, 1, 2, 3)
 	}
 	w := newWorkshop(s, 1, "", args)
 	w.holdsOne = true
@@ -80,9 +80,12 @@ func quorumStory(s *story) {
 }
 
 func (w *workshop) work(count int, more ...func(*channel)) {
-	steps := append(more, w.publish, w.publish, w.publish, w.consume, w.consume, w.cancel, w.limit,
-		w.finish, w.requeue, w.giveUp)
+	steps := append(more, w.publish, w.publish, w.publish, w.consume, w.consume, w.limit,
+		(*channel).cancel, w.finish, w.requeue, w.giveUp)
 	w.wander(count, func() {
+		if w.ready(1) > 0 {
+			w.collectDead()
+		}
 		if w.isShared && len(w.consumers()) > 1 {
 			w.stock()
 		}
@@ -96,7 +99,7 @@ func (w *workshop) work(count int, more ...func(*channel)) {
 			pick(w.story, steps...)(c)
 		}
 	})
-	w.observer.drain(w.dead)
+	w.collectDead()
 	w.observer.delete(w.jobs, flags{})
 	w.settle()
 	for _, c := range w.workers {
@@ -154,12 +157,6 @@ func (w *workshop) consume(c *channel) {
 	c.consume(w.jobs, f, nil)
 }
 
-func (w *workshop) cancel(c *channel) {
-	if !w.isSingle || len(c.held) == 0 {
-		c.cancel()
-	}
-}
-
 func (w *workshop) get(c *channel) {
 	if !w.holdsOne || len(c.held) == 0 {
 		c.get(w.jobs, w.oneIn(4))
@@ -183,6 +180,20 @@ func (w *workshop) answer(c *channel, verb string) {
 func (w *workshop) finish(c *channel) {
 	w.answer(c, pick(w.story, "ack", "ack", "discard"))
 	c.sync()
+}
+
+// collectDead compares the dead letters of one step, in any order.
+func (w *workshop) collectDead() {
+	w.observer.ask("get all dead letters", func() (facts, error) {
+		for f := (facts{}); ; {
+			letter, found, err := w.observer.Get(w.dead, true)
+			if !found {
+				return f, err
+			}
+			letter.DeliveryTag, letter.MessageCount = 0, 0
+			f.put(string(letter.Body), fieldsOf(letter))
+		}
+	})
 }
 
 // A requeue gets a transaction of its own. It would race with the room that an ack makes.

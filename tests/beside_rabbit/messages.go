@@ -11,7 +11,10 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-const replyQueue = "amq.rabbitmq.reply-to"
+const (
+	replyQueue = "amq.rabbitmq.reply-to"
+	paddedTime = "03600000"
+)
 
 func (s *story) text() string {
 	return pick(s, "", "", "a", "application/json", "Größe", " a\r\nb ", strings.Repeat("t", 255))
@@ -41,7 +44,7 @@ func (s *story) richMessage() amqp.Publishing {
 	body = append(body, bytes.Repeat([]byte{0xce}, max(padding-len(body), 0))...)
 	return amqp.Publishing{Headers: s.headers(2), ContentType: s.text(), ContentEncoding: s.text(),
 		DeliveryMode: uint8(s.IntN(3)), Priority: pick[uint8](s, 0, 4, 255), CorrelationId: s.text(),
-		ReplyTo: s.text(), Expiration: pick(s, "", "3600000", "03600000"), MessageId: s.text(),
+		ReplyTo: s.text(), Expiration: pick(s, "", "3600000", paddedTime), MessageId: s.text(),
 		Timestamp: pick(s, time.Time{}, time.Unix(1, 0), time.Unix(1<<40, 0)), Type: s.text(),
 		UserId: pick(s, "", "guest"), AppId: s.text(), Body: pick(s, body, body, body, nil)}
 }
@@ -95,7 +98,7 @@ func replyStory(s *story) {
 		server.sync()
 	}
 	s.wander(15, listen, request, request, request, reply, reply, reply, reply,
-		func() { server.inspect(pick(s, replyQueue, addresses[0])) },
+		func() { s.observer.inspect(pick(s, replyQueue, addresses[0])) },
 		func() { pick(s, clients...).cancel() },
 		func() { pick(s, clients...).leave() })
 }
