@@ -1,4 +1,4 @@
-/* amqp_declared: see the header. Owns nothing. Plans write `gateway`, too, so it must take any text. */
+/* amqp_declared: see the header. Owns nothing. Plans write `gateway`, too, so it takes any text. */
 #include "common/gateways/amqp_declared.h"
 
 #include <inttypes.h>

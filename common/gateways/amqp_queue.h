@@ -49,7 +49,7 @@ struct amqp_note {
     struct span key; /* `data` is NULL if a message keeps its own */
     bool is_quorum;
 };
-/* Returns false if it is no such note. The result borrows from `room`, whose content is replaced. */
+/* Returns false if it is no note. The result borrows from `room`, whose content is replaced. */
 bool amqp_note_read(struct span text, struct buf *room, struct amqp_note *ret_note);
 
 #endif

@@ -2,8 +2,8 @@
  *
  *     orders "a word with spaces" x-match=any pages=3 code="3" draft=false seen=null n=short:3
  *
- * A word needs quotes if it is empty, or has a space, a quote or '='. In quotes, \" \\ and \xNN each
- * stand for a byte. A value of another type is TYPE:NUMBER, or TYPE: and hexadecimal bytes. */
+ * A word needs quotes if it is empty, or has a space, a quote or '='. In quotes, \" \\ and \xNN
+ * each stand for a byte. A value of another type is TYPE:NUMBER, or TYPE: and hexadecimal bytes. */
 #ifndef COMMON_GATEWAYS_AMQP_TEXT_H
 #define COMMON_GATEWAYS_AMQP_TEXT_H
 

@@ -13,8 +13,7 @@
 struct amqp_object {
     struct amqp_declared declared; /* it always has the name, the vhost and is_exchange */
     struct amqp_bound stored;
-    bool
-        exists; /* as a queue or an exchange of AMQP; implied exchanges do so without being stored */
+    bool exists; /* it is a queue or an exchange of AMQP, perhaps only an implied one */
     struct buf room;
 };
 void amqp_object_release(struct amqp_object *self);
@@ -45,7 +44,7 @@ bool amqp_is_named_exchange(struct amqp_channel *channel, struct span name);
 bool amqp_is_locked(const struct amqp_client *client, const struct amqp_object *queue);
 /* Fail the command with 405. But if that queue is ending, act as if it were gone. */
 void amqp_refuse_locked(struct amqp_channel *channel, const struct catalog_stream *stream);
-/* Is it a queue that the client may use? If not, this takes over the command. `use` is for people. */
+/* May the client use it as a queue? If not, this takes over the command. `use` is for people. */
 bool amqp_is_usable(struct amqp_channel *channel, const struct amqp_object *queue, const char *use);
 
 /* Ask for a queue's GroupInfo. The catalogue still has a queue that is ending, but this fails. */

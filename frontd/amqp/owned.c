@@ -1,5 +1,5 @@
 /* owned: a connection's passive members that hold no messages. One stays in each of its exclusive
- * queues, which so cannot end before the connection does. A visitor restarts the timer of x-expires.
+ * queues, so that it lasts as long as the connection. A visitor restarts the timer of x-expires.
  * Owns them, because they must not depend on the channel that has asked. */
 #include "frontd/amqp/objects.h"
 

@@ -1,5 +1,5 @@
-/* graph: the catalogue's exchanges, streams and bindings, linked for routing. It follows each change
- * of the catalogue, at the cost of the changed object's bindings. Only routes.c uses it. */
+/* graph: the catalogue's exchanges, streams and bindings, linked for routing. It follows each
+ * change, at the cost of the changed object's bindings. Only routes.c uses it. */
 #ifndef FRONTD_AMQP_ROUTING_GRAPH_H
 #define FRONTD_AMQP_ROUTING_GRAPH_H
 

@@ -161,7 +161,7 @@ TEST(headers_match_by_value_and_x_headers_only_on_request)
     }
 }
 
-/* Append the limits and the note that a queue has once it is stored and read back, or the refusal. */
+/* Append the limits and the note of a queue that is stored and read back, or the refusal. */
 static void put_outcome(struct buf *out, struct amqp_declared queue)
 {
     LOCAL_BUF(stream);
