@@ -1,0 +1,426 @@
+/* vhost: plans the import of one vhost's queues, exchanges, bindings and policies (import.h). Must
+ * keep the bindings that clients have made, also while it runs. */
+#include "adminctl/amqp/import.h"
+
+#include "common/base/err.h"
+#include "common/base/list.h"
+#include "common/base/mem.h"
+#include "common/base/str.h"
+#include "common/base/text.h"
+#include "common/gateways/amqp_binding.h"
+#include "common/gateways/amqp_exchange.h"
+#include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_policy.h"
+#include "common/gateways/amqp_queue.h"
+#include "common/wire/client.view.h"
+#include "common/wire/settings.h"
+
+#include "adminctl/base/namespaces.h"
+#include "adminctl/base/request.h"
+#include "adminctl/spec/stored.h"
+
+enum { BATCH_THINGS_MAX = 4000, BATCH_BYTES_MAX = 2 << 20 };
+
+/* A queue or an exchange that the file names, or that a policy may change. */
+struct thing {
+    struct list link;
+    struct buf native;
+    const char *name;   /* NULL: the file does not name it */
+    const json_t *item; /* NULL: the file does not declare it */
+    struct buf lines;   /* its bindings in the file */
+    bool is_exchange;
+    bool is_source; /* of a binding */
+    struct buf spec;  /* the stored one */
+    uint64_t version; /* 0: it is not stored */
+};
+
+struct vhost {
+    struct import *import;
+    struct definitions *file;
+    struct ctl *ctl;
+    const char *name;
+    const json_t *items;
+    uint64_t revision;       /* from before anything was read */
+    struct hash *by_name[2]; /* queues and exchanges, by their native names */
+    struct list things;
+    struct buf policies; /* the relay's `gateway` */
+    struct buf batch;    /* an EnsureAll */
+    size_t batch_things;
+    bool batch_has_relay;
+};
+
+static struct part part_of(const struct vhost *self, bool is_exchange, const char *name)
+{
+    return (struct part){is_exchange ? "exchange" : "queue", name, self->name};
+}
+
+/* --- collecting --- */
+
+static struct thing *thing_of(struct vhost *self, bool is_exchange, struct span native)
+{
+    struct thing *thing = hash_get(self->by_name[is_exchange], native);
+    if (thing == NULL) {
+        thing = MEM_NEW(struct thing);
+        thing->is_exchange = is_exchange;
+        buf_set(&thing->native, native);
+        (void) hash_put(self->by_name[is_exchange], span_of(buf_text(&thing->native)), thing); /* it is new */
+        list_push_back(&self->things, &thing->link);
+    }
+    return thing;
+}
+
+static struct thing *thing_named(struct vhost *self, bool is_exchange, const char *name)
+{
+    LOCAL_BUF(native);
+    amqp_name_encode(&native, span_of(name));
+    struct thing *thing = thing_of(self, is_exchange, buf_span(&native));
+    thing->name = name;
+    return thing;
+}
+
+static void collect_declared(struct vhost *self, bool is_exchange)
+{
+    ITEM_EACH (item, self->items, is_exchange ? "exchanges" : "queues") {
+        const char *name = item_text(item, "name");
+        if (is_exchange && span_begins_with(span_of(name), span_of("amq."))) {
+            continue; /* RabbitMQ's own */
+        }
+        struct thing *thing = thing_named(self, is_exchange, name);
+        if (thing->item != NULL && !json_equal(thing->item, item)) {
+            definitions_refuse(self->file, part_of(self, is_exchange, name), "'%s' comes twice, with different settings", name);
+        }
+        thing->item = item;
+    }
+}
+
+static void collect_binding(struct vhost *self, const json_t *item)
+{
+    LOCAL_BUF(arguments);
+    LOCAL_BUF(problem);
+    bool is_exchange = strcmp(item_text(item, "destination_type"), "exchange") == 0;
+    const struct part from = part_of(self, true, item_text(item, "source"));
+    const struct part to = part_of(self, is_exchange, item_text(item, "destination"));
+    const struct amqp_binding binding = {span_of(from.name), span_of(item_text(item, "routing_key")), item_table(item, "arguments", &arguments)};
+    if (definitions_skip(self->file, from) + definitions_skip(self->file, to) != 0) {
+        return;
+    }
+    struct thing *source = thing_named(self, true, from.name);
+    struct thing *destination = thing_named(self, is_exchange, to.name);
+    bool is_by_headers = strcmp(item_text(source->item, "type"), "headers") == 0 || text_is_among(binding.source, "amq.headers amq.match");
+    if (is_by_headers && !amqp_binding_check_match(binding.arguments, &problem)) {
+        definitions_refuse(self->file, to, "a binding of '%s': %s", to.name, buf_text(&problem));
+    }
+    source->is_source = true;
+    amqp_binding_put(&destination->lines, &binding);
+    buf_append_byte(&destination->lines, '\n');
+}
+
+static int collect_stream(void *ud, const Railgun__ListItem *item)
+{
+    (void) thing_of(ud, false, span_of(item->name)); /* it is in the list now */
+    return 0;
+}
+
+static int collect_exchange(void *ud, const Railgun__ListItem *item)
+{
+    if (or_empty(item->name)[0] != '\0') {
+        (void) thing_of(ud, true, span_of(item->name)); /* likewise */
+    }
+    return 0;
+}
+
+static int collect_stored(struct vhost *self)
+{
+    Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
+    for (struct span rest = span_of("amq.direct amq.fanout amq.topic amq.headers amq.match"); rest.size != 0;) {
+        (void) thing_of(self, true, str_take(&rest, ' ')); /* likewise */
+    }
+    int result = namespaces_walk(self->ctl, &request, "list the queues", collect_stream, self);
+    request.kind = RAILGUN__KIND__KIND_EXCHANGE;
+    return result != 0 ? result : namespaces_walk(self->ctl, &request, "list the exchanges", collect_exchange, self);
+}
+
+static void refuse_parameters(struct vhost *self)
+{
+    ITEM_EACH (item, self->items, "parameters") {
+        const struct part part = {"parameter", item_text(item, "name"), self->name};
+        definitions_refuse(self->file, part, "the %s '%s'" AMQP_UNSUPPORTED, item_text(item, "component"), part.name);
+    }
+    ITEM_EACH (item, self->items, "vhosts") {
+        const struct part part = {"parameter", "default_queue_type", self->name};
+        const char *type = item_text(json_object_get(item, part.name) != NULL ? item : json_object_get(item, "metadata"), part.name);
+        if (type[0] != '\0' && !text_is_among(span_of(type), "classic undefined rabbit_classic_queue")) {
+            definitions_refuse(self->file, part, "the default queue type '%s'" AMQP_UNSUPPORTED ": programs must give x-queue-type", type);
+        }
+    }
+}
+
+/* --- requests --- */
+
+static void batch_need_relay(struct vhost *self)
+{
+    if (!self->batch_has_relay) {
+        amqp_relay_put_ensures(&self->batch);
+    }
+    self->batch_has_relay = true;
+}
+
+/* `ensure.version` is 0 to create an object, or to change only its routes. */
+static void batch_add(struct vhost *self, bool is_stored, struct ensure_view ensure)
+{
+    ensure.unchanged_since = is_stored ? self->revision : 0;
+    VIEW_WRITE(&self->batch, ensure_all, .ensures_view = &ensure);
+}
+
+static void batch_end(struct vhost *self)
+{
+    if (self->batch.size != 0) {
+        import_add(self->import, self->name, buf_span(&self->batch));
+    }
+    buf_reset(&self->batch);
+    self->batch_things = 0;
+    self->batch_has_relay = false;
+}
+
+static void plan_policy(struct vhost *self, const json_t *item)
+{
+    LOCAL_BUF(definition);
+    LOCAL_BUF(text);
+    const struct part part = {"policy", item_text(item, "name"), self->name};
+    const char *apply_to = item_text(item, "apply-to");
+    const struct amqp_policy policy = {span_of(part.name), span_of(item_text(item, "pattern")), span_of(apply_to[0] != '\0' ? apply_to : "all"), json_integer_value(json_object_get(item, "priority")), item_table(item, "definition", &definition)};
+    if (definitions_skip(self->file, part) || !amqp_policy_check(&policy, &text)) {
+        definitions_refuse(self->file, part, "policy '%s': %s", part.name, buf_text(&text));
+        return;
+    }
+    buf_set(&text, buf_span(&self->policies));
+    amqp_policy_set(&text, &policy);
+    if (text.size > SPEC_STREAM_GATEWAY_LIMIT) {
+        definitions_refuse(self->file, part, "policy '%s': the policies of a vhost may have 8 KiB", part.name);
+        return;
+    }
+    bool is_added = span_begins_with(buf_span(&text), buf_span(&self->policies)) && text.size > self->policies.size && (self->policies.size == 0 || text.data[self->policies.size] == '\n');
+    import_note(self->import, part, is_added ? IMPORT_CREATE : span_equal(buf_span(&text), buf_span(&self->policies)) ? IMPORT_KEEP : IMPORT_UPDATE);
+    buf_set(&self->policies, buf_span(&text));
+}
+
+static int plan_policies(struct vhost *self)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, relay);
+    int result = stored_find(self->ctl, AMQP_RELAY_STREAM, NULL, &relay);
+    if (result != 0) {
+        return result;
+    }
+    struct span stored = span_or_empty(relay != NULL ? relay->stream->spec->gateway : NULL);
+    buf_set(&self->policies, stored);
+    ITEM_EACH (item, self->items, "policies") {
+        plan_policy(self, item);
+    }
+    if (!span_equal(stored, buf_span(&self->policies))) {
+        batch_need_relay(self);
+        batch_add(self, relay != NULL, (struct ensure_view){.kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(AMQP_RELAY_STREAM), .version = (relay != NULL ? relay->stream->version : 1) + 1, WITH_MESSAGE(stream, stream_spec, .gateway = buf_span(&self->policies))});
+    }
+    return 0;
+}
+
+/* These two get the new `bindings` as a specification; it is empty if they stay. */
+static void put_exchange(struct vhost *self, const struct thing *thing, struct amqp_declared exchange, struct buf *spec)
+{
+    LOCAL_BUF(own);
+    exchange.binds += exchange.is_auto_delete && thing->is_source && exchange.binds == 0;
+    amqp_exchange_put_spec(&own, &exchange);
+    bool is_implied = thing->version == 0 && thing->item == NULL && amqp_exchange_alternate(&exchange).data == NULL;
+    if (spec->size == 0 && (is_implied || span_equal(exchange_spec_view(buf_span(&own)).gateway, exchange_spec_view(buf_span(&thing->spec)).gateway))) {
+        return;
+    }
+    buf_append(spec, buf_span(&own));
+    if (amqp_exchange_delays(&exchange)) {
+        batch_need_relay(self);
+    }
+    if (thing->version == 0) { /* with only routes, it would overwrite one that has just come */
+        VIEW_WRITE(spec, exchange_spec, .has_description = true);
+    }
+    batch_add(self, thing->version != 0, (struct ensure_view){.kind = RAILGUN__KIND__KIND_EXCHANGE, .name = buf_span(&thing->native), .exchange = buf_span(spec)});
+}
+
+/* `queue` is NULL for a stream that is only bound. */
+static int put_queue(struct vhost *self, struct thing *thing, const struct amqp_declared *queue, struct buf *spec)
+{
+    LOCAL_BUF(own);
+    LOCAL_BUF(of_group);
+    LOCAL_MESSAGE(Railgun__DescribeOk, group);
+    bool is_stored = thing->version != 0;
+    struct ensure_view ensure = {.kind = RAILGUN__KIND__KIND_STREAM, .name = buf_span(&thing->native), .stream = buf_span(spec)};
+    if (queue != NULL) {
+        amqp_queue_put_stream(&own, queue);
+    }
+    if (queue == NULL || span_equal(stream_spec_view(buf_span(&own)).gateway, stream_spec_view(buf_span(&thing->spec)).gateway)) {
+        if (spec->size != 0) {
+            batch_add(self, is_stored, ensure);
+        }
+        return 0;
+    }
+    int result = is_stored ? stored_find(self->ctl, buf_text(&thing->native), AMQP_GROUP, &group) : 0;
+    if (amqp_queue_needs_relay(queue)) {
+        batch_need_relay(self);
+    }
+    buf_append(spec, buf_span(&own));
+    ensure.stream = buf_span(spec);
+    ensure.version = thing->version + is_stored;
+    ensure.allow_data_loss = is_stored; /* a queue's limits only refuse new messages */
+    batch_add(self, is_stored, ensure);
+    amqp_queue_put_group(&of_group, queue);
+    batch_add(self, is_stored, (struct ensure_view){.kind = RAILGUN__KIND__KIND_GROUP, .name = ensure.name, .group = span_of(AMQP_GROUP), .version = group != NULL ? group->group->version + 1 : 0, .group_spec = buf_span(&of_group)});
+    return result;
+}
+
+/* --- one thing --- */
+
+static int read_stored(struct vhost *self, struct thing *thing)
+{
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    LOCAL_MESSAGE(Railgun__Error, refusal);
+    if (!thing->is_exchange) {
+        int result = stored_find(self->ctl, buf_text(&thing->native), NULL, &answer);
+        if (answer != NULL) {
+            thing->version = answer->stream->version;
+            scan_pack(&thing->spec, &answer->stream->spec->base);
+        }
+        return result;
+    }
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE), .name = borrowed(buf_text(&thing->native))};
+    int error = ASK_QUIETLY(self->ctl, &request, &answer, &refusal);
+    if (error == 0 && answer->exchange != NULL && answer->exchange->spec != NULL) {
+        thing->version = answer->exchange->version;
+        scan_pack(&thing->spec, &answer->exchange->spec->base);
+    }
+    return error == ERR_NOT_FOUND ? 0 : ask_explain(self->ctl, error, refusal, "describe an exchange");
+}
+
+static struct amqp_declared declared_in_file(const struct vhost *self, const struct thing *thing, struct buf *room)
+{
+    struct span type = span_of(item_text(thing->item, "type"));
+    bool has_type = amqp_table_find(item_table(thing->item, "arguments", room), span_of("x-queue-type")).type != 0;
+    if (!thing->is_exchange && !has_type && type.size != 0 && !span_is(type, "classic")) {
+        amqp_put_text_field(room, "x-queue-type", type);
+    }
+    return (struct amqp_declared){
+        .name = span_of(thing->name),
+        .vhost = span_of(self->name),
+        .type = thing->is_exchange ? type : span_of(""),
+        .arguments = buf_span(room),
+        .is_exchange = thing->is_exchange,
+        .is_durable = item_flag(thing->item, "durable", true),
+        .is_auto_delete = item_flag(thing->item, "auto_delete", false),
+        .is_internal = thing->is_exchange && item_flag(thing->item, "internal", false),
+    };
+}
+
+/* Find what it is to be, without its policy. Returns false if it is nothing of AMQP's. */
+static bool settle(const struct vhost *self, const struct thing *thing, struct buf *room, struct amqp_declared *ret_declared, struct buf *problem)
+{
+    LOCAL_BUF(arguments);
+    bool exists = (thing->is_exchange ? amqp_exchange_read : amqp_queue_read)(buf_span(&thing->native), buf_span(&thing->spec), room, ret_declared);
+    bool is_other_stream = !exists && !thing->is_exchange && thing->version != 0;
+    if (thing->item == NULL) {
+        if (!exists && !is_other_stream && thing->name != NULL) {
+            buf_printf(problem, "it has a binding, but is neither here nor in the file%s", thing->is_exchange ? ". Only the management API exports internal exchanges" : "");
+        }
+        return exists;
+    }
+    const struct amqp_declared wanted = declared_in_file(self, thing, &arguments);
+    if (is_other_stream || ret_declared->owner.size != 0) {
+        buf_append_text(problem, "another stream, or an exclusive queue, has this name");
+    } else if (exists) {
+        (void) (thing->is_exchange ? amqp_exchange_agrees : amqp_queue_agrees)(&wanted, ret_declared, problem); /* `problem` tells */
+    } else {
+        buf_reset(room);
+        *ret_declared = declared_in_file(self, thing, room);
+    }
+    return true;
+}
+
+/* Append the field `bindings` to a specification, if the file adds any. */
+static void put_bindings(const struct thing *thing, struct buf *spec, struct buf *problem)
+{
+    LOCAL_BUF(lines);
+    struct span stored = buf_span(&thing->spec);
+    buf_set(&lines, thing->is_exchange ? exchange_spec_view(stored).bindings : stream_spec_view(stored).bindings);
+    if (amqp_bindings_add(&lines, buf_span(&thing->lines))) {
+        pb_append_bytes(spec, thing->is_exchange ? EXCHANGE_SPEC__BINDINGS : STREAM_SPEC__BINDINGS, buf_span(&lines));
+    }
+    if (lines.size > SPEC_STREAM_BINDINGS_LIMIT) {
+        buf_set(problem, span_of("its bindings may have 256 KiB"));
+    }
+}
+
+static int plan_thing(struct vhost *self, struct thing *thing)
+{
+    LOCAL_BUF(room);
+    LOCAL_BUF(policy);
+    LOCAL_BUF(problem);
+    LOCAL_BUF(name);
+    LOCAL_BUF(spec);
+    struct amqp_declared declared;
+    bool is_amqp = settle(self, thing, &room, &declared, &problem);
+    declared.vhost = span_of(self->name);
+    declared.policy = amqp_policy_find(buf_span(&self->policies), &declared, &policy);
+    if (is_amqp && problem.size == 0) {
+        (void) (thing->is_exchange ? amqp_exchange_check : amqp_queue_check)(&declared, &problem); /* `problem` tells */
+    }
+    put_bindings(thing, &spec, &problem);
+    buf_set(&name, thing->name != NULL ? span_of(thing->name) : declared.name);
+    const struct part part = part_of(self, thing->is_exchange, buf_text(&name));
+    if (definitions_skip(self->file, part) || problem.size != 0) {
+        definitions_refuse(self->file, part, "%s '%s': %s", part.kind, part.name, buf_text(&problem));
+        return 0;
+    }
+    int result = thing->is_exchange ? 0 : put_queue(self, thing, is_amqp ? &declared : NULL, &spec);
+    if (thing->is_exchange && is_amqp) {
+        put_exchange(self, thing, declared, &spec);
+    }
+    if (spec.size != 0 || thing->item != NULL) {
+        bool is_new = thing->item != NULL && thing->version == 0;
+        import_note(self->import, part, is_new ? IMPORT_CREATE : spec.size != 0 ? IMPORT_UPDATE : IMPORT_KEEP);
+    }
+    self->batch_things += spec.size != 0;
+    if (self->batch_things == BATCH_THINGS_MAX || self->batch.size > BATCH_BYTES_MAX) {
+        batch_end(self);
+    }
+    return result;
+}
+
+int import_plan_vhost(struct import *self, struct ctl *inside, const char *name)
+{
+    LOCAL_MESSAGE(Railgun__EnsureAllOk, now);
+    /* This is answered once the node has the revision. */
+    const Railgun__EnsureAll nothing = {MESSAGE(ensure_all), WITH(dry_run, false)};
+    int result = ASK(inside, &nothing, inside->what, &now);
+    if (result != 0) {
+        return result;
+    }
+    struct vhost vhost = {self, &self->file, inside, name, json_object_get(self->file.by_vhost, name), now->revision, .by_name = {hash_new(), hash_new()}};
+    list_init(&vhost.things);
+    refuse_parameters(&vhost);
+    collect_declared(&vhost, false); /* first, so that no exchange lacks its queues for a moment */
+    collect_declared(&vhost, true);
+    ITEM_EACH (item, vhost.items, "bindings") {
+        collect_binding(&vhost, item);
+    }
+    result = plan_policies(&vhost);
+    result = result == 0 && vhost.policies.size != 0 ? collect_stored(&vhost) : result;
+    hash_destroy(&vhost.by_name[0]);
+    hash_destroy(&vhost.by_name[1]);
+    LIST_POP_EACH (struct thing, thing, &vhost.things, link) {
+        result = result == 0 ? read_stored(&vhost, thing) : result;
+        result = result == 0 ? plan_thing(&vhost, thing) : result;
+        buf_release(&thing->native);
+        buf_release(&thing->lines);
+        buf_release(&thing->spec);
+        mem_free(thing);
+    }
+    batch_end(&vhost);
+    buf_release(&vhost.policies);
+    buf_release(&vhost.batch);
+    return result;
+}
