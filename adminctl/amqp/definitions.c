@@ -105,7 +105,9 @@ static const char *field_problem(struct span name, json_t *value)
     }
     if (text_is_among(name, "arguments definition")) {
         uint8_t type = put_value(&table, value, 1);
-        return type == 'F' || (type == 'A' && table.size == 0) ? NULL : "an object of at most 64 levels, whose names have at most 255 bytes";
+        return type == 'F' || (type == 'A' && table.size == 0)
+                   ? NULL
+                   : "an object of at most 64 levels, whose names have at most 255 bytes";
     }
     if (span_is(name, "priority")) {
         return json_is_integer(value) ? NULL : "a whole number, without quotes";
@@ -123,7 +125,8 @@ static const char *field_problem(struct span name, json_t *value)
     return json_is_string(value) ? NULL : "a text";
 }
 
-static int check_item(const struct definitions *self, const struct section *section, size_t index, const json_t *item)
+static int check_item(const struct definitions *self, const struct section *section, size_t index,
+                      const json_t *item)
 {
     struct span needed = span_of(section->needed);
     for (struct span optional = span_of(section->optional); optional.size != 0;) {
@@ -133,13 +136,14 @@ static int check_item(const struct definitions *self, const struct section *sect
         json_t *value = json_object_get(item, buf_text(&name));
         const char *problem = field_problem(buf_span(&name), value);
         if (problem != NULL && (is_needed || (value != NULL && !json_is_null(value)))) {
-            return ctl_refuse(ERR_USAGE, "%s: item %zu of \"%s\": \"%s\" must be %s", self->path, index + 1, section->name, buf_text(&name), problem);
+            return ctl_refuse(ERR_USAGE, "%s: item %zu of \"%s\": \"%s\" must be %s", self->path,
+                              index + 1, section->name, buf_text(&name), problem);
         }
     }
     return 0;
 }
 
-static json_t *member(json_t *object, const char *name, json_t *(*make)(void))
+static json_t *member(json_t *object, const char *name, json_t *(*make)(void) )
 {
     if (json_object_get(object, name) == NULL) {
         int error = json_object_set_new(object, name, make());
@@ -148,7 +152,8 @@ static json_t *member(json_t *object, const char *name, json_t *(*make)(void))
     return json_object_get(object, name);
 }
 
-static int take_section(struct definitions *self, const struct section *section, const char *usual_vhost)
+static int take_section(struct definitions *self, const struct section *section,
+                        const char *usual_vhost)
 {
     const json_t *list = json_object_get(self->root, section->name);
     if (list != NULL && !json_is_array(list) && !json_is_null(list)) {
@@ -157,10 +162,12 @@ static int take_section(struct definitions *self, const struct section *section,
     int result = 0;
     for (size_t i = 0; result == 0 && i < json_array_size(list); i++) {
         json_t *item = json_array_get(list, i);
-        const char *vhost = item_text(item, strcmp(section->name, "vhosts") == 0 ? "name" : "vhost");
+        const char *vhost =
+            item_text(item, strcmp(section->name, "vhosts") == 0 ? "name" : "vhost");
         result = check_item(self, section, i, item);
         if (result == 0 && strcmp(section->name, "users") != 0) {
-            json_t *own = member(self->by_vhost, vhost[0] != '\0' ? vhost : usual_vhost, json_object);
+            json_t *own =
+                member(self->by_vhost, vhost[0] != '\0' ? vhost : usual_vhost, json_object);
             int error = json_array_append(member(own, section->name, json_array), item);
             INVARIANT(error == 0); /* fails only without memory */
         }
@@ -171,7 +178,8 @@ static int take_section(struct definitions *self, const struct section *section,
 static int take_sections(struct definitions *self, const char *usual_vhost)
 {
     bool has_any = false;
-    for (void *at = json_object_iter(self->root); at != NULL; at = json_object_iter_next(self->root, at)) {
+    for (void *at = json_object_iter(self->root); at != NULL;
+         at = json_object_iter_next(self->root, at)) {
         struct span name = span_of(json_object_iter_key(at));
         size_t i = 0;
         while (i < OPTIONS_COUNT(sections) && !span_is(name, sections[i].name)) {
@@ -181,14 +189,20 @@ static int take_sections(struct definitions *self, const char *usual_vhost)
         if (i < OPTIONS_COUNT(sections)) {
             has_any = true;
             result = take_section(self, &sections[i], usual_vhost);
-        } else if (json_is_object(json_array_get(json_object_iter_value(at), 0)) && !span_is(name, "global_parameters")) {
-            result = ctl_refuse(ERR_USAGE, "%s: RabbitMQ has no list \"%s\"", self->path, STR_ESCAPE(100, name));
+        } else if (json_is_object(json_array_get(json_object_iter_value(at), 0)) &&
+                   !span_is(name, "global_parameters")) {
+            result = ctl_refuse(ERR_USAGE, "%s: RabbitMQ has no list \"%s\"", self->path,
+                                STR_ESCAPE(100, name));
         }
         if (result != 0) {
             return result;
         }
     }
-    return has_any ? 0 : ctl_refuse(ERR_USAGE, "%s has no queues, exchanges or users: export the file with `rabbitmqctl export_definitions`", self->path);
+    return has_any ? 0
+                   : ctl_refuse(ERR_USAGE,
+                                "%s has no queues, exchanges or users: export the file with "
+                                "`rabbitmqctl export_definitions`",
+                                self->path);
 }
 
 int definitions_load(struct definitions *self, bool has_namespace)
@@ -204,13 +218,17 @@ int definitions_load(struct definitions *self, bool has_namespace)
     self->root = json_loadb(buf_text(&text), text.size, JSON_REJECT_DUPLICATES, &fault);
     if (self->root == NULL) {
         const char *quote = strstr(fault.text, " near '"); /* it may be a password */
-        return ctl_refuse(ERR_USAGE, "%s:%d:%d: this is not JSON in UTF-8: %.*s", self->path, fault.line, fault.column, quote != NULL ? (int) (quote - fault.text) : (int) sizeof(fault.text), fault.text);
+        return ctl_refuse(ERR_USAGE, "%s:%d:%d: this is not JSON in UTF-8: %.*s", self->path,
+                          fault.line, fault.column,
+                          quote != NULL ? (int) (quote - fault.text) : (int) sizeof(fault.text),
+                          fault.text);
     }
     const char *origin = item_text(self->root, "original_vhost_name");
     const char *vhost = origin[0] != '\0' && !has_namespace ? origin : "/";
     self->by_vhost = json_object();
     if (origin[0] != '\0') { /* the file itself has the vhost's settings */
-        error = json_array_append(member(member(self->by_vhost, vhost, json_object), "vhosts", json_array), self->root);
+        error = json_array_append(
+            member(member(self->by_vhost, vhost, json_object), "vhosts", json_array), self->root);
         INVARIANT(error == 0); /* fails only without memory */
     }
     return take_sections(self, vhost);
@@ -222,7 +240,8 @@ void definitions_release(struct definitions *self)
     json_decref(self->root);
 }
 
-const char *definitions_namespace(const struct definitions *self, const char *vhost, struct buf *out)
+const char *definitions_namespace(const struct definitions *self, const char *vhost,
+                                  struct buf *out)
 {
     if (strcmp(vhost, "/") == 0) {
         buf_append_text(out, self->home);
@@ -265,14 +284,15 @@ void definitions_refuse(struct definitions *self, struct part part, const char *
     LOCAL_BUF(line);
     LOCAL_BUF(shown);
     va_list arguments;
+    char reason[2048];
     if (definitions_skip(self, part)) {
         return;
     }
     va_start(arguments, format);
-    buf_vprintf(&line, format, arguments);
+    (void) vsnprintf(reason, sizeof(reason), format, arguments); /* it may be cut */
     va_end(arguments);
     (void) put_part(&name, part); /* with the vhost */
-    buf_append_text(&line, ". To go on without it: --skip '");
+    buf_printf(&line, "%s. To go on without it: --skip '", reason);
     for (size_t i = 0; i < name.size; i++) {
         buf_append(&line, name.data[i] == '\'' ? span_of("'\\''") : span_make(name.data + i, 1));
     }

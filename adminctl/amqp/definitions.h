@@ -26,7 +26,8 @@ struct definitions {
 int definitions_load(struct definitions *self, bool has_namespace);
 void definitions_release(struct definitions *self);
 /* Append the namespace of a vhost, and return all of `out`. */
-const char *definitions_namespace(const struct definitions *self, const char *vhost, struct buf *out);
+const char *definitions_namespace(const struct definitions *self, const char *vhost,
+                                  struct buf *out);
 
 /* What --skip names: KIND:NAME, or KIND:NAME@VHOST. */
 struct part {
@@ -36,12 +37,14 @@ struct part {
 };
 bool definitions_skip(struct definitions *self, struct part part);
 /* Unless the part is skipped, count it, and print the reason with the option that skips it. */
-__attribute__((format(printf, 3, 4))) void definitions_refuse(struct definitions *self, struct part part, const char *format, ...);
+__attribute__((format(printf, 3, 4))) void
+definitions_refuse(struct definitions *self, struct part part, const char *format, ...);
 
 /* --- items --- */
 
 const json_t *item_next(const json_t *list, size_t *cursor);
-#define ITEM_EACH(item, of, section) WALK_EACH (const json_t, item, item_next, json_object_get((of), (section)))
+#define ITEM_EACH(item, of, section)                                                               \
+    WALK_EACH (const json_t, item, item_next, json_object_get((of), (section)))
 /* "" if it is absent. */
 const char *item_text(const json_t *item, const char *field);
 bool item_flag(const json_t *item, const char *field, bool usual);

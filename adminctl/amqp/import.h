@@ -14,7 +14,7 @@ struct import {
     struct import_request {
         ProtobufCMessage *message; /* an EnsureAll or an Access */
         const char *vhost;         /* of an EnsureAll */
-    } *requests;
+    } * requests;
     size_t count;
     size_t capacity;
 };

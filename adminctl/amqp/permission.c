@@ -40,13 +40,15 @@ static void take_plain(struct permission *self, struct span rest)
     LOCAL_BUF(text);
     bool is_anchored = span_begins_with(rest, span_of("^"));
     for (rest = span_after(rest, is_anchored); rest.size != 0; rest = span_after(rest, 1)) {
-        if (strchr("^$*+?", rest.data[0]) != NULL || span_begins_with(rest, span_of(".*")) || span_begins_with(rest, span_of(".+"))) {
+        if (strchr("^$*+?", rest.data[0]) != NULL || span_begins_with(rest, span_of(".*")) ||
+            span_begins_with(rest, span_of(".+"))) {
             break;
         }
         rest = span_after(rest, rest.data[0] == '\\');
         buf_append_byte(&text, rest.data[0]);
     }
-    bool is_prefix = rest.size == 0 || span_is(rest, ".*") || span_is(rest, ".*$") || (text.size == 0 && (span_is(rest, ".+") || span_is(rest, ".+$")));
+    bool is_prefix = rest.size == 0 || span_is(rest, ".*") || span_is(rest, ".*$") ||
+                     (text.size == 0 && (span_is(rest, ".+") || span_is(rest, ".+$")));
     if (is_prefix ? !is_prefix_of_rules(buf_span(&text)) : !span_is(rest, "$")) {
         self->is_narrower = true;
         return;
@@ -61,7 +63,8 @@ static void take_plain(struct permission *self, struct span rest)
 static size_t find_sign(struct span text, const char *signs)
 {
     size_t at = 0;
-    for (int depth = 0; at < text.size && (depth != 0 || strchr(signs, text.data[at]) == NULL); at++) {
+    for (int depth = 0; at < text.size && (depth != 0 || strchr(signs, text.data[at]) == NULL);
+         at++) {
         depth += (text.data[at] == '(') - (text.data[at] == ')');
         at += text.data[at] == '\\';
     }
@@ -75,7 +78,8 @@ static bool is_simple(const char *text)
     for (const char *at = text; *at != '\0' && depth >= 0; at++) {
         char sign = *at;
         at += sign == '\\' ? 1 : strncmp(at, "(?:", 3) == 0 ? 2 : 0;
-        if (strchr("[{\n", sign) != NULL || (sign == '\\' && !ispunct((unsigned char) *at)) || (strchr("(|)", sign) != NULL && strspn(at + 1, "*+?") != 0)) {
+        if (strchr("[{\n", sign) != NULL || (sign == '\\' && !ispunct((unsigned char) *at)) ||
+            (strchr("(|)", sign) != NULL && strspn(at + 1, "*+?") != 0)) {
             return false;
         }
         depth += (sign == '(') - (sign == ')');
@@ -139,7 +143,8 @@ bool permission_has(const struct permission *self, struct span name)
     return false;
 }
 
-void permission_put_rules(const struct permission *self, const char *before, const char *after, struct buf *rules)
+void permission_put_rules(const struct permission *self, const char *before, const char *after,
+                          struct buf *rules)
 {
     for (struct span rest = buf_span(&self->names); rest.size != 0;) {
         struct span line = str_take(&rest, '\n');

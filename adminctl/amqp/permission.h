@@ -13,6 +13,7 @@ struct permission {
 struct permission permission_read(const char *expression);
 bool permission_has(const struct permission *self, struct span name);
 /* For each of its patterns, append `before`, the pattern, `after` and a NUL. */
-void permission_put_rules(const struct permission *self, const char *before, const char *after, struct buf *rules);
+void permission_put_rules(const struct permission *self, const char *before, const char *after,
+                          struct buf *rules);
 
 #endif

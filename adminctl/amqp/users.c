@@ -26,7 +26,7 @@ struct grant {
     const char *user;
     const char *vhost;
     const json_t *item; /* NULL once the user is planned */
-    struct buf rules; /* each with a NUL */
+    struct buf rules;   /* each with a NUL */
 };
 
 /* --- rules --- */
@@ -36,15 +36,21 @@ static bool has_own_exchange(const struct grant *self, const struct permission *
 {
     ITEM_EACH (item, json_object_get(self->file->by_vhost, self->vhost), "exchanges") {
         struct span name = span_of(item_text(item, "name"));
-        if (permission_has(&may[WRITE], name) && permission_has(&may[READ], name) && !item_flag(item, "internal", false)) {
+        if (permission_has(&may[WRITE], name) && permission_has(&may[READ], name) &&
+            !item_flag(item, "internal", false)) {
             return true;
         }
     }
     for (size_t i = 0; i < PERMISSIONS; i++) {
         for (struct span rest = buf_span(&may[i].names); rest.size != 0;) {
             struct span name = span_after(str_take(&rest, '\n'), 1);
-            bool can_exist = span_begins_with(name, span_of("amq.")) ? text_is_among(name, "amq. amq.direct amq.fanout amq.topic amq.headers amq.match") : permission_has(&may[CONFIGURE], name);
-            if (can_exist && permission_has(&may[WRITE], name) && permission_has(&may[READ], name)) {
+            bool can_exist =
+                span_begins_with(name, span_of("amq."))
+                    ? text_is_among(name,
+                                    "amq. amq.direct amq.fanout amq.topic amq.headers amq.match")
+                    : permission_has(&may[CONFIGURE], name);
+            if (can_exist && permission_has(&may[WRITE], name) &&
+                permission_has(&may[READ], name)) {
                 return true;
             }
         }
@@ -64,10 +70,15 @@ static void put_writes_to_queues(struct grant *self, const struct permission *ma
     } else if (publishes || (binds && has_own_exchange(self, may))) {
         permission_put_rules(&may[WRITE], "allow pub stream:", "", &self->rules);
     } else if (binds) {
-        definitions_refuse(self->file, part, "user '%s': the right to bind queues would also let it publish to them", self->user);
+        definitions_refuse(self->file, part,
+                           "user '%s': the right to bind queues would also let it publish to them",
+                           self->user);
     }
     if (publishes && binds && !permission_has(&may[WRITE], span_of(""))) {
-        definitions_refuse(self->file, part, "user '%s': the right to publish to all queues would also let it bind them", self->user);
+        definitions_refuse(
+            self->file, part,
+            "user '%s': the right to publish to all queues would also let it bind them",
+            self->user);
     }
 }
 
@@ -78,7 +89,10 @@ static void put_allows(struct grant *self)
         const char *expression = item_text(self->item, FIELDS[i]);
         may[i] = permission_read(expression);
         if (may[i].is_narrower) {
-            definitions_refuse(self->file, (struct part){FIELDS[i], self->user, self->vhost}, "user '%s': a part of the permission '%.200s' is no name (^a$) or prefix (^a)", self->user, expression);
+            definitions_refuse(
+                self->file, (struct part){FIELDS[i], self->user, self->vhost},
+                "user '%s': a part of the permission '%.200s' is no name (^a$) or prefix (^a)",
+                self->user, expression);
         }
     }
     permission_put_rules(&may[CONFIGURE], "allow ensure stream:", "", &self->rules);
@@ -98,7 +112,10 @@ static void put_topic_denials(struct grant *self, const json_t *item)
     const char *exchange = item_text(item, "exchange");
     for (size_t i = WRITE; exchange[0] != '\0' && i <= READ; i++) {
         if (!text_is_among(span_of(item_text(item, FIELDS[i])), ".* ^.* .*$ ^.*$")) {
-            definitions_refuse(self->file, (struct part){FIELDS[i], self->user, self->vhost}, "user '%s': a right for only some routing keys of '%s'" AMQP_UNSUPPORTED, self->user, exchange);
+            definitions_refuse(
+                self->file, (struct part){FIELDS[i], self->user, self->vhost},
+                "user '%s': a right for only some routing keys of '%s'" AMQP_UNSUPPORTED,
+                self->user, exchange);
             buf_printf(&self->rules, "deny %s exchange:", i == WRITE ? "pub" : "consume");
             amqp_name_encode(&self->rules, span_of(exchange));
             buf_append_byte(&self->rules, '\0');
@@ -120,7 +137,9 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
             continue;
         }
         if (grant != NULL) {
-            definitions_refuse(file, part, "user '%s' can have only one vhost, and has '%s' already", part.name, grant->vhost);
+            definitions_refuse(file, part,
+                               "user '%s' can have only one vhost, and has '%s' already", part.name,
+                               grant->vhost);
             continue;
         }
         grant = MEM_NEW(struct grant);
@@ -139,39 +158,50 @@ static void collect_grants(struct definitions *file, const char *vhost, struct h
 /* --- users --- */
 
 /* Returns NULL, or a reason for people. */
-static const char *take_password(const json_t *item, struct password_room *room, Railgun__Access *request)
+static const char *take_password(const json_t *item, struct password_room *room,
+                                 Railgun__Access *request)
 {
     struct span hash = span_of(item_text(item, "password_hash"));
     struct span plain = span_of(item_text(item, "password"));
     request->n_bindings = hash.size + plain.size != 0;
     if (hash.size != 0) {
-        return password_import(hash, room, request->bindings[0]) == NULL ? NULL : "its password_hash is not made with SHA-256 or SHA-512";
+        return password_import(hash, room, request->bindings[0]) == NULL
+                   ? NULL
+                   : "its password_hash is not made with SHA-256 or SHA-512";
     }
     if (plain.size == 0) {
-        ctl_note("user '%s' has no password: give it a login with `adminctl user bind`", request->user);
+        ctl_note("user '%s' has no password: give it a login with `adminctl user bind`",
+                 request->user);
     }
     return plain.size != 0 ? password_make(plain, room, request->bindings[0]) : NULL;
 }
 
-static bool is_as_wanted(const struct users *users, const Railgun__User *user, const Railgun__Access *request)
+static bool is_as_wanted(const struct users *users, const Railgun__User *user,
+                         const Railgun__Access *request)
 {
     const Railgun__UserBinding *binding;
-    bool is_same = strcmp(user->namespace_, request->namespace_) == 0 && user->n_roles + user->n_acls == 0 && user->n_rules == request->n_rules;
+    bool is_same = strcmp(user->namespace_, request->namespace_) == 0 &&
+                   user->n_roles + user->n_acls == 0 && user->n_rules == request->n_rules;
     for (size_t i = 0; is_same && i < user->n_rules; i++) {
         is_same = strcmp(user->rules[i], request->rules[i]) == 0;
     }
-    return is_same && (request->n_bindings == 0 || users_find_binding(users, span_of(request->bindings[0]->name), &binding) == user);
+    return is_same &&
+           (request->n_bindings == 0 ||
+            users_find_binding(users, span_of(request->bindings[0]->name), &binding) == user);
 }
 
 /* Decide as the server will, and change `users` so. Returns NULL, or a reason for people. */
-static const char *plan_request(struct import *self, struct users *users, const char *vhost, const Railgun__Access *request)
+static const char *plan_request(struct import *self, struct users *users, const char *vhost,
+                                const Railgun__Access *request)
 {
     LOCAL_SECRET(bytes);
     const char *problem = NULL;
     const Railgun__User *user = users_find(users, span_of(request->user));
-    import_note(self, (struct part){"user", request->user, vhost}, user != NULL ? IMPORT_KEEP : IMPORT_CREATE);
+    import_note(self, (struct part){"user", request->user, vhost},
+                user != NULL ? IMPORT_KEEP : IMPORT_CREATE);
     if (user != NULL) {
-        return is_as_wanted(users, user, request) ? NULL : "it exists here, with other rights or logins";
+        return is_as_wanted(users, user, request) ? NULL
+                                                  : "it exists here, with other rights or logins";
     }
     int error = users_decide(users, request, 0, CLUSTER_LEVEL_NEWEST, &bytes, &problem);
     error = error == 0 ? users_apply(users, buf_span(&bytes)) : error;
@@ -184,7 +214,8 @@ static const char *plan_request(struct import *self, struct users *users, const 
     return NULL;
 }
 
-static void plan_user(struct import *self, struct users *users, const json_t *item, const struct grant *grant)
+static void plan_user(struct import *self, struct users *users, const json_t *item,
+                      const struct grant *grant)
 {
     LOCAL_BUF(login);
     LOCAL_BUF(name);
@@ -194,7 +225,8 @@ static void plan_user(struct import *self, struct users *users, const json_t *it
     buf_printf(&login, "password:%s", grant->user);
     Railgun__UserBinding binding = {MESSAGE(user_binding), .name = borrowed(buf_text(&login))};
     /* It gets the name that Kafka's tools would give to a user with this login. */
-    const Railgun__Access naming = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__SET_SCRAM), .binding = &binding};
+    const Railgun__Access naming = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__SET_SCRAM),
+                                    .binding = &binding};
     const char *problem = principal_find_user(users, &naming, &name);
     Railgun__Access request = {
         MESSAGE(access),
@@ -205,16 +237,19 @@ static void plan_user(struct import *self, struct users *users, const json_t *it
         .bindings = &(Railgun__UserBinding *){&binding},
         WITH(earlier_rules, false), /* so it may have no rights at all */
     };
-    for (struct span rest = buf_span(&grant->rules); rest.size != 0 && request.n_rules <= RULES_MAX;) {
+    for (struct span rest = buf_span(&grant->rules);
+         rest.size != 0 && request.n_rules <= RULES_MAX;) {
         rules[request.n_rules++] = borrowed((const char *) str_take(&rest, '\0').data);
     }
     problem = problem != NULL ? problem : take_password(item, &room, &request);
     problem = problem != NULL ? problem : plan_request(self, users, grant->vhost, &request);
     if (problem != NULL) {
-        definitions_refuse(&self->file, (struct part){"user", grant->user, NULL}, "user '%s': %s", grant->user, problem);
+        definitions_refuse(&self->file, (struct part){"user", grant->user, NULL}, "user '%s': %s",
+                           grant->user, problem);
     }
     if (json_object_size(json_object_get(item, "limits")) != 0) {
-        definitions_refuse(&self->file, (struct part){"limits", grant->user, NULL}, "user '%s': a limit for one user" AMQP_UNSUPPORTED, grant->user);
+        definitions_refuse(&self->file, (struct part){"limits", grant->user, NULL},
+                           "user '%s': a limit for one user" AMQP_UNSUPPORTED, grant->user);
     }
     explicit_bzero(&room, sizeof(room));
 }
@@ -240,7 +275,8 @@ int import_plan_users(struct import *self, struct ctl *ctl)
     struct definitions *file = &self->file;
     struct hash *grants = hash_new();
     struct users *users = users_new();
-    for (void *at = json_object_iter(file->by_vhost); at != NULL; at = json_object_iter_next(file->by_vhost, at)) {
+    for (void *at = json_object_iter(file->by_vhost); at != NULL;
+         at = json_object_iter_next(file->by_vhost, at)) {
         if (!definitions_skip(file, (struct part){"vhost", json_object_iter_key(at), NULL})) {
             collect_grants(file, json_object_iter_key(at), grants);
         }
@@ -255,12 +291,15 @@ int import_plan_users(struct import *self, struct ctl *ctl)
             plan_user(self, users, item, grant);
             grant->item = NULL;
         } else if (!definitions_skip(file, part)) {
-            ctl_note("user '%s' is left out: %s", STR_ESCAPE(300, span_of(part.name)), is_left_out(file, part.name) ? "local programs need no login" : "it has no vhost");
+            ctl_note("user '%s' is left out: %s", STR_ESCAPE(300, span_of(part.name)),
+                     is_left_out(file, part.name) ? "local programs need no login"
+                                                  : "it has no vhost");
         }
     }
     HASH_EACH (struct grant, grant, grants) {
         if (result == 0 && grant->item != NULL) {
-            definitions_refuse(file, (struct part){"user", grant->user, NULL}, "user '%s' has permissions, but is not in \"users\"", grant->user);
+            definitions_refuse(file, (struct part){"user", grant->user, NULL},
+                               "user '%s' has permissions, but is not in \"users\"", grant->user);
         }
         buf_release(&grant->rules);
     }

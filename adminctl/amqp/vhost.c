@@ -29,7 +29,7 @@ struct thing {
     const json_t *item; /* NULL: the file does not declare it */
     struct buf lines;   /* its bindings in the file */
     bool is_exchange;
-    bool is_source; /* of a binding */
+    bool is_source;   /* of a binding */
     struct buf spec;  /* the stored one */
     uint64_t version; /* 0: it is not stored */
 };
@@ -63,7 +63,8 @@ static struct thing *thing_of(struct vhost *self, bool is_exchange, struct span 
         thing = MEM_NEW(struct thing);
         thing->is_exchange = is_exchange;
         buf_set(&thing->native, native);
-        (void) hash_put(self->by_name[is_exchange], span_of(buf_text(&thing->native)), thing); /* it is new */
+        (void) hash_put(self->by_name[is_exchange], span_of(buf_text(&thing->native)),
+                        thing); /* it is new */
         list_push_back(&self->things, &thing->link);
     }
     return thing;
@@ -87,7 +88,8 @@ static void collect_declared(struct vhost *self, bool is_exchange)
         }
         struct thing *thing = thing_named(self, is_exchange, name);
         if (thing->item != NULL && !json_equal(thing->item, item)) {
-            definitions_refuse(self->file, part_of(self, is_exchange, name), "'%s' comes twice, with different settings", name);
+            definitions_refuse(self->file, part_of(self, is_exchange, name),
+                               "'%s' comes twice, with different settings", name);
         }
         thing->item = item;
     }
@@ -100,13 +102,16 @@ static void collect_binding(struct vhost *self, const json_t *item)
     bool is_exchange = strcmp(item_text(item, "destination_type"), "exchange") == 0;
     const struct part from = part_of(self, true, item_text(item, "source"));
     const struct part to = part_of(self, is_exchange, item_text(item, "destination"));
-    const struct amqp_binding binding = {span_of(from.name), span_of(item_text(item, "routing_key")), item_table(item, "arguments", &arguments)};
+    const struct amqp_binding binding = {span_of(from.name),
+                                         span_of(item_text(item, "routing_key")),
+                                         item_table(item, "arguments", &arguments)};
     if (definitions_skip(self->file, from) + definitions_skip(self->file, to) != 0) {
         return;
     }
     struct thing *source = thing_named(self, true, from.name);
     struct thing *destination = thing_named(self, is_exchange, to.name);
-    bool is_by_headers = strcmp(item_text(source->item, "type"), "headers") == 0 || text_is_among(binding.source, "amq.headers amq.match");
+    bool is_by_headers = strcmp(item_text(source->item, "type"), "headers") == 0 ||
+                         text_is_among(binding.source, "amq.headers amq.match");
     if (is_by_headers && !amqp_binding_check_match(binding.arguments, &problem)) {
         definitions_refuse(self->file, to, "a binding of '%s': %s", to.name, buf_text(&problem));
     }
@@ -132,25 +137,35 @@ static int collect_exchange(void *ud, const Railgun__ListItem *item)
 static int collect_stored(struct vhost *self)
 {
     Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
-    for (struct span rest = span_of("amq.direct amq.fanout amq.topic amq.headers amq.match"); rest.size != 0;) {
+    for (struct span rest = span_of("amq.direct amq.fanout amq.topic amq.headers amq.match");
+         rest.size != 0;) {
         (void) thing_of(self, true, str_take(&rest, ' ')); /* likewise */
     }
     int result = namespaces_walk(self->ctl, &request, "list the queues", collect_stream, self);
     request.kind = RAILGUN__KIND__KIND_EXCHANGE;
-    return result != 0 ? result : namespaces_walk(self->ctl, &request, "list the exchanges", collect_exchange, self);
+    return result != 0
+               ? result
+               : namespaces_walk(self->ctl, &request, "list the exchanges", collect_exchange, self);
 }
 
 static void refuse_parameters(struct vhost *self)
 {
     ITEM_EACH (item, self->items, "parameters") {
         const struct part part = {"parameter", item_text(item, "name"), self->name};
-        definitions_refuse(self->file, part, "the %s '%s'" AMQP_UNSUPPORTED, item_text(item, "component"), part.name);
+        definitions_refuse(self->file, part, "the %s '%s'" AMQP_UNSUPPORTED,
+                           item_text(item, "component"), part.name);
     }
     ITEM_EACH (item, self->items, "vhosts") {
         const struct part part = {"parameter", "default_queue_type", self->name};
-        const char *type = item_text(json_object_get(item, part.name) != NULL ? item : json_object_get(item, "metadata"), part.name);
-        if (type[0] != '\0' && !text_is_among(span_of(type), "classic undefined rabbit_classic_queue")) {
-            definitions_refuse(self->file, part, "the default queue type '%s'" AMQP_UNSUPPORTED ": programs must give x-queue-type", type);
+        const char *type = item_text(
+            json_object_get(item, part.name) != NULL ? item : json_object_get(item, "metadata"),
+            part.name);
+        if (type[0] != '\0' &&
+            !text_is_among(span_of(type), "classic undefined rabbit_classic_queue")) {
+            definitions_refuse(self->file, part,
+                               "the default queue type '%s'" AMQP_UNSUPPORTED
+                               ": programs must give x-queue-type",
+                               type);
         }
     }
 }
@@ -188,7 +203,10 @@ static void plan_policy(struct vhost *self, const json_t *item)
     LOCAL_BUF(text);
     const struct part part = {"policy", item_text(item, "name"), self->name};
     const char *apply_to = item_text(item, "apply-to");
-    const struct amqp_policy policy = {span_of(part.name), span_of(item_text(item, "pattern")), span_of(apply_to[0] != '\0' ? apply_to : "all"), json_integer_value(json_object_get(item, "priority")), item_table(item, "definition", &definition)};
+    const struct amqp_policy policy = {span_of(part.name), span_of(item_text(item, "pattern")),
+                                       span_of(apply_to[0] != '\0' ? apply_to : "all"),
+                                       json_integer_value(json_object_get(item, "priority")),
+                                       item_table(item, "definition", &definition)};
     if (definitions_skip(self->file, part) || !amqp_policy_check(&policy, &text)) {
         definitions_refuse(self->file, part, "policy '%s': %s", part.name, buf_text(&text));
         return;
@@ -196,11 +214,17 @@ static void plan_policy(struct vhost *self, const json_t *item)
     buf_set(&text, buf_span(&self->policies));
     amqp_policy_set(&text, &policy);
     if (text.size > SPEC_STREAM_GATEWAY_LIMIT) {
-        definitions_refuse(self->file, part, "policy '%s': the policies of a vhost may have 8 KiB", part.name);
+        definitions_refuse(self->file, part, "policy '%s': the policies of a vhost may have 8 KiB",
+                           part.name);
         return;
     }
-    bool is_added = span_begins_with(buf_span(&text), buf_span(&self->policies)) && text.size > self->policies.size && (self->policies.size == 0 || text.data[self->policies.size] == '\n');
-    import_note(self->import, part, is_added ? IMPORT_CREATE : span_equal(buf_span(&text), buf_span(&self->policies)) ? IMPORT_KEEP : IMPORT_UPDATE);
+    bool is_added = span_begins_with(buf_span(&text), buf_span(&self->policies)) &&
+                    text.size > self->policies.size &&
+                    (self->policies.size == 0 || text.data[self->policies.size] == '\n');
+    import_note(self->import, part,
+                is_added                                                 ? IMPORT_CREATE
+                : span_equal(buf_span(&text), buf_span(&self->policies)) ? IMPORT_KEEP
+                                                                         : IMPORT_UPDATE);
     buf_set(&self->policies, buf_span(&text));
 }
 
@@ -218,19 +242,28 @@ static int plan_policies(struct vhost *self)
     }
     if (!span_equal(stored, buf_span(&self->policies))) {
         batch_need_relay(self);
-        batch_add(self, relay != NULL, (struct ensure_view){.kind = RAILGUN__KIND__KIND_STREAM, .name = span_of(AMQP_RELAY_STREAM), .version = (relay != NULL ? relay->stream->version : 1) + 1, WITH_MESSAGE(stream, stream_spec, .gateway = buf_span(&self->policies))});
+        batch_add(self, relay != NULL,
+                  (struct ensure_view){
+                      .kind = RAILGUN__KIND__KIND_STREAM,
+                      .name = span_of(AMQP_RELAY_STREAM),
+                      .version = (relay != NULL ? relay->stream->version : 1) + 1,
+                      WITH_MESSAGE(stream, stream_spec, .gateway = buf_span(&self->policies))});
     }
     return 0;
 }
 
 /* These two get the new `bindings` as a specification; it is empty if they stay. */
-static void put_exchange(struct vhost *self, const struct thing *thing, struct amqp_declared exchange, struct buf *spec)
+static void put_exchange(struct vhost *self, const struct thing *thing,
+                         struct amqp_declared exchange, struct buf *spec)
 {
     LOCAL_BUF(own);
     exchange.binds += exchange.is_auto_delete && thing->is_source && exchange.binds == 0;
     amqp_exchange_put_spec(&own, &exchange);
-    bool is_implied = thing->version == 0 && thing->item == NULL && amqp_exchange_alternate(&exchange).data == NULL;
-    if (spec->size == 0 && (is_implied || span_equal(exchange_spec_view(buf_span(&own)).gateway, exchange_spec_view(buf_span(&thing->spec)).gateway))) {
+    bool is_implied = thing->version == 0 && thing->item == NULL &&
+                      amqp_exchange_alternate(&exchange).data == NULL;
+    if (spec->size == 0 &&
+        (is_implied || span_equal(exchange_spec_view(buf_span(&own)).gateway,
+                                  exchange_spec_view(buf_span(&thing->spec)).gateway))) {
         return;
     }
     buf_append(spec, buf_span(&own));
@@ -240,27 +273,35 @@ static void put_exchange(struct vhost *self, const struct thing *thing, struct a
     if (thing->version == 0) { /* with only routes, it would overwrite one that has just come */
         VIEW_WRITE(spec, exchange_spec, .has_description = true);
     }
-    batch_add(self, thing->version != 0, (struct ensure_view){.kind = RAILGUN__KIND__KIND_EXCHANGE, .name = buf_span(&thing->native), .exchange = buf_span(spec)});
+    batch_add(self, thing->version != 0,
+              (struct ensure_view){.kind = RAILGUN__KIND__KIND_EXCHANGE,
+                                   .name = buf_span(&thing->native),
+                                   .exchange = buf_span(spec)});
 }
 
 /* `queue` is NULL for a stream that is only bound. */
-static int put_queue(struct vhost *self, struct thing *thing, const struct amqp_declared *queue, struct buf *spec)
+static int put_queue(struct vhost *self, struct thing *thing, const struct amqp_declared *queue,
+                     struct buf *spec)
 {
     LOCAL_BUF(own);
     LOCAL_BUF(of_group);
     LOCAL_MESSAGE(Railgun__DescribeOk, group);
     bool is_stored = thing->version != 0;
-    struct ensure_view ensure = {.kind = RAILGUN__KIND__KIND_STREAM, .name = buf_span(&thing->native), .stream = buf_span(spec)};
+    struct ensure_view ensure = {.kind = RAILGUN__KIND__KIND_STREAM,
+                                 .name = buf_span(&thing->native),
+                                 .stream = buf_span(spec)};
     if (queue != NULL) {
         amqp_queue_put_stream(&own, queue);
     }
-    if (queue == NULL || span_equal(stream_spec_view(buf_span(&own)).gateway, stream_spec_view(buf_span(&thing->spec)).gateway)) {
+    if (queue == NULL || span_equal(stream_spec_view(buf_span(&own)).gateway,
+                                    stream_spec_view(buf_span(&thing->spec)).gateway)) {
         if (spec->size != 0) {
             batch_add(self, is_stored, ensure);
         }
         return 0;
     }
-    int result = is_stored ? stored_find(self->ctl, buf_text(&thing->native), AMQP_GROUP, &group) : 0;
+    int result =
+        is_stored ? stored_find(self->ctl, buf_text(&thing->native), AMQP_GROUP, &group) : 0;
     if (amqp_queue_needs_relay(queue)) {
         batch_need_relay(self);
     }
@@ -270,7 +311,12 @@ static int put_queue(struct vhost *self, struct thing *thing, const struct amqp_
     ensure.allow_data_loss = is_stored; /* a queue's limits only refuse new messages */
     batch_add(self, is_stored, ensure);
     amqp_queue_put_group(&of_group, queue);
-    batch_add(self, is_stored, (struct ensure_view){.kind = RAILGUN__KIND__KIND_GROUP, .name = ensure.name, .group = span_of(AMQP_GROUP), .version = group != NULL ? group->group->version + 1 : 0, .group_spec = buf_span(&of_group)});
+    batch_add(self, is_stored,
+              (struct ensure_view){.kind = RAILGUN__KIND__KIND_GROUP,
+                                   .name = ensure.name,
+                                   .group = span_of(AMQP_GROUP),
+                                   .version = group != NULL ? group->group->version + 1 : 0,
+                                   .group_spec = buf_span(&of_group)});
     return result;
 }
 
@@ -288,19 +334,24 @@ static int read_stored(struct vhost *self, struct thing *thing)
         }
         return result;
     }
-    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE), .name = borrowed(buf_text(&thing->native))};
+    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
+                                 .name = borrowed(buf_text(&thing->native))};
     int error = ASK_QUIETLY(self->ctl, &request, &answer, &refusal);
     if (error == 0 && answer->exchange != NULL && answer->exchange->spec != NULL) {
         thing->version = answer->exchange->version;
         scan_pack(&thing->spec, &answer->exchange->spec->base);
     }
-    return error == ERR_NOT_FOUND ? 0 : ask_explain(self->ctl, error, refusal, "describe an exchange");
+    return error == ERR_NOT_FOUND ? 0
+                                  : ask_explain(self->ctl, error, refusal, "describe an exchange");
 }
 
-static struct amqp_declared declared_in_file(const struct vhost *self, const struct thing *thing, struct buf *room)
+static struct amqp_declared declared_in_file(const struct vhost *self, const struct thing *thing,
+                                             struct buf *room)
 {
     struct span type = span_of(item_text(thing->item, "type"));
-    bool has_type = amqp_table_find(item_table(thing->item, "arguments", room), span_of("x-queue-type")).type != 0;
+    bool has_type =
+        amqp_table_find(item_table(thing->item, "arguments", room), span_of("x-queue-type")).type !=
+        0;
     if (!thing->is_exchange && !has_type && type.size != 0 && !span_is(type, "classic")) {
         amqp_put_text_field(room, "x-queue-type", type);
     }
@@ -317,14 +368,18 @@ static struct amqp_declared declared_in_file(const struct vhost *self, const str
 }
 
 /* Find what it is to be, without its policy. Returns false if it is nothing of AMQP's. */
-static bool settle(const struct vhost *self, const struct thing *thing, struct buf *room, struct amqp_declared *ret_declared, struct buf *problem)
+static bool settle(const struct vhost *self, const struct thing *thing, struct buf *room,
+                   struct amqp_declared *ret_declared, struct buf *problem)
 {
     LOCAL_BUF(arguments);
-    bool exists = (thing->is_exchange ? amqp_exchange_read : amqp_queue_read)(buf_span(&thing->native), buf_span(&thing->spec), room, ret_declared);
+    bool exists = (thing->is_exchange ? amqp_exchange_read : amqp_queue_read)(
+        buf_span(&thing->native), buf_span(&thing->spec), room, ret_declared);
     bool is_other_stream = !exists && !thing->is_exchange && thing->version != 0;
     if (thing->item == NULL) {
         if (!exists && !is_other_stream && thing->name != NULL) {
-            buf_printf(problem, "it has a binding, but is neither here nor in the file%s", thing->is_exchange ? ". Only the management API exports internal exchanges" : "");
+            buf_printf(problem, "it has a binding, but is neither here nor in the file%s",
+                       thing->is_exchange ? ". Only the management API exports internal exchanges"
+                                          : "");
         }
         return exists;
     }
@@ -332,7 +387,8 @@ static bool settle(const struct vhost *self, const struct thing *thing, struct b
     if (is_other_stream || ret_declared->owner.size != 0) {
         buf_append_text(problem, "another stream, or an exclusive queue, has this name");
     } else if (exists) {
-        (void) (thing->is_exchange ? amqp_exchange_agrees : amqp_queue_agrees)(&wanted, ret_declared, problem); /* `problem` tells */
+        (void) (thing->is_exchange ? amqp_exchange_agrees : amqp_queue_agrees)(
+            &wanted, ret_declared, problem); /* `problem` tells */
     } else {
         buf_reset(room);
         *ret_declared = declared_in_file(self, thing, room);
@@ -345,9 +401,11 @@ static void put_bindings(const struct thing *thing, struct buf *spec, struct buf
 {
     LOCAL_BUF(lines);
     struct span stored = buf_span(&thing->spec);
-    buf_set(&lines, thing->is_exchange ? exchange_spec_view(stored).bindings : stream_spec_view(stored).bindings);
+    buf_set(&lines, thing->is_exchange ? exchange_spec_view(stored).bindings
+                                       : stream_spec_view(stored).bindings);
     if (amqp_bindings_add(&lines, buf_span(&thing->lines))) {
-        pb_append_bytes(spec, thing->is_exchange ? EXCHANGE_SPEC__BINDINGS : STREAM_SPEC__BINDINGS, buf_span(&lines));
+        pb_append_bytes(spec, thing->is_exchange ? EXCHANGE_SPEC__BINDINGS : STREAM_SPEC__BINDINGS,
+                        buf_span(&lines));
     }
     if (lines.size > SPEC_STREAM_BINDINGS_LIMIT) {
         buf_set(problem, span_of("its bindings may have 256 KiB"));
@@ -366,13 +424,15 @@ static int plan_thing(struct vhost *self, struct thing *thing)
     declared.vhost = span_of(self->name);
     declared.policy = amqp_policy_find(buf_span(&self->policies), &declared, &policy);
     if (is_amqp && problem.size == 0) {
-        (void) (thing->is_exchange ? amqp_exchange_check : amqp_queue_check)(&declared, &problem); /* `problem` tells */
+        (void) (thing->is_exchange ? amqp_exchange_check
+                                   : amqp_queue_check)(&declared, &problem); /* `problem` tells */
     }
     put_bindings(thing, &spec, &problem);
     buf_set(&name, thing->name != NULL ? span_of(thing->name) : declared.name);
     const struct part part = part_of(self, thing->is_exchange, buf_text(&name));
     if (definitions_skip(self->file, part) || problem.size != 0) {
-        definitions_refuse(self->file, part, "%s '%s': %s", part.kind, part.name, buf_text(&problem));
+        definitions_refuse(self->file, part, "%s '%s': %s", part.kind, part.name,
+                           buf_text(&problem));
         return 0;
     }
     int result = thing->is_exchange ? 0 : put_queue(self, thing, is_amqp ? &declared : NULL, &spec);
@@ -381,7 +441,10 @@ static int plan_thing(struct vhost *self, struct thing *thing)
     }
     if (spec.size != 0 || thing->item != NULL) {
         bool is_new = thing->item != NULL && thing->version == 0;
-        import_note(self->import, part, is_new ? IMPORT_CREATE : spec.size != 0 ? IMPORT_UPDATE : IMPORT_KEEP);
+        import_note(self->import, part,
+                    is_new           ? IMPORT_CREATE
+                    : spec.size != 0 ? IMPORT_UPDATE
+                                     : IMPORT_KEEP);
     }
     self->batch_things += spec.size != 0;
     if (self->batch_things == BATCH_THINGS_MAX || self->batch.size > BATCH_BYTES_MAX) {
@@ -399,7 +462,13 @@ int import_plan_vhost(struct import *self, struct ctl *inside, const char *name)
     if (result != 0) {
         return result;
     }
-    struct vhost vhost = {self, &self->file, inside, name, json_object_get(self->file.by_vhost, name), now->revision, .by_name = {hash_new(), hash_new()}};
+    struct vhost vhost = {self,
+                          &self->file,
+                          inside,
+                          name,
+                          json_object_get(self->file.by_vhost, name),
+                          now->revision,
+                          .by_name = {hash_new(), hash_new()}};
     list_init(&vhost.things);
     refuse_parameters(&vhost);
     collect_declared(&vhost, false); /* first, so that no exchange lacks its queues for a moment */

@@ -17,6 +17,7 @@
 #include "frontd/neighbours/neighbours.h"
 #include "frontd/routers/routers.h"
 #include "frontd/routes/routes.h"
+#include "frontd/session/auth.h"
 
 enum { INFO_TIMEOUT_MS = 500, ALL_MAX = 32 };
 
@@ -179,13 +180,16 @@ int describe_exchange(struct session *self, const struct frame_view *view, struc
     if (result != 0) {
         return describe_refuse(self, view, name, result);
     }
+    const struct catalog_exchange *stored =
+        name.size != 0 ? catalog_find_exchange(frontd->catalog, self->namespace_, name) : NULL;
+    if (stored != NULL && !auth_sees_exchange(self, stored)) {
+        return describe_refuse(self, view, name, ERR_NOT_FOUND);
+    }
     result = gathering_begin(self, view, exchange_answer, &gathering);
     if (result != 0) {
         return result;
     }
     struct buf *known = &gathering->asker->keep;
-    const struct catalog_exchange *stored =
-        name.size != 0 ? catalog_find_exchange(frontd->catalog, self->namespace_, name) : NULL;
     pb_append_bytes(known, EXCHANGE_INFO__NAME, name);
     if (stored != NULL) {
         VIEW_WRITE(known, exchange_info, WITH(version, stored->version), WITH(spec, stored->spec),

@@ -50,7 +50,8 @@ bool auth_allows_topic(const struct session *session, enum access_verb verb, str
 /* The same for a topic in a frame. If the NATS gateway has folded it, that has checked the right. */
 bool auth_allows_routed(const struct session *session, enum access_verb verb, struct span matcher);
 /* May the client do this with the queue or exchange that AMQP's clients call `name`? `kind` is
- * RULES_STREAM or RULES_EXCHANGE. The second function logs a refusal; the caller must answer. */
+ * RULES_STREAM or RULES_EXCHANGE. The second function logs a refusal; the caller must answer.
+ * With ACCESS_FREE, they are like auth_sees. */
 bool auth_may_foreign(const struct session *session, enum access_verb verb, enum rules_kind kind,
                       struct span name);
 bool auth_allows_foreign(const struct session *session, enum access_verb verb, enum rules_kind kind,
@@ -63,6 +64,8 @@ bool auth_allows_dead_letters(const struct session *session, struct span exchang
 bool auth_is_reserved(const struct session *session, enum rules_kind kind, struct span name);
 /* May the client do anything with this stream? If not, the stream is not shown to it. */
 bool auth_sees(const struct session *session, struct span stream);
+/* The same for an exchange. Those that AMQP does not use are shown to all. */
+bool auth_sees_exchange(const struct session *session, const struct catalog_exchange *exchange);
 /* Like auth_sees. If not, the frame is refused with DENIED, whether the stream exists or not. */
 bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream);
 

@@ -8,6 +8,7 @@
 #include "common/gateways/kafka_share.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
+#include "common/wire/client.view.h"
 
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
@@ -111,6 +112,9 @@ static bool judge_foreign(const struct session *session, enum access_verb verb,
     if (name.size != 0) {
         amqp_name_encode(&native, name);
     }
+    if (verb == ACCESS_FREE) {
+        return auth_sees(session, buf_span(&native));
+    }
     bool is_group = kind == RULES_STREAM && verb == ACCESS_CONSUME;
     const struct rules_wish wish = {verb, kind, buf_span(&native),
                                     span_of(is_group ? AMQP_GROUP : "")};
@@ -169,6 +173,28 @@ bool auth_sees(const struct session *session, struct span stream)
     return session->who.rules == NULL ||
            auth_may(session, &(struct rules_wish){
                                  acl_verb(ACCESS_FREE, ACL_DESCRIBE), RULES_STREAM, stream, {0}});
+}
+
+bool auth_sees_exchange(const struct session *session, const struct catalog_exchange *exchange)
+{
+    const struct identity *who = &session->who;
+    struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
+    if (who->rules == NULL || spec.gateway.size + spec.bindings.size == 0) {
+        return true;
+    }
+    /* A mirror's user only reads. */
+    bool reads =
+        (who->verbs & ACCESS_SUB) != 0 ||
+        auth_may(session,
+                 &(struct rules_wish){ACCESS_SUB, RULES_STREAM, span_of(AMQP_RELAY_STREAM), {0}});
+    uint32_t verbs = (who->verbs & ~(uint32_t) ACCESS_SUB) | (reads ? ACCESS_CONSUME : 0);
+    for (uint32_t verb = ACCESS_PUB; verb <= ACCESS_MANAGE; verb <<= 1) {
+        const struct rules_wish wish = {verb, RULES_EXCHANGE, exchange->name, {0}};
+        if (rules_allow_stream(who->rules, verbs, &wish, exchange->spec, NULL)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool auth_allows_look(struct session *session, const struct frame_view *view, struct span stream)

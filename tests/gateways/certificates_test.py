@@ -1,4 +1,4 @@
-"""Kafka and NATS clients log in with certificates from the company's authorities."""
+"""Kafka, NATS and AMQP clients log in with certificates from the company's authorities."""
 
 import json
 import os
@@ -10,11 +10,14 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+import pika
+from amqp_access_test import is_turned_away
 from gateway_node import PATIENCE, Node, main, run, wait_for
 from kafka.protocol import admin  # type: ignore[import]
 from kafka_acls_test import DENY, TOPIC, WRITE, acl, create, root_of
 from kafka_test import kcat, kcat_fails, login, stored, token_of
 from kafka_wire_test import Client
+from rights_amqp import Link
 
 FOLDER = tempfile.TemporaryDirectory(prefix="rg-")
 FILES = Path(FOLDER.name)
@@ -94,6 +97,21 @@ def is_refused(node: Node, name: str, reason: str) -> bool:
     start = len(node.log())
     wait_for(lambda: Nats(node, context_of(name)).is_in() or "login refused" in node.log()[start:])
     return reason in node.log()[start:]
+
+
+def test_an_amqp_client_logs_in_with_its_certificate_or_with_a_token_inside_tls(node: Node) -> None:
+    def holder(name: str, by: str) -> dict[str, object]:
+        tls = context_of(issue(name, f"/CN={name}", by))
+        return {"ssl_options": pika.SSLOptions(tls, "localhost")}
+
+    external = {"credentials": pika.credentials.ExternalCredentials()}
+    token, own = bind(node, "hare", "CN=hare"), holder("hare", "root")
+    for link in Link(node, **own, **external), Link(node, token, **holder("unbound", "root")):
+        assert link.may("basic_publish", "", "hare", "x", pika.BasicProperties(user_id="hare"))
+        assert not link.may("basic_publish", "", "other", "x")
+    none = {"ssl_options": pika.SSLOptions(ssl.create_default_context(cafile=FILES / "root.pem"))}
+    for wrong in holder("unbound", "root"), holder("hare", "twin"), none:
+        assert is_turned_away(403, node, **wrong, **external)
 
 
 def test_a_kafka_client_gets_the_rights_of_its_subject_unless_it_has_a_token(node: Node) -> None:
@@ -243,4 +261,4 @@ if __name__ == "__main__":
     for setting, file in settings.items():
         os.environ[f"RAILGUN_FRONTD_TLS_{setting}"] = str(FILES / file)
     with FOLDER:
-        main(globals())
+        main(globals(), "--nats-port", "0", "--kafka-port", "0", "--amqp-port", "0")

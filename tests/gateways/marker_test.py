@@ -7,6 +7,7 @@ Further users may read everything except what a rule denies, and watch in all pr
 import json
 import os
 import re
+from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import partial
@@ -14,6 +15,7 @@ from http.client import HTTPConnection
 from urllib.parse import quote
 from uuid import uuid4
 
+import rights_amqp
 import rights_http
 import rights_kafka as kafka
 import rights_native
@@ -23,13 +25,16 @@ from kafka_wire_test import Client, batch
 from nats_link import Link, is_refusal, is_success
 from nats_test import Raw, token_of
 from nats_websocket_test import Socket
+from pika import BasicProperties
 from rights_model import Target
 from topic_rights_test import address_of, collect, http, lines_of, listen, options_for, user
 
 MARKER, RED_WORD, END = "m4rker", "r3dword", "the-end"
-PORTS = [word for port in ("nats", "kafka", "nats-websocket", "nats-monitor")
+PORTS = [word for port in ("nats", "kafka", "nats-websocket", "nats-monitor", "amqp",
+                           "amqp-monitor")
          for word in (f"--{port}-port", "0")]
 ADVISORY = "$JS.EVENT.ADVISORY"
+RELAY, REPLIES = "_amqp.relay", "amq.rabbitmq.reply-to"
 LONG_NS = 600 * 10**9
 EVERYTHING = ">", "_INBOX.>", "$KV.>", "$O.>", "$JS.>"
 Watcher = Callable[[], str]  # returns all that it has got, up to END
@@ -60,6 +65,7 @@ class Team:
         self.topic = Target(f"{self.name}-topic", 0, f"{self.name}-app", f"{self.name}-txn")
         self.nats = self.connect()
         self.inbox = new_inbox()
+        self.jobs = f"{self.name}-jobs"
 
     def connect(self) -> Link:
         return Link(self.node.address("nats"), self.token)
@@ -106,6 +112,24 @@ class Team:
         """Without the topic's name, which the answer repeats."""
         answer = kafka.ask(client, 1, 12, *kafka.fetch_of(self.topic))
         return answer.replace(self.topic.name.encode(), b"")
+
+    def work_with_amqp(self) -> None:
+        """A message dies, and waits in the relay's stream, because its next queue is full."""
+        link, jobs, dead = rights_amqp.Link(self.node, self.token), self.jobs, f"{self.name} dead"
+        full = {"x-max-length": 1, "x-overflow": "reject-publish"}
+        for name, more in (jobs, {"x-dead-letter-exchange": dead}), (dead, full):
+            link.channel.exchange_declare(name, "fanout")
+            link.channel.queue_declare(name, arguments=more)
+            link.channel.queue_bind(name, name, self.word)
+            link.channel.basic_publish(name, self.word, self.word)
+        link.channel.basic_reject(link.channel.basic_get(jobs)[0].delivery_tag, requeue=False)
+        link.channel.basic_publish("", jobs, self.word)
+        wait_for(lambda: self.word in self.node.adminctl("read", RELAY))
+        link.channel.basic_consume(REPLIES, lambda *_: link.channel.stop_consuming(), True)
+        own = link.channel.queue_declare(f"{self.name}-own", exclusive=True).method.queue
+        link.channel.basic_publish("", own, "", BasicProperties(reply_to=REPLIES))
+        link.channel.basic_publish("", link.channel.basic_get(own)[1].reply_to, self.word)
+        link.channel.start_consuming()
 
     def work_with_http(self) -> None:
         stream = f"streams/{self.name}"
@@ -220,6 +244,30 @@ def ask_kafka(node: Node, token: str, blue: Team) -> Iterator[str]:
     yield str(kafka.ask(client, 74, 1, []))  # all that has settings
 
 
+def ask_amqp(node: Node, token: str, blue: Team) -> Iterator[str]:
+    link, native = rights_amqp.Link(node, token), rights_native.Link(node, token)
+    own = link.channel.queue_declare("", exclusive=True).method.queue
+    for name in blue.jobs, f"{blue.name} dead":
+        for method, *arguments in (
+            ("basic_get", name),
+            ("queue_declare", name, True),
+            ("queue_bind", own, name),
+            ("basic_publish", name, "", RED_WORD),
+            ("basic_publish", "", name, RED_WORD),
+            ("queue_declare", *rights_amqp.dead_letters("red-aim", "", name)),
+        ):
+            assert not link.may(method, *arguments), method
+    for name in RELAY, f"{RELAY}._timers":
+        assert not native.may("read", {"stream": name})
+    yield str(native.ask("list", {"kind": "EXCHANGE", "known": 0}))
+    yield str(native.ask("describe", {"kind": "EXCHANGE", "name": blue.jobs}))
+    page = HTTPConnection(node.address("amqp_monitor"), None, PATIENCE)
+    login = b64encode(f"x:{token}".encode()).decode()
+    page.request("GET", "/api/queues/%2F", headers={"Authorization": f"Basic {login}"})
+    yield (queues := page.getresponse().read().decode())
+    assert RED_WORD in queues
+
+
 def aim_at_blue(node: Node, token: str, own: str, blue: Team) -> None:
     """`own` is a stream of the user, and has a push consumer."""
     link, native = Link(node.address("nats"), token), rights_native.Link(node, token)
@@ -252,6 +300,7 @@ def check_the_law(near: Node, far: Node) -> None:
     """Blue uses the first node, and all others the second."""
     blue, red = Team(near, "blue", MARKER), Team(far, "red", RED_WORD)
     denies = [f"deny pub,sub,ensure,manage stream:{kind}blue-*" for kind in ("", "KV_", "OBJ_")]
+    denies += ["deny pub,consume,ensure,manage exchange:blue-*"]
     rules = options_for(*denies, "deny pub topic:blue.#", "deny consume,manage stream:#@blue-*")
     support = token_of(far, "support", "--role=write,consume,admin", *rules)
     blue.create()
@@ -263,10 +312,11 @@ def check_the_law(near: Node, far: Node) -> None:
     for team in red, blue:
         team.work_with_nats()
         team.work_with_http()
+        team.work_with_amqp()
         if near is far:  # Kafka's clients go to each partition's own node
             team.work_with_kafka()
     for token in red.token, support:
-        for ask in ask_nats, ask_native, ask_http, ask_kafka:
+        for ask in ask_nats, ask_native, ask_http, ask_kafka, ask_amqp:
             assert_lacks(MARKER, ask(far, token, blue))
         aim_at_blue(far, token, red.name, blue)
     Link(near.address("nats")).ask(f"PUB red.end {len(END)}", END)

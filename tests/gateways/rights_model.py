@@ -16,8 +16,8 @@ ROLES = {"write": {"pub"}, "read": {"sub"}, "consume": {"sub", "consume"}}
 ROLES |= {"admin": {"ensure", "manage"}, "operator": {*VERBS, "operate"}}
 ROLES |= {"root": {*VERBS, "operate", "root"}}
 
-# These are the names of streams, of topics and of transactional IDs. Each stream is also a Kafka
-# topic with two partitions, and has all the groups.
+# These are the names of streams, topics, exchanges and transactional IDs. Each stream is also a
+# Kafka topic with two partitions, and has all the groups.
 NAMES = "red", "red-eu", "red.audit", "blue"
 GROUPS = "red-app", "blue-app"
 PATTERNS = *NAMES, "#", "*", "red.#", "*.audit", "red-*", "red*"
@@ -92,7 +92,7 @@ class Target:
     name: str
     partition: int
     group: str
-    txn: str  # also a second stream, for requests that name two
+    txn: str  # also an exchange, and a second stream for requests that name two
 
     @property
     def stream(self) -> str:
@@ -150,6 +150,10 @@ def topic(verb: str) -> Need:
     return lambda rights, target: rights.may(verb, "topic", target.name)
 
 
+def exchange(verb: str) -> Need:
+    return lambda rights, target: rights.may(verb, "exchange", target.txn)
+
+
 def both(*needs: Need) -> Need:
     return lambda rights, target: all(need(rights, target) for need in needs)
 
@@ -173,7 +177,13 @@ def draw_rule(random: Random) -> Rule:
     return Rule(allows, verbs, kind, pattern, random.choice(groups))
 
 
+def draw_exchange_rule(random: Random) -> Rule:
+    verbs = tuple(random.sample(["pub", *VERBS[2:]], random.randint(1, 3)))
+    return Rule(random.random() < 0.7, verbs, "exchange", random.choice(PATTERNS))
+
+
 def draw_rights(random: Random) -> Rights:
     roles = random.sample(list(ROLES), random.choice([0, 0, 0, 1, 1, 2]))
     rules = dict.fromkeys(draw_rule(random) for _ in range(random.randint(1, 8)))
+    rules |= dict.fromkeys(draw_exchange_rule(random) for _ in range(random.randint(0, 3)))
     return Rights(tuple(roles), tuple(rules))

@@ -6,12 +6,13 @@ The frames are those of client.proto that frontd's table has.
 import re
 import socket
 from collections.abc import Callable
+from functools import partial
 from itertools import count
 from typing import Any
 
 from gateway_node import HERE, PATIENCE, Node
 from rights_model import GROUPS, Need, Rights, Row, Table, Target
-from rights_model import anybody, both, either, group, nobody, role, sees, stream, topic
+from rights_model import anybody, both, either, exchange, group, nobody, role, sees, stream, topic
 
 SOURCE = HERE.parents[1]
 PROTO = re.sub(r"//.*", "", (SOURCE / "common/wire/client.proto").read_text())
@@ -47,6 +48,8 @@ def encode(message: str, fields: Fields) -> bytes:
             value = value.encode() if kind in ("string", "bytes") else enum(message, kind)[value]
         if isinstance(value, bytes):
             out += varint(number << 3 | 2) + varint(len(value)) + value
+        elif kind == "fixed64":
+            out += varint(number << 3 | 1) + value.to_bytes(8, "little")
         else:
             out += varint(number << 3) + varint(value)
     return out
@@ -227,6 +230,14 @@ def second(verb: str) -> Need:
     return lambda rights, target: rights.may(verb, "stream", target.txn)
 
 
+def other_exchange(verb: str) -> Need:
+    return lambda rights, target: rights.may(verb, "exchange", target.name)
+
+
+def with_route(route: Fields, target: Target) -> Fields:
+    return {"name": target.txn, "exchange": {k: v.format(target.name) for k, v in route.items()}}
+
+
 def sends_dead_letters(rights: Rights, target: Target) -> bool:
     reads_source = either(stream("sub"), group("consume"))(rights, target)
     return (
@@ -274,7 +285,7 @@ row(
     both(group("consume"), second("pub")),
     lambda t: of_group(t) | {"receipts": RECEIPT, "outputs": {"stream": t.txn, "batch": BATCH}},
 )
-row("group_control PAUSE RESUME SEEK RELEASE", group("manage"), of_group)
+row("group_control PAUSE RESUME SEEK RELEASE END DISCARD", group("manage"), of_group)
 row("group_control REPORT", nobody, of_group)
 row("group_control SET_FLOOR", group("consume"), of_group)
 row("dead_letters LIST REPLAY DROP", group("manage"), of_group)
@@ -294,7 +305,16 @@ OTHER_KINDS = "NODE NAMESPACE CLUSTER CONNECTIONS"
 for change, right in ("ensure", "ensure"), ("delete", "manage"), ("lock", "manage"):
     row(f"{change} STREAM {OTHER_KINDS}", stream(right), named)
     row(f"{change} GROUP", group(right), named)
-    row(f"{change} EXCHANGE", role(right), name="market")
+    row(f"{change} EXCHANGE", exchange(right), lambda t: {"name": t.txn})
+row("ensure STREAM, with a binding", both(stream("ensure"), stream("pub"), exchange("consume")),
+    lambda t: by_name(t) | {"stream": {"bindings": t.txn}}, **CREATE)
+for route, its_own, the_others in (
+    ({"bindings": "{}"}, "pub", "consume"),
+    ({"gateway": "amqp.type=direct\namqp.arguments=alternate-exchange={}"}, "consume", "pub"),
+):
+    row(f"ensure EXCHANGE, with {[*route][0]}",
+        both(exchange("ensure"), exchange(its_own), other_exchange(the_others)),
+        partial(with_route, route), mode="MODE_CHECK")
 row(
     "ensure GROUP, a push",
     both(group("ensure"), either(stream("sub"), group("consume"))),

@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable
 from random import Random
 
+import rights_amqp
 import rights_http
 import rights_kafka
 import rights_native
@@ -18,7 +19,7 @@ from rights_model import GROUPS, NAMES, RESERVED, ROLES, Rights, Table, Target
 from rights_model import draw_rights, draw_target
 
 ROUNDS = int(os.environ.get("ROUNDS") or 20)
-PORTS = "--kafka-port", "0", "--nats-port", "0", "--nats-monitor-port", "0"
+PORTS = "--kafka-port", "0", "--nats-port", "0", "--nats-monitor-port", "0", "--amqp-port", "0"
 
 
 def furnish(node: Node) -> str:
@@ -71,6 +72,10 @@ def test_nats(_: Node) -> None:
 
 def test_nats_with_subjects(_: Node) -> None:
     try_table(rights_nats.TABLE, rights_nats.draw_subjects)
+
+
+def test_amqp(_: Node) -> None:
+    try_table(rights_amqp.TABLE)
 
 
 if __name__ == "__main__":

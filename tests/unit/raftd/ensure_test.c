@@ -592,6 +592,7 @@ TEST(everything_about_an_exchange_may_change)
     message.has_max_fanout = 1;
     message.max_fanout = 7;
     message.description = (char *) (uintptr_t) "prices";
+    message.gateway = message.bindings = message.description;
     struct ensure_request request CLOSED_BY(ensure_request_release) = {.kind = SPEC_EXCHANGE,
                                                                        .version = 2};
     spec_from_exchange(&message, &request.wanted);

@@ -1,0 +1,177 @@
+"""adminctl amqp import."""
+
+import json
+import re
+import shlex
+import subprocess
+from random import Random
+
+import pika
+import rights_native
+from amqp_access_test import is_turned_away, salted
+from gateway_node import PATIENCE, SEED, Node, main, wait_for
+from nats_test import token_of
+from rights_amqp import Link
+
+
+def run_import(node: Node, content: dict | bytes, *options: str) -> subprocess.CompletedProcess:
+    file = node.dir / "definitions.json"
+    file.write_bytes(content if isinstance(content, bytes) else json.dumps(content).encode())
+    command = node.command("amqp", "import", str(file), *options)
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+
+
+def actions(node: Node, content: dict | bytes, *options: str) -> dict[str, str]:
+    done = run_import(node, content, "-ojson", *options)
+    assert done.returncode == 0, done.stderr
+    return {row["name"]: row["action"] for row in json.loads(done.stdout)}
+
+
+def skips_for(node: Node, content: dict) -> set[str]:
+    done = run_import(node, content)
+    assert done.returncode == 4 and done.stdout == "", done
+    return {shlex.split(each)[0] for each in re.findall(r"--skip (.*)", done.stderr)}
+
+
+def binding(source: str, to: str, key: str = "", kind: str = "queue", **arguments: object) -> dict:
+    return {"source": source, "destination": to, "destination_type": kind, "routing_key": key,
+            "arguments": arguments}
+
+
+def in_vhost(vhost: str, **sections: list[dict]) -> dict:
+    return {name: [{"vhost": vhost, **each} for each in items] for name, items in sections.items()}
+
+
+def people(**permissions: tuple[str, str, str]) -> dict:
+    """Each has its name as the password, and configure, write and read."""
+    return {
+        "users": [{"name": name, "password_hash": salted(name)} for name in permissions],
+        "permissions": [{"user": name, "configure": c, "write": w, "read": r}
+                        for name, (c, w, r) in permissions.items()],
+    }
+
+
+def test_programs_work_without_a_declare_and_a_second_import_keeps_their_bindings(node: Node) -> None:
+    content = in_vhost(
+        "/shop",
+        **people(**{"app@corp.example": (".*",) * 3}),
+        queues=[{"name": "jobs ü", "type": "quorum"}, {"name": "failed", "arguments": []}],
+        exchanges=[{"name": "orders", "type": "topic"}],
+        bindings=[binding("orders", "jobs ü", "eu.#"), binding("amq.fanout", "failed"),
+                  binding("amq.match", "orders", kind="exchange", pages=3, draft=True)],
+        policies=[{"name": "dead", "pattern": "^jobs",
+                   "definition": {"dead-letter-exchange": "amq.fanout"}}],
+    )
+    assert [*actions(node, content, "--dry-run").values()] == ["create"] * 5
+    assert [*actions(node, json.dumps(content).encode("utf-16")).values()] == ["created"] * 5
+    link = Link(node, "app@corp.example", "app@corp.example", virtual_host="/shop")
+    link.channel.queue_declare("jobs ü", durable=True, arguments={"x-queue-type": "quorum"})
+    link.channel.queue_bind("jobs ü", "orders", "us.#")
+    assert {*actions(node, content).values()} == {"unchanged"}
+    content["bindings"] += in_vhost("/shop", more=[binding("orders", "jobs ü", "asia.#")])["more"]
+    assert actions(node, content)["jobs ü"] == "updated"
+    headers = pika.BasicProperties(headers={"pages": 3, "draft": True})
+    for key in b"eu.1", b"us.1", b"asia.1":
+        link.channel.basic_publish("amq.match", key.decode(), key, headers, mandatory=True)
+        link.channel.basic_reject(link.channel.basic_get("jobs ü")[0].delivery_tag, requeue=False)
+        wait_for(lambda key=key: link.take("failed") == key)
+
+
+def test_a_policy_reaches_queues_and_exchanges_from_before_and_after(node: Node) -> None:
+    link = Link(node, virtual_host="ruled")
+    link.channel.queue_declare("before")
+    link.channel.queue_bind("before", "amq.fanout")
+    for length in 2, 1:
+        definition = {"max-length": length, "alternate-exchange": "amq.fanout"}
+        policy = {"name": "short", "pattern": "before|after|direct", "definition": definition}
+        changed = actions(node, in_vhost("ruled", policies=[policy]))
+        assert changed["before"] == "updated"
+        assert changed["short"] == ("created" if length == 2 else "updated")
+    link.channel.queue_declare("before")
+    link.channel.queue_declare("after")
+    link.channel.queue_bind("after", "amq.fanout")
+    for body in "abc":
+        link.channel.basic_publish("amq.direct", "nowhere", body)
+    assert [link.take("before"), link.take("after")] == [b"c", b"c"]
+
+
+def test_nothing_changes_until_all_that_is_refused_is_skipped(node: Node) -> None:
+    node.adminctl("stream", "ensure", "native")
+    token_of(node, "known", "--role=read")
+    Link(node).channel.queue_declare("differs", durable=False)
+    content = people(known=("",) * 3, twice=("",) * 3, keys=("", ".*", ""), old=("",) * 3,
+                     binder=("", "^fine$", "^events$"), odd=("^[a-f]+$", "", ""), guest=(".*",) * 3)
+    content["users"][3]["password_hash"] = salted("old", "md5")
+    content["permissions"] += [content["permissions"][1] | {"vhost": "second"}]
+    content |= {
+        "topic_permissions": [{"user": "keys", "exchange": "amq.topic", "write": "^a", "read": ".*"}],
+        "queues": [{"name": "it's a log", "arguments": {"x-queue-type": "stream"}},
+                   {"name": "fine"}, {"name": "native"}, {"name": "differs"}],
+        "exchanges": [{"name": "hash", "type": "x-consistent-hash"}],
+        "bindings": [binding("hash", "fine"), binding("inner", "fine")],
+        "policies": [{"name": "far", "pattern": "", "definition": {"federation-upstream": "x"}}],
+        "parameters": [{"name": "move", "component": "shovel"}],
+        "vhosts": [{"name": "/", "metadata": {"default_queue_type": "quorum"}}, {"name": "default"}],
+    }
+    skips = skips_for(node, content)
+    assert {each.removesuffix("@/") for each in skips} == {
+        "user:known", "permission:twice@second", "write:keys", "user:old", "write:binder",
+        "configure:odd", "queue:it's a log", "queue:native", "queue:differs", "exchange:hash",
+        "exchange:inner", "policy:far", "parameter:move", "parameter:default_queue_type",
+        "vhost:default",
+    }
+    options = [f"--skip={each}" for each in skips]
+    assert run_import(node, content, *options, "--skip=queue:fien").returncode == 2
+    assert actions(node, content, *options) == dict.fromkeys(
+        ["fine", "twice", "keys", "binder", "odd"], "created")
+    keys = Link(node, "keys", "keys")
+    assert keys.may("basic_publish", "", "fine", "x")
+    assert not keys.may("basic_publish", "amq.topic", "b", "x")
+    assert not Link(node, "binder", "binder").may("basic_publish", "", "fine", "x")
+    assert is_turned_away(403, node, "old", "old")
+
+
+def test_a_quota_of_the_last_vhost_stops_the_first_one_too(node: Node) -> None:
+    node.adminctl("quota", "set", "small", "--streams=1")
+    queues = [{"name": name, "vhost": vhost} for vhost in ("roomy", "small") for name in "ab"]
+    assert "QUOTA" in run_import(node, {"queues": queues}).stderr
+    assert actions(node, {"queues": queues}, "--skip=vhost:small") == dict.fromkeys("ab", "created")
+
+
+def test_rules_allow_what_the_expression_matches_or_less_after_a_skip(node: Node) -> None:
+    def draw(depth: int) -> str:
+        pieces = ["a", "b", "a", "\\.", ".*", "$", "b*", "a?", "|^"]
+        pieces += [f"({draw(depth - 1)}|{draw(depth - 1)}){end}" for end in ("", "", "*")] if depth else []
+        return "".join(random.choices(pieces, k=random.randint(1, 2)))
+
+    random = Random(SEED)
+    drawn = [random.choice(["^", "^", ""]) + draw(2) for _ in range(40)]
+    usual = ["", "^$", ".*", "^a\\..*", "^(a|b\\.a)$", "^(?:a$|b.*)", "^a|^b$"]
+    wanted = {f"u{at}": each for at, each in enumerate([*usual, "a", *drawn])}
+    content = people(**{name: (each, "", "") for name, each in wanted.items()})
+    skips = skips_for(node, content)
+    actions(node, content, *(f"--skip={each}" for each in skips))
+    root = rights_native.Link(node, token_of(node, "asker", "--role=root"))
+    for name, expression in wanted.items():
+        is_skipped = f"configure:{name}@/" in skips
+        assert not (is_skipped and expression in usual)
+        for queue in "a", "b", "ab", "ba", "aa", "a.b", "b.a", "a.a.b", "c":
+            ask = {"op": "CAN", "user": name, "verb": "ensure", "resource": f"stream:{queue}"}
+            may = rights_native.decode("AccessOk", root.ask("access", ask)["access_ok"])["allowed"]
+            matches = re.search(expression or "^$", queue) is not None
+            assert may == matches or (is_skipped and not may), (expression, queue)
+
+
+def test_a_fault_in_the_file_is_named_without_its_secrets(node: Node) -> None:
+    for content, words in (
+        (b'{"users": [\n{"password" "s3cret"}]}', "definitions.json:2:"),
+        ({"queues": [{"name": "a"}, {"name": "b", "durable": "no"}]}, 'item 2 of "queues"'),
+        ({"Queues": [{"name": "a"}]}, 'no list "Queues"'),
+        ({"error": "not_authorised"}, "has no queues"),
+    ):
+        done = run_import(node, content)
+        assert done.returncode == 2 and words in done.stderr and "s3cret" not in done.stderr, done
+
+
+if __name__ == "__main__":
+    main(globals(), "--amqp-port", "0")
