@@ -3,6 +3,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/gateways/amqp_names.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_topic.h"
@@ -224,8 +225,32 @@ static void list_summed_groups(struct list_items *items, uint32_t limit)
 
 /* The namespace's default exchange comes first. It has no name, is not in the catalogue and does
  * not count towards the limit. */
-static void list_exchanges(struct catalog *catalog, struct span namespace_,
-                           const Railgun__List *list, uint32_t limit, struct buf *out)
+static const struct catalog_exchange *
+next_seen_exchange(const struct session *self, const Railgun__List *list, struct span after)
+{
+    const struct catalog_exchange *exchange;
+    while ((exchange = catalog_next_exchange(self->frontd->catalog, namespace_of(self, list), after,
+                                             span_of_field(list->prefix))) != NULL &&
+           !auth_sees_exchange(self, exchange)) {
+        after = exchange->name;
+    }
+    return exchange;
+}
+
+static bool hides_exchanges(const struct session *self, const Railgun__List *list)
+{
+    WALK_EACH (const struct catalog_exchange, exchange, catalog_walk_exchanges,
+               self->frontd->catalog) {
+        if (span_equal(exchange->namespace_, namespace_of(self, list)) &&
+            !auth_sees_exchange(self, exchange)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void list_exchanges(const struct session *self, const Railgun__List *list, uint32_t limit,
+                           struct buf *out)
 {
     struct span prefix = span_of_field(list->prefix);
     struct span after = span_of_field(list->after);
@@ -233,7 +258,7 @@ static void list_exchanges(struct catalog *catalog, struct span namespace_,
     if (after.size == 0 && prefix.size == 0) {
         VIEW_WRITE(out, list_ok, WITH_MESSAGE(items, list_item, WITH(name, (struct span){0})));
     }
-    while ((exchange = catalog_next_exchange(catalog, namespace_, after, prefix)) != NULL &&
+    while ((exchange = next_seen_exchange(self, list, after)) != NULL &&
            !page_is_full(out, &limit)) {
         size_t item = pb_begin(out, LIST_OK__ITEMS);
         VIEW_WRITE(out, list_item, WITH(name, exchange->name), WITH(version, exchange->version),
@@ -400,7 +425,7 @@ static int list_answer(struct session *self, const struct frame_view *view,
     } else if (list->kind == RAILGUN__KIND__KIND_EXCHANGE && list->has_known) {
         list_routing_exchanges(self, list, limit, &body);
     } else if (list->kind == RAILGUN__KIND__KIND_EXCHANGE) {
-        list_exchanges(frontd->catalog, namespace_of(self, list), list, limit, &body);
+        list_exchanges(self, list, limit, &body);
     } else if (list->kind == RAILGUN__KIND__KIND_NAMESPACE) {
         list_namespaces(self, list, limit, &body);
     } else if (list->sums) {
@@ -491,6 +516,12 @@ int handle_list(struct session *self, const struct frame_view *view, const Railg
             catalog_find_deleted(frontd->catalog, namespace_of(self, list), only) != NULL;
         return session_refuse(self, view, is_deleted ? ERR_STREAM_DELETED : ERR_NOT_FOUND,
                               is_deleted ? NULL : "no such stream");
+    }
+    if (list->kind == RAILGUN__KIND__KIND_EXCHANGE && list->has_known && self->who.rules != NULL &&
+        hides_exchanges(self, list)) {
+        return !auth_deny(self, view, NULL,
+                          "a mirror needs all exchanges: give its user the rule 'allow sub "
+                          "stream:" AMQP_RELAY_STREAM "', and no deny for them");
     }
     if (would_lose_jobs(self, list)) {
         return session_refuse(self, view, ERR_UNSUPPORTED,

@@ -109,7 +109,9 @@ static bool judge_foreign(const struct session *session, enum access_verb verb,
                           enum rules_kind kind, struct span name, bool logs)
 {
     LOCAL_BUF(native);
-    if (name.size != 0) {
+    if (kind == RULES_STREAM && amqp_name_is_derived(name)) { /* it may lead to that partition */
+        buf_append(&native, name);
+    } else if (name.size != 0) {
         amqp_name_encode(&native, name);
     }
     if (verb == ACCESS_FREE) {

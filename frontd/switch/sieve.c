@@ -189,6 +189,11 @@ bool sieve_passes(const struct sieve *self, const struct session *session, struc
     if (es_next(&messages, &limits, &message) != 1) {
         return false;
     }
+    if (span_begins_with(message.topic, span_of(SIEVE_AMQP_REPLIES)) &&
+        uuid_parse(span_after(message.topic, strlen(SIEVE_AMQP_REPLIES)), &(struct uuid){0}) == 0 &&
+        strcmp(session->outlet->protocol, "amqp") != 0) {
+        return false;
+    }
     struct push_copy copy;
     if (message.headers != 0 && push_copy_read(message.raw, &copy) &&
         !copy_passes(self, session, message.topic, &copy)) {

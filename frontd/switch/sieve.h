@@ -32,4 +32,8 @@ const char *sieve_problem(const struct sieve *self, const struct frontd *frontd)
 bool sieve_passes(const struct sieve *self, const struct session *session, struct span exchange,
                   struct span messages);
 
+/* AMQP's direct replies have this topic and a UUID. No rule can tell whose they are, so a sieve
+ * passes them only to that gateway. */
+#define SIEVE_AMQP_REPLIES "_INBOX.amqp-"
+
 #endif

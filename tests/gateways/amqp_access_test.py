@@ -169,7 +169,7 @@ def test_not_even_an_operator_writes_to_the_relay(node: Node) -> None:
             change = {"kind": "STREAM", "name": name, "version": 9, "stream": spec}
             assert not link.may("ensure", change)
         assert http(node, token_of(node, f"w{name}", "--role=write"), f"streams/{name}/records", "x").status == 403
-        assert "authorization" in kcat_fails(node, "-P", "-t", name, stdin="x")
+        assert "Delivery failed" in kcat_fails(node, "-P", "-t", name, stdin="x")
         assert amqp.refusal("queue_bind", name, "amq.fanout")[0] in (403, 404)
         amqp.refusal("basic_publish", "", name, "x")
     config = {"name": "_amqp~relay", "subjects": ["relayed"]}
