@@ -43,6 +43,12 @@ bool group_is_backed_up(const struct group *self)
     return group_scans(self) && keys_are_backed_up(self);
 }
 
+bool group_is_congested(const struct group *self)
+{
+    return group_is_backed_up(self) || deaths_hold_up(self) ||
+           self->state.dead.dying.count >= self->state.limits.dying_max;
+}
+
 bool group_has_taker(const struct group *self)
 {
     return self->ready_count != 0 && self->paused == 0 && group_room(self) != 0 &&

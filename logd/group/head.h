@@ -18,6 +18,8 @@ enum group_head group_find_head(struct group *self, uint64_t end, struct range *
 void group_skip_head(struct group *self, uint64_t first, uint64_t last);
 /* Must the changes be proposed before more messages are scanned, delivered or dropped? */
 bool group_is_backed_up(const struct group *self);
+/* Do deliveries wait for the log, or for the dead-letter stream? */
+bool group_is_congested(const struct group *self);
 /* Would a member get a new message now? */
 bool group_has_taker(const struct group *self);
 /* Acknowledge all that no member holds. All changes must be proposed first. */

@@ -10,6 +10,7 @@
 #include "common/wire/settings.h"
 
 enum { ISOLATE_MS_DEFAULT = 20000, RATE_PER_MS_DEFAULT = 1000 };
+enum { QUEUE_DYING_MAX = 8192 }; /* not max_holes: each change of that list moves all its ranges */
 enum { RATE_MAX = 1000000000, RATE_PER_MS_MAX = 86400000 }; /* so the bucket cannot overflow */
 
 static const uint64_t backoff_default_ms[] = SPEC_GROUP_BACKOFF_DEFAULT;
@@ -111,6 +112,7 @@ static void limits_for_queue(struct group_limits *self, const struct dlq_spec_vi
     self->is_exclusive = false;
     self->on_crash = self->on_crash == GROUP_CRASH_COUNT ? GROUP_CRASH_COUNT : GROUP_CRASH_IGNORE;
     self->dlq.ready_below = dlq->ready_below;
+    self->dying_max = QUEUE_DYING_MAX;
     self->dlq.max_distance = 0;
     self->dlq.breaker_ratio_percent = 0;
 }

@@ -45,7 +45,7 @@ def test_a_killed_frontd_loses_its_messages_with_a_failure(cluster: Cluster) -> 
     queue = Queue(cluster.nodes[0], on_crash="COUNT")
     queue.publish()
     assert queue.take(queue.join(1), 1) == [1]
-    queue.node.kill("frontd-0", signal.SIGKILL)
+    queue.node.kill("frontd", signal.SIGKILL)
     queue.node = cluster.nodes[1]
     queue.connect_again()
     again = queue.next_frame(queue.join(1), "deliver")["redelivered"]
