@@ -200,6 +200,20 @@ def test_a_queue_ends_on_its_conditions_and_works_after_an_undelete(node: Node) 
     assert queue.pull(queue.join()) == [1, 2]
 
 
+def test_a_publish_and_the_end_of_an_empty_queue_never_both_succeed(node: Node) -> None:
+    for order in (1, -1) * 5:
+        queue = Queue(node)
+        queue.join(passive=True)
+        requests = [
+            ("publish", {"stream": queue.name, "batch": {"records": {"payload": "x"}}}),
+            ("group_control", queue.of_group(op="END", if_none_ready=True)),
+        ]
+        for frame, fields in requests[::order]:
+            queue.send(frame, fields, corr=next(queue.numbers))
+        answers = (frame for frame in iter(queue.receive, None) if frame.get("corr"))
+        assert ("error" in next(answers)) != ("error" in next(answers))
+
+
 def test_an_ended_queue_takes_nothing_and_first_stores_its_dead_letters(node: Node) -> None:
     queue = Queue(node, dlq={})
     dead = {"kind": "STREAM", "name": f"{queue.name}-dead"}
@@ -218,14 +232,14 @@ def test_an_ended_queue_takes_nothing_and_first_stores_its_dead_letters(node: No
 
 
 def test_an_unused_queue_ends_unless_it_is_frozen_or_has_a_member(node: Node) -> None:
-    used = Queue(node, inactive_ttl_ms=1000)
+    used = Queue(node, inactive_ttl_ms=2500)
     used.join(passive=True)
-    frozen = Queue(node, inactive_ttl_ms=1000, dlq={})
+    frozen = Queue(node, inactive_ttl_ms=2500, dlq={})
     frozen.join(passive=True)
     frozen.publish({"ttl_ms": 2000})
     node.adminctl("stream", "freeze", frozen.name)
     records = frozen.stream_info()["records"]
-    wait_for(Queue(node, inactive_ttl_ms=2000).is_deleted)
+    wait_for(Queue(node, inactive_ttl_ms=3000).is_deleted)
     assert used.counts() == (0, 0, 0) and frozen.counts() == (records, 0, 0)
     node.adminctl("stream", "freeze", "--undo", frozen.name)
     assert offsets_in(frozen.dead_letters(1)) == [1]
