@@ -94,7 +94,9 @@ var scenes = []scene{
 		c.store(queue, "a")
 		c.store(queue, "b")
 		c.take(queue, 2, false)
-		c.answer("discard", 2, true)
+		c.answer("requeue", 1, false)
+		c.take(queue, 1, false)
+		c.answer("discard", 0, true)
 		return c.take(dead, 2, true)
 	}},
 	{"full queues", "true", "false", func(c *channel, queue string) string {
