@@ -78,8 +78,9 @@ static uint64_t bits_of(struct amqp_value value)
 
 static double real_of(struct amqp_value value)
 {
-    return value.type == 'd' ? (union real){.bits = bits_of(value)}.wide
-                             : (double) (union real){.few_bits = (uint32_t) bits_of(value)}.narrow;
+    const union real all = {.bits = bits_of(value)};
+    const union real half = {.few_bits = (uint32_t) all.bits};
+    return value.type == 'd' ? all.wide : (double) half.narrow;
 }
 
 struct amqp_value amqp_value_plain(struct amqp_value value, uint8_t room[8])
