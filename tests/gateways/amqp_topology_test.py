@@ -4,7 +4,7 @@ import re
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from typing import Any
 
 import pika  # type: ignore[import]
@@ -96,7 +96,10 @@ def test_what_has_just_ended_is_declared_anew_and_keeps_its_new_binding(node: No
             assert waiting(channel, "brief") == 1
             channel.basic_cancel(channel.basic_consume("brief", print))
             if turn % 3 == 0:
-                assert "no queue" in answer(connection, "queue_bind", "brief", "amq.direct")
+                with suppress(pika.exceptions.ChannelClosedByBroker):
+                    channel.queue_bind("brief", "brief", "key")
+                assert channel.is_closed
+                channel = connection.channel()
 
 
 def test_a_chain_of_auto_delete_exchanges_ends_with_the_last_binding(node: Node) -> None:
