@@ -52,14 +52,15 @@ def main() -> None:
         sys.exit(1)
     failed = 0
     for site, program in enumerate(programs):
-        try:
-            with ExitStack() as stack:
-                cluster = Cluster(stack, "--amqp", site=site)
+        with ExitStack() as stack:
+            cluster = Cluster(stack, "--amqp", site=site)
+            try:
                 with program:
                     storm(program, cluster)
-        except Exception:
-            failed += 1
-            traceback.print_exc()
+            except Exception:
+                failed += 1
+                traceback.print_exc()
+                print(*(node.log()[-2000:] for node in cluster.nodes), sep="\n", flush=True)
     print(f"{len(programs) - failed} passed, {failed} failed")
     sys.exit(failed != 0)
 

@@ -46,20 +46,20 @@ work = app.task(do_job, name="work", bind=True, ignore_result=True)
 double = app.task(twice, name="double")
 
 
-def ask_until_failure() -> None:
-    for number in itertools.count():
-        answer = double.delay(number).get(timeout=10)
-        tell("answered" if answer == 2 * number else "wrong", str(time.time_ns()))
-        time.sleep(0.5)
-
-
 def keep_asking() -> None:
-    """Each thread has its own connection for results, which an older Celery never opens again."""
-    while True:
-        asker = Thread(target=ask_until_failure)
-        asker.start()
-        asker.join()
-        time.sleep(0.5)
+    try:
+        for number in itertools.count():
+            answer = double.delay(number).get(timeout=10)
+            tell("answered" if answer == 2 * number else "wrong", str(time.time_ns()))
+            time.sleep(0.5)
+    except Exception as error:
+        print(f"no answer: {error!r}", flush=True)
+    # An older Celery never reconnects for results. Another thread gets its own connection and
+    # queue. That is named after the thread's ID, so this thread must stay.
+    time.sleep(0.5)
+    successor = Thread(target=keep_asking)
+    successor.start()
+    successor.join()
 
 
 def main() -> None:
