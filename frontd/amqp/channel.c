@@ -248,7 +248,7 @@ static const struct handler {
     {AMQP_BASIC_REJECT, amqp_ack, NULL},
     {AMQP_BASIC_GET, amqp_get, is_in_turn},
     {AMQP_BASIC_QOS, amqp_qos, NULL},
-    {AMQP_BASIC_CONSUME, amqp_consume, NULL},
+    {AMQP_BASIC_CONSUME, amqp_consume, is_in_turn},
     {AMQP_BASIC_CANCEL, amqp_cancel, NULL},
     {AMQP_BASIC_RECOVER, amqp_recover, NULL},
     {AMQP_BASIC_RECOVER_ASYNC, amqp_recover, NULL},

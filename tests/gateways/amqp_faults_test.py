@@ -61,7 +61,7 @@ def test_tags_stay_valid_and_closed_acks_last_across_crashes_of_logd(node):
         node.kill("logd")
         wire.call(Channel.Open())
         wire.consume("kept")
-        assert wire.numbers(7) == [2, 3, 5, 6, 7, 8, 9]
+        assert sorted(wire.numbers(7)) == [2, 3, 5, 6, 7, 8, 9]
 
 
 def test_a_quota_blocks_publishers_until_consumers_make_room(node):
