@@ -204,7 +204,7 @@ static void close_begin(struct gateway_call *call)
     }
     self->state = AMQP_CHANNEL_IS_CLOSING;
     amqp_replies_cancel(self);
-    amqp_consumers_leave(self);
+    amqp_consumers_halt(self);
     amqp_when(self, amqp_consumers_are_idle, close_return);
 }
 

@@ -190,25 +190,46 @@ void amqp_consumer_drop(struct amqp_consumer *self)
     stop(self, true);
 }
 
-void amqp_consumers_leave(struct amqp_channel *channel)
+/* No drain: the next single active consumer would begin before this one has returned its messages. */
+void amqp_consumers_halt(struct amqp_channel *channel)
 {
     LIST_EACH (struct amqp_consumer, self, &channel->consumers, of_channel) {
-        if (self->state < AMQP_LEAVING) {
-            amqp_consumer_leave(self);
+        if (self->state >= AMQP_LEAVING) {
+            continue;
         }
+        stop(self, amqp_consumer_gets(self));
+        sync_verdicts(self);
+        if (self->member.pull_corr != 0) {
+            (void) gateway_consumer_extend(&self->member, asking(self)); /* it follows the Pull */
+        } else if (self->credit != 0) {
+            (void) gateway_consumer_pull(&self->member, asking(self), 0, 0, 0);
+        }
+    }
+}
+
+static void abandon(struct amqp_consumer *self)
+{
+    const struct amqp_client *client = self->channel->client;
+    amqp_accept_written(self, client->stage == AMQP_SERVES || client->owes_close_ok);
+    gateway_consumer_end_pull(&self->member);
+    sync_verdicts(self);
+    if (self->member.channel != 0) {
+        (void) gateway_consumer_abandon(&self->member, asking(self)); /* it needs no note */
+        gateway_consumer_forget(&self->member);
     }
 }
 
 void amqp_consumers_abandon(struct amqp_channel *channel)
 {
-    const struct amqp_client *client = channel->client;
     LIST_EACH (struct amqp_consumer, self, &channel->consumers, of_channel) {
-        amqp_accept_written(self, client->stage == AMQP_SERVES || client->owes_close_ok);
-        gateway_consumer_end_pull(&self->member);
-        sync_verdicts(self);
-        if (self->member.channel != 0) {
-            (void) gateway_consumer_abandon(&self->member, asking(self)); /* it needs no note */
-            gateway_consumer_forget(&self->member);
+        if (self->state == AMQP_LEFT) { /* first, because their messages may be older */
+            abandon(self);
+        }
+    }
+    LIST_EACH (struct amqp_consumer, self, &channel->consumers, of_channel) {
+        if (self->state == AMQP_LEAVING) {
+            abandon(self);
+            gateway_then(&self->call, leave_end);
         }
     }
 }

@@ -2,7 +2,7 @@
  *
  *   JOINING --> ACTIVE --> LEAVING --> LEFT
  *
- * A leaving consumer drains its member, and awaits the deliveries that are on their way. One that
+ * A leaving consumer asks for no more, and awaits the deliveries that are on their way. One that
  * has left stays until the channel has settled its deliveries. It is freed only in a flush, or with
  * its channel. */
 #ifndef FRONTD_AMQP_CONSUMER_H
@@ -69,7 +69,7 @@ void amqp_consumer_drop(struct amqp_consumer *self);
 
 /* These three are done when the consumers are idle. The last returns what they hold. */
 void amqp_consumers_sync(struct amqp_channel *channel);
-void amqp_consumers_leave(struct amqp_channel *channel);
+void amqp_consumers_halt(struct amqp_channel *channel);
 void amqp_consumers_abandon(struct amqp_channel *channel);
 amqp_condition_fn amqp_consumers_are_idle;
 

@@ -8,8 +8,9 @@
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 
+#include "frontd/switch/sieve.h"
+
 #define ADDRESS_START AMQP_REPLY_QUEUE "."
-#define TOPIC_START   TOPIC_INBOX "amqp-"
 #define PROPERTIES    "amqp-properties"
 
 struct amqp_replies {
@@ -65,8 +66,8 @@ void amqp_replies_send(struct amqp_command *publish)
     amqp_properties_write(&properties, message);
     es_header_append(&headers, span_of(PROPERTIES), buf_span(&properties));
     gateway_begin_owned(&body);
-    es_append(&body, span_of(STR_FORMAT(64, TOPIC_START "%s", UUID_TEXT(&id))), message->body,
-              span_of(""), buf_span(&headers), span_of(""));
+    es_append(&body, span_of(STR_FORMAT(64, SIEVE_AMQP_REPLIES "%s", UUID_TEXT(&id))),
+              message->body, span_of(""), buf_span(&headers), span_of(""));
     gateway_ask_owned(&replies_of(publish->channel)->call, SESSION_CORR_OWN, BODY(ES_PUBLISH),
                       &body)
         ->note = mem_copy(&publish, sizeof(struct amqp_command *));
@@ -111,7 +112,7 @@ void amqp_replies_consume(struct gateway_call *call)
     buf_set(&self->tag, channel->method.consumer);
     buf_printf(&self->address, ADDRESS_START "%s", UUID_TEXT(&id));
     pb_append_bytes(&body, ES_SUBSCRIBE__MATCHERS,
-                    span_of(STR_FORMAT(64, TOPIC_START "%s", UUID_TEXT(&id))));
+                    span_of(STR_FORMAT(64, SIEVE_AMQP_REPLIES "%s", UUID_TEXT(&id))));
     pb_append_varint(&body, ES_SUBSCRIBE__POLICY, RAILGUN__ES_SUBSCRIBE__POLICY__WAIT);
     (void) gateway_ask(call, AMQP_REPLY_CHANNELS_ABOVE + channel->number, SESSION_CORR_OWN,
                        BODY(ES_SUBSCRIBE), buf_span(&body)); /* it needs no note */

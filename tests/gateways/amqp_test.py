@@ -171,6 +171,17 @@ def test_a_deleted_queue_cancels_its_consumer_whose_tags_stay_valid(node):
         assert wire.numbers(1) == [2]
 
 
+def test_the_next_single_active_consumer_begins_with_what_the_last_one_held(node):
+    with Wire(node) as standby:
+        with Wire(node) as active:
+            active.declare("single", range(3), **{"x-single-active-consumer": True})
+            active.call(Basic.Qos(prefetch_count=1))
+            active.consume("single")
+            active.numbers(1)
+            standby.call(Basic.Consume(queue="single"))
+        assert standby.numbers(3) == [0, 1, 2]
+
+
 def test_a_silent_or_stuck_consumer_loses_its_message(node):
     with Wire(node, heartbeat=1) as silent, Wire(node) as stuck:
         stuck.declare("silent", [1])
