@@ -325,17 +325,20 @@ static bool own_header_take(struct unpacking *self)
     return true;
 }
 
-/* Leave out each field for which the frame has no room. */
-static void table_shrink(struct buf *table, const struct amqp_message *message)
+/* Leave out each field for which the frame has no room. A client that does not count a frame's
+ * overhead gets back all that it has sent. */
+static void table_shrink(struct unpacking *self)
 {
+    struct buf *table = self->table;
     LOCAL_BUF(others);
     struct span rest = buf_span(table);
-    struct amqp_message bare = *message;
+    struct amqp_message bare = self->message;
     struct amqp_value value;
     struct span name;
     bare.properties[AMQP_HEADERS] = span_of("");
     amqp_properties_write(&others, &bare);
-    size_t most = PROPERTIES_MAX - (others.size - 2);
+    size_t most =
+        PROPERTIES_MAX - (others.size - 2) + (self->own != NULL ? AMQP_FRAME_OVERHEAD : 0);
     table->size = 0;
     for (struct span from = rest; amqp_table_next(&rest, &name, &value); from = rest) {
         size_t size = from.size - rest.size;
@@ -363,7 +366,7 @@ static struct amqp_message unpack(const struct batch_record *record, struct span
     while (native_take(&self)) {
     }
     if (!is_letter && room->size > PROPERTIES_MAX / 2) {
-        table_shrink(room, &self.message);
+        table_shrink(&self);
     }
     if (room->size != 0) {
         self.message.properties[AMQP_HEADERS] = buf_span(room);
