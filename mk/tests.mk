@@ -98,7 +98,7 @@ $(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: $(B)/copier/nats/lo
 $(B)/tests/fuzz/nats_source_fuzz $(B)/fuzz/nats_source_fuzz: LIBS += -lnats
 $(B)/tests/fuzz/share_state_fuzz $(B)/fuzz/share_state_fuzz: $(B)/copier/kafka/share_state.o
 $(B)/tests/fuzz/push_fuzz $(B)/fuzz/push_fuzz: $(call archive,pushd)
-$(foreach t,body creds http kafka_admin kafka nats oidc receipts schedule websocket,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,frontd)
+$(foreach t,amqp_input body creds http kafka_admin kafka nats oidc receipts schedule websocket,$(B)/tests/fuzz/$(t)_fuzz $(B)/fuzz/$(t)_fuzz): $(call archive,frontd)
 $(B)/tests/fuzz/%: $(B)/tests/fuzz/%.o $(B)/tests/fuzz/lib/replay.o $(COMMON_LIBS)
 	@mkdir -p $(@D)
 	$(call say,link,$@)

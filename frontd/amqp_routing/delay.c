@@ -16,8 +16,10 @@ void amqp_delay_put(const struct amqp_message *message, struct span delayer, uin
     uint64_t name[2];
     entropy_fill(name, sizeof(name));
     buf_printf(key, "%016" PRIx64 "%016" PRIx64, name[0], name[1]);
-    amqp_put_number(&waited, 8, 0 - delay_ms);
-    amqp_message_set_header(&later, "x-delay", (struct amqp_value){'l', buf_span(&waited)}, &table);
+    bool is_long = delay_ms > INT32_MAX; /* pika reads that type without its sign */
+    amqp_put_number(&waited, is_long ? 8 : 4, 0 - delay_ms);
+    amqp_message_set_header(&later, "x-delay",
+                            (struct amqp_value){is_long ? 'l' : 'I', buf_span(&waited)}, &table);
     amqp_message_put_headers(&later, headers);
     batch_header_append(headers, span_of(AMQP_DELAY_HEADER), delayer);
     VIEW_WRITE(headers, record,
