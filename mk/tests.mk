@@ -1,6 +1,6 @@
 # How the tests are built and run. HACKING.md says when to use which target.
 .PHONY: test-bins replay-bins sim-bins runner-bins check check-all check-long test quick unit system replay unsanitized storms sim search life mesh plan \
-        laws beside-kafka beside-nats beside-rabbit kills damage partitions kafka-storms kafka-txn-storms jetstream-storms planted store caches fuzz fuzz-bins docs compat lint
+        laws beside-kafka beside-nats beside-rabbit kills damage partitions kafka-storms kafka-txn-storms jetstream-storms amqp-storms planted store caches fuzz fuzz-bins docs compat lint
 
 UNIT_DIRS := $(patsubst %/,%,$(sort $(dir $(wildcard tests/unit/*/*_test.c tests/unit/*/*/*_test.c))))
 UNIT_BINS := $(UNIT_DIRS:%=$(B)/%/test)
@@ -202,6 +202,10 @@ kafka-storms: ## let three nodes fail, restart and grow under Kafka's producers 
 	@$(BUILD_NOW) all
 	@$(call for_seeds,5) KAFKA_FAULTS=$(or $(FAULTS),30) \
 	        /usr/bin/python3 -B tests/gateways/kafka_storm_test.py $(B) $(done)
+amqp-storms: ## the same under AMQP's publishers, consumers, bindings and dead letters
+	@$(BUILD_NOW) all
+	@$(call for_seeds,5) AMQP_FAULTS=$(or $(FAULTS),30) \
+	        /usr/bin/python3 -B tests/gateways/amqp_storm_test.py $(B) $(done)
 jetstream-storms: ## the same under JetStream's publishers and consumers
 	@$(BUILD_NOW) all
 	@$(call for_seeds,5) JETSTREAM_FAULTS=$(or $(FAULTS),30) \

@@ -216,7 +216,7 @@ def test_an_auto_delete_exchange_ends_after_its_last_queue(node: Node) -> None:
 def test_the_relay_needs_no_login_or_connection_and_delays_no_stop(_: Node) -> None:
     env = {"LISTEN_LOCAL": "none", "TIMEOUTS_DRAIN_GRACE": "60s", "LIMITS_CONNECTIONS": "2"}
     with Node(*OPTIONS, env={f"RAILGUN_FRONTD_{name}": env[name] for name in env}) as node:
-        added = node.adminctl("-N", "shop", "user", "add", "app", "--role", "admin,read,write")
+        added = node.adminctl("-N", "shop", "user", "add", "app", "--role", "admin,consume,write")
         login = "app:" + re.findall(r"rgt1[\w.-]+", added)[0]
         node.adminctl("quota", "set", "shop", "--connections", "2")
         with channel_of(node, login) as channel, channel_of(node, login):

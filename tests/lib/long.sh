@@ -47,6 +47,7 @@ worker-storms   worker-storms SEEDS=2
 table-storms    table-storms
 mirror-storms   mirror-storms
 timer-storms    timer-storms
+amqp-storms     amqp-storms
 laws            laws SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
 going-back      laws SEED=$FIRST EARLIER=316f691c KEEP_GOING=1
 beside-kafka    beside-kafka SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
