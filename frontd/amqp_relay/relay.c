@@ -1,5 +1,5 @@
 /* relay: a client inside this process that consumes letters, and sends them on in their order. Owns
- * its connection, and the letters that it holds. After any surprise it closes, and the group delivers
+ * its connection, and its letters. After any surprise it closes, and the group delivers
  * them again. Must never acknowledge a letter while a stream lacks its copy. */
 #include "frontd/amqp_relay/private.h"
 

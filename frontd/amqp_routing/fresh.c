@@ -1,5 +1,5 @@
-/* fresh: see the header. Owns at most one question. Questions are numbered, and a mark is the number
- * of the next one. Must never confirm a mark by a question that was sent before it. */
+/* fresh: see the header. Owns at most one question. Questions are numbered, and a mark names the
+ * next one. Must never confirm a mark by a question that was sent before it. */
 #include "frontd/amqp_routing/fresh.h"
 
 #include "common/base/backoff.h"

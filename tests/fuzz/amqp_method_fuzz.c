@@ -1,4 +1,4 @@
-/* amqp_method_fuzz: any bytes as a method of AMQP. It must stay the same when it is written and read
+/* amqp_method_fuzz: any bytes as an AMQP method. It must stay the same when it is written and read
  * again. What a client declares or binds must also survive the catalogue's text. */
 #include "common/base/invariant.h"
 #include "common/gateways/amqp_binding.h"

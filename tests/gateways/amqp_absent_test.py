@@ -18,7 +18,8 @@ def a_gateway_that_has_missed_a_binding_waits_for_it(cluster: Cluster, late: int
         asked = metric(node, "route_checks_total")
         publisher.basic_publish("", name, b"known")
         assert metric(node, "route_checks_total") == asked
-        sending = threading.Thread(target=publisher.basic_publish, args=("amq.direct", name, b"new"))
+        message = "amq.direct", name, b"new"
+        sending = threading.Thread(target=publisher.basic_publish, args=message)
         with cluster.hang(late, "raftd"):
             binder.queue_bind(name, "amq.direct")
             sending.start()
@@ -29,8 +30,8 @@ def a_gateway_that_has_missed_a_binding_waits_for_it(cluster: Cluster, late: int
 
 def an_absent_stream_holds_up_no_dead_letters_for_others(cluster: Cluster) -> None:
     lines = [str(number) for number in range(5000)]
-    node = cluster.nodes[0]
-    cluster.nodes[2].adminctl("stream", "ensure", "lone", "--replicas", "1")
+    node = cluster.nodes[2]
+    node.adminctl("stream", "ensure", "lone", "--replicas", "1")
     [replica] = json.loads(node.adminctl("-o", "json", "stream", "info", "lone"))["replicas"]
     victim = replica["node"] - 1
     node = cluster.nodes[victim - 1]

@@ -114,8 +114,9 @@ def test_a_letter_keeps_all_its_keys_unless_the_queue_names_one(node: Node) -> N
         for name in "cc", "bcc", "named":
             declare(channel, f"got-{name}")
             channel.queue_bind(f"got-{name}", "amq.direct", name)
-        for name, more in ("renames", {"dead_letter_routing_key": "named"}), ("keeps", {}):
-            declare(channel, name, dead_letter_exchange="amq.direct", message_ttl=1, **more)
+        dying: dict[str, Any] = {"dead_letter_exchange": "amq.direct", "message_ttl": 1}
+        declare(channel, "keeps", **dying)
+        declare(channel, "renames", dead_letter_routing_key="named", **dying)
         send(channel, "renames", b"renamed", headers={"CC": ["cc"], "BCC": ["bcc"]})
         assert bodies(channel, "got-named") == [b"renamed"]
         send(channel, "keeps", b"kept", headers={"CC": ["cc"], "BCC": ["bcc"]})
@@ -137,13 +138,13 @@ def test_letters_in_a_cycle_or_without_a_route_are_dropped_and_counted(node: Nod
         assert ready(channel, "ping ü") == ready(channel, "pong") == 0
 
 
-def test_full_and_frozen_queues_get_their_letters_later_and_others_once(node: Node) -> None:
+def test_full_and_frozen_targets_get_their_letters_later_and_others_once(node: Node) -> None:
     sent = [b"%d" % number for number in range(4)]
     with channel_of(node) as channel:
         declare(channel, "source", dead_letter_exchange="amq.fanout", message_ttl=1)
         declare(channel, "full", max_length=2, overflow="reject-publish")
-        for name in "frozen", "healthy":
-            declare(channel, name)
+        declare(channel, "healthy")
+        node.adminctl("stream", "ensure", "frozen")  # a queue would freeze the relay, too
         for name in "full", "frozen", "healthy":
             channel.queue_bind(name, "amq.fanout")
         node.adminctl("stream", "freeze", "frozen")
@@ -152,13 +153,13 @@ def test_full_and_frozen_queues_get_their_letters_later_and_others_once(node: No
         assert bodies(channel, "healthy", len(sent)) == sent
         wait_for(lambda: metric(node, "relay_waiting") == len(sent))
         node.adminctl("stream", "freeze", "frozen", "--undo")
-        for name in "full", "frozen":
-            assert sorted(bodies(channel, name, len(sent))) == sent
+        assert sorted(bodies(channel, "full", len(sent))) == sent
         wait_for(lambda: metric(node, "relay_waiting") == 0)
-        assert [ready(channel, name) for name in ("full", "frozen", "healthy")] == [0, 0, 0]
+        assert sorted(node.adminctl("read", "frozen").encode().split()) == sent
+        assert ready(channel, "full") == ready(channel, "healthy") == 0
 
 
-def test_a_letter_outlives_its_queue(node: Node) -> None:
+def test_a_letter_outlives_its_queue_and_a_freeze(node: Node) -> None:
     with channel_of(node) as channel:
         declare(channel, "heir", max_length=1, overflow="reject-publish")
         declare(channel, "brief", to="heir", message_ttl=1)
@@ -166,6 +167,8 @@ def test_a_letter_outlives_its_queue(node: Node) -> None:
         send(channel, "brief", b"second")
         wait_for(lambda: metric(node, "relay_waiting") == 1)
         channel.queue_delete("brief")
+        node.adminctl("stream", "freeze", "heir")
+        node.adminctl("stream", "freeze", "heir", "--undo")
         assert bodies(channel, "heir", 2) == [b"first", b"second"]
 
 
@@ -195,7 +198,7 @@ def test_the_largest_body_passes_as_a_dead_letter_and_a_timer(node: Node) -> Non
         route = {"dead_letter_exchange": "large", "dead_letter_routing_key": "large"}
         declare(channel, "large-first", message_ttl=1, **route)
         headers = {f"h{number}": "x" * 1000 for number in range(100)}
-        send(channel, "large-first", body, headers={"x-delay": 1, **headers})
+        send(channel, "large-first", body, headers=headers | {"x-delay": 1})
         [(_, got, same)] = take(channel, "large")
         assert same == body and got.headers["x-delay"] == -1
         assert headers.items() <= got.headers.items()

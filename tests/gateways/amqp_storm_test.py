@@ -1,7 +1,7 @@
 """AMQP's programs publish, consume, reject, bind and redeclare, while three nodes fail in turn.
 
 No message may be lost that was confirmed, or whose connection has lived on. Each connection's
-messages keep their order, and a repeated one has `redelivered`. Only the relay may repeat and reorder.
+messages keep their order, and a repeated one has `redelivered`. The relay need do neither.
 SEED chooses the victims. With AMQP_FAULTS=N it also chooses N faults, instead of the short list
 (`make amqp-storms`); AMQP_PLAN names them, with commas. After a failure, the logs of the nodes are
 in BUILD_DIR/amqp-storm.
@@ -49,7 +49,7 @@ def faults_of(cluster: Cluster, one: int) -> dict[str, AbstractContextManager[No
 
 def declare_all(node: Node) -> None:
     to_dead = {"x-dead-letter-exchange": "amq.topic", "x-dead-letter-routing-key": "dead"}
-    expiring = {**to_dead, "x-message-ttl": 200}
+    expiring = to_dead | {"x-message-ttl": 200}
     queues = {"work": {}, "dead": {}, "rejecting": to_dead, "expiring": expiring}
     node.adminctl("stream", "ensure", "history")
     with connect(0) as connection:
