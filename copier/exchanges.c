@@ -128,7 +128,7 @@ static void compare(struct pass *self, struct span name, struct routes theirs, s
     if (result != 0) {
         remark_missing(self, name,
                        result == ERR_DIFFERS
-                           ? "this site has declared it differently: delete it here"
+                           ? "this site has declared it differently: run `adminctl es delete` here"
                            : rg_last_error(NULL));
     }
     buf_set(&text, theirs.bindings);

@@ -1,6 +1,7 @@
 """AMQP's queues and routes at a second site."""
 
 from concurrent.futures import ThreadPoolExecutor
+from threading import Event
 
 from amqp_saved import (
     DAY_MS,
@@ -75,15 +76,68 @@ def test_a_publisher_at_the_copy_waits_for_a_forced_promotion(node: Node) -> Non
     west.mirror(east)
     west.do("mirror verify m")
     with channel_at(west) as channel, ThreadPoolExecutor() as pool, east.link.cut():
-        refused = WEST.metric("railgun_publish_refused_total")
+        refused = WEST.metric("publish_refused_total")
         early = pool.submit(send, channel, "orders", "order.early", b"early")
-        wait_for(lambda: WEST.metric("railgun_publish_refused_total") > refused)
+        wait_for(lambda: WEST.metric("publish_refused_total") > refused)
         west.do("mirror promote m --accept-loss")
         early.result(PATIENCE)
         has_the_messages(west)
         assert take(channel, "jobs")[0] == b"early"
     routes(west)
     west.do("mirror delete m --yes m")
+
+
+def test_busy_workers_at_both_sites_finish_each_retried_job_once(node: Node) -> None:
+    east, west = sites(node, "busy")
+    done: list[int] = []
+    is_over = Event()
+    retrying = {"x-dead-letter-exchange": "inner", "x-message-ttl": 50, "x-expires": DAY_MS}
+    with channel_at(east) as channel:
+        channel.queue_unbind("failed", "dead")
+        channel.queue_declare("pause", durable=True, arguments=retrying)
+        channel.queue_bind("pause", "dead")
+        for number in range(200):
+            send(channel, "later", "", b"%d" % number, headers={"x-delay": 20 * number})
+
+    def work(site: Site) -> None:
+        with channel_at(site) as own:
+            own.queue_declare("pause", durable=True, arguments=retrying)
+            own.queue_bind("pause", "dead")
+            own.basic_qos(prefetch_count=5)
+            for method, _, body in own.consume("jobs", inactivity_timeout=0.1):
+                if is_over.is_set():
+                    return
+                if method and int(body) < allowed:
+                    done.append(int(body))
+                    own.basic_ack(method.delivery_tag)
+                elif method:
+                    own.basic_reject(method.delivery_tag, requeue=False)
+
+    west.mirror(east)
+    west.do("mirror verify m")
+    east.mirror(west)
+    allowed = 0
+    with ThreadPoolExecutor() as pool:
+        workers = [pool.submit(work, site) for site in (east, west)]
+        try:
+            for old, new in [(east, west), (west, east)] * 2:
+                old.switch_to(new)
+                allowed += 50
+                wait_for(lambda: len({*done}) == allowed or any(w.done() for w in workers))
+            for name in "jobs", "pause", RELAY:
+                wait_for(
+                    lambda: (
+                        east.ask(f"stream info {name}")["records"] == 0
+                        or any(w.done() for w in workers)
+                    )
+                )
+        finally:
+            is_over.set()
+        for worker in workers:
+            worker.result()
+    assert sorted(done) == [*range(200)]
+    for site in east, west:
+        site.do("mirror delete m --yes m")
 
 
 def test_incomplete_routing_stops_a_planned_switch(node: Node) -> None:
@@ -101,7 +155,7 @@ def test_incomplete_routing_stops_a_planned_switch(node: Node) -> None:
         east.do("stream freeze #")
         assert "exchange 'inner'" in west.error("mirror promote m --timeout 3s")
         west.do("mirror promote m plain")
-        here.exchange_delete("inner")
+        west.do("es delete inner --yes inner")
         here.exchange_bind("dead", "own")
     wait_for(lambda: not remarks(west, "missing") and "'dead'" in remarks(west, "changed"))
     assert "only this site has the exchange 'own'" in remarks(west, "changed")

@@ -122,7 +122,7 @@ def test_the_store_has_all_but_transient_queues(_: Node) -> None:
         for command in "store check", "stream verify --all", "cluster status":
             old.do(command)
         old.do("store ship --wait")
-        wait_for(lambda: old.node.metric("railgun_store_pending_streams") == 0)
+        wait_for(lambda: old.node.metric("store_pending_streams") == 0)
         (node.dir / "key").write_text(old.do("store key"))
         new = Site(node, "default")
         new.do(f"restore --from dir:{store} --key {node.dir}/key")

@@ -14,7 +14,7 @@ RELAY = "_amqp.relay"
 DAY_MS = 86_400_000
 LARGE = Random(1).randbytes(2**12) * 2**12  # the greatest size
 HEADERS = {"retries": 3, "chain": [None, "next"]}
-ODD = 'odd "name"\n\\ä'
+ODD = 'odd "name"\t\\ä'
 EXCHANGES = {
     "orders": ("topic", {"alternate-exchange": "dead"}),
     "inner": ("fanout", {}),
