@@ -90,6 +90,10 @@ int routing_save(struct ctl *ctl, struct backup *backup)
     if (!is_relay && !backup->spec->queue && span_or_empty(backup->spec->bindings).size == 0) {
         return 0;
     }
+    if (!is_relay && ASK_QUIETLY(ctl, &request, NULL, NULL) == ERR_DENIED) {
+        ctl_note("warning: the file has no exchanges, because this user may not see them all");
+        return 0;
+    }
     int result = namespaces_walk(ctl, &request, "list the exchanges", take_listed,
                                  is_relay ? &backup->exchanges : &listed);
     keep_related(backup, list_ok_view(buf_span(&listed)).items);

@@ -118,23 +118,20 @@ def test_busy_workers_at_both_sites_finish_each_retried_job_once(node: Node) -> 
     east.mirror(west)
     allowed = 0
     with ThreadPoolExecutor() as pool:
-        workers = [pool.submit(work, site) for site in (east, west)]
+        worker = pool.submit(work, east)
         try:
+            wait_for(lambda: east.ask("stream info pause")["next_offset"] > 1)
             for old, new in [(east, west), (west, east)] * 2:
+                former, worker = worker, pool.submit(work, new)
                 old.switch_to(new)
+                assert "CONNECTION_FORCED" in str(former.exception(PATIENCE))
                 allowed += 50
-                wait_for(lambda: len({*done}) == allowed or any(w.done() for w in workers))
-            for name in "jobs", "pause", RELAY:
-                wait_for(
-                    lambda: (
-                        east.ask(f"stream info {name}")["records"] == 0
-                        or any(w.done() for w in workers)
-                    )
-                )
+                wait_for(lambda: len({*done}) == allowed)
+            for name in "pause", RELAY, "jobs":
+                wait_for(lambda: east.ask(f"stream info {name}")["records"] == 0)
         finally:
             is_over.set()
-        for worker in workers:
-            worker.result()
+        worker.result()
     assert sorted(done) == [*range(200)]
     for site in east, west:
         site.do("mirror delete m --yes m")

@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -20,7 +21,7 @@ from amqp_saved import (
     streams,
     take,
 )
-from gateway_node import Node, main, wait_for
+from gateway_node import PATIENCE, Node, main, wait_for
 from mirror_sites import Site
 
 
@@ -78,6 +79,21 @@ def test_files_bring_back_queues_with_their_exchanges(node: Node) -> None:
         assert channel.queue_declare("second", passive=True).method.message_count == 2
         take(channel, "second", rejects=True)
         assert take(channel, "failed")[1]["x-first-death-queue"] == "second"
+
+
+def test_a_user_who_sees_no_exchanges_can_save_a_queue(node: Node) -> None:
+    filled(node, "ruled")
+    server = node.adminctl("-N", "ruled", "user", "add", "narrow", "--rule=allow sub stream:jobs")
+    words = "stream", "backup", "jobs", f"{node.dir}/narrow.tar"
+    done = subprocess.run(
+        [node.program, *words],
+        env={"RAILGUN_SERVER": server.strip()},
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE,
+        check=True,
+    )
+    assert "the file has no exchanges" in done.stderr
 
 
 def test_a_restored_relay_waits_for_the_queues(node: Node) -> None:
