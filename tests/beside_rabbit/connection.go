@@ -89,6 +89,9 @@ func (s *story) connect() *connection {
 func (c *connection) dial() {
 	guest := amqp.URI{Username: "guest", Password: "guest"}
 	c.config.SASL = []amqp.Authentication{guest.PlainAuth()}
+	if len(c.story.connections) == 1 {
+		c.config.SASL[0] = guest.AMQPlainAuth()
+	}
 	tcp, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", c.port))
 	if err == nil {
 		c.socket = &socket{Conn: tcp, reader: bufio.NewReader(tcp)}

@@ -3,7 +3,11 @@
 
 package main
 
-import "slices"
+import (
+	"slices"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
 
 const prefetchMax = 3
 
@@ -14,6 +18,7 @@ type workshop struct {
 	workers    []*channel
 	isShared   bool // several may consume at once
 	isSingle   bool // the server lets only one of them
+	isGlobal   bool // the prefetch is that of the channel
 	holdsOne   bool // so the order of requeued messages cannot matter
 }
 
@@ -41,13 +46,21 @@ func jobStory(s *story) {
 }
 
 func priorityStory(s *story) {
-	w := newWorkshop(s, 2, "", table{"x-max-priority": pick(s, 1, 3, 5, 9, 10, 255)})
-	w.work(30, w.get, w.get, w.purge, w.publish)
+	args := pick(s, table{}, table{"x-message-ttl": lastingMs}, table{"x-max-length": 6})
+	args["x-max-priority"] = pick(s, 1, 3, 5, 9, 10, 255)
+	w := newWorkshop(s, 2, "", args)
+	w.work(30, w.get, w.get, w.purge, w.publish, w.hurry)
+}
+
+func prefetchStory(s *story) {
+	w := newWorkshop(s, 2, "", table{})
+	w.isGlobal = true
+	w.work(30, w.get, w.limit, w.publish)
 }
 
 func lengthStory(s *story) {
 	w := newWorkshop(s, 2, "", table{"x-max-length": pick(s, 0, 1, 3, 6)})
-	w.work(30, w.get, w.get, w.purge)
+	w.work(30, w.get, w.get, w.purge, w.hurry)
 }
 
 func singleStory(s *story) {
@@ -136,7 +149,13 @@ func (w *workshop) publish(*channel) {
 	w.publisher.sync()
 }
 
-func (w *workshop) limit(c *channel) { c.qos(w.IntN(prefetchMax+1), false) }
+func (w *workshop) limit(c *channel) {
+	if w.isGlobal {
+		c.qos(1+w.IntN(prefetchMax), true)
+	} else {
+		c.qos(w.IntN(prefetchMax+1), false)
+	}
+}
 
 func (w *workshop) consume(c *channel) {
 	others, f := w.consumers(), flags{NoWait: w.oneIn(5)}
@@ -196,11 +215,40 @@ func (w *workshop) collectDead() {
 	})
 }
 
+// unmix leaves a channel with the messages of one consumer, or of its gets. Those of several return
+// in groups, and a waiting consumer would see which group comes first.
+func (w *workshop) unmix(c *channel) {
+	all := slices.Concat(c.held, c.uncommitted)
+	if len(all) == 0 || w.consumers() == nil {
+		return
+	}
+	kept := all[0].ConsumerTag
+	isOther := func(d amqp.Delivery) bool { return d.ConsumerTag != kept }
+	if !slices.ContainsFunc(all, isOther) {
+		return
+	}
+	if len(c.consumers) > 0 {
+		kept = c.consumers[0].tag
+	}
+	for _, delivery := range slices.Clone(c.held) {
+		if isOther(delivery) {
+			c.answer("ack", delivery.DeliveryTag, false)
+		}
+	}
+	if c.sync(); c.mode == "tx" {
+		c.commit()
+	}
+	w.settle()
+}
+
 // A requeue gets a transaction of its own. It would race with the room that an ack makes.
 func (w *workshop) requeue(c *channel) {
 	if c.mode == "tx" {
 		c.commit()
 		w.settle()
+	}
+	w.unmix(c)
+	if c.mode == "tx" {
 		w.answer(c, "requeue")
 		c.commit()
 	} else if w.oneIn(5) {
@@ -213,6 +261,7 @@ func (w *workshop) requeue(c *channel) {
 }
 
 func (w *workshop) giveUp(c *channel) {
+	w.unmix(c)
 	tag := uint64(pick(w.story, 1, 2, 1000))
 	for _, delivery := range c.held {
 		if delivery.DeliveryTag == tag {

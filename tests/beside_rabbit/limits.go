@@ -39,7 +39,8 @@ func expiryStory(s *story) {
 			if len(waiter.consumers) == 0 {
 				waiter.consume(instant, flags{NoAck: s.oneIn(2)}, nil)
 			} else {
-				waiter.cancel()
+				pick(s, waiter.cancel, waiter.leave)()
+				outlastBrief()
 			}
 		})
 	c.drain(dead)
@@ -114,9 +115,16 @@ func fullStory(s *story) {
 	c.declareExchange(s.name, "fanout", durable, nil)
 	c.bind(binding{From: s.name, To: small})
 	c.bind(binding{From: s.name, To: s.queue(".large", nil)})
-	get := func() { c.get(small, true) }
+	get := func() {
+		c.get(small, true)
+		c.do("close", c.Close) // now Railgun has stored that the message is gone
+	}
 	s.wander(15, get, get,
 		func() { c.purge(small) },
+		func() {
+			pick(s, get, func() { c.purge(small) })()
+			c.fill(small, 1)
+		},
 		func() { c.fill(small, 1+s.IntN(3)) },
 		func() { s.observer.fill(small, 1) },
 		func() {

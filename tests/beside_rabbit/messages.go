@@ -71,6 +71,33 @@ func propertyStory(s *story) {
 		})
 }
 
+// Many messages leave in one piece, and their publisher may go at once. Their order must hold.
+func burstStory(s *story) {
+	c, reader := s.connect().channelWith(pick(s, "", "confirm")), s.connect().channel()
+	queue := s.queue("", nil)
+	c.declareExchange(s.name, "fanout", durable, nil)
+	c.bind(binding{From: s.name, To: queue})
+	s.wander(1, func() {
+		count := 1 + s.IntN(newsMax)
+		for range count {
+			c.publish(pick(s, "", s.name), queue, false, s.message())
+		}
+		if s.oneIn(2) {
+			c.do("close the connection", c.connection.Close)
+		} else {
+			c.sync()
+		}
+		s.need("the burst", func() bool { return reader.count(queue).number("ready") == count })
+		reader.qos(pick(s, 0, 30, 100), s.oneIn(2))
+		reader.consume(queue, flags{}, nil)
+		for s.settle(); len(reader.held) > 0; s.settle() {
+			reader.answer(pick(s, "ack", "ack", "requeue"), pick(s, reader.held...).DeliveryTag, true)
+			reader.sync()
+		}
+		reader.leave()
+	})
+}
+
 func replyStory(s *story) {
 	requests, server := s.queue("", nil), s.connect().channelWith(pick(s, "", "confirm"))
 	shared := s.connect()

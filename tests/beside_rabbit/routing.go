@@ -11,6 +11,7 @@ type network struct {
 	*story
 	builder, publisher *channel
 	exchanges, targets []string
+	readers            []*channel // of the targets
 	bindings           []binding
 	key, pattern       func() string
 	headers, condition func() table
@@ -21,13 +22,18 @@ func newNetwork(s *story, exchanges ...string) *network {
 	n := &network{story: s, builder: s.connect().channel(), exchanges: exchanges,
 		publisher: s.connect().channelWith("confirm"),
 		key:       key, pattern: key, headers: none, condition: none}
-	readers := s.connect()
+	shared := s.connect()
 	for i := range 3 {
-		name, _ := n.builder.declare(fmt.Sprint(s.name, ".", i), flags{Durable: s.oneIn(2)}, nil)
-		readers.channel().consume(name, flags{NoAck: true}, nil)
-		n.targets = append(n.targets, name)
+		n.targets = append(n.targets, fmt.Sprint(s.name, ".", i))
+		n.readers = append(n.readers, shared.channel())
+		n.addTarget(i)
 	}
 	return n
+}
+
+func (n *network) addTarget(i int) {
+	n.builder.declare(n.targets[i], flags{Durable: n.oneIn(2)}, nil)
+	n.readers[i].consume(n.targets[i], flags{NoAck: true}, nil)
 }
 
 func (n *network) exchange() string { return pick(n.story, n.exchanges...) }
@@ -103,6 +109,12 @@ func routingStory(s *story) {
 		func() {
 			n.builder.deleteExchange(n.exchange(), flags{IfUnused: s.oneIn(2)})
 			n.survey()
+		},
+		func() { // a queue's bindings end with it
+			i := s.IntN(len(n.targets))
+			n.builder.delete(n.targets[i], flags{})
+			n.survey()
+			n.addTarget(i)
 		},
 		func() {
 			m := s.message()
