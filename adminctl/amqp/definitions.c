@@ -218,7 +218,7 @@ int definitions_load(struct definitions *self, bool has_namespace)
     self->root = json_loadb(buf_text(&text), text.size, JSON_REJECT_DUPLICATES, &fault);
     if (self->root == NULL) {
         const char *quote = strstr(fault.text, " near '"); /* it may be a password */
-        return ctl_refuse(ERR_USAGE, "%s:%d:%d: this is not JSON in UTF-8: %.*s", self->path,
+        return ctl_refuse(ERR_USAGE, "%s:%d:%d: invalid JSON or UTF-8: %.*s", self->path,
                           fault.line, fault.column,
                           quote != NULL ? (int) (quote - fault.text) : (int) sizeof(fault.text),
                           fault.text);

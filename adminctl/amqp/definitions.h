@@ -1,4 +1,4 @@
-/* definitions: a file that RabbitMQ has exported, and the parts of it that are refused or skipped. */
+/* definitions: a file that RabbitMQ has exported, and its parts that are refused or skipped. */
 #ifndef ADMINCTL_AMQP_DEFINITIONS_H
 #define ADMINCTL_AMQP_DEFINITIONS_H
 
@@ -21,8 +21,9 @@ struct definitions {
     size_t refusals;
 };
 
-/* Read `path`, and check the types of the fields. Items without a vhost go to the one that they were
- * exported from, or to "/" if `has_namespace`. Returns 0, or an exit code after printing the error. */
+/* Read `path`, and check the types of the fields. Items without a vhost go to the one that they
+ * were exported from, or to "/" if `has_namespace`. Returns 0, or an exit code after printing the
+ * error. */
 int definitions_load(struct definitions *self, bool has_namespace);
 void definitions_release(struct definitions *self);
 /* Append the namespace of a vhost, and return all of `out`. */

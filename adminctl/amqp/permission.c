@@ -1,5 +1,5 @@
-/* permission: see the header. Must never allow a name that the expression does not match. A lone dot
- * is taken for a dot, as its author most likely meant it. */
+/* permission: see the header. Must never allow a name that the expression does not match. A lone
+ * dot is taken for a dot, as its author most likely meant it. */
 #include "adminctl/amqp/permission.h"
 
 #include <ctype.h>

@@ -69,7 +69,7 @@ static bool guess_topic(const struct stream_names *names, int64_t partition, str
     return false;
 }
 
-/* NATS's encoded names are among those of AMQP. Returns `stored` itself if it stands for no other. */
+/* NATS's encoded names are among those of AMQP. Returns `stored` if it stands for no other. */
 static struct span decoded(struct span stored, struct span gateway, struct buf *room)
 {
     amqp_name_decode(room, stored, gateway);

@@ -169,8 +169,8 @@ bool named_rules_is_relay(struct span stream)
            span_is(stream, AMQP_RELAY_STREAM TIMER_TABLE_SUFFIX);
 }
 
-/* The relay has messages of all queues and exchanges, also of those that are gone. So a pattern that
- * only happens to match its name opens nothing. */
+/* The relay has messages of all queues and exchanges, also of those that are gone. So a pattern
+ * that only happens to match its name opens nothing. */
 static const char *relay_problem(struct named_rules self, uint32_t verbs, enum access_verb verb)
 {
     const struct rules_wish all_streams = {verb, RULES_STREAM, span_of("#"), {0}};

@@ -71,8 +71,8 @@ void catalog_drop_in_ensure(struct catalog *self, struct catalog_stream *stream)
 
 /* The running command creates the object of this `changed_at`, or changes its settings. */
 void catalog_stamp(const struct catalog *self, uint64_t *changed_at);
-/* The same for a stream that comes back. Its bindings count as a change of the exchanges: one may be
- * about to be deleted because it had none. */
+/* The same for a stream that comes back. Its bindings count as a change of the exchanges: one may
+ * be about to be deleted because it had none. */
 void catalog_stamp_return(const struct catalog *self, struct catalog_stream *stream);
 /* The condition `unchanged_since`, for an exchange or else a stream. */
 bool catalog_is_unchanged(const struct catalog *self, bool is_exchange, struct span namespace_,

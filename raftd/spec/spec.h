@@ -124,8 +124,8 @@ void spec_from_stream(const Railgun__StreamSpec *message, struct spec *ret_spec)
 void spec_from_group(const Railgun__GroupSpec *message, struct spec *ret_spec);
 void spec_from_exchange(const Railgun__ExchangeSpec *message, struct spec *ret_spec);
 
-/* Memory for the message of a spec; borrows its texts and lists. Only the member for the spec's kind
- * is used. */
+/* Memory for the message of a spec; borrows its texts and lists. Only the member for the spec's
+ * kind is used. */
 struct spec_message {
     Railgun__StreamSpec stream;
     Railgun__DedupSpec dedup;

@@ -12,6 +12,7 @@ from kafka_test import kcat_fails
 from nats_link import Link as NatsLink
 from nats_link import is_success
 from nats_test import token_of
+from operate_test import level, with_old_data
 from pika.exceptions import AMQPError
 from rights_amqp import Link, dead_letters
 from rights_native import BATCH, RECEIPT
@@ -145,7 +146,8 @@ def test_a_prefix_covers_names_that_are_stored_in_another_form(node: Node) -> No
         for name in "odd.a@host b", "odd.a._p1", "odd." + "ü" * 120:
             assert not Link(node, denied).may(f"{kind}_declare", name)
             assert Link(node, allowed).may(f"{kind}_declare", name)
-        listed = node.adminctl("stream" if kind == "queue" else "es", "ls", "--prefix=_b64", "-ojson")
+        noun = "stream" if kind == "queue" else "es"
+        listed = node.adminctl(noun, "ls", "--prefix=_b64", "-ojson")
         names = [each["name"] for each in json.loads(listed)]
         assert len(names) == 3
         for token in allowed, denied:
@@ -168,7 +170,8 @@ def test_not_even_an_operator_writes_to_the_relay(node: Node) -> None:
         for spec in {"bindings": "amq.fanout"}, {"subjects": "relayed"}:
             change = {"kind": "STREAM", "name": name, "version": 9, "stream": spec}
             assert not link.may("ensure", change)
-        assert http(node, token_of(node, f"w{name}", "--role=write"), f"streams/{name}/records", "x").status == 403
+        writer = token_of(node, f"w{name}", "--role=write")
+        assert http(node, writer, f"streams/{name}/records", "x").status == 403
         assert "Delivery failed" in kcat_fails(node, "-P", "-t", name, stdin="x")
         assert amqp.refusal("queue_bind", name, "amq.fanout")[0] in (403, 404)
         amqp.refusal("basic_publish", "", name, "x")
@@ -210,8 +213,24 @@ def test_native_changes_of_a_queue_need_the_rights_of_their_effect(node: Node) -
     assert "ensure_ok" in with_note("queue=own exchange=ours")
     stream = {"kind": "STREAM", "name": "own"}
     Link(node).channel.queue_bind("own", "amq.topic", "a")
-    for lines, words in ('amq.topic "a"', "ensure_ok"), ("amq.topic #", "needs consume"), ('x\n"', "line 2"):
+    answers = {'amq.topic "a"': "ensure_ok", "amq.topic #": "needs consume", 'x\n"': "line 2"}
+    for lines, words in answers.items():
         assert words in str(link.ask("ensure", stream | {"stream": {"bindings": lines}}))
+
+
+def test_a_single_node_rises_to_the_level_for_queues_rules_and_hashes(_: Node) -> None:
+    for use in (
+        lambda node: Link(node).channel.queue_declare("amqp-jobs"),
+        lambda node: Link(node).channel.exchange_declare("amqp-events"),
+        lambda node: user(node, "sender", "allow pub exchange:events"),
+        lambda node: bind(node, "till", "till", salted("secret"), "--hashed"),
+    ):
+        with with_old_data("--amqp-port", "0") as node:
+            user(node, "till", "allow pub stream:sales")
+            Link(node)
+            assert level(node) < 6
+            use(node)
+            assert level(node) == 6
 
 
 if __name__ == "__main__":

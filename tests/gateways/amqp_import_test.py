@@ -51,7 +51,7 @@ def people(**permissions: tuple[str, str, str]) -> dict:
     }
 
 
-def test_programs_work_without_a_declare_and_a_second_import_keeps_their_bindings(node: Node) -> None:
+def test_programs_work_without_a_declare_and_a_second_import_keeps_bindings(node: Node) -> None:
     content = in_vhost(
         "/shop",
         **people(**{"app@corp.example": (".*",) * 3}),
@@ -104,14 +104,16 @@ def test_nothing_changes_until_all_that_is_refused_is_skipped(node: Node) -> Non
     content["users"][3]["password_hash"] = salted("old", "md5")
     content["permissions"] += [content["permissions"][1] | {"vhost": "second"}]
     content |= {
-        "topic_permissions": [{"user": "keys", "exchange": "amq.topic", "write": "^a", "read": ".*"}],
+        "topic_permissions": [{"user": "keys", "exchange": "amq.topic", "write": "^a",
+                               "read": ".*"}],
         "queues": [{"name": "it's a log", "arguments": {"x-queue-type": "stream"}},
                    {"name": "fine"}, {"name": "native"}, {"name": "differs"}],
         "exchanges": [{"name": "hash", "type": "x-consistent-hash"}],
         "bindings": [binding("hash", "fine"), binding("inner", "fine")],
         "policies": [{"name": "far", "pattern": "", "definition": {"federation-upstream": "x"}}],
         "parameters": [{"name": "move", "component": "shovel"}],
-        "vhosts": [{"name": "/", "metadata": {"default_queue_type": "quorum"}}, {"name": "default"}],
+        "vhosts": [{"name": "/", "metadata": {"default_queue_type": "quorum"}},
+                   {"name": "default"}],
     }
     skips = skips_for(node, content)
     assert {each.removesuffix("@/") for each in skips} == {
@@ -141,7 +143,8 @@ def test_a_quota_of_the_last_vhost_stops_the_first_one_too(node: Node) -> None:
 def test_rules_allow_what_the_expression_matches_or_less_after_a_skip(node: Node) -> None:
     def draw(depth: int) -> str:
         pieces = ["a", "b", "a", "\\.", ".*", "$", "b*", "a?", "|^"]
-        pieces += [f"({draw(depth - 1)}|{draw(depth - 1)}){end}" for end in ("", "", "*")] if depth else []
+        if depth:
+            pieces += [f"({draw(depth - 1)}|{draw(depth - 1)}){end}" for end in ("", "", "*")]
         return "".join(random.choices(pieces, k=random.randint(1, 2)))
 
     random = Random(SEED)
