@@ -368,7 +368,7 @@ static struct amqp_declared declared_in_file(const struct vhost *self, const str
 }
 
 /* Find what it is to be, without its policy. Returns false if it is nothing of AMQP's. */
-static bool settle(const struct vhost *self, const struct thing *thing, struct buf *room,
+static bool settle(const struct vhost *self, struct thing *thing, struct buf *room,
                    struct amqp_declared *ret_declared, struct buf *problem)
 {
     LOCAL_BUF(arguments);
@@ -376,10 +376,15 @@ static bool settle(const struct vhost *self, const struct thing *thing, struct b
         buf_span(&thing->native), buf_span(&thing->spec), room, ret_declared);
     bool is_other_stream = !exists && !thing->is_exchange && thing->version != 0;
     if (thing->item == NULL) {
-        if (!exists && !is_other_stream && thing->name != NULL) {
-            buf_printf(problem, "it has a binding, but is neither here nor in the file%s",
-                       thing->is_exchange ? ". Only the management API exports internal exchanges"
-                                          : "");
+        bool is_missing = !exists && !is_other_stream && thing->name != NULL;
+        if (is_missing && thing->is_exchange) {
+            buf_append_text(problem, "it has a binding, but is neither here nor in the file. Only "
+                                     "the management API exports internal exchanges");
+        } else if (is_missing) {
+            buf_reset(&thing->lines);
+            ctl_note("the bindings of queue '%s' are left out: it is not in the file, so it was "
+                     "probably exclusive",
+                     thing->name);
         }
         return exists;
     }

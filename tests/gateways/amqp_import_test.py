@@ -58,6 +58,7 @@ def test_programs_work_without_a_declare_and_a_second_import_keeps_bindings(node
         queues=[{"name": "jobs ü", "type": "quorum"}, {"name": "failed", "arguments": []}],
         exchanges=[{"name": "orders", "type": "topic"}],
         bindings=[binding("orders", "jobs ü", "eu.#"), binding("amq.fanout", "failed"),
+                  binding("orders", "exclusive-and-so-not-exported"),
                   binding("amq.match", "orders", kind="exchange", pages=3, draft=True)],
         policies=[{"name": "dead", "pattern": "^jobs",
                    "definition": {"dead-letter-exchange": "amq.fanout"}}],
@@ -174,6 +175,23 @@ def test_a_fault_in_the_file_is_named_without_its_secrets(node: Node) -> None:
     ):
         done = run_import(node, content)
         assert done.returncode == 2 and words in done.stderr and "s3cret" not in done.stderr, done
+
+
+def test_a_restore_keeps_the_hashes_rules_and_bindings(_: Node) -> None:
+    content = people(app=("", ".*", "^jobs$"))
+    content |= {"queues": [{"name": "jobs"}], "exchanges": [{"name": "orders", "type": "fanout"}]}
+    with Node("--amqp-port", "0") as lost, Node("--amqp-port", "0") as new:
+        (store := lost.dir / "store").mkdir()
+        lost.adminctl("store", "set", f"dir:{store}")
+        (key := new.dir / "key").write_text(lost.adminctl("store", "key"))
+        actions(lost, content)
+        actions(lost, content | {"bindings": [binding("orders", "jobs")]})
+        lost.adminctl("store", "ship", "--wait")
+        lost.adminctl("down")
+        new.adminctl("restore", "--from", f"dir:{store}", "--key", str(key))
+        link = Link(new, "app", "app")
+        link.channel.basic_publish("orders", "", "x")
+        assert link.take("jobs") == b"x" and not link.may("exchange_delete", "orders")
 
 
 if __name__ == "__main__":
