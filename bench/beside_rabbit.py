@@ -30,6 +30,7 @@ FULL, PACED = "full", "paced"
 ROWS = [("messages a second, confirmed", FULL, "confirmed", 0),
         ("messages a second, consumed", FULL, "received", 0),
         ("the servers' processor µs a message", FULL, "cpu_us", 0),
+        ("a node's memory (PSS), MiB", FULL, "pss_mib", 0),
         ("a node's peak memory, MiB", FULL, "memory_mib", 0),
         ("paced: messages a second, consumed", PACED, "received", 0),
         ("paced: ms until consumed, p50", PACED, "consumer_p50", 1),
@@ -113,6 +114,8 @@ class Comparison:
             if ", time " not in line:
                 return ""
             intervals.append(figures_of(line))
+            if len(intervals) == 2:
+                intervals[1]["pss_mib"] = server.memory("Pss:") / nodes / 2**20
             return {1: "begin", 2: "end"}.get(len(intervals), "")
 
         # Java's second compiler would take a core from the servers for most of a load.

@@ -146,9 +146,9 @@ class Server:
         return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids)
 
     def memory(self, name: str = "VmRSS", pids: list[int] | None = None) -> int:
-        total = 0
+        total, file = 0, "smaps_rollup" if name == "Pss:" else "status"
         for pid in pids or self.pids:
-            with open(f"/proc/{pid}/status", encoding="ascii") as status:
+            with open(f"/proc/{pid}/{file}", encoding="ascii") as status:
                 total += sum(int(line.split()[1]) for line in status if line.startswith(name))
         return total * 1024
 
