@@ -45,7 +45,9 @@ static void look_at_client(void *ud, struct conn *conn)
         session_drain(session, grace_ms);
     }
     uint64_t until_ms = max_u64(session->leaves_by_ms, frontd->drain_since_ms + grace_ms);
-    if (conn_state(conn) == CONN_READY || loop_now_ms(frontd->loop) < until_ms) {
+    bool stores = look->awaits_replies && session->outlet->has_publishes != NULL &&
+                  session->outlet->has_publishes(session);
+    if (conn_state(conn) == CONN_READY || stores || loop_now_ms(frontd->loop) < until_ms) {
         look->is_grace_over = false;
         return;
     }

@@ -7,7 +7,8 @@
  *    their messages (comeback.h).
  * 4. Its connection is closed when all that it has asked for has an outcome.
  *
- * Steps 2 and 4 wait for replies only until ten times drain_grace have passed since step 1. */
+ * Steps 2 and 4 wait for replies only until ten times drain_grace have passed since step 1.
+ * For so long, step 3 also waits for publishes that only a gateway has (outlet.h). */
 #ifndef FRONTD_DRAIN_H
 #define FRONTD_DRAIN_H
 

@@ -76,7 +76,9 @@ void amqp_fail(struct amqp_channel *self, enum amqp_code code, const char *forma
     va_start(arguments, format);
     (void) vsnprintf(text, sizeof(text), format, arguments); /* a long text is cut anyway */
     va_end(arguments);
-    amqp_channel_close(self, code, self->method.id, text);
+    if (code != AMQP_CONNECTION_FORCED) { /* only a client's own mistake drops its later commands */
+        amqp_channel_close(self, code, self->method.id, text);
+    }
     if (code < AMQP_ACCESS_REFUSED || code > AMQP_PRECONDITION_FAILED) {
         amqp_close(self->client, code, self->method.id, text);
     }
@@ -382,6 +384,22 @@ void amqp_channels_take(struct amqp_client *client, struct amqp_command *command
     client->command_bytes += amqp_command_cost(command);
     list_push_back(&command->channel->commands, &command->link);
     amqp_channel_touch(command->channel);
+}
+
+bool amqp_channels_have_publishes(const struct session *session)
+{
+    const struct amqp_client *client = session->outlet_ud;
+    HASH64_EACH (struct amqp_channel, self, client->channels) {
+        if (!amqp_publishes_are_done(self)) {
+            return true;
+        }
+        LIST_EACH (const struct amqp_command, command, &self->commands, link) {
+            if (command->id == AMQP_BASIC_PUBLISH) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 void amqp_channels_free(struct amqp_client *client)

@@ -11,6 +11,7 @@
 #include "frontd/amqp/topology.h"
 #include "frontd/amqp_relay/relays.h"
 #include "frontd/conn/encrypted.h"
+#include "frontd/gateway/chains.h"
 #include "frontd/stream/to_logd.h"
 
 enum {
@@ -281,8 +282,6 @@ static void client_tick(struct wheel_timer *timer, void *ud)
     if (self->stage < AMQP_SERVES && now_ms >= self->stage_ms + HANDSHAKE_MS) {
         conn_fail(conn, ERR_TIMEOUT, "the handshake");
     } else if (is_abandoned && ending_ms >= LINGER_MS) {
-        log_warn("an AMQP client has left publishes that cannot be stored",
-                 "address=%s action=\"they are dropped\"", self->gateway.session->address_text);
         conn_abort(conn);
     } else if (self->awaits_close_ok && ending_ms >= CLOSE_OK_MS) {
         self->awaits_close_ok = false;
@@ -301,6 +300,10 @@ static void client_closed(void *ud)
     wheel_cancel(loop_wheel(self->gateway.frontd->loop), &self->timer);
     self->amqp->connections--;
     self->amqp->blocked_connections -= self->is_blocked;
+    if (amqp_channels_have_publishes(self->gateway.session)) {
+        log_warn("an AMQP client has left publishes that cannot be stored",
+                 "address=%s action=\"they are dropped\"", self->gateway.session->address_text);
+    }
     amqp_sender_destroy(&self->sender);
     amqp_channels_free(self);
     gateway_call_end(&self->call);
@@ -317,6 +320,7 @@ static void client_begin(void *state, struct session *session)
     static const struct gateway_protocol protocol = {
         .outlet = {GATEWAY_OUTLET("amqp"), .checks_limits = true,
                    .message_bytes_max = AMQP_BODY_MAX + AMQP_FRAME_MAX,
+                   .has_publishes = amqp_channels_have_publishes,
                    .on_rights_changed = amqp_consumers_check_rights},
         .conn = {client_input, input_ended, client_last, .on_room = client_room,
                  .on_closed = client_closed, .outlives_peer = true},
@@ -360,12 +364,11 @@ static void *amqp_start(struct frontd *frontd, struct owner *owner)
     struct amqp *self = OWNER_NEW(owner, struct amqp);
     struct metrics *metrics = daemon_metrics(frontd->context);
     self->frontd = frontd;
-    owner_buf(owner, &self->producers);
     owner_buf(owner, &self->out);
     owner_buf(owner, &self->rooms[0]);
     owner_buf(owner, &self->rooms[1]);
-    self->routing = (struct amqp_routing){amqp_routes_new(frontd, owner),
-                                          amqp_fresh_new(frontd, owner), &self->producers};
+    self->routing = (struct amqp_routing){
+        amqp_routes_new(frontd, owner), amqp_fresh_new(frontd, owner), chain_producers_new(owner)};
     self->received =
         metrics_counter(metrics, "railgun_amqp_received_total", "Messages from AMQP clients.");
     self->sent = metrics_counter(metrics, "railgun_amqp_sent_total", "Messages to AMQP clients.");

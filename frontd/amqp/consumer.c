@@ -33,6 +33,7 @@ static void consumer_answered(struct gateway_call *call, void *note,
                               const struct gateway_answer *answer)
 {
     struct amqp_consumer *self = (struct amqp_consumer *) call;
+    self->open_syncs -= note != NULL;
     if (note != NULL && gateway_error_may_pass(answer->error) && stream_of(self) != NULL) {
         close_for_loss(self, "its leader has not confirmed the acknowledgements");
     }
@@ -136,6 +137,7 @@ static void sync_verdicts(struct amqp_consumer *self)
         (self->is_unsynced || gateway_consumer_has_acks(&self->member))) {
         gateway_consumer_ack(&self->member, asking(self))->note = mem_new(1);
         self->is_unsynced = false;
+        self->open_syncs++;
     }
 }
 
@@ -193,12 +195,12 @@ void amqp_consumer_drop(struct amqp_consumer *self)
 /* No drain: the next single active consumer would begin before this one has returned its messages. */
 void amqp_consumers_halt(struct amqp_channel *channel)
 {
+    amqp_consumers_sync(channel);
     LIST_EACH (struct amqp_consumer, self, &channel->consumers, of_channel) {
         if (self->state >= AMQP_LEAVING) {
             continue;
         }
         stop(self, amqp_consumer_gets(self));
-        sync_verdicts(self);
         if (self->member.pull_corr != 0) {
             (void) gateway_consumer_extend(&self->member, asking(self)); /* it follows the Pull */
         } else if (self->credit != 0) {
@@ -236,6 +238,13 @@ void amqp_consumers_abandon(struct amqp_channel *channel)
 
 /* --- what the session says --- */
 
+/* Without its member, messages would come again that the client holds, or takes for settled. */
+static bool needs_member(const struct amqp_consumer *self)
+{
+    return self->held != 0 || gateway_consumer_has_acks(&self->member) || self->is_unsynced ||
+           self->open_syncs != 0;
+}
+
 static void on_cancel(struct amqp_consumer *self, struct cancel_view cancel)
 {
     int error = -(int) cancel.code;
@@ -243,7 +252,7 @@ static void on_cancel(struct amqp_consumer *self, struct cancel_view cancel)
     LOCAL_BUF(text);
     if (error != ERR_STREAM_DELETED && error != ERR_NOT_FOUND && stream_of(self) != NULL) {
         gateway_error_text(&text, error, cancel.detail);
-        if (is_consumer || self->held != 0 || self->is_unsynced) {
+        if (is_consumer || needs_member(self)) {
             close_for_loss(self, buf_text(&text));
         }
     } else if (is_consumer && self->channel->client->takes_cancel) {
@@ -257,7 +266,7 @@ static void on_cancel(struct amqp_consumer *self, struct cancel_view cancel)
 
 static void on_event(const struct amqp_consumer *self, uint64_t type)
 {
-    if (self->held != 0 &&
+    if (needs_member(self) &&
         (type == EVENT(REWOUND) || type == EVENT(DEADLINE) || type == EVENT(SEEK)) &&
         stream_of(self) != NULL) {
         close_for_loss(self, "its leader has taken them back");

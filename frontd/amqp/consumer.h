@@ -30,8 +30,9 @@ struct amqp_consumer {
     bool is_quorum;
     bool ends_queue; /* when it leaves as the last consumer */
     bool no_ack;
-    bool is_unsynced; /* some of its verdicts may not be durable */
-    uint64_t held;    /* its deliveries that the channel has not settled */
+    bool is_unsynced;    /* some of its verdicts may not be durable */
+    uint32_t open_syncs; /* durable Acks without an answer */
+    uint64_t held;       /* its deliveries that the channel has not settled */
     struct buf unwritten;
     /* prefetch.c */
     uint32_t prefetch;

@@ -20,7 +20,6 @@
 struct amqp {
     struct frontd *frontd;
     struct amqp_routing routing;
-    struct buf producers;
     struct buf out;      /* these are empty between uses */
     struct buf rooms[2]; /* for a message that is being delivered */
     uint64_t connections;
@@ -175,6 +174,8 @@ void amqp_put_close(struct buf *out, uint16_t channel, enum amqp_code code, uint
 void amqp_channels_take(struct amqp_client *client, struct amqp_command *command);
 /* Returns false if no channel could do anything. */
 bool amqp_channels_work(struct amqp_client *client);
+/* Was a publish read that has no outcome yet? Open transactions do not count. */
+bool amqp_channels_have_publishes(const struct session *session);
 void amqp_channels_free(struct amqp_client *client);
 /* It may have something to do. */
 void amqp_channel_touch(struct amqp_channel *self);

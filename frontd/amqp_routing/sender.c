@@ -119,8 +119,7 @@ static bool copy_publish(struct amqp_sender *self, const struct copy *copy, stru
     const struct catalog_stream *stream = copy->target.stream;
     const struct amqp_message *message = &copy->note.sending->message;
     LOCAL_BUF(key);
-    if (gateway_publisher_is_full(self->publisher) ||
-        gateway_publisher_is_blocked(self->publisher, stream->name, true)) {
+    if (gateway_publisher_is_full(self->publisher)) {
         return false;
     }
     buf_reset(&self->headers);
@@ -129,20 +128,16 @@ static bool copy_publish(struct amqp_sender *self, const struct copy *copy, stru
     } else {
         put_headers(message, &copy->target, &self->headers);
     }
-    gateway_publisher_add(
-        self->publisher,
-        &(struct gateway_message){
-            .stream = stream->name,
-            .stream_id = stream->id,
-            .give_up_ms = copy->note.sending->give_up_ms,
-            .payload = message->body,
-            .key = delayer.size != 0 ? buf_span(&key) : message->key,
-            .headers = buf_span(&self->headers),
-            .note = span_make(&copy->note, sizeof(copy->note)),
-            .is_awaited = true,
-            /* other streams may have rules that refuse single records */
-            .may_not_fit = copy->target.refuses_when_full || !copy->target.is_queue,
-        });
+    gateway_publisher_add(self->publisher,
+                          &(struct gateway_message){
+                              .stream = stream->name,
+                              .stream_id = stream->id,
+                              .give_up_ms = copy->note.sending->give_up_ms,
+                              .payload = message->body,
+                              .key = delayer.size != 0 ? buf_span(&key) : message->key,
+                              .headers = buf_span(&self->headers),
+                              .note = span_make(&copy->note, sizeof(copy->note)),
+                          });
     return true;
 }
 

@@ -10,7 +10,7 @@
 struct amqp_routing {
     struct amqp_routes *routes;
     struct amqp_fresh *fresh;
-    struct buf *producers; /* see chains.h */
+    struct chain_producers *producers;
 };
 
 enum amqp_outcome {

@@ -17,11 +17,17 @@ enum {
     EPOCH_MAX = (1 << (63 - HOT_EPOCH_SHIFT)) - 1,
     NUMBER_MAX = INT32_MAX,
     PUBLISH_COST = 2048, /* in the window, besides its bytes */
+    POOLS = 4096,
 };
 
 struct producer {
     uint64_t id;
     uint64_t epoch;
+};
+
+/* A stream always uses the same pool. Otherwise each would come to know the producers of all. */
+struct chain_producers {
+    struct buf pools[POOLS];
 };
 
 struct chain {
@@ -34,18 +40,24 @@ struct chain {
     struct list sent; /* struct chained; they come before `unsent` */
     struct list unsent;
     bool has_failure; /* among `sent` */
-    int trouble;      /* not 0: one Publish is sent at a time */
+    int trouble;      /* the last failure, unless a Publish was stored since */
+    uint64_t credit;  /* for Publishes; it grows slowly, because a refusal undoes all later ones */
     uint64_t pause_ms;
 };
 
 struct chains {
     struct gateway_client *client;
-    struct buf *producers;
+    struct chain_producers *producers;
     chained_result_fn *on_result;
     struct hash *by_stream;
     struct list ready; /* chains that may have something to send */
     uint64_t cost;
 };
+
+static struct buf *pool_of(const struct chain *self)
+{
+    return &self->of->producers->pools[hash_bytes(uuid_span(&self->stream_id), 0) % POOLS];
+}
 
 static void begin_epoch(struct chain *self)
 {
@@ -73,9 +85,12 @@ static void chain_free(struct chain *self)
 
 static void finish(struct chain *self, struct chained *chained, const struct gateway_answer *answer)
 {
+    struct list later;
     list_remove(&chained->link);
+    list_take_all(&later, &self->unsent);
     self->of->cost -= chained->batch.size + PUBLISH_COST;
     self->of->on_result(chained, answer);
+    list_move_all(&self->unsent, &later);
 }
 
 static void recover(struct chain *self)
@@ -92,6 +107,7 @@ static void recover(struct chain *self)
     }
     self->has_failure = false;
     self->trouble = answer.error;
+    self->credit = 1;
     /* If the stream ends, the catalogue will soon show what takes its place. */
     if (!gateway_error_may_pass(answer.error) && !gateway_error_is_gone(answer.error)) {
         begin_epoch(self);
@@ -117,6 +133,7 @@ static void chain_answered(struct gateway_call *call, void *note,
     struct chained *chained = note != NULL ? *(struct chained **) note : NULL;
     if (chained != NULL && answer->error == 0) {
         self->trouble = 0;
+        self->credit += 2;
         self->pause_ms = 0;
         finish(self, chained, answer);
     } else if (chained != NULL) {
@@ -138,7 +155,8 @@ static void chain_answered(struct gateway_call *call, void *note,
 static bool may_send(const struct chain *self)
 {
     bool goes_alone = self->has_failure || self->trouble != 0 || self->last_number == NUMBER_MAX;
-    return !list_is_empty(&self->unsent) && (!goes_alone || list_is_empty(&self->call.frames));
+    return !list_is_empty(&self->unsent) && self->credit != 0 &&
+           (!goes_alone || list_is_empty(&self->call.frames));
 }
 
 static void send_next(struct chain *self)
@@ -149,10 +167,11 @@ static void send_next(struct chain *self)
         begin_epoch(self);
     }
     next->number = next->number != 0 ? next->number : ++self->last_number;
+    self->credit--;
     list_move_back(&self->sent, &next->link);
     gateway_begin_owned(&body);
     VIEW_WRITE(&body, publish, WITH(stream, next->stream), .stream_id = uuid_span(&self->stream_id),
-               WITH(atomic, true), .producer = self->producer.id,
+               WITH(atomic, true), .large = true, .producer = self->producer.id,
                .number = self->producer.epoch << HOT_EPOCH_SHIFT | next->number,
                .oldest = LIST_PEEK(&self->sent, struct chained, link)->number,
                .after = next->number > 1 ? next->number - 1 : UINT32_MAX);
@@ -174,7 +193,7 @@ void chains_flush(struct chains *self)
         }
         list_remove(&chain->of_ready);
         if (list_is_empty(&chain->sent) && list_is_empty(&chain->unsent)) {
-            buf_append(self->producers, span_make(&chain->producer, sizeof(chain->producer)));
+            buf_append(pool_of(chain), span_make(&chain->producer, sizeof(chain->producer)));
             chain_free(chain);
         }
     }
@@ -189,9 +208,11 @@ static struct chain *chain_new(struct chains *of, const struct uuid *stream_id)
     list_init(&self->of_ready);
     list_init(&self->sent);
     list_init(&self->unsent);
-    if (of->producers->size != 0) {
-        of->producers->size -= sizeof(self->producer);
-        memcpy(&self->producer, of->producers->data + of->producers->size, sizeof(self->producer));
+    self->credit = NUMBER_MAX;
+    struct buf *pool = pool_of(self);
+    if (pool->size != 0) {
+        pool->size -= sizeof(self->producer);
+        memcpy(&self->producer, pool->data + pool->size, sizeof(self->producer));
     }
     begin_epoch(self);
     (void) hash_put(of->by_stream, uuid_span(&self->stream_id), self); /* the key is new */
@@ -238,7 +259,22 @@ int chains_trouble(const struct chains *self)
 
 /* --- life cycle --- */
 
-struct chains *chains_new(struct gateway_client *client, struct buf *producers,
+static void producers_end(void *ud)
+{
+    struct chain_producers *self = ud;
+    for (size_t i = 0; i < POOLS; i++) {
+        buf_release(&self->pools[i]);
+    }
+}
+
+struct chain_producers *chain_producers_new(struct owner *owner)
+{
+    struct chain_producers *self = OWNER_NEW(owner, struct chain_producers);
+    owner_on_end(owner, producers_end, self);
+    return self;
+}
+
+struct chains *chains_new(struct gateway_client *client, struct chain_producers *producers,
                           chained_result_fn *on_result)
 {
     struct chains *self = MEM_NEW(struct chains);

@@ -23,12 +23,15 @@ struct chained {
     int error;       /* of its last attempt */
 };
 
-/* The error is STREAM_DELETED if the catalogue no longer has that stream. It may add Publishes. */
+/* The error is STREAM_DELETED if the catalogue no longer has that stream. After a refusal, it may
+ * add Publishes: they take the place of this one. */
 typedef void chained_result_fn(struct chained *chained, const struct gateway_answer *answer);
 
-/* Streams remember each producer for long. So all clients share those that are not in use, in
- * `producers`, which is empty at first. The frames need no rights (SESSION_CORR_OWN). */
-struct chains *chains_new(struct gateway_client *client, struct buf *producers,
+/* Streams remember each producer for long. So all clients share those that are not in use. */
+struct chain_producers *chain_producers_new(struct owner *owner);
+
+/* The frames need no rights (SESSION_CORR_OWN). */
+struct chains *chains_new(struct gateway_client *client, struct chain_producers *producers,
                           chained_result_fn *on_result);
 void chains_destroy(struct chains **self); /* accepts NULL; there are no more results */
 

@@ -248,7 +248,8 @@ static void batch_answered(struct gateway_call *call, void *note,
     struct batch *batch = (struct batch *) call;
     (void) note;
     list_remove(&batch->link);
-    if (is_trial(batch) && may_be_due_to_one(answer->error)) {
+    bool may_split = batch->of->chains != NULL ? batch->count > 1 : is_trial(batch);
+    if (may_split && may_be_due_to_one(answer->error)) {
         batch_split(batch);
     } else {
         results_tell(batch, answer, batch->of->on_results);
@@ -378,7 +379,7 @@ struct gateway_publisher *gateway_publisher_new(struct gateway_client *client, v
 }
 
 const struct chains *gateway_publisher_persist(struct gateway_publisher *self,
-                                               struct buf *producers)
+                                               struct chain_producers *producers)
 {
     self->chains = chains_new(self->client, producers, chained_answered);
     return self->chains;

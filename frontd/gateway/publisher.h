@@ -12,6 +12,7 @@
 
 #include "frontd/gateway/gateway.h"
 
+struct chain_producers;
 struct gateway_publisher;
 
 /* Valid during gateway_publisher_add. */
@@ -60,9 +61,10 @@ typedef void gateway_results_fn(void *ud, struct gateway_results *results);
 struct gateway_publisher *gateway_publisher_new(struct gateway_client *client, void *ud,
                                                 gateway_results_fn *on_results);
 /* Repeat its batches after passing faults (chains.h). Its messages then have no conditions, and it
- * must be flushed whenever the client was woken. */
+ * must be flushed whenever the client was woken. They need no `may_not_fit`: a chain keeps the
+ * order without trials, so any refused batch is split. */
 const struct chains *gateway_publisher_persist(struct gateway_publisher *self,
-                                               struct buf *producers);
+                                               struct chain_producers *producers);
 /* Call it before gateway_free. The messages that are left get no results. */
 void gateway_publisher_destroy(struct gateway_publisher **self);
 

@@ -32,6 +32,8 @@ struct outlet {
     struct span (*key_start)(const struct session *session, uint32_t channel);
     /* The NATS subject of a subscription. May be NULL. */
     struct span (*subject_of)(const struct session *session, uint32_t channel);
+    /* Has it read publishes that are not stored, and that no client will repeat? May be NULL. */
+    bool (*has_publishes)(const struct session *session);
     /* End what the gateway has allowed by itself, if it is no longer allowed. It is called before
      * the session's channels are checked, and must not pass frames. May be NULL. */
     void (*on_rights_changed)(struct session *session);

@@ -1,10 +1,11 @@
 """What AMQP's clients see while daemons hang, die and stop."""
 
+import os
 import signal
 
 from amqp_wire import Wire, message, method
 from gateway_node import Node, main, wait_for
-from pika.spec import Basic, Channel, Confirm, Connection
+from pika.spec import Basic, Channel, Confirm, Connection, Tx
 
 
 def test_what_was_read_is_stored_after_the_publisher_is_gone(node):
@@ -91,6 +92,67 @@ def test_a_stopping_gateway_still_takes_what_is_on_its_way(_):
         late = message("last", "late", "amq.direct")
         wire.send(Basic.Ack(1), late, method(Connection.CloseOk(), 0))
         wait_for(lambda: node.adminctl("read", "last", "-f", "%p") == "late")
+
+
+def test_a_stop_waits_beyond_its_grace_for_what_was_read(_):
+    env = {"RAILGUN_FRONTD_TIMEOUTS_DRAIN_GRACE": "1s"}
+    with Node("--amqp-port", "0", env=env) as node, Wire(node) as wire, Wire(node) as idle:
+        wire.declare("read")
+        node.kill("raftd", signal.SIGSTOP)
+        wire.send(message("read", "kept", "amq.direct"))
+        wire.call(Channel.Open(), 2)
+        node.kill("frontd-15", signal.SIGTERM)
+        idle.file.read()  # until the grace is over
+        node.kill("raftd", signal.SIGCONT)
+        wire.send(method(Connection.CloseOk(), 0))
+        wire.file.read()
+        assert node.adminctl("read", "read", "-f", "%p") == "kept"
+
+
+def test_a_lost_acknowledgement_gets_no_commit_ok_or_close_ok(node):
+    for last in Tx.Commit(), Channel.Close(200, "", 0, 0):
+        with Wire(node) as wire, Wire(node) as other:
+            wire.declare(last.NAME, ["job"])
+            if isinstance(last, Tx.Commit):
+                wire.call(Tx.Select())
+            logd = node.pid("logd")
+            wire.call(Basic.Get(queue=last.NAME))
+            os.kill(logd, signal.SIGKILL)  # most likely before the log knows who holds the job
+            wire.send(Basic.Ack(1), last)
+            assert isinstance(wire.read(), Connection.Close) or other.ready(last.NAME) == 0
+
+
+def test_refusals_spare_their_neighbours_and_cost_little(node):
+    with Wire(node) as wire:
+        wire.declare("picky")
+        node.adminctl("stream", "ensure", "picky", "--version", "2", "--record-max", "1K")
+        wire.declare("tight", **{"x-overflow": "reject-publish", "x-max-length-bytes": 12000})
+        wire.send(message("tight", "0" * 8000))
+        assert wire.ready("tight") == 1
+    for queue, old in ("picky", []), ("tight", [0]):
+        with Wire(node) as wire:
+            before = node.metric("publishes_total", "frontd-15")
+            wire.call(Confirm.Select())
+            wire.send(*(message(queue, "x" * 5000 if n % 2 else n) for n in range(200)))
+            assert wire.confirms(200) == [True, False] * 100
+            assert node.metric("publishes_total", "frontd-15") - before < 1000
+            wire.consume(queue, no_ack=True)
+            bodies = [wire.read(Basic.Deliver).body[:9] for _ in range(len(old) + 100)]
+            assert list(map(int, bodies)) == [*old, *range(0, 200, 2)]
+
+
+def test_a_publish_whose_answer_is_late_is_stored_once(_):
+    env = {"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "1s"}
+    with Node("--amqp-port", "0", env=env) as node, Wire(node) as wire:
+        wire.declare("late")
+        wire.call(Confirm.Select())
+        node.kill("logd", signal.SIGSTOP)
+        wire.send(message("late", 1), message("nowhere", 2))
+        first = wire.read(Basic.Ack)
+        wait_for(lambda: node.metric("publishes_total", "frontd-15") > 1)
+        node.kill("logd", signal.SIGCONT)
+        assert (first.delivery_tag, first.multiple) == (2, False)
+        assert wire.confirms(1) == [True] and wire.ready("late") == 1
 
 
 if __name__ == "__main__":
