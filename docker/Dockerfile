@@ -1,4 +1,4 @@
-# A whole node, for native, NATS and Kafka clients:
+# A whole node, for native, NATS, Kafka and AMQP clients:
 #   docker build -f docker/Dockerfile -t railgun .
 # With --target, an image that starts one daemon, adminctl, or a node without options:
 #   docker build -f docker/Dockerfile --target frontd -t railgun/frontd .
@@ -59,8 +59,9 @@ ENTRYPOINT ["adminctl", "up", "--dir", "/var/lib/railgun"]
 
 # The last stage is the default.
 FROM node AS railgun
-# Native clients and HTTP; NATS; Kafka for other containers; Kafka through a published port.
-EXPOSE 7470 4222 9092 19092
+# Native clients and HTTP; NATS; Kafka for other containers; Kafka through a published port;
+# AMQP, its second port, and its monitor.
+EXPOSE 7470 4222 9092 19092 5672 5671 15672
 VOLUME /var/lib/railgun
 # Reading the journal may take long. Only the supervisor knows of a gateway that is still to start.
 HEALTHCHECK --interval=5s --timeout=15s --start-period=10m \

@@ -41,20 +41,20 @@ services:
     volumes: [secret:/run/railgun]
   node1:
     <<: *node
-    command: [--listen=0.0.0.0, --port=7470, --nats-port=4222, --kafka-port=9092]
-    ports: ["127.0.0.1:7470:7470", "127.0.0.1:4222:4222", "127.0.0.1:9092:9092"]
+    command: [--listen=0.0.0.0, --port=7470, --nats-port=4222, --kafka-port=9092, --amqp-port=5672]
+    ports: ["127.0.0.1:7470:7470", "127.0.0.1:4222:4222", "127.0.0.1:9092:9092", "127.0.0.1:5672:5672"]
     environment: {<<: *settings, RAILGUN_RAFTD_CLUSTER_ADVERTISE: node1}
     volumes: [node1:/var/lib/railgun, "secret:/run/railgun:ro"]
   node2:
     <<: *node
-    command: [--listen=0.0.0.0, --port=7471, --nats-port=4223, --kafka-port=9093]
-    ports: ["127.0.0.1:7471:7471", "127.0.0.1:4223:4223", "127.0.0.1:9093:9093"]
+    command: [--listen=0.0.0.0, --port=7471, --nats-port=4223, --kafka-port=9093, --amqp-port=5673]
+    ports: ["127.0.0.1:7471:7471", "127.0.0.1:4223:4223", "127.0.0.1:9093:9093", "127.0.0.1:5673:5673"]
     environment: {<<: *settings, RAILGUN_RAFTD_CLUSTER_ADVERTISE: node2}
     volumes: [node2:/var/lib/railgun, "secret:/run/railgun:ro"]
   node3:
     <<: *node
-    command: [--listen=0.0.0.0, --port=7472, --nats-port=4224, --kafka-port=9094]
-    ports: ["127.0.0.1:7472:7472", "127.0.0.1:4224:4224", "127.0.0.1:9094:9094"]
+    command: [--listen=0.0.0.0, --port=7472, --nats-port=4224, --kafka-port=9094, --amqp-port=5674]
+    ports: ["127.0.0.1:7472:7472", "127.0.0.1:4224:4224", "127.0.0.1:9094:9094", "127.0.0.1:5674:5674"]
     environment: {<<: *settings, RAILGUN_RAFTD_CLUSTER_ADVERTISE: node3}
     volumes: [node3:/var/lib/railgun, "secret:/run/railgun:ro"]
 volumes:

@@ -47,15 +47,16 @@ services:
     ports: ["127.0.0.1:7470:7470"]
     # frontd reads what strangers send, so it does not get the volume with the keys and records.
     volumes: &own [run:/run/railgun, frontd:/var/lib/railgun]
-  # For NATS and Kafka clients: docker compose --profile gateway
+  # For NATS, Kafka and AMQP clients: docker compose --profile gateway
   gateway:
     <<: *daemon
     profiles: [gateway]
     image: railgun/frontd
     build: {context: .., dockerfile: docker/Dockerfile, target: frontd}
-    command: ["--instance=gateway", "--set=nats.enabled=true", "--set=kafka.enabled=true", "--set=listen.address=::"]
+    command: ["--instance=gateway", "--set=nats.enabled=true", "--set=kafka.enabled=true",
+              "--set=amqp.enabled=true", "--set=listen.address=::"]
     environment: *clients
-    ports: ["127.0.0.1:4222:4222", "127.0.0.1:9092:9092"]
+    ports: ["127.0.0.1:4222:4222", "127.0.0.1:9092:9092", "127.0.0.1:5672:5672"]
     volumes: *own
   pushd:
     <<: *daemon

@@ -7,7 +7,7 @@
 # connection string; if the name railgun does not lead to the pod, replace it in the string:
 #   podman exec railgun-frontd adminctl user add shop --role write,consume,admin
 #   kubectl exec railgun -c frontd -- adminctl user add shop --role write,consume,admin
-# For NATS and Kafka clients, turn on the container at the end:
+# For NATS, Kafka and AMQP clients, turn on the container at the end:
 #   sed -i 's/^    #|/   /' docker/pod.yaml
 # To upgrade, change only the images: this file also sets who may connect.
 apiVersion: v1
@@ -146,8 +146,10 @@ spec:
     #|   image: railgun/frontd:latest
     #|   imagePullPolicy: Never
     #|   args: ["--instance=gateway", "--set=nats.enabled=true", "--set=kafka.enabled=true",
+    #|          "--set=amqp.enabled=true",
     #|          "--set=http.address=::", "--set=listen.address=::", "--set=listen.local=none"]
-    #|   ports: [{containerPort: 4222}, {containerPort: 9092}]
+    #|   ports: [{containerPort: 4222}, {containerPort: 9092}, {containerPort: 5672},
+    #|           {containerPort: 5671}, {containerPort: 15672}]
     #|   livenessProbe:
     #|     httpGet: {path: /livez, port: 8620}
     #|     periodSeconds: 2

@@ -15,4 +15,8 @@ case $(echo "${RAILGUN_FRONTD_INSECURE_LISTEN:-}" | tr '[:upper:]' '[:lower:]') 
 true | yes | on) ;;
 *) export RAILGUN_FRONTD_LISTEN_LOCAL="${RAILGUN_FRONTD_LISTEN_LOCAL:-none}" ;;
 esac
+# A new node serves AMQP unless port 5672 (hex 1628) is taken, as it may be in a shared network.
+# Other nodes remember whether they do.
+[ -e /var/lib/railgun/etc/scale.conf ] || grep -qs ':1628 0*:0000 0A' /proc/net/tcp /proc/net/tcp6 ||
+    set -- --amqp "$@"
 exec adminctl up --dir /var/lib/railgun --nats --kafka "$@"

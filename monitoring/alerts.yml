@@ -111,6 +111,21 @@ groups:
         annotations:
           summary: "Timers do not fire in time: see adminctl cluster status"
 
+      - alert: RailgunPublishersBlocked
+        expr: max without (instance) (railgun_health_reason{reason="publishers_blocked"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "AMQP publishers are blocked: see adminctl cluster status"
+
+      # Also fires if no gateway runs at all.
+      - alert: RailgunRelayLate
+        expr: max without (instance) (railgun_health_reason{reason="relay_late"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Dead letters do not reach their AMQP queues: see adminctl cluster status"
+
       - alert: RailgunStoreLostRecords
         expr: railgun_ship_missing_records > 0
         for: 5m

@@ -1,8 +1,8 @@
 # A configuration of Prometheus for one node, with its default ports:
 #     prometheus --config.file=prometheus.yml
 # Into an existing configuration, copy both jobs with their names: alerts.yml and grafana.json use
-# them. Add the addresses of further daemons and nodes to the targets. The gateway for NATS and
-# Kafka clients has the port 8620.
+# them. Add the addresses of further daemons and nodes to the targets. The gateway for NATS, Kafka
+# and AMQP clients has the port 8620.
 global:
   scrape_interval: 15s
 

@@ -389,7 +389,7 @@ static int fail_to_connect(const struct ctl *ctl, int error, const char *server)
         detail = wrong;
         remedy = "use Railgun's own port, by default 7470";
     } else if (error == ERR_USAGE && !url_is(span_of(server)) && strstr(server, "://") != NULL) {
-        remedy = "adminctl does not speak NATS, Kafka or HTTP: give HOST:7470";
+        remedy = "adminctl does not speak NATS, Kafka, AMQP or HTTP: give HOST:7470";
     } else if (error == ERR_CLOSED && is_named) {
         remedy = "check its address and the network, or choose another one: `adminctl context ls`";
     } else if (error == ERR_CLOSED && cause_is(CAUSE_PORT_CLOSED, span_of(detail))) {

@@ -11,8 +11,8 @@
 #include "common/store/fs.h"
 
 /* Kafka's ApiVersions with the correlation ID "port". An HTTP server refuses its first line, or
- * skips it and answers the request in the client ID. NATS speaks first. Railgun's own port also
- * serves HTTP, but not after these first bytes. */
+ * skips it and answers the request in the client ID. NATS speaks first, and AMQP names its
+ * version. Railgun's own port also serves HTTP, but not after these first bytes. */
 static const char first[] = "\0\0\0\x1f\0\x12\0\0port\0\x15\r\nHEAD / HTTP/1.0\r\n\r\n";
 /* Some HTTP servers hang up at a zero byte, such as libmicrohttpd 1.0. They skip an empty line. */
 static const char second[] = "\r\nHEAD / HTTP/1.0\r\n\r\n";
@@ -31,6 +31,7 @@ static const char *ask(const struct sockaddr_storage *target, socklen_t size, st
     }
     return memcmp(answer, "INFO ", 5) == 0      ? "a NATS"
            : memcmp(answer, "HTTP/", 5) == 0    ? "an HTTP"
+           : memcmp(answer, "AMQP", 4) == 0     ? "an AMQP"
            : memcmp(answer + 4, "port", 4) == 0 ? "a Kafka"
                                                 : NULL;
 }

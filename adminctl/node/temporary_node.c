@@ -65,6 +65,7 @@ static int set_given(const char *setting)
 {
     static const char chosen[] = "RUN_DIR DATA_DIR HTTP_ADDRESS "
                                  "LISTEN_ADDRESS LISTEN_PORT NATS_PORT KAFKA_PORT CLUSTER_PORT "
+                                 "AMQP_PORT AMQP_MONITOR_PORT "
                                  "CLUSTER_ADVERTISE CLUSTER_JOIN_TOKEN CLUSTER_SEEDS";
     char name[NAME_SIZE];
     size_t size = strcspn(setting, ".");
@@ -119,8 +120,13 @@ static bool choose_port(const char **option, char text[SCALE_PORT_SIZE])
 static bool has_gateway(const struct temporary_node *self, size_t protocol)
 {
     const char *port = self->up.gateway_port[protocol];
-    return port != NULL ? strcmp(port, "off") != 0
-                        : protocol == SCALE_NATS || protocol == SCALE_KAFKA;
+    if (port == NULL && protocol == SCALE_AMQP_MONITOR) {
+        protocol = SCALE_AMQP;
+        port = self->up.gateway_port[protocol];
+    }
+    return port != NULL
+               ? strcmp(port, "off") != 0
+               : protocol == SCALE_NATS || protocol == SCALE_KAFKA || protocol == SCALE_AMQP;
 }
 
 int temporary_node_init(struct temporary_node *self, const char *dir, const struct up_options *up)
@@ -254,7 +260,8 @@ static bool knows_cluster(const struct temporary_node *self, struct ctl *ctl, si
         const Railgun__ClusterNodeInfo *node = status->nodes[i];
         serving += strcmp(or_empty(node->state), "up") == 0 && node->votes &&
                    node->client != NULL && (node->nats != NULL || !has_gateway(self, SCALE_NATS)) &&
-                   (node->kafka != NULL || !has_gateway(self, SCALE_KAFKA));
+                   (node->kafka != NULL || !has_gateway(self, SCALE_KAFKA)) &&
+                   (node->amqp != NULL || !has_gateway(self, SCALE_AMQP));
     }
     return serving >= running;
 }

@@ -205,9 +205,12 @@ uint64_t presence_mask(const struct presence *self)
 
 bool presence_is_gateway(const char *run_dir, const char *name)
 {
-    LOCAL_BUF(nats);
-    LOCAL_BUF(kafka);
-    buf_printf(&nats, "%s/%s.nats.address", run_dir, name);
-    buf_printf(&kafka, "%s/%s.kafka.address", run_dir, name);
-    return access(buf_text(&nats), F_OK) == 0 || access(buf_text(&kafka), F_OK) == 0;
+    static const char *const protocols[] = {"nats", "kafka", "amqp"};
+    bool is_so = false;
+    for (size_t i = 0; !is_so && i < sizeof(protocols) / sizeof(protocols[0]); i++) {
+        LOCAL_BUF(path);
+        buf_printf(&path, "%s/%s.%s.address", run_dir, name, protocols[i]);
+        is_so = access(buf_text(&path), F_OK) == 0;
+    }
+    return is_so;
 }

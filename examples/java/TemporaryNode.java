@@ -20,7 +20,7 @@ public final class TemporaryNode implements AutoCloseable {
         }
     }
 
-    /** `name` is "address", "kafka", "nats" or "http". */
+    /** `name` is "address", "kafka", "nats", "amqp" or "http". */
     public String get(String name) {
         var field = Pattern.compile('"' + name + "\": \"(.*?)\"");
         return field.matcher(addresses).results().findFirst().orElseThrow().group(1);

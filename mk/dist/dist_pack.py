@@ -20,7 +20,7 @@ SERVER_METADATA = """\
 Metadata-Version: 2.1
 Name: railgun-server
 Version: {version}
-Summary: A Railgun node for Kafka's, NATS's and its own clients, with fixtures for pytest
+Summary: A Railgun node for Kafka, NATS, AMQP and its own clients, with fixtures for pytest
 License: Apache-2.0; LIBRARIES.txt names the licences of its libraries
 Requires-Python: >=3.9
 """

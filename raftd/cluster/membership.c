@@ -33,6 +33,7 @@ struct membership {
     char nats[CLUSTER_CLIENT_SIZE];   /* as the gateways have told them */
     char kafka[CLUSTER_CLIENT_SIZE];
     char websocket[CLUSTER_CLIENT_SIZE];
+    char amqp[CLUSTER_CLIENT_SIZE];
     bool has_warned; /* that cluster.machine has no effect */
     struct wheel_timer forget;
     struct finder *finder;
@@ -118,7 +119,7 @@ void membership_set_client(struct membership *self, const char *address)
 }
 
 void membership_set_gateways(struct membership *self, const char *nats, const char *websocket,
-                             const char *kafka)
+                             const char *kafka, const char *amqp)
 {
     /* an address that is too long becomes empty */
     if (nats != NULL) {
@@ -127,6 +128,9 @@ void membership_set_gateways(struct membership *self, const char *nats, const ch
     }
     if (kafka != NULL) {
         (void) str_copy(self->kafka, sizeof(self->kafka), span_of(kafka));
+    }
+    if (amqp != NULL) {
+        (void) str_copy(self->amqp, sizeof(self->amqp), span_of(amqp));
     }
     membership_announce(self);
 }
@@ -192,6 +196,9 @@ void membership_announce(struct membership *self)
     if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_FIVE) {
         memcpy(node->nats_websocket, self->websocket, sizeof(node->nats_websocket));
     }
+    if (catalog_level(catalog_of(self)) >= CLUSTER_LEVEL_QUEUES) {
+        memcpy(node->amqp, self->amqp, sizeof(node->amqp));
+    }
     const struct cluster_node *known = cluster_table_find(table, node->node);
     identity_name_machine(self, known);
     uint64_t drained = known != NULL ? known->drained : 0;
@@ -249,6 +256,7 @@ static void client_follow(struct membership *self, const char *former, const cha
     address_follow(self->identity.self.client, former, host);
     address_follow(self->nats, former, host);
     address_follow(self->kafka, former, host);
+    address_follow(self->amqp, former, host);
     address_follow(self->websocket, former, host);
 }
 

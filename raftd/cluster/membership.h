@@ -55,9 +55,9 @@ void membership_set_disk(struct membership *self, const struct uuid *disk);
 
 /* Where clients reach this node. */
 void membership_set_client(struct membership *self, const char *address);
-/* The same for NATS and Kafka clients. NULL: unchanged; but `websocket` changes with `nats`. */
+/* The same for the gateways' clients. NULL: unchanged; but `websocket` changes with `nats`. */
 void membership_set_gateways(struct membership *self, const char *nats, const char *websocket,
-                             const char *kafka);
+                             const char *kafka, const char *amqp);
 
 /* Answer BUS_ADDRESSES. */
 void membership_give_addresses(const struct membership *self, uint64_t ticket);

@@ -172,6 +172,8 @@ static void check_problems(struct decision *self, uint32_t node,
          "has a slow disk: a sync takes", "ms"},
         {RAILGUN__DAEMON_PROBLEM__KIND__LOGINS, REASON_LOGINS_SLOW,
          "checks passwords too slowly:", "logins have timed out or were turned away"},
+        {RAILGUN__DAEMON_PROBLEM__KIND__PUBLISHERS_BLOCKED, REASON_PUBLISHERS_BLOCKED, "has told",
+         "of its clients to stop publishing"},
         {RAILGUN__DAEMON_PROBLEM__KIND__OLD_COPY, REASON_OLD_COPY,
          "has stopped replicas, because a data directory is an old copy, or for a repair", NULL},
         {RAILGUN__DAEMON_PROBLEM__KIND__CONFLICT, REASON_DISK_CONFLICT,
@@ -311,6 +313,10 @@ static void check_named_streams(struct decision *self, uint32_t node,
                         STR_ESCAPE(128, problem.cause), stream->key);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__TIMERS_LATE && stream != NULL) {
             add_timers_late(self, stream, &problem);
+        } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__RELAY_LATE && stream != NULL) {
+            reasons_add(self->reasons, about(REASON_RELAY_LATE, 0),
+                        "dead letters or delayed messages have waited over a minute in stream %s",
+                        stream->key);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__PUSH_LOST) {
             add_push_lost(self, stream, &problem);
         } else if (problem.kind == RAILGUN__DAEMON_PROBLEM__KIND__OUTPUTS_WAIT) {

@@ -75,10 +75,11 @@ static void put_node(struct raftd *raftd, const struct reports *reports,
                .leads_catalog =
                    report->node == reports->leader && health_has_catalog_leader(reports),
                .drained = report->is_drained, .removing = node->is_removing);
-    VIEW_WRITE(
-        out, cluster_node_info, .zone = span_of(node->zone), .machine = span_of(node->machine),
-        .client = span_of(node->client), .nats = span_of(node->nats), .kafka = span_of(node->kafka),
-        .nats_websocket = span_of(node->nats_websocket), .version = span_of(report->version));
+    VIEW_WRITE(out, cluster_node_info, .zone = span_of(node->zone),
+               .machine = span_of(node->machine), .client = span_of(node->client),
+               .nats = span_of(node->nats), .kafka = span_of(node->kafka),
+               .nats_websocket = span_of(node->nats_websocket), .amqp = span_of(node->amqp),
+               .version = span_of(report->version));
     if (with_daemons) {
         put_daemons(report, out);
     }

@@ -162,9 +162,9 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
         membership_set_client(raftd_membership(self), request->client);
         joining_set_everywhere(raftd_joining(self), request->everywhere);
     }
-    if (error == 0 && (request->nats != NULL || request->kafka != NULL)) {
+    if (error == 0 && (request->nats != NULL || request->kafka != NULL || request->amqp != NULL)) {
         membership_set_gateways(raftd_membership(self), request->nats, request->nats_websocket,
-                                request->kafka);
+                                request->kafka, request->amqp);
     }
     if (error == 0) {
         error = handle_watch_lost(self, request->known);

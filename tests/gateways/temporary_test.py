@@ -16,6 +16,7 @@ from pathlib import Path
 from subprocess import PIPE
 from unittest.mock import patch
 
+import pika
 from gateway_node import HERE, PATIENCE, SEED, Node, Skipped, build_dir, main, run, wait_for
 
 PACKAGE = HERE.parents[1] / "sdk/server"
@@ -83,6 +84,10 @@ def use_all_protocols(node: railgun_server.Member, name: str) -> None:
     host, port = node.nats.split(":")
     with socket.create_connection((host, int(port)), PATIENCE) as nats:
         assert json.loads(nats.makefile().readline().removeprefix("INFO"))["jetstream"]
+    with pika.BlockingConnection(pika.URLParameters(node.amqp_url)) as connection:
+        connection.channel().queue_declare(f"{name}-jobs")
+    check = f"http://{node.amqp_monitor}/api/health/checks/ready-to-serve-clients"
+    assert "ok" in run("curl", "-sf", "--noproxy", "*", check)
 
 
 def test_a_node_is_small_serves_all_protocols_and_ignores_the_settings_of_its_user(_: Node) -> None:

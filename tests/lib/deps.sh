@@ -20,8 +20,8 @@ dist) # its argument is the processor of a cross build
     packages="$packages ${2:+gcc-$(echo "$2" | tr _ -)-linux-gnu}"
     ;;
 qemu) packages="$packages $check qemu-user-static" ;;
-packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev kcat libnats-dev" ;;
-pods) packages="podman curl iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev" ;;
+packages) packages="mmdebstrap systemd-container lintian iproute2 gcc libc6-dev kcat libnats-dev python3-pika" ;;
+pods) packages="podman curl iptables openssl python3 python3-yaml unbound buildah crun catatonit jq iproute2 mmdebstrap netavark aardvark-dns gcc libc6-dev kcat libnats-dev python3-pika" ;;
 caches) packages="$packages $check redis-server memcached" ;;
 java) packages="default-jdk-headless maven" ;;
 frameworks)

@@ -96,13 +96,16 @@ try "the gateway is off until it is enabled" \
     "test \$(systemctl is-active railgun-gateway) = inactive
      sed -i '/^listen = /,/^}/ { s/^\( *address = \).*/\1\"0.0.0.0\";/; s/^\( *advertise = \).*/\1\"198.51.100.1\";/; }' \
          /etc/railgun/frontd.conf
+     mkdir /etc/systemd/system/railgun-gateway.service.d
+     printf '[Service]\nEnvironment=RAILGUN_FRONTD_AMQP_ENABLED=true\n' > /etc/systemd/system/railgun-gateway.service.d/amqp.conf
+     systemctl daemon-reload
      systemctl restart railgun.target; systemctl enable --now railgun-gateway; $wait_for adminctl status | grep 'frontd-15 *ready'"
 ip netns add "$name" && ip -n "$name" link add far type veth peer name near netns "$booted" &&
     ip -n "$name" address add 198.51.100.2/24 dev far && ip -n "$name" link set far up &&
     nsenter -t "$booted" -n sh -c 'ip address add 198.51.100.1/24 dev near && ip link set near up'
 login=$(inside "adminctl user add shop --role write,consume,admin" 2> /dev/null)
 if inside "adminctl cert ca" | ip netns exec "$name" bash tests/pods/clients.sh "$login" 198.51.100.1 198.51.100.1:9092; then
-    passed=$((passed + 1)); else failed=$((failed + 1)) && echo "FAILED NATS and Kafka clients on another machine"
+    passed=$((passed + 1)); else failed=$((failed + 1)) && echo "FAILED NATS, Kafka and AMQP clients on another machine"
 fi
 try "the node needs no library for Kafka or NATS, and a mirror names the package that it lacks" \
     "test -z \"\$(dpkg-query -W -f '\${Depends}' railgun | grep -E 'rdkafka|libnats')\"

@@ -47,6 +47,7 @@ refused 'fixed port' --set config.frontd.listen.port=0
 refused quotes --set-json config.logd.memory.keys=9007199254740993
 refused routerds --set routerds=17
 refused 'at most 15' --set frontds=16,nats=true
+refused 'value amqp' --set config.gateway.amqp.enabled=true
 refused 'label app' --set podLabels.app=other
 refused serviceAccount.name --set serviceAccount.create=false
 refused oidc.audience --set oidc.issuer=https://login.example
@@ -139,6 +140,9 @@ has() { # has KIND/NAME CONDITION: in it, pod is the template, and box(NAME) a c
         def box($name): boxes[] | select(.name == $name); '"$2" > /dev/null
     report $? "$1: $2"
 }
+step 'none false' install jobs $new --set amqp=true,config.gateway.amqp.port=5673
+has service/jobs '[.spec.ports[].targetPort] | sort == [5671, 5673, 7470, 15672]'
+has sts/jobs '["--set=amqp.enabled=true", "--set=amqp_monitor.port=15672"] - box("gateway").args == []'
 step 'none false' install firm "$released" --set $most
 step 'none false' upgrade firm $new --reuse-values
 has sts/firm '.metadata.generation == 2'

@@ -1,5 +1,5 @@
 #!/bin/bash
-# clients: Kafka and NATS clients use a gateway from another address, with a token and TLS.
+# clients: Kafka, NATS and AMQP clients use a gateway from another address, with a token and TLS.
 # Usage: clients.sh CONNECTION-STRING HOST BROKER... < CA-FILE
 # The brokers are what the gateway must name, as HOST:PORT.
 # HOSTS: lines that replace /etc/hosts. KAFKA_PORT: another port than 9092.
@@ -27,6 +27,20 @@ names_brokers "${@:3}" || { kafka -L; exit 1; }
 seq 100 | kafka -P -t handed -X enable.idempotence=true
 kafka -G readers -X auto.offset.reset=earliest -c 100 -q handed | cmp - <(seq 100)
 NATS_TOKEN=$token NATS_CA=$dir/ca.pem "$dir/jetstream" "$host:4222" handed workers 100 | cmp - <(seq 100)
-# Without a token, neither gets in.
+amqp() {
+    timeout 90 /usr/bin/python3 - "amqps://$1@$host:5672/%2F" "$dir/ca.pem" <<'EOF'
+import pika, ssl, sys
+where = pika.URLParameters(sys.argv[1])
+where.ssl_options = pika.SSLOptions(ssl.create_default_context(cafile=sys.argv[2]), where.host)
+with pika.BlockingConnection(where) as connection:
+    channel = connection.channel()
+    queue = channel.queue_declare("", exclusive=True).method.queue
+    channel.basic_publish("", queue, b"pear")
+    assert next(channel.consume(queue, auto_ack=True))[2] == b"pear"
+EOF
+}
+amqp "any:$token"
+# Without a token, none gets in.
+if amqp guest:guest 2> /dev/null; then exit 1; fi
 if NATS_CA=$dir/ca.pem "$dir/jetstream" "$host:4222" handed others 1 > /dev/null 2>&1; then exit 1; fi
 if timeout 90 kcat -b "$host:${KAFKA_PORT:-9092}" -C -t handed -e > /dev/null 2>&1; then exit 1; fi

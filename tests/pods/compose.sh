@@ -34,7 +34,7 @@ report $(($? != 6)) "a program without a token is refused"
 RAILGUN_SERVER=$(inside user add shop --role write,consume,admin)
 export RAILGUN_SERVER
 inside cert ca | bash tests/pods/clients.sh "$RAILGUN_SERVER" localhost localhost:{9092,9093,9094}
-report $? "NATS and Kafka clients get in"
+report $? "NATS, Kafka and AMQP clients get in"
 ctl stream ensure orders > /dev/null
 seq 20000 | ctl pub orders --once --rate 5000 > /dev/null &
 publisher=$!

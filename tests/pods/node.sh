@@ -30,7 +30,7 @@ podman run --detach --name other --network shop --entrypoint sleep railgun/admin
 cc -o "$dir/jetstream" examples/nats/jetstream.c -lnats
 
 # --- with logins ---
-start --hostname railgun -v railgun-test:/var/lib/railgun -p 7470:7470 -p 4222:4222 -p 19092:19092
+start --hostname railgun -v railgun-test:/var/lib/railgun -p 7470:7470 -p 4222:4222 -p 5672:5672 -p 19092:19092
 report $? "a node without options becomes healthy"
 ctl host localhost stream ls > /dev/null 2>&1
 report $(($? != 6)) "a program without a token is refused"
@@ -39,12 +39,12 @@ report $(($? != 6)) "it is refused at the container's loopback address, too"
 login=$(inside user add shop --role write,consume,admin 2> /dev/null)
 inside cert ca > "$dir/ca.pem"
 KAFKA_PORT=19092 bash tests/pods/clients.sh "$login" localhost localhost:19092 < "$dir/ca.pem"
-report $? "NATS and Kafka clients get in through published ports"
+report $? "NATS, Kafka and AMQP clients get in through published ports"
 ctl host "${login/@railgun/@localhost}" read handed | cmp - <(seq 100)
 report $? "so do native clients"
 ctl shop "$login" stream delete handed --yes handed > /dev/null &&
     HOSTS="$address railgun" beside bash tests/pods/clients.sh "$login" railgun railgun:9092 < "$dir/ca.pem"
-report $? "all three get in from another container"
+report $? "all four get in from another container"
 podman run --rm --no-healthcheck --network shop -e "RAILGUN_SERVER=$login" $image stream ls | grep -q handed
 report $? "with a command, the image is adminctl"
 # What it says about limits and the clock depends on the machine.

@@ -106,7 +106,7 @@ report $? "each record is there once, in order"
 ctl consume orders -g shop --idle 2s | sort -n | cmp - <(seq 20000)
 report $? "a group consumes all of it"
 podman exec railgun-frontd adminctl cert ca | HOSTS='10.77.0.11 railgun' bash tests/pods/clients.sh "$RAILGUN_SERVER" railgun railgun:9092
-report $? "NATS and Kafka clients get in"
+report $? "NATS, Kafka and AMQP clients get in"
 get() { python3 -c 'import sys, http.client as h; c = h.HTTPConnection(sys.argv[1]); c.request("GET", sys.argv[2])
 r = c.getresponse(); print(r.read().decode()); sys.exit(r.status != 200)' "$@"; }
 for port in 8470 8471 8472 8473 8482 8620; do

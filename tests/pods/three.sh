@@ -45,7 +45,7 @@ unbound -d -c "$dir/unbound.conf" 2> "$dir/unbound.log" &
 names=$!
 
 PATH=$PATH:$PWD/build/kubernetes/bin # where chart.sh puts helm
-helm template railgun docker/chart --set nats=true,kafka=true,routerds=2,frontds=2,machines=true \
+helm template railgun docker/chart --set nats=true,kafka=true,amqp=true,routerds=2,frontds=2,machines=true \
     --set-json 'config={"logd": {"memory": {"keys": 134217728}}}' > "$dir/all.yaml" 2> /dev/null ||
     cp docker/statefulset.yaml "$dir/all.yaml"
 mkdir "$dir/shared"
@@ -78,7 +78,7 @@ if grep -q 'name: gateway' "$dir/all.yaml"; then
     hosts=$(echo "${net}12 railgun.default.svc"; for i in 0 1 2; do echo "${net}1$((i + 1)) ${brokers[i]}"; done)
     podman exec railgun-0-frontd adminctl cert ca |
         HOSTS=$hosts bash tests/pods/clients.sh "$login" railgun.default.svc "${brokers[@]/%/:9092}"
-    report $? "NATS and Kafka clients get in through the service"
+    report $? "NATS, Kafka and AMQP clients get in through the service"
     podman exec railgun-0-frontd adminctl cluster status -o json | jq -e '[.nodes[].machine] | sort == ["m0", "m1", "m2"]' > /dev/null
     report $? "each node knows its machine"
     accepted() { curl -s -m 10 --noproxy '*' "$first:$1/metrics" | awk '/^railgun_connections_accepted_total/ {print $NF}'; }

@@ -37,6 +37,7 @@
       "insecure_listen" "use the value plaintext"
       "nats.enabled" "use the value nats"
       "kafka.enabled" "use the value kafka"
+      "amqp.enabled" "use the value amqp"
       "cluster.machine" "use the value machines" }}
   {{- $all := dict }}
   {{- range $daemon := list "raftd" "tierd" "logd" "routerd" "pushd" "frontd" "gateway" }}
@@ -65,6 +66,9 @@
       "nats" (dig "gateway" "nats.port" "4222" $config)
       "monitor" (dig "gateway" "nats_monitor.port" "8222" $config)
       "websocket" (dig "gateway" "nats_websocket.port" "8080" $config)
+      "amqp" (dig "gateway" "amqp.port" "5672" $config)
+      "amqpTls" (dig "gateway" "amqp_tls.port" "5671" $config)
+      "amqpMonitor" (dig "gateway" "amqp_monitor.port" "15672" $config)
       "kafka" (dig "gateway" "kafka.port" "9092" $config) | toJson }}
 {{- end }}
 

@@ -50,6 +50,11 @@ spec:
     {{- if $v.kafka }}
     - {name: kafka, port: {{ $ports.kafka }}}
     {{- end }}
+    {{- if $v.amqp }}
+    - {name: amqp, port: {{ $ports.amqp }}}
+    - {name: amqp-tls, port: {{ $ports.amqpTls }}}
+    - {name: amqp-monitor, port: {{ $ports.amqpMonitor }}}
+    {{- end }}
 ---
 {{- if dig "create" true $account }}
 # A pod that stops asks whether the StatefulSet was scaled down.
@@ -193,7 +198,7 @@ spec:
       volumes:
         - name: run
           emptyDir: {}
-        {{- if or $v.nats $v.kafka (gt ($v.frontds | int) 1) }}
+        {{- if or $v.nats $v.kafka $v.amqp (gt ($v.frontds | int) 1) }}
         - name: no-token
           emptyDir: {}
         {{- end }}
@@ -291,9 +296,9 @@ spec:
         {{- range $v.frontds | default 1 | int | until }}
           {{- $frontds = append $frontds (list "frontd" .) }}
         {{- end }}
-        {{- if or $v.nats $v.kafka }}
+        {{- if or $v.nats $v.kafka $v.amqp }}
           {{- if gt (len $frontds) 15 }}
-            {{- fail "with nats or kafka, frontds is at most 15" }}
+            {{- fail "with nats, kafka or amqp, frontds is at most 15" }}
           {{- end }}
           {{- $frontds = append $frontds (list "gateway" 15) }}
         {{- end }}
@@ -313,6 +318,11 @@ spec:
             - --instance=gateway
             - --set=nats.enabled={{ $v.nats | default false }}
             - --set=kafka.enabled={{ $v.kafka | default false }}
+            {{- if $v.amqp }}
+            - --set=amqp.enabled=true
+            - --set=amqp_tls.port={{ $ports.amqpTls }}
+            - --set=amqp_monitor.port={{ $ports.amqpMonitor }}
+            {{- end }}
             {{- if $v.natsMonitor }}
             - --set=nats_monitor.enabled=true
             {{- end }}
@@ -324,7 +334,7 @@ spec:
             {{- $names := list $name $host (print $host ".svc") (print $host ".svc.cluster.local") }}
             {{- $names = get $keys "tls.names" | nospace | splitList "," | concat $names | compact | uniq }}
             {{- if gt (len $names) 8 }}
-              {{- fail "with nats or kafka, tls.names has room for 4 names beside those of the service" }}
+              {{- fail "with nats, kafka or amqp, tls.names has room for 4 names beside those of the service" }}
             {{- end }}
             {{- $keys = omit $keys "tls.names" }}
             - {{ join "," $names | print "--set=tls.names=" | quote }}
@@ -362,6 +372,11 @@ spec:
           ports:
             - {containerPort: {{ $ports.nats }}}
             - {containerPort: {{ $ports.kafka }}}
+            {{- if $v.amqp }}
+            - {containerPort: {{ $ports.amqp }}}
+            - {containerPort: {{ $ports.amqpTls }}}
+            - {containerPort: {{ $ports.amqpMonitor }}}
+            {{- end }}
             {{- if $v.natsMonitor }}
             - {containerPort: {{ $ports.monitor }}}
             {{- end }}

@@ -20,7 +20,7 @@ interface Reason {
 interface ClusterNode {
   node: number; name?: string; state: string; host?: string; client?: string; version?: string;
   votes?: boolean; leads_catalog?: boolean; drained?: boolean; removing?: boolean; zone?: string;
-  machine?: string; nats?: string; kafka?: string; daemons?: Daemon[];
+  machine?: string; nats?: string; kafka?: string; amqp?: string; daemons?: Daemon[];
 }
 interface PlanWait { kind: string; text: string; streams: string[]; stream_count?: number }
 interface Plan { plan: { waits: PlanWait[] } }

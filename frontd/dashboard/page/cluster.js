@@ -67,9 +67,9 @@ export function total(daemons, kind, name) {
  */
 export function daemonName({ node, daemon }, all) {
   if (daemon !== "frontd-15") return daemon;
-  const { nats, kafka } = status.value?.nodes.find((one) => one.node === node) ?? {};
+  const { nats, kafka, amqp } = status.value?.nodes.find((one) => one.node === node) ?? {};
   const isFull = all.some((one) => one.node === node && one.daemon === "frontd-14");
-  return nats || kafka || !isFull ? "gateway" : daemon;
+  return nats || kafka || amqp || !isFull ? "gateway" : daemon;
 }
 
 /**

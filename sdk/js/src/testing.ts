@@ -16,6 +16,9 @@ export interface Addresses {
   readonly address: string;
   readonly kafka: string;
   readonly nats: string;
+  readonly amqp: string;
+  /** With "amqp://", the login and the vhost. */
+  readonly amqpUrl: string;
   /** With "http://". */
   readonly http: string;
 }
@@ -40,7 +43,7 @@ export interface Temporary {
 
 export interface TestNode extends Member, Temporary {}
 
-/** `address`, `kafka` and `nats` list all nodes, with commas. The rest uses a node that runs. */
+/** The plain addresses list all nodes, with commas. The rest uses a node that runs. */
 export interface TestCluster extends Addresses, Temporary {
   readonly nodes: Member[];
   adminctl(...words: string[]): Promise<string>;
@@ -106,14 +109,18 @@ async function start(count: number, { adminctl, args = [] }: StartOptions): Prom
   const nodes = started.nodes.map(({ node, ...fields }): Member => ({
     ...fields,
     number: node,
+    amqpUrl: fields.amqp ? `amqp://guest:guest@${fields.amqp}/%2F` : "",
     adminctl: (...words) => run(program, ["--dir", fields.dir, ...words]),
     kill: () => ask(`kill ${node}\n`).then(() => void killed.add(node)),
     start: () => ask(`start ${node}\n`).then(() => void killed.delete(node)),
   }));
   const running = () => nodes.find((it) => !killed.has(it.number)) ?? nodes[0];
-  const { address, kafka, nats } = started;
+  const { address, kafka, nats, amqp } = started;
   return {
-    address, kafka, nats, nodes, close,
+    address, kafka, nats, amqp, nodes, close,
+    get amqpUrl() {
+      return running().amqpUrl;
+    },
     get http() {
       return running().http;
     },

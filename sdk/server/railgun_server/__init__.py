@@ -2,7 +2,7 @@
 
     with railgun_server.Node() as node:
         node.adminctl("stream", "ensure", "orders")
-        print(node.address, node.kafka, node.nats, node.http)
+        print(node.address, node.kafka, node.nats, node.amqp_url, node.http)
 """
 
 from ._program import Error, adminctl_path

@@ -64,6 +64,9 @@ class Member:
         self.address: str = fields["address"]
         self.kafka: str = fields.get("kafka", "")
         self.nats: str = fields.get("nats", "")
+        self.amqp: str = fields.get("amqp", "")
+        self.amqp_url = f"amqp://guest:guest@{self.amqp}/%2F" if self.amqp else ""
+        self.amqp_monitor: str = fields.get("amqp_monitor", "")
         self.http: str = fields["http"]  # with "http://"
         self.dir = Path(fields["dir"])
         self.is_killed = False
@@ -113,7 +116,7 @@ class Node(Member):
 
 
 class Cluster:
-    """Starts three nodes. `address`, `kafka` and `nats` list all of them, with commas."""
+    """Starts three nodes. `address`, `kafka`, `nats` and `amqp` list all of them, with commas."""
 
     def __init__(self, *options: str) -> None:
         self._process = _Process("--nodes", "3", *options)
@@ -122,6 +125,7 @@ class Cluster:
         self.address: str = fields["address"]
         self.kafka: str = fields.get("kafka", "")
         self.nats: str = fields.get("nats", "")
+        self.amqp: str = fields.get("amqp", "")
 
     def _running(self) -> Member:
         return min(self.nodes, key=lambda node: node.is_killed)
@@ -130,6 +134,11 @@ class Cluster:
     def http(self) -> str:
         """The URL of a node that runs."""
         return self._running().http
+
+    @property
+    def amqp_url(self) -> str:
+        """The AMQP URL of a node that runs."""
+        return self._running().amqp_url
 
     def adminctl(self, *words: str, input: str = "") -> str:
         """Run a command on a node that runs, and return its output. Raise Error if it fails."""

@@ -9,7 +9,7 @@ from . import Cluster, Node
 
 @pytest.fixture
 def railgun_node() -> Iterator[Node]:
-    """A Railgun node, with .address, .kafka, .nats, .http and .adminctl()."""
+    """A Railgun node, with .address, .kafka, .nats, .amqp_url, .http and .adminctl()."""
     with Node() as node:
         yield node
 

@@ -195,6 +195,29 @@ tests:
             exp_annotations:
               summary: "Timers do not fire in time: see adminctl cluster status"
 
+  - name: blocked publishers and waiting dead letters are reported if they last
+    interval: 1m
+    input_series:
+      - series: railgun_health_reason{instance="a", reason="publishers_blocked"}
+        values: 0 1x5
+      - series: railgun_health_reason{instance="a", reason="relay_late"}
+        values: 0 1x5
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: RailgunPublishersBlocked
+      - eval_time: 4m
+        alertname: RailgunPublishersBlocked
+        exp_alerts:
+          - exp_labels: {severity: critical, reason: publishers_blocked}
+            exp_annotations:
+              summary: "AMQP publishers are blocked: see adminctl cluster status"
+      - eval_time: 4m
+        alertname: RailgunRelayLate
+        exp_alerts:
+          - exp_labels: {severity: warning, reason: relay_late}
+            exp_annotations:
+              summary: "Dead letters do not reach their AMQP queues: see adminctl cluster status"
+
   - name: lost objects are reported, also if they were uploaded again
     interval: 1m
     input_series:
