@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/statvfs.h>
 
+#include "common/base/str.h"
 #include "common/daemon/report.h"
 #include "common/replica/voters.h"
 #include "common/run/loop_chores.h"
@@ -59,7 +60,7 @@ struct report {
     struct findings hanging;
     struct findings stuck;
     struct findings pushes;
-    struct findings timers;
+    struct findings timers; /* also relays */
     struct findings missing;
     uint64_t unmended;
     uint64_t stopped;
@@ -225,6 +226,24 @@ static void find_late_timers(const struct stream *stream, struct findings *found
     }
 }
 
+/* A relay's stream is called _NAME.relay, and has timers. Gateways empty it at once. */
+static void find_late_relay(struct stream *stream, struct findings *found)
+{
+    enum { LATE_MS = 60000 };
+    struct span name = stream_name(stream);
+    if (!span_begins_with(str_take(&name, '.'), span_of("_")) || !span_is(name, "relay") ||
+        !stream_leads(stream) || stream_is_gone(stream) ||
+        !stream_spec_view(stream_spec(stream)).timers || stream_why_read_only(stream) != NULL ||
+        removal_kept(stream, stream->first_offset, stream->next_offset) == 0) {
+        return;
+    }
+    uint64_t ts_us = stream_first_ts_us(stream);
+    uint64_t age_ms = ts_us != 0 ? stream_age_us(stream, ts_us) / 1000 : 0;
+    if (age_ms >= LATE_MS && found->count++ < STUCK_STREAMS_MAX) {
+        PUT_PROBLEM(&found->named, RELAY_LATE, .number = age_ms, .log_group = stream->log_group);
+    }
+}
+
 static void report_visit(struct report *self, struct stream *stream)
 {
     if (!stream_is_removed(stream)) {
@@ -244,6 +263,7 @@ static void report_visit(struct report *self, struct stream *stream)
     (void) find_hanging(stream, &self->hanging); /* an open one is no problem */
     find_pushes(stream, &self->pushes);
     find_late_timers(stream, &self->timers);
+    find_late_relay(stream, &self->timers);
     find_missing(stream, &self->missing);
     if (stream_takes_part(stream)) {
         put_stream(stream, buf_span(&self->ask), &self->streams);

@@ -2,6 +2,7 @@
 #include "adminctl/base/foreign.h"
 
 #include "common/base/str.h"
+#include "common/gateways/amqp_show.h"
 #include "common/gateways/kafka_group.h"
 #include "common/show/items.h"
 #include "common/show/original.h"
@@ -14,6 +15,11 @@
 static bool is_for_person;
 static const char *typed_group; /* a command names at most one */
 static char stored_group[NAME_SIZE_MAX + 1];
+static struct {
+    const char *typed;
+    char stored[NAME_SIZE_MAX + 1];
+} amqp_names[OPTIONS_ARGUMENTS_MAX];
+static size_t amqp_name_count;
 
 static bool has_group(struct ctl *ctl, const char *topic, const char *group)
 {
@@ -42,16 +48,55 @@ static void translate(struct ctl *ctl, const char *topic, const char **group)
     }
 }
 
+static void translate_amqp(struct ctl *ctl, enum thing thing, const char **name)
+{
+    LOCAL_MESSAGE(Railgun__ListOk, page);
+    LOCAL_BUF(stored);
+    if ((thing != THING_STREAM && thing != THING_DELETED_STREAM && thing != THING_EXCHANGE) ||
+        amqp_name_count == OPTIONS_COUNT(amqp_names) ||
+        !amqp_show_parse_name(span_or_empty(*name), &stored)) {
+        return;
+    }
+    Railgun__List request = {MESSAGE(list),
+                             WITH(kind, thing == THING_EXCHANGE ? RAILGUN__KIND__KIND_EXCHANGE
+                                                                : RAILGUN__KIND__KIND_STREAM),
+                             .prefix = borrowed(buf_text(&stored)),
+                             WITH(deleted, thing == THING_DELETED_STREAM)};
+    bool is_listed = ctl_try_connect(ctl) && ASK_QUIETLY(ctl, &request, &page, NULL) == 0;
+    for (size_t i = 0; is_listed && i < page->n_items; i++) {
+        if (strcmp(or_empty(page->items[i]->name), request.prefix) == 0) {
+            amqp_names[amqp_name_count].typed = *name;
+            *name = str_format(amqp_names[amqp_name_count++].stored, NAME_SIZE_MAX + 1, "%s",
+                               request.prefix);
+            return;
+        }
+    }
+}
+
 void foreign_translate(const struct command *row, struct ctl *ctl, struct options_result *args)
 {
     struct option_spec specs[COMMAND_OPTIONS_MAX];
+    size_t count = command_options(row, specs);
+    for (int i = 0; i < args->count; i++) {
+        /* A queue may be named like a pattern. */
+        bool is_pattern = span_begins_with(things_placeholder(row, i), span_of("STREAMS")) &&
+                          args->arguments[i][0] != '"' &&
+                          strpbrk(args->arguments[i], "*#,") != NULL;
+        translate_amqp(ctl, is_pattern ? THING_NONE : things_of_argument(row, i),
+                       &args->arguments[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (specs[i].type == OPTION_TEXT && strcmp(or_empty(specs[i].value_name), "STREAMS") != 0) {
+            translate_amqp(ctl, things_of_option(row, &specs[i]), specs[i].target);
+        }
+    }
     const char *topic = args->arguments[0];
     is_for_person = ctl_is_for_person(ctl);
     if (things_of_argument(row, 1) == THING_GROUP) {
         translate(ctl, topic, &args->arguments[1]);
         return;
     }
-    for (size_t i = 0, count = command_options(row, specs); i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         if (specs[i].type == OPTION_TEXT && things_of_option(row, &specs[i]) == THING_GROUP) {
             translate(ctl, topic, specs[i].target);
         }
@@ -60,12 +105,24 @@ void foreign_translate(const struct command *row, struct ctl *ctl, struct option
 
 const char *foreign_typed(const char *argument)
 {
+    for (size_t i = 0; argument != NULL && i < amqp_name_count; i++) {
+        if (strcmp(argument, amqp_names[i].stored) == 0) {
+            return amqp_names[i].typed;
+        }
+    }
     return argument == stored_group ? typed_group : argument;
 }
 
 const char *foreign_stream_name(const Railgun__ListItem *item)
 {
+    static char room[4 * NAME_SIZE_MAX + 3]; /* each byte may be escaped */
     const char *name = or_empty(item->name);
+    const struct amqp_shown shown = amqp_shown_of(name, item->spec);
+    if (amqp_show_type(&shown).size != 0) {
+        LOCAL_BUF(text);
+        amqp_show_name(&text, &shown);
+        return str_format(room, sizeof(room), "%s", buf_text(&text));
+    }
     bool is_topic = item->topic != NULL && strcmp(PARTITION_NAME(item->topic, 0), name) == 0;
     return is_topic ? item->topic : name;
 }
@@ -77,6 +134,7 @@ void foreign_show_item(struct output *out, const Railgun__ListItem *item)
         shown.name = borrowed(foreign_stream_name(item));
     }
     (item->group != NULL ? show_group_item : show_stream_item)(out, &shown);
+    amqp_show_item(out, item);
 }
 
 void foreign_show_groups(struct output *out)

@@ -13,7 +13,8 @@
 #include "adminctl/base/namespaces.h"
 
 /* A short form loses these columns, one by one, until it fits the terminal. */
-static const char SPARE[] = "groups keeps last_write replicas in_flight deleted unsent age node";
+static const char SPARE[] =
+    "groups keeps last_write replicas in_flight deleted unsent age node arguments flags";
 
 static bool given_all;
 static bool given_namespaces;

@@ -164,6 +164,7 @@ int ask_stream_id(struct ctl *ctl, const char *name, const char *what, struct uu
 struct rows {
     const Railgun__List *request;
     const char *what;
+    bool (*is_wanted)(const Railgun__ListItem *item); /* may be NULL */
     ask_list_fn *put;
     struct output *out;
     bool lacks_counts;
@@ -189,7 +190,7 @@ static int add_rows(struct ctl *ctl, void *ud)
         request.counts = false;
         for (size_t i = 0; i < answer->n_items; i++) {
             const Railgun__ListItem *item = answer->items[i];
-            if (listing_shows(ctl, item)) {
+            if (listing_shows(ctl, item) && (self->is_wanted == NULL || self->is_wanted(item))) {
                 output_object(self->out, NULL);
                 self->put(self->out, item);
                 listing_end_row(ctl, self->out);
@@ -210,7 +211,13 @@ static int add_rows(struct ctl *ctl, void *ud)
 
 int ask_list(struct ctl *ctl, const Railgun__List *request, const char *what, ask_list_fn *put)
 {
-    struct rows rows = {request, what, put, report_list(ctl), false};
+    return ask_list_if(ctl, request, what, NULL, put);
+}
+
+int ask_list_if(struct ctl *ctl, const Railgun__List *request, const char *what,
+                bool (*is_wanted)(const Railgun__ListItem *item), ask_list_fn *put)
+{
+    struct rows rows = {request, what, is_wanted, put, report_list(ctl), false};
     int result = listing_each_namespace(ctl, add_rows, &rows);
     if (result != 0) {
         output_discard(&rows.out);

@@ -51,5 +51,8 @@ int ask_stream_id(struct ctl *ctl, const char *name, const char *what, struct uu
  * or lag are wanted. `put` adds the fields of an item. Returns an exit code. */
 typedef void ask_list_fn(struct output *out, const Railgun__ListItem *item);
 int ask_list(struct ctl *ctl, const Railgun__List *request, const char *what, ask_list_fn *put);
+/* The same for only some of the items. */
+int ask_list_if(struct ctl *ctl, const Railgun__List *request, const char *what,
+                bool (*is_wanted)(const Railgun__ListItem *item), ask_list_fn *put);
 
 #endif

@@ -3,10 +3,12 @@
 #include <string.h>
 
 #include "common/base/minmax.h"
+#include "common/gateways/amqp_show.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/foreign.h"
 #include "adminctl/base/listing.h"
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
@@ -75,14 +77,21 @@ static int exchange_ensure(struct ctl *ctl)
     return ensure_ask(ctl, &object, &request);
 }
 
+static bool is_for_person;
+
 static void put_exchange(struct output *out, const Railgun__ListItem *item)
 {
-    const char *name = or_empty(item->name);
+    const char *name = is_for_person ? foreign_stream_name(item) : or_empty(item->name);
+    const struct amqp_shown shown = amqp_shown_of(item->name, item->spec);
     const char *description = or_empty(item->description);
     output_text(out, "name", span_of(name));
     report_columns(out, &item->base, "version created=created_us:time_if_set");
     output_text_as(out, "description", span_of(description),
                    name[0] == 0 ? "(the default exchange, without a name)" : description);
+    if (is_for_person) {
+        output_text(out, "type", amqp_show_type(&shown));
+    }
+    amqp_show_item(out, item);
 }
 
 static const char *given_prefix;
@@ -92,14 +101,24 @@ static const struct option_spec exchange_ls_specs[] = {
 static int exchange_ls(struct ctl *ctl)
 {
     Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_EXCHANGE,
-                             .prefix = borrowed(given_prefix)};
+                             .prefix = borrowed(given_prefix), WITH(details, true)};
+    is_for_person = ctl_is_for_person(ctl);
+    listing_set_form(ctl, "name type:? version created description");
     return ask_list(ctl, &request, "list exchanges", put_exchange);
 }
 
-static void put_info(struct output *out, const Railgun__ExchangeInfo *info)
+static void put_info(const struct ctl *ctl, struct output *out, const Railgun__ExchangeInfo *info)
 {
+    LOCAL_BUF(name);
+    struct amqp_shown shown = {.native = info->name};
+    if (info->spec != NULL) {
+        shown.gateway = info->spec->gateway;
+        shown.bindings = info->spec->bindings;
+    }
+    amqp_show_name(&name, &shown);
     output_object(out, NULL);
-    report_columns(out, &info->base, "name version");
+    output_text(out, "name", listing_is_short(ctl) ? buf_span(&name) : span_or_empty(info->name));
+    report_columns(out, &info->base, "version");
     output_text(out, "description",
                 span_of(info->spec != NULL && info->spec->description != NULL
                             ? info->spec->description
@@ -116,6 +135,7 @@ static void put_info(struct output *out, const Railgun__ExchangeInfo *info)
         output_end(out);
     }
     output_end(out);
+    (listing_is_short(ctl) ? amqp_show_fields : amqp_show)(out, &shown);
     output_end(out);
 }
 
@@ -134,10 +154,11 @@ static int exchange_info(struct ctl *ctl)
         return ctl_fail(ctl, RG_ERR_PROTOCOL, "the answer is incomplete", "cannot %s", ctl->what);
     }
     struct output *out = output_new(ctl->format);
-    put_info(out, answer->exchange);
+    put_info(ctl, out, answer->exchange);
     listing_set_form(ctl,
-                     "name:? description:? subscriptions:n live_topics:n published:n delivered:n "
-                     "unmatched:n dropped:n refused:n? queued:n? requests:n? groups:?");
+                     "name:? description:? type flags arguments:? policy:? "
+                     "subscriptions:n live_topics:n published:n delivered:n "
+                     "unmatched:n dropped:n refused:n? queued:n? requests:n? groups:? bindings");
     return report_end(&out);
 }
 

@@ -4,6 +4,8 @@
 #include "common/base/err.h"
 #include "common/show/changed.h"
 #include "common/show/fields.h"
+#include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_show.h"
 #include "common/gateways/described.h"
 #include "common/show/info.h"
 #include "common/wire/client.view.h"
@@ -57,6 +59,18 @@ void summary_put_settings(const struct ctl *ctl, struct output *out, const Proto
     }
 }
 
+void summary_put_amqp(struct ctl *ctl, struct output *out, const Railgun__StreamInfo *info)
+{
+    LOCAL_MESSAGE(Railgun__ListOk, page);
+    const Railgun__ListItem *group = NULL;
+    struct amqp_shown shown = amqp_shown_of(info->name, info->spec);
+    if (shown.is_queue && summary_find(ctl, AMQP_GROUP, true, &page, &group) == 0 &&
+        group != NULL) {
+        shown.counts = group->queue;
+    }
+    (listing_is_short(ctl) ? amqp_show_fields : amqp_show)(out, &shown);
+}
+
 uint32_t summary_count_missing(const Railgun__ListItem *topic)
 {
     uint32_t count = 0;
@@ -96,6 +110,7 @@ int summary_in_full(struct ctl *ctl)
         show_group(out, answer->group);
     } else {
         show_stream(out, answer->stream);
+        summary_put_amqp(ctl, out, answer->stream);
     }
     return report_end(&out);
 }

@@ -19,6 +19,8 @@ bool summary_lacks_sums(struct ctl *ctl);
 /* Add "settings": the changed ones for a person, except for those that are `shown`; else "spec". */
 void summary_put_settings(const struct ctl *ctl, struct output *out, const ProtobufCMessage *spec,
                           const char *shown);
+/* Add what AMQP clients see of the stream, if anything. */
+void summary_put_amqp(struct ctl *ctl, struct output *out, const Railgun__StreamInfo *info);
 /* Print the summary of a topic. It fails if a partition is unavailable. */
 int summary_end(struct output **out, const Railgun__ListItem *topic);
 /* Print all that Describe says about the stream, or its group. */

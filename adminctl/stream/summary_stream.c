@@ -20,10 +20,12 @@
 enum { PROBLEMS_SIZE_MAX = 300, DESCRIBED_MAX = 500, LATE_MS = 10000 };
 
 #define FORM(replicas)                                                                             \
-    "name description:? kind state problems:? records:n offsets keys size=bytes keeps " replicas   \
-    " groups timers=timers_in_words last_write:t copy_lag transactions settings:? locked:?"
+    "name description:? kind type flags:? state problems:? ready:n held:n consumers:n "            \
+    "records:n offsets keys size=bytes keeps " replicas                                            \
+    " groups timers=timers_in_words last_write:t copy_lag transactions arguments:? policy:? "      \
+    "settings:? locked:? bindings"
 static const char SHOWN[] = " description replicas partitions copy_of table frozen restoring "
-                            "gateway ";
+                            "gateway queue bindings ";
 
 static void add_problems(struct buf *out, const Railgun__StreamInfo *info)
 {
@@ -163,6 +165,7 @@ static int summarise_one(struct ctl *ctl)
     struct output *out = report_object(ctl);
     foreign_show_item(out, &item);
     put_remarks(out, info);
+    summary_put_amqp(ctl, out, info);
     put_timers(out, info->timers);
     put_nodes(out, info, item.replicas_up);
     put_settings(ctl, out, info);

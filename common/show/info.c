@@ -263,7 +263,6 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
         output_end(out);
     }
     output_end(out);
-    output_end(out);
 }
 
 void show_stream_deleted(struct output *out, const char *name, const Railgun__DeleteOk *answer)

@@ -5,7 +5,7 @@
 #include "common/show/output.h"
 #include "common/wire/client.pb-c.h"
 
-/* Add a whole object. */
+/* Add a whole object. A stream's stays open. */
 void show_stream(struct output *out, const Railgun__StreamInfo *info);
 void show_group(struct output *out, const Railgun__GroupInfo *info);
 

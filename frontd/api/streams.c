@@ -3,6 +3,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/gateways/amqp_show.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/described.h"
 #include "common/show/info.h"
@@ -77,7 +78,9 @@ static void described(struct web_call *call, const struct gateway_answer *answer
     if (ok->group != NULL) {
         show_group(out, ok->group);
     } else if (ok->stream != NULL) {
+        const struct amqp_shown shown = amqp_shown_of(ok->stream->name, ok->stream->spec);
         show_stream(out, ok->stream);
+        amqp_show(out, &shown);
     }
     respond(call, 200, out);
 }
@@ -371,6 +374,7 @@ static void listed(struct web_call *call, const struct gateway_answer *answer)
         if (!self->is_of_groups && item->has_next_offset) { /* it rises with the stream's rate */
             output_number(out, "next_offset", item->next_offset);
         }
+        amqp_show_item(out, item);
         show_item_parts(out, item);
         buf_append_text(&text, is_first && i == 0 ? "\n  " : ",\n  ");
         output_render(&out, &text);

@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/json.h"
+#include "common/gateways/amqp_show.h"
 #include "common/show/position.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -135,14 +136,45 @@ static void list(struct web_call *call, Railgun__Kind kind)
 {
     LOCAL_BUF(body);
     pb_append_varint(&body, LIST__KIND, kind);
+    VIEW_WRITE(&body, list, .details = kind == RAILGUN__KIND__KIND_EXCHANGE);
     put_text(&body, LIST__AFTER, call, "after");
     put_number(&body, LIST__LIMIT, call, "limit", LIMIT_MAX);
     ask(call, BODY(LIST), &body);
 }
 
+static void on_exchanges(struct web_call *call, const struct gateway_answer *answer)
+{
+    LOCAL_MESSAGE(Railgun__ListOk, page);
+    LOCAL_BUF(json);
+    if (answer->type != BODY(LIST_OK) || SCAN_UNPACK(answer->body, railgun__list_ok, &page) != 0) {
+        on_answer(call, answer);
+        return;
+    }
+    buf_append_text(&json, "{\"items\":[");
+    for (size_t i = 0; i < page->n_items; i++) {
+        LOCAL_BUF(more);
+        Railgun__ListItem item = *page->items[i];
+        struct output *out = output_new(OUTPUT_JSON);
+        output_object(out, NULL);
+        amqp_show_item(out, &item);
+        output_render(&out, &more);
+        item.spec = NULL;
+        buf_append_text(&json, i != 0 ? "," : "");
+        message_json(&json, &item.base);
+        if (span_find(buf_span(&more), ':') != more.size) { /* join the two objects */
+            json.data[json.size - 1] = ',';
+            buf_append(&json, span_after(buf_span(&more), 1));
+        }
+    }
+    buf_append_text(&json, page->more ? "],\"more\":true}\n" : "]}\n");
+    web_respond(call, STATUS_OK, WEB_JSON, buf_span(&json));
+}
+
 static void get_exchanges(struct web_call *call)
 {
+    static const struct web_events events = {.on_answer = on_exchanges};
     list(call, RAILGUN__KIND__KIND_EXCHANGE);
+    call->events = &events;
 }
 
 static void get_namespaces(struct web_call *call)

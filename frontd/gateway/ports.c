@@ -22,9 +22,10 @@ enum {
     PORT_AMQP,
     PORT_PUBLISHED,
     PORT_AMQP_TLS,
+    PORT_AMQP_MONITOR,
     PORT_COUNT
 };
-enum { USUAL_AMQP = 5672, USUAL_AMQP_TLS = 5671 };
+enum { USUAL_AMQP = 5672, USUAL_AMQP_TLS = 5671, MONITOR_DISTANCE = 10000 };
 enum { KEEPALIVE_IDLE_S = 60, KEEPALIVE_STEP_S = 10, KEEPALIVE_PROBES = 3 };
 
 struct port {
@@ -38,6 +39,7 @@ struct ports {
     struct owner *owner;
     struct port all[PORT_COUNT];
     struct gateway_settings amqp_tls;
+    struct gateway_settings amqp_monitor;
     unsigned published_number; /* 0: that port is off. It stays while this frontd drains. */
 };
 
@@ -116,8 +118,10 @@ static int side_result(const struct side_port_settings *side, const char *name, 
     return error;
 }
 
-static int sides_open(struct ports *self, const struct settings *settings)
+static int sides_open(struct ports *self, const struct gateway_module *const *modules,
+                      const struct settings *settings)
 {
+    const struct side_port_settings *monitor = &settings->amqp_monitor;
     const struct side_port_settings *tls = &settings->amqp_tls;
     int result = 0;
     if (tls->is_enabled && (!side_is_auto(tls) || settings->amqp.port == USUAL_AMQP)) {
@@ -125,6 +129,15 @@ static int sides_open(struct ports *self, const struct settings *settings)
         result = second_open(&self->all[PORT_AMQP_TLS], &self->all[PORT_AMQP], "amqp_tls",
                              &self->amqp_tls);
         result = side_result(tls, "amqp_tls", result);
+    }
+    if (result == 0 && monitor->is_enabled) {
+        struct port *port = &self->all[PORT_AMQP_MONITOR];
+        uint64_t usual = settings->amqp.port + MONITOR_DISTANCE;
+        self->amqp_monitor.port =
+            side_number(monitor, settings->amqp.port != 0 && usual <= UINT16_MAX ? usual : 0);
+        port->frontd = self->all[PORT_AMQP].frontd;
+        result = port_open(port, modules, "amqp_monitor", 0, &self->amqp_monitor);
+        result = side_result(monitor, "amqp_monitor", result);
     }
     return result;
 }
@@ -177,7 +190,7 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
                              &settings->kafka_published);
         self->published_number = listener_port(port->listener);
     }
-    return result == 0 && settings->amqp.is_enabled ? sides_open(self, settings) : result;
+    return result == 0 && settings->amqp.is_enabled ? sides_open(self, modules, settings) : result;
 }
 
 /* The file is read each time, so a new address holds as soon as the command has written it. */

@@ -57,7 +57,7 @@ static void monitor_begin(void *state, struct session *session)
 static void *monitor_start(struct frontd *frontd, struct owner *owner)
 {
     struct monitor *self = OWNER_NEW(owner, struct monitor);
-    owner_buf(owner, &self->status);
+    self->status = shared_status_new(frontd, owner);
     self->frontd = frontd;
     self->start_us = clock_real_us();
     self->sampled_us = clock_now_us();

@@ -1,50 +1,29 @@
-/* nodes: what the pages say about the cluster. raftd asks all nodes for their state, so all calls
- * share one answer. Must never let a page wait long for a node that hangs. */
+/* nodes: what the pages say about the cluster. Must never let a page wait long for a node
+ * that hangs. */
 #include "frontd/nats_monitor/private.h"
 
-#include "common/wire/bus.pb-c.h"
-
-#include "frontd/base/upstream.h"
 #include "frontd/catalog/peers.h"
-#include "frontd/catalog/to_raftd.h"
 
-enum { FRESH_MS = 2000, WAIT_MS = 500 };
-
-static void on_status(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
-{
-    struct monitor *self = ud;
-    self->is_asking = false;
-    buf_set(&self->status, outcome == BUS_OK && reply->status == 0 ? reply->meta : span_of(""));
-}
+enum { WAIT_MS = 500 };
 
 void monitor_nodes_ask(struct monitor *self)
 {
-    const struct frontd *frontd = self->frontd;
-    uint64_t now_ms = loop_now_ms(frontd->loop);
-    LOCAL_BUF(body);
-    if (frontd->peers->node_count <= 1) {
-        buf_reset(&self->status);
-    } else if (!self->is_asking && now_ms >= self->asked_ms + FRESH_MS) {
-        VIEW_WRITE(&body, cluster, WITH(op, RAILGUN__CLUSTER__OP__STATUS));
-        struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_CLUSTER,
-                                   .meta = buf_span(&body)};
-        self->asked_ms = now_ms;
-        self->is_asking = true;
-        if (bus_request(upstream_link(to_raftd_upstream(frontd->raftd)), &out,
-                        frontd->settings->request_timeout_ms, on_status, self, NULL) != 0) {
-            on_status(self, BUS_FAILED, NULL);
-        }
+    if (self->frontd->peers->node_count <= 1) {
+        buf_reset(&self->status->answer);
+    } else {
+        shared_status_ask(self->status);
     }
 }
 
 bool monitor_nodes_are_due(const struct monitor *self)
 {
-    return self->is_asking && loop_now_ms(self->frontd->loop) < self->asked_ms + WAIT_MS;
+    return self->status->is_asking &&
+           loop_now_ms(self->frontd->loop) < self->status->asked_ms + WAIT_MS;
 }
 
 static struct view_list nodes_of(const struct monitor *self)
 {
-    return cluster_ok_view(buf_span(&self->status)).nodes;
+    return cluster_ok_view(buf_span(&self->status->answer)).nodes;
 }
 
 uint64_t monitor_leader(const struct monitor *self)
@@ -87,7 +66,7 @@ void monitor_put_meta(const struct monitor *self, struct json_writer *out, const
 /* KEDA looks for the leader of a consumer among these hosts, so our own is one of them. */
 void monitor_put_urls(const struct monitor *self, struct json_writer *out)
 {
-    for (int is_socket = 0; self->status.size != 0 && is_socket <= 1; is_socket++) {
+    for (int is_socket = 0; self->status->answer.size != 0 && is_socket <= 1; is_socket++) {
         JSON_ARRAY (out, is_socket ? "ws_connect_urls" : "connect_urls") {
             VIEW_EACH (cluster_node_info, node, nodes_of(self)) {
                 if (!span_is(node.state, "down")) {

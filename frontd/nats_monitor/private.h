@@ -6,6 +6,7 @@
 #include "common/gateways/jet_config.h"
 #include "common/wire/client.view.h"
 
+#include "frontd/api/shared_status.h"
 #include "frontd/nats/figures.h"
 #include "frontd/web/web.h"
 
@@ -16,9 +17,7 @@ struct monitor {
     uint64_t sampled_us; /* when `busy_us` was read */
     uint64_t busy_us;    /* processor time of this process */
     uint64_t busy_percent;
-    struct buf status; /* the latest ClusterOk; empty: raftd has not answered */
-    uint64_t asked_ms;
-    bool is_asking;
+    struct shared_status *status;
 };
 
 /* --- page.c: parameters and JSON --- */

@@ -58,7 +58,8 @@ static void put_spec(const struct list_items *self, const struct catalog_stream 
                             .max_records = spec.max_records, .retention = spec.retention,
                             .retention_force = spec.retention_force, .restoring = spec.restoring,
                             .table = spec.table, .per_key = spec.per_key, .frozen = spec.frozen,
-                            .timers = spec.timers, .timers_of = spec.timers_of));
+                            .timers = spec.timers, .timers_of = spec.timers_of, .queue = spec.queue,
+                            .gateway = spec.queue ? spec.gateway : span_of("")));
 }
 
 /* What streams and groups have in common. */

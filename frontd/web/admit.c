@@ -140,6 +140,15 @@ static void log_in(struct web_client *self)
     self->hello_corr = self->gateway.corr;
 }
 
+void web_log_in(struct web_call *call, struct span hello)
+{
+    struct web_client *self = client_of(call);
+    buf_append(&self->login, hello);
+    buf_append_byte(&self->login, 0); /* no later request may share this session */
+    web_ask(call, 0, BODY(HELLO), hello);
+    self->hello_corr = self->gateway.corr;
+}
+
 void web_use_credential(struct web_client *self)
 {
     bool is_late = (self->now.route->flags & WEB_LATE_TOKEN) != 0;
@@ -179,7 +188,7 @@ static void redeem(struct web_client *self, const char *ticket)
     }
 }
 
-bool web_read_password(const char *header, struct buf *out)
+bool web_read_login(const char *header, struct buf *out)
 {
     static const char scheme[] = "Basic ";
     LOCAL_SECRET(quoted);
@@ -192,7 +201,17 @@ bool web_read_password(const char *header, struct buf *out)
     if (parser.problem != NULL || parser.at != parser.end) {
         return false;
     }
-    struct span password = span_make(login.data, login.size);
+    buf_append(out, span_make(login.data, login.size));
+    return true;
+}
+
+bool web_read_password(const char *header, struct buf *out)
+{
+    LOCAL_SECRET(login);
+    if (!web_read_login(header, &login)) {
+        return false;
+    }
+    struct span password = buf_span(&login);
     struct span user = str_take(&password, ':');
     buf_append(out, password.size != 0 ? password : user); /* as in http://TOKEN@host */
     return true;

@@ -104,7 +104,9 @@ static void client_answer(void *ud, const struct gateway_answer *answer)
     }
     if (answer->corr != 0 && answer->corr == self->hello_corr) {
         self->hello_corr = 0;
-        if (answer->type == BODY(HELLO_OK)) {
+        if (answer->type == BODY(HELLO_OK) && self->now.is_started) { /* after web_log_in */
+            call->events->on_answer(call, answer);
+        } else if (answer->type == BODY(HELLO_OK)) {
             web_logged_in(self);
         } else {
             refuse_login(self, answer);

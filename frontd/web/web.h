@@ -83,7 +83,7 @@ struct web_call {
 
 enum {
     WEB_BODY_IN_PIECES = 1, /* the route starts before the body, and gets it in on_body */
-    WEB_NO_LOGIN = 2,       /* the session has had no Hello: for web_upgrade */
+    WEB_NO_LOGIN = 2,       /* the session has had no Hello: for web_upgrade and web_log_in */
     WEB_PUBLIC = 4,         /* fixed content for everybody: no login, and no check of the origin */
     WEB_VIEWER = 8,         /* it always waits for messages (conn/limits.h) */
     WEB_CREATES = 16,       /* it honours If-None-Match: *. Other conditions are refused */
@@ -142,6 +142,10 @@ bool web_keep_body(struct web_call *call, size_t bytes);
 
 /* --- the session --- */
 
+/* Append "USER:PASSWORD" from the value of "Authorization: Basic". Returns false for other values. */
+bool web_read_login(const char *header, struct buf *out);
+/* Once, for a route with WEB_NO_LOGIN: send a Hello. The call fails, or on_answer gets HelloOk. */
+void web_log_in(struct web_call *call, struct span hello);
 /* Queue a frame for the session. `type` is BODY(...). */
 void web_ask(struct web_call *call, uint32_t channel, uint32_t type, struct span body);
 /* Like web_ask, for a body in two parts. */

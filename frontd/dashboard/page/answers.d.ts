@@ -52,8 +52,16 @@ interface Copy {
   fork?: number; has_remarks: boolean; remarks?: Remark[];
 }
 
+interface Binding { exchange: string; key: string; arguments: string }
+interface Amqp {
+  name: string; type?: string; flags?: string; arguments?: string; policy?: string;
+  ready?: number; held?: number; consumers?: number; bindings?: Binding[];
+}
+
 /** Of an item in a Kafka topic. The sum of all partitions has no `partition`. */
-interface Place { topic?: string; partitions?: number; partition?: number; unavailable?: number }
+interface Place {
+  topic?: string; partitions?: number; partition?: number; unavailable?: number; amqp?: Amqp;
+}
 interface StreamNumbers {
   state: string | null; records: Maybe; bytes: Maybe; replicas: Maybe; replicas_up: Maybe;
   last_write: string | null;
@@ -73,7 +81,7 @@ interface Stream {
   transactions?: { id: string; age_ms: number; first_offset: number }[];
   outbox?: WaitingOutputs[]; outputs_dropped?: number; unmatched_offset?: number;
   copy_lag_ms?: number; copy_problem?: string; timers?: TimersState;
-  removed?: number; keys?: number; live_keys?: number; copy?: Copy;
+  removed?: number; keys?: number; live_keys?: number; copy?: Copy; amqp?: Amqp;
 }
 interface WaitingOutputs { target?: string; records: number; bytes: number; reason?: string }
 interface GroupNumbers {

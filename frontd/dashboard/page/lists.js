@@ -36,8 +36,8 @@ export const GROUP_NUMBERS = [
 ];
 
 /** @param {Place} place @param {string} stream */
-function nameOf({ topic, partition }, stream) {
-  return partition === undefined ? topic ?? stream : stream;
+function nameOf({ topic, partition, amqp }, stream) {
+  return partition === undefined ? amqp?.name ?? topic ?? stream : stream;
 }
 
 /** @param {StreamItem} item */
@@ -89,7 +89,8 @@ export function streamList(signal, form, search, loaded) {
   /** @type {StreamRow[]} */
   let rows = [];
   let isTooLong = false; // then the node searches, too
-  const show = () => table.show(rows.filter((row) => finds(search, row.name, row.topic)));
+  const show = () =>
+    table.show(rows.filter((row) => finds(search, row.name, row.topic, row.amqp?.name)));
   search?.addEventListener("input", show);
   /** @param {string} prefix @returns {Promise<StreamItem[]>} */
   const load = (prefix) => get(["streams"], { prefix, sums: "true", limit: LISTED_MAX }, signal);
@@ -138,8 +139,8 @@ export function groupList(signal, scope, search) {
   const cut = h("p", { class: "note" });
   /** @type {GroupItem[]} */
   let rows = [];
-  const show = () =>
-    table.show(rows.filter((row) => finds(search, `${row.stream}/${row.group}`, row.topic)));
+  const show = () => table.show(rows.filter((row) =>
+    finds(search, `${row.stream}/${row.group}`, row.topic, row.amqp?.name)));
   search?.addEventListener("input", show);
   return live(signal, async () => {
     rows = await get([...scope?.names ?? [], "groups"],

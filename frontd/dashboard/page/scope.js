@@ -62,7 +62,7 @@ export function only(partition) {
 /** @param {Scope} scope @param {Child[]} rest */
 export function scopeHeading({ names, topic, partition, item, isWhole }, ...rest) {
   const [, stream, , group] = names;
-  const name = isWhole || !topic ? item.topic ?? stream : stream;
+  const name = isWhole || !topic ? item.amqp?.name ?? item.topic ?? stream : stream;
   const above = [link("Streams", ["streams"])];
   if (topic && !isWhole) above.push(link(topic.name, ["streams", topic.streams[0]]));
   if (group) {

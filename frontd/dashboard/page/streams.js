@@ -12,6 +12,7 @@ import { keyCard } from "./keys.js";
 import { groupList, STATE, STREAM_NUMBERS, streamList } from "./lists.js";
 import { partitionOfKey } from "./partitions.js";
 import { live } from "./poll.js";
+import { queueCard, queueLists } from "./queues.js";
 import { Rates } from "./rates.js";
 import { deleteStream, purge } from "./removal.js";
 import { only, scoped, scopeHeading } from "./scope.js";
@@ -23,9 +24,14 @@ export function streams({ query, signal }) {
   const search = searchBox("Search streams", query.get("search"), (search) => remember({ search }));
   const add = login.may("ensure", /^stream:[^@]*$/) &&
     button("New stream…", () => create("stream"), "primary");
+  const queues = h("div", { hidden: true });
   return [
-    heading([], "Streams", search, add),
-    h("div", { class: "card" }, streamList(signal, "all", search)),
+    heading([], "Streams", search, add), queues,
+    h("div", { class: "card" }, streamList(signal, "all", search, (items) => {
+      if (!queues.hidden || !items.some((item) => item.amqp)) return;
+      queues.hidden = false;
+      queues.append(queueLists(signal, search));
+    })),
   ];
 }
 
@@ -164,6 +170,7 @@ function oneStream(scope) {
   const keys = h("div", { hidden: true }, keyCard(scope));
   const [tiles, about, settings] = [h("div", { class: "tiles" }), h("div"), h("div")];
   const warning = h("p", { class: "notice" });
+  const queue = queueCard(scope);
   const load = async () => {
     /** @type {Stream} */
     const info = await get(names, {}, signal).catch((error) => {
@@ -201,11 +208,12 @@ function oneStream(scope) {
     const leaving = (info.leaving ?? []).map((one) => ({ ...one, role: `${one.role}, leaving` }));
     replicas.show([...info.replicas, ...leaving]);
     patch(about, facts(details(info).filter(([, value]) => value !== "")));
-    patch(settings, facts(format.settings(info.spec)));
+    patch(settings, facts(format.settings({ ...info.spec, bindings: "" })));
+    await queue.show(info);
   };
   return [
-    live(signal, load, warning, tiles, keys, columns(...charts.map((chart) => chart.element)),
-      outboxCard, groupCard(scope),
+    live(signal, load, warning, tiles, keys, queue.element,
+      columns(...charts.map((chart) => chart.element)), outboxCard, groupCard(scope),
       columns(card("Replicas", replicas.element), card("Details", about)),
       card("Settings", settings)),
   ];
