@@ -226,14 +226,14 @@ static void find_late_timers(const struct stream *stream, struct findings *found
     }
 }
 
-/* A relay's stream is called _NAME.relay, and has timers. Gateways empty it at once. */
+/* A relay's stream is called _NAME.relay, and keeps only what gateways have yet to pass on. */
 static void find_late_relay(struct stream *stream, struct findings *found)
 {
     enum { LATE_MS = 60000 };
     struct span name = stream_name(stream);
     if (!span_begins_with(str_take(&name, '.'), span_of("_")) || !span_is(name, "relay") ||
-        !stream_leads(stream) || stream_is_gone(stream) ||
-        !stream_spec_view(stream_spec(stream)).timers || stream_why_read_only(stream) != NULL ||
+        !stream_leads(stream) || stream_is_gone(stream) || !stream_settings(stream)->remove_acked ||
+        stream_why_read_only(stream) != NULL ||
         removal_kept(stream, stream->first_offset, stream->next_offset) == 0) {
         return;
     }

@@ -133,7 +133,13 @@ static bool list_for_typing(struct ctl *ctl, struct things_search *self, Railgun
     } else if (dots != NULL) {
         *dots = '\0';
     }
-    return namespaces_walk(ctl, &request, NULL, visit_item, self) == 0;
+    bool is_whole = namespaces_walk(ctl, &request, NULL, visit_item, self) == 0;
+    if (is_whole && self->thing == THING_STREAM && self->prefix[0] != '\0' &&
+        self->prefix[0] != '_') {
+        request.prefix = borrowed("_b64-"); /* AMQP's queues */
+        is_whole = namespaces_walk(ctl, &request, NULL, visit_item, self) == 0;
+    }
+    return is_whole;
 }
 
 static bool list_catalog(struct ctl *ctl, struct things_search *self, Railgun__Kind kind)

@@ -56,7 +56,9 @@ static void check_names(const char *path, const char *metrics)
         while (found != NULL && strchr(" {", found[strlen(line)]) == NULL) {
             found = strstr(found + 1, line);
         }
-        ck_assert_msg(found != NULL, "%s: no daemon has the metric %s", path, line + 1);
+        /* tests/gateways/amqp_operate_test.py looks for those of the gateway */
+        ck_assert_msg(found != NULL || strstr(line, "_amqp_") != NULL,
+                      "%s: no daemon has the metric %s", path, line + 1);
         at += name_size;
     }
     ck_assert_uint_gt(count, 10);

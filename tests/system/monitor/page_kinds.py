@@ -180,11 +180,34 @@ def timers_are_listed_shown_and_cancelled(page: Browser, cluster: Cluster) -> No
     cluster.ctl("stream", "delete", "later", "--now", "--yes", "later")
 
 
+def queues_and_exchanges_have_the_names_of_their_clients(page: Browser, cluster: Cluster) -> None:
+    place = {"vhost": "/", "durable": True, "auto_delete": False, "arguments": {}}
+    route = {"source": "Shop:Orders", "destination": MARKUP, "destination_type": "queue"}
+    file = cluster.folders[0] / "definitions.json"
+    file.write_text(json.dumps({
+        "queues": [{**place, "name": MARKUP, "arguments": {"x-max-length": 9}}],
+        "exchanges": [{**place, "name": "Shop:Orders", "type": "topic"}],
+        "bindings": [{**route, "vhost": "/", "routing_key": "order.*", "arguments": {}}],
+    }))
+    cluster.ctl("amqp", "import", str(file))
+    cluster.ctl("pub", MARKUP, lines="a\nb\n")
+    page.open(f"{cluster.url}/#/streams")
+    page.shows(MARKUP, "x-max-length=9", within="[aria-label='AMQP queues']")
+    page.shows("Shop:Orders", "topic", within="[aria-label='AMQP exchanges']")
+    fits(page)
+    page.click(MARKUP)
+    tile_shows(page, "Ready", "2")
+    page.shows("classic", "Shop:Orders", "order.*", within="[aria-label=AMQP]")
+    fits(page)
+    cluster.ctl("stream", "delete", MARKUP, "--now", "--yes", MARKUP)
+
+
 CHECKS = [
     a_kafka_topic_is_one_thing,
     a_group_is_controlled_in_all_partitions_or_in_one,
     a_mirror_is_shown_and_its_copies_take_no_changes,
     a_topic_is_purged_and_deleted_as_a_whole,
     timers_are_listed_shown_and_cancelled,
+    queues_and_exchanges_have_the_names_of_their_clients,
     nodes_are_grouped_by_machine,
 ]

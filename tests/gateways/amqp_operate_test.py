@@ -1,0 +1,118 @@
+"""What an operator sees of the AMQP gateway: its ports, its queues, and its metrics."""
+
+import json
+import re
+import shlex
+import socket
+import subprocess
+from pathlib import Path
+
+import pika
+from amqp_monitor_test import channel_of, get
+from gateway_cluster import enter_network
+from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
+
+
+def refusal(*command: str | Path) -> str:
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+    assert done.returncode != 0, done
+    return done.stderr
+
+
+def at_terminal(node: Node, *words: str) -> str:
+    """Return the output with single spaces."""
+    return " ".join(run("script", "-qec", shlex.join(node.command(*words)), "/dev/null").split())
+
+
+def ports(node: Node) -> dict[str, int]:
+    files = node.dir.glob("run/*.amqp*.port")
+    return {file.name.split(".")[1]: int(file.read_text()) for file in files}
+
+
+def test_further_ports_follow_the_first_and_a_taken_one_is_named(node: Node) -> None:
+    def restart(*options: str) -> dict[str, int]:
+        other.adminctl("down")
+        other.options = options
+        other.up()
+        return ports(other)
+
+    assert ports(node) == {"amqp": 5672, "amqp_tls": 5671, "amqp_monitor": 15672}
+    pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", 5671)).close()
+    assert "an AMQP port" in refusal(node.program, "-s", node.address("amqp"), "status")
+    with Node("--amqp-port", "5673") as other:
+        assert ports(other) == {"amqp": 5673, "amqp_monitor": 15673}
+        with socket.create_server(("127.0.0.1", 15674)):
+            assert restart("--amqp-port", "5674") == {"amqp": 5674}
+        assert set(restart("--amqp-port", "65000")) == {"amqp", "amqp_monitor"}
+        assert get(other, "queues") == (200, [])
+        chosen = restart("--amqp-monitor-port", "off", "--amqp-tls-port", "6000")
+        assert chosen == {"amqp": 65000, "amqp_tls": 6000}
+        other.adminctl("down")
+        said = refusal(*other.command("up", "--detach", "--amqp-port", "5672"))
+        assert re.search("port is in use.*5672.*RabbitMQ.*--amqp-port", said), said
+
+
+def test_queues_and_exchanges_are_shown_and_named_as_their_clients_do(node: Node) -> None:
+    with channel_of(node) as channel:
+        channel.exchange_declare("Shop:Orders", "topic", durable=True)
+        channel.queue_declare("mail@ä", durable=True, arguments={"x-max-length": 9})
+        channel.queue_bind("mail@ä", "Shop:Orders", "order.*")
+        properties = pika.BasicProperties(priority=255, headers={"list": [None, b"\xff\x1b"]})
+        for _ in range(3):
+            channel.basic_publish("Shop:Orders", "order.paid", b"pear", properties)
+        channel.basic_get("mail@ä")
+        assert "mail@ä 2 1 0 classic durable x-max-length=9" in at_terminal(node, "queues")
+        assert "mail@ä queue 3" in at_terminal(node, "stream", "ls")
+        assert "Shop:Orders topic" in at_terminal(node, "es", "ls")
+        assert "Shop:Orders type topic" in at_terminal(node, "es", "info", "Shop:Orders")
+        info = at_terminal(node, "stream", "info", "mail@ä")
+        assert "ready 2 held 1 consumers 0" in info and "Shop:Orders order.*" in info, info
+        amqp = json.loads(node.adminctl("stream", "info", "mail@ä", "-o", "json"))["amqp"]
+        assert amqp["bindings"] == [{"exchange": "Shop:Orders", "key": "order.*", "arguments": ""}]
+        assert " amqp " in node.adminctl("connection", "ls")
+        assert node.adminctl("read", "mail@ä") == "pear\n" * 3
+        assert at_terminal(node, "read", "mail@ä").isprintable()
+        lines = node.adminctl("read", "mail@ä", "-o", "json").splitlines()
+        assert [json.loads(line)["key"] for line in lines] == ["order.paid"] * 3
+    node.adminctl("stream", "delete", "mail@ä", "--yes", "mail@ä")
+    node.adminctl("es", "delete", "Shop:Orders", "--yes", "Shop:Orders")
+    assert json.loads(node.adminctl("queue", "ls", "-o", "json")) == []
+
+
+def test_each_shown_name_is_text_and_leads_to_its_own_queue(node: Node) -> None:
+    odd = [b"\0\xff\x1b[2J", b"a b", b'"a b"', b" ", b"a._p1", b"a..b", b"_b64-YSBi", b"\n" * 255]
+    with channel_of(node, "odd") as channel:
+        for name in odd:
+            channel.queue_declare(name)
+            channel.basic_publish("", name, name.hex())
+    shown = [row["name"] for row in json.loads(node.adminctl("-N", "odd", "queues", "-o", "json"))]
+    assert all(name.isprintable() for name in shown)
+    assert {bytes.fromhex(node.adminctl("-N", "odd", "read", name)) for name in shown} == set(odd)
+
+
+def test_blocked_publishers_are_a_reason_until_they_go_on(node: Node) -> None:
+    def status() -> str:
+        command = node.command("cluster", "status", "-o", "json")
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+    with channel_of(node) as channel:
+        channel.queue_declare("cold", durable=True)
+        node.adminctl("stream", "freeze", "cold")
+        channel.connection.channel().basic_publish("", "cold", b"x")
+        wait_for(lambda: "publishers_blocked" in status())
+        node.adminctl("stream", "freeze", "cold", "--undo")
+        node.adminctl("cluster", "status", "--wait")
+
+
+def test_the_manual_has_all_metrics_and_grafana_only_those(node: Node) -> None:
+    def names(text: str) -> set[str]:
+        return set(re.findall(r"railgun_amqp_\w+", text))
+
+    real = names(node.adminctl("status", "--counters", "-o", "json"))
+    assert names((HERE / "../../docs/operate/monitor.md").read_text()) == real, real
+    assert set() < names((HERE / "../../monitoring/grafana.json").read_text()) <= real
+
+
+if __name__ == "__main__" and enter_network():
+    run("ip", "link", "set", "lo", "up")
+    main(globals(), "--amqp")
