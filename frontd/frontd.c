@@ -134,7 +134,11 @@ static void gateway_check_level(const struct frontd *self)
                                   "version: adminctl cluster upgrade";
     bool lacks_level =
         catalog_mode(self->catalog)->level < CLUSTER_LEVEL_GROUPS && self->peers->node_count > 1;
-    daemon_warn(self->context, lacks_level ? problem : "");
+    static const char of_amqp[] =
+        "AMQP needs level 6. When all nodes have this version: adminctl cluster upgrade";
+    bool lacks_queues = self->settings->amqp.is_enabled && self->peers->node_count > 1 &&
+                        catalog_mode(self->catalog)->level < CLUSTER_LEVEL_QUEUES;
+    daemon_warn(self->context, lacks_level ? problem : lacks_queues ? of_amqp : "");
     if (lacks_level && self->has_new_nodes) {
         log_warn("the cluster has level 2", "problem=\"%s\" action=\"they are refused\"", problem);
     }
@@ -590,6 +594,7 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
     daemon_report_cause(out, RAILGUN__DAEMON_PROBLEM__KIND__ISSUER, problem);
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__LOGINS,
                           passwords_lost_logins(self->passwords));
+    ports_report(self->ports, out);
 }
 
 static void frontd_list_files(const void *values, struct buf *out)

@@ -1,4 +1,5 @@
-/* report: see the header. Reads only memory, and never wakes a stream that sleeps. */
+/* report: see the header. Never wakes a stream that sleeps. Reads only memory, except once for the
+ * oldest record of a relay. */
 #include "logd/report.h"
 
 #include <stdlib.h>

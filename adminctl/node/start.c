@@ -279,14 +279,24 @@ void start_put(const char *dir, const struct scale *scale, struct output *out)
 }
 
 /* Say what the gateway lacks with the data of an earlier version. */
-static void tell_level(struct ctl *ctl, const char *dir, bool has_kafka)
+static void tell_level(struct ctl *ctl, const char *dir, const struct scale *scale)
 {
+    bool has_kafka = scale->gateway[SCALE_KAFKA][0] != '\0';
     LOCAL_MESSAGE(Railgun__ClusterOk, answer);
     ctl->is_quiet = true;
     bool has_level = health_ask_once(ctl, NULL, &answer) == 0 && answer->has_level;
     bool is_old = has_level && answer->level < CLUSTER_LEVEL_GROUPS;
     ctl->is_quiet = false;
-    if (is_old && answer->n_nodes > 1) {
+    bool lacks_queues =
+        scale->gateway[SCALE_AMQP][0] != '\0' && has_level && answer->level < CLUSTER_LEVEL_QUEUES;
+    if (lacks_queues && answer->n_nodes > 1) {
+        ctl_note("AMQP's queues need level 6. When all nodes have this version and need not go "
+                 "back, run: adminctl --dir '%s' cluster upgrade",
+                 dir);
+    } else if (lacks_queues) {
+        ctl_note("the first queue or exchange of an AMQP client raises the data to level 6; "
+                 "afterwards you cannot go back to version 0.4.0");
+    } else if (is_old && answer->n_nodes > 1) {
         ctl_note("the cluster has level 2, so it refuses Kafka's producers and JetStream. When all "
                  "nodes have this version, run: adminctl --dir '%s' cluster upgrade",
                  dir);
@@ -346,7 +356,7 @@ static int wait_ready(struct ctl *ctl, const struct supervisor_options *options,
         return result;
     }
     if (scale_has_gateway(&options->scale)) {
-        tell_level(ctl, dir, options->scale.gateway[SCALE_KAFKA][0] != '\0');
+        tell_level(ctl, dir, &options->scale);
     }
     struct output *out = report_object(ctl);
     output_text(out, "node", span_of("ready"));

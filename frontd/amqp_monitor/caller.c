@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/json_writer.h"
 #include "common/base/str.h"
+#include "common/gateways/amqp_names.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/login/passwords.h"
@@ -42,8 +43,11 @@ void caller_log_in(struct web_call *call)
         return;
     }
     bool has_token = !is_local && !passwords_offer(call->session, name, password);
-    struct span vhost = caller_vhost(call);
-    VIEW_WRITE(&hello, hello, .namespace_ = span_is(vhost, "/") ? span_of("") : vhost);
+    LOCAL_BUF(namespace_);
+    if (!span_is(caller_vhost(call), "/")) {
+        amqp_name_encode(&namespace_, caller_vhost(call));
+    }
+    VIEW_WRITE(&hello, hello, .namespace_ = buf_span(&namespace_));
     gateway_put_hello(&hello, span_of(""), has_token ? &token : NULL);
     web_log_in(call, buf_span(&hello));
 }

@@ -2,6 +2,7 @@
 #include "frontd/api/shared_status.h"
 
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
 #include "frontd/base/upstream.h"

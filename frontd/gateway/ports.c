@@ -221,6 +221,15 @@ const struct listener *ports_listener(const struct frontd *frontd, const char *n
     return NULL;
 }
 
+void ports_report(const struct ports *self, struct buf *out)
+{
+    for (size_t i = 0; self != NULL && i < PORT_PUBLISHED; i++) {
+        if (self->all[i].module != NULL && self->all[i].module->report != NULL) {
+            self->all[i].module->report(self->all[i].state, out);
+        }
+    }
+}
+
 void ports_ignore_new(struct ports *self)
 {
     for (size_t i = 0; self != NULL && i < PORT_COUNT; i++) {

@@ -15,6 +15,8 @@ struct gateway_module {
     void *(*start)(struct frontd *frontd, struct owner *owner);
     /* A client has connected: allocate its struct, and call gateway_begin. */
     void (*begin)(void *state, struct session *session);
+    /* Append its problems to a DaemonReport. May be NULL. */
+    void (*report)(const void *state, struct buf *out);
 };
 
 /* Check the settings of AMQP's ports. Returns 0, or ERR_BAD_CONFIG with `problem`. */
@@ -25,6 +27,8 @@ int ports_open(struct frontd *frontd, const struct gateway_module *const *module
 void ports_ignore_new(struct ports *self);
 void ports_close(struct ports *self, bool takes_waiting);
 void ports_destroy(struct ports **self); /* after all connections have closed */
+
+void ports_report(const struct ports *self, struct buf *out); /* accepts NULL */
 
 /* The listener of the module with this name, for listener_address and listener_port; NULL if the
  * module is off or this frontd drains. */
