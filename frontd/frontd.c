@@ -2,6 +2,7 @@
  * main: it creates the parts, and forwards bus events to them. Client connections survive
  * restarts of logd and raftd. */
 #include "frontd/amqp/amqp.h"
+#include "frontd/amqp_monitor/monitor.h"
 #include "frontd/base/frontd.h"
 
 #include <inttypes.h>
@@ -102,7 +103,8 @@ static const struct gateway_module kafka_module = {
 
 /* The other protocols. */
 static const struct gateway_module *const gateway_modules[] = {
-    &amqp_module, &kafka_module, &nats_module, &nats_monitor_module, &nats_websocket_module, NULL,
+    &amqp_module,         &amqp_monitor_module,   &kafka_module, &nats_module,
+    &nats_monitor_module, &nats_websocket_module, NULL,
 };
 
 /* --- called by the parts --- */
