@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/daemon/report.h"
 #include "common/run/log.h"
 #include "common/wire/client.view.h"
 
@@ -381,5 +382,12 @@ static void *amqp_start(struct frontd *frontd, struct owner *owner)
     return self;
 }
 
+static void amqp_report(const void *state, struct buf *out)
+{
+    const struct amqp *self = state;
+    daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__PUBLISHERS_BLOCKED,
+                          self->blocked_connections);
+}
+
 const struct gateway_module amqp_module = {
-    .name = "amqp", .start = amqp_start, .begin = client_begin};
+    .name = "amqp", .start = amqp_start, .begin = client_begin, .report = amqp_report};

@@ -260,10 +260,15 @@ static void list_exchanges(const struct session *self, const Railgun__List *list
     }
     while ((exchange = next_seen_exchange(self, list, after)) != NULL &&
            !page_is_full(out, &limit)) {
+        struct exchange_spec_view spec = exchange_spec_view(exchange->spec);
         size_t item = pb_begin(out, LIST_OK__ITEMS);
         VIEW_WRITE(out, list_item, WITH(name, exchange->name), WITH(version, exchange->version),
-                   WITH(created_us, exchange->created_us),
-                   .description = exchange_spec_view(exchange->spec).description);
+                   WITH(created_us, exchange->created_us), .description = spec.description);
+        if (list->details && spec.gateway.size + spec.bindings.size != 0) {
+            VIEW_WRITE(out, list_item,
+                       WITH_MESSAGE(spec, stream_spec, .gateway = spec.gateway,
+                                    .bindings = spec.bindings));
+        }
         pb_end(out, item);
         after = exchange->name;
     }
