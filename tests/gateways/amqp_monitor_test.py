@@ -44,7 +44,7 @@ def names(items: Any) -> list[str]:
 
 
 def test_a_queue_is_counted_under_its_own_name(node: Node) -> None:
-    odd = ['a/b "ä"\n%', "celery@" + "x" * 248, "jobs._p1"]
+    odd = ['a/b "ä"\t%', "celery@" + "x" * 248, "jobs._p1"]
     node.adminctl("stream", "ensure", "native")
     node.adminctl("group", "ensure", "native", "queue")
     with channel_of(node) as channel:

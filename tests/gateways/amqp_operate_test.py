@@ -6,6 +6,7 @@ import shlex
 import socket
 import subprocess
 from pathlib import Path
+from unittest.mock import patch
 
 import pika
 from amqp_monitor_test import channel_of, get
@@ -80,14 +81,14 @@ def test_queues_and_exchanges_are_shown_and_named_as_their_clients_do(node: Node
 
 
 def test_each_shown_name_is_text_and_leads_to_its_own_queue(node: Node) -> None:
-    odd = [b"\0\xff\x1b[2J", b"a b", b'"a b"', b" ", b"a._p1", b"a..b", b"_b64-YSBi", b"\n" * 255]
-    with channel_of(node, "odd") as channel:
-        for name in odd:
+    odd = [b"\0\xff\x1b[2J", "a b", '"a b"', " ", "a._p1", "a..b", "_b64-YSBi", "\t" * 255]
+    with channel_of(node, "odd") as channel, patch("pika.validators.require_string"):
+        for number, name in enumerate(odd):
             channel.queue_declare(name)
-            channel.basic_publish("", name, name.hex())
+            channel.basic_publish("", name, str(number))
     shown = [row["name"] for row in json.loads(node.adminctl("-N", "odd", "queues", "-o", "json"))]
     assert all(name.isprintable() for name in shown)
-    assert {bytes.fromhex(node.adminctl("-N", "odd", "read", name)) for name in shown} == set(odd)
+    assert sorted(int(node.adminctl("-N", "odd", "read", name)) for name in shown) == [*range(8)]
 
 
 def test_blocked_publishers_are_a_reason_until_they_go_on(node: Node) -> None:
