@@ -104,7 +104,8 @@ def test_each_request_has_its_own_login_and_sees_only_its_queues(node: Node) -> 
     with channel_of(node, "shop") as channel:
         channel.queue_declare("mail")
         channel.queue_declare("secret")
-    url = node.adminctl("-N", "shop", "user", "add", "keda", "--allow", "consume stream:mail")
+    rule = "allow consume stream:mail"
+    url = node.adminctl("-N", "shop", "user", "add", "keda", "--rule", rule)
     token = url.partition("//")[2].partition("@")[0]
     node.adminctl("user", "bind", "keda", "password:scaler", stdin="a long:password\n")
     with closing(HTTPConnection(node.address("amqp_monitor"), timeout=PATIENCE)) as http:
