@@ -105,9 +105,10 @@ def test_each_request_has_its_own_login_and_sees_only_its_queues(node: Node) -> 
         channel.queue_declare("mail")
         channel.queue_declare("secret")
     rule = "allow consume stream:mail"
+    bind = "user", "bind", "--secret-file=-", "keda"
     url = node.adminctl("-N", "shop", "user", "add", "keda", "--rule", rule)
     token = url.partition("//")[2].partition("@")[0]
-    node.adminctl("user", "bind", "keda", "password:scaler", stdin="a long:password\n")
+    node.adminctl(*bind, "password:scaler", stdin="a long:password\n")
     with closing(HTTPConnection(node.address("amqp_monitor"), timeout=PATIENCE)) as http:
         for login in "scaler:a long:password", f"any:{token}":
             assert names(ask(http, f"queues/shop?{QUICK}", "guest:guest")[1]) == ["mail", "secret"]
@@ -118,7 +119,7 @@ def test_each_request_has_its_own_login_and_sees_only_its_queues(node: Node) -> 
         assert get(node, "queues", login)[0] == 401
     assert get(node, "queues", Via="1.1 proxy")[0] == 401
     assert get(node, "queues", Origin="https://site.example")[0] == 403
-    node.adminctl("user", "bind", "keda", "password:guest", stdin="another password\n")
+    node.adminctl(*bind, "password:guest", stdin="another password\n")
     assert get(node, "queues")[0] == 401
     node.adminctl("user", "unbind", "keda", "password:guest")
 
