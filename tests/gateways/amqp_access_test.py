@@ -4,8 +4,10 @@ import hashlib
 import json
 import re
 from base64 import b64encode
+from collections.abc import Callable
+from typing import Any
 
-import pika
+import pika  # type: ignore[import]
 import rights_native
 from gateway_node import Node, main, wait_for
 from kafka_test import kcat_fails
@@ -13,7 +15,7 @@ from nats_link import Link as NatsLink
 from nats_link import is_success
 from nats_test import token_of
 from operate_test import level, with_old_data
-from pika.exceptions import AMQPError
+from pika.exceptions import AMQPError  # type: ignore[import]
 from rights_amqp import Link, dead_letters
 from rights_native import BATCH, RECEIPT
 from topic_rights_test import http, user
@@ -27,7 +29,7 @@ def salted(password: str, algorithm: str = "sha256") -> str:
     return b64encode(b"salt" + digest).decode()
 
 
-def fails_with(words: str, call) -> bool:
+def fails_with(words: str, call: Callable[[], object]) -> bool:
     try:
         call()
     except AMQPError as error:
@@ -36,7 +38,7 @@ def fails_with(words: str, call) -> bool:
     return False
 
 
-def is_turned_away(code: int, node: Node, *login: str, **more: object) -> bool:
+def is_turned_away(code: int, node: Node, *login: str, **more: Any) -> bool:
     return fails_with(f"({code})", lambda: Link(node, *login, **more))
 
 
@@ -45,9 +47,9 @@ def bind(node: Node, name: str, login: str, secret: str, *options: str) -> None:
                   stdin=secret)
 
 
-class AmqPlain(pika.PlainCredentials):
-    def response_for(self, _):
-        pieces = []
+class AmqPlain(pika.PlainCredentials):  # type: ignore[misc]
+    def response_for(self, _: object) -> tuple[str, bytes]:
+        pieces: list[bytes] = []
         pika.data.encode_table(pieces, {"LOGIN": self.username, "PASSWORD": self.password})
         return "AMQPLAIN", b"".join(pieces)[4:]
 
@@ -190,7 +192,7 @@ def test_reading_the_relay_needs_all_streams_or_its_name(node: Node) -> None:
         (False, "--role=read", "--rule=deny sub stream:long-gone"),
         (False, "--role=read", "--rule=deny consume exchange:later"),
     ):
-        node.adminctl("user", "set", "curious", *rights)
+        node.adminctl("user", "set", "curious", *map(str, rights))
         assert link.may("read", {"stream": RELAY}) == may, rights
         assert not link.may("consume", {"stream": RELAY, "group": "relay"}, 1)
         assert not link.may("purge", {"stream": RELAY})
@@ -219,12 +221,13 @@ def test_native_changes_of_a_queue_need_the_rights_of_their_effect(node: Node) -
 
 
 def test_a_single_node_rises_to_the_level_for_queues_rules_and_hashes(_: Node) -> None:
-    for use in (
+    uses: list[Callable[[Node], object]] = [
         lambda node: Link(node).channel.queue_declare("amqp-jobs"),
         lambda node: Link(node).channel.exchange_declare("amqp-events"),
         lambda node: user(node, "sender", "allow pub exchange:events"),
         lambda node: bind(node, "till", "till", salted("secret"), "--hashed"),
-    ):
+    ]
+    for use in uses:
         with with_old_data("--amqp-port", "0") as node:
             user(node, "till", "allow pub stream:sales")
             Link(node)

@@ -5,44 +5,47 @@ import re
 import shlex
 import subprocess
 from random import Random
+from typing import Any
 
-import pika
+import pika  # type: ignore[import]
 import rights_native
 from amqp_access_test import is_turned_away, salted
 from gateway_node import PATIENCE, SEED, Node, main, wait_for
 from nats_test import token_of
 from rights_amqp import Link
 
+Json = dict[str, Any]
 
-def run_import(node: Node, content: dict | bytes, *options: str) -> subprocess.CompletedProcess:
+
+def run_import(node: Node, content: object, *options: str) -> subprocess.CompletedProcess[str]:
     file = node.dir / "definitions.json"
     file.write_bytes(content if isinstance(content, bytes) else json.dumps(content).encode())
     command = node.command("amqp", "import", str(file), *options)
     return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
 
 
-def actions(node: Node, content: dict | bytes, *options: str) -> dict[str, str]:
+def actions(node: Node, content: Json | bytes, *options: str) -> dict[str, str]:
     done = run_import(node, content, "-ojson", *options)
     assert done.returncode == 0, done.stderr
     return {row["name"]: row["action"] for row in json.loads(done.stdout)}
 
 
-def skips_for(node: Node, content: dict) -> set[str]:
+def skips_for(node: Node, content: Json) -> set[str]:
     done = run_import(node, content)
     assert done.returncode == 4 and done.stdout == "", done
     return {shlex.split(each)[0] for each in re.findall(r"--skip (.*)", done.stderr)}
 
 
-def binding(source: str, to: str, key: str = "", kind: str = "queue", **arguments: object) -> dict:
+def binding(source: str, to: str, key: str = "", kind: str = "queue", **arguments: object) -> Json:
     return {"source": source, "destination": to, "destination_type": kind, "routing_key": key,
             "arguments": arguments}
 
 
-def in_vhost(vhost: str, **sections: list[dict]) -> dict:
+def in_vhost(vhost: str, **sections: list[Json]) -> Json:
     return {name: [{"vhost": vhost, **each} for each in items] for name, items in sections.items()}
 
 
-def people(**permissions: tuple[str, str, str]) -> dict:
+def people(**permissions: tuple[str, str, str]) -> Json:
     """Each has its name as the password, and configure, write and read."""
     return {
         "users": [{"name": name, "password_hash": salted(name)} for name in permissions],
@@ -75,7 +78,8 @@ def test_programs_work_without_a_declare_and_a_second_import_keeps_bindings(node
     for key in b"eu.1", b"us.1", b"asia.1":
         link.channel.basic_publish("amq.match", key.decode(), key, headers, mandatory=True)
         link.channel.basic_reject(link.channel.basic_get("jobs ü")[0].delivery_tag, requeue=False)
-        wait_for(lambda key=key: link.take("failed") == key)
+        wait_for(lambda: link.channel.queue_declare("failed", passive=True).method.message_count)
+        assert link.take("failed") == key
 
 
 def test_a_policy_reaches_queues_and_exchanges_from_before_and_after(node: Node) -> None:

@@ -9,8 +9,9 @@ import tempfile
 import time
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
-import pika
+import pika  # type: ignore[import]
 from amqp_access_test import is_turned_away
 from gateway_node import PATIENCE, Node, main, run, wait_for
 from kafka.protocol import admin  # type: ignore[import]
@@ -100,7 +101,7 @@ def is_refused(node: Node, name: str, reason: str) -> bool:
 
 
 def test_an_amqp_client_logs_in_with_its_certificate_or_with_a_token_inside_tls(node: Node) -> None:
-    def holder(name: str, by: str) -> dict[str, object]:
+    def holder(name: str, by: str) -> dict[str, Any]:
         tls = context_of(issue(name, f"/CN={name}", by))
         return {"ssl_options": pika.SSLOptions(tls, "localhost")}
 

@@ -25,7 +25,7 @@ from kafka_wire_test import Client, batch
 from nats_link import Link, is_refusal, is_success
 from nats_test import Raw, token_of
 from nats_websocket_test import Socket
-from pika import BasicProperties
+from pika import BasicProperties  # type: ignore[import]
 from rights_model import Target
 from topic_rights_test import address_of, collect, http, lines_of, listen, options_for, user
 

@@ -4,10 +4,10 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-import pika
+import pika  # type: ignore[import]
 import rights_native
 from gateway_node import HERE, Node
-from pika.exceptions import ChannelClosedByBroker
+from pika.exceptions import ChannelClosedByBroker  # type: ignore[import]
 from rights_model import NAMES, Need, Rights, Row, Table, Target
 from rights_model import anybody, both, either, exchange, sees, stream
 from rights_native import other_exchange, second
@@ -41,7 +41,8 @@ class Link:
         return code == 0
 
     def take(self, queue: str) -> bytes | None:
-        return self.channel.basic_get(queue, auto_ack=True)[2]
+        body: bytes | None = self.channel.basic_get(queue, auto_ack=True)[2]
+        return body
 
 
 class Links:
