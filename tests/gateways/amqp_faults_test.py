@@ -1,11 +1,12 @@
 """What AMQP's clients see while daemons hang, die and stop."""
+# mypy: allow-untyped-defs, no-check-untyped-defs
 
 import os
 import signal
 
 from amqp_wire import Wire, message, method
 from gateway_node import Node, main, wait_for
-from pika.spec import Basic, Channel, Confirm, Connection, Tx
+from pika.spec import Basic, Channel, Confirm, Connection, Tx  # type: ignore[import]
 
 
 def test_what_was_read_is_stored_after_the_publisher_is_gone(node):

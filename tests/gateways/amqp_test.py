@@ -1,4 +1,5 @@
 """AMQP's connections, channels, publishes and consumers."""
+# mypy: allow-untyped-defs, no-check-untyped-defs
 
 import random
 import re
@@ -9,8 +10,8 @@ from pathlib import Path
 
 from amqp_wire import Wire, message, method, raw
 from gateway_node import PATIENCE, SEED, main, run, wait_for
-from pika import frame
-from pika.spec import Basic, Channel, Confirm, Connection, Queue, Tx
+from pika import frame  # type: ignore[import]
+from pika.spec import Basic, Channel, Confirm, Connection, Queue, Tx  # type: ignore[import]
 
 REPLIES = "amq.rabbitmq.reply-to"
 

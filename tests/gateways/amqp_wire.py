@@ -1,10 +1,11 @@
 """amqp_wire: an AMQP client that sends exactly the frames that a test asks for."""
+# mypy: allow-untyped-defs, no-check-untyped-defs
 
 import socket
 import struct
 
 from gateway_node import PATIENCE
-from pika import frame, spec
+from pika import frame, spec  # type: ignore[import]
 
 
 def method(body, channel=1):
