@@ -5,7 +5,7 @@ import signal
 
 from gateway_node import SEED, Node, main, wait_for
 from queue_client import Queue, counts_of, offsets_in
-from rights_native import ERRORS, decode
+from rights_native import ERRORS, Fields, decode
 
 
 def compare_with_a_list(node: Node, lot: random.Random, priorities: int, limit: int) -> None:
@@ -31,7 +31,7 @@ def compare_with_a_list(node: Node, lot: random.Random, priorities: int, limit: 
                 records.append({"priority": lot.randrange(priorities), "ttl_ms": expires})
             queue.publish(*records[-number:])
         elif step < 20:
-            got = []
+            got: list[int] = []
             while ready and len(got) < number:
                 got.append(ready.pop(0))
                 expire()
@@ -216,7 +216,7 @@ def test_a_publish_and_the_end_of_an_empty_queue_never_both_succeed(node: Node) 
 
 def test_an_ended_queue_takes_nothing_and_first_stores_its_dead_letters(node: Node) -> None:
     queue = Queue(node, dlq={})
-    dead = {"kind": "STREAM", "name": f"{queue.name}-dead"}
+    dead: Fields = {"kind": "STREAM", "name": f"{queue.name}-dead"}
     queue.call("delete", **dead)
     queue.publish({"ttl_ms": 1}, {})
     for restarts in False, True:
