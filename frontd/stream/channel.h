@@ -104,7 +104,7 @@ struct channel {
     /* for in-memory groups: everything up to this offset is acknowledged, according to logd */
     uint64_t floor;
     bool is_queue;
-    /* It drains a queue, without a time limit. That may take hours, so no request stays open at logd,
+    /* It drains a queue. That may take hours, so no request stays open at logd,
      * and the channel goes through the states of one that is OPEN. */
     bool is_leaving;
     uint64_t leave_corr; /* of that Cancel */

@@ -155,6 +155,7 @@ static void ack_walk(struct groups *self, struct member *member, const struct ac
                      bool is_request)
 {
     if (ack->nacks.count > 0) {
+        (void) queue_tidy(self); /* or what comes back would hide a head that has expired */
         ack_nacks(self, member, ack, is_request);
         ack_return_refused(self, member, ack);
     }

@@ -1,4 +1,4 @@
-/* queue_end: ends a queue. The leader logs the dead letters that are due, and then a mark. When they
+/* queue_end: ends a queue. The leader logs the dead letters that are due, then a mark. When they
  * are stored, it has the catalogue delete the stream. Mark and request name the stream's history,
  * so neither counts after an undelete, a restore or a promotion.
  *

@@ -257,7 +257,9 @@ uint64_t queue_limits_turn(struct groups *self)
         return UINT64_MAX;
     }
     queue_note_offers(self);
-    if (group_member_count(queue->hosted->group) != 0 && now_ms < queue->look_at_ms &&
+    /* With priorities, the next record could hide a head that has expired. */
+    if (!group_replicated(queue->hosted->group)->limits.has_priorities &&
+        group_member_count(queue->hosted->group) != 0 && now_ms < queue->look_at_ms &&
         count_excess(self) == 0) {
         return queue_waiting(self) != 0 ? queue->look_at_ms : UINT64_MAX;
     }

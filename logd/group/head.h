@@ -1,5 +1,5 @@
-/* head: the messages that wait in a queue, whether it has members or not. Its *head* is the one that
- * would be delivered next. Part of the state machine of group.h. `end` is the stream's next offset. */
+/* head: the messages that wait in a queue, with or without members. Its *head* is the one that
+ * would be delivered next. Part of the state machine of group.h. `end`: the stream's end. */
 #ifndef LOGD_GROUP_HEAD_H
 #define LOGD_GROUP_HEAD_H
 

@@ -1,10 +1,11 @@
 """queue_client: a queue, used with native frames. Each message has its offset in its payload."""
 
 import re
+import time
 from itertools import count
 from typing import Any
 
-from gateway_node import Node
+from gateway_node import PATIENCE, Node
 from rights_native import ERRORS, Fields, Link, decode, encode
 
 NAMES = (f"q{number}" for number in count())
@@ -30,6 +31,7 @@ class Queue(Link):
     def __init__(self, node: Node, stream: Fields | None = None, **group: Any) -> None:
         self.frames: dict[int, list[Fields]] = {}
         self.name, self.last = next(NAMES), 0
+        self.deadline = 0.0
         super().__init__(node, "")
         spec = {"queue": True, "retention": "ACKED", "remove_acked": True, **(stream or {})}
         self.call("ensure", kind="STREAM", name=self.name, stream=spec)
@@ -43,7 +45,13 @@ class Queue(Link):
         self.frames.clear()
         super().__init__(self.node, "")
 
+    def ask(self, frame: str, fields: Fields, channel: int = 0) -> Fields:
+        self.deadline = time.monotonic() + PATIENCE
+        return super().ask(frame, fields, channel)
+
     def receive(self) -> Fields:
+        if time.monotonic() > self.deadline:  # pings keep the socket from timing out
+            raise TimeoutError("the frame never came")
         frame = super().receive()
         self.frames.setdefault(frame.get("channel", 0), []).append(frame)
         if "ping" in frame:

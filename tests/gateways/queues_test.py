@@ -151,6 +151,7 @@ def test_a_waiting_consumer_gets_what_the_limits_would_drop(node: Node) -> None:
             queue = Queue(node, priorities=priorities, dlq={limit: 1})
             member = queue.join(3)
             queue.publish(times=5)
+            assert offsets_in(queue.dead_letters(2)) == [4, 5]
             assert queue.take(member, 3) == [1, 2, 3]
             queue.publish()
             assert not queue.pull(member)
