@@ -3,6 +3,7 @@
  * Owns them, because they must not depend on the channel that has asked. */
 #include "frontd/amqp/objects.h"
 
+#include "common/base/err.h"
 #include "common/base/mem.h"
 
 enum { CHANNEL_COUNT = 1 << 29, REJOIN_MS = 500 };
@@ -22,6 +23,7 @@ struct guest {
     struct list link;
     uint64_t log_group;
     uint64_t asker; /* of a visitor: the corr that waits for its answer */
+    bool is_lost;   /* a fault has ended the keeper's member, so the queue may end without it */
 };
 
 struct amqp_owned *amqp_owned_new(struct amqp_client *client)
@@ -134,6 +136,7 @@ static void on_keeper_answer(struct gateway_call *call, void *note,
     struct guest *guest = (struct guest *) call;
     (void) note;
     if (answer->type == BODY(CONSUME_OK)) {
+        guest->is_lost = false;
         return;
     }
     if (answer->error != 0) {
@@ -141,6 +144,10 @@ static void on_keeper_answer(struct gateway_call *call, void *note,
     } else if (stream_of(guest) != NULL) {
         guest_join(guest, stream_of(guest), "owner");
     } else {
+        if (guest->is_lost) {
+            amqp_close(guest->of->client, AMQP_CONNECTION_FORCED, 0,
+                       "an exclusive queue has ended while this node could not reach it");
+        }
         guest_free(hash64_remove(guest->of->keepers, guest->log_group));
     }
 }
@@ -163,6 +170,7 @@ void amqp_owned_frame(struct amqp_owned *self, const struct gateway_answer *fram
     struct gateway_consumer *consumer = gateway_consumers_find(&self->consumers, frame->channel);
     struct guest *guest = consumer != NULL ? LIST_ENTRY(consumer, struct guest, consumer) : NULL;
     if (guest != NULL && guest->asker == 0 && frame->type == BODY(CANCEL)) {
+        guest->is_lost = cancel_view(frame->body).code == (uint32_t) -ERR_NO_QUORUM;
         keeper_pause(guest);
     }
 }

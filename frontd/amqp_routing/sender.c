@@ -62,17 +62,14 @@ static void copy_end(struct amqp_sender *self, struct note note, int error)
     struct amqp_sending *sending = note.sending;
     if (error != 0) {
         forget_served(&sending->served, note.log_group);
-        sending->has_lost_target |= error == ERR_STREAM_DELETED;
         sending->error = error != ERR_STREAM_DELETED ? error : sending->error;
     }
-    if (--sending->open_copies != 0) {
-        return;
-    }
-    if (sending->has_lost_target) {
-        sending->has_lost_target = false;
+    if (error == ERR_STREAM_DELETED) { /* at once, or later messages would overtake it */
         sending->mark = amqp_fresh_mark(self->routing->fresh);
-        list_push_back(&self->rerouted, &sending->link);
+        list_push_once(&self->rerouted, &sending->link);
         gateway_wake(self->client);
+    }
+    if (--sending->open_copies != 0 || list_is_linked(&sending->link)) {
         return;
     }
     self->events->on_outcome(self->ud, sending,
@@ -232,7 +229,8 @@ void amqp_sender_send(struct amqp_sender *self, struct amqp_sending *sending,
     if (sending->patience_ms != 0 && sending->give_up_ms == 0) {
         sending->give_up_ms = loop_now_ms(self->client->frontd->loop) + sending->patience_ms;
     }
-    sending->open_copies = 1; /* until all have begun */
+    list_init(&sending->link);
+    sending->open_copies++; /* until all have begun */
     for (size_t i = 0; i < route->target_count; i++) {
         struct copy copy = {.note.sending = sending, .target = route->targets[i]};
         if ((served == NULL || hash64_get(served, copy.target.stream->log_group) == NULL) &&

@@ -35,7 +35,6 @@ struct amqp_sending {
     struct list link;
     uint64_t give_up_ms;
     uint32_t open_copies;
-    bool has_lost_target;
 };
 
 struct amqp_sender_events {

@@ -5,6 +5,7 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/gateways/amqp_names.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.view.h"
 
@@ -309,6 +310,17 @@ static int admit_deletion(struct stored *self, const struct catalog_stream *stre
     return size->deleting_from == 0 || size->bytes / 3 < size->deleting_from ? 0 : ERR_QUOTA;
 }
 
+/* Only the relay can empty its stream. If that counted against it, it could wait for ever. */
+static uint64_t bytes_being_moved(const struct session *session, const struct frame_view *view)
+{
+    bool is_relay = session->is_owner && session_is_marked(session, view->corr, SESSION_CORR_OWN);
+    const struct catalog_stream *stream =
+        is_relay ? session_stream(session, span_of(AMQP_RELAY_STREAM)) : NULL;
+    const struct size *size =
+        stream != NULL ? hash64_get(session->frontd->stored->sizes, stream->log_group) : NULL;
+    return size != NULL ? size->bytes : 0;
+}
+
 int stored_admit(struct session *session, const struct frame_view *view,
                  const struct catalog_stream *stream, struct span batch, bool may_be_done)
 {
@@ -321,7 +333,9 @@ int stored_admit(struct session *session, const struct frame_view *view,
     const struct total *total = hash_get(self->totals, stream->namespace_);
     int result = 0;
     if (total != NULL && total->bytes >= quota->bytes) {
-        result = deletions_only(batch, stream->spec) ? admit_deletion(self, stream) : ERR_QUOTA;
+        if (total->bytes - bytes_being_moved(session, view) >= quota->bytes) {
+            result = deletions_only(batch, stream->spec) ? admit_deletion(self, stream) : ERR_QUOTA;
+        }
         look_within(self, UNKNOWN_MS + self->walked / STREAMS_PER_MS); /* space may be free soon */
     } else if (total == NULL || !total->is_counted) {
         result = wait_for_count(self, stream);

@@ -148,12 +148,42 @@ def test_a_publish_whose_answer_is_late_is_stored_once(_):
         wire.declare("late")
         wire.call(Confirm.Select())
         node.kill("logd", signal.SIGSTOP)
-        wire.send(message("late", 1), message("nowhere", 2))
+        wire.send(message("late", 1), message("nowhere", 2), message("nowhere", 3))
         first = wire.read(Basic.Ack)
         wait_for(lambda: node.metric("publishes_total", "frontd-15") > 1)
         node.kill("logd", signal.SIGCONT)
         assert (first.delivery_tag, first.multiple) == (2, False)
+        assert wire.read(Basic.Ack).delivery_tag == 3
         assert wire.confirms(1) == [True] and wire.ready("late") == 1
+
+
+def test_dead_letters_move_on_although_they_fill_the_quota(_):
+    with Node("--amqp-port", "0") as node, Wire(node) as wire:
+        onward = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "second"}
+        wire.declare("second")
+        wire.declare("first", [b"0" * 4000] * 500, **onward)
+        wire.consume("first")
+        wire.numbers(500)
+        node.adminctl("quota", "set", "default", "--bytes", "1M")
+        wire.send(Basic.Nack(500, multiple=True, requeue=False))
+        wire.consume("second", no_ack=True)
+        assert wire.numbers(500) == [0] * 500
+
+
+def test_a_copy_for_a_replaced_queue_keeps_its_place_beside_one_that_waits(node):
+    with Wire(node) as wire:
+        for queue in "replaced", "frozen":
+            wire.declare(queue)
+            node.adminctl("stream", "freeze", queue)
+        wire.send(message("replaced", 1, headers={"CC": ["frozen"]}), message("replaced", 2))
+        wire.call(Basic.Qos())
+        with node.hang_gateway():
+            node.adminctl("stream", "delete", "replaced", "--yes", "replaced")
+            node.adminctl("stream", "ensure", "replaced")
+        wait_for(lambda: "2" in node.adminctl("read", "replaced", "-f", "%p"))
+        node.adminctl("stream", "freeze", "frozen", "--undo")
+        wait_for(lambda: node.adminctl("read", "frozen", "-f", "%p") == "1")
+        assert node.adminctl("read", "replaced", "-f", "%p") == "12"
 
 
 if __name__ == "__main__":
