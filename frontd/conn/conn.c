@@ -197,7 +197,8 @@ void conn_touch(struct conn *self)
 
 static void conn_last_word(struct conn *self, int error, const char *detail)
 {
-    if (self->protocol != NULL && conn_takes_frames(self) && !self->had_last_word) {
+    if (self->protocol != NULL && self->protocol->on_last != NULL && conn_takes_frames(self) &&
+        !self->had_last_word) {
         self->had_last_word = true;
         self->protocol->on_last(self->protocol_ud, error, detail);
     }

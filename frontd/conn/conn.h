@@ -60,7 +60,7 @@ struct conn_protocol {
     /* The peer has ended its side. NULL: the connection finishes. */
     void (*on_end)(void *ud);
     /* The connection is about to finish: this is the last chance to send. `error` and `detail` are
-     * those of conn_fail, or 0 and NULL. */
+     * those of conn_fail, or 0 and NULL. May be NULL. */
     void (*on_last)(void *ud, int error, const char *detail);
     /* Send something that the client answers. NULL: the protocol has no such thing. */
     void (*ping)(void *ud);

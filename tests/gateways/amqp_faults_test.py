@@ -186,5 +186,20 @@ def test_a_copy_for_a_replaced_queue_keeps_its_place_beside_one_that_waits(node)
         assert node.adminctl("read", "replaced", "-f", "%p") == "12"
 
 
+def test_a_dead_letter_that_waits_outlasts_a_stop_of_its_relay(_):
+    env = {"RAILGUN_FRONTD_TIMEOUTS_DRAIN_GRACE": "10ms"}
+    with Node("--amqp-port", "0", env=env) as node:
+        with Wire(node) as wire:
+            wire.declare("shut")
+            node.adminctl("stream", "freeze", "shut")
+            onward = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "shut"}
+            wire.declare("brief", ["letter"], **onward, **{"x-message-ttl": 0})
+        wait_for(lambda: node.metric("publishes_total", "frontd-15") > 1)
+        node.kill("frontd-15", signal.SIGTERM)
+        wait_for(lambda: node.log().count('event="starting"') == 2)
+        node.adminctl("stream", "freeze", "shut", "--undo")
+        wait_for(lambda: node.adminctl("read", "shut", "-f", "%p") == "letter")
+
+
 if __name__ == "__main__":
     main(globals(), "--amqp-port", "0")
