@@ -142,6 +142,16 @@ def test_refusals_spare_their_neighbours_and_cost_little(node):
             assert list(map(int, bodies)) == [*old, *range(0, 200, 2)]
 
 
+def test_a_later_batch_does_not_overtake_one_that_is_split(node):
+    with Wire(node) as wire:
+        wire.declare("split", **{"x-overflow": "reject-publish", "x-max-length-bytes": 1000})
+        first = message("split", 1), message("split", "x" * 2000)
+        wire.send(*first, Confirm.Select(nowait=True), message("split", 2))  # two batches
+        assert wire.confirms(1) == [True]
+        wire.consume("split", no_ack=True)
+        assert wire.numbers(2) == [1, 2]
+
+
 def test_a_publish_whose_answer_is_late_is_stored_once(_):
     env = {"RAILGUN_FRONTD_TIMEOUTS_REQUEST": "1s"}
     with Node("--amqp-port", "0", env=env) as node, Wire(node) as wire:
