@@ -199,7 +199,13 @@ def test_an_ended_queue_leaves_no_copy(node: Node) -> None:
         channel.queue_delete("retry")
     wait_for(lambda: "'retry' is not copied" in remarks(west, "left_behind"))
     assert "retry" not in streams(west)
-    west.do("mirror delete m --yes m")
+    east.mirror(west)
+    west.do("stream freeze #")
+    assert "stream 'retry': it stays read-only" in east.error("mirror promote m")
+    east.do("stream delete retry --yes retry")
+    east.do("mirror promote m")
+    for site in east, west:
+        site.do("mirror delete m --yes m")
 
 
 def test_the_copies_of_queues_outlive_a_wiped_source(node: Node) -> None:
