@@ -73,17 +73,22 @@ static void translate_amqp(struct ctl *ctl, enum thing thing, const char **name)
     }
 }
 
+/* Where patterns are allowed, a queue that is named like one needs quotes. */
+static enum thing thing_at(const struct command *row, int index, const char *typed)
+{
+    if (!span_is(things_placeholder(row, index), "STREAMS") &&
+        !span_begins_with(span_of(row->usage), span_of("adminctl stream freeze "))) {
+        return things_of_argument(row, index);
+    }
+    return typed[0] == '"' || strpbrk(typed, "*#,") == NULL ? THING_STREAM : THING_NONE;
+}
+
 void foreign_translate(const struct command *row, struct ctl *ctl, struct options_result *args)
 {
     struct option_spec specs[COMMAND_OPTIONS_MAX];
     size_t count = command_options(row, specs);
     for (int i = 0; i < args->count; i++) {
-        /* A queue may be named like a pattern. */
-        bool is_pattern = span_begins_with(things_placeholder(row, i), span_of("STREAMS")) &&
-                          args->arguments[i][0] != '"' &&
-                          strpbrk(args->arguments[i], "*#,") != NULL;
-        translate_amqp(ctl, is_pattern ? THING_NONE : things_of_argument(row, i),
-                       &args->arguments[i]);
+        translate_amqp(ctl, thing_at(row, i, args->arguments[i]), &args->arguments[i]);
     }
     for (size_t i = 0; i < count; i++) {
         if (specs[i].type == OPTION_TEXT && strcmp(or_empty(specs[i].value_name), "STREAMS") != 0) {

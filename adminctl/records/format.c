@@ -5,6 +5,8 @@
 #include <inttypes.h>
 
 #include "common/show/record_json.h"
+#include "common/base/str.h"
+#include "common/gateways/amqp_text.h"
 
 static const char *check(const char *format, const char *directives, const char *problem)
 {
@@ -62,7 +64,11 @@ static void append_headers(struct buf *out, const struct source *source)
         }
         append_bytes(out, header.name);
         buf_append_byte(out, '=');
-        append_bytes(out, header.value);
+        struct span value = span_make(header.value.data, header.value.size);
+        /* AMQP's properties are binary, and would break the line. */
+        bool is_binary = span_is(span_make(header.name.data, header.name.size), "amqp") &&
+                         span_find(value, 0) != value.size;
+        (is_binary ? amqp_text_put_word : buf_append)(out, value);
     }
 }
 

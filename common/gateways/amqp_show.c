@@ -84,6 +84,19 @@ struct span amqp_show_type(const struct amqp_shown *self)
                           : declared.type;
 }
 
+/* People need not know in how many bytes a client has sent a number. */
+static void put_table(struct buf *out, struct span table)
+{
+    LOCAL_BUF(plain);
+    struct span name;
+    struct amqp_value value;
+    uint8_t room[8];
+    while (amqp_table_next(&table, &name, &value)) {
+        amqp_put_field(&plain, name, amqp_value_plain(value, room));
+    }
+    amqp_text_put_table(out, buf_span(&plain));
+}
+
 static void add_as(struct output *out, const char *name, struct span value,
                    void (*put)(struct buf *out, struct span value))
 {
@@ -103,8 +116,8 @@ static void add_declared(struct output *out, const struct amqp_shown *self)
     output_text(out, "type", amqp_show_type(self));
     output_text(out, "flags",
                 span_of(self->gateway != NULL && self->gateway[0] != '\0' ? flags : ""));
-    add_as(out, "arguments", declared.arguments, amqp_text_put_table);
-    add_as(out, "policy", declared.policy, amqp_text_put_table);
+    add_as(out, "arguments", declared.arguments, put_table);
+    add_as(out, "policy", declared.policy, put_table);
 }
 
 void amqp_show_fields(struct output *out, const struct amqp_shown *self)
@@ -128,7 +141,7 @@ void amqp_show_fields(struct output *out, const struct amqp_shown *self)
         output_object(out, NULL);
         add_as(out, "exchange", binding.source, put_text);
         add_as(out, "key", binding.key, put_text);
-        add_as(out, "arguments", binding.arguments, amqp_text_put_table);
+        add_as(out, "arguments", binding.arguments, put_table);
         output_end(out);
     }
     output_end(out);

@@ -24,7 +24,7 @@ def test_dead_letters_that_wait_for_a_gateway_are_reported(_: Node) -> None:
         with channel_of(node) as channel:
             route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
             channel.queue_declare("dead", durable=True)
-            channel.queue_declare("jobs", durable=True, arguments={"x-message-ttl": 1, **route})
+            channel.queue_declare("jobs", durable=True, arguments=route | {"x-message-ttl": 1})
         restart("off")
         node.adminctl("pub", "jobs", "pear")
         wait_for(is_reported)

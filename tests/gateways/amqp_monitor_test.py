@@ -10,7 +10,7 @@ from http.client import HTTPConnection
 from typing import Any
 from urllib.parse import quote
 
-import pika
+import pika  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, wait_for
 
 QUICK = "disable_stats=true"

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 from unittest.mock import patch
 
-import pika
+import pika  # type: ignore[import]
 from amqp_monitor_test import channel_of, get
 from gateway_cluster import enter_network
 from gateway_node import HERE, PATIENCE, Node, main, run, wait_for
@@ -53,6 +53,22 @@ def test_further_ports_follow_the_first_and_a_taken_one_is_named(node: Node) -> 
         assert re.search("port is in use.*5672.*RabbitMQ.*--amqp-port", said), said
 
 
+def test_the_monitor_needs_tls_and_a_login_from_other_machines(_: Node) -> None:
+    def status(scheme: str, login: str, path: str = "queues") -> str:
+        url = f"{scheme}://{login}@10.9.0.1:15680/api/{path}"
+        trust = "--cacert", str(node.dir / "ca.pem")
+        return run("curl", "-so/dev/null", "--noproxy", "*", "-w%{http_code}", *trust, url)
+
+    run("ip", "address", "add", "10.9.0.1", "dev", "lo")
+    with Node("--amqp-port", "5680", "--listen", "10.9.0.1") as node:
+        token = re.split("//|@", node.adminctl("user", "add", "keda", "--role", "read"))[1]
+        (node.dir / "ca.pem").write_text(node.adminctl("cert", "ca"))
+        assert status("https", f"any:{token}") == "200"
+        assert status("http", f"any:{token}") == status("https", "guest:guest") == "401"
+        assert status("https", "guest:guest", "health/checks/alarms") == "401"
+        assert status("http", "no:body", "health/checks/ready-to-serve-clients") == "200"
+
+
 def test_queues_and_exchanges_are_shown_and_named_as_their_clients_do(node: Node) -> None:
     with channel_of(node) as channel:
         channel.exchange_declare("Shop:Orders", "topic", durable=True)
@@ -72,7 +88,7 @@ def test_queues_and_exchanges_are_shown_and_named_as_their_clients_do(node: Node
         assert amqp["bindings"] == [{"exchange": "Shop:Orders", "key": "order.*", "arguments": ""}]
         assert " amqp " in node.adminctl("connection", "ls")
         assert node.adminctl("read", "mail@ä") == "pear\n" * 3
-        assert at_terminal(node, "read", "mail@ä").isprintable()
+        assert node.adminctl("read", "mail@ä", "-f", "%h").isprintable()
         lines = node.adminctl("read", "mail@ä", "-o", "json").splitlines()
         assert [json.loads(line)["key"] for line in lines] == ["order.paid"] * 3
     node.adminctl("stream", "delete", "mail@ä", "--yes", "mail@ä")
@@ -97,11 +113,11 @@ def test_blocked_publishers_are_a_reason_until_they_go_on(node: Node) -> None:
         return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
     with channel_of(node) as channel:
-        channel.queue_declare("cold", durable=True)
-        node.adminctl("stream", "freeze", "cold")
-        channel.connection.channel().basic_publish("", "cold", b"x")
+        channel.queue_declare("cold@x", durable=True)
+        node.adminctl("stream", "freeze", "cold@x")
+        channel.connection.channel().basic_publish("", "cold@x", b"x")
         wait_for(lambda: "publishers_blocked" in status())
-        node.adminctl("stream", "freeze", "cold", "--undo")
+        node.adminctl("stream", "freeze", "cold@x", "--undo")
         node.adminctl("cluster", "status", "--wait")
 
 

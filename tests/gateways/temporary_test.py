@@ -16,7 +16,7 @@ from pathlib import Path
 from subprocess import PIPE
 from unittest.mock import patch
 
-import pika
+import pika  # type: ignore[import]
 from gateway_node import HERE, PATIENCE, SEED, Node, Skipped, build_dir, main, run, wait_for
 
 PACKAGE = HERE.parents[1] / "sdk/server"

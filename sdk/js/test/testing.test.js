@@ -16,6 +16,7 @@ test("a cluster goes on without a node, and is gone after close", async (t) => {
   await orders.publish("pear");
   await cluster.nodes[0].kill();
   await orders.publish("plum");
+  assert.equal(cluster.amqpUrl, `amqp://guest:guest@${cluster.amqp.split(",")[1]}/%2F`);
   assert.equal(await cluster.adminctl("--timeout", "60s", "read", "orders"), "pear\nplum\n");
   await cluster.nodes[0].start();
   await client.close();
