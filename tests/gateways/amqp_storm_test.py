@@ -30,6 +30,14 @@ def kill_daemon(node: Node, daemon: str) -> Iterator[None]:
     wait_for(lambda: node.pid(daemon) != before)
 
 
+@contextmanager
+def together(*faults: AbstractContextManager[None]) -> Iterator[None]:
+    with ExitStack() as stack:
+        for fault in faults:
+            stack.enter_context(fault)
+        yield
+
+
 def faults_of(cluster: Cluster, one: int) -> dict[str, AbstractContextManager[None]]:
     node, others = cluster.nodes[one], [(one + 1) % 3, (one + 2) % 3]
     return {
@@ -37,6 +45,10 @@ def faults_of(cluster: Cluster, one: int) -> dict[str, AbstractContextManager[No
         "kill-logd": kill_daemon(node, "logd"),
         "kill-raftd": kill_daemon(node, "raftd"),
         "kill-gateway": kill_daemon(node, "frontd-15"),
+        "kill-all-logds": together(*(kill_daemon(each, "logd") for each in cluster.nodes)),
+        "kill-all-raftds": together(*(kill_daemon(each, "raftd") for each in cluster.nodes)),
+        "lose-majority": together(*map(cluster.kill, others)),
+        "hang-gateway": node.hang_gateway(),
         "hang-node": cluster.hang(one),
         "hang-logd": cluster.hang(one, "logd"),
         "hang-raftd": cluster.hang(one, "raftd"),
@@ -142,9 +154,11 @@ class Storm:
             victim = dice.randrange(3)
             print(time.strftime("%T"), name, victim + 1, flush=True)
             with faults_of(cluster, victim)[name]:
-                time.sleep(dice.uniform(2, 9) if name.startswith(("cut", "hang")) else 0.5)
-                if name.startswith(("kill", "restart")):  # elsewhere, clients wait for their node
+                if name.startswith(("kill", "restart")):
+                    time.sleep(0.5)
                     self.wait_for_progress()
+                else:  # clients may wait for their node
+                    time.sleep(dice.choice([2, 4, 7, 20]))
             self.wait_for_progress()
             cluster.wait_until_healthy()
         self.check(cluster.nodes[0])
