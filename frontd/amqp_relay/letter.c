@@ -49,7 +49,6 @@ struct letter *letter_new(const struct record_walk *walk)
     struct letter *self = MEM_NEW(struct letter);
     struct batch_record record;
     list_init(&self->link);
-    self->itself = self;
     self->offset = walk->offset;
     self->failed = walk->failed;
     batch_append(&self->record, span_of(""), span_of(""), span_of(""), walk->record.raw);

@@ -9,7 +9,6 @@
 
 struct letter {
     struct amqp_sending sending; /* the first member */
-    struct letter *itself;       /* for the sender, which shows it as const */
     struct list link;
     uint64_t offset;
     uint64_t bytes;    /* of credit */

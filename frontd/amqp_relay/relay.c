@@ -53,10 +53,10 @@ static uint64_t now_of(const struct relay *self)
 
 /* --- letters --- */
 
-static bool wants(void *ud, const struct amqp_sending *sending, const struct amqp_target *target)
+static bool wants(void *ud, struct amqp_sending *sending, const struct amqp_target *target)
 {
     struct relay *self = ud;
-    struct letter *letter = ((const struct letter *) sending)->itself;
+    struct letter *letter = (struct letter *) sending;
     return !letter_is_in_cycle(letter, target->stream) &&
            retries_admit(&self->post->retries, letter, target->stream->log_group, now_of(self));
 }

@@ -41,7 +41,7 @@ struct amqp_sender_events {
     /* It may free the sending, but must not send. It may be called during amqp_sender_send. */
     void (*on_outcome)(void *ud, struct amqp_sending *sending, enum amqp_outcome outcome);
     /* Shall this stream get a copy? May be NULL. */
-    bool (*wants)(void *ud, const struct amqp_sending *sending, const struct amqp_target *target);
+    bool (*wants)(void *ud, struct amqp_sending *sending, const struct amqp_target *target);
 };
 
 /* The session needs `has_marked_corrs`: the caller checks the rights. */
