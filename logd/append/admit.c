@@ -401,9 +401,9 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
     if (error != 0) {
         return error == ERR_OVERLOADED && !has_limits(stream) ? 0 : error;
     }
-    if (stream->spec.remove_acked && stream->groups != NULL) { /* a new leader may find some */
-        (void) stream->logd->listeners->finished_remove(stream->groups);
-    }
+    /* A new leader may find finished records. They stay while logd's catalogue is behind. */
+    bool may_keep_finished = stream->spec.remove_acked && stream->groups != NULL &&
+                             !stream->logd->listeners->finished_remove(stream->groups);
     bool has_max_bytes = stream->spec.refuse_when_full && stream->spec.max_bytes != 0;
     struct growth kept = {index != NULL ? index->live.records : removal_kept(stream, 0, UINT64_MAX),
                           size_at_most(stream)};
@@ -428,8 +428,9 @@ static int check_limits(struct publish *publish, struct span batch, struct answe
         return ERR_AGAIN;
     }
     if (refusal->detail != NULL && stream->spec.queue &&
-        loop_now_us(stream->logd->loop) - publish->arrived_us < ROOM_WAIT_US &&
-        stream->logd->listeners->groups_make_room(stream->groups)) {
+        (may_keep_finished ||
+         (loop_now_us(stream->logd->loop) - publish->arrived_us < ROOM_WAIT_US &&
+          stream->logd->listeners->groups_make_room(stream->groups)))) {
         return ERR_OVERLOADED;
     }
     return refusal->detail != NULL ? ERR_QUOTA : error;
