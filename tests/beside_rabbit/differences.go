@@ -103,6 +103,10 @@ var scenes = []scene{
 		c.declare(queue, durable, table{"x-overflow": "reject-publish", "x-max-length-bytes": 4})
 		return fmt.Sprint(c.store(queue, "a") && c.store(queue, "b"))
 	}},
+	{"management API", "200", "404", func(c *channel, _ string) string {
+		status, _ := askMonitor(c.connection.port, "GET", "exchanges")
+		return fmt.Sprint(status)
+	}},
 	refusal(table{"x-queue-type": "stream"}, nil),
 	refusal(table{"x-overflow": "reject-publish-dlx"}, nil),
 	refusal(table{"x-max-length-bytes": 1000}, nil),

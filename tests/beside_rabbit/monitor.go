@@ -51,7 +51,7 @@ func (s *story) readFields(answer any) facts {
 func monitorStory(s *story) {
 	c, port := s.connect().channelWith("confirm"), s.port()
 	queue := s.queue(pick(s, ".jobs", " a/b", ".Größe+%"), nil)
-	idle := s.queue("~idle", nil)
+	idle := s.queue(queue[len(s.name):]+"2", nil)
 	read := func(route string) facts {
 		route = strings.Replace(route, "VHOST", url.PathEscape(s.round.vhost), 1)
 		status, answer := askMonitor(port, "GET", route)
