@@ -227,13 +227,14 @@ static void find_late_timers(const struct stream *stream, struct findings *found
     }
 }
 
-/* A relay's stream is called _NAME.relay, and keeps only what gateways have yet to pass on. */
+/* A relay's stream is called _NAME.relay, has timers, and keeps only what is yet to pass on. */
 static void find_late_relay(struct stream *stream, struct findings *found)
 {
     enum { LATE_MS = 60000 };
     struct span name = stream_name(stream);
     if (!span_begins_with(str_take(&name, '.'), span_of("_")) || !span_is(name, "relay") ||
         !stream_leads(stream) || stream_is_gone(stream) || !stream_settings(stream)->remove_acked ||
+        !stream_spec_view(entry_config_view(buf_span(&stream->config)).spec).timers ||
         stream_why_read_only(stream) != NULL ||
         removal_kept(stream, stream->first_offset, stream->next_offset) == 0) {
         return;

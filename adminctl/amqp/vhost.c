@@ -235,7 +235,8 @@ static int plan_policies(struct vhost *self)
     if (result != 0) {
         return result;
     }
-    struct span stored = span_or_empty(relay != NULL ? relay->stream->spec->gateway : NULL);
+    struct span stored =
+        span_or_empty(relay != NULL ? relay->stream->spec->gateway : AMQP_RELAY_MARK);
     buf_set(&self->policies, stored);
     ITEM_EACH (item, self->items, "policies") {
         plan_policy(self, item);

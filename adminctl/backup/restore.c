@@ -10,6 +10,7 @@
 #include "common/base/label.h"
 #include "common/base/mem.h"
 #include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_queue.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/timer_table.h"
 
@@ -365,7 +366,7 @@ static void pause_relay(struct restoring *part)
     struct backup *backup = &part->backup;
     bool is_empty = backup->first_offset + backup->removed == backup->next_offset &&
                     (part->timers == NULL || part->timers->backup.timers == 0);
-    if (is_empty || strcmp(part->stream, AMQP_RELAY_STREAM) != 0) {
+    if (is_empty || !amqp_is_relay(span_of(part->stream), span_or_empty(backup->spec->gateway))) {
         return;
     }
     for (size_t i = 0; i < backup->group_count; i++) {

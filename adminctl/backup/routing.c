@@ -85,7 +85,7 @@ int routing_save(struct ctl *ctl, struct backup *backup)
 {
     Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE),
                              WITH(known, 0)};
-    bool is_relay = strcmp(backup->name, AMQP_RELAY_STREAM) == 0;
+    bool is_relay = amqp_is_relay(span_of(backup->name), span_or_empty(backup->spec->gateway));
     LOCAL_BUF(listed);
     if (!is_relay && !backup->spec->queue && span_or_empty(backup->spec->bindings).size == 0) {
         return 0;

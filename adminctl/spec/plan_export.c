@@ -7,6 +7,7 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_queue.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
 #include "common/wire/mirror.h"
@@ -116,7 +117,8 @@ static int take_group(void *ud, const Railgun__ListItem *item)
                self->partition);
     variant->count++;
     const Railgun__DlqSpec *dlq = answer->group->spec->dlq;
-    self->needs_relay |= dlq != NULL && strcmp(or_empty(dlq->stream), AMQP_RELAY_STREAM) == 0;
+    self->needs_relay |= dlq != NULL && or_empty(dlq->note)[0] != '\0' &&
+                         strcmp(or_empty(dlq->stream), AMQP_RELAY_STREAM) == 0;
     self->objects++;
     remark_group(self, STR_FORMAT(520, "%s %s", item->name, item->group), answer->group);
     return 0;
@@ -194,7 +196,8 @@ static int put_stream(struct exporting *self, const Railgun__StreamInfo *info)
         buf_printf(&self->remarks, "stream '%s' is frozen, but a new one is not\n", info->name);
     }
     self->has_routes |= info->spec->queue || or_empty(info->spec->bindings)[0] != '\0';
-    if (info->spec->timers && strcmp(info->name, AMQP_RELAY_STREAM) != 0) {
+    if (info->spec->timers &&
+        !amqp_is_relay(span_of(info->name), span_or_empty(info->spec->gateway))) {
         buf_printf(&self->remarks, "timers and schedules are left out: adminctl timer ls %s\n",
                    info->name);
     }

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/label.h"
 #include "common/base/minmax.h"
 #include "common/base/text.h"
 #include "common/gateways/amqp_names.h"
@@ -408,7 +409,7 @@ void amqp_relay_put_ensures(struct buf *ensure_all)
         WITH_MESSAGE(stream, stream_spec,
                      .description = span_of("AMQP's dead letters, delayed messages and policies"),
                      .retention = RAILGUN__STREAM_SPEC__RETENTION__ACKED, .remove_acked = true,
-                     .timers = true,
+                     .timers = true, .gateway = span_of(AMQP_RELAY_MARK),
                      WITH_MESSAGE(dedup, dedup_spec,
                                   .mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL,
                                   .shrink_when_full = true)),
@@ -420,4 +421,14 @@ void amqp_relay_put_ensures(struct buf *ensure_all)
     ensure.stream_view = NULL;
     ensure.group_spec_view = &group;
     VIEW_WRITE(ensure_all, ensure_all, .ensures_view = &ensure);
+}
+
+bool amqp_relay_is_marked(struct span gateway)
+{
+    return span_is(label_of(gateway, "amqp.relay"), "true");
+}
+
+bool amqp_is_relay(struct span stream, struct span gateway)
+{
+    return span_is(stream, AMQP_RELAY_STREAM) && amqp_relay_is_marked(gateway);
 }

@@ -41,6 +41,10 @@ void amqp_queue_put_ensures(struct buf *ensure_all, const struct amqp_declared *
 /* Append what creates the relay's stream, with timers, and its group. It changes nothing that
  * exists. It must come before the queues that need it. */
 void amqp_relay_put_ensures(struct buf *ensure_all);
+/* A line of that stream's `gateway`. Without it, a stream of the same name is a user's own. */
+#define AMQP_RELAY_MARK "amqp.relay=true"
+bool amqp_relay_is_marked(struct span gateway);
+bool amqp_is_relay(struct span stream, struct span gateway);
 
 /* dlq.note: `queue=jobs exchange="" key=failed quorum=true`, with the clients' names. */
 struct amqp_note {

@@ -3,6 +3,7 @@
 #define COMMON_GATEWAYS_AMQP_VHOST_H
 
 #include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_queue.h"
 #include "common/wire/client.view.h"
 
 /* A mirror's remark that begins with this concerns all these streams, and no others. */
@@ -13,7 +14,7 @@ static inline bool amqp_vhost_has(const struct list_item_view *item)
 {
     struct stream_spec_view spec = stream_spec_view(item->spec);
     return !spec.transient &&
-           (spec.queue || spec.bindings.size != 0 || span_is(item->name, AMQP_RELAY_STREAM));
+           (spec.queue || spec.bindings.size != 0 || amqp_is_relay(item->name, spec.gateway));
 }
 
 #endif

@@ -134,7 +134,10 @@ void amqp_begin_again(struct gateway_call *call)
 
 static const struct catalog_stream *relay_of(const struct amqp_client *client)
 {
-    return session_stream(client->gateway.session, span_of(AMQP_RELAY_STREAM));
+    const struct catalog_stream *stream =
+        session_stream(client->gateway.session, span_of(AMQP_RELAY_STREAM));
+    return stream != NULL && amqp_relay_is_marked(stream_spec_view(stream->spec).gateway) ? stream
+                                                                                          : NULL;
 }
 
 void amqp_take_policy(const struct amqp_client *client, struct amqp_declared *object,

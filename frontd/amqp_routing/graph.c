@@ -126,7 +126,7 @@ static void on_stream(void *ud, const struct catalog_stream *stream, bool has_co
 {
     struct amqp_graph *self = ud;
     struct stream_spec_view spec = stream_spec_view(stream->spec);
-    bool is_relay = span_is(stream->name, AMQP_RELAY_STREAM);
+    bool is_relay = amqp_is_relay(stream->name, spec.gateway);
     struct hash64 *table = is_relay ? self->relays : self->streams;
     struct amqp_end *end = hash64_remove(table, stream->log_group);
     if (end != NULL) {

@@ -12,6 +12,7 @@
 #include "frontd/amqp_routing/delay.h"
 #include "frontd/gateway/chains.h"
 #include "frontd/gateway/publisher.h"
+#include "frontd/session/named_rules.h"
 
 enum { SCRATCH_KEPT_MAX = 4096 };
 
@@ -207,7 +208,8 @@ static void send_timers(struct amqp_sender *self, struct amqp_sending *sending,
 {
     struct copy copy = {.note.sending = sending, .delay_ms = route->delay_ms};
     copy.target.stream = session_stream(self->client->session, span_of(AMQP_DELAY_TABLE));
-    if (copy.target.stream == NULL) {
+    if (copy.target.stream == NULL ||
+        !named_rules_is_relay(named_rules_of(self->client->session), copy.target.stream->name)) {
         sending->error = ERR_NOT_FOUND;
         return;
     }

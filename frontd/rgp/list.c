@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_queue.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_topic.h"
@@ -58,10 +59,12 @@ static void stream_append(struct buf *out, const struct catalog_stream *stream,
 /* What mirrors and their commands need to know of a stream's part in AMQP's routing. */
 static void routing_append(struct buf *out, const struct stream_spec_view *spec)
 {
-    if (spec->queue || spec->bindings.size != 0) {
+    bool is_relay = amqp_relay_is_marked(spec->gateway);
+    if (is_relay || spec->queue || spec->bindings.size != 0) {
         VIEW_WRITE(out, list_item,
                    WITH_MESSAGE(spec, stream_spec, .queue = spec->queue,
-                                .transient = spec->transient, .bindings = spec->bindings));
+                                .transient = spec->transient, .bindings = spec->bindings,
+                                .gateway = span_of(is_relay ? AMQP_RELAY_MARK : "")));
     }
 }
 

@@ -166,7 +166,7 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     if (span_is(publish.stream, KAFKA_TXN_TABLE) && !auth_allows(self, view, ACCESS_OPERATE)) {
         return 0;
     }
-    if (named_rules_is_relay(publish.stream) &&
+    if (named_rules_is_relay(named_rules_of(self), publish.stream) &&
         !session_is_marked(self, view->corr, SESSION_CORR_OWN)) {
         return !auth_deny(self, view,
                           &(struct rules_wish){ACCESS_PUB, RULES_STREAM, publish.stream, {0}},

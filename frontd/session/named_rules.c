@@ -8,6 +8,7 @@
 #include "common/base/str.h"
 #include "common/base/topic.h"
 #include "common/gateways/amqp_names.h"
+#include "common/gateways/amqp_queue.h"
 #include "common/gateways/jet_message.h"
 #include "common/gateways/timer_table.h"
 #include "common/wire/client.view.h"
@@ -163,10 +164,28 @@ static bool allow_exchange(struct named_rules self, uint32_t verbs, const struct
                               exchange != NULL ? exchange->spec : span_of(""), ret_reason);
 }
 
-bool named_rules_is_relay(struct span stream)
+static bool has_queues(struct named_rules self)
 {
-    return span_is(stream, AMQP_RELAY_STREAM) ||
-           span_is(stream, AMQP_RELAY_STREAM TIMER_TABLE_SUFFIX);
+    WALK_EACH (const struct catalog_stream, each, catalog_walk_streams, self.catalog) {
+        if (span_equal(each->namespace_, self.namespace_) && stream_spec_view(each->spec).queue) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool named_rules_is_relay(struct named_rules self, struct span stream)
+{
+    if (!span_is(stream, AMQP_RELAY_STREAM) &&
+        !span_is(stream, AMQP_RELAY_STREAM TIMER_TABLE_SUFFIX)) {
+        return false;
+    }
+    const struct catalog_stream *relay =
+        catalog_find_stream(self.catalog, self.namespace_, span_of(AMQP_RELAY_STREAM));
+    if (relay != NULL) {
+        return amqp_relay_is_marked(stream_spec_view(relay->spec).gateway);
+    }
+    return catalog_find_stream(self.catalog, self.namespace_, stream) == NULL && has_queues(self);
 }
 
 /* The relay has messages of all queues and exchanges, also of those that are gone. So a pattern
@@ -195,10 +214,15 @@ static const char *relay_problem(struct named_rules self, uint32_t verbs, enum a
                  "their stream";
 }
 
+bool named_rules_read_relay(struct named_rules self, uint32_t verbs)
+{
+    return relay_problem(self, verbs, ACCESS_SUB) == NULL;
+}
+
 bool named_rules_allow(struct named_rules self, uint32_t verbs, const struct rules_wish *wish,
                        const char **ret_reason)
 {
-    const char *problem = wish->kind == RULES_STREAM && named_rules_is_relay(wish->name)
+    const char *problem = wish->kind == RULES_STREAM && named_rules_is_relay(self, wish->name)
                               ? relay_problem(self, verbs, wish->verb & (ACCESS_OPERATE - 1))
                               : NULL;
     if (problem != NULL) {

@@ -30,8 +30,10 @@ bool named_rules_allow_written(struct named_rules self, uint32_t verbs,
                                const struct rules_wish *wish, struct span written,
                                const char **ret_reason);
 /* Is it the stream of AMQP's dead letters, or its table of timers? Who could write there could
- * publish to every exchange. */
-bool named_rules_is_relay(struct span stream);
+ * publish to every exchange. In a namespace with queues, these names are also kept free for it. */
+bool named_rules_is_relay(struct named_rules self, struct span stream);
+/* Could the user read that stream, if it existed? */
+bool named_rules_read_relay(struct named_rules self, uint32_t verbs);
 #define RELAY_IS_CLOSED "only the AMQP gateway writes to this stream"
 /* Does a rule or an ACL deny this wish about a stream? A missing right is no denial. */
 bool named_rules_deny(struct named_rules self, const struct rules_wish *wish);

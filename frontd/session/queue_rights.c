@@ -20,6 +20,8 @@
 #include "frontd/session/named_rules.h"
 #include "frontd/session/spec_rights.h"
 
+#define NAME_IS_TAKEN "an ordinary stream has this name, which AMQP needs: use another vhost"
+
 /* --- the level --- */
 
 static bool lacks_level(const struct session *session, struct span body)
@@ -107,10 +109,33 @@ static bool allow_bindings(const struct check *self, enum rules_kind kind, struc
     return allow(self, ACCESS_PUB, kind, "");
 }
 
+static bool has_mark(const struct catalog_stream *stream)
+{
+    return amqp_relay_is_marked(stream_spec_view(stream->spec).gateway);
+}
+
+/* Only a new stream gets the relay's mark, because clients may have written to another. */
+static bool allow_mark(const struct check *self, const struct catalog_stream *stream,
+                       struct span gateway)
+{
+    bool is_marked = amqp_relay_is_marked(gateway);
+    if (stream == NULL) {
+        return !is_marked || self->is_servers_own ||
+               auth_allows(self->session, self->view, ACCESS_OPERATE);
+    }
+    return is_marked == has_mark(stream) ||
+           (is_marked ? refuse(self, STR_ESCAPE(256, self->name), NAME_IS_TAKEN)
+                      : refuse(self, "gateway", "it must keep the line " AMQP_RELAY_MARK));
+}
+
 static bool allow_stream(const struct check *self, struct stream_spec_view wanted)
 {
     const struct catalog_stream *stream = session_stream(self->session, self->name);
-    if (named_rules_is_relay(self->name) &&
+    if (wanted.has_gateway && !allow_mark(self, stream, wanted.gateway)) {
+        return false;
+    }
+    if ((amqp_relay_is_marked(wanted.gateway) ||
+         named_rules_is_relay(named_rules_of(self->session), self->name)) &&
         (wanted.queue || wanted.bindings.size + wanted.subjects.size != 0)) {
         return auth_deny(self->session, self->view, NULL, RELAY_IS_CLOSED);
     }
@@ -169,15 +194,24 @@ static bool allow_note(const struct check *self, struct span text)
                       "with the stream " AMQP_RELAY_STREAM
                       ", it must be `queue=NAME exchange=NAME [key=KEY]`");
     }
+    const struct catalog_stream *relay = session_stream(self->session, span_of(AMQP_RELAY_STREAM));
+    if (relay != NULL && !has_mark(relay)) {
+        return refuse(self, AMQP_RELAY_STREAM, NAME_IS_TAKEN);
+    }
     /* or raftd would make an ordinary stream of that name */
-    if (session_stream(self->session, span_of(AMQP_RELAY_STREAM)) == NULL &&
-        !auth_allows(self->session, self->view, ACCESS_OPERATE)) {
+    if (relay == NULL && !auth_allows(self->session, self->view, ACCESS_OPERATE)) {
         return false;
     }
     return allow(self, ACCESS_CONSUME, RULES_STREAM, AMQP_GROUP) &&
            (auth_allows_dead_letters(self->session, note.exchange, note.key.data != NULL,
                                      note.key) ||
             deny(self, "dlq.note: this needs pub", note.exchange));
+}
+
+bool queue_rights_feeds_relay(const struct session *session, struct span stream, struct span note)
+{
+    return (note.size != 0 && span_is(stream, AMQP_RELAY_STREAM)) ||
+           named_rules_is_relay(named_rules_of(session), stream);
 }
 
 /* Two requests may cross, so the stream and the note come only together. */
@@ -187,7 +221,7 @@ static bool allow_dead_letters(const struct check *self, struct dlq_spec_view st
     if (wanted.has_note && !wanted.has_stream) {
         return refuse(self, "dlq.note", "give dlq.stream, too");
     }
-    if (!named_rules_is_relay(wanted.stream)) {
+    if (!queue_rights_feeds_relay(self->session, wanted.stream, wanted.note)) {
         return true;
     }
     if (wanted.note.size == 0 || !span_is(wanted.stream, AMQP_RELAY_STREAM)) {

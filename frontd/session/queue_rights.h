@@ -14,5 +14,7 @@ bool queue_rights_allow_ensure(struct session *session, const struct frame_view 
 /* The end of a queue's group is that of its stream. Other groups need nothing here. */
 bool queue_rights_allow_end(struct session *session, const struct frame_view *view,
                             struct span stream, struct span group);
+/* Would dead letters with this dlq.stream and dlq.note go to the relay, which may not exist yet? */
+bool queue_rights_feeds_relay(const struct session *session, struct span stream, struct span note);
 
 #endif

@@ -185,10 +185,8 @@ bool auth_sees_exchange(const struct session *session, const struct catalog_exch
         return true;
     }
     /* A mirror's user only reads. */
-    bool reads =
-        (who->verbs & ACCESS_SUB) != 0 ||
-        auth_may(session,
-                 &(struct rules_wish){ACCESS_SUB, RULES_STREAM, span_of(AMQP_RELAY_STREAM), {0}});
+    bool reads = (who->verbs & ACCESS_SUB) != 0 ||
+                 named_rules_read_relay(named_rules_of(session), who->verbs);
     uint32_t verbs = (who->verbs & ~(uint32_t) ACCESS_SUB) | (reads ? ACCESS_CONSUME : 0);
     for (uint32_t verb = ACCESS_PUB; verb <= ACCESS_MANAGE; verb <<= 1) {
         const struct rules_wish wish = {verb, RULES_EXCHANGE, exchange->name, {0}};

@@ -14,6 +14,7 @@
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/named_rules.h"
+#include "frontd/session/queue_rights.h"
 #include "frontd/catalog/peers.h"
 
 static bool may(const struct session *session, enum access_verb verb, struct span stream,
@@ -110,7 +111,8 @@ bool spec_rights_allow_dlq(struct session *session, const struct frame_view *vie
         is_queues_own(session, span_of_field(stream), span_of_field(group), spec->dlq)) {
         return true;
     }
-    if (named_rules_is_relay(target)) { /* for an Ensure, queue_rights has decided */
+    /* for an Ensure, queue_rights has decided */
+    if (queue_rights_feeds_relay(session, target, span_of_field(spec->dlq->note))) {
         return view->field == RAILGUN__FRAME__BODY_ENSURE ||
                auth_deny(session, view, &wish, RELAY_IS_CLOSED);
     }

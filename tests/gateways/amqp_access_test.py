@@ -183,6 +183,21 @@ def test_not_even_an_operator_writes_to_the_relay(node: Node) -> None:
         assert json.loads(node.adminctl("stream", "info", name, "-ojson"))["next_offset"] == 1
 
 
+def test_a_users_own_stream_with_the_relays_name_stays_ordinary(node: Node) -> None:
+    token = token_of(node, "early", "--namespace=early", *(f"--rule={each}" for each in ALL))
+    link, amqp = rights_native.Link(node, token), Link(node, token)
+    stream = {"kind": "STREAM", "name": RELAY}
+    marked = stream | {"version": 2, "stream": {"gateway": "amqp.relay=true"}}
+    assert not link.may("ensure", marked)
+    assert "ensure_ok" in link.ask("ensure", stream)
+    assert "ensure_ok" in link.ask("ensure", {"kind": "GROUP", "name": RELAY, "group": "relay"})
+    amqp.channel.queue_declare("plain")
+    assert "publish_ok" in link.ask("publish", {"stream": RELAY, "batch": BATCH})
+    assert "an ordinary stream" in str(link.ask("ensure", marked))
+    assert "an ordinary stream" in amqp.refusal("queue_declare", *dead_letters("mortal", "x"))[1]
+    assert node.adminctl("consume", RELAY, "-grelay", "-n1", "-f%o", "--namespace=early") == "1"
+
+
 def test_reading_the_relay_needs_all_streams_or_its_name(node: Node) -> None:
     link = rights_native.Link(node, user(node, "curious", "allow sub stream:x"))
     for may, *rights in (

@@ -173,6 +173,17 @@ def test_a_user_with_rules_must_be_allowed_to_read_the_relay(node: Node) -> None
     west.do("mirror delete m --yes m")
 
 
+def test_a_users_own_stream_with_the_relays_name_switches_like_any_other(node: Node) -> None:
+    east, west = Site(node, "own"), Site(WEST, "own")
+    east.do(f"stream ensure {RELAY}")
+    east.do(f"pub {RELAY} first")
+    west.mirror(east)
+    west.do("mirror verify m")
+    east.switch_to(west)
+    west.do(f"pub {RELAY} second")
+    assert west.do(f"read {RELAY} -f %p,") == "first,second,"
+
+
 def test_an_ended_queue_leaves_no_copy(node: Node) -> None:
     east, west = sites(node, "ended")
     with channel_at(east) as channel:
