@@ -441,6 +441,20 @@ bool group_may_deliver(const struct group *self)
            (!group_scans(self) || !keys_are_backed_up(self)) && group_tokens(self) != 0;
 }
 
+/* Each member that can take something gets an equal share of a short backlog, and the rest goes one
+ * by one. With a long backlog, each gets full pages in turn. */
+static uint64_t next_share(struct group *self, uint64_t backlog)
+{
+    struct group_round *round = &self->round;
+    if (round->members == 0 || round->backlog != backlog) {
+        *round = (struct group_round){backlog, self->ready_count,
+                                      max_u64(backlog / self->ready_count, 1)};
+    }
+    round->backlog -= round->share;
+    round->members--;
+    return round->share;
+}
+
 bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
 {
     if (!group_may_deliver(self) || (group_scans(self) && ranges_count(group_unread(self)) > 0)) {
@@ -476,9 +490,7 @@ bool group_next(struct group *self, uint64_t end, struct group_page *ret_page)
         return false;
     }
     const struct group_member *member = page.member;
-    /* Split a short backlog among all members that can take something. With a long one, give each
-     * member full pages in turn. */
-    count = min_u64(count, (backlog + self->ready_count - 1) / self->ready_count);
+    count = min_u64(count, next_share(self, backlog));
     count = min_u64(count, max_u64(group_room(self), 1));
     count =
         min_u64(count, self->state.limits.member_in_flight_max - group_member_in_flight(member));

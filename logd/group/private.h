@@ -68,6 +68,9 @@ struct group {
     struct list ready_members;
     size_t member_count;
     size_t ready_count;
+    struct group_round {
+        uint64_t backlog, members, share;
+    } round;           /* what is left if the last page was a whole share */
     bool has_refusals; /* the next record did not fit some member's credit: see need_bytes */
     bool has_removed;  /* offsets above the floor are removed */
     const struct offset_set *uncounted; /* for max_distance; NULL: all offsets count */

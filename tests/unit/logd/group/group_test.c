@@ -216,14 +216,12 @@ TEST(a_short_backlog_is_shared_and_a_long_one_is_delivered_in_turns)
     join(group, &b, 2, 50000, 1 << 30);
     join(group, &c, 3, 50000, 1 << 30);
     expect_page(group, 10, &a, 1, 3);
-    expect_page(group, 10, &b, 4, 2);
-    expect_page(group, 10, &c, 6, 2);
-    expect_page(group, 10, &a, 8, 1);
-    expect_page(group, 10, &b, 9, 1);
+    expect_page(group, 10, &b, 4, 3);
+    expect_page(group, 10, &c, 7, 3);
     expect_nothing(group, 10);
     uint32_t full = GROUP_PAGE_BYTES_MAX / RECORD_BYTES;
-    expect_page(group, 200000, &c, 10, full);
-    expect_page(group, 200000, &a, 10 + full, full);
+    expect_page(group, 200000, &a, 10, full);
+    expect_page(group, 200000, &b, 10 + full, full);
 }
 
 TEST(limits_of_group_and_member_are_kept)
