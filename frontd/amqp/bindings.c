@@ -146,6 +146,9 @@ static void add_binding(struct amqp_channel *channel, const struct amqp_object *
 {
     LOCAL_BUF(problem);
     const struct catalog_stream *stream = destination->stored.stream;
+    if (amqp_revive_exchange(channel, source) || amqp_revive_exchange(channel, destination)) {
+        return;
+    }
     if (!source->exists || (!destination->exists && stream == NULL)) {
         amqp_fail_about(channel, AMQP_NOT_FOUND, "no ",
                         source->exists ? &destination->declared : &source->declared, "");

@@ -159,6 +159,7 @@ static void channel_clear(struct amqp_channel *self)
     amqp_tx_drop_publishes(self);
     commands_end(&self->publishes);
     buf_release(&self->last_queue);
+    buf_release(&self->promised);
     buf_release(&self->farewell);
     self->mode = AMQP_PLAIN;
     self->last_sequence = 0;
@@ -286,6 +287,12 @@ static void take_while_closed(struct amqp_channel *self, uint32_t id)
     }
 }
 
+static bool sets_up(uint32_t id)
+{
+    return id == AMQP_EXCHANGE_DECLARE || id == AMQP_QUEUE_DECLARE || id == AMQP_EXCHANGE_BIND ||
+           id == AMQP_QUEUE_BIND || id == AMQP_BASIC_QOS || id == AMQP_BASIC_CONSUME;
+}
+
 /* Returns false if it has to wait. */
 static bool command_begin(struct amqp_channel *self, struct amqp_command *command)
 {
@@ -297,6 +304,9 @@ static bool command_begin(struct amqp_channel *self, struct amqp_command *comman
     }
     list_remove(&command->link);
     self->running = command;
+    if (!sets_up(command->id)) {
+        buf_release(&self->promised);
+    }
     while (handler->id != 0 && handler->id != command->id) {
         handler++;
     }

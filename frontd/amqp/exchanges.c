@@ -1,8 +1,9 @@
-/* exchanges: exchange.declare and delete. Owns nothing. Must never say that an auto-delete exchange
- * exists whose last binding is gone or going: the client would then fail to bind it. */
+/* exchanges: exchange.declare and delete. Owns a channel's `promised`. A client that has declared an
+ * auto-delete exchange must be able to bind it, also if its last binding is gone or going. */
 #include "frontd/amqp/objects.h"
 
 enum { SWEPT_MAX = 64 }; /* in one step */
+enum { PROMISED_BYTES = 16 << 10 };
 
 static void ask_delete(struct amqp_channel *channel, const struct catalog_exchange *exchange)
 {
@@ -90,13 +91,10 @@ static void declare_create(struct amqp_channel *channel, struct amqp_declared wa
     }
 }
 
-static void declare_decide(struct gateway_call *call)
+static struct amqp_declared wanted_by(const struct amqp_channel *channel,
+                                      const struct amqp_method *method)
 {
-    LOCAL_BUF(problem);
-    LOCAL_AMQP_OBJECT(exchange);
-    struct amqp_channel *channel = amqp_channel_of(call);
-    const struct amqp_method *method = &channel->method;
-    const struct amqp_declared wanted = {
+    return (struct amqp_declared){
         .name = method->exchange,
         .vhost = span_of(channel->client->vhost),
         .type = method->type,
@@ -106,6 +104,47 @@ static void declare_decide(struct gateway_call *call)
         .is_auto_delete = method->auto_delete,
         .is_internal = method->internal,
     };
+}
+
+/* After a reconnect, an auto-delete exchange may only last as long as the client's old queue. */
+static void promise_to_bind(struct amqp_channel *channel)
+{
+    LOCAL_BUF(room);
+    const struct catalog_stream *stream = first_bound(channel).stream;
+    if (stream == NULL || channel->promised.size >= PROMISED_BYTES) {
+        return;
+    }
+    struct amqp_declared queue =
+        amqp_declared_read(stream->name, stream_spec_view(stream->spec).gateway, &room);
+    if (amqp_queue_may_end(&queue)) {
+        amqp_put_field(&channel->promised, channel->method.exchange,
+                       (struct amqp_value){'x', amqp_command_method(channel->running)});
+    }
+}
+
+bool amqp_revive_exchange(struct amqp_channel *channel, const struct amqp_object *exchange)
+{
+    struct amqp_method method;
+    struct span name = exchange->declared.name;
+    struct amqp_value declare = amqp_table_find(buf_span(&channel->promised), name);
+    if (!exchange->declared.is_exchange || exchange->stored.exchange != NULL || declare.type == 0) {
+        return false;
+    }
+    (void) amqp_method_read(declare.bytes, &method); /* it was checked */
+    method.exchange = name;
+    if (amqp_allows_exchange(channel, AMQP_CONFIGURE, name)) {
+        declare_create(channel, wanted_by(channel, &method));
+    }
+    return true;
+}
+
+static void declare_decide(struct gateway_call *call)
+{
+    LOCAL_BUF(problem);
+    LOCAL_AMQP_OBJECT(exchange);
+    struct amqp_channel *channel = amqp_channel_of(call);
+    const struct amqp_method *method = &channel->method;
+    const struct amqp_declared wanted = wanted_by(channel, method);
     amqp_find_exchange(channel->client, method->exchange, &exchange);
     if (amqp_has_failed(channel, amqp_exchange_declare) ||
         (exchange.declared.is_auto_delete && amqp_sweep_exchanges(channel))) {
@@ -113,6 +152,9 @@ static void declare_decide(struct gateway_call *call)
     }
     if (exchange.exists &&
         (method->passive || amqp_exchange_agrees(&wanted, &exchange.declared, &problem))) {
+        if (!method->passive && method->auto_delete) {
+            promise_to_bind(channel);
+        }
         amqp_done(channel, &(struct amqp_method){.id = AMQP_EXCHANGE_DECLARE_OK});
     } else if (exchange.exists) {
         amqp_fail_precondition(channel, &problem);

@@ -134,6 +134,8 @@ struct amqp_channel {
         size_t first, count, capacity;
         size_t settled_count;
     } unacked, judged; /* the second: until the commit */
+    /* exchanges.c */
+    struct buf promised; /* declares of exchanges that may go, while the client sets up */
     /* reply_to.c */
     struct amqp_replies *replies;
 };

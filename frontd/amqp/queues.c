@@ -7,9 +7,12 @@
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 
+enum { OWNER_LEAVES_MS = 250 }; /* a client may be back before its old connection has ended */
+
 /* What a command keeps when it begins again. */
 struct work {
     bool has_new_name;
+    uint64_t locked_ms; /* when a declare first met another owner */
     uint64_t log_group; /* of the queue that it deletes */
     bool has_ended;
     uint64_t count;
@@ -126,9 +129,13 @@ static void declare_create(struct amqp_channel *channel)
 static void declare_replacing(struct gateway_call *call)
 {
     struct amqp_channel *channel = amqp_channel_of(call);
-    if (channel->error == ERR_FENCED) {
+    struct work *work = work_of(channel);
+    uint64_t now_ms = amqp_now_ms(channel->client);
+    bool is_locked = channel->error == ERR_FENCED;
+    work->locked_ms = work->locked_ms != 0 ? work->locked_ms : now_ms;
+    if (is_locked && (!channel->method.exclusive || now_ms >= work->locked_ms + OWNER_LEAVES_MS)) {
         amqp_fail_locked(channel);
-    } else if (!amqp_has_failed(channel, amqp_queue_declare)) {
+    } else if (is_locked || !amqp_has_failed(channel, amqp_queue_declare)) {
         amqp_repeat(channel, amqp_queue_declare);
     }
 }

@@ -131,19 +131,24 @@ bool queue_is_consumer(const struct member *member)
            !member->share.is_draining && member->lease == 0;
 }
 
-static const char *why_shut_out(struct group *group, bool is_sole, uint64_t token)
+/* A consumer that is away may be the asker itself, before its node died. That will soon be known. */
+static int shut_out(struct group *group, bool is_sole, uint64_t token, const char **ret_detail)
 {
+    int error = 0;
     if (is_sole && group_replicated(group)->limits.has_one_active) {
-        return "sole: not in an exclusive queue";
+        *ret_detail = "sole: not in an exclusive queue";
+        return ERR_FENCED;
     }
     MEMBER_EACH (group, share) {
         const struct member *other = member_of(share);
-        if ((is_sole || other->role.is_sole) && queue_is_consumer(other) &&
+        if (error != ERR_FENCED && (is_sole || other->role.is_sole) && queue_is_consumer(other) &&
             (token == 0 || other->token != token)) {
-            return is_sole ? "the queue " PHRASE_HAS_CONSUMERS : "the queue has a sole consumer";
+            *ret_detail =
+                is_sole ? "the queue " PHRASE_HAS_CONSUMERS : "the queue has a sole consumer";
+            error = list_is_linked(&other->away.node) ? ERR_AGAIN : ERR_FENCED;
         }
     }
-    return NULL;
+    return error;
 }
 
 int queue_admit(struct hosted *hosted, const struct log_attach_view *ask, uint64_t token,
@@ -154,8 +159,9 @@ int queue_admit(struct hosted *hosted, const struct log_attach_view *ask, uint64
         return ask->passive || ask->sole ? ERR_BAD_REQUEST : 0;
     }
     int error = queue_end_error(hosted->groups);
-    *ret_detail = error != 0 || ask->passive ? NULL : why_shut_out(hosted->group, ask->sole, token);
-    return *ret_detail != NULL ? ERR_FENCED : error;
+    *ret_detail = NULL;
+    return error != 0 || ask->passive ? error
+                                      : shut_out(hosted->group, ask->sole, token, ret_detail);
 }
 
 void queue_joined(struct member *member, const struct log_attach_view *ask)

@@ -85,6 +85,12 @@ static const char *why_kept(const struct groups *self, const struct group_contro
                : NULL;
 }
 
+/* They will soon be back or gone. Until then, no refusal is final. */
+static bool are_all_away(const struct hosted *hosted)
+{
+    return hosted->away_count != 0 && hosted->away_count == group_member_count(hosted->group);
+}
+
 bool queue_end_must_wait(struct groups *self, const struct group_control_view *ask)
 {
     bool may_lack_members = (ask->if_no_consumers || ask->if_no_members) &&
@@ -122,7 +128,9 @@ void queue_control(struct groups *self, const struct group_control_view *ask, ui
         error = discard(self);
     } else if (error == 0 && !is_repeated) {
         why = why_kept(self, ask);
-        error = why != NULL ? ERR_FENCED : end(self);
+        error = why == NULL                         ? end(self)
+                : are_all_away(self->queue->hosted) ? ERR_AGAIN
+                                                    : ERR_FENCED;
     }
     if (error != 0) {
         groups_refuse(self, ticket, error, why);
