@@ -1,4 +1,4 @@
-/* exchanges: exchange.declare and delete. Owns a channel's `promised`. A client that has declared an
+/* exchanges: exchange.declare and delete. Owns a channel's `promised`. Whoever has declared an
  * auto-delete exchange must be able to bind it, also if its last binding is gone or going. */
 #include "frontd/amqp/objects.h"
 

@@ -131,7 +131,7 @@ bool queue_is_consumer(const struct member *member)
            !member->share.is_draining && member->lease == 0;
 }
 
-/* A consumer that is away may be the asker itself, before its node died. That will soon be known. */
+/* A consumer that is away may be the asker itself, before its node died. That is soon known. */
 static int shut_out(struct group *group, bool is_sole, uint64_t token, const char **ret_detail)
 {
     int error = 0;
