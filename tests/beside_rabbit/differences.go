@@ -67,7 +67,8 @@ var scenes = []scene{
 		c.take(queue, 2, false)
 		for returned, tag := range []uint64{2, 1} {
 			c.answer("requeue", tag, false)
-			c.story.need("a requeue", func() bool { return c.count(queue).number("ready") > returned })
+			c.story.need("a requeue",
+				func() bool { return c.count(queue).number("ready") > returned })
 		}
 		return c.take(queue, 2, true)
 	}},
@@ -169,7 +170,8 @@ func differenceStory(s *story) {
 			expected = what.railgun
 		}
 		if !regexp.MustCompile("^(" + expected + ")$").MatchString(result) {
-			wrong = append(wrong, fmt.Sprintf("scene %d (%s): %q, not %q", i, what.row, result, expected))
+			wrong = append(wrong,
+				fmt.Sprintf("scene %d (%s): %q, not %q", i, what.row, result, expected))
 		}
 	}
 	s.end(wrong...)

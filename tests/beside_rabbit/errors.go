@@ -33,12 +33,15 @@ func errorStory(s *story) {
 		func() { c.do("flow off", func() error { return c.Flow(false) }) },
 		func() { c.do("recover in place", func() error { return c.Recover(false) }) },
 		func() {
-			c.send("immediate", func() error { return c.Publish("", queue, false, true, s.message()) })
+			c.send("immediate",
+				func() error { return c.Publish("", queue, false, true, s.message()) })
 			c.sync()
 		},
 		func() { publish(amqp.Publishing{UserId: "other"}) },
 		func() { publish(amqp.Publishing{Expiration: pick(s, "x", "-1", "1.5", "315360000001")}) },
-		func() { publish(amqp.Publishing{Headers: table{pick(s, "CC", "BCC"): pick[any](s, "a", 1)}}) },
+		func() {
+			publish(amqp.Publishing{Headers: table{pick(s, "CC", "BCC"): pick[any](s, "a", 1)}})
+		},
 		func() {
 			c.answer(pick(s, "ack", "requeue"), uint64(s.IntN(2)), s.oneIn(2))
 			c.sync()
@@ -59,7 +62,9 @@ func errorStory(s *story) {
 		func() { c.unbind(someBinding()) },
 		func() { c.declare(pick(s, "amq.own", replyQueue, s.name+"\r\n"), durable, nil) },
 		func() { c.declare("", durable, quorum) },
-		func() { c.declareExchange(s.name+".bad", "direct", durable, table{"alternate-exchange": 1}) },
+		func() {
+			c.declareExchange(s.name+".bad", "direct", durable, table{"alternate-exchange": 1})
+		},
 		func() { // what comes before a mistake counts, and what follows it does not
 			c.publish("", queue, false, s.message())
 			c.publish("missing", "", false, s.message())

@@ -69,7 +69,8 @@ func short(text string) string {
 	if len(text) <= 60 {
 		return text
 	}
-	return fmt.Sprintf("%.12s... %d bytes, CRC %x", text, len(text), crc32.ChecksumIEEE([]byte(text)))
+	return fmt.Sprintf("%.12s... %d bytes, CRC %x", text, len(text),
+		crc32.ChecksumIEEE([]byte(text)))
 }
 
 // fieldsOf describes a struct of the client, such as a delivery. Empty fields are left out.

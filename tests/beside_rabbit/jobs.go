@@ -5,6 +5,7 @@ package main
 
 import (
 	"slices"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
@@ -82,7 +83,10 @@ func quorumStory(s *story) {
 	// RabbitMQ's quorum queues share a log, so a confirm of one follows the others' earlier work.
 	fence := s.connect().channelWith("confirm")
 	name, _ := fence.declare(s.name+".fence", durable, quorum)
-	s.flush = func() { fence.store(name, "") }
+	s.flush = func() {
+		fence.store(name, "")
+		time.Sleep(5 * time.Millisecond) // they may read a message from the disk in the background
+	}
 	args := table{"x-queue-type": "quorum"}
 	if !s.oneIn(4) {
 		args["x-delivery-limit"] = pick(s, 0, 1, 2, 3)

@@ -17,7 +17,8 @@ func outlastBrief() { time.Sleep(3 * briefMs * time.Millisecond) }
 func expiryStory(s *story) {
 	c, waiter := s.connect().channelWith("confirm"), s.connect().channel()
 	dead := s.queue(".dead", nil)
-	mixed := s.queue(".mixed", deadLettersTo(dead, pick(s, table{}, table{"x-message-ttl": lastingMs})))
+	mixed := s.queue(".mixed",
+		deadLettersTo(dead, pick(s, table{}, table{"x-message-ttl": lastingMs})))
 	brief := s.queue(".brief", deadLettersTo(dead, table{"x-message-ttl": pick(s, 0, 1, briefMs)}))
 	lossy := s.queue(".lossy", table{"x-message-ttl": briefMs})
 	instant := s.queue(".instant", deadLettersTo(dead, table{"x-message-ttl": 0}))

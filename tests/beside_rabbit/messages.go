@@ -25,14 +25,16 @@ func (s *story) value(depth int) any {
 		return pick[any](s, s.headers(depth-1), []any{}, []any{s.value(depth - 1), s.value(0)})
 	}
 	return pick[any](s, s.text(), s.text(), s.text(), "\x00\xff", nil, true, int8(-1), uint8(255),
-		int16(-2), uint16(65535), int32(-3), uint32(1<<31), int64(math.MinInt64), float32(1.5), -0.1,
+		int16(-2), uint16(65535), int32(-3), uint32(1<<31),
+		int64(math.MinInt64), float32(1.5), -0.1,
 		amqp.Decimal{Scale: 2, Value: 314}, time.Unix(1_000_000_000, 0), []byte{0, 255})
 }
 
 func (s *story) headers(depth int) table {
 	headers := table{}
 	for range s.IntN(5) {
-		headers[pick(s, "a", "A", "task", "", "x-own", "amqp", "content-type", "traceparent", "a b:",
+		headers[pick(s, "a", "A", "task", "", "x-own", "amqp", "content-type",
+			"traceparent", "a b:",
 			"rg-key", "Nats-Msg-Id", "Größe", strings.Repeat("h", 128))] = s.value(depth)
 	}
 	return headers
@@ -43,8 +45,9 @@ func (s *story) richMessage() amqp.Publishing {
 	padding := pick(s, 0, 0, 0, 100, 8184, 8185, pick(s, 131064, 131065, 131065, 1_100_000))
 	body = append(body, bytes.Repeat([]byte{0xce}, max(padding-len(body), 0))...)
 	return amqp.Publishing{Headers: s.headers(2), ContentType: s.text(), ContentEncoding: s.text(),
-		DeliveryMode: uint8(s.IntN(3)), Priority: pick[uint8](s, 0, 4, 255), CorrelationId: s.text(),
-		ReplyTo: s.text(), Expiration: pick(s, "", "3600000", paddedTime), MessageId: s.text(),
+		DeliveryMode: uint8(s.IntN(3)), Priority: pick[uint8](s, 0, 4, 255),
+		CorrelationId: s.text(),
+		ReplyTo:       s.text(), Expiration: pick(s, "", "3600000", paddedTime), MessageId: s.text(),
 		Timestamp: pick(s, time.Time{}, time.Unix(1, 0), time.Unix(1<<40, 0)), Type: s.text(),
 		UserId: pick(s, "", "guest"), AppId: s.text(), Body: pick(s, body, body, body, nil)}
 }
@@ -91,7 +94,8 @@ func burstStory(s *story) {
 		reader.qos(pick(s, 0, 30, 100), s.oneIn(2))
 		reader.consume(queue, flags{}, nil)
 		for s.settle(); len(reader.held) > 0; s.settle() {
-			reader.answer(pick(s, "ack", "ack", "requeue"), pick(s, reader.held...).DeliveryTag, true)
+			reader.answer(pick(s, "ack", "ack", "requeue"),
+				pick(s, reader.held...).DeliveryTag, true)
 			reader.sync()
 		}
 		reader.leave()

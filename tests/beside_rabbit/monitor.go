@@ -90,7 +90,8 @@ func monitorStory(s *story) {
 		s.settle()
 		compare("queues/VHOST/" + url.PathEscape(queue))
 		compare("queues/VHOST" + pick(s, "", "/missing", "?page=1&page_size=100&name="+s.name,
-			fmt.Sprintf("?page=%d&page_size=1&use_regex=true&name=%%5E%s.%%2B", 1+s.IntN(2), s.name)))
+			fmt.Sprintf("?page=%d&page_size=1&use_regex=true&name=%%5E%s.%%2B",
+				1+s.IntN(2), s.name)))
 		compare("health/checks/" + pick(s, "alarms", "local-alarms", "virtual-hosts",
 			"ready-to-serve-clients"))
 	})

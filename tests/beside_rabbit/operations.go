@@ -63,7 +63,8 @@ func (c *channel) purge(queue string) {
 func (c *channel) declareExchange(name, kind string, f flags, args table) bool {
 	return c.do(describe("declare exchange", name, kind, f, args), func() error {
 		return c.waiting(f, func() error {
-			return c.ExchangeDeclare(name, kind, f.Durable, f.AutoDelete, f.Internal, f.NoWait, args)
+			return c.ExchangeDeclare(name, kind,
+				f.Durable, f.AutoDelete, f.Internal, f.NoWait, args)
 		})
 	})
 }

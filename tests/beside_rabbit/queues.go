@@ -10,9 +10,9 @@ import (
 
 // oddName begins with the story's name, unless the start is what makes it odd.
 func (s *story) oddName() string {
-	return pick(s, "", "", "", "_", "$", ".", "_INBOX.", "_amqp.") + s.name + pick(s, "", ".dlq", "-0",
-		" with spaces", "@host.celery.pidbox", "/a:b", ".*.#.>", "..", "%2F", ".Größe", `"'\`,
-		"UPPER", strings.Repeat("n", 100), strings.Repeat("+", 235))
+	return pick(s, "", "", "", "_", "$", ".", "_INBOX.", "_amqp.") + s.name +
+		pick(s, "", ".dlq", "-0", " with spaces", "@host.celery.pidbox", "/a:b", ".*.#.>", "..",
+			"%2F", ".Größe", `"'\`, "UPPER", strings.Repeat("n", 100), strings.Repeat("+", 235))
 }
 
 func queueStory(s *story) {
@@ -25,8 +25,8 @@ func queueStory(s *story) {
 	var c *channel
 	var i int
 	declare := func() {
-		name, exists := s.queues[i], !strings.HasPrefix(s.counts[fmt.Sprint("queue", i, ".error")], "404")
-		f := kinds[i]
+		exists := !strings.HasPrefix(s.counts[fmt.Sprint("queue", i, ".error")], "404")
+		name, f := s.queues[i], kinds[i]
 		if !exists || s.oneIn(3) {
 			f = flags{Durable: s.oneIn(2), AutoDelete: s.oneIn(2), Exclusive: s.oneIn(3)}
 		}

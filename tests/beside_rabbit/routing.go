@@ -98,7 +98,8 @@ func routingStory(s *story) {
 	}
 	declare := func() {
 		for _, name := range n.exchanges[:3] {
-			n.builder.declareExchange(name, pick(s, "direct", "direct", "fanout", "topic", "headers"),
+			n.builder.declareExchange(name,
+				pick(s, "direct", "direct", "fanout", "topic", "headers"),
 				flags{Durable: s.oneIn(2), AutoDelete: s.oneIn(5), Internal: s.oneIn(8),
 					NoWait: s.oneIn(6)},
 				pick(s, nil, table{"alternate-exchange": n.exchange()}))
@@ -156,7 +157,8 @@ func headerStory(s *story) {
 	n.condition = func() table {
 		args := n.headers()
 		if !s.oneIn(4) {
-			args["x-match"] = pick(s, "all", "any", "all-with-x", "any-with-x", pick[any](s, "odd", 1))
+			args["x-match"] = pick(s, "all", "any", "all-with-x", "any-with-x",
+				pick[any](s, "odd", 1))
 		}
 		return args
 	}

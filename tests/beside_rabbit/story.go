@@ -165,7 +165,9 @@ func (s *story) settle() {
 	}
 }
 
-func (s *story) ready(queue int) int { return s.counts.number(fmt.Sprint("queue", queue, ".ready")) }
+func (s *story) ready(queue int) int {
+	return s.counts.number(fmt.Sprint("queue", queue, ".ready"))
+}
 
 // firstChange describes where a new script departs from the part that the story has played.
 func (s *story) firstChange(script []event) string {
