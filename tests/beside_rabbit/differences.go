@@ -104,6 +104,17 @@ var scenes = []scene{
 		c.declare(queue, durable, table{"x-overflow": "reject-publish", "x-max-length-bytes": 4})
 		return fmt.Sprint(c.store(queue, "a") && c.store(queue, "b"))
 	}},
+	{"global prefetch", "1", "0", func(c *channel, queue string) string {
+		c.declare(queue, durable, nil)
+		c.fill(queue, 3)
+		c.get(queue, false)
+		c.qos(2, true)
+		c.answer("ack", 1, false)
+		c.consume(queue, flags{}, nil)
+		c.story.need("a message", func() bool { return len(c.deliveries) > 0 })
+		c.story.settle()
+		return c.count(queue)["ready"]
+	}},
 	{"management API", "200", "404", func(c *channel, _ string) string {
 		status, _ := askMonitor(c.connection.port, "GET", "exchanges")
 		return fmt.Sprint(status)

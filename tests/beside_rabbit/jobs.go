@@ -182,7 +182,7 @@ func (w *workshop) consume(c *channel) {
 
 func (w *workshop) get(c *channel) {
 	if !w.holdsOne || len(c.held) == 0 {
-		c.get(w.jobs, w.oneIn(4))
+		c.get(w.jobs, w.oneIn(4) || w.isGlobal) // or RabbitMQ may lose a part of the prefetch
 	}
 }
 
