@@ -54,6 +54,7 @@ struct dead_progress {
     /* log group of the dead-letter stream, when it was last looked up */
     uint64_t dlq_log_group;
     struct retry retry;
+    bool lacks_room; /* messages wait, and the last try has met a full disk */
 };
 
 /* See ahead.c. All zero: nothing is counted. */

@@ -23,6 +23,7 @@ void groups_dead_applied(struct groups *self, struct hosted *hosted)
         progress->noted = 0;
     }
     if (dying->count == 0) {
+        progress->lacks_room = false;
         if (list_is_linked(&progress->node)) {
             list_remove(&progress->node);
             progress->noted = 0;

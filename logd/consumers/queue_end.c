@@ -2,6 +2,9 @@
  * are stored, it has the catalogue delete the stream. Mark and request name the stream's history,
  * so neither counts after an undelete, a restore or a promotion.
  *
+ * A full disk takes no dead letters, and may stay full until they are gone. Only then do a DISCARD
+ * and an END without conditions give them up.
+ *
  * Must never say that the queue has ended before the mark is applied: a publisher may then drop its
  * message, and the next leader may lack the mark. */
 #include "common/base/causes.h"
@@ -55,8 +58,9 @@ uint64_t queue_end_turn(struct groups *self)
     uint64_t now_ms = groups_now_ms(self);
     groups_dismiss(queue->hosted, ERR_STREAM_DELETED);
     (void) members_tell_cancelled(self); /* members whose link is full are told later */
-    if (stream_is_gone(self->stream) || group_dying_count(queue->hosted->group) != 0 ||
-        self->stream->outbox.bytes != 0) {
+    bool awaits_letters = group_dying_count(queue->hosted->group) != 0 &&
+                          !(queue->is_given_up && queue->hosted->progress.lacks_room);
+    if (stream_is_gone(self->stream) || awaits_letters || self->stream->outbox.bytes != 0) {
         return UINT64_MAX;
     }
     if (now_ms >= queue->ask_at_ms) {
@@ -105,7 +109,11 @@ static int discard(struct groups *self)
     groups_propose_soon(self, hosted);
     int error = groups_propose_changes(self);
     if (error == 0) {
-        group_discard(hosted->group, stream_stable_offset(self->stream));
+        uint64_t end_offset = stream_stable_offset(self->stream);
+        group_discard(hosted->group, end_offset);
+        if (hosted->progress.lacks_room && groups_dying_first(hosted) < end_offset) {
+            group_note_moved(hosted->group, groups_dying_first(hosted), end_offset - 1, 0, 0);
+        }
         groups_touched(self, hosted);
     }
     return error;
@@ -135,6 +143,8 @@ void queue_control(struct groups *self, const struct group_control_view *ask, ui
     if (error != 0) {
         groups_refuse(self, ticket, error, why);
     } else {
+        self->queue->is_given_up |=
+            is_end && !ask->if_none_ready && !ask->if_no_consumers && !ask->if_no_members;
         groups_sync_wait(self, ticket, type, &reply);
     }
 }

@@ -4,6 +4,9 @@ import os
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
 
 from amqp_monitor_test import channel_of, get
 from gateway_node import Node, Skipped, main, run, wait_for
@@ -33,14 +36,8 @@ def test_dead_letters_that_wait_for_a_gateway_are_reported(_: Node) -> None:
         assert node.adminctl("read", "dead") == "pear\n"
 
 
-def test_a_full_disk_is_an_alarm(_: Node) -> None:
-    def alarms() -> set[int]:
-        return {get(node, f"health/checks/{name}")[0] for name in ("alarms", "local-alarms")}
-
-    def is_refused() -> bool:
-        command, lines = node.command("pub", "logs"), os.urandom(400_000).hex().encode()
-        return subprocess.run(command, input=lines, capture_output=True).returncode != 0
-
+@contextmanager
+def small_node() -> Iterator[Node]:
     if "OWN_MOUNTS" not in os.environ:
         raise Skipped("it cannot mount a file system")
     node = Node("--amqp-port", "0")
@@ -50,13 +47,58 @@ def test_a_full_disk_is_an_alarm(_: Node) -> None:
     run("mount", "-t", "tmpfs", "-o", "size=64M,mode=0700", "none", disk)
     with node:
         try:
-            node.adminctl("stream", "ensure", "logs")
-            wait_for(is_refused)
-            wait_for(lambda: alarms() == {503})
-            run("mount", "-o", "remount,size=400M", disk)
-            wait_for(lambda: alarms() == {200})
+            yield node
         finally:
             run("umount", "--lazy", disk)
+
+
+def is_refused(node: Node, stream: str) -> bool:
+    command, noise = node.command("pub", stream, "--whole"), os.urandom(800_000)
+    return b"STORAGE_FULL" in subprocess.run(command, input=noise, capture_output=True).stderr
+
+
+def test_a_full_disk_is_an_alarm(_: Node) -> None:
+    def alarms() -> set[int]:
+        return {get(node, f"health/checks/{name}")[0] for name in ("alarms", "local-alarms")}
+
+    with small_node() as node:
+        node.adminctl("stream", "ensure", "logs")
+        wait_for(lambda: is_refused(node, "logs"))
+        wait_for(lambda: alarms() == {503})
+        run("mount", "-o", "remount,size=400M", node.dir / "data/logd")
+        wait_for(lambda: alarms() == {200})
+
+
+@contextmanager
+def full_of_dead_letters() -> Iterator[Any]:
+    """They are in the queue `jobs`. The queue `brief` has ended with one, which must survive."""
+    route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
+    with small_node() as node, channel_of(node) as channel:
+        channel.queue_declare("dead", durable=True)
+        channel.queue_declare("jobs", durable=True, arguments=route)
+        channel.queue_declare("brief", durable=True, auto_delete=True, arguments=route)
+        node.adminctl("pub", "brief", "pear")
+        log = node.dir / "log/logd.log"
+        wait_for(lambda: is_refused(node, "jobs"))
+        while channel.basic_get("jobs")[0] is not None:
+            pass
+        channel.basic_nack(0, multiple=True, requeue=False)
+        wait_for(lambda: "error=STORAGE_FULL messages=" in log.read_text())
+        channel.basic_reject(next(channel.consume("brief"))[0].delivery_tag, requeue=False)
+        channel.cancel()
+        wait_for(lambda: "STORAGE_FULL messages=1 " in log.read_text())
+        yield channel
+        wait_for(lambda: channel.basic_get("dead", auto_ack=True)[2] == b"pear")
+
+
+def test_a_purge_frees_a_disk_that_is_full_of_dead_letters(_: Node) -> None:
+    with full_of_dead_letters() as channel:
+        channel.queue_purge("jobs")
+
+
+def test_a_deletion_frees_a_disk_that_is_full_of_dead_letters(_: Node) -> None:
+    with full_of_dead_letters() as channel:
+        channel.queue_delete("jobs")
 
 
 if __name__ == "__main__":
