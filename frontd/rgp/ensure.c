@@ -16,6 +16,7 @@
 #include "frontd/session/mirrors.h"
 #include "frontd/session/pushes.h"
 #include "frontd/session/queue_rights.h"
+#include "frontd/session/relay_guard.h"
 #include "frontd/session/spec_rights.h"
 
 static const struct pass ENSURE = {.type = RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE,
@@ -174,6 +175,9 @@ int handle_delete(struct session *self, const struct frame_view *view, const Rai
     }
     if (delete->has_unchanged_since &&
         !spec_rights_allow_level(self, view, CLUSTER_LEVEL_QUEUES, "unchanged_since")) {
+        return 0;
+    }
+    if (!relay_guard_allows(self, view, delete)) {
         return 0;
     }
     bool is_guarded = delete->kind == RAILGUN__KIND__KIND_STREAM && !delete->reads_unconfirmed;

@@ -2,6 +2,7 @@
 
 import random
 import re
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -233,6 +234,31 @@ def test_the_relay_needs_no_login_or_connection_and_delays_no_stop(_: Node) -> N
         node.up()
         with channel_of(node, login) as channel:
             assert bodies(channel, "b", 2) == [b"1", b"2"]
+
+
+def test_a_relay_in_use_can_be_deleted_only_when_frozen(_: Node) -> None:
+    relay = "_amqp.relay"
+    stream = "stream", "delete", relay, "--yes", relay
+    group = "group", "delete", relay, "relay", "--yes", "relay"
+
+    def assert_kept(user: str) -> None:
+        for words in stream, (*stream, "--now"), group:
+            done = subprocess.run(node.command(*words), capture_output=True, text=True, check=False)
+            assert done.returncode != 0 and f"{user} needs it" in done.stderr, done
+
+    with Node(*OPTIONS) as node, channel_of(node) as channel:
+        declare_delayer(channel, "later")
+        assert_kept("exchange 'later'")
+        channel.exchange_delete("later")
+        former = re.findall(r"[-0-9a-f]{36}", node.adminctl(*stream))[0]
+        declare(channel, "failed")
+        declare(channel, "jobs", "failed", message_ttl=1)
+        assert_kept("queue 'jobs'")
+        node.adminctl(*stream, "--now", "--id", former)
+        send(channel, "jobs", b"pear")
+        assert bodies(channel, "failed") == [b"pear"]
+        node.adminctl("stream", "freeze", relay)
+        node.adminctl(*stream)
 
 
 if __name__ == "__main__":
