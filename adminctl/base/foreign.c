@@ -2,6 +2,7 @@
 #include "adminctl/base/foreign.h"
 
 #include "common/base/str.h"
+#include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_show.h"
 #include "common/gateways/kafka_group.h"
 #include "common/show/items.h"
@@ -83,10 +84,22 @@ static enum thing thing_at(const struct command *row, int index, const char *typ
     return typed[0] == '"' || strpbrk(typed, "*#,") == NULL ? THING_STREAM : THING_NONE;
 }
 
+/* No namespace has a slash, but many vhosts do. */
+static void translate_vhost(struct ctl *ctl)
+{
+    static struct buf stored;
+    if (ctl->namespace_ != NULL && ctl->namespace_[0] == '/') {
+        buf_reset(&stored);
+        amqp_name_encode(&stored, span_of(ctl->namespace_));
+        ctl->namespace_ = ctl->namespace_[1] != '\0' ? buf_text(&stored) : NAME_NAMESPACE;
+    }
+}
+
 void foreign_translate(const struct command *row, struct ctl *ctl, struct options_result *args)
 {
     struct option_spec specs[COMMAND_OPTIONS_MAX];
     size_t count = command_options(row, specs);
+    translate_vhost(ctl);
     for (int i = 0; i < args->count; i++) {
         translate_amqp(ctl, thing_at(row, i, args->arguments[i]), &args->arguments[i]);
     }

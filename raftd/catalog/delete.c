@@ -325,7 +325,11 @@ static const char *catalog_rename(struct catalog *self, struct span namespace_,
             return "one of its groups sends dead letters to a stream of that name";
         }
     }
+    bool has_successor = catalog_stream_of(self, namespace_, span_of(stream->name)) != NULL;
     catalog_give_name(self, stream, span_of(name));
+    if (has_successor && spec_bindings_size(&stream->spec) != 0) {
+        spec_set_text(&stream->spec, SPEC_STREAM_BINDINGS, ""); /* or both would get each message */
+    }
     if (catalog_subjects_problem(self, namespace_, stream, &stream->spec) != NULL) {
         spec_set_text(&stream->spec, SPEC_STREAM_SUBJECTS, ""); /* its successor keeps them */
     }

@@ -130,6 +130,27 @@ def test_the_manual_has_all_metrics_and_grafana_only_those(node: Node) -> None:
     assert set() < names((HERE / "../../monitoring/grafana.json").read_text()) <= real
 
 
+def test_a_vhost_with_a_slash_is_named_as_clients_do(node: Node) -> None:
+    for vhost, queue in ("/shop", "tills"), ("/", "shelves"):
+        with channel_of(node, vhost.replace("/", "%2F")) as channel:
+            channel.queue_declare(queue, durable=True)
+            node.adminctl("pub", queue, "pear", "-N", vhost)
+            assert channel.queue_delete(queue).method.message_count == 1
+
+
+def test_a_queue_that_is_undeleted_beside_its_successor_gets_no_new_messages(node: Node) -> None:
+    with channel_of(node, "undeleting") as channel:
+        for body in "old", "new":
+            channel.queue_delete("jobs")
+            channel.queue_declare("jobs", durable=True)
+            channel.queue_bind("jobs", "amq.fanout")
+            channel.basic_publish("amq.fanout", "", body)
+        node.adminctl("-N", "undeleting", "stream", "undelete", "jobs", "--as", "saved")
+        channel.basic_publish("amq.fanout", "", "newer")
+        assert node.adminctl("-N", "undeleting", "read", "saved") == "old\n"
+        assert node.adminctl("-N", "undeleting", "read", "jobs") == "new\nnewer\n"
+
+
 if __name__ == "__main__" and enter_network():
     run("ip", "link", "set", "lo", "up")
     main(globals(), "--amqp")
