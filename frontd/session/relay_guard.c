@@ -2,8 +2,6 @@
 #include "frontd/session/relay_guard.h"
 
 #include "common/base/err.h"
-#include "common/base/str.h"
-#include "common/gateways/amqp_exchange.h"
 #include "common/gateways/amqp_names.h"
 #include "common/gateways/amqp_queue.h"
 #include "common/wire/client.view.h"
@@ -24,22 +22,11 @@ static bool ends_working_relay(const struct session *session, const Railgun__Del
            spec.copy_of.size == 0 && !spec.restoring;
 }
 
-/* Find a queue or an exchange that needs the relay. It may borrow from `room`. */
-static bool find_user(const struct session *session, struct buf *room,
-                      struct amqp_declared *ret_user)
+static bool has_queues(const struct session *session)
 {
-    const struct catalog *catalog = session->frontd->catalog;
-    WALK_EACH (const struct catalog_stream, each, catalog_walk_streams, catalog) {
+    WALK_EACH (const struct catalog_stream, each, catalog_walk_streams, session->frontd->catalog) {
         if (span_equal(each->namespace_, session->namespace_) &&
-            amqp_queue_read(each->name, each->spec, room, ret_user) &&
-            amqp_queue_needs_relay(ret_user)) {
-            return true;
-        }
-    }
-    WALK_EACH (const struct catalog_exchange, each, catalog_walk_exchanges, catalog) {
-        if (span_equal(each->namespace_, session->namespace_) &&
-            amqp_exchange_read(each->name, each->spec, room, ret_user) &&
-            amqp_exchange_delays(ret_user)) {
+            stream_spec_view(each->spec).queue) {
             return true;
         }
     }
@@ -49,17 +36,11 @@ static bool find_user(const struct session *session, struct buf *room,
 bool relay_guard_allows(struct session *session, const struct frame_view *view,
                         const Railgun__Delete *what)
 {
-    LOCAL_BUF(room);
-    struct amqp_declared user;
-    if (session->mirror != NULL || !ends_working_relay(session, what) ||
-        !find_user(session, &room, &user)) {
+    static const char detail[] = "the queues of this vhost need it. First delete them, or run: "
+                                 "adminctl stream freeze " AMQP_RELAY_STREAM;
+    if (session->mirror != NULL || !ends_working_relay(session, what) || !has_queues(session)) {
         return true;
     }
-    const char *detail =
-        STR_FORMAT(400,
-                   "the %s '%s' needs it. To delete it anyway, first run: adminctl stream "
-                   "freeze " AMQP_RELAY_STREAM,
-                   user.is_exchange ? "exchange" : "queue", STR_ESCAPE(200, user.name));
     (void) session_refuse(session, view, ERR_BAD_CONFIG, detail); /* always returns 0 */
     return false;
 }

@@ -240,20 +240,15 @@ def test_a_relay_in_use_can_be_deleted_only_when_frozen(_: Node) -> None:
     relay = "_amqp.relay"
     stream = "stream", "delete", relay, "--yes", relay
     group = "group", "delete", relay, "relay", "--yes", "relay"
-
-    def assert_kept(user: str) -> None:
-        for words in stream, (*stream, "--now"), group:
-            done = subprocess.run(node.command(*words), capture_output=True, text=True, check=False)
-            assert done.returncode != 0 and f"{user} needs it" in done.stderr, done
-
     with Node(*OPTIONS) as node, channel_of(node) as channel:
         declare_delayer(channel, "later")
-        assert_kept("exchange 'later'")
-        channel.exchange_delete("later")
+        channel.queue_delete("later")
         former = re.findall(r"[-0-9a-f]{36}", node.adminctl(*stream))[0]
         declare(channel, "failed")
         declare(channel, "jobs", "failed", message_ttl=1)
-        assert_kept("queue 'jobs'")
+        for words in stream, (*stream, "--now"), group:
+            done = subprocess.run(node.command(*words), capture_output=True, text=True, check=False)
+            assert done.returncode != 0 and "need it" in done.stderr, done
         node.adminctl(*stream, "--now", "--id", former)
         send(channel, "jobs", b"pear")
         assert bodies(channel, "failed") == [b"pear"]

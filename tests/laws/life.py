@@ -122,6 +122,6 @@ def live(world: World, draws: dict[str, Settings]) -> None:
     queues.finish(world, sent)
     with world.checking(Law.GONE, "all streams are deleted", "all"):
         require(world.unsure < max(len(draws), 2), "all streams had requests without an answer")
-        for name in maintenance.own_names(world):
+        for name in sorted(maintenance.own_names(world), key=lambda each: each == queues.RELAY):
             maintenance.delete(world, name)
         costs.wait_for_return(world, before, costs.COUNTS)
