@@ -70,8 +70,9 @@ def main() -> None:
     Thread(target=keep_asking, daemon=True).start()
     for number in itertools.count():
         job, wait = f"{os.getpid()}-{number}", COUNTDOWN * (number % 3 == 1)
+        retries = int(number % 5 == 2)
         try:
-            work.apply_async((job, time.time() + wait, int(number % 5 == 2)), countdown=wait or None)
+            work.apply_async((job, time.time() + wait, retries), countdown=wait or None)
             tell("confirmed", job)
         except Exception:
             traceback.print_exc()
