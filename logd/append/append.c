@@ -160,7 +160,18 @@ static int propose_entry(struct publish *publish, struct screening *screening)
     return error;
 }
 
-/* A full disk takes deletions, or it would stay full. Expiry looks at the reserve itself. */
+/* A full disk takes deletions, or it would stay full. It also takes a little for transient queues,
+ * through which the workers talk that would make room. */
+static bool may_use_reserve(const struct publish *publish)
+{
+    enum { TRANSIENT_BYTES_MAX = 2 << 20 };
+    const struct stream *stream = publish->stream;
+    return publish->deletes ||
+           (stream->spec.transient && publish->ticket != 0 &&
+            stream->removal.reserve_bytes + publish->batch.bytes.size < TRANSIENT_BYTES_MAX);
+}
+
+/* Expiry looks at the reserve itself. */
 static int propose_in_reserve(struct publish *publish, struct screening *screening)
 {
     uint64_t bytes = screening->batch.bytes.size + DELETION_EXTRA_BYTES;
@@ -182,7 +193,7 @@ static enum publish_step publish_commit(struct append *self, struct publish *pub
     struct stream *stream = publish->stream;
     uint64_t ts_us = screening->ts_us;
     int error = propose_entry(publish, screening);
-    if (error == ERR_STORAGE_FULL && publish->deletes) {
+    if (error == ERR_STORAGE_FULL && may_use_reserve(publish)) {
         error = propose_in_reserve(publish, screening);
     } else if (error == 0) {
         stream->removal.reserve_bytes = 0;

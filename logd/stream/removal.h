@@ -23,7 +23,7 @@ struct removal {
     uint64_t ahead_from;      /* on a follower: where cluster/relief.c goes on asking */
     /* On the leader: */
     uint64_t forgetting_below; /* goes into each entry */
-    uint64_t reserve_bytes;    /* of the deletions since the log last had room for records */
+    uint64_t reserve_bytes;    /* of its entries since the log last had room for records */
     struct offset_set hidden;  /* removed or due offsets; empty until an offset becomes due */
     struct offset_set due;     /* not proposed yet */
     uint64_t due_at_ms;

@@ -69,6 +69,17 @@ def test_a_full_disk_is_an_alarm(_: Node) -> None:
         wait_for(lambda: alarms() == {200})
 
 
+def test_workers_can_talk_a_little_on_a_full_disk(_: Node) -> None:
+    with small_node() as node, channel_of(node) as channel:
+        node.adminctl("stream", "ensure", "logs")
+        wait_for(lambda: is_refused(node, "logs"))
+        wait_for(lambda: node.metric("journal_full"))
+        channel.queue_declare("replies", auto_delete=True)
+        node.adminctl("pub", "replies", "--whole", stdin="x" * 100_000)
+        assert len(channel.basic_get("replies", auto_ack=True)[2]) == 100_000
+        assert any(is_refused(node, "replies") for _ in range(3))
+
+
 @contextmanager
 def full_of_dead_letters() -> Iterator[Any]:
     """They are in the queue `jobs`. The queue `brief` has ended with one, which must survive."""
