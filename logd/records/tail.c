@@ -143,7 +143,7 @@ void tail_push(struct tail *self, struct tail_stream *stream, const struct store
 
 const struct stored *tail_find(const struct tail_stream *stream, uint64_t offset)
 {
-    uint32_t low = 0;
+    uint32_t low = stream->gone;
     uint32_t high = stream->count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;

@@ -37,7 +37,7 @@ void tail_push(struct tail *self, struct tail_stream *stream, const struct store
 const struct stored *tail_find(const struct tail_stream *stream, uint64_t offset);
 /* Drop all batches of a stream. */
 void tail_drop(struct tail *self, struct tail_stream *stream);
-/* Release batches whose records are all below `first_offset`. Do not call tail_find for them. */
+/* Release batches whose records are all below `first_offset`. */
 void tail_trim(struct tail *self, struct tail_stream *stream, uint64_t first_offset);
 /* Drop the oldest batches until at most `bytes` are left. */
 void tail_shrink(struct tail *self, uint64_t bytes);

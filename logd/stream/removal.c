@@ -192,6 +192,17 @@ static void note_restored(struct stream *stream, uint64_t last)
     }
 }
 
+/* Until the next trim, a busy queue would fill the tail with finished messages. */
+static void release_tail(struct stream *stream)
+{
+    struct range run;
+    if (stream->spec.queue &&
+        offset_set_find_from(&stream->removal.removed, stream->first_offset, &run) &&
+        run.first <= stream->first_offset) {
+        tail_trim(stream->logd->tail, &stream->tail, run.last + 1);
+    }
+}
+
 int removal_apply(struct stream *stream, uint64_t index, struct span entry)
 {
     struct removal *self = &stream->removal;
@@ -240,6 +251,7 @@ int removal_apply(struct stream *stream, uint64_t index, struct span entry)
             size_forget(stream, run.first, run.last);
         }
     }
+    release_tail(stream);
     return 0;
 }
 
