@@ -6,7 +6,7 @@
 #include "common/base/str.h"
 #include "common/wire/fields.h"
 
-enum { GET_IDLE_MS = 1500 };
+enum { GET_IDLE_MS = 1500, SYNC_ATTEMPTS = 3 };
 
 #define EVENT(name) RAILGUN__GROUP_EVENT__TYPE__EVENT_##name
 
@@ -28,22 +28,43 @@ static void close_for_loss(const struct amqp_consumer *self, const char *why)
                           AMQP_TEXT(self->queue), why));
 }
 
+static struct gateway_call *asking(struct amqp_consumer *self)
+{
+    list_push_once(&self->channel->asking, &self->of_asking);
+    return &self->call;
+}
+
+static void ask_sync(struct amqp_consumer *self, unsigned attempt)
+{
+    gateway_consumer_ack(&self->member, asking(self))->note = mem_copy(&attempt, sizeof(attempt));
+    self->is_unsynced = false;
+    self->open_syncs++;
+}
+
+/* A former leader may answer before the session has gone to the next one. The session tells that
+ * one what was acknowledged, or reports the loss of the member. So an empty Ack is enough. */
+static void sync_answered(struct amqp_consumer *self, unsigned attempt, int error)
+{
+    if (!gateway_error_may_pass(error) || stream_of(self) == NULL) {
+        return;
+    }
+    if (attempt < SYNC_ATTEMPTS && self->member.channel != 0 && self->state != AMQP_LEFT) {
+        ask_sync(self, attempt + 1);
+    } else {
+        close_for_loss(self, "its leader has not confirmed the acknowledgements");
+    }
+}
+
 /* Only a durable Ack has a note. The other requests are tidied up without their answers. */
 static void consumer_answered(struct gateway_call *call, void *note,
                               const struct gateway_answer *answer)
 {
     struct amqp_consumer *self = (struct amqp_consumer *) call;
-    self->open_syncs -= note != NULL;
-    if (note != NULL && gateway_error_may_pass(answer->error) && stream_of(self) != NULL) {
-        close_for_loss(self, "its leader has not confirmed the acknowledgements");
+    if (note != NULL) {
+        self->open_syncs--;
+        sync_answered(self, *(const unsigned *) note, answer->error);
     }
     amqp_consumer_touch(self);
-}
-
-static struct gateway_call *asking(struct amqp_consumer *self)
-{
-    list_push_once(&self->channel->asking, &self->of_asking);
-    return &self->call;
 }
 
 bool amqp_consumers_are_idle(struct amqp_channel *channel)
@@ -135,9 +156,7 @@ static void sync_verdicts(struct amqp_consumer *self)
 {
     if (self->member.channel != 0 &&
         (self->is_unsynced || gateway_consumer_has_acks(&self->member))) {
-        gateway_consumer_ack(&self->member, asking(self))->note = mem_new(1);
-        self->is_unsynced = false;
-        self->open_syncs++;
+        ask_sync(self, 1);
     }
 }
 
@@ -192,7 +211,7 @@ void amqp_consumer_drop(struct amqp_consumer *self)
     stop(self, true);
 }
 
-/* No drain: the next single active consumer would begin before this one has returned its messages. */
+/* No drain: the next single active consumer would begin before the messages are back. */
 void amqp_consumers_halt(struct amqp_channel *channel)
 {
     amqp_consumers_sync(channel);

@@ -116,7 +116,6 @@ static struct amqp_end *end_new(const struct catalog_stream *stream,
         .stream = stream,
         .priority_max = is_queue ? amqp_queue_priority_max(&queue) : UINT8_MAX,
         .is_queue = is_queue,
-        .is_transient = spec->transient,
     };
     list_init(&end->links);
     return end;

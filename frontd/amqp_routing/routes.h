@@ -13,7 +13,6 @@ struct amqp_target {
     const struct catalog_stream *stream;
     uint8_t priority_max; /* 255 for a stream that is no queue */
     bool is_queue;
-    bool is_transient;
 };
 
 /* Valid until the next call, or until the catalogue changes. */
