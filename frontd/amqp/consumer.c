@@ -232,9 +232,13 @@ static void abandon(struct amqp_consumer *self)
 {
     const struct amqp_client *client = self->channel->client;
     amqp_accept_written(self, client->stage == AMQP_SERVES || client->owes_close_ok);
-    gateway_consumer_end_pull(&self->member);
     sync_verdicts(self);
     if (self->member.channel != 0) {
+        /* What no program has seen comes again anyway, so this need not be durable. */
+        gateway_consumer_end_pull(&self->member);
+        if (gateway_consumer_has_acks(&self->member)) {
+            (void) gateway_consumer_ack(&self->member, NULL); /* returns NULL */
+        }
         (void) gateway_consumer_abandon(&self->member, asking(self)); /* it needs no note */
         gateway_consumer_forget(&self->member);
     }
