@@ -64,6 +64,7 @@ void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset)
 static void carry_out(const struct amqp_delivery *delivery)
 {
     struct gateway_consumer *member = &delivery->consumer->member;
+    delivery->consumer->has_finished_some |= delivery->verdict != REQUEUE;
     if (delivery->verdict == ACCEPT) {
         gateway_consumer_accept(member, delivery->offset);
     } else if (delivery->verdict == REQUEUE) {

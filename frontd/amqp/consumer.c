@@ -34,6 +34,7 @@ static struct gateway_call *asking(struct amqp_consumer *self)
     return &self->call;
 }
 
+/* With attempt 0 it may fail: it only returns messages, which come again anyway. */
 static void ask_sync(struct amqp_consumer *self, unsigned attempt)
 {
     gateway_consumer_ack(&self->member, asking(self))->note = mem_copy(&attempt, sizeof(attempt));
@@ -45,7 +46,7 @@ static void ask_sync(struct amqp_consumer *self, unsigned attempt)
  * one what was acknowledged, or reports the loss of the member. So an empty Ack is enough. */
 static void sync_answered(struct amqp_consumer *self, unsigned attempt, int error)
 {
-    if (!gateway_error_may_pass(error) || stream_of(self) == NULL) {
+    if (attempt == 0 || !gateway_error_may_pass(error) || stream_of(self) == NULL) {
         return;
     }
     if (attempt < SYNC_ATTEMPTS && self->member.channel != 0 && self->state != AMQP_LEFT) {
@@ -156,7 +157,8 @@ static void sync_verdicts(struct amqp_consumer *self)
 {
     if (self->member.channel != 0 &&
         (self->is_unsynced || gateway_consumer_has_acks(&self->member))) {
-        ask_sync(self, 1);
+        ask_sync(self, self->has_finished_some ? 1 : 0);
+        self->has_finished_some = false;
     }
 }
 
@@ -232,13 +234,9 @@ static void abandon(struct amqp_consumer *self)
 {
     const struct amqp_client *client = self->channel->client;
     amqp_accept_written(self, client->stage == AMQP_SERVES || client->owes_close_ok);
+    gateway_consumer_end_pull(&self->member);
     sync_verdicts(self);
     if (self->member.channel != 0) {
-        /* What no program has seen comes again anyway, so this need not be durable. */
-        gateway_consumer_end_pull(&self->member);
-        if (gateway_consumer_has_acks(&self->member)) {
-            (void) gateway_consumer_ack(&self->member, NULL); /* returns NULL */
-        }
         (void) gateway_consumer_abandon(&self->member, asking(self)); /* it needs no note */
         gateway_consumer_forget(&self->member);
     }

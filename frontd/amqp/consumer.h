@@ -30,9 +30,10 @@ struct amqp_consumer {
     bool is_quorum;
     bool ends_queue; /* when it leaves as the last consumer */
     bool no_ack;
-    bool is_unsynced;    /* some of its verdicts may not be durable */
-    uint32_t open_syncs; /* durable Acks without an answer */
-    uint64_t held;       /* its deliveries that the channel has not settled */
+    bool is_unsynced;       /* some of its verdicts may not be durable */
+    bool has_finished_some; /* by an ack or a reject, since the last durable Ack */
+    uint32_t open_syncs;    /* durable Acks without an answer */
+    uint64_t held;          /* its deliveries that the channel has not settled */
     struct buf unwritten;
     /* prefetch.c */
     uint32_t prefetch;

@@ -23,6 +23,7 @@ void amqp_accept_written(struct amqp_consumer *self, bool accepts_all)
         gateway_consumer_accept(&self->member, items[count++].offset);
     }
     if (count != 0) {
+        self->has_finished_some = true;
         buf_consume(&self->unwritten, count * sizeof(*items));
         amqp_consumer_touch(self);
     }
