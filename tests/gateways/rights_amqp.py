@@ -1,12 +1,15 @@
 """The rows of AMQP. Each of the model's names is a queue, and an exchange."""
 
 import re
+from base64 import b64encode
 from collections.abc import Callable
+from contextlib import closing
+from http.client import HTTPConnection
 from typing import Any
 
 import pika  # type: ignore[import]
 import rights_native
-from gateway_node import HERE, Node
+from gateway_node import HERE, PATIENCE, Node
 from pika.exceptions import ChannelClosedByBroker  # type: ignore[import]
 from rights_model import NAMES, Need, Rights, Row, Table, Target
 from rights_model import anybody, both, either, exchange, sees, stream
@@ -48,6 +51,7 @@ class Link:
 class Links:
     def __init__(self, node: Node, token: str) -> None:
         self.owner, self.user = Link(node), Link(node, token)
+        self.monitor, self.login = node.address("amqp_monitor"), b64encode(f"x:{token}".encode())
         for name in NAMES:
             rights_native.Link(node, "").ask("delete", {"kind": "STREAM", "name": name})
             self.owner.channel.queue_declare(name)
@@ -55,9 +59,11 @@ class Links:
 
 
 def requests(_: Node) -> set[str]:
-    """The methods that name a queue or an exchange."""
+    """The methods that name a queue or an exchange, and the monitor's routes."""
+    monitor = (HERE.parents[1] / "frontd/amqp_monitor/monitor.c").read_text()
     names = re.findall(r"\bAMQP_((?:QUEUE|EXCHANGE|BASIC)_[A-Z]+) =",
                        (HERE.parents[1] / "common/gateways/amqp_method.h").read_text())
+    names += re.findall(r'\{"[A-Z]+", "(/[^"]*)"', monitor)
     others = "qos cancel return deliver ack reject recover nack"
     return set(map(str.lower, names)) - {f"basic_{each}" for each in others.split()}
 
@@ -86,6 +92,16 @@ def row(key: str, need: Need, arguments: Callable[[Target], tuple[Any, ...]], **
         return may
 
     ROWS[key] = Row(need, send)
+
+
+def page(path: str, need: Need, shows: str) -> None:
+    def send(links: Links, target: Target) -> bool:
+        url = path.format(vhost="%2F", queue=target.name) + "?disable_stats=true"
+        with closing(HTTPConnection(links.monitor, timeout=PATIENCE)) as http:
+            http.request("GET", url, headers={"Authorization": b"Basic " + links.login})
+            return shows.format(queue=target.name) in http.getresponse().read().decode()
+
+    ROWS[path] = Row(need, send)
 
 
 def reads(rights: Rights, target: Target) -> bool:
@@ -127,5 +143,9 @@ row("basic_publish, with a copy", both(stream("pub"), second("pub")),
     lambda t: ("", t.name, "x", pika.BasicProperties(headers={"BCC": [t.txn]})))
 row("basic_get", reads, lambda t: (t.name, True))
 row("basic_consume", reads, lambda t: (t.name, print))
+for end in "", "/", "//", "/{vhost}", "/{vhost}/", "/{vhost}/{queue}":
+    page(f"/api/queues{end}", sees, '"name":"{queue}"')
+for check in "alarms", "local-alarms", "virtual-hosts", "ready-to-serve-clients":
+    page(f"/api/health/checks/{check}", anybody, '"ok"')
 
 TABLE = Table(requests, Links, ROWS)
