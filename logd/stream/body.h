@@ -177,11 +177,11 @@ struct stream {
     struct peaks *peaks;         /* NULL: none */
 
     enum stream_unsaved unsaved;
-    struct list unsaved_link;
     bool in_sweep;
-    uint64_t save_at_ms;  /* until then, the stream is saved only together with all others */
-    uint64_t save_debt;   /* bytes that its log must grow by until a save is worth its cost */
     bool groups_replaced; /* the database may hold groups that no longer exist */
+    struct list unsaved_link;
+    uint64_t save_at_ms; /* until then, the stream is saved only together with all others */
+    uint64_t save_debt;  /* bytes that its log must grow by until a save is worth its cost */
     /* index of the last applied entry; equals the commit index after recovery */
     uint64_t applied_index;
     uint64_t applied_saved; /* index loaded from Berkeley DB: replay begins after it */
