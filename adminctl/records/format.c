@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "common/show/record_json.h"
+#include "common/base/invariant.h"
 #include "common/base/str.h"
 #include "common/gateways/amqp_text.h"
 
@@ -119,6 +120,7 @@ static void append_of_delivery(struct buf *out, char directive,
 
 static void append_directive(struct buf *out, char directive, const struct source *source)
 {
+    INVARIANT(source->record != NULL || source->delivery != NULL);
     struct rg_bytes payload =
         source->record != NULL ? source->record->payload : source->delivery->payload;
     switch (directive) {
