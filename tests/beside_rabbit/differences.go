@@ -115,6 +115,19 @@ var scenes = []scene{
 		c.story.settle()
 		return c.count(queue)["ready"]
 	}},
+	{"global prefetch", "1", "0", func(c *channel, queue string) string {
+		c.declare(queue, durable, nil)
+		c.fill(queue, 2)
+		c.qos(1, true)
+		c.consume(queue, flags{}, nil)
+		c.story.need("a message", func() bool { return len(c.deliveries) > 0 })
+		c.consume(queue, flags{NoAck: true}, nil)
+		if c.story.round.isRailgun {
+			c.story.need("the other message", func() bool { return len(c.deliveries) > 1 })
+		}
+		c.story.settle()
+		return c.count(queue)["ready"]
+	}},
 	{"management API", "200", "404", func(c *channel, _ string) string {
 		status, _ := askMonitor(c.connection.port, "GET", "exchanges")
 		return fmt.Sprint(status)

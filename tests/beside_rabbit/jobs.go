@@ -177,6 +177,9 @@ func (w *workshop) consume(c *channel) {
 	default:
 		return
 	}
+	if w.isGlobal && len(c.held) > 0 { // on RabbitMQ, a full prefetch would stop it
+		f.NoAck = false
+	}
 	c.consume(w.jobs, f, nil)
 }
 
