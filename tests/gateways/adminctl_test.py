@@ -17,7 +17,7 @@ from kafka import KafkaAdminClient  # type: ignore[import]
 from terminal import in_terminal
 
 
-def ctl(line: str, code: int = 0, stdin: str = "", **env: str) -> str:
+def ctl(line: str, code: int | set[int] = 0, stdin: str = "", **env: str) -> str:
     """Run adminctl, which must end with this code. Return all that it prints."""
     done = subprocess.run(
         [str(build_dir() / "bin/adminctl"), *line.split()],
@@ -28,7 +28,8 @@ def ctl(line: str, code: int = 0, stdin: str = "", **env: str) -> str:
         timeout=PATIENCE,
         check=False,
     )
-    assert done.returncode == code, f"{line}: {done.returncode}\n{done.stdout}{done.stderr}"
+    codes = code if isinstance(code, set) else {code}
+    assert done.returncode in codes, f"{line}: {done.returncode}\n{done.stdout}{done.stderr}"
     return done.stdout + done.stderr
 
 
@@ -36,7 +37,7 @@ def data(line: str, **env: str) -> Any:
     return json.loads(ctl(f"{line} -o json", 0, "", **env))
 
 
-def expect(line: str, code: int, text: str) -> None:
+def expect(line: str, code: int | set[int], text: str) -> None:
     printed = ctl(line, code)
     assert text in printed, f"{line}: {printed}"
 
@@ -270,12 +271,11 @@ def test_the_port_of_another_protocol_is_named(node: Node) -> None:
     with home(node):
         pin = data("cert ls")[0]["pin"]
         http = (node.dir / "run/frontd-0.http").read_text().strip()
-        # Earlier versions answer a TLS greeting with an error.
-        hangs_up = int(run("pkg-config", "--modversion", "libmicrohttpd").split(".")[0]) >= 1
         for name, codes, address in (
-            ("a NATS", (1, 1), node.address("nats")),
-            ("a Kafka", (5, 5), node.address("kafka")),
-            ("an HTTP", (5, 5 if hangs_up else 1), http),
+            ("a NATS", ({1}, {1}), node.address("nats")),
+            ("a Kafka", ({5}, {5}), node.address("kafka")),
+            # By the random bytes of a TLS greeting, libmicrohttpd answers or hangs up.
+            ("an HTTP", ({5}, {1, 5}), http),
         ):
             servers = address, f"railgun://{address}/?ca={pin}"
             for server, code in zip(servers, codes, strict=True):
