@@ -34,6 +34,19 @@ var scenes = []scene{
 		})
 		return fmt.Sprint(len(c.deliveries), ":", len(other.deliveries))
 	}},
+	{"turns", "ba", "ab", func(c *channel, queue string) string {
+		c.declare(queue, durable, nil)
+		c.store(queue, "a")
+		c.store(queue, "b")
+		c.take(queue, 2, false)
+		c.answer("requeue", 1, false)
+		c.take(queue, 1, false)
+		c.consume(queue, flags{NoAck: true}, nil)
+		c.answer("requeue", 0, true)
+		_ = c.barrier()
+		c.story.need("both messages", func() bool { return len(c.deliveries) == 2 })
+		return string((<-c.deliveries).Body) + string((<-c.deliveries).Body)
+	}},
 	{"full queues", "true", "false", func(c *channel, queue string) string {
 		c.declare(queue, durable, table{"x-overflow": "reject-publish", "x-max-length": 1})
 		c.store(queue, "held")

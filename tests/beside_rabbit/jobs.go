@@ -222,7 +222,7 @@ func (w *workshop) collectDead() {
 	})
 }
 
-// unmix leaves a channel with the messages of one consumer, or of its gets. Those of several return
+// unmix leaves a channel with the messages of one consumer, or of one get. Those of several return
 // in groups, and a waiting consumer would see which group comes first.
 func (w *workshop) unmix(c *channel) {
 	all := slices.Concat(c.held, c.uncommitted)
@@ -230,7 +230,9 @@ func (w *workshop) unmix(c *channel) {
 		return
 	}
 	kept := all[0].ConsumerTag
-	isOther := func(d amqp.Delivery) bool { return d.ConsumerTag != kept }
+	isOther := func(d amqp.Delivery) bool {
+		return d.ConsumerTag != kept || kept == "" && d.DeliveryTag != all[0].DeliveryTag
+	}
 	if !slices.ContainsFunc(all, isOther) {
 		return
 	}
