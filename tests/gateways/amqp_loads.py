@@ -28,7 +28,10 @@ class Message(NamedTuple):
 
 
 def connect(node: int) -> Any:
-    return pika.BlockingConnection(pika.ConnectionParameters(f"10.9.0.{node + 1}"))
+    try:
+        return pika.BlockingConnection(pika.ConnectionParameters(f"10.9.0.{node + 1}"))
+    except pika.adapters.utils.connection_workflow.AMQPConnectorStackTimeout as error:
+        raise pika.exceptions.AMQPConnectionError("the gateway hangs") from error
 
 
 def close(connection: Any) -> None:
