@@ -98,7 +98,7 @@ def page(path: str, need: Need, shows: str) -> None:
     def send(links: Links, target: Target) -> bool:
         url = path.format(vhost="%2F", queue=target.name) + "?disable_stats=true"
         with closing(HTTPConnection(links.monitor, timeout=PATIENCE)) as http:
-            http.request("GET", url, headers={"Authorization": b"Basic " + links.login})
+            http.request("GET", url, headers={"Authorization": "Basic " + links.login.decode()})
             return shows.format(queue=target.name) in http.getresponse().read().decode()
 
     ROWS[path] = Row(need, send)
