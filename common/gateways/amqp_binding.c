@@ -1,5 +1,5 @@
 /* amqp_binding: see the header. Owns nothing. People write lines, too, so it compares only lines
- * that it has written anew. */
+ * that it has rewritten. */
 #include "common/gateways/amqp_binding.h"
 
 #include <stdlib.h>

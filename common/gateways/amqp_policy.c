@@ -34,7 +34,7 @@ static pcre2_code *compile(struct span pattern)
                          PCRE2_AUTO_CALLOUT, &error, &error_at, NULL);
 }
 
-/* The library's own limit begins anew at each byte of the name. */
+/* The library's own limit restarts at each byte of the name. */
 static int take_step(pcre2_callout_block *block, void *ud)
 {
     unsigned *steps = ud;

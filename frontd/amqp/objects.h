@@ -76,7 +76,7 @@ bool amqp_allows_passing_on(struct amqp_channel *channel, const struct amqp_decl
 bool amqp_sweep_exchanges(struct amqp_channel *channel);
 /* Store a checked exchange unless one has its name, and begin again. */
 void amqp_create_exchange(struct amqp_channel *channel, const struct amqp_declared *exchange);
-/* For a missing exchange: if the channel has just declared it, do that anew, and return true. */
+/* For a missing exchange: if the channel has just declared it, redeclare it and return true. */
 bool amqp_revive_exchange(struct amqp_channel *channel, const struct amqp_object *exchange);
 
 /* --- bindings.c --- */

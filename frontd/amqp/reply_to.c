@@ -1,5 +1,5 @@
 /* reply_to: RabbitMQ's direct reply-to. A channel subscribes to a random topic, and replies are
- * ephemeral messages. Who knows the address may reply. */
+ * ephemeral messages. Anyone with the address may reply. */
 #include "frontd/amqp/private.h"
 
 #include "common/base/str.h"

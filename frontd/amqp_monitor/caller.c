@@ -1,4 +1,4 @@
-/* caller: logs the sender of a request in, anew for each request. Must never take a web page or a
+/* caller: authenticates the sender of each request separately. Must never take a web page or a
  * proxy for a program on this machine. */
 #include "frontd/amqp_monitor/private.h"
 

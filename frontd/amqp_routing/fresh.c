@@ -106,7 +106,7 @@ uint64_t amqp_fresh_mark(const struct amqp_fresh *self)
 
 bool amqp_fresh_has(struct amqp_fresh *self, uint64_t mark, struct amqp_fresh_waiter *waiter)
 {
-    /* A catalogue that is read anew may come from a raftd that lags. */
+    /* A catalogue that is reloaded may come from a raftd that lags. */
     if (mark <= self->confirmed && self->revision <= catalog_revision(self->frontd->catalog)) {
         return true;
     }
