@@ -1,5 +1,9 @@
 /* acks: a channel's delivery tags, and the methods that settle them. Owns the unsettled deliveries,
- * in the order of their tags. A settled one leaves a gap until half of them are gaps. */
+ * in the order of their tags. A settled one leaves a gap until half of them are gaps.
+ *
+ * A job often publishes its result without a confirm, perhaps on another channel. So a verdict that
+ * ends a job is postponed until the connection's earlier publishes have their outcomes: a crash then
+ * repeats the job. It frees the prefetch at once. */
 #include "frontd/amqp/consumer.h"
 
 #include <inttypes.h>
@@ -16,7 +20,8 @@ struct amqp_delivery {
     struct amqp_consumer *consumer; /* NULL: a gap */
     uint64_t offset;
     uint64_t sent_ms;
-    enum verdict verdict; /* that awaits the commit */
+    enum verdict verdict;
+    uint64_t serial; /* of the command with the verdict */
 };
 
 static void add(struct amqp_deliveries *self, struct amqp_delivery delivery)
@@ -43,6 +48,16 @@ static void close_gaps(struct amqp_deliveries *self)
     self->first = self->settled_count = 0;
     if (count == 0 && self->capacity > KEPT_CAPACITY) {
         clear(self);
+    }
+}
+
+static void tidy(struct amqp_deliveries *self)
+{
+    while (self->first < self->count && self->items[self->first].consumer == NULL) {
+        self->first++;
+    }
+    if (self->settled_count > self->count / 2) {
+        close_gaps(self);
     }
 }
 
@@ -75,8 +90,48 @@ static void carry_out(const struct amqp_delivery *delivery)
     if (member->verdicts.ack.size > VERDICT_BYTES_MAX) {
         amqp_consumer_send_verdicts(delivery->consumer);
     }
-    amqp_prefetch_count(delivery->consumer, false);
     amqp_consumer_touch(delivery->consumer);
+}
+
+/* Verdicts with a higher serial must wait. On a full disk none does, because they free the space. */
+static uint64_t first_unstored(const struct amqp_client *client)
+{
+    const struct amqp_command *first =
+        LIST_PEEK(&client->unstored, struct amqp_command, of_unstored);
+    return first != NULL && !client->lacks_space ? first->serial : UINT64_MAX;
+}
+
+bool amqp_acks_are_done(struct amqp_channel *self)
+{
+    return self->postponed.count == 0;
+}
+
+void amqp_acks_resume(struct amqp_channel *self)
+{
+    struct amqp_deliveries *postponed = &self->postponed;
+    uint64_t end = first_unstored(self->client);
+    for (size_t i = postponed->first; i < postponed->count && postponed->items[i].serial < end;
+         i++) {
+        struct amqp_delivery *delivery = &postponed->items[i];
+        carry_out(delivery);
+        delivery->consumer->postponed--;
+        delivery->consumer = NULL;
+        postponed->settled_count++;
+    }
+    tidy(postponed);
+}
+
+static void take_verdict(struct amqp_channel *channel, const struct amqp_delivery *delivery)
+{
+    amqp_prefetch_count(delivery->consumer, false);
+    if (delivery->verdict != REQUEUE &&
+        (delivery->serial > first_unstored(channel->client) || !amqp_acks_are_done(channel))) {
+        add(&channel->postponed, *delivery);
+        delivery->consumer->postponed++;
+        amqp_consumer_touch(delivery->consumer);
+    } else {
+        carry_out(delivery);
+    }
 }
 
 static void settle(struct amqp_channel *channel, size_t from, size_t end, enum verdict verdict,
@@ -89,20 +144,16 @@ static void settle(struct amqp_channel *channel, size_t from, size_t end, enum v
             continue;
         }
         delivery->verdict = verdict;
+        delivery->serial = channel->running->serial;
         if (awaits_commit) {
             add(&channel->judged, *delivery);
         } else {
-            carry_out(delivery);
+            take_verdict(channel, delivery);
         }
         delivery->consumer = NULL;
         self->settled_count++;
     }
-    while (self->first < self->count && self->items[self->first].consumer == NULL) {
-        self->first++;
-    }
-    if (self->settled_count > self->count / 2) {
-        close_gaps(self);
-    }
+    tidy(self);
 }
 
 void amqp_ack(struct gateway_call *call)
@@ -144,7 +195,7 @@ void amqp_recover(struct gateway_call *call)
 void amqp_acks_commit(struct amqp_channel *self)
 {
     for (size_t i = 0; i < self->judged.count; i++) {
-        carry_out(&self->judged.items[i]);
+        take_verdict(self, &self->judged.items[i]);
     }
     clear(&self->judged);
 }
@@ -189,5 +240,6 @@ void amqp_acks_free(struct amqp_channel *self)
 {
     clear(&self->unacked);
     clear(&self->judged);
+    clear(&self->postponed);
     self->last_tag = 0;
 }

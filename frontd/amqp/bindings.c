@@ -41,7 +41,7 @@ static void put_lines(struct buf *ensure_all, const struct amqp_channel *channel
     }
 }
 
-/* Changing an auto-delete exchange stops whoever has just found it unused. */
+/* This change makes a concurrent deletion of the auto-delete exchange fail. */
 static void put_count(struct buf *ensure_all, const struct amqp_channel *channel,
                       const struct amqp_object *source)
 {

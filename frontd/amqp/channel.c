@@ -27,6 +27,7 @@ void amqp_command_end(struct amqp_command *command)
 {
     command->channel->client->command_bytes -= amqp_command_cost(command);
     list_remove(&command->link);
+    list_remove(&command->of_unstored);
     amqp_command_free(command);
 }
 
@@ -191,6 +192,11 @@ static bool is_at_rest(struct amqp_channel *self)
     return amqp_consumers_are_idle(self) && amqp_publishes_are_done(self);
 }
 
+static bool is_halted(struct amqp_channel *self)
+{
+    return amqp_consumers_are_idle(self) && amqp_acks_are_done(self);
+}
+
 static void close_return(struct gateway_call *call)
 {
     amqp_consumers_abandon(amqp_channel_of(call));
@@ -208,7 +214,7 @@ static void close_begin(struct gateway_call *call)
     self->state = AMQP_CHANNEL_IS_CLOSING;
     amqp_replies_cancel(self);
     amqp_consumers_halt(self);
-    amqp_when(self, amqp_consumers_are_idle, close_return);
+    amqp_when(self, is_halted, close_return);
 }
 
 /* --- commands --- */
@@ -233,7 +239,8 @@ static void handle_simple(struct gateway_call *call)
 /* The consumers' frames are queued, so they come before those of this command. */
 static bool is_in_turn(struct amqp_channel *self)
 {
-    return amqp_publishes_are_done(self) && list_is_empty(&self->client->touched);
+    return amqp_publishes_are_done(self) && amqp_acks_are_done(self) &&
+           list_is_empty(&self->client->touched);
 }
 
 static bool is_fresh_in_turn(struct amqp_channel *self)
@@ -252,7 +259,7 @@ static const struct handler {
     {AMQP_BASIC_GET, amqp_get, is_in_turn},
     {AMQP_BASIC_QOS, amqp_qos, NULL},
     {AMQP_BASIC_CONSUME, amqp_consume, is_in_turn},
-    {AMQP_BASIC_CANCEL, amqp_cancel, NULL},
+    {AMQP_BASIC_CANCEL, amqp_cancel, amqp_acks_are_done},
     {AMQP_BASIC_RECOVER, amqp_recover, NULL},
     {AMQP_BASIC_RECOVER_ASYNC, amqp_recover, NULL},
     {AMQP_QUEUE_DECLARE, amqp_queue_declare, is_fresh_in_turn},
@@ -351,12 +358,14 @@ bool amqp_channels_work(struct amqp_client *client)
     bool has_worked = false;
     LIST_EACH (struct amqp_channel, self, &client->busy, of_busy) {
         unsigned steps = 0;
+        amqp_acks_resume(self);
         while (steps < STEPS_IN_A_ROW && channel_step(self)) {
             steps++;
         }
         has_worked |= steps != 0;
         amqp_confirms_flush(self);
-        if (steps != 0 || self->call.next != NULL || !list_is_empty(&self->commands)) {
+        if (steps != 0 || self->call.next != NULL || !list_is_empty(&self->commands) ||
+            !amqp_acks_are_done(self)) {
             continue;
         }
         list_remove(&self->of_busy);
@@ -391,6 +400,11 @@ void amqp_channels_take(struct amqp_client *client, struct amqp_command *command
     command->channel = self != NULL ? self : channel_new(client, command->channel_number);
     command->read_ms = amqp_now_ms(client);
     command->sending.mark = amqp_fresh_mark(client->amqp->routing.fresh);
+    command->serial = ++client->last_serial;
+    list_init(&command->of_unstored);
+    if (command->id == AMQP_BASIC_PUBLISH) {
+        list_push_back(&client->unstored, &command->of_unstored);
+    }
     client->command_bytes += amqp_command_cost(command);
     list_push_back(&command->channel->commands, &command->link);
     amqp_channel_touch(command->channel);
@@ -403,13 +417,8 @@ bool amqp_channels_have_publishes(const struct session *session)
         if (!amqp_publishes_are_done(self)) {
             return true;
         }
-        LIST_EACH (const struct amqp_command, command, &self->commands, link) {
-            if (command->id == AMQP_BASIC_PUBLISH) {
-                return true;
-            }
-        }
     }
-    return false;
+    return !list_is_empty(&client->unstored);
 }
 
 void amqp_channels_free(struct amqp_client *client)

@@ -237,6 +237,7 @@ static void tell_blocked(struct amqp_client *self, uint64_t oldest_ms)
                          : trouble == ERR_READ_ONLY  ? "a queue is frozen, or a mirror's copy"
                          : is_late                   ? "publishes wait for a majority or a quota"
                                                      : NULL;
+    self->lacks_space = trouble == ERR_STORAGE_FULL;
     if (self->is_blocked == (reason != NULL)) {
         return;
     }
@@ -340,6 +341,7 @@ static void client_begin(void *state, struct session *session)
     self->input.frame_max = FIRST_FRAME_MAX;
     self->channels = hash64_new();
     list_init(&self->busy);
+    list_init(&self->unstored);
     list_init(&self->touched);
     list_init(&self->unwritten);
     self->members =

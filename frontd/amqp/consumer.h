@@ -34,6 +34,7 @@ struct amqp_consumer {
     bool has_finished_some; /* by an ack or a reject, since the last durable Ack */
     uint32_t open_syncs;    /* durable Acks without an answer */
     uint64_t held;          /* its deliveries that the channel has not settled */
+    uint64_t postponed;     /* those whose verdicts wait for publishes */
     struct buf unwritten;
     /* prefetch.c */
     uint32_t prefetch;
@@ -112,6 +113,9 @@ gateway_step_fn amqp_ack; /* also nack and reject */
 gateway_step_fn amqp_recover;
 /* The channel's last tag stands for this record. */
 void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset);
+/* Carry out the postponed verdicts that need wait no longer. */
+void amqp_acks_resume(struct amqp_channel *self);
+amqp_condition_fn amqp_acks_are_done; /* none is postponed */
 void amqp_acks_commit(struct amqp_channel *self);
 void amqp_acks_roll_back(struct amqp_channel *self);
 void amqp_acks_check_timeout(struct amqp_channel *self);

@@ -19,6 +19,8 @@ struct amqp_command {
 
     /* not for input.c */
     struct amqp_channel *channel;
+    struct list of_unstored;
+    uint64_t serial; /* its place among all commands of the connection */
     uint64_t read_ms;
     uint64_t sequence;   /* for its confirm; 0: it gets none */
     char *reply_address; /* owned; may be NULL */

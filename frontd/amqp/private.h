@@ -61,6 +61,7 @@ struct amqp_client {
     bool takes_cancel;
     bool takes_blocked;
     bool is_blocked;
+    bool lacks_space;         /* its publishes wait for a disk, or for the quota of bytes */
     bool has_global_prefetch; /* whatever its flag says */
     bool awaits_close_ok;
     bool owes_close_ok;
@@ -70,6 +71,8 @@ struct amqp_client {
     struct hash64 *channels;
     struct list busy;       /* channels that may have something to do */
     uint64_t command_bytes; /* the cost of all complete commands */
+    uint64_t last_serial;
+    struct list unstored; /* publishes without an outcome, by serial; not those of transactions */
     /* publish.c */
     struct amqp_sender *sender;
     uint64_t tx_bytes; /* the part of command_bytes that awaits a commit */
@@ -133,7 +136,9 @@ struct amqp_channel {
         struct amqp_delivery *items;
         size_t first, count, capacity;
         size_t settled_count;
-    } unacked, judged; /* the second: until the commit */
+    } unacked;
+    struct amqp_deliveries judged;    /* until the commit */
+    struct amqp_deliveries postponed; /* until earlier publishes are stored */
     /* exchanges.c */
     struct buf promised; /* declares of exchanges that may go, while the client sets up */
     /* reply_to.c */

@@ -24,6 +24,7 @@ void amqp_tx_add(struct amqp_channel *self, struct amqp_command *publish)
         return;
     }
     self->client->tx_bytes += amqp_command_cost(publish);
+    list_remove(&publish->of_unstored);
     list_move_back(&self->uncommitted, &publish->link);
 }
 
@@ -50,6 +51,12 @@ static void commit_end(struct gateway_call *call)
     amqp_done(amqp_channel_of(call), &(struct amqp_method){.id = AMQP_TX_COMMIT_OK});
 }
 
+static void commit_sync(struct gateway_call *call)
+{
+    amqp_consumers_sync(amqp_channel_of(call));
+    amqp_when(amqp_channel_of(call), amqp_consumers_are_idle, commit_end);
+}
+
 static void commit_verdicts(struct gateway_call *call)
 {
     struct amqp_channel *self = amqp_channel_of(call);
@@ -58,8 +65,7 @@ static void commit_verdicts(struct gateway_call *call)
         return;
     }
     amqp_acks_commit(self);
-    amqp_consumers_sync(self);
-    amqp_when(self, amqp_consumers_are_idle, commit_end);
+    amqp_when(self, amqp_acks_are_done, commit_sync);
 }
 
 void amqp_tx_end(struct gateway_call *call)

@@ -83,15 +83,31 @@ def test_a_quota_blocks_publishers_until_consumers_make_room(node):
         node.adminctl("quota", "set", "default", "--bytes", "0")
 
 
+def test_a_blocked_publisher_makes_room_with_its_own_acks(_):
+    with Node("--amqp-port", "0") as node, Wire(node) as wire:
+        wire.declare("jobs", [b"0" * 4000] * 500)
+        wire.declare("results")
+        wire.consume("jobs")
+        wire.numbers(500)
+        node.adminctl("quota", "set", "default", "--bytes", "1M")
+        wire.call(Confirm.Select())
+        wire.send(message("results", 1))
+        while isinstance(wire.read((Basic.Ack, Connection.Blocked)), Basic.Ack):
+            wire.send(message("results", 1))  # until the bytes are counted
+        wire.send(Basic.Ack(500, multiple=True))
+        wire.read(Basic.Ack, skipped=Connection.Unblocked)
+
+
 def test_a_stopping_gateway_still_takes_what_is_on_its_way(_):
     env = {"RAILGUN_FRONTD_TIMEOUTS_DRAIN_GRACE": "10s"}
     with Node("--amqp-port", "0", env=env) as node, Wire(node) as wire:
-        wire.declare("last", ["done"])
-        wire.call(Basic.Get(queue="last"))
+        wire.declare("last", ["done"] * 2)
+        for _ in range(2):
+            wire.call(Basic.Get(queue="last"))
         node.kill("frontd-15", signal.SIGTERM)
         assert wire.read(Connection.Close).reply_code == 320
         late = message("last", "late", "amq.direct")
-        wire.send(Basic.Ack(1), late, method(Connection.CloseOk(), 0))
+        wire.send(Basic.Ack(1), late, Basic.Ack(2), method(Connection.CloseOk(), 0))
         wait_for(lambda: node.adminctl("read", "last", "-f", "%p") == "late")
 
 
@@ -121,6 +137,33 @@ def test_a_lost_acknowledgement_gets_no_commit_ok_or_close_ok(node):
             os.kill(logd, signal.SIGKILL)  # most likely before the log knows who holds the job
             wire.send(Basic.Ack(1), last)
             assert isinstance(wire.read(), Connection.Close) or other.ready(last.NAME) == 0
+
+
+def test_a_job_ends_only_when_its_result_is_stored(_):
+    with Node("--amqp-port", "0") as node:
+        with Wire(node) as wire:
+            wire.declare("jobs", range(4))
+            wire.declare("results")
+            node.adminctl("stream", "freeze", "results")
+            wire.call(Channel.Open(), 2)
+            wire.call(Basic.Qos(prefetch_count=1))
+            wire.consume("jobs")
+            result = message("results", "done", channel=2)
+            for frames in [Basic.Ack(1)], [result, Basic.Ack(2)], [Basic.Reject(3, False)], []:
+                wire.read(Basic.Deliver, skipped=Connection.Blocked)  # the worker does not wait
+                wire.send(*frames)
+            node.kill("frontd-15")
+        wait_for(lambda: node.log().count('event="ready"') == 2)
+        with Wire(node) as wire:
+            wire.consume("jobs")
+            assert wire.numbers(3) == [1, 2, 3]
+            wire.send(message("results", "done"), Basic.Ack(3, multiple=True))
+            wire.send(Channel.Close(200, "", 0, 0))
+            wire.read(Connection.Blocked)
+            node.adminctl("stream", "freeze", "results", "--undo")
+            wire.read(Channel.CloseOk, skipped=Connection.Unblocked)
+        with Wire(node) as wire:
+            assert (wire.ready("jobs"), wire.ready("results")) == (0, 1)
 
 
 def test_refusals_spare_their_neighbours_and_cost_little(node):

@@ -119,11 +119,11 @@ class Publisher(Program):
 
 
 class Consumer(Program):
-    """The only one of its queue."""
+    """The only one of its queue. It may publish each message to another, without a confirm."""
 
-    def __init__(self, queue: str, rejects: bool = False) -> None:
+    def __init__(self, queue: str, rejects: bool = False, passes_to: str = "") -> None:
         super().__init__(queue)
-        self.rejects = rejects
+        self.rejects, self.passes_to = rejects, passes_to
         self.got: list[tuple[Message, bool]] = []  # with `redelivered`
 
     def work(self, channel: Any) -> None:
@@ -135,6 +135,8 @@ class Consumer(Program):
                 self.progress += 1
             if not self.goes_on or count == 2000:
                 return
+            if method and self.passes_to:
+                channel.basic_publish("", self.passes_to, body)
             if method and self.rejects:
                 channel.basic_reject(method.delivery_tag, requeue=False)
             elif method:

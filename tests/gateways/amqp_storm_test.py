@@ -62,7 +62,7 @@ def faults_of(cluster: Cluster, one: int) -> dict[str, AbstractContextManager[No
 def declare_all(node: Node) -> None:
     to_dead = {"x-dead-letter-exchange": "amq.topic", "x-dead-letter-routing-key": "dead"}
     expiring = to_dead | {"x-message-ttl": 200}
-    queues = {"work": {}, "dead": {}, "rejecting": to_dead, "expiring": expiring}
+    queues = {"work": {}, "dead": {}, "passing": {}, "rejecting": to_dead, "expiring": expiring}
     node.adminctl("stream", "ensure", "history")
     with connect(0) as connection:
         channel = connection.channel()
@@ -104,10 +104,12 @@ class Storm:
         ]
         self.relayed: list[Program] = [
             Publisher("rejected", "", "rejecting"),
+            Publisher("passed", "", "passing"),
             Publisher("expired", "", "expiring"),
             Publisher("delayed", "later", "dead"),
         ]
         self.programs = [*self.direct, *self.relayed, self.work, self.dead, self.rejecting]
+        self.programs.append(Consumer("passing", passes_to="dead"))
 
     def wait_for_none(self, what: str, find: Callable[[], list[object]]) -> None:
         try:
@@ -133,7 +135,7 @@ class Storm:
 
         self.stop(self.direct + self.relayed)
         self.wait_for_none("lost", lambda: lost(self.direct, self.work.got))
-        self.wait_for_none("lost by the relay", lambda: lost(self.relayed, self.dead.got))
+        self.wait_for_none("lost on the way", lambda: lost(self.relayed, self.dead.got))
         self.stop(self.programs)
         history = [(Message.of(line), False) for line in node.adminctl("read", "history").split()]
         assert not lost(self.fanned, history), lost(self.fanned, history)[:20]

@@ -58,9 +58,9 @@ class Wire:
         assert head, "the connection has closed"
         return frame.decode_frame(head + self.file.read(int.from_bytes(head[3:], "big") + 1))[1]
 
-    def read(self, wanted=object):
+    def read(self, wanted=object, skipped=()):
         """Return the next method, with `properties` and `body` if it has content."""
-        while isinstance(got := self.frame(), frame.Heartbeat):
+        while isinstance(got := self.frame(), frame.Heartbeat) or isinstance(got.method, skipped):
             pass
         assert isinstance(got.method, wanted), got.method
         if spec.has_content(got.method.INDEX):
