@@ -3,6 +3,7 @@
 #include "frontd/session/audit.h"
 
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/run/log.h"
 #include "common/wire/client.pb-c.h"
@@ -124,8 +125,8 @@ static void put_identity(struct buf *out, struct span binding, struct span holde
 }
 
 /* Names of users and namespaces were checked, and need no quotes. */
-static void put_line(struct buf *out, const struct session *session, const struct rules_wish *about,
-                     const char *detail)
+static void put_after(struct buf *out, const struct session *session,
+                      const struct rules_wish *about, const char *detail)
 {
     buf_printf(out, "audit=1 user=%s address=%s", user_of(session), session->address_text);
     if (conn_state(session->conn) != CONN_CONNECTED) {
@@ -155,7 +156,7 @@ void audit_refusal(const struct session *session, const char *event, const struc
 {
     LOCAL_BUF(text);
     if (has_room_for_refusal(session)) {
-        put_line(&text, session, about, detail);
+        put_after(&text, session, about, detail);
         log_info(event, "%s", buf_text(&text));
     }
 }
@@ -164,7 +165,7 @@ void audit_login_refusal(const struct session *session, struct proved *proved)
 {
     LOCAL_BUF(text);
     if (has_room_for_refusal(session)) {
-        put_line(&text, session, NULL, buf_text(&proved->why));
+        put_after(&text, session, NULL, buf_text(&proved->why));
         if (session->who.binding == NULL) {
             put_identity(&text, buf_span(&proved->binding), buf_span(&proved->holder));
         } else if (proved->binding.size != 0) {
@@ -185,7 +186,7 @@ void audit_change(const struct session *session, struct request *request, const 
     request->audit = MEM_NEW(struct audit);
     request->audit->event = event;
     request->audit->user = mem_strdup(user_of(session));
-    put_line(&request->audit->text, session, about, detail);
+    put_after(&request->audit->text, session, about, detail);
 }
 
 void audit_item(struct request *request, struct span item)
@@ -208,6 +209,44 @@ static void audit_drop(struct request *request)
     MEM_FREE(request->audit);
 }
 
+static void put_prefixed(struct buf *out, const char *prefix, struct span text)
+{
+    buf_append_text(out, prefix);
+    buf_append(out, text);
+}
+
+/* Append the lines that go, and those that come. One that has moved may be among both. */
+static void put_changed_lines(struct buf *out, struct span before, struct span after)
+{
+    while (before.size != 0) {
+        struct span line = str_take(&before, '\n');
+        struct span rest = after;
+        if (span_equal(line, str_take(&rest, '\n'))) {
+            after = rest;
+        } else {
+            put_prefixed(out, " -", line);
+        }
+    }
+    while (after.size != 0) {
+        put_prefixed(out, " +", str_take(&after, '\n'));
+    }
+}
+
+static void put_change(struct buf *out, const struct diff_view *diff)
+{
+    buf_append_text(out, out->size != 0 ? ", " : "");
+    buf_append(out, diff->path);
+    /* a long value must not push other changes out of the line */
+    if (span_is(diff->path, "bindings")) {
+        size_t end = out->size + DETAIL_TEXT_SIZE / 2;
+        buf_append_text(out, ":");
+        put_changed_lines(out, diff->current, diff->wanted);
+        out->size = min_u64(out->size, end);
+    } else {
+        put_prefixed(out, ": ", span_make(diff->wanted.data, min_u64(diff->wanted.size, 24)));
+    }
+}
+
 void audit_ensured(struct request *request, struct span answer)
 {
     struct ensure_ok_view ok = ensure_ok_view(answer);
@@ -222,12 +261,7 @@ void audit_ensured(struct request *request, struct span answer)
     }
     VIEW_EACH (diff, diff, ok.diff) {
         if (!span_is(diff.effect, "locked")) {
-            struct span wanted = diff.wanted;
-            buf_append_text(&changes, changes.size != 0 ? ", " : "");
-            buf_append(&changes, diff.path);
-            buf_append_text(&changes, ": ");
-            /* a long description must not push other changes out of the line */
-            buf_append(&changes, span_make(wanted.data, wanted.size < 24 ? wanted.size : 24));
+            put_change(&changes, &diff);
         }
     }
     buf_printf(&request->audit->text, " result=%s",

@@ -129,6 +129,8 @@ def test_changes_and_refusals_are_audited_under_the_users_name(node: Node) -> No
     for _ in range(2):
         link.channel.queue_declare("desk")
         link.channel.queue_bind("desk", "desks", "key")
+    link.channel.queue_bind("desk", "desks", "another.key.with.many.words")
+    link.channel.queue_unbind("desk", "desks", "key")
     link.channel.queue_purge("desk")
     link.channel.queue_delete("desk")
     link.channel.exchange_delete("desks")
@@ -136,7 +138,8 @@ def test_changes_and_refusals_are_audited_under_the_users_name(node: Node) -> No
     wait_for(lambda: re.search('user=clerk.* verb=pub exchange="amq.topic"', node.log()))
     lines = "\n".join(line for line in node.log().splitlines() if "audit=1 user=clerk" in line)
     for words in ('"ensure desks" result=created', '"ensure desk" result=created', "desk@queue END",
-                  "bindings: desks key", "desk@queue DISCARD", '"delete desks"'):
+                  '"bindings: +desks key"', '"bindings: +desks another.key.with.many.words"',
+                  '"bindings: -desks key"', "desk@queue DISCARD", '"delete desks"'):
         assert lines.count(words) == 1, (words, lines)
 
 
