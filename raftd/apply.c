@@ -39,7 +39,8 @@ void raftd_save(struct raftd *self)
     }
     int error = catalog_store_commit(self->parts.store, self->parts.catalog);
     uint64_t now_ms = loop_now_ms(daemon_loop(self->context));
-    if (error == 0 && now_ms >= self->checkpoint_due_ms) {
+    if (error == 0 &&
+        (now_ms >= self->checkpoint_due_ms || catalog_store_has_long_log(self->parts.store))) {
         self->checkpoint_due_ms = now_ms + self->conf->db_checkpoint_ms;
         error = catalog_store_checkpoint(self->parts.store);
     }
@@ -62,7 +63,8 @@ static void raftd_save_soon(struct raftd *self)
     if (self->parts.store == NULL) {
         return;
     }
-    if (catalog_store_pending(self->parts.store) >= RAFTD_STORE_PENDING_MAX) {
+    if (catalog_store_pending(self->parts.store) >= RAFTD_STORE_PENDING_MAX ||
+        catalog_store_has_long_log(self->parts.store)) {
         raftd_save(self);
     } else if (self->asks != NULL && !wheel_timer_is_running(&self->commit_timer)) {
         loop_timer_start(daemon_loop(self->context), &self->commit_timer, self->conf->db_commit_ms);

@@ -23,7 +23,7 @@ static const struct conf_key raftd_keys[] = {
         "How long changes are collected before they go to the database. The journal has them at "
         "once."),
     KEY("db.checkpoint_every", CONF_DURATION, db_checkpoint_ms, "60s", 1000, 3600000, true,
-        "Shortest interval between two checkpoints of the database."),
+        "Interval between two checkpoints of the database; 8 MiB of changes shorten it."),
     KEY("store.max_lag", CONF_DURATION, store_max_lag_ms, "5m", 1000, 86400000, false,
         "Each change gets into the object store within this time: records, streams, positions of "
         "groups, users. If the whole cluster is lost, only newer changes are. Set the same on all "

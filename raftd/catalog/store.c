@@ -38,6 +38,7 @@ struct catalog_store {
     struct bdb_table *tables[STORE_TABLE_COUNT];
     struct bdb_txn *txn;     /* open while there are uncommitted changes */
     uint64_t pending;        /* uncommitted changes */
+    uint64_t logged_bytes;   /* of the rows that were written since the last checkpoint */
     uint64_t saved_revision; /* the revision of the last commit */
     int error;               /* first error since the last commit */
     struct buf packed;       /* scratch */
@@ -367,7 +368,9 @@ static int catalog_store_save_users(struct catalog_store *self, const struct cat
 void catalog_store_put(struct catalog_store *self, const struct catalog_change *change)
 {
     if (self->error == 0) {
+        buf_reset(&self->packed);
         self->error = catalog_store_write(self, change);
+        self->logged_bytes += self->packed.size;
         self->pending++;
     }
 }
@@ -405,8 +408,14 @@ uint64_t catalog_store_pending(const struct catalog_store *self)
     return self->pending;
 }
 
+bool catalog_store_has_long_log(const struct catalog_store *self)
+{
+    return self->logged_bytes >= 8 << 20;
+}
+
 int catalog_store_checkpoint(struct catalog_store *self)
 {
+    self->logged_bytes = 0;
     return bdb_checkpoint(self->bdb);
 }
 

@@ -32,6 +32,8 @@ void catalog_store_put(struct catalog_store *self, const struct catalog_change *
 int catalog_store_commit(struct catalog_store *self, const struct catalog *catalog);
 /* Number of uncommitted changes. */
 uint64_t catalog_store_pending(const struct catalog_store *self);
+/* Would a checkpoint free much space? */
+bool catalog_store_has_long_log(const struct catalog_store *self);
 /* These call bdb_checkpoint and bdb_problem. */
 int catalog_store_checkpoint(struct catalog_store *self);
 const char *catalog_store_problem(const struct catalog_store *self);

@@ -6,7 +6,7 @@ import signal
 
 from amqp_wire import Wire, message, method
 from gateway_node import Node, main, wait_for
-from pika.spec import Basic, Channel, Confirm, Connection, Tx  # type: ignore[import]
+from pika.spec import Basic, Channel, Confirm, Connection, Queue, Tx  # type: ignore[import]
 
 
 def test_what_was_read_is_stored_after_the_publisher_is_gone(node):
@@ -164,6 +164,14 @@ def test_a_job_ends_only_when_its_result_is_stored(_):
             wire.read(Channel.CloseOk, skipped=Connection.Unblocked)
         with Wire(node) as wire:
             assert (wire.ready("jobs"), wire.ready("results")) == (0, 1)
+
+
+def test_many_bindings_of_a_queue_need_little_disk(_):
+    with Node("--amqp-port", "0") as node, Wire(node) as wire:
+        wire.declare("many")
+        for n in range(800):  # all versions of its bindings have 80 MB
+            wire.call(Queue.Bind(queue="many", exchange="amq.direct", routing_key=f"{n:0240}"))
+        assert len(list(node.dir.glob("data/raftd/db/log.*"))) < 40  # of 1 MiB each
 
 
 def test_refusals_spare_their_neighbours_and_cost_little(node):
