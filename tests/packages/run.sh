@@ -102,6 +102,7 @@ try "the gateway is off until it is enabled" \
      systemctl restart railgun.target; systemctl enable --now railgun-gateway; $wait_for adminctl status | grep 'frontd-15 *ready'"
 ip netns add "$name" && ip -n "$name" link add far type veth peer name near netns "$booted" &&
     ip -n "$name" address add 198.51.100.2/24 dev far && ip -n "$name" link set far up &&
+    ip -n "$name" link set lo up &&
     nsenter -t "$booted" -n sh -c 'ip address add 198.51.100.1/24 dev near && ip link set near up'
 login=$(inside "adminctl user add shop --role write,consume,admin" 2> /dev/null)
 if inside "adminctl cert ca" | ip netns exec "$name" bash tests/pods/clients.sh "$login" 198.51.100.1 198.51.100.1:9092; then
