@@ -3,6 +3,7 @@
 #include "adminctl/amqp/import.h"
 
 #include "common/base/err.h"
+#include "common/base/label.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -483,7 +484,8 @@ int import_plan_vhost(struct import *self, struct ctl *inside, const char *name)
         collect_binding(&vhost, item);
     }
     result = plan_policies(&vhost);
-    result = result == 0 && vhost.policies.size != 0 ? collect_stored(&vhost) : result;
+    bool has_policies = label_of(buf_span(&vhost.policies), "amqp.policy").size != 0;
+    result = result == 0 && has_policies ? collect_stored(&vhost) : result;
     hash_destroy(&vhost.by_name[0]);
     hash_destroy(&vhost.by_name[1]);
     LIST_POP_EACH (struct thing, thing, &vhost.things, link) {

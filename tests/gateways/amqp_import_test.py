@@ -198,5 +198,15 @@ def test_a_restore_keeps_the_hashes_rules_and_bindings(_: Node) -> None:
         assert link.take("jobs") == b"x" and not link.may("exchange_delete", "orders")
 
 
+def test_without_policies_an_import_leaves_other_queues_alone(node: Node) -> None:
+    policy = {"name": "short", "pattern": "^old$", "definition": {"max-length": 5}}
+    actions(node, in_vhost("source", policies=[policy], queues=[{"name": "old"}]))
+    backup = str(node.dir / "old.tar")
+    node.adminctl("-N", "source", "stream", "backup", "old", backup)
+    node.adminctl("-N", "kept", "stream", "restore", backup)
+    assert actions(node, in_vhost("kept", queues=[{"name": "new"}])) == {"new": "created"}
+    assert actions(node, in_vhost("kept", policies=[policy])) == {"short": "created"}
+
+
 if __name__ == "__main__":
     main(globals(), "--amqp-port", "0")
