@@ -1,4 +1,4 @@
-/* exchanges: exchange.declare and delete. Owns a channel's `promised`. Whoever has declared an
+/* exchanges: exchange.declare and delete. Owns a channel's `promised`. A client that declares an
  * auto-delete exchange must be able to bind it, also if its last binding is gone or going. */
 #include "frontd/amqp/objects.h"
 
@@ -138,6 +138,20 @@ bool amqp_revive_exchange(struct amqp_channel *channel, const struct amqp_object
     return true;
 }
 
+static void declare_agreed(struct amqp_channel *channel, const struct amqp_declared *exchange)
+{
+    const struct amqp_method *method = &channel->method;
+    if (!method->passive && amqp_exchange_delays(exchange) &&
+        session_stream(channel->client->gateway.session, span_of(AMQP_RELAY_STREAM)) == NULL) {
+        amqp_create_exchange(channel, exchange); /* this brings back a relay that was deleted */
+        return;
+    }
+    if (!method->passive && method->auto_delete) {
+        promise_to_bind(channel);
+    }
+    amqp_done(channel, &(struct amqp_method){.id = AMQP_EXCHANGE_DECLARE_OK});
+}
+
 static void declare_decide(struct gateway_call *call)
 {
     LOCAL_BUF(problem);
@@ -152,10 +166,7 @@ static void declare_decide(struct gateway_call *call)
     }
     if (exchange.exists &&
         (method->passive || amqp_exchange_agrees(&wanted, &exchange.declared, &problem))) {
-        if (!method->passive && method->auto_delete) {
-            promise_to_bind(channel);
-        }
-        amqp_done(channel, &(struct amqp_method){.id = AMQP_EXCHANGE_DECLARE_OK});
+        declare_agreed(channel, &exchange.declared);
     } else if (exchange.exists) {
         amqp_fail_precondition(channel, &problem);
     } else if (method->passive) {

@@ -4,7 +4,7 @@ import random
 import re
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 
 import pika  # type: ignore[import]
@@ -254,6 +254,29 @@ def test_a_relay_in_use_can_be_deleted_only_when_frozen(_: Node) -> None:
         assert bodies(channel, "failed") == [b"pear"]
         node.adminctl("stream", "freeze", relay)
         node.adminctl(*stream)
+
+
+def test_declaring_a_delaying_exchange_again_brings_back_a_deleted_relay(_: Node) -> None:
+    with Node(*OPTIONS) as node, channel_of(node) as channel:
+        declare_delayer(channel, "later")
+        channel.queue_delete("later")
+        node.adminctl("stream", "delete", "_amqp.relay", "--yes", "_amqp.relay")
+        declare_delayer(channel, "later")
+        send(channel, "later", b"plum", "later", headers={"x-delay": 1})
+        assert bodies(channel, "later") == [b"plum"]
+
+
+def test_a_full_table_of_timers_nacks(_: Node) -> None:
+    delay = {"x-delay": 3_600_000}
+    with Node(*OPTIONS, env={"RAILGUN_LOGD_MEMORY_KEYS": "1M"}) as node:
+        with channel_of(node) as channel:
+            declare_delayer(channel, "later")
+            with channel.connection.channel() as hasty:
+                for _turn in range(14_000):  # each takes 80 bytes
+                    send(hasty, "later", b"", "later", headers=delay)
+            with suppress(pika.exceptions.NackError):
+                send(channel, "later", b"", "later", headers=delay)
+                raise AssertionError("it was confirmed")
 
 
 if __name__ == "__main__":
