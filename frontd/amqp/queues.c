@@ -320,6 +320,15 @@ void amqp_queue_delete(struct gateway_call *call)
 
 /* --- for consumers --- */
 
+/* As in RabbitMQ 4.3, a consumer of a quorum queue may choose its own. */
+static uint64_t consumer_timeout_ms(const struct amqp_method *method,
+                                    const struct amqp_declared *queue)
+{
+    const struct amqp_declared consumer = {.arguments = method->arguments};
+    uint64_t own_ms = amqp_queue_is_quorum(queue) ? amqp_queue_consumer_timeout_ms(&consumer) : 0;
+    return own_ms != 0 ? own_ms : amqp_queue_consumer_timeout_ms(queue);
+}
+
 bool amqp_source_find(struct amqp_channel *channel, struct amqp_source *ret_source)
 {
     LOCAL_AMQP_OBJECT(queue);
@@ -328,7 +337,7 @@ bool amqp_source_find(struct amqp_channel *channel, struct amqp_source *ret_sour
     }
     *ret_source = (struct amqp_source){
         .stream = queue.stored.stream,
-        .consumer_timeout_ms = amqp_queue_consumer_timeout_ms(&queue.declared),
+        .consumer_timeout_ms = consumer_timeout_ms(&channel->method, &queue.declared),
         .is_quorum = amqp_queue_is_quorum(&queue.declared),
         .is_auto_delete = queue.declared.is_auto_delete,
         .has_single_consumer = amqp_queue_has_single_consumer(&queue.declared),

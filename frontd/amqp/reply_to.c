@@ -63,7 +63,10 @@ void amqp_replies_send(struct amqp_command *publish)
         amqp_publish_end(publish, AMQP_UNROUTABLE);
         return;
     }
-    amqp_properties_write(&properties, message);
+    LOCAL_BUF(table);
+    struct amqp_message shown = *message;
+    amqp_message_set_header(&shown, "BCC", (struct amqp_value){0}, &table);
+    amqp_properties_write(&properties, &shown);
     es_header_append(&headers, span_of(PROPERTIES), buf_span(&properties));
     gateway_begin_owned(&body);
     es_append(&body, span_of(STR_FORMAT(64, SIEVE_AMQP_REPLIES "%s", UUID_TEXT(&id))),

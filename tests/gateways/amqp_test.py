@@ -198,5 +198,24 @@ def test_a_silent_or_stuck_consumer_loses_its_message(node):
         assert (wire.ready("silent"), wire.ready("stuck")) == (0, 1)
 
 
+def test_a_reply_has_no_bcc(node):
+    with Wire(node) as wire:
+        wire.declare("asked")
+        wire.consume(REPLIES, no_ack=True)
+        wire.send(message("asked", "", reply_to=REPLIES))
+        address = wire.call(Basic.Get(queue="asked", no_ack=True)).properties.reply_to
+        wire.send(message(address, "", headers={"BCC": ["hidden"], "shown": 1}))
+        assert wire.read(Basic.Deliver).properties.headers == {"shown": 1}
+
+
+def test_a_consumer_of_a_quorum_queue_can_have_its_own_timeout(node):
+    with Wire(node) as wire:
+        wire.call(Queue.Declare(queue="timed", durable=True, arguments={"x-queue-type": "quorum"}))
+        wire.send(message("timed", ""))
+        wire.consume("timed", arguments={"x-consumer-timeout": 1})
+        wire.read(Basic.Deliver)
+        assert "Timeout value used: 1 ms" in wire.read(Channel.Close).reply_text
+
+
 if __name__ == "__main__":
     main(globals(), "--amqp-port", "0")
