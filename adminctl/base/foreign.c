@@ -88,7 +88,7 @@ static enum thing thing_at(const struct command *row, int index, const char *typ
 static void translate_vhost(struct ctl *ctl)
 {
     static struct buf stored;
-    if (ctl->namespace_ != NULL && ctl->namespace_[0] == '/') {
+    if (ctl->namespace_ != NULL && strchr(ctl->namespace_, '/') != NULL) {
         buf_reset(&stored);
         amqp_name_encode(&stored, span_of(ctl->namespace_));
         ctl->namespace_ = ctl->namespace_[1] != '\0' ? buf_text(&stored) : NAME_NAMESPACE;

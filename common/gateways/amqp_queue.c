@@ -258,6 +258,10 @@ static bool check_type(const struct amqp_declared *self, struct buf *problem)
 
 static const char *unsupported(const struct amqp_declared *self)
 {
+    struct amqp_value retry = amqp_declared_argument(self, "x-delayed-retry-type");
+    if (amqp_queue_is_quorum(self) && retry.type != 0 && !span_is(retry.bytes, "disabled")) {
+        return "x-delayed-retry-type";
+    }
     if (overflows_by(self, "reject-publish-dlx")) {
         return "x-overflow 'reject-publish-dlx'";
     }

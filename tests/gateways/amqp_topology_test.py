@@ -209,5 +209,19 @@ def test_a_consumer_has_queues_of_its_own_and_reaches_no_others(node: Node) -> N
             assert wanted in got and got.endswith("refused for user 'ann'"), (got, wanted)
 
 
+def test_adminctl_takes_a_vhost_with_a_slash_anywhere(node: Node) -> None:
+    with pika.BlockingConnection(pika.URLParameters(node.amqp_url(vhost="eu%2Fshop"))) as shop:
+        shop.channel().queue_declare("parcels")
+    assert "parcels" in node.adminctl("-N", "eu/shop", "queue", "ls")
+
+
+def test_a_delay_between_retries_is_refused(node: Node) -> None:
+    with connect(node) as connection:
+        for kind, wanted in ("all", "not supported by Railgun"), ("disabled", "ok"):
+            given = {"x-queue-type": "quorum", "x-delayed-retry-type": kind}
+            got = answer(connection, "queue_declare", "retried", durable=True, arguments=given)
+            assert got.endswith(wanted), got
+
+
 if __name__ == "__main__":
     main(globals(), *OPTIONS)
