@@ -1,5 +1,5 @@
-/* exchanges: see the header. Must never remove an exchange or a binding, nor change what a client of
- * this site has declared. */
+/* exchanges: see the header. Must never remove an exchange or a binding, nor change what a client
+ * of this site has declared. */
 #include "copier/exchanges.h"
 
 #include "common/base/err.h"

@@ -1,5 +1,5 @@
 /* exchanges: adds the durable AMQP exchanges of a Railgun source to this site, with their bindings.
- * They are no copies: anybody may change them here. @thread main */
+ * They are not copies: clients may change them here. @thread main */
 #ifndef COPIER_EXCHANGES_H
 #define COPIER_EXCHANGES_H
 

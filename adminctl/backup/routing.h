@@ -1,5 +1,5 @@
-/* routing: what the file of an AMQP queue or a bound stream needs besides the stream itself. Results
- * are 0, or an exit code after printing the error. */
+/* routing: what the file of an AMQP queue or a bound stream needs besides the stream itself.
+ * Results are 0, or an exit code after printing the error. */
 #ifndef ADMINCTL_BACKUP_ROUTING_H
 #define ADMINCTL_BACKUP_ROUTING_H
 

@@ -12,7 +12,7 @@ void foreign_translate(const struct command *row, struct ctl *ctl, struct option
 /* An argument as it was typed. */
 const char *foreign_typed(const char *argument);
 
-/* The name that a person would type for the item's stream or exchange. Valid until the next call. */
+/* What a person would type for the item's stream or exchange. Valid until the next call. */
 const char *foreign_stream_name(const Railgun__ListItem *item);
 /* Like show_stream_item and show_group_item, but a person sees that name. */
 void foreign_show_item(struct output *out, const Railgun__ListItem *item);

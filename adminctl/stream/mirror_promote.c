@@ -38,7 +38,7 @@ static bool is_source_lost(const struct survey *self)
                                       ctl_now_ms() >= self->retried_ms);
 }
 
-/* Returns true if a stream that AMQP's exchanges route to would stay read-only beside the others. */
+/* Would a stream that AMQP's exchanges route to stay read-only beside the others? */
 static bool blame_closed(const struct survey *self, struct buf *why)
 {
     struct list_item_view item = list_item_view(buf_span(&self->closed));

@@ -2,33 +2,15 @@
 #include "common/base/key_shapes.h"
 
 #include "common/base/invariant.h"
+#include "common/base/key_words.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
 
-/* The words of a key or matcher. An empty text has none; a dot at the end begins an empty one. */
-struct words {
-    struct span rest;
-    bool has_more;
-};
-
-static struct words words_of(struct span text)
-{
-    return (struct words){text, text.size != 0};
-}
-
-static struct span words_take(struct words *self)
-{
-    size_t size = self->rest.size;
-    struct span word = str_take(&self->rest, '.');
-    self->has_more = word.size < size;
-    return word;
-}
-
-static bool have_same_shape(struct words one, struct words other)
+static bool have_same_shape(struct key_words one, struct key_words other)
 {
     while (one.has_more && other.has_more) {
-        struct span a = words_take(&one);
-        struct span b = words_take(&other);
+        struct span a = key_words_take(&one);
+        struct span b = key_words_take(&other);
         if ((topic_word_is_wildcard(a) || topic_word_is_wildcard(b)) && !span_equal(a, b)) {
             return false;
         }
@@ -40,7 +22,7 @@ bool key_shapes_note(struct key_shapes *self, struct span matcher)
 {
     bool is_known = !topic_has_wildcard(matcher);
     for (size_t i = 0; i < self->count && !is_known; i++) {
-        is_known = have_same_shape(words_of(self->examples[i]), words_of(matcher));
+        is_known = have_same_shape(key_words_of(self->examples[i]), key_words_of(matcher));
     }
     if (is_known || self->count == KEY_SHAPES_MAX) {
         return is_known;
@@ -64,16 +46,17 @@ void key_shapes_release(struct key_shapes *self)
     hash_destroy(&self->matchers);
 }
 
-static bool shape_matches(const struct key_shapes *self, struct words shape, struct words key)
+static bool shape_matches(const struct key_shapes *self, struct key_words shape,
+                          struct key_words key)
 {
     uint8_t wanted[KEY_MATCHER_SIZE_MAX + 1];
     size_t size = 0;
     while (shape.has_more) {
-        struct span word = words_take(&shape);
+        struct span word = key_words_take(&shape);
         if (span_is(word, "#")) {
             key.has_more = false;
         } else if (key.has_more) {
-            struct span own = words_take(&key);
+            struct span own = key_words_take(&key);
             word = span_is(word, "*") ? word : own;
         } else {
             return false;
@@ -92,7 +75,7 @@ bool key_shapes_match(const struct key_shapes *self, struct span key)
 {
     bool matches = self->matchers != NULL && key.size != 0 && hash_get(self->matchers, key) != NULL;
     for (size_t i = 0; i < self->count && !matches; i++) {
-        matches = shape_matches(self, words_of(self->examples[i]), words_of(key));
+        matches = shape_matches(self, key_words_of(self->examples[i]), key_words_of(key));
     }
     return matches;
 }

@@ -59,7 +59,7 @@ void amqp_name_put_line(struct buf *gateway, struct span name)
     }
 }
 
-/* Anybody can write `gateway`, so a name counts only if it leads to the native one. */
+/* Native clients can write `gateway`, so a name counts only if it leads to the native one. */
 void amqp_name_decode(struct buf *out, struct span native, struct span gateway)
 {
     LOCAL_BUF(name);

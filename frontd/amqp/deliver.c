@@ -1,5 +1,5 @@
-/* deliver: sends records as messages. With no_ack, a record is acknowledged only when the socket has
- * taken it. */
+/* deliver: sends records as messages. With no_ack, a record is acknowledged only when the socket
+ * has taken it. */
 #include "frontd/amqp/consumer.h"
 
 struct unwritten {

@@ -4,6 +4,7 @@
 
 #include "common/base/hash.h"
 #include "common/base/invariant.h"
+#include "common/base/key_words.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/gateways/amqp_codec.h"
@@ -45,24 +46,6 @@ void amqp_keys_destroy(struct amqp_keys **self)
 
 /* --- words --- */
 
-struct words {
-    struct span rest;
-    bool has_more;
-};
-
-static struct words words_of(struct span text)
-{
-    return (struct words){text, text.size != 0};
-}
-
-static struct span words_take(struct words *self)
-{
-    size_t size = self->rest.size;
-    struct span word = str_take(&self->rest, '.');
-    self->has_more = word.size != size;
-    return word;
-}
-
 static struct span path_write(void *room, const struct amqp_word *parent, struct span text)
 {
     uintptr_t address = (uintptr_t) parent;
@@ -97,8 +80,8 @@ void amqp_keys_add(struct amqp_keys *self, struct amqp_key *key, struct span tex
 {
     INVARIANT(text.size <= AMQP_SHORT_MAX);
     key->last = &self->root;
-    for (struct words words = words_of(text); words.has_more;) {
-        struct span word = words_take(&words);
+    for (struct key_words words = key_words_of(text); words.has_more;) {
+        struct span word = key_words_take(&words);
         struct amqp_word *child = child_find(self, key->last, word);
         key->last = child != NULL ? child : child_new(self, key->last, word);
     }
@@ -135,8 +118,8 @@ void amqp_keys_find_equal(struct amqp_keys *self, struct span text,
                           const struct amqp_search *search)
 {
     struct amqp_word *word = &self->root;
-    for (struct words words = words_of(text); word != NULL && words.has_more;) {
-        word = child_find(self, word, words_take(&words));
+    for (struct key_words words = key_words_of(text); word != NULL && words.has_more;) {
+        word = child_find(self, word, key_words_take(&words));
     }
     visit_keys(word, search);
 }
@@ -156,8 +139,8 @@ void amqp_keys_find_topic(struct amqp_keys *self, struct span text,
 {
     struct amqp_word *reached = NULL;
     reach(&reached, &self->root, ++self->step);
-    for (struct words words = words_of(text); reached != NULL && words.has_more;) {
-        struct span word = words_take(&words);
+    for (struct key_words words = key_words_of(text); reached != NULL && words.has_more;) {
+        struct span word = key_words_take(&words);
         struct amqp_word *from = reached;
         uint64_t step = ++self->step;
         for (reached = NULL; from != NULL; from = from->next_reached[(step - 1) % 2]) {

@@ -164,7 +164,7 @@ static bool allow_exchange(struct named_rules self, uint32_t verbs, const struct
                               exchange != NULL ? exchange->spec : span_of(""), ret_reason);
 }
 
-static bool has_queues(struct named_rules self)
+bool named_rules_have_queues(struct named_rules self)
 {
     WALK_EACH (const struct catalog_stream, each, catalog_walk_streams, self.catalog) {
         if (span_equal(each->namespace_, self.namespace_) && stream_spec_view(each->spec).queue) {
@@ -185,7 +185,8 @@ bool named_rules_is_relay(struct named_rules self, struct span stream)
     if (relay != NULL) {
         return amqp_relay_is_marked(stream_spec_view(relay->spec).gateway);
     }
-    return catalog_find_stream(self.catalog, self.namespace_, stream) == NULL && has_queues(self);
+    return catalog_find_stream(self.catalog, self.namespace_, stream) == NULL &&
+           named_rules_have_queues(self);
 }
 
 /* The relay has messages of all queues and exchanges, also of those that are gone. So a pattern

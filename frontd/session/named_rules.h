@@ -29,7 +29,9 @@ uint32_t named_rules_verbs(struct named_rules self, uint32_t verbs, struct span 
 bool named_rules_allow_written(struct named_rules self, uint32_t verbs,
                                const struct rules_wish *wish, struct span written,
                                const char **ret_reason);
-/* Is it the stream of AMQP's dead letters, or its table of timers? Who could write there could
+/* Is any stream of the namespace a queue? */
+bool named_rules_have_queues(struct named_rules self);
+/* Is it the stream of AMQP's dead letters, or its table of timers? A writer of these could
  * publish to every exchange. In a namespace with queues, these names are also kept free for it. */
 bool named_rules_is_relay(struct named_rules self, struct span stream);
 /* Could the user read that stream, if it existed? */

@@ -7,6 +7,8 @@
 #include "common/wire/client.view.h"
 #include "common/wire/message.h"
 
+#include "frontd/session/named_rules.h"
+
 static bool ends_working_relay(const struct session *session, const Railgun__Delete *what)
 {
     const struct catalog_stream *stream = session_stream(session, span_of(what->name));
@@ -22,23 +24,13 @@ static bool ends_working_relay(const struct session *session, const Railgun__Del
            spec.copy_of.size == 0 && !spec.restoring;
 }
 
-static bool has_queues(const struct session *session)
-{
-    WALK_EACH (const struct catalog_stream, each, catalog_walk_streams, session->frontd->catalog) {
-        if (span_equal(each->namespace_, session->namespace_) &&
-            stream_spec_view(each->spec).queue) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool relay_guard_allows(struct session *session, const struct frame_view *view,
                         const Railgun__Delete *what)
 {
     static const char detail[] = "the queues of this vhost need it. First delete them, or run: "
                                  "adminctl stream freeze " AMQP_RELAY_STREAM;
-    if (session->mirror != NULL || !ends_working_relay(session, what) || !has_queues(session)) {
+    if (session->mirror != NULL || !ends_working_relay(session, what) ||
+        !named_rules_have_queues(named_rules_of(session))) {
         return true;
     }
     (void) session_refuse(session, view, ERR_BAD_CONFIG, detail); /* always returns 0 */

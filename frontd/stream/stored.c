@@ -299,8 +299,8 @@ bool stored_is_full(const struct stored *self, struct span namespace_)
     return quota != NULL && quota->bytes != 0 && total != NULL && total->bytes >= quota->bytes;
 }
 
-/* Deletions may take space until their values are gone. If they triple the stream, they are for keys
- * that do not exist. */
+/* Deletions may take space until their values are gone. If they triple the stream, they are for
+ * keys that do not exist. */
 static int admit_deletion(struct stored *self, const struct catalog_stream *stream)
 {
     struct size *size = size_of(self, stream);

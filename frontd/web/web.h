@@ -142,7 +142,7 @@ bool web_keep_body(struct web_call *call, size_t bytes);
 
 /* --- the session --- */
 
-/* Append "USER:PASSWORD" from the value of "Authorization: Basic". Returns false for other values. */
+/* Append "USER:PASSWORD" from the value of "Authorization: Basic". Returns false for others. */
 bool web_read_login(const char *header, struct buf *out);
 /* Once, for a route with WEB_NO_LOGIN: send a Hello. The call fails, or on_answer gets HelloOk. */
 void web_log_in(struct web_call *call, struct span hello);

@@ -29,7 +29,7 @@ struct queue {
     uint64_t gathers_until_ms; /* members that the log lacks may return until then */
     bool has_chosen;           /* no member has changed since the active one was chosen */
     uint64_t offered_end;      /* no limit applies from here on: a member may take these at once */
-    bool doubts_count;         /* somebody has removed records that count as waiting */
+    bool doubts_count;         /* some records that count as waiting were removed */
     uint64_t look_at_ms;       /* while the queue has members, its head is not read before */
     struct queue_head {
         uint64_t offset;

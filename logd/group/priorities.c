@@ -1,6 +1,6 @@
 /* priorities: chooses the lane whose messages are next, and resumes them (priorities.h). Owns the
- * goal of the scan, and the claims of the weights. Must never serve a lane instead of one whose turn
- * it is, even if that one has to be read first. */
+ * goal of the scan, and the claims of the weights. Must never serve a lane instead of one whose
+ * turn it is, even if that one has to be read first. */
 
 #include "logd/group/private.h"
 

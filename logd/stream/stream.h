@@ -90,8 +90,8 @@ int stream_scan(struct stream *self, uint64_t offset, uint32_t records_max, uint
                 struct stream_page *ret_page, uint64_t *ret_corrupt_last);
 
 /* Both of the above, for a reader that may know packed batches (common/wire/packed_summary.h). No
- * other page has one. A batch stays packed only if the page has all its records, and none of them is
- * removed. It counts with its stored bytes, and the first one may exceed bytes_max. */
+ * other page has one. A batch stays packed only if the page has all its records, and none of them
+ * is removed. It counts with its stored bytes, and the first one may exceed bytes_max. */
 struct stream_ask {
     uint64_t offset;
     uint32_t records_max;
@@ -99,7 +99,7 @@ struct stream_ask {
     bool is_scan;
     bool takes_rest;        /* of a first batch that must be unpacked, even beyond bytes_max */
     uint32_t packed_codecs; /* not for a scan: a bit for each codec that may stay packed */
-    /* For a scan: a batch with only earlier timestamps may stay packed. It is then the whole page. */
+    /* For a scan: a batch with only earlier timestamps may stay packed, as the whole page. */
     uint64_t packed_below_ms;
 };
 int stream_read_as(struct stream *self, struct stream_ask ask, struct stream_page *ret_page,

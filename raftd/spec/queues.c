@@ -71,7 +71,7 @@ const char *spec_queues_problem(const struct spec *self)
                : NULL;
 }
 
-/* Who repeats other settings may have an old file. So that needs the condition. */
+/* A request that repeats other settings may come from an old file, so it needs the condition. */
 bool spec_only_routes(const struct ensure_request *request, const struct spec *current)
 {
     const struct spec *wanted = &request->wanted;

@@ -3,21 +3,8 @@
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
 
-from amqp_saved import (
-    DAY_MS,
-    LARGE,
-    OPTIONS,
-    QUEUES,
-    RELAY,
-    channel_at,
-    declare,
-    fill,
-    has_the_messages,
-    routes,
-    send,
-    streams,
-    take,
-)
+import amqp_saved as saved
+from amqp_saved import DAY_MS, LARGE, OPTIONS, QUEUES, RELAY, channel_at, send, streams, take
 from gateway_node import PATIENCE, Node, main, wait_for
 from mirror_sites import Site
 
@@ -27,7 +14,7 @@ ALL = ",".join(QUEUES)
 
 def sites(node: Node, name: str) -> tuple[Site, Site]:
     east = Site(node, name)
-    declare(east)
+    saved.declare(east)
     return east, Site(WEST, name)
 
 
@@ -51,15 +38,15 @@ def test_routing_works_without_a_declare_after_each_switch(node: Node) -> None:
         send(channel, "later", "", b"tomorrow", headers={"x-delay": DAY_MS})
     for old, new, body in (east, west, LARGE), (west, east, b"small"):
         assert not mirror(new, old, f"--streams {ALL},passing")
-        fill(old, body)
+        saved.fill(old, body)
         new.do("mirror verify m")
         with channel_at(old) as channel:  # just before the switch
             channel.queue_bind("jobs", "orders", old.url)
             channel.exchange_bind("inner", "amq.direct", old.url)
         old.do(f"stream freeze {ALL},passing")
         new.do(f"mirror promote m {ALL}")
-        has_the_messages(new, body)
-        routes(new)
+        saved.has_the_messages(new, body)
+        saved.routes(new)
         with channel_at(new) as channel:
             for exchange in "orders", "amq.direct":
                 send(channel, exchange, old.url, b"late")
@@ -72,7 +59,7 @@ def test_routing_works_without_a_declare_after_each_switch(node: Node) -> None:
 
 def test_a_publisher_at_the_copy_waits_for_a_forced_promotion(node: Node) -> None:
     east, west = sites(node, "lost")
-    fill(east)
+    saved.fill(east)
     west.mirror(east)
     west.do("mirror verify m")
     with channel_at(west) as channel, ThreadPoolExecutor() as pool, east.link.cut():
@@ -81,9 +68,9 @@ def test_a_publisher_at_the_copy_waits_for_a_forced_promotion(node: Node) -> Non
         wait_for(lambda: WEST.metric("publish_refused_total") > refused)
         west.do("mirror promote m --accept-loss")
         early.result(PATIENCE)
-        has_the_messages(west)
+        saved.has_the_messages(west)
         assert take(channel, "jobs")[0] == b"early"
-    routes(west)
+    saved.routes(west)
     west.do("mirror delete m --yes m")
 
 
@@ -158,7 +145,7 @@ def test_incomplete_routing_stops_a_planned_switch(node: Node) -> None:
     assert "only this site has the exchange 'own'" in remarks(west, "changed")
     assert "as a whole" in west.error("mirror promote m jobs")
     west.do("mirror promote m")
-    routes(west)
+    saved.routes(west)
     west.do("mirror delete m --yes m")
 
 
@@ -169,7 +156,7 @@ def test_a_user_with_rules_must_be_allowed_to_read_the_relay(node: Node) -> None
         east.secret = node.adminctl("-N", "ruled", "user", "add", user, *rules)
         assert (f"allow sub stream:{RELAY}" in mirror(west, east, "")) == (user == "narrow")
     east.switch_to(west)
-    routes(west)
+    saved.routes(west)
     west.do("mirror delete m --yes m")
 
 

@@ -75,7 +75,7 @@ def test_rates_are_measured_during_the_request(node: Node) -> None:
             channel.basic_get("busy", auto_ack=True)
             channel.connection.sleep(0.02)
     rising = [
-        [item["message_stats"][f"{kind}_details"]["rate"] > 0 for kind in ("publish", "deliver_get")]
+        [item["message_stats"][f"{way}_details"]["rate"] > 0 for way in ("publish", "deliver_get")]
         for item in answer.result()[1]
     ]
     assert rising == [[True, True], [True, False], [False, False]]

@@ -6,29 +6,16 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from amqp_saved import (
-    DAY_MS,
-    LARGE,
-    OPTIONS,
-    QUEUES,
-    RELAY,
-    channel_at,
-    declare,
-    fill,
-    has_the_messages,
-    routes,
-    send,
-    streams,
-    take,
-)
+import amqp_saved as saved
+from amqp_saved import DAY_MS, LARGE, OPTIONS, QUEUES, RELAY, channel_at, send, streams, take
 from gateway_node import PATIENCE, Node, main, wait_for
 from mirror_sites import Site
 
 
 def filled(node: Node, name: str, body: bytes = b"usual") -> Site:
     site = Site(node, name)
-    declare(site)
-    fill(site, body)
+    saved.declare(site)
+    saved.fill(site, body)
     with channel_at(site) as channel:
         channel.queue_declare("passing")
         send(channel, "", "passing", b"passing")
@@ -61,9 +48,9 @@ def test_a_plan_has_the_topology(node: Node) -> None:
         )
     )
     new.do(f"stream ensure -f {file}")
-    fill(new)
-    has_the_messages(new)
-    routes(new)
+    saved.fill(new)
+    saved.has_the_messages(new)
+    saved.routes(new)
     assert f'name = "{RELAY}"' in old.do("stream plan jobs")
 
 
@@ -72,9 +59,9 @@ def test_files_bring_back_queues_with_their_exchanges(node: Node) -> None:
     for name in QUEUES:
         old.do(f"stream backup {name} {node.dir}/{name}.tar")
         new.do(f"stream restore {node.dir}/{name}.tar")
-    has_the_messages(new, LARGE)
+    saved.has_the_messages(new, LARGE)
     new.do(f"stream restore {node.dir}/jobs.tar --as second")
-    routes(new)
+    saved.routes(new)
     with channel_at(new) as channel:
         assert channel.queue_declare("second", passive=True).method.message_count == 2
         take(channel, "second", rejects=True)
@@ -106,16 +93,16 @@ def test_a_restored_relay_waits_for_the_queues(node: Node) -> None:
     assert new.ask(f"group info {RELAY} relay")["is_paused"]
     assert len(new.ask(f"timer ls {RELAY}")) == 1
     new.do(f"group resume {RELAY} relay")
-    has_the_messages(new)
-    routes(new)
+    saved.has_the_messages(new)
+    saved.routes(new)
 
 
 def test_an_export_keeps_properties_priorities_and_expiry(node: Node) -> None:
     old, new = filled(node, "exported", LARGE), Site(node, "imported")
-    declare(new)
+    saved.declare(new)
     new.do("stream import jobs", old.do("stream export jobs"))
     assert new.ask("read jobs -n 1")["ttl_ms"] == DAY_MS
-    has_the_messages(new, LARGE)
+    saved.has_the_messages(new, LARGE)
 
 
 def test_a_deleted_queue_comes_back(node: Node) -> None:
@@ -125,8 +112,8 @@ def test_a_deleted_queue_comes_back(node: Node) -> None:
     site.do("stream delete failed --yes failed")
     for name in "jobs", "failed":
         site.do(f"stream undelete {name}")
-    has_the_messages(site)
-    routes(site)
+    saved.has_the_messages(site)
+    saved.routes(site)
 
 
 def test_the_store_has_all_but_transient_queues(_: Node) -> None:
@@ -143,8 +130,8 @@ def test_the_store_has_all_but_transient_queues(_: Node) -> None:
         new = Site(node, "default")
         new.do(f"restore --from dir:{store} --key {node.dir}/key")
         assert streams(new) == {*QUEUES, RELAY}
-        has_the_messages(new, LARGE)
-        routes(new)
+        saved.has_the_messages(new, LARGE)
+        saved.routes(new)
 
 
 def test_a_repair_from_the_store_gives_working_queues(_: Node) -> None:
@@ -153,8 +140,8 @@ def test_a_repair_from_the_store_gives_working_queues(_: Node) -> None:
         shutil.rmtree(site.node.dir / "data/logd")
         site.node.up()
         wait_for(lambda: not site.error("stream repair --all --accept-loss"))
-        has_the_messages(site)
-        routes(site)
+        saved.has_the_messages(site)
+        saved.routes(site)
         with channel_at(site) as channel:
             send(channel, "", "passing", b"new")
             assert take(channel, "passing")[0] == b"new"

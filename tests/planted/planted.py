@@ -9,7 +9,7 @@ A bug is found if a test fails with it, and passes without it. Its rule names th
     FOLDER WORD            the tests of tests/unit/FOLDER whose names contain the word
     system WORD            the same for tests/system
     gateways/NAME WORD     the same for NAME_test.py in tests/gateways
-    JUDGE VARIABLE=VALUE   make laws, beside-kafka, beside-nats or beside-rabbit with these variables
+    JUDGE VARIABLE=VALUE   make laws, beside-kafka, beside-nats or beside-rabbit with the variables
 
 The lists raft, logd and table_storm each have one test for all their bugs. The logs stay in
 BUILD_DIR/planted.

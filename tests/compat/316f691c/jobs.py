@@ -1,4 +1,4 @@
-"""jobs: the release has no timers, priorities, rates or queues. It must not drop them in silence."""
+"""jobs: the release has no timers, priorities, rates or queues. It must not drop them silently."""
 import shutil
 from pathlib import Path
 
