@@ -85,7 +85,9 @@ void amqp_deliver(struct amqp_consumer *self, struct span deliver, struct span b
         if (takes_more(self)) {
             send_record(self, &walk, &method);
         } else {
-            gateway_consumer_give_back(&self->member, walk.offset, true);
+            /* A client that has reconnected may have later ones, so it needs `redelivered`. */
+            bool has_left = self->channel->client->stage != AMQP_SERVES;
+            gateway_consumer_give_back(&self->member, walk.offset, !has_left);
         }
     }
     self->has_found_none = false;

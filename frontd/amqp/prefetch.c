@@ -1,7 +1,7 @@
 /* prefetch: how many messages a consumer asks for. Its own prefetch is credit.
  *
  * A global prefetch is shared by the consumers of a channel. They pull in turn, and one whose queue
- * is empty keeps a credit of 1. So more may come than there is room for: deliver.c gives that back. */
+ * is empty keeps a credit of 1. So too many may come: deliver.c gives the surplus back. */
 #include "frontd/amqp/consumer.h"
 
 #include <inttypes.h>
