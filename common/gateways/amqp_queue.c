@@ -302,9 +302,6 @@ static void put_note(struct buf *out, const struct amqp_declared *self)
     if (key.data != NULL) {
         amqp_put_text_field(&table, "key", key);
     }
-    if (amqp_queue_is_quorum(self)) {
-        amqp_put_bool_field(&table, "quorum", true);
-    }
     amqp_text_put_table(out, buf_span(&table));
 }
 
@@ -320,7 +317,7 @@ bool amqp_note_read(struct span text, struct buf *room, struct amqp_note *ret_no
     bool is_table = amqp_text_read_table(text, room) == NULL;
     struct span table = buf_span(room);
     *ret_note = (struct amqp_note){short_text(table, "queue"), short_text(table, "exchange"),
-                                   short_text(table, "key"), is_true(table, "quorum")};
+                                   short_text(table, "key")};
     return is_table && ret_note->queue.size != 0 && ret_note->exchange.data != NULL;
 }
 

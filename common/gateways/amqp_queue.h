@@ -46,12 +46,11 @@ void amqp_relay_put_ensures(struct buf *ensure_all);
 bool amqp_relay_is_marked(struct span gateway);
 bool amqp_is_relay(struct span stream, struct span gateway);
 
-/* dlq.note: `queue=jobs exchange="" key=failed quorum=true`, with the clients' names. */
+/* dlq.note: `queue=jobs exchange="" key=failed`, with the clients' names. */
 struct amqp_note {
     struct span queue;
     struct span exchange;
     struct span key; /* `data` is NULL if a message keeps its own */
-    bool is_quorum;
 };
 /* Returns false if it is no note. The result borrows from `room`, whose content is replaced. */
 bool amqp_note_read(struct span text, struct buf *room, struct amqp_note *ret_note);
