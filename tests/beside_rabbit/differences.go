@@ -141,6 +141,14 @@ var scenes = []scene{
 		c.story.settle()
 		return c.count(queue)["ready"]
 	}},
+	{"transactions", "0", "1", func(c *channel, queue string) string {
+		tx := c.connection.channelWith("tx")
+		c.declare(queue, durable, nil)
+		tx.publish("amq.direct", queue, false, c.story.message())
+		tx.bind(binding{From: "amq.direct", To: queue, Key: queue})
+		tx.commit()
+		return c.count(queue)["ready"]
+	}},
 	{"management API", "200", "404", func(c *channel, _ string) string {
 		status, _ := askMonitor(c.connection.port, "GET", "exchanges")
 		return fmt.Sprint(status)
