@@ -149,6 +149,16 @@ def test_incomplete_routing_stops_a_planned_switch(node: Node) -> None:
     west.do("mirror delete m --yes m")
 
 
+def test_a_site_with_a_relay_of_its_own_stops_a_planned_switch(node: Node) -> None:
+    east, west = sites(node, "taken")
+    with channel_at(west) as here:
+        here.queue_declare("own", durable=True, arguments={"x-dead-letter-exchange": ""})
+    assert "the name is taken" in mirror(west, east, "")
+    east.do("stream freeze #")
+    assert "Nothing was changed" in west.error("mirror promote m --timeout 3s")
+    west.do("mirror delete m --yes m")
+
+
 def test_a_user_with_rules_must_be_allowed_to_read_the_relay(node: Node) -> None:
     east, west = sites(node, "ruled")
     for user, names in ("narrow", [*QUEUES]), ("wide", [*QUEUES, RELAY]):
