@@ -125,8 +125,8 @@ static void put_identity(struct buf *out, struct span binding, struct span holde
 }
 
 /* Names of users and namespaces were checked, and need no quotes. */
-static void put_after(struct buf *out, const struct session *session,
-                      const struct rules_wish *about, const char *detail)
+static void put_line(struct buf *out, const struct session *session, const struct rules_wish *about,
+                     const char *detail)
 {
     buf_printf(out, "audit=1 user=%s address=%s", user_of(session), session->address_text);
     if (conn_state(session->conn) != CONN_CONNECTED) {
@@ -156,7 +156,7 @@ void audit_refusal(const struct session *session, const char *event, const struc
 {
     LOCAL_BUF(text);
     if (has_room_for_refusal(session)) {
-        put_after(&text, session, about, detail);
+        put_line(&text, session, about, detail);
         log_info(event, "%s", buf_text(&text));
     }
 }
@@ -165,7 +165,7 @@ void audit_login_refusal(const struct session *session, struct proved *proved)
 {
     LOCAL_BUF(text);
     if (has_room_for_refusal(session)) {
-        put_after(&text, session, NULL, buf_text(&proved->why));
+        put_line(&text, session, NULL, buf_text(&proved->why));
         if (session->who.binding == NULL) {
             put_identity(&text, buf_span(&proved->binding), buf_span(&proved->holder));
         } else if (proved->binding.size != 0) {
@@ -186,7 +186,7 @@ void audit_change(const struct session *session, struct request *request, const 
     request->audit = MEM_NEW(struct audit);
     request->audit->event = event;
     request->audit->user = mem_strdup(user_of(session));
-    put_after(&request->audit->text, session, about, detail);
+    put_line(&request->audit->text, session, about, detail);
 }
 
 void audit_item(struct request *request, struct span item)
