@@ -3,7 +3,7 @@
  *
  * A job often publishes its result without a confirm, perhaps on another channel. So a verdict that
  * ends a job is postponed until the connection's earlier publishes have their outcomes: a crash then
- * repeats the job. It frees the prefetch at once. */
+ * repeats the job. The prefetch limits the number of such jobs. */
 #include "frontd/amqp/consumer.h"
 
 #include <inttypes.h>
@@ -90,15 +90,16 @@ static void carry_out(const struct amqp_delivery *delivery)
     if (member->verdicts.ack.size > VERDICT_BYTES_MAX) {
         amqp_consumer_send_verdicts(delivery->consumer);
     }
+    amqp_prefetch_count(delivery->consumer, false);
     amqp_consumer_touch(delivery->consumer);
 }
 
-/* Verdicts with a higher serial must wait. On a full disk none does, because they free the space. */
+/* Verdicts with a higher serial must wait. */
 static uint64_t first_unstored(const struct amqp_client *client)
 {
     const struct amqp_command *first =
         LIST_PEEK(&client->unstored, struct amqp_command, of_unstored);
-    return first != NULL && !client->lacks_space ? first->serial : UINT64_MAX;
+    return first != NULL && !client->lets_acks_pass ? first->serial : UINT64_MAX;
 }
 
 bool amqp_acks_are_done(struct amqp_channel *self)
@@ -114,7 +115,6 @@ void amqp_acks_resume(struct amqp_channel *self)
          i++) {
         struct amqp_delivery *delivery = &postponed->items[i];
         carry_out(delivery);
-        delivery->consumer->postponed--;
         delivery->consumer = NULL;
         postponed->settled_count++;
     }
@@ -123,12 +123,9 @@ void amqp_acks_resume(struct amqp_channel *self)
 
 static void take_verdict(struct amqp_channel *channel, const struct amqp_delivery *delivery)
 {
-    amqp_prefetch_count(delivery->consumer, false);
     if (delivery->verdict != REQUEUE &&
         (delivery->serial > first_unstored(channel->client) || !amqp_acks_are_done(channel))) {
         add(&channel->postponed, *delivery);
-        delivery->consumer->postponed++;
-        amqp_consumer_touch(delivery->consumer);
     } else {
         carry_out(delivery);
     }

@@ -237,7 +237,8 @@ static void tell_blocked(struct amqp_client *self, uint64_t oldest_ms)
                          : trouble == ERR_READ_ONLY  ? "a queue is frozen, or a mirror's copy"
                          : is_late                   ? "publishes wait for a majority or a quota"
                                                      : NULL;
-    self->lacks_space = trouble == ERR_STORAGE_FULL;
+    /* After a switch of sites, a publish that waits for a frozen queue is never stored. */
+    self->lets_acks_pass = reason != NULL && trouble != ERR_READ_ONLY;
     if (self->is_blocked == (reason != NULL)) {
         return;
     }

@@ -21,11 +21,6 @@ static const struct catalog_stream *stream_of(const struct amqp_consumer *self)
     return catalog_find_log_group(self->call.client->frontd->catalog, self->log_group);
 }
 
-static bool has_deliveries(const struct amqp_consumer *self)
-{
-    return self->held != 0 || self->postponed != 0;
-}
-
 static void close_for_loss(const struct amqp_consumer *self, const char *why)
 {
     amqp_close(self->channel->client, AMQP_CONNECTION_FORCED, 0,
@@ -267,7 +262,7 @@ void amqp_consumers_abandon(struct amqp_channel *channel)
 /* Without its member, messages would come again that the client holds, or takes for settled. */
 static bool needs_member(const struct amqp_consumer *self)
 {
-    return has_deliveries(self) || gateway_consumer_has_acks(&self->member) || self->is_unsynced ||
+    return self->held != 0 || gateway_consumer_has_acks(&self->member) || self->is_unsynced ||
            self->open_syncs != 0;
 }
 
@@ -358,7 +353,7 @@ static void consumer_flush(struct amqp_consumer *self)
     amqp_prefetch_fill(self);
     if (self->call.next == NULL && list_is_empty(&self->call.frames)) {
         list_remove(&self->of_asking);
-        if (self->member.channel == 0 && !has_deliveries(self)) {
+        if (self->member.channel == 0 && self->held == 0) {
             consumer_free(self);
         }
     }
@@ -383,7 +378,7 @@ void amqp_consumers_tick(struct amqp_channel *channel, bool is_client_gone)
         if (is_client_gone && self->member.channel != 0) {
             amqp_consumer_drop(self);
         } else if (self->state == AMQP_ACTIVE && self->used_ms != UINT64_MAX &&
-                   now_ms >= self->used_ms + GET_IDLE_MS && !has_deliveries(self)) {
+                   now_ms >= self->used_ms + GET_IDLE_MS && self->held == 0) {
             amqp_consumer_leave(self);
         }
     }

@@ -34,7 +34,6 @@ struct amqp_consumer {
     bool has_finished_some; /* by an ack or a reject, since the last durable Ack */
     uint32_t open_syncs;    /* durable Acks without an answer */
     uint64_t held;          /* its deliveries that the channel has not settled */
-    uint64_t postponed;     /* those whose verdicts wait for publishes */
     struct buf unwritten;
     /* prefetch.c */
     uint32_t prefetch;

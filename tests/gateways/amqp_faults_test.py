@@ -146,15 +146,18 @@ def test_a_job_ends_only_when_its_result_is_stored(_):
             wire.declare("results")
             node.adminctl("stream", "freeze", "results")
             wire.call(Channel.Open(), 2)
-            wire.call(Basic.Qos(prefetch_count=1))
             wire.consume("jobs")
+            wire.numbers(4)
             result = message("results", "done", channel=2)
-            for frames in [Basic.Ack(1)], [result, Basic.Ack(2)], [Basic.Reject(3, False)], []:
-                wire.read(Basic.Deliver, skipped=Connection.Blocked)  # the worker does not wait
-                wire.send(*frames)
+            wire.send(Basic.Ack(1), result, Basic.Ack(2), Basic.Reject(3, requeue=False))
+            wire.read(Connection.Blocked)
+            wire.send(Basic.Reject(4, requeue=True))  # it waits for nothing
+            assert wire.numbers(1) == [3]
             node.kill("frontd-15")
         wait_for(lambda: node.log().count('event="ready"') == 2)
         with Wire(node) as wire:
+            wait_for(lambda: wire.ready("jobs"))
+            assert wire.ready("jobs") == 3
             wire.consume("jobs")
             assert wire.numbers(3) == [1, 2, 3]
             wire.send(message("results", "done"), Basic.Ack(3, multiple=True))
@@ -164,6 +167,21 @@ def test_a_job_ends_only_when_its_result_is_stored(_):
             wire.read(Channel.CloseOk, skipped=Connection.Unblocked)
         with Wire(node) as wire:
             assert (wire.ready("jobs"), wire.ready("results")) == (0, 1)
+
+
+def test_a_postponed_ack_keeps_its_place_in_the_prefetch(node):
+    with Wire(node) as wire, Wire(node) as other:
+        wire.declare("steps", range(2))
+        wire.declare("paused")
+        node.adminctl("stream", "freeze", "paused")
+        wire.call(Basic.Qos(prefetch_count=1))
+        wire.consume("steps")
+        wire.numbers(1)
+        wire.send(message("paused", "done"), Basic.Ack(1))
+        wire.read(Connection.Blocked)
+        assert other.ready("steps") == 1
+        node.adminctl("stream", "freeze", "paused", "--undo")
+        assert wire.read(Basic.Deliver, skipped=Connection.Unblocked).body == b"1"
 
 
 def test_many_bindings_of_a_queue_need_little_disk(_):
