@@ -227,6 +227,7 @@ amqp-frameworks: ## kill nodes under Celery, Spring AMQP, NestJS and Symfony: SE
 	@sh tests/lib/deps.sh frameworks && $(BUILD_NOW) programs
 	@$(call for_seeds,1) /usr/bin/python3 -B tests/gateways/amqp_frameworks.py $(B) \
 	        $(or $(FAULTS),6) $(T) $(done)
+	@$(if $(T),true,/usr/bin/python3 -B tests/gateways/amqp_recovery.py $(B))
 amqp-move: ## follow the manual's move from a real RabbitMQ, while Celery works (needs micromamba)
 	@sh tests/lib/deps.sh check && $(BUILD_NOW) programs
 	@/usr/bin/python3 -B tests/gateways/amqp_move.py $(B)
