@@ -22,6 +22,11 @@ void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full
     }
 }
 
+bool replica_set_knows_full_nodes(const struct replica_set *self)
+{
+    return hash64_count(self->full_nodes) != 0;
+}
+
 static bool is_full(const struct core *self, uint32_t node)
 {
     const struct replica_set *set = self->replica->set;

@@ -104,6 +104,7 @@ void replica_set_lost(struct replica_set *self, raft_time now, uint32_t node);
 /* The disk of another node is full, or has room again. Entries with records get ERR_STORAGE_FULL
  * while no majority has room, and ERR_OVERLOADED while only the leader has none. */
 void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full);
+bool replica_set_knows_full_nodes(const struct replica_set *self);
 /* Call it when now >= replica_set_deadline. After a pause of the process, call it before any other
  * function. `now` is in microseconds of the steady clock. */
 void replica_set_advance(struct replica_set *self, raft_time now);

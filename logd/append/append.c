@@ -161,14 +161,18 @@ static int propose_entry(struct publish *publish, struct screening *screening)
 }
 
 /* A full disk takes deletions, or it would stay full. It also takes a little for transient queues,
- * through which the workers talk that would make room. */
+ * through which the workers talk that would make room. Full followers cannot refuse that, so their
+ * leader counts for them. */
 static bool may_use_reserve(const struct publish *publish)
 {
     enum { TRANSIENT_BYTES_MAX = 2 << 20 };
     const struct stream *stream = publish->stream;
+    const struct logd *logd = stream->logd;
+    size_t bytes = publish->batch.bytes.size;
     return publish->deletes ||
            (stream->spec.transient && publish->ticket != 0 &&
-            stream->removal.reserve_bytes + publish->batch.bytes.size < TRANSIENT_BYTES_MAX);
+            stream->removal.reserve_bytes + bytes < TRANSIENT_BYTES_MAX &&
+            journal_spares(logd->journal, bytes, logd->append->followers_reserve_bytes));
 }
 
 /* Expiry looks at the reserve itself. */
@@ -182,7 +186,11 @@ static int propose_in_reserve(struct publish *publish, struct screening *screeni
     publish->is_urgent = publish->is_needed = true;
     int error = propose_entry(publish, screening);
     publish->is_urgent = error == 0;
-    publish->stream->removal.reserve_bytes += error == 0 ? bytes : 0;
+    if (error == 0) {
+        const struct logd *logd = publish->stream->logd;
+        publish->stream->removal.reserve_bytes += bytes;
+        logd->append->followers_reserve_bytes += journal_is_full(logd->journal) ? 0 : bytes;
+    }
     return error;
 }
 
@@ -197,6 +205,10 @@ static enum publish_step publish_commit(struct append *self, struct publish *pub
         error = propose_in_reserve(publish, screening);
     } else if (error == 0) {
         stream->removal.reserve_bytes = 0;
+        if (self->followers_reserve_bytes != 0 &&
+            !replica_set_knows_full_nodes(self->logd->replicas)) {
+            self->followers_reserve_bytes = 0;
+        }
     }
     if (error != 0) {
         screening_undo(publish, screening);

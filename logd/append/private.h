@@ -87,6 +87,8 @@ struct append {
     bool waits_for_ids;                /* a publish was held because of ids_pool_is_behind */
     const struct bus_link *small_from; /* of the last small publish; only compared */
     uint64_t small_until_ms;
+    /* What all streams have put into the reserves of other nodes, since none of them was full. */
+    uint64_t followers_reserve_bytes;
 };
 
 /* The result of trying to propose a publish. */
