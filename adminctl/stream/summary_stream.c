@@ -20,7 +20,7 @@
 enum { PROBLEMS_SIZE_MAX = 300, DESCRIBED_MAX = 500, LATE_MS = 10000 };
 
 #define FORM(replicas)                                                                             \
-    "name description:? kind type flags:? state problems:? ready:n held:n consumers:n "            \
+    "name description:? kind type flags:? state problems:? ready:n held:n consumers:n dying:n? "   \
     "records:n offsets keys size=bytes keeps " replicas                                            \
     " groups timers=timers_in_words last_write:t copy_lag transactions arguments:? policy:? "      \
     "settings:? locked:? bindings"

@@ -309,9 +309,11 @@ void amqp_queue_delete(struct gateway_call *call)
     } else if (work->has_ended) {
         amqp_repeat(channel, amqp_queue_delete);
     } else if (amqp_is_usable(channel, &queue, "deleting")) {
+        bool is_forced = !method->if_unused && !method->if_empty;
         work->log_group = stream->log_group;
         amqp_ask_control(call, stream,
                          (struct group_control_view){.op = RAILGUN__GROUP_CONTROL__OP__END,
+                                                     .accept_loss = is_forced,
                                                      .if_no_consumers = method->if_unused,
                                                      .if_none_ready = method->if_empty});
         gateway_then(call, delete_ended);

@@ -246,7 +246,8 @@ struct queue_counts_view queue_counts(const struct groups *self)
     struct group *group = self->queue->hosted->group;
     struct group_numbers numbers = group_numbers(group);
     struct queue_counts_view counts = {WITH(ready, queue_waiting(self) + numbers.delayed),
-                                       WITH(held, numbers.held), WITH(consumers, 0)};
+                                       WITH(held, numbers.held), WITH(consumers, 0),
+                                       .dying = group_dying_count(group)};
     MEMBER_EACH (group, share) {
         counts.consumers += queue_is_consumer(member_of(share));
     }

@@ -37,7 +37,7 @@ struct queue {
         uint64_t ttl_ms;
     } head;             /* as it was last read */
     uint64_t ask_at_ms; /* for the deletion */
-    bool is_given_up;   /* it has had an END without conditions */
+    bool is_given_up;   /* it has had an END with `accept_loss` */
 };
 
 /* Part of struct member. */

@@ -2,8 +2,8 @@
  * are stored, it has the catalogue delete the stream. Mark and request name the stream's history,
  * so neither counts after an undelete, a restore or a promotion.
  *
- * A full disk takes no dead letters, and may stay full until they are gone. Only then do a DISCARD
- * and an END without conditions give them up.
+ * A full disk takes no dead letters, and may stay full until they are gone. Only then are they
+ * given up: by a DISCARD that finds nothing else, and by an END with `accept_loss`.
  *
  * Must never say that the queue has ended before the mark is applied: a publisher may then drop its
  * message, and the next leader may lack the mark. */
@@ -51,6 +51,23 @@ void queue_expire(struct groups *self)
     }
 }
 
+static int discard(struct groups *self)
+{
+    struct hosted *hosted = self->queue->hosted;
+    bool gives_up = hosted->progress.lacks_room && queue_counts(self).ready == 0;
+    groups_propose_soon(self, hosted);
+    int error = groups_propose_changes(self);
+    if (error == 0) {
+        uint64_t end_offset = stream_stable_offset(self->stream);
+        group_discard(hosted->group, end_offset);
+        if (gives_up && groups_dying_first(hosted) < end_offset) {
+            group_note_moved(hosted->group, groups_dying_first(hosted), end_offset - 1, 0, 0);
+        }
+        groups_touched(self, hosted);
+    }
+    return error;
+}
+
 uint64_t queue_end_turn(struct groups *self)
 {
     struct queue *queue = self->queue;
@@ -60,6 +77,10 @@ uint64_t queue_end_turn(struct groups *self)
     (void) members_tell_cancelled(self); /* members whose link is full are told later */
     bool awaits_letters = group_dying_count(queue->hosted->group) != 0 &&
                           !(queue->is_given_up && queue->hosted->progress.lacks_room);
+    if (awaits_letters && queue->hosted->progress.lacks_room && queue_counts(self).ready != 0 &&
+        !stream_is_gone(self->stream)) {
+        (void) discard(self); /* they may take the letters' room; or the next turn tries again */
+    }
     if (stream_is_gone(self->stream) || awaits_letters || self->stream->outbox.bytes != 0) {
         return UINT64_MAX;
     }
@@ -103,22 +124,6 @@ bool queue_end_must_wait(struct groups *self, const struct group_control_view *a
            (may_lack_members || self->attach_count != 0 || queue_tidy(self) != QUEUE_TIDY);
 }
 
-static int discard(struct groups *self)
-{
-    struct hosted *hosted = self->queue->hosted;
-    groups_propose_soon(self, hosted);
-    int error = groups_propose_changes(self);
-    if (error == 0) {
-        uint64_t end_offset = stream_stable_offset(self->stream);
-        group_discard(hosted->group, end_offset);
-        if (hosted->progress.lacks_room && groups_dying_first(hosted) < end_offset) {
-            group_note_moved(hosted->group, groups_dying_first(hosted), end_offset - 1, 0, 0);
-        }
-        groups_touched(self, hosted);
-    }
-    return error;
-}
-
 void queue_control(struct groups *self, const struct group_control_view *ask, uint64_t ticket,
                    uint16_t type)
 {
@@ -143,8 +148,7 @@ void queue_control(struct groups *self, const struct group_control_view *ask, ui
     if (error != 0) {
         groups_refuse(self, ticket, error, why);
     } else {
-        self->queue->is_given_up |=
-            is_end && !ask->if_none_ready && !ask->if_no_consumers && !ask->if_no_members;
+        self->queue->is_given_up |= is_end && ask->accept_loss;
         groups_sync_wait(self, ticket, type, &reply);
     }
 }

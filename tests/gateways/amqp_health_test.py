@@ -1,11 +1,12 @@
 """Troubles of AMQP's queues that take long to arise are reported."""
 
+import json
 import os
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from amqp_monitor_test import channel_of, get
@@ -37,10 +38,10 @@ def test_dead_letters_that_wait_for_a_gateway_are_reported(_: Node) -> None:
 
 
 @contextmanager
-def small_node() -> Iterator[Node]:
+def small_node(*options: str) -> Iterator[Node]:
     if "OWN_MOUNTS" not in os.environ:
         raise Skipped("it cannot mount a file system")
-    node = Node("--amqp-port", "0")
+    node = Node("--amqp-port", "0", *options)
     disk = node.dir / "data/logd"
     disk.mkdir(parents=True)
     node.env["XDG_STATE_HOME"] = str(node.dir)
@@ -55,6 +56,18 @@ def small_node() -> Iterator[Node]:
 def is_refused(node: Node, stream: str) -> bool:
     command, noise = node.command("pub", stream, "--whole"), os.urandom(800_000)
     return b"STORAGE_FULL" in subprocess.run(command, input=noise, capture_output=True).stderr
+
+
+def fill(node: Node, stream: str) -> None:
+    """The first refusals may pass, because logd gives up its spare files."""
+    refusals = 0
+
+    def stays_full() -> bool:
+        nonlocal refusals
+        refusals = refusals + 1 if is_refused(node, stream) else 0
+        return refusals == 15
+
+    wait_for(stays_full)
 
 
 def test_a_full_disk_is_an_alarm(_: Node) -> None:
@@ -78,6 +91,27 @@ def test_workers_can_talk_a_little_on_a_full_disk(_: Node) -> None:
         node.adminctl("pub", "replies", "--whole", stdin="x" * 100_000)
         assert len(channel.basic_get("replies", auto_ack=True)[2]) == 100_000
         assert any(is_refused(node, "replies") for _ in range(3))
+
+
+def test_transient_queues_leave_full_followers_their_reserve(_: Node) -> None:
+    with ExitStack() as stack:
+        node = stack.enter_context(small_node())
+        run("mount", "-o", "remount,size=400M", node.dir / "data/logd")
+        token = node.adminctl("cluster", "token").strip()
+        joining = "--join", token, "--cluster-port"
+        followers = [stack.enter_context(small_node(*joining, port)) for port in ("7580", "7680")]
+        node.adminctl("cluster", "status", "--wait")
+        channel = stack.enter_context(channel_of(node))
+        replies = [f"replies{number}" for number in range(16)]
+        for queue in "jobs", *replies:
+            channel.queue_declare(queue, durable=queue == "jobs")
+        fill(node, "jobs")
+        taken = sum(not is_refused(node, queue) for queue in replies * 2)
+        channel.queue_purge("jobs")
+        wait_for(lambda: not any(each.metric("journal_full") for each in followers))
+        assert 0 < taken * 800_000 <= 4 << 20, taken  # half of the reserve
+        fill(node, "jobs")
+        assert not is_refused(node, replies[-1])
 
 
 @contextmanager
@@ -112,8 +146,54 @@ def test_a_deletion_frees_a_disk_that_is_full_of_dead_letters(_: Node) -> None:
         channel.queue_delete("jobs")
 
 
+@contextmanager
+def full_with_one_dead_letter(**flags: bool) -> Iterator[tuple[Node, Any]]:
+    """The other messages of the queue `jobs` fill the disk. The letter must survive."""
+    route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
+    with small_node() as node, channel_of(node) as other:
+        other.queue_declare("dead", durable=True)
+        with channel_of(node) as channel:
+            channel.queue_declare("jobs", durable=True, arguments=route, **flags)
+            node.adminctl("pub", "jobs", "pear")
+            fill(node, "jobs")
+            channel.basic_reject(channel.basic_get("jobs")[0].delivery_tag, requeue=False)
+            wait_for(lambda: "STORAGE_FULL messages=1 " in (node.dir / "log/logd.log").read_text())
+            yield node, channel
+        wait_for(lambda: other.basic_get("dead", auto_ack=True)[2] == b"pear")
+
+
+def test_a_purge_that_has_other_messages_to_drop_spares_dead_letters(_: Node) -> None:
+    with full_with_one_dead_letter() as (_, channel):
+        channel.queue_purge("jobs")
+
+
+def test_an_exclusive_queue_ends_without_losing_dead_letters(_: Node) -> None:
+    with full_with_one_dead_letter(exclusive=True):
+        pass
+
+
+def test_an_ended_queue_makes_room_for_its_dead_letters(_: Node) -> None:
+    with full_with_one_dead_letter(auto_delete=True) as (_, channel):
+        channel.basic_qos(prefetch_count=1)
+        next(channel.consume("jobs"))
+
+
+def test_dead_letters_are_listed_until_they_have_room(_: Node) -> None:
+    def dying() -> dict[str, int]:
+        queues = json.loads(node.adminctl("queue", "ls", "-o", "json"))
+        return {queue["name"]: queue["dying"] for queue in queues}
+
+    with full_with_one_dead_letter() as (node, _):
+        assert dying() == {"dead": 0, "jobs": 1}
+        run("mount", "-o", "remount,size=400M", node.dir / "data/logd")
+        wait_for(lambda: dying() == {"dead": 0, "jobs": 0})
+
+
 if __name__ == "__main__":
-    if "OWN_MOUNTS" not in os.environ and subprocess.call(["unshare", "--mount", "true"]) == 0:
+    unshare = "unshare", "--mount", "--net"
+    if "OWN_MOUNTS" in os.environ:
+        run("ip", "link", "set", "lo", "up")
+    elif subprocess.call([*unshare, "true"]) == 0:
         os.environ["OWN_MOUNTS"] = "1"
-        os.execvp("unshare", ["unshare", "--mount", sys.executable, "-B", *sys.argv])
+        os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
     main(globals(), "--amqp-port", "0")

@@ -22,7 +22,7 @@ def error_of(answer: Fields) -> str:
 
 def counts_of(fields: Fields) -> tuple[int, ...]:
     """Return ready, held and consumers."""
-    return tuple(decode("QueueCounts", fields["queue"]).values())
+    return tuple(decode("QueueCounts", fields["queue"]).values())[:3]
 
 
 class Queue(Link):
