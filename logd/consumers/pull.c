@@ -63,7 +63,9 @@ void member_handle_end_credit(struct member *member, struct bus_message *message
 
 void groups_end_credits(struct groups *self, struct hosted *hosted, bool is_idle)
 {
-    is_idle = is_idle && !(queue_of_group(hosted) != NULL && group_is_congested(hosted->group));
+    if (queue_of_group(hosted) != NULL && group_is_congested(hosted->group)) {
+        is_idle = is_idle && queue_is_jammed(self);
+    }
     for (struct group_member *share = group_member_next(hosted->group, NULL);
          share != NULL && self->ending_count != 0;
          share = group_member_next(hosted->group, share)) {

@@ -4,6 +4,7 @@
 
 #include "common/base/causes.h"
 #include "logd/consumers/body.h"
+#include "logd/group/head.h"
 #include "logd/stream/body.h"
 
 enum { GATHER_MS = 3000 };
@@ -83,6 +84,12 @@ bool queue_is_running(struct groups *self)
     aways_restore(self); /* what they hold does not wait */
     return is_open(self) && !self->stream->logd->draining &&
            groups_may_read(self, self->queue->hosted);
+}
+
+bool queue_is_jammed(const struct groups *self)
+{
+    const struct hosted *hosted = self->queue->hosted;
+    return hosted->progress.retry.at_ms != 0 && group_is_congested(hosted->group);
 }
 
 int queue_set_note(struct groups *self, const struct group_note_view *note)

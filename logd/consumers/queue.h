@@ -66,6 +66,8 @@ bool queue_before_delivery(struct groups *self, struct hosted *hosted);
 void queue_rest(struct groups *self);
 /* Log this note, after all earlier changes. Errors as in stream_propose_control. */
 int queue_set_note(struct groups *self, const struct group_note_view *note);
+/* Do its messages wait for dead letters that cannot leave? That may last. Only for a queue. */
+bool queue_is_jammed(const struct groups *self);
 /* Must this request wait, because its answer is not certain yet? */
 bool queue_holds(struct groups *self, const struct bus_message *message);
 /* Returns the loop time of the next call. */

@@ -3,7 +3,7 @@
  * so neither counts after an undelete, a restore or a promotion.
  *
  * A full disk takes no dead letters, and may stay full until they are gone. Only then are they
- * given up: by a DISCARD that finds nothing else, and by an END with `accept_loss`.
+ * given up, and only by an END with `accept_loss`.
  *
  * Must never say that the queue has ended before the mark is applied: a publisher may then drop its
  * message, and the next leader may lack the mark. */
@@ -31,9 +31,16 @@ int queue_end_error(struct groups *self)
                : ERR_AGAIN;
 }
 
-static int end(struct groups *self)
+/* Messages that have expired become dead letters first, unless their loss is accepted. */
+static bool may_end(struct groups *self, bool accepts_loss)
 {
-    if (queue_tidy(self) != QUEUE_TIDY) {
+    return queue_tidy(self) == QUEUE_TIDY ||
+           (accepts_loss && queue_is_running(self) && queue_is_jammed(self));
+}
+
+static int end(struct groups *self, bool accepts_loss)
+{
+    if (!may_end(self, accepts_loss)) {
         return ERR_AGAIN;
     }
     struct group_note_view note = group_note_view(group_note(self->queue->hosted->group));
@@ -45,7 +52,7 @@ void queue_expire(struct groups *self)
 {
     const struct logd *logd = self->stream->logd;
     if (queue_of(self) != NULL && logd_catalog_is_current(logd) && !logd->mode.is_on_hold &&
-        end(self) == 0) {
+        end(self, false) == 0) {
         groups_note(self, self->queue->hosted,
                     &(struct event){.type = RAILGUN__EVENT__TYPE__GROUP_DELETED});
     }
@@ -54,15 +61,10 @@ void queue_expire(struct groups *self)
 static int discard(struct groups *self)
 {
     struct hosted *hosted = self->queue->hosted;
-    bool gives_up = hosted->progress.lacks_room && queue_counts(self).ready == 0;
     groups_propose_soon(self, hosted);
     int error = groups_propose_changes(self);
     if (error == 0) {
-        uint64_t end_offset = stream_stable_offset(self->stream);
-        group_discard(hosted->group, end_offset);
-        if (gives_up && groups_dying_first(hosted) < end_offset) {
-            group_note_moved(hosted->group, groups_dying_first(hosted), end_offset - 1, 0, 0);
-        }
+        group_discard(hosted->group, stream_stable_offset(self->stream));
         groups_touched(self, hosted);
     }
     return error;
@@ -121,7 +123,7 @@ bool queue_end_must_wait(struct groups *self, const struct group_control_view *a
     bool may_lack_members = (ask->if_no_consumers || ask->if_no_members) &&
                             groups_now_ms(self) < self->queue->gathers_until_ms;
     return why_kept(self, ask) == NULL &&
-           (may_lack_members || self->attach_count != 0 || queue_tidy(self) != QUEUE_TIDY);
+           (may_lack_members || self->attach_count != 0 || !may_end(self, ask->accept_loss));
 }
 
 void queue_control(struct groups *self, const struct group_control_view *ask, uint64_t ticket,
@@ -141,7 +143,7 @@ void queue_control(struct groups *self, const struct group_control_view *ask, ui
         error = discard(self);
     } else if (error == 0 && !is_repeated) {
         why = why_kept(self, ask);
-        error = why == NULL                         ? end(self)
+        error = why == NULL                         ? end(self, ask->accept_loss)
                 : are_all_away(self->queue->hosted) ? ERR_AGAIN
                                                     : ERR_FENCED;
     }

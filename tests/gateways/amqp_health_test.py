@@ -10,7 +10,9 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from amqp_monitor_test import channel_of, get
+from amqp_wire import Wire
 from gateway_node import Node, Skipped, main, run, wait_for
+from pika.spec import Basic, Channel, Queue  # type: ignore[import]
 
 
 def test_dead_letters_that_wait_for_a_gateway_are_reported(_: Node) -> None:
@@ -115,7 +117,7 @@ def test_transient_queues_leave_full_followers_their_reserve(_: Node) -> None:
 
 
 @contextmanager
-def full_of_dead_letters() -> Iterator[Any]:
+def full_of_dead_letters() -> Iterator[tuple[Node, Any]]:
     """They are in the queue `jobs`. The queue `brief` has ended with one, which must survive."""
     route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
     with small_node() as node, channel_of(node) as channel:
@@ -132,17 +134,17 @@ def full_of_dead_letters() -> Iterator[Any]:
         channel.basic_reject(next(channel.consume("brief"))[0].delivery_tag, requeue=False)
         channel.cancel()
         wait_for(lambda: "STORAGE_FULL messages=1 " in log.read_text())
-        yield channel
+        yield node, channel
         wait_for(lambda: channel.basic_get("dead", auto_ack=True)[2] == b"pear")
 
 
-def test_a_purge_frees_a_disk_that_is_full_of_dead_letters(_: Node) -> None:
-    with full_of_dead_letters() as channel:
-        channel.queue_purge("jobs")
+def test_a_purge_of_the_stream_frees_a_disk_that_is_full_of_dead_letters(_: Node) -> None:
+    with full_of_dead_letters() as (node, _):
+        node.adminctl("stream", "purge", "jobs", "--yes", "jobs")
 
 
 def test_a_deletion_frees_a_disk_that_is_full_of_dead_letters(_: Node) -> None:
-    with full_of_dead_letters() as channel:
+    with full_of_dead_letters() as (_, channel):
         channel.queue_delete("jobs")
 
 
@@ -162,9 +164,32 @@ def full_with_one_dead_letter(**flags: bool) -> Iterator[tuple[Node, Any]]:
         wait_for(lambda: other.basic_get("dead", auto_ack=True)[2] == b"pear")
 
 
-def test_a_purge_that_has_other_messages_to_drop_spares_dead_letters(_: Node) -> None:
+def test_purges_spare_dead_letters(_: Node) -> None:
     with full_with_one_dead_letter() as (_, channel):
-        channel.queue_purge("jobs")
+        assert channel.queue_purge("jobs").method.message_count != 0
+        assert channel.queue_purge("jobs").method.message_count == 0
+
+
+def test_a_queue_that_is_jammed_by_dead_letters_can_be_left_and_deleted(_: Node) -> None:
+    route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
+    with small_node() as node, Wire(node) as wire:
+        wire.declare("jobs", range(17_000), **route)
+        fill(node, "jobs")
+        wire.call(Basic.Qos(prefetch_count=17_000))
+        wire.consume("jobs")
+        wire.numbers(17_000)
+        wire.call(Basic.Cancel("jobs"))
+        for tag in range(1, 17_000, 2):  # each is a run of its own
+            wire.send(Basic.Reject(tag, requeue=False))
+        wire.call(Channel.Close(200, "", 0, 0))
+        wire.call(Channel.Open())
+        wire.consume("jobs", no_ack=True)
+        wire.numbers(8_500)  # what was given back is not new
+        wire.call(Channel.Close(200, "", 0, 0))
+        wire.call(Channel.Open())
+        assert isinstance(wire.call(Basic.Get(queue="jobs")), Basic.GetEmpty)
+        assert wire.call(Queue.Delete(queue="jobs")).message_count != 0
+        wait_for(lambda: not node.metric("journal_full"))
 
 
 def test_an_exclusive_queue_ends_without_losing_dead_letters(_: Node) -> None:
