@@ -141,7 +141,7 @@ static void settle(struct amqp_channel *channel, size_t from, size_t end, enum v
             continue;
         }
         delivery->verdict = verdict;
-        delivery->serial = channel->running->serial;
+        delivery->serial = channel->running != NULL ? channel->running->serial : 0;
         if (awaits_commit) {
             add(&channel->judged, *delivery);
         } else {
@@ -177,6 +177,11 @@ void amqp_ack(struct gateway_call *call)
     amqp_done(channel, NULL);
 }
 
+void amqp_acks_requeue(struct amqp_channel *self)
+{
+    settle(self, 0, self->unacked.count, REQUEUE, false);
+}
+
 void amqp_recover(struct gateway_call *call)
 {
     struct amqp_channel *channel = amqp_channel_of(call);
@@ -184,7 +189,7 @@ void amqp_recover(struct gateway_call *call)
         amqp_fail(channel, AMQP_NOT_IMPLEMENTED, "requeue=false");
         return;
     }
-    settle(channel, 0, channel->unacked.count, REQUEUE, false);
+    amqp_acks_requeue(channel);
     channel->method.no_wait = channel->method.id == AMQP_BASIC_RECOVER_ASYNC;
     amqp_done(channel, &(struct amqp_method){.id = AMQP_BASIC_RECOVER_OK});
 }

@@ -203,6 +203,17 @@ static void close_return(struct gateway_call *call)
     amqp_when(amqp_channel_of(call), is_at_rest, close_end);
 }
 
+/* A postponed ack keeps its member, perhaps for long. The other messages need not wait for it. */
+static void close_halted(struct gateway_call *call)
+{
+    struct amqp_channel *self = amqp_channel_of(call);
+    if (!amqp_acks_are_done(self)) {
+        amqp_acks_roll_back(self);
+        amqp_acks_requeue(self);
+    }
+    amqp_when(self, is_halted, close_return);
+}
+
 /* A command is running only if the client has asked for this. */
 static void close_begin(struct gateway_call *call)
 {
@@ -214,7 +225,7 @@ static void close_begin(struct gateway_call *call)
     self->state = AMQP_CHANNEL_IS_CLOSING;
     amqp_replies_cancel(self);
     amqp_consumers_halt(self);
-    amqp_when(self, is_halted, close_return);
+    amqp_when(self, amqp_consumers_are_idle, close_halted);
 }
 
 /* --- commands --- */

@@ -127,18 +127,22 @@ static void take_command(struct amqp_client *self, struct amqp_command *command)
     amqp_command_free(command);
 }
 
-static bool may_read(const struct amqp_client *self)
+static bool has_input_room(const struct amqp_client *self)
 {
     const struct frontd *frontd = self->gateway.frontd;
     const struct settings *settings = frontd->settings;
     bool is_scarce = conn_set_inbound_bytes(frontd->conns) > settings->inbound_total_bytes_max / 4;
+    return self->command_bytes - self->tx_bytes <
+           (is_scarce ? AMQP_FRAME_MIN : settings->publish_window_bytes / 2);
+}
+
+static bool may_read(const struct amqp_client *self)
+{
     if (conn_outbound_bytes(self->gateway.conn) > UNREAD_BYTES_MAX) {
         conn_want_room_below(self->gateway.conn, UNREAD_BYTES_MAX);
         return false;
     }
-    return list_is_empty(&self->call.frames) &&
-           self->command_bytes - self->tx_bytes <
-               (is_scarce ? AMQP_FRAME_MIN : settings->publish_window_bytes / 2);
+    return list_is_empty(&self->call.frames) && has_input_room(self);
 }
 
 /* Returns false if nothing was taken. */
@@ -175,8 +179,8 @@ static bool client_step(void *ud, struct span *input)
     if (take_input(self, input) || amqp_channels_work(self)) {
         return true;
     }
-    amqp_sender_flush(self->sender); /* first: they may be the results of acknowledged jobs */
-    amqp_consumers_flush(self);
+    amqp_consumers_flush(self); /* first: acks may make room for the publishes after them */
+    amqp_sender_flush(self->sender);
     return gateway->is_woken || end_step(self);
 }
 
@@ -237,8 +241,7 @@ static void tell_blocked(struct amqp_client *self, uint64_t oldest_ms)
                          : trouble == ERR_READ_ONLY  ? "a queue is frozen, or a mirror's copy"
                          : is_late                   ? "publishes wait for a majority or a quota"
                                                      : NULL;
-    /* After a switch of sites, a publish that waits for a frozen queue is never stored. */
-    self->lets_acks_pass = reason != NULL && trouble != ERR_READ_ONLY;
+    self->lets_acks_pass = trouble == ERR_STORAGE_FULL;
     if (self->is_blocked == (reason != NULL)) {
         return;
     }
@@ -276,6 +279,9 @@ static void client_tick(struct wheel_timer *timer, void *ud)
     loop_timer_start(self->gateway.frontd->loop, timer, TICK_MS);
     HASH64_EACH (struct amqp_channel, channel, self->channels) {
         oldest_ms = min_u64(oldest_ms, amqp_publishes_oldest_ms(channel));
+        if (has_input_room(self)) { /* otherwise the ack may be unread */
+            amqp_acks_check_timeout(channel);
+        }
         amqp_consumers_tick(channel, is_abandoned && ending_ms >= RELEASE_MS);
     }
     tell_blocked(self, oldest_ms);

@@ -373,7 +373,6 @@ void amqp_consumers_flush(struct amqp_client *client)
 void amqp_consumers_tick(struct amqp_channel *channel, bool is_client_gone)
 {
     uint64_t now_ms = amqp_now_ms(channel->client);
-    amqp_acks_check_timeout(channel);
     LIST_EACH (struct amqp_consumer, self, &channel->consumers, of_channel) {
         if (is_client_gone && self->member.channel != 0) {
             amqp_consumer_drop(self);

@@ -114,7 +114,8 @@ gateway_step_fn amqp_recover;
 void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset);
 /* Carry out the postponed verdicts that need wait no longer. */
 void amqp_acks_resume(struct amqp_channel *self);
-amqp_condition_fn amqp_acks_are_done; /* none is postponed */
+amqp_condition_fn amqp_acks_are_done;              /* none is postponed */
+void amqp_acks_requeue(struct amqp_channel *self); /* all that has no verdict */
 void amqp_acks_commit(struct amqp_channel *self);
 void amqp_acks_roll_back(struct amqp_channel *self);
 void amqp_acks_check_timeout(struct amqp_channel *self);

@@ -141,9 +141,7 @@ bool amqp_revive_exchange(struct amqp_channel *channel, const struct amqp_object
 static void declare_agreed(struct amqp_channel *channel, const struct amqp_declared *exchange)
 {
     const struct amqp_method *method = &channel->method;
-    if (!method->passive && amqp_exchange_delays(exchange) &&
-        session_stream(channel->client->gateway.session, span_of(AMQP_RELAY_STREAM)) == NULL) {
-        amqp_create_exchange(channel, exchange); /* this brings back a relay that was deleted */
+    if (!method->passive && amqp_exchange_delays(exchange) && amqp_revive_relay(channel)) {
         return;
     }
     if (!method->passive && method->auto_delete) {

@@ -158,6 +158,17 @@ void amqp_put_relay(const struct amqp_client *client, struct buf *ensure_all)
     }
 }
 
+bool amqp_revive_relay(struct amqp_channel *channel)
+{
+    LOCAL_BUF(ensures);
+    if (session_stream(channel->client->gateway.session, span_of(AMQP_RELAY_STREAM)) != NULL) {
+        return false;
+    }
+    amqp_relay_put_ensures(&ensures);
+    amqp_ask_ensures(channel, buf_span(&ensures), amqp_begin_again);
+    return true;
+}
+
 /* --- refusing --- */
 
 void amqp_fail_about(struct amqp_channel *channel, enum amqp_code code, const char *before,

@@ -60,6 +60,8 @@ void amqp_take_policy(const struct amqp_client *client, struct amqp_declared *ob
                       struct buf *room);
 /* Append to an EnsureAll what the vhost lacks of the relay. */
 void amqp_put_relay(const struct amqp_client *client, struct buf *ensure_all);
+/* If the vhost's relay was deleted, create it, begin again, and return true. */
+bool amqp_revive_relay(struct amqp_channel *channel);
 /* A step after an EnsureAll or a Delete: unless it was refused, run the method's handler again. */
 gateway_step_fn amqp_begin_again;
 

@@ -61,7 +61,7 @@ struct amqp_client {
     bool takes_cancel;
     bool takes_blocked;
     bool is_blocked;
-    bool lets_acks_pass;      /* its publishes are blocked, and acks may free what they wait for */
+    bool lets_acks_pass;      /* its publishes wait for room on a disk, which acks may free */
     bool has_global_prefetch; /* whatever its flag says */
     bool awaits_close_ok;
     bool owes_close_ok;

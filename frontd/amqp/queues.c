@@ -14,7 +14,6 @@ struct work {
     bool has_new_name;
     uint64_t locked_ms; /* when a declare first met another owner */
     uint64_t log_group; /* of the queue that it deletes */
-    bool has_ended;
     uint64_t count;
 };
 
@@ -178,7 +177,8 @@ static void declare_existing(struct amqp_channel *channel, const struct amqp_obj
     } else if (!declare_agrees(channel, queue, &problem)) {
         amqp_ask_describe(&channel->call, stream);
         gateway_then(&channel->call, declare_differing);
-    } else {
+    } else if (!amqp_queue_needs_relay(&queue->declared) ||
+               stream_spec_view(stream->spec).copy_of.size != 0 || !amqp_revive_relay(channel)) {
         declare_count(channel, queue);
     }
 }
@@ -280,9 +280,9 @@ static void delete_ended(struct gateway_call *call)
                         &(struct amqp_declared){.name = channel->method.queue},
                         is_full ? " not empty" : " in use");
     } else if (!amqp_has_failed(channel, amqp_queue_delete)) {
-        work_of(channel)->has_ended = true;
-        work_of(channel)->count = ready_before_control(channel);
-        amqp_repeat(channel, amqp_queue_delete);
+        struct work *work = work_of(channel);
+        work->count = max_u64(work->count, ready_before_control(channel));
+        amqp_repeat(channel, amqp_queue_delete); /* a new leader must learn of `accept_loss` */
     }
 }
 
@@ -306,8 +306,6 @@ void amqp_queue_delete(struct gateway_call *call)
             amqp_done(channel,
                       &(struct amqp_method){.id = AMQP_QUEUE_DELETE_OK, .count = work->count});
         }
-    } else if (work->has_ended) {
-        amqp_repeat(channel, amqp_queue_delete);
     } else if (amqp_is_usable(channel, &queue, "deleting")) {
         bool is_forced = !method->if_unused && !method->if_empty;
         work->log_group = stream->log_group;

@@ -184,6 +184,69 @@ def test_a_postponed_ack_keeps_its_place_in_the_prefetch(node):
         assert wire.read(Basic.Deliver, skipped=Connection.Unblocked).body == b"1"
 
 
+def test_an_ack_does_not_pass_a_result_that_is_only_late(_):
+    with Node("--amqp-port", "0") as node:
+        with Wire(node) as wire:
+            wire.declare("jobs", range(2))
+            wire.declare("results")
+            wire.call(Channel.Open(), 2)
+            wire.consume("jobs")
+            wire.numbers(2)
+            with node.hang("raftd"):
+                wire.send(message("results", "done", "amq.direct", channel=2), Basic.Ack(1))
+                wire.read(Connection.Blocked)
+                wire.send(Basic.Reject(2, requeue=True))  # an ack that has passed goes before it
+                assert wire.numbers(1) == [1]
+                node.kill("frontd-15")
+        wait_for(lambda: node.log().count('event="ready"') == 2)
+        with Wire(node) as wire:
+            wait_for(lambda: wire.ready("jobs"))
+            assert wire.ready("jobs") == 2
+
+
+def test_a_postponed_ack_holds_back_no_other_message_of_a_closing_channel(node):
+    with Wire(node) as wire, Wire(node) as other:
+        wire.declare("left", range(5))
+        wire.declare("stopped")
+        node.adminctl("stream", "freeze", "stopped")
+        wire.consume("left")
+        wire.numbers(5)
+        wire.send(message("stopped", "done"), Basic.Ack(1), Channel.Close(200, "", 0, 0))
+        other.consume("left", no_ack=True)
+        assert other.numbers(4) == [1, 2, 3, 4]
+        node.adminctl("stream", "freeze", "stopped", "--undo")
+        wire.read(Channel.CloseOk, skipped=(Connection.Blocked, Connection.Unblocked))
+        assert (other.ready("left"), other.ready("stopped")) == (0, 1)
+
+
+def test_an_unread_ack_is_in_time(_):
+    env = {"RAILGUN_FRONTD_AMQP_CONSUMER_TIMEOUT": "3s"}
+    with Node("--amqp-port", "0", env=env) as node, Wire(node) as wire:
+        wire.declare("jobs", [1])
+        wire.declare("results")
+        node.adminctl("stream", "freeze", "results")
+        wire.call(Channel.Open(), 2)
+        result = message("results", bytes(15 << 20), channel=2)  # it fills the window
+        with Wire(node) as witness:
+            witness.declare("witness", [1])
+            wire.call(Basic.Get(queue="jobs"))
+            wire.send(result, Basic.Ack(1))
+            witness.call(Basic.Get(queue="witness"))
+            assert witness.read(Channel.Close).reply_code == 406
+        node.adminctl("stream", "freeze", "results", "--undo")
+        wire.send(Channel.Close(200, "", 0, 0))
+        wire.read(Channel.CloseOk, skipped=(Connection.Blocked, Connection.Unblocked))
+
+
+def test_an_ack_makes_room_for_the_publish_after_it(node):
+    with Wire(node) as wire:
+        wire.declare("short", range(3), **{"x-overflow": "reject-publish", "x-max-length": 3})
+        wire.call(Confirm.Select())
+        wire.call(Basic.Get(queue="short"))
+        wire.send(Basic.Ack(1), message("short", "again"))
+        assert wire.confirms(1) == [True]
+
+
 def test_many_bindings_of_a_queue_need_little_disk(_):
     with Node("--amqp-port", "0") as node, Wire(node) as wire:
         wire.declare("many")

@@ -266,6 +266,17 @@ def test_declaring_a_delaying_exchange_again_brings_back_a_deleted_relay(_: Node
         assert bodies(channel, "later") == [b"plum"]
 
 
+def test_declaring_a_queue_again_brings_back_a_deleted_relay(_: Node) -> None:
+    with Node(*OPTIONS) as node, channel_of(node) as channel:
+        declare(channel, "failed")
+        declare(channel, "jobs", "failed", message_ttl=1)
+        node.adminctl("stream", "freeze", "_amqp.relay")
+        node.adminctl("stream", "delete", "_amqp.relay", "--yes", "_amqp.relay")
+        send(channel, "jobs", b"plum")
+        declare(channel, "jobs", "failed", message_ttl=1)
+        assert bodies(channel, "failed") == [b"plum"]
+
+
 def test_a_full_table_of_timers_nacks(_: Node) -> None:
     delay = {"x-delay": 3_600_000}
     with Node(*OPTIONS, env={"RAILGUN_LOGD_MEMORY_KEYS": "1M"}) as node:

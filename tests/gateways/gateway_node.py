@@ -20,7 +20,7 @@ import tempfile
 import time
 import traceback
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -153,16 +153,20 @@ class Node:
         os.kill(self.pid(daemon), how)
 
     @contextmanager
-    def hang_gateway(self) -> Iterator[None]:
-        """Suspend the gateway, and also the supervisor, which would soon kill it."""
+    def hang(self, daemon: str) -> Iterator[None]:
+        """Suspend a daemon, and also the supervisor, which would soon kill it."""
         supervisor = int((self.dir / "lock").read_text())
         os.kill(supervisor, signal.SIGSTOP)
-        self.kill("frontd-15", signal.SIGSTOP)
+        self.kill(daemon, signal.SIGSTOP)
         try:
             yield
         finally:
-            self.kill("frontd-15", signal.SIGCONT)
+            self.kill(daemon, signal.SIGCONT)
             os.kill(supervisor, signal.SIGCONT)
+
+    def hang_gateway(self) -> AbstractContextManager[None]:
+        """Suspend the gateway's frontd."""
+        return self.hang("frontd-15")
 
     def command(self, *words: str) -> list[str]:
         """Return a command line of adminctl for this node."""
