@@ -82,6 +82,9 @@ static int describe_group(struct writing *self, const char *name)
     group->version = answer->group->version;
     group->has_position = answer->group->next_offset != 0;
     group->position = answer->group->floor;
+    if (answer->group->first_dying != 0) { /* no dead-letter stream has them yet */
+        group->position = min_u64(group->position, answer->group->first_dying - 1);
+    }
     group->epoch = answer->group->epoch;
     group->paused = answer->group->paused != 0;
     group->has_note = answer->group->has_note;

@@ -68,6 +68,19 @@ def test_files_bring_back_queues_with_their_exchanges(node: Node) -> None:
         assert take(channel, "failed")[1]["x-first-death-queue"] == "second"
 
 
+def test_a_file_keeps_dead_letters_that_have_not_left_their_queue(node: Node) -> None:
+    old, new = filled(node, "dying"), Site(node, "revived")
+    old.do(f"stream freeze {RELAY}")
+    with channel_at(old) as channel:
+        rejected = take(channel, "jobs", rejects=True)[0]
+        take(channel, "jobs")
+    old.do(f"stream backup jobs {node.dir}/dying.tar")
+    new.do(f"stream restore {node.dir}/dying.tar")
+    with channel_at(new) as channel:
+        assert channel.queue_declare("jobs", passive=True).method.message_count == 1
+        assert take(channel, "jobs")[0] == rejected
+
+
 def test_a_user_who_sees_no_exchanges_can_save_a_queue(node: Node) -> None:
     filled(node, "ruled")
     server = node.adminctl("-N", "ruled", "user", "add", "narrow", "--rule=allow sub stream:jobs")
