@@ -9,9 +9,13 @@
 #include "common/wire/fields.h"
 
 #include "frontd/switch/sieve.h"
+#include "frontd/switch/slow_subscriber.h"
 
 #define ADDRESS_START AMQP_REPLY_QUEUE "."
 #define PROPERTIES    "amqp-properties"
+
+/* Many clients read nothing while they work. That must not slow down the servers that reply. */
+enum { UNREAD_REPLY_BYTES = 64 << 20 };
 
 struct amqp_replies {
     struct gateway_call call; /* of the replies that the channel sends */
@@ -112,6 +116,7 @@ void amqp_replies_consume(struct gateway_call *call)
                   channel->method.no_ack ? "already set" : "cannot acknowledge");
         return;
     }
+    slow_subscriber_allow_lag(call->client->session, UNREAD_REPLY_BYTES);
     buf_set(&self->tag, channel->method.consumer);
     buf_printf(&self->address, ADDRESS_START "%s", UUID_TEXT(&id));
     pb_append_bytes(&body, ES_SUBSCRIBE__MATCHERS,

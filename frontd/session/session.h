@@ -99,9 +99,10 @@ struct session {
     struct list subscriptions; /* struct subscription */
     uint64_t subscription_count;
     struct hash64 *subscription_by_number;
-    uint64_t slow_since_ms; /* these two: see switch/slow_subscriber.c */
+    uint64_t slow_since_ms; /* these three: see switch/slow_subscriber.c */
     uint64_t slowed_bytes;
-    uint64_t pinged_ms; /* see switch/health.c */
+    uint64_t allowed_lag_bytes; /* with less output, it is not slow, whatever es.outbound says */
+    uint64_t pinged_ms;         /* see switch/health.c */
     /* used by responses: */
     struct list asked; /* this client's requests that were sent and have no result */
     /* requests that wait in the inlet, in order. If a request ends while it waits, it stays here

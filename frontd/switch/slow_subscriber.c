@@ -48,25 +48,44 @@ static void close_slowest(const struct session *slowest)
     conn_abort(slowest->conn);
 }
 
+void slow_subscriber_allow_lag(struct session *subscriber, uint64_t bytes)
+{
+    subscriber->allowed_lag_bytes = bytes;
+    conn_allow_outbound(subscriber->conn, WAIT_OUTBOUND_BYTES_MAX + bytes);
+}
+
+/* From 3/4 on, other subscribers would get no room, and from 7/8 on, consumers no credit. */
+static bool is_output_scarce(const struct frontd *frontd)
+{
+    return conn_set_outbound_bytes(frontd->conns) >
+           frontd->settings->outbound_total_bytes_max / 3 * 2;
+}
+
+static uint64_t slow_bytes_of(const struct session *subscriber)
+{
+    const struct frontd *frontd = subscriber->frontd;
+    return max_u64(frontd->settings->es_outbound_bytes,
+                   is_output_scarce(frontd) ? 0 : subscriber->allowed_lag_bytes);
+}
+
 void slow_subscriber_sent(struct session *subscriber, const struct run *run, uint64_t bytes)
 {
     const struct frontd *frontd = subscriber->frontd;
     struct conn *conn = subscriber->conn;
     uint64_t unread = conn_outbound_bytes(conn);
-    if (unread <= frontd->settings->es_outbound_bytes) {
+    uint64_t slow_bytes = slow_bytes_of(subscriber);
+    if (unread <= slow_bytes) {
         return;
     }
     uint64_t now_ms = loop_now_ms(frontd->loop);
     if (subscriber->slow_since_ms == 0) {
         subscriber->slow_since_ms = now_ms;
     }
-    conn_want_room_below(conn, frontd->settings->es_outbound_bytes / 2);
+    conn_want_room_below(conn, slow_bytes / 2);
     if (now_ms >= max_u64(subscriber->slow_since_ms, conn_sent_ms(conn)) + STUCK_MS) {
         conn_fail(conn, ERR_OVERLOADED, "the subscriber has read nothing for 10 s");
     }
-    /* from 3/4 on, other subscribers would get no room, and from 7/8 on, consumers no credit */
-    if (conn_set_outbound_bytes(frontd->conns) >
-        frontd->settings->outbound_total_bytes_max / 3 * 2) {
+    if (is_output_scarce(frontd)) {
         close_slowest(subscriber);
     }
     if (conn_state(conn) >= CONN_CLOSING) {
@@ -75,7 +94,8 @@ void slow_subscriber_sent(struct session *subscriber, const struct run *run, uin
     } else if (run->publisher != NULL) {
         slow_down(run->publisher, subscriber->publisher, bytes, unread);
     } else if (run->origin != ROUTE_LOCAL) {
-        conn_allow_outbound(conn, WAIT_OUTBOUND_BYTES_MAX + IN_FLIGHT_BYTES_MAX);
+        conn_allow_outbound(conn, WAIT_OUTBOUND_BYTES_MAX + IN_FLIGHT_BYTES_MAX +
+                                      subscriber->allowed_lag_bytes);
     }
 }
 
@@ -92,10 +112,10 @@ void slow_subscriber_forwarded(const struct run *run, const uint64_t *ids, uint3
 
 bool slow_subscriber_has_caught_up(struct session *subscriber)
 {
-    uint64_t slow_bytes = subscriber->frontd->settings->es_outbound_bytes;
     if (subscriber->slow_since_ms == 0) {
         return false;
     }
+    uint64_t slow_bytes = slow_bytes_of(subscriber);
     if (conn_outbound_bytes(subscriber->conn) >= slow_bytes) {
         conn_want_room_below(subscriber->conn, slow_bytes / 2);
         return false;

@@ -12,6 +12,8 @@ enum { WAIT_OUTBOUND_BYTES_MAX = 64 << 20 };
 /* Set in the ids of subscriptions with the policy WAIT, so that every frontd can tell. */
 #define WAIT_ID_BIT (UINT64_C(1) << 63)
 
+/* It is not slow before it has so much output, unless the frontd has too much in all. */
+void slow_subscriber_allow_lag(struct session *subscriber, uint64_t bytes);
 /* So many bytes of the run were added to the subscriber's output. */
 void slow_subscriber_sent(struct session *subscriber, const struct run *run, uint64_t bytes);
 /* The run was forwarded to these subscriptions of another frontd. */

@@ -208,6 +208,18 @@ def test_a_reply_has_no_bcc(node):
         assert wire.read(Basic.Deliver).properties.headers == {"shown": 1}
 
 
+def test_a_requester_that_does_not_read_keeps_its_replies_and_stops_no_server(node):
+    with Wire(node) as busy, Wire(node) as server:
+        busy.declare("served")
+        busy.consume(REPLIES, no_ack=True)
+        busy.send(message("served", "", reply_to=REPLIES))
+        busy.ready("served")
+        address = server.call(Basic.Get(queue="served", no_ack=True)).properties.reply_to
+        server.send(*(message(address, bytes([n]) * (1 << 20)) for n in range(40)))
+        server.ready("served")
+        assert [busy.read(Basic.Deliver).body[0] for _ in range(40)] == list(range(40))
+
+
 def test_a_consumer_of_a_quorum_queue_can_have_its_own_timeout(node):
     with Wire(node) as wire:
         wire.call(Queue.Declare(queue="timed", durable=True, arguments={"x-queue-type": "quorum"}))
