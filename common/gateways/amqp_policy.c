@@ -16,9 +16,11 @@
 
 #define NUMBER_KEYS                                                                                \
     "expires message-ttl max-length max-length-bytes delivery-limit consumer-timeout"
-#define TEXT_KEYS "dead-letter-exchange dead-letter-routing-key alternate-exchange overflow"
+#define TEXT_KEYS                                                                                  \
+    "dead-letter-exchange dead-letter-routing-key dead-letter-strategy alternate-exchange "        \
+    "overflow"
 #define HINT_KEYS                                                                                  \
-    "queue-mode queue-version queue-master-locator queue-leader-locator dead-letter-strategy "     \
+    "queue-mode queue-version queue-master-locator queue-leader-locator "                          \
     "max-in-memory-length max-in-memory-bytes target-group-size initial-cluster-size max-age "     \
     "stream-max-segment-size-bytes stream-filter-size-bytes"
 

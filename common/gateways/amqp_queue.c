@@ -130,6 +130,12 @@ static bool overflows_by(const struct amqp_declared *self, const char *way)
     return span_is(has_precedence ? of_policy.bytes : amqp_declared_text(self, "x-overflow"), way);
 }
 
+bool amqp_queue_keeps_dead_letters(const struct amqp_declared *self)
+{
+    return amqp_queue_is_quorum(self) && overflows_by(self, "reject-publish") &&
+           span_is(amqp_declared_text(self, "x-dead-letter-strategy"), "at-least-once");
+}
+
 /* A negative delivery limit is none. */
 static uint32_t failures_max(const struct amqp_declared *self)
 {

@@ -26,6 +26,8 @@ uint64_t amqp_queue_consumer_timeout_ms(const struct amqp_declared *self); /* 0:
 /* `data` is NULL if it has no dead-letter exchange. */
 struct span amqp_queue_dead_exchange(const struct amqp_declared *self);
 struct span amqp_queue_dead_key(const struct amqp_declared *self); /* likewise */
+/* Do its dead letters wait for a route? */
+bool amqp_queue_keeps_dead_letters(const struct amqp_declared *self);
 /* Can it end without being deleted? */
 bool amqp_queue_may_end(const struct amqp_declared *self);
 /* Mirrors need the relay's stream, too: it outlasts the durable queues that end. */

@@ -38,6 +38,7 @@ static void letter_read(struct letter *self, const struct batch_record *record, 
         const struct amqp_death death = {note.queue, reason_of(reason), ts_us / 1000000,
                                          note.exchange, note.key};
         self->kind = LETTER_DEAD;
+        self->queue = note.queue;
         sending->exchange = note.exchange;
         sending->message = amqp_message_of_letter(record, note.queue, &table);
         amqp_death_apply(&death, &sending->message, &self->table);
@@ -78,4 +79,15 @@ bool letter_is_in_cycle(const struct letter *self, const struct catalog_stream *
     }
     amqp_name_decode(&name, stream->name, stream_spec_view(stream->spec).gateway);
     return amqp_death_is_cycle(&self->sending.message, buf_span(&name));
+}
+
+bool letter_awaits_route(const struct letter *self, struct amqp_routes *routes,
+                         struct span namespace_)
+{
+    LOCAL_BUF(room);
+    struct amqp_declared queue;
+    const struct catalog_stream *stream =
+        self->kind == LETTER_DEAD ? amqp_routes_stream(routes, namespace_, self->queue) : NULL;
+    return stream != NULL && amqp_queue_read(stream->name, stream->spec, &room, &queue) &&
+           amqp_queue_keeps_dead_letters(&queue);
 }

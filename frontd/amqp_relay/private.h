@@ -15,8 +15,9 @@ struct letter {
     uint64_t since_ms; /* when it was sent */
     uint32_t failed;   /* so many attempts */
     enum { LETTER_UNKNOWN, LETTER_DEAD, LETTER_DELAYED } kind;
-    bool has_skipped; /* a stream that is away */
-    struct buf tried; /* log groups, as in `served` */
+    struct span queue; /* in which it has died */
+    bool has_skipped;  /* a stream that is away */
+    struct buf tried;  /* log groups, as in `served` */
 
     /* the message borrows from these */
     struct buf record;
@@ -29,6 +30,9 @@ struct letter *letter_new(const struct record_walk *walk);
 void letter_free(struct letter *self);
 /* Would it go round for ever if this stream got it? */
 bool letter_is_in_cycle(const struct letter *self, const struct catalog_stream *stream);
+/* If no stream takes it, must it be tried again? Only as long as its queue exists. */
+bool letter_awaits_route(const struct letter *self, struct amqp_routes *routes,
+                         struct span namespace_);
 
 /* --- retries.c --- */
 

@@ -65,11 +65,11 @@ static void warn(struct relay *self, const struct amqp_sending *sending)
 {
     if (now_of(self) >= self->warns_ms) {
         self->warns_ms = now_of(self) + WARN_MS;
-        log_warn("a queue does not take a dead letter or a delayed message",
+        log_warn("no queue takes a dead letter or a delayed message",
                  "namespace=%s exchange=\"%s\" key=\"%s\" error=%s action=\"it is tried again\"",
                  STR_ESCAPE(128, self->gateway.session->namespace_),
                  STR_ESCAPE(128, sending->exchange), STR_ESCAPE(128, sending->message.key),
-                 err_name(sending->error));
+                 sending->error != 0 ? err_name(sending->error) : "NO_ROUTE");
     }
 }
 
@@ -78,15 +78,18 @@ static void on_outcome(void *ud, struct amqp_sending *sending, enum amqp_outcome
     struct relay *self = ud;
     struct letter *letter = (struct letter *) sending;
     struct relay_post *post = self->post;
-    uint64_t delay_ms =
-        retries_settle(&post->retries, letter, outcome == AMQP_REFUSED, now_of(self));
+    bool is_refused =
+        outcome == AMQP_REFUSED ||
+        (outcome == AMQP_UNROUTABLE && letter_awaits_route(letter, post->shared->routing->routes,
+                                                           self->gateway.session->namespace_));
+    uint64_t delay_ms = retries_settle(&post->retries, letter, is_refused, now_of(self));
     if (delay_ms != 0) {
         verdicts_retry(&self->consumer.verdicts, letter->offset, letter->offset, delay_ms);
     } else {
         ++*(outcome == AMQP_STORED ? post->shared->relayed : post->shared->dropped);
         gateway_consumer_accept(&self->consumer, letter->offset);
     }
-    if (outcome == AMQP_REFUSED) {
+    if (outcome == AMQP_REFUSED || (is_refused && !letter->has_skipped)) {
         warn(self, sending);
     }
     self->credit.messages++;

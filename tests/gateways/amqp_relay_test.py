@@ -277,6 +277,25 @@ def test_declaring_a_queue_again_brings_back_a_deleted_relay(_: Node) -> None:
         assert bodies(channel, "failed") == [b"plum"]
 
 
+def test_an_at_least_once_letter_waits_for_a_route_while_its_queue_exists(_: Node) -> None:
+    def dropped() -> float:
+        return node.metric("amqp_relay_dropped_total", "frontd-15")
+
+    with Node(*OPTIONS) as node, channel_of(node) as channel:
+        quorum = {"queue_type": "quorum", "overflow": "reject-publish", "message_ttl": 0}
+        for queue in "kept", "deleted":
+            declare(channel, queue, "failed", dead_letter_strategy="at-least-once", **quorum)
+        declare(channel, "careless", "failed", **quorum)
+        for queue in "kept", "deleted":
+            send(channel, queue, queue.encode())
+        wait_for(lambda: "error=NO_ROUTE" in node.log())
+        send(channel, "careless", b"careless")
+        channel.queue_delete("deleted")
+        wait_for(lambda: dropped() == 2)
+        declare(channel, "failed")
+        assert bodies(channel, "failed") == [b"kept"]
+
+
 def test_a_full_table_of_timers_nacks(_: Node) -> None:
     delay = {"x-delay": 3_600_000}
     with Node(*OPTIONS, env={"RAILGUN_LOGD_MEMORY_KEYS": "1M"}) as node:
