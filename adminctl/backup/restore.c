@@ -361,7 +361,7 @@ static int show(const struct restore *self)
 }
 
 /* The relay would drop the messages for queues that are restored after it. */
-static void pause_relay(struct restoring *part)
+static void pause_relay(struct restoring *part, const char *namespace_)
 {
     struct backup *backup = &part->backup;
     bool is_empty = backup->first_offset + backup->removed == backup->next_offset &&
@@ -373,7 +373,8 @@ static void pause_relay(struct restoring *part)
         backup->groups[i].paused |= strcmp(backup->groups[i].name, AMQP_RELAY_GROUP) == 0;
     }
     ctl_note("warning: dead letters and delayed messages will wait. When all queues are restored, "
-             "run: adminctl group resume " AMQP_RELAY_STREAM " " AMQP_RELAY_GROUP);
+             "run: adminctl group resume " AMQP_RELAY_STREAM " " AMQP_RELAY_GROUP "%s%s",
+             namespace_ != NULL ? " -N " : "", or_empty(namespace_));
 }
 
 static int restore_run(struct restore *self)
@@ -382,7 +383,7 @@ static int restore_run(struct restore *self)
     const struct restoring *first = &self->parts[0];
     bool is_whole = true;
     choose_names(self);
-    pause_relay(&self->parts[0]);
+    pause_relay(&self->parts[0], ctl->namespace_);
     int result = rebuild_check(ctl, first->stream);
     result = result == 0 && self->count > 1 ? check_names(self) : result;
     result = result == 0 ? choose_max_age(self) : result;

@@ -67,9 +67,10 @@ const struct reason_info reason_kinds[REASON_KINDS] = {
     [REASON_TIMERS_LATE] = {"timers_late", false,
                             "adminctl timer ls STREAM says what they wait for; see "
                             "docs/use/timers.md"},
-    [REASON_RELAY_LATE] = {"relay_late", false,
-                           "start an AMQP gateway. If one runs, a queue that they go to is full, "
-                           "frozen or without a leader: see adminctl stream ls"},
+    [REASON_RELAY_LATE] =
+        {"relay_late", false,
+         "start an AMQP gateway, and resume the relay's group if it is paused. Otherwise the queue "
+         "that they go to is full, frozen, without a leader or not bound: see the gateway's log"},
     [REASON_PUBLISHERS_BLOCKED] =
         {"publishers_blocked", true,
          "mend the other reasons. If there are none, a quota is used up, or a queue is frozen or a "
