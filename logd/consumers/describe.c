@@ -182,9 +182,7 @@ static void info_append(struct groups *self, struct hosted *hosted)
                                 : paused == RAILGUN__GROUP_PAUSE__PAUSED_BY_RECEIVER ? "receiver"
                                                                                      : "operator"));
     }
-    if (state->dead.dying.count != 0) {
-        VIEW_WRITE(meta, group_info, .first_dying = groups_dying_first(hosted));
-    }
+    VIEW_WRITE(meta, group_info, .first_dying = group_dying_lowest(hosted->group));
     VIEW_WRITE(meta, group_info, WITH(dead, state->dead.dead.total),
                WITH(dying, group_dying_count(hosted->group)), WITH(gap_records, state->gap_records),
                WITH(reattached, hosted->reattached));

@@ -109,6 +109,15 @@ uint64_t group_dying_count(const struct group *self)
     return dead->dying.total + (dead->decided != NULL ? ranges_total(dead->decided) : 0);
 }
 
+uint64_t group_dying_lowest(const struct group *self)
+{
+    const struct group_dead *dead = &self->state.dead;
+    uint64_t lowest = dead->dying.count != 0 ? dead->dying.items[0].first : 0;
+    struct range run;
+    bool has_decided = dead->decided != NULL && ranges_lowest(dead->decided, &run);
+    return has_decided && (lowest == 0 || run.first < lowest) ? run.first : lowest;
+}
+
 void group_expect_dead_letters(struct group *self, bool has_stream)
 {
     self->deaths.expects_stream = has_stream;

@@ -41,6 +41,8 @@ struct group_deaths {
 void group_blame(struct group *self, struct span error, struct span consumer);
 /* How many messages count as settled, but are not in the dead-letter stream yet? */
 uint64_t group_dying_count(const struct group *self);
+/* The lowest of those; 0: there is none. */
+uint64_t group_dying_lowest(const struct group *self);
 /* Does the newest configuration have a dead-letter stream? Then a share group discards nothing,
  * even before that configuration is applied. */
 void group_expect_dead_letters(struct group *self, bool has_stream);
