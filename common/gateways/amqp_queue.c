@@ -133,6 +133,7 @@ static bool overflows_by(const struct amqp_declared *self, const char *way)
 bool amqp_queue_keeps_dead_letters(const struct amqp_declared *self)
 {
     return amqp_queue_is_quorum(self) && overflows_by(self, "reject-publish") &&
+           amqp_queue_dead_exchange(self).data != NULL &&
            span_is(amqp_declared_text(self, "x-dead-letter-strategy"), "at-least-once");
 }
 

@@ -15,7 +15,17 @@ static const char *reason_of(struct span native)
                                            : "maxlen";
 }
 
-static void letter_read(struct letter *self, const struct batch_record *record, uint64_t ts_us)
+/* Find the queue, if its dead letters wait for a route. */
+static bool find_keeper(struct amqp_routes *routes, struct span namespace_, struct span name,
+                        struct buf *room, struct amqp_declared *ret_queue)
+{
+    const struct catalog_stream *stream = amqp_routes_stream(routes, namespace_, name);
+    return stream != NULL && amqp_queue_read(stream->name, stream->spec, room, ret_queue) &&
+           amqp_queue_keeps_dead_letters(ret_queue);
+}
+
+static void letter_read(struct letter *self, const struct batch_record *record, uint64_t ts_us,
+                        struct amqp_routes *routes, struct span namespace_)
 {
     struct amqp_sending *sending = &self->sending;
     struct span rest = record->raw;
@@ -35,6 +45,13 @@ static void letter_read(struct letter *self, const struct batch_record *record, 
         sending->message = amqp_message_of_letter(record, span_of(""), &self->table);
     } else if (reason.size != 0 && amqp_note_read(text, &self->note, &note)) {
         LOCAL_BUF(table);
+        struct amqp_declared queue;
+        if (self->failed != 0 &&
+            find_keeper(routes, namespace_, note.queue, &self->declared, &queue)) {
+            /* its policy may have been corrected */
+            note.exchange = amqp_queue_dead_exchange(&queue);
+            note.key = amqp_queue_dead_key(&queue);
+        }
         const struct amqp_death death = {note.queue, reason_of(reason), ts_us / 1000000,
                                          note.exchange, note.key};
         self->kind = LETTER_DEAD;
@@ -45,7 +62,8 @@ static void letter_read(struct letter *self, const struct batch_record *record, 
     }
 }
 
-struct letter *letter_new(const struct record_walk *walk)
+struct letter *letter_new(const struct record_walk *walk, struct amqp_routes *routes,
+                          struct span namespace_)
 {
     struct letter *self = MEM_NEW(struct letter);
     struct batch_record record;
@@ -55,7 +73,7 @@ struct letter *letter_new(const struct record_walk *walk)
     batch_append(&self->record, span_of(""), span_of(""), span_of(""), walk->record.raw);
     struct span copy = buf_span(&self->record);
     if (batch_next(&copy, &record) == 1) {
-        letter_read(self, &record, walk->ts_us);
+        letter_read(self, &record, walk->ts_us, routes, namespace_);
     }
     return self;
 }
@@ -67,6 +85,7 @@ void letter_free(struct letter *self)
     buf_release(&self->tried);
     buf_release(&self->record);
     buf_release(&self->note);
+    buf_release(&self->declared);
     buf_release(&self->table);
     mem_free(self);
 }
@@ -86,8 +105,5 @@ bool letter_awaits_route(const struct letter *self, struct amqp_routes *routes,
 {
     LOCAL_BUF(room);
     struct amqp_declared queue;
-    const struct catalog_stream *stream =
-        self->kind == LETTER_DEAD ? amqp_routes_stream(routes, namespace_, self->queue) : NULL;
-    return stream != NULL && amqp_queue_read(stream->name, stream->spec, &room, &queue) &&
-           amqp_queue_keeps_dead_letters(&queue);
+    return self->kind == LETTER_DEAD && find_keeper(routes, namespace_, self->queue, &room, &queue);
 }

@@ -17,28 +17,32 @@ struct letter {
     enum { LETTER_UNKNOWN, LETTER_DEAD, LETTER_DELAYED } kind;
     struct span queue; /* in which it has died */
     bool has_skipped;  /* a stream that is away */
+    bool lacks_route;  /* and waits for one */
     struct buf tried;  /* log groups, as in `served` */
 
     /* the message borrows from these */
     struct buf record;
     struct buf note;
+    struct buf declared;
     struct buf table;
 };
 
 /* Copy the current record. Sets what it says, also the sending's message and exchange. */
-struct letter *letter_new(const struct record_walk *walk);
+struct letter *letter_new(const struct record_walk *walk, struct amqp_routes *routes,
+                          struct span namespace_);
 void letter_free(struct letter *self);
 /* Would it go round for ever if this stream got it? */
 bool letter_is_in_cycle(const struct letter *self, const struct catalog_stream *stream);
-/* If no stream takes it, must it be tried again? Only as long as its queue exists. */
+/* If it has no route, must it be tried again? Only as long as its queue exists. */
 bool letter_awaits_route(const struct letter *self, struct amqp_routes *routes,
                          struct span namespace_);
 
 /* --- retries.c --- */
 
 struct retries {
-    struct hash64 *waiting; /* by offset: the streams that have the letter */
-    struct hash64 *away;    /* by log group: when the stream may be tried again */
+    struct hash64 *waiting;  /* by offset: the streams that have the letter */
+    struct hash64 *unrouted; /* the same for letters that lack a route, which may take for ever */
+    struct hash64 *away;     /* by log group: when the stream may be tried again */
     uint64_t last_due_ms;
 };
 

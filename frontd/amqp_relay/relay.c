@@ -78,18 +78,18 @@ static void on_outcome(void *ud, struct amqp_sending *sending, enum amqp_outcome
     struct relay *self = ud;
     struct letter *letter = (struct letter *) sending;
     struct relay_post *post = self->post;
-    bool is_refused =
-        outcome == AMQP_REFUSED ||
-        (outcome == AMQP_UNROUTABLE && letter_awaits_route(letter, post->shared->routing->routes,
-                                                           self->gateway.session->namespace_));
-    uint64_t delay_ms = retries_settle(&post->retries, letter, is_refused, now_of(self));
+    letter->lacks_route = outcome == AMQP_UNROUTABLE && !letter->has_skipped &&
+                          letter_awaits_route(letter, post->shared->routing->routes,
+                                              self->gateway.session->namespace_);
+    uint64_t delay_ms =
+        retries_settle(&post->retries, letter, outcome == AMQP_REFUSED, now_of(self));
     if (delay_ms != 0) {
         verdicts_retry(&self->consumer.verdicts, letter->offset, letter->offset, delay_ms);
     } else {
         ++*(outcome == AMQP_STORED ? post->shared->relayed : post->shared->dropped);
         gateway_consumer_accept(&self->consumer, letter->offset);
     }
-    if (outcome == AMQP_REFUSED || (is_refused && !letter->has_skipped)) {
+    if (outcome == AMQP_REFUSED || letter->lacks_route) {
         warn(self, sending);
     }
     self->credit.messages++;
@@ -103,7 +103,8 @@ static void take_letters(struct relay *self, const struct gateway_answer *delive
 {
     struct record_walk walk = record_walk_of(delivery);
     for (size_t left = walk.batch.size; record_walk_next(&walk); left = walk.batch.size) {
-        struct letter *letter = letter_new(&walk);
+        struct letter *letter = letter_new(&walk, self->post->shared->routing->routes,
+                                           self->gateway.session->namespace_);
         letter->bytes = left - walk.batch.size;
         letter->sending.mark = amqp_fresh_mark(self->post->shared->routing->fresh);
         letter->sending.patience_ms = PATIENCE_MS;

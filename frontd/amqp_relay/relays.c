@@ -95,10 +95,12 @@ static void put_metrics(void *ud, const struct metrics_out *out)
     const struct relays *self = ud;
     uint64_t waiting = 0;
     HASH64_EACH (const struct relay_post, post, self->posts) {
-        waiting += relay_is_active(post->relay) ? hash64_count(post->retries.waiting) : 0;
+        if (relay_is_active(post->relay)) {
+            waiting += hash64_count(post->retries.waiting) + hash64_count(post->retries.unrouted);
+        }
     }
     metrics_put(out, "railgun_amqp_relay_waiting", waiting,
-                "Dead letters and delayed messages that wait for a full or unavailable queue.");
+                "Dead letters and delayed messages that wait for a queue, or for a route.");
 }
 
 void amqp_relays_start(struct frontd *frontd, struct owner *owner,

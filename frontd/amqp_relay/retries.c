@@ -27,12 +27,14 @@ struct waiting {
 
 void retries_init(struct retries *self)
 {
-    *self = (struct retries){.waiting = hash64_new(), .away = hash64_new()};
+    *self =
+        (struct retries){.waiting = hash64_new(), .unrouted = hash64_new(), .away = hash64_new()};
 }
 
 void retries_release(struct retries *self)
 {
     hash64_destroy_all(&self->waiting);
+    hash64_destroy_all(&self->unrouted);
     hash64_destroy_all(&self->away);
 }
 
@@ -95,16 +97,18 @@ uint64_t retries_settle(struct retries *self, struct letter *letter, bool is_ref
                         uint64_t now_ms)
 {
     note_streams(self, letter, is_refused, now_ms);
-    if (!is_refused && !letter->has_skipped) {
-        mem_free(hash64_remove(self->waiting, letter->offset));
+    mem_free(hash64_remove(self->waiting, letter->offset));
+    mem_free(hash64_remove(self->unrouted, letter->offset));
+    if (!is_refused && !letter->has_skipped && !letter->lacks_route) {
         return 0;
     }
+    struct hash64 *peers = letter->lacks_route ? self->unrouted : self->waiting;
     struct span served = buf_span(&letter->sending.served);
     struct waiting *waiting = mem_new(sizeof(*waiting) + served.size);
     waiting->size = served.size;
     span_copy(waiting->served, served);
-    mem_free(hash64_put(self->waiting, letter->offset, waiting));
-    size_t count = hash64_count(self->waiting);
+    (void) hash64_put(peers, letter->offset, waiting); /* the key is free */
+    size_t count = hash64_count(peers);
     uint64_t delay_ms = backoff_after(letter->failed, DELAY_MS_FIRST, DELAY_MS_MAX) + count;
     /* Spread them, so that a short queue is filled as often as it has room. */
     delay_ms -= hash_bytes(span_make(&letter->offset, sizeof(uint64_t)), now_ms) % (delay_ms / 2);
