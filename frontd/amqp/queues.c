@@ -7,13 +7,17 @@
 #include "common/base/minmax.h"
 #include "common/base/rand.h"
 
-enum { OWNER_LEAVES_MS = 250 }; /* a client may be back before its old connection has ended */
+enum {
+    OWNER_LEAVES_MS = 250, /* a client may be back before its old connection has ended */
+    END_AGAIN_MS = 15000,  /* a new leader does not know of `accept_loss` */
+};
 
 /* What a command keeps when it begins again. */
 struct work {
     bool has_new_name;
-    uint64_t locked_ms; /* when a declare first met another owner */
-    uint64_t log_group; /* of the queue that it deletes */
+    uint64_t locked_ms;     /* when a declare first met another owner */
+    uint64_t log_group;     /* of the queue that it deletes */
+    uint64_t ends_again_ms; /* if the queue is still there by then */
     uint64_t count;
 };
 
@@ -282,7 +286,8 @@ static void delete_ended(struct gateway_call *call)
     } else if (!amqp_has_failed(channel, amqp_queue_delete)) {
         struct work *work = work_of(channel);
         work->count = max_u64(work->count, ready_before_control(channel));
-        amqp_repeat(channel, amqp_queue_delete); /* a new leader must learn of `accept_loss` */
+        work->ends_again_ms = amqp_now_ms(channel->client) + END_AGAIN_MS;
+        amqp_repeat(channel, amqp_queue_delete);
     }
 }
 
@@ -306,6 +311,8 @@ void amqp_queue_delete(struct gateway_call *call)
             amqp_done(channel,
                       &(struct amqp_method){.id = AMQP_QUEUE_DELETE_OK, .count = work->count});
         }
+    } else if (amqp_now_ms(channel->client) < work->ends_again_ms) {
+        amqp_repeat(channel, amqp_queue_delete);
     } else if (amqp_is_usable(channel, &queue, "deleting")) {
         bool is_forced = !method->if_unused && !method->if_empty;
         work->log_group = stream->log_group;
