@@ -1,4 +1,5 @@
 """Troubles of AMQP's queues that take long to arise are reported."""
+# mypy: allow-untyped-calls
 
 import json
 import os

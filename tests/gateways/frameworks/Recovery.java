@@ -11,8 +11,7 @@ import java.util.concurrent.*;
 public class Recovery {
     record Kind(String name, boolean named, boolean exclusive, boolean autoDelete, boolean sole) {}
 
-    static final List<Kind> KINDS = List.of(
-        new Kind("server-named", false, true, true, false),
+    static final List<Kind> KINDS = List.of(new Kind("server-named", false, true, true, false),
         new Kind("exclusive", true, true, false, false),
         new Kind("auto-delete", true, false, true, false),
         new Kind("auto-delete-sole", true, false, true, true),
@@ -34,7 +33,7 @@ public class Recovery {
         factory.setExceptionHandler(new ForgivingExceptionHandler() {
             @Override
             public void handleTopologyRecoveryException(
-                    Connection connection, Channel channel, TopologyRecoveryException error) {
+                Connection connection, Channel channel, TopologyRecoveryException error) {
                 if (connection.isOpen()) {
                     failures.putIfAbsent(kind, kind.name + ": " + error.getCause().getCause());
                 }
@@ -42,17 +41,24 @@ public class Recovery {
         });
         var connection = factory.newConnection(addresses);
         ((Recoverable) connection).addRecoveryListener(new RecoveryListener() {
-            public void handleRecoveryStarted(Recoverable it) { recovering.add(kind); }
-            public void handleRecovery(Recoverable it) { recovering.remove(kind); }
+            public void handleRecoveryStarted(Recoverable it) {
+                recovering.add(kind);
+            }
+            public void handleRecovery(Recoverable it) {
+                recovering.remove(kind);
+            }
         });
         var channel = connection.createChannel();
         String name = kind.name + ProcessHandle.current().pid();
         channel.exchangeDeclare(name, "fanout", false, true, null);
-        String queue = channel.queueDeclare(
-            kind.named ? name : "", false, kind.exclusive, kind.autoDelete, null).getQueue();
+        String queue =
+            channel
+                .queueDeclare(kind.named ? name : "", false, kind.exclusive, kind.autoDelete, null)
+                .getQueue();
         channel.queueBind(queue, name, "");
         channel.basicConsume(queue, true, "", false, kind.sole, null,
-            (tag, message) -> received.put(kind, new String(message.getBody())),
+            (tag, message)
+                -> received.put(kind, new String(message.getBody())),
             (CancelCallback) tag -> failures.putIfAbsent(kind, kind.name + ": cancelled"));
         channels.put(kind, channel);
     }

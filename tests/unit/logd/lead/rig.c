@@ -197,6 +197,12 @@ void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full
     (void) self, (void) node, (void) is_full;
 }
 
+bool replica_set_knows_full_nodes(const struct replica_set *self)
+{
+    (void) self;
+    return rig.is_full;
+}
+
 uint64_t replica_needs(const struct replica *self)
 {
     (void) self;
