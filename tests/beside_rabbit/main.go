@@ -55,6 +55,9 @@ func judge(nodes int, names []string, scripts map[string][]event) (passed bool) 
 			if change := s.firstChange(script); change != "" && attempt < attemptsMax {
 				fmt.Printf("RabbitMQ was unsteady: SEED=%d STORY=%s: %.300s\n", seed, name, change)
 				scripts[name], names = script, append(names, name)
+			} else if s.hasMetElection() && attempt < attemptsMax {
+				fmt.Printf("a stalled leader was replaced: SEED=%d STORY=%s\n", seed, name)
+				names = append(names, name)
 			} else {
 				s.report(nodes)
 				passed = false

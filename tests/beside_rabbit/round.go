@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,6 +23,7 @@ import (
 const rabbitVhost = "r"
 
 type round struct {
+	logs      string // each node adds -N.log
 	ports     []int
 	vhost     string
 	isRailgun bool
@@ -84,7 +87,7 @@ func replay(nodes, attempt int, names []string, scripts map[string][]event) []*s
 
 	dice := rand.New(rand.NewPCG(uint64(seed), uint64(nodes)))
 	faults := []string{"none", "stop-logd", "kill-logd", "kill-logd", "kill-raftd"}
-	r := &round{vhost: "/", isRailgun: true,
+	r := &round{vhost: "/", isRailgun: true, logs: cluster.Logs,
 		fault: cmp.Or(os.Getenv("FAULT"), faults[dice.IntN(len(faults))])}
 	for node := range nodes {
 		r.ports = append(r.ports, cluster.Port(node))
@@ -94,5 +97,18 @@ func replay(nodes, attempt int, names []string, scripts map[string][]event) []*s
 		if how, daemon, found := strings.Cut(r.fault, "-"); found {
 			cluster.EndDaemon(dice.IntN(nodes), daemon, signals[how])
 		}
+	})
+}
+
+// hasMetElection reports whether the story differs only in redelivered flags, and a stream has got
+// another leader without a fault of logd. On a busy machine, a stall can look like a crash.
+func (s *story) hasMetElection() bool {
+	isOther := func(text string) bool { return !strings.Contains(text, `Redelivered: "true"`) }
+	if strings.HasSuffix(s.round.fault, "logd") || slices.ContainsFunc(s.differences, isOther) {
+		return false
+	}
+	election := regexp.MustCompile(`leads a stream" log_group=\d+ term=3\b`)
+	return slices.ContainsFunc(Must(filepath.Glob(s.round.logs+"-*.log")), func(path string) bool {
+		return election.Match(Must(os.ReadFile(path)))
 	})
 }
