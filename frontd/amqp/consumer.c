@@ -370,6 +370,18 @@ void amqp_consumers_flush(struct amqp_client *client)
     }
 }
 
+/* Only a member can tell the next leader what it has acknowledged. So it stays until a later tick
+ * finds that stored. */
+static void leave_idle(struct amqp_consumer *self)
+{
+    if (needs_member(self)) {
+        sync_verdicts(self);
+        amqp_consumer_touch(self);
+    } else {
+        amqp_consumer_leave(self);
+    }
+}
+
 void amqp_consumers_tick(struct amqp_channel *channel, bool is_client_gone)
 {
     uint64_t now_ms = amqp_now_ms(channel->client);
@@ -378,7 +390,7 @@ void amqp_consumers_tick(struct amqp_channel *channel, bool is_client_gone)
             amqp_consumer_drop(self);
         } else if (self->state == AMQP_ACTIVE && self->used_ms != UINT64_MAX &&
                    now_ms >= self->used_ms + GET_IDLE_MS && self->held == 0) {
-            amqp_consumer_leave(self);
+            leave_idle(self);
         }
     }
 }

@@ -1,7 +1,8 @@
-"""AMQP on three nodes, of which one has an old catalogue, or is down with its stream."""
+"""AMQP on three nodes, of which one has an old catalogue, stalls, or is down with its stream."""
 
 import json
 import threading
+import time
 from contextlib import ExitStack
 
 from amqp_relay_test import bodies, channel_of, declare, metric, ready
@@ -47,11 +48,29 @@ def an_absent_stream_holds_up_no_dead_letters_for_others(cluster: Cluster) -> No
         assert ready(channel, "healthy") == 0
 
 
+def idle_gets_outlast_a_stalled_leader(cluster: Cluster, stalled: int) -> None:
+    """Each get has a channel, and so a member, of its own. Some of them leave during the stall."""
+    node = cluster.nodes[stalled - 1]
+    with channel_of(node) as channel:
+        queues = [f"polled-{stalled}-{number}" for number in range(6)]
+        for queue in queues:
+            declare(channel, queue)
+            node.adminctl("pub", queue, stdin="job\n" * 10)
+        for queue in queues * 10:
+            assert channel.connection.channel().basic_get(queue, auto_ack=True)[2] == b"job"
+            time.sleep(0.03)
+        with cluster.hang(stalled, "logd"):
+            assert [ready(channel, queue) for queue in queues] == [0] * len(queues)
+        assert [ready(channel, queue) for queue in queues] == [0] * len(queues)
+
+
 if __name__ == "__main__" and enter_network():
     with ExitStack() as stack:
         three = Cluster(stack, "--amqp")
         for each in range(3):
             a_gateway_that_has_missed_a_binding_waits_for_it(three, each)
             three.wait_until_healthy()
+            idle_gets_outlast_a_stalled_leader(three, each)
+            three.wait_until_healthy()
         an_absent_stream_holds_up_no_dead_letters_for_others(three)
-    print("2 passed, 0 failed")
+    print("3 passed, 0 failed")
