@@ -16,7 +16,8 @@ from gateway_cluster import Cluster, enter_network
 from gateway_node import SEED
 
 PROGRAMS: dict[str, Callable[[], Program]] = {
-    "celery": lambda: Celery("5.6.2"),
+    # After a reconnect, it lowers its prefetch for each countdown of the old connection.
+    "celery": lambda: Celery("5.6.2", for_tomorrow=60, prefetch=50),
     "newest": lambda: Celery("5.7.0"),
     "quorum": lambda: Celery("5.7.0", "quorum"),
     "spring": Spring,

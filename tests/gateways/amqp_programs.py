@@ -120,7 +120,9 @@ class Program:
 class Celery(Program):
     roles = (*Program.roles, "flower")
 
-    def __init__(self, version: str, queue_type: str = "classic", for_tomorrow: int = 10) -> None:
+    def __init__(
+        self, version: str, queue_type: str = "classic", for_tomorrow: int = 10, prefetch: int = 8
+    ) -> None:
         """The jobs for tomorrow are more than the worker's prefetch, and must not stop it."""
         super().__init__()
         self.name = f"celery-{version}-{queue_type}"
@@ -132,6 +134,7 @@ class Celery(Program):
             "PYTHONPYCACHEPREFIX": str(INSTALLED / "compiled"),
             "QUEUE_TYPE": queue_type,
             "JOBS_FOR_TOMORROW": str(for_tomorrow),
+            "PREFETCH_MULTIPLIER": str(prefetch // 2),
             "FLOWER_UNAUTHENTICATED_API": "true",
         }
 

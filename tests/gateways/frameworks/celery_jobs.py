@@ -23,6 +23,7 @@ app.conf.update(
     task_default_queue_type=QUEUE_TYPE,
     task_default_exchange_type="topic" if QUEUE_TYPE == "quorum" else "direct",
     task_publish_retry_policy={"max_retries": None},  # or a retry that cannot be sent is dropped
+    worker_prefetch_multiplier=int(os.environ["PREFETCH_MULTIPLIER"]),
     worker_send_task_events=True,
 )
 
