@@ -2,8 +2,8 @@
  * in the order of their tags. A settled one leaves a gap until half of them are gaps.
  *
  * A job often publishes its result without a confirm, perhaps on another channel. So a verdict that
- * ends a job is postponed until the connection's earlier publishes have their outcomes: a crash then
- * repeats the job. The prefetch limits the number of such jobs. */
+ * ends a job is postponed until the connection's earlier publishes have their outcomes: a crash
+ * then repeats the job. The prefetch limits the number of such jobs. */
 #include "frontd/amqp/consumer.h"
 
 #include <inttypes.h>
