@@ -373,6 +373,9 @@ int session_need_level_of(struct session *self, const struct frame_view *view, u
     if (error == ERR_AGAIN) {
         return error;
     }
+    if (error == ERR_NO_QUORUM) {
+        return session_refuse_step(self, view, error, "raftd is not reachable");
+    }
     LOCAL_BUF(detail);
     buf_printf(
         &detail,

@@ -241,6 +241,24 @@ def test_a_lone_node_with_old_data_raises_its_level_only_when_a_client_needs_it(
         assert nats(node, "core", "ann@example:80") == "x" and level(node) == 2
 
 
+def test_a_lone_node_does_not_ask_for_an_upgrade_while_raftd_hangs(_: Node) -> None:
+    def post(what: str, body: object) -> Any:
+        address = (node.dir / "run/frontd-0.address").read_text().strip()
+        url = f"http://{address}/v1/streams/old/groups/g/{what}"
+        return json.loads(run("curl", "-sS", url, "-d", json.dumps(body)))
+
+    with with_old_data() as node:
+        node.adminctl("stream", "ensure", "old")
+        node.adminctl("stream", "ensure", "copy")
+        node.adminctl("pub", "old", "a")
+        receipts = [message["receipt"] for message in post("fetch?wait=30s", {})["messages"]]
+        work = {"receipts": receipts, "outputs": [{"stream": "copy", "records": [{"payload": "a"}]}]}
+        with node.hang("raftd"):
+            assert post("commit", work)["detail"] == "raftd is not reachable"
+        wait_for(lambda: "error" not in post("commit", work))
+        assert level(node) == 3 and node.adminctl("read", "copy") == "a\n"
+
+
 def test_names_that_do_not_fit_into_the_certificate_are_logged(_: Node) -> None:
     names = ",".join(f"n{i}.example" for i in range(20))
     with Node("--nats-port", "0", env={"RAILGUN_FRONTD_TLS_NAMES": names}) as node:
