@@ -100,12 +100,16 @@ def test_a_restored_relay_waits_for_the_queues(node: Node) -> None:
     old, new = filled(node, "waiting"), Site(node, "resumed")
     with channel_at(old) as channel:
         send(channel, "later", "", b"tomorrow", headers={"x-delay": DAY_MS})
+    notes = ""
     for name in RELAY, *QUEUES:
-        old.do(f"stream backup {name} {node.dir}/waiting-{name}.tar")
-        new.do(f"stream restore {node.dir}/waiting-{name}.tar")
+        file = f"{node.dir}/waiting-{name}.tar"
+        old.do(f"stream backup {name} {file}")
+        words = node.command("-N", "resumed", "stream", "restore", file)
+        notes += subprocess.check_output(words, stderr=subprocess.STDOUT, timeout=PATIENCE).decode()
     assert new.ask(f"group info {RELAY} relay")["is_paused"]
     assert len(new.ask(f"timer ls {RELAY}")) == 1
-    new.do(f"group resume {RELAY} relay")
+    node.adminctl(*re.findall(r"run: adminctl (group resume .*)", notes)[0].split())
+    assert not new.ask(f"group info {RELAY} relay").get("is_paused")
     saved.has_the_messages(new)
     saved.routes(new)
 
