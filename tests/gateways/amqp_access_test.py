@@ -3,12 +3,14 @@
 import hashlib
 import json
 import re
+import struct
 from base64 import b64encode
 from collections.abc import Callable
 from typing import Any
 
 import pika  # type: ignore[import]
 import rights_native
+from amqp_wire import Wire, raw
 from gateway_node import Node, main, wait_for
 from kafka_test import kcat_fails
 from nats_link import Link as NatsLink
@@ -16,6 +18,7 @@ from nats_link import is_success
 from nats_test import token_of
 from operate_test import level, with_old_data
 from pika.exceptions import AMQPError  # type: ignore[import]
+from pika.spec import Connection, Queue  # type: ignore[import]
 from rights_amqp import Link, dead_letters
 from rights_native import BATCH, RECEIPT
 from topic_rights_test import http, user
@@ -121,6 +124,23 @@ def test_a_consumer_ends_only_with_its_right_and_a_connection_with_its_login(nod
     bind(node, "worker", "worker", salted("two"), "--hashed")
     wait_for(lambda: fails_with("(320)", link.connection.process_data_events))
     assert is_turned_away(403, node, "one", "worker")
+
+
+def test_a_connection_takes_another_token_only_of_its_own_user(node: Node) -> None:
+    def update(secret: str) -> None:  # pika does not know connection.update-secret
+        wire.send(raw(1, struct.pack(">HHI", 10, 70, len(secret)) + secret.encode() + b"\0", 0))
+
+    old, strangers = user(node, "renewer", *ALL), user(node, "stranger", *ALL)
+    (listed,) = json.loads(node.adminctl("user", "token", "ls", "renewer", "-o", "json"))
+    new = re.findall(r"rgt1[^@]*", node.adminctl("user", "token", "add", "renewer"))[0]
+    with Wire(node, password=old) as wire:
+        update(new)
+        assert wire.file.read(12) == raw(1, struct.pack(">HH", 10, 71), 0)
+        node.adminctl("user", "token", "revoke", "renewer", listed["id"])
+        assert is_turned_away(403, node, old)
+        wire.call(Queue.Declare(queue="renewed"))
+        update(strangers)
+        assert wire.read(Connection.Close).reply_code == 530
 
 
 def test_changes_and_refusals_are_audited_under_the_users_name(node: Node) -> None:

@@ -27,7 +27,7 @@ def message(key, body, exchange="", channel=1, **properties):
 class Wire:
     """A connection whose channel 1 is open."""
 
-    def __init__(self, node, product="test", heartbeat=0):
+    def __init__(self, node, product="test", heartbeat=0, password="guest"):
         host, _, port = node.address("amqp").rpartition(":")
         self.socket = socket.create_connection((host, int(port)), PATIENCE)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -36,7 +36,7 @@ class Wire:
         properties = {"product": product, "capabilities": capabilities}
         self.send(b"AMQP\0\0\x09\x01")
         self.read()
-        self.call(spec.Connection.StartOk(properties, "PLAIN", "\0guest\0guest"), 0)
+        self.call(spec.Connection.StartOk(properties, "PLAIN", f"\0guest\0{password}"), 0)
         self.send(method(spec.Connection.TuneOk(2047, 131072, heartbeat), 0))
         self.call(spec.Connection.Open(), 0)
         self.call(spec.Channel.Open())

@@ -252,7 +252,8 @@ def test_a_lone_node_does_not_ask_for_an_upgrade_while_raftd_hangs(_: Node) -> N
         node.adminctl("stream", "ensure", "copy")
         node.adminctl("pub", "old", "a")
         receipts = [message["receipt"] for message in post("fetch?wait=30s", {})["messages"]]
-        work = {"receipts": receipts, "outputs": [{"stream": "copy", "records": [{"payload": "a"}]}]}
+        outputs = [{"stream": "copy", "records": [{"payload": "a"}]}]
+        work = {"receipts": receipts, "outputs": outputs}
         with node.hang("raftd"):
             assert post("commit", work)["detail"] == "raftd is not reachable"
         wait_for(lambda: "error" not in post("commit", work))
