@@ -254,9 +254,10 @@ static bool has_room(struct sealer *self)
         fs_free_bytes(logd->dir_fd, &free_bytes) == 0) {
         self->reserve = least_reserve(logd, free_bytes);
         uint64_t bytes = 0;
-        /* Another program may have taken that part while the journal has nothing to lend. */
-        if (self->unpins && journal_is_full(logd->journal) && find_pinned_file(logd, &bytes) != 0 &&
-            bytes <= free_bytes / 2) {
+        /* Another program may have taken that part. A copy that frees more must still be made. */
+        if (journal_is_full(logd->journal) &&
+            (self->thins ||
+             (self->unpins && find_pinned_file(logd, &bytes) != 0 && bytes <= free_bytes / 2))) {
             self->reserve = min_u64(self->reserve, free_bytes / 2);
         }
         uint64_t room = free_bytes > self->reserve ? free_bytes - self->reserve : 0;

@@ -18,6 +18,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/str.h"
 #include "common/wire/scan.h"
 
 enum {
@@ -493,4 +494,52 @@ TEST_WITHIN(a_full_disk_gets_the_room_of_removed_records_behind_a_file_of_kept_o
                 "for key in $($A keys t); do $A del t $key || exit; done; "
                 "until $A put t a 1; do sleep 0.1; done; [ $($A keys kept | wc -l) = 9 ]",
                 OK);
+}
+
+static void ballast_leave(const struct node *node, unsigned which, off_t free_bytes)
+{
+    char path[4096];
+    struct statvfs disk;
+    ck_assert_int_eq(statvfs(node_path(node, "data/logd", path), &disk), 0);
+    off_t bytes = (off_t) (disk.f_bavail * disk.f_frsize) - free_bytes;
+    if (bytes > 0) {
+        ballast_put(node, which, bytes);
+    }
+}
+
+TEST_WITHIN(chunks_shrink_on_a_disk_that_another_program_has_nearly_filled, 120)
+{
+    char chunks[4096];
+    struct node *node CLOSED_BY(node_destroy) = node_on_small_disk();
+    if (node == NULL) {
+        return;
+    }
+    const char *size =
+        STR_FORMAT(4200, "$(du -sk %s | cut -f1)", node_path(node, "data/logd/chunks", chunks));
+    node_set(node, NODE_LOGD, "journal.file_size=1M"); /* so that the journal gives little back */
+    node_set(node, NODE_LOGD, "journal.reserve=1M");
+    node_set(node, NODE_LOGD, "journal.disk_free=20M");
+    node_set(node, NODE_LOGD, "limits.batch_size=256k");
+    node_set(node, NODE_LOGD, "limits.record_size=128k");
+    node_set(node, NODE_LOGD, "history.seal=true");
+    node_set(node, NODE_LOGD, "history.journal=2M");
+    node_start_all(node);
+    node_expect(node,
+                STR_FORMAT(4500,
+                           "$A stream ensure t --table && for n in $(seq 60); do "
+                           "head -c 100000 /dev/urandom | $A put t k.$n || exit; done; "
+                           "until [ %s -gt 3000 ]; do sleep 0.1; done",
+                           size),
+                OK);
+    ballast_leave(node, 0, (off_t) 4 * MIB);
+    node_expect(node, "while head -c 100000 /dev/urandom | $A put t late; do :; done", OK);
+    ballast_leave(node, 1, MIB);
+    node_expect(
+        node,
+        STR_FORMAT(4500,
+                   "for key in $($A keys t | grep -v '1$'); do $A del t $key || exit; done; "
+                   "until [ %s -lt 1500 ]; do sleep 0.1; done; "
+                   "[ $($A get t k.11 | wc -c) -ge 100000 ]",
+                   size),
+        OK);
 }
