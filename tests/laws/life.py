@@ -92,6 +92,8 @@ def live(world: World, draws: dict[str, Settings]) -> None:
     world.dice.shuffle(events)
     for event in events:
         use_all(world, TURNS)
+        if event == "lost database" and world.setup.nodes > 1:
+            queues.end_idling(world, sent)
         if event == "day":
             pass_days(world, 1)
         else:

@@ -85,6 +85,13 @@ def begin(world: World) -> Sent:
     return Sent([], {str(h): world.machine.now_ms() + h * HOUR_MS for h in (36, 60, 84)})
 
 
+def end_idling(world: World, sent: Sent) -> None:
+    """Without any database, a cluster knows a stream's time only from its last entry."""
+    if sent.due_ms:
+        with world.checking(Law.SUCCESS, "publish", "queues"):
+            call(world, lambda channel: amqp_publish(channel, "outer", "q.waiting", "next"))
+
+
 def judge(world: World, sent: Sent, step: str) -> None:
     """Routing and dead letters still work. Messages expire on their day."""
     if not sent.due_ms:  # the level has no queues yet
