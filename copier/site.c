@@ -59,6 +59,17 @@ int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, s
     return result;
 }
 
+void site_try_next_node(struct rg_client *client)
+{
+    client_lock(client);
+    if (client->state == CLIENT_UP) {
+        client->scout.has_found = true;
+        client->scout.found = (client->address_index + 1) % client->addresses.count;
+        client_wake(client);
+    }
+    client_unlock(client);
+}
+
 int site_describe(struct rg_client *client, struct span stream, struct buf *room,
                   struct stream_info_view *ret_info)
 {

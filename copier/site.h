@@ -15,6 +15,9 @@ int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct
 /* The same for many requests at once. Returns the first error. */
 int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, size_t count);
 
+/* Let the client connect to the next node that it knows. */
+void site_try_next_node(struct rg_client *client);
+
 /* *ret_info points into the empty buffer `room`. */
 int site_describe(struct rg_client *client, struct span stream, struct buf *room,
                   struct stream_info_view *ret_info);

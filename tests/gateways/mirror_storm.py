@@ -196,6 +196,20 @@ def go_back_without_a_leader(east: Site, west: Site) -> None:
             site.insist(f"{kind} delete {name} --yes {name}")
 
 
+def switch_while_raftd_hangs(east: Site, west: Site) -> None:
+    """The copier has asked the first node, whose catalogue becomes outdated."""
+    east.insist("stream ensure early")
+    west.mirror(east)
+    wait_for(lambda: "early" in west.copies())
+    with east.faults(0)["hang raftd"]():
+        east.insist("stream freeze #")
+        assert len(west.insist("mirror promote m --timeout 30s")) == 1
+    east.insist("cluster status --wait")
+    west.insist("mirror delete m --yes m")
+    for site in east, west:
+        site.insist("stream delete early --yes early")
+
+
 class Storm(Clients):
     """Programs use the site `source`, and `standby` copies it."""
 
@@ -208,6 +222,7 @@ class Storm(Clients):
         self.hosts = self.source.hosts
         ROUTING.write_text("1")
         if size > 1:
+            switch_while_raftd_hangs(self.source, self.standby)
             go_back_without_a_leader(self.source, self.standby)
         with connect(self.hosts[0]) as client:
             self.pipeline = Pipeline(client)
