@@ -3,16 +3,17 @@
 
 import socket
 import struct
+from typing import Any
 
-from gateway_node import PATIENCE
+from gateway_node import PATIENCE, Node
 from pika import frame, spec  # type: ignore[import]
 
 
-def method(body, channel=1):
+def method(body: Any, channel: int = 1) -> Any:
     return frame.Method(channel, body).marshal()
 
 
-def raw(kind, payload, channel=1):
+def raw(kind: int, payload: bytes, channel: int = 1) -> bytes:
     return struct.pack(">BHI", kind, channel, len(payload)) + payload + b"\xce"
 
 
@@ -27,7 +28,9 @@ def message(key, body, exchange="", channel=1, **properties):
 class Wire:
     """A connection whose channel 1 is open."""
 
-    def __init__(self, node, product="test", heartbeat=0, password="guest"):
+    def __init__(
+        self, node: Node, product: str = "test", heartbeat: int = 0, password: str = "guest"
+    ) -> None:
         host, _, port = node.address("amqp").rpartition(":")
         self.socket = socket.create_connection((host, int(port)), PATIENCE)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -50,15 +53,15 @@ class Wire:
         self.file.close()
         self.socket.close()
 
-    def send(self, *frames):
+    def send(self, *frames: Any) -> None:
         self.socket.sendall(b"".join(f if isinstance(f, bytes) else method(f) for f in frames))
 
-    def frame(self):
+    def frame(self) -> Any:
         head = self.file.read(7)
         assert head, "the connection has closed"
         return frame.decode_frame(head + self.file.read(int.from_bytes(head[3:], "big") + 1))[1]
 
-    def read(self, wanted=object, skipped=()):
+    def read(self, wanted: Any = object, skipped: Any = ()) -> Any:
         """Return the next method, with `properties` and `body` if it has content."""
         while isinstance(got := self.frame(), frame.Heartbeat) or isinstance(got.method, skipped):
             pass
@@ -70,7 +73,7 @@ class Wire:
                 got.method.body += self.frame().fragment
         return got.method
 
-    def call(self, body, channel=1):
+    def call(self, body: Any, channel: int = 1) -> Any:
         self.send(method(body, channel))
         answer = self.read()
         assert not hasattr(answer, "reply_code"), answer
