@@ -341,9 +341,6 @@ bool outcomes_turn(struct outcomes *self, const struct mirror *mirror, struct sp
     hash_destroy(&turn.equal);
     hash_destroy(&turn.unequal);
     self->failures = result != 0 && result != ERR_AGAIN ? self->failures + 1 : 0;
-    if (result == ERR_NO_QUORUM && self->failures % FAILURES_QUIET == 0) {
-        site_try_next_node(turn.source); /* this one's catalogue may be outdated */
-    }
     if (self->failures > FAILURES_QUIET) {
         buf_reset(why);
         buf_printf(why, MIRROR_LACKS_OUTCOMES ": %s", rg_last_error(NULL));

@@ -1,14 +1,28 @@
 /* site: see the header. */
 #include "copier/site.h"
 
-#include "client/conn/call.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/wire/fields.h"
 #include "common/wire/mirror.h"
 
-enum { LIST_ITEMS_MAX = 2000 };
+enum {
+    LIST_ITEMS_MAX = 2000,
+    STAY_US = 2000000, /* at one node, in case all are outdated */
+};
+
+void site_leave_outdated(struct rg_client *client, const struct call *call)
+{
+    if (call->result == ERR_NO_QUORUM &&
+        span_is(error_view(call->ret_body.bytes).detail, NODE_IS_OUTDATED) &&
+        client->state == CLIENT_UP && client->addresses.count > 1 &&
+        client_now_us() >= client->up_since_us + STAY_US) {
+        client->scout.has_found = true;
+        client->scout.found = (client->address_index + 1) % client->addresses.count;
+        client_wake(client);
+    }
+}
 
 int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct buf *body)
 {
@@ -18,6 +32,7 @@ int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct
     if (result == ERR_CLOSED && client->last_detail[0] != 0) {
         (void) error_note(result, "%s", client->last_detail);
     }
+    site_leave_outdated(client, &call);
     client_unlock(client);
     *body = (struct buf){0};
     buf_append(body, call.ret_body.bytes);
@@ -57,17 +72,6 @@ int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, s
     (void) pthread_cond_destroy(&answered);
     mem_free(calls);
     return result;
-}
-
-void site_try_next_node(struct rg_client *client)
-{
-    client_lock(client);
-    if (client->state == CLIENT_UP) {
-        client->scout.has_found = true;
-        client->scout.found = (client->address_index + 1) % client->addresses.count;
-        client_wake(client);
-    }
-    client_unlock(client);
 }
 
 int site_describe(struct rg_client *client, struct span stream, struct buf *room,

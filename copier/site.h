@@ -4,6 +4,7 @@
 #define COPIER_SITE_H
 
 #include "client/base/client.h"
+#include "client/conn/call.h"
 #include "common/wire/client.view.h"
 #include "copier/page.h"
 
@@ -15,8 +16,9 @@ int site_ask(struct rg_client *client, uint32_t field, uint32_t ok_field, struct
 /* The same for many requests at once. Returns the first error. */
 int site_ask_all(struct rg_client *client, uint32_t field, struct buf *bodies, size_t count);
 
-/* Let the client connect to the next node that it knows. */
-void site_try_next_node(struct rg_client *client);
+/* Move on to the next node if this ended call was refused for an outdated catalogue. site_ask does
+ * that itself. The lock is held. */
+void site_leave_outdated(struct rg_client *client, const struct call *call);
 
 /* *ret_info points into the empty buffer `room`. */
 int site_describe(struct rg_client *client, struct span stream, struct buf *room,

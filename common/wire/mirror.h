@@ -18,6 +18,9 @@
 /* The detail of the error READ_ONLY. */
 #define STREAM_IS_COPY "the stream is a mirror's copy: write to its source, or promote it"
 
+/* A detail of the error NO_QUORUM. Copiers compare it, also with that of earlier releases. */
+#define NODE_IS_OUTDATED "this node's catalogue is outdated: use another node"
+
 #define MIRROR_NAME_TAKEN "the name is taken by another stream at this site"
 
 #define MIRROR_NEEDS_JOBS "it has timers, priorities or a rate: upgrade the site of the copy"

@@ -232,6 +232,7 @@ static void fetch_on_answer(struct call *call)
     struct link *link = self->reader->link;
     bool has_room = link->held_bytes < HELD_BYTES_MAX || self->reader->fetches.next == &self->node;
     self->is_slow |= client_now_us() - self->asked_us > FETCH_SLOW_US;
+    site_leave_outdated(link->client, call);
     if (call->result == ERR_OUT_OF_RANGE &&
         error_view(call->ret_body.bytes).first_offset > self->next) {
         fetch_ask(self, RAILGUN__START__AT__AT_FIRST);

@@ -8,6 +8,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/mirror.h"
 #include "common/wire/pb.h"
 
 #include "frontd/base/answer.h"
@@ -17,8 +18,6 @@
 #include "frontd/catalog/to_raftd.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
-
-static const char OUTDATED[] = "this node's catalogue is outdated: use another node";
 
 void session_set_namespace(struct session *self, const char *name)
 {
@@ -131,7 +130,7 @@ int session_refuse(struct session *self, const struct frame_view *view, int erro
     if ((error == ERR_NOT_FOUND || error == ERR_STREAM_DELETED) &&
         freshness_is_stuck(self->frontd->freshness)) {
         error = ERR_NO_QUORUM;
-        detail = OUTDATED;
+        detail = NODE_IS_OUTDATED;
     }
     session_send_error(self, view->channel, view->corr, error, detail);
     return 0;
@@ -191,7 +190,7 @@ void session_pass_reply(struct request *request, enum bus_outcome outcome,
         session_send_no_answer(request, outcome);
     } else if (reply->status == ERR_STREAM_DELETED && freshness_is_stuck(self->frontd->freshness)) {
         /* a new stream may have its name */
-        session_send_error(self, request->channel, request->corr, ERR_NO_QUORUM, OUTDATED);
+        session_send_error(self, request->channel, request->corr, ERR_NO_QUORUM, NODE_IS_OUTDATED);
     } else if (reply->status != 0 && reply->meta.size == 0) {
         session_send_error(self, request->channel, request->corr, reply->status, NULL);
     } else if (reply->status != 0) {
@@ -313,7 +312,7 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
         } else if (!to_raftd_is_fresh(frontd->raftd, &self->catalog_mark)) {
             return ERR_AGAIN;
         } else if (freshness_is_stuck(frontd->freshness)) {
-            (void) session_refuse(self, view, ERR_NO_QUORUM, OUTDATED);
+            (void) session_refuse(self, view, ERR_NO_QUORUM, NODE_IS_OUTDATED);
         } else if (catalog_is_known(frontd->catalog)) {
             LOCAL_BUF(hint);
             const struct catalog_stream *target =
@@ -331,7 +330,7 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
      * this node, and hear of nobody. */
     if (!stream->is_replicated && freshness_is_stuck(frontd->freshness) &&
         freshness_lacks_stream(frontd->freshness, stream->log_group)) {
-        return session_refuse_step(self, view, ERR_NO_QUORUM, OUTDATED);
+        return session_refuse_step(self, view, ERR_NO_QUORUM, NODE_IS_OUTDATED);
     }
     if (pin.size != 0 && !span_equal(pin, uuid_span(&stream->id))) {
         LOCAL_BUF(body);

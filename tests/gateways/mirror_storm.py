@@ -202,12 +202,16 @@ def switch_while_raftd_hangs(east: Site, west: Site) -> None:
     west.mirror(east)
     wait_for(lambda: "early" in west.copies())
     with east.faults(0)["hang raftd"]():
+        east.insist("stream ensure late")
+        east.insist("pub late", "x\n" * 50000)
         east.insist("stream freeze #")
-        assert len(west.insist("mirror promote m --timeout 30s")) == 1
+        assert len(west.insist("mirror promote m --timeout 30s")) == 2
     east.insist("cluster status --wait")
+    assert west.records("late") == east.records("late")
     west.insist("mirror delete m --yes m")
     for site in east, west:
-        site.insist("stream delete early --yes early")
+        for name in "early", "late":
+            site.insist(f"stream delete {name} --yes {name}")
 
 
 class Storm(Clients):
