@@ -2,7 +2,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/store/fs.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -16,20 +15,7 @@
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
-enum { LOG_SIZE_MAX = 1 << 24, FLOOD = 2000 };
-
-static size_t count_in_log(const struct front *front, const char *part)
-{
-    struct buf log CLOSED_BY(buf_release) = {0};
-    int dir_fd = fs_open_dir(front->run_dir);
-    size_t count = 0;
-    ck_assert_int_eq(fs_read_file(dir_fd, "frontd.log", LOG_SIZE_MAX, &log), 0);
-    (void) close(dir_fd);
-    for (const char *at = buf_text(&log); (at = strstr(at, part)) != NULL; at++) {
-        count++;
-    }
-    return count;
-}
+enum { FLOOD = 2000 };
 
 static void begin_with_rule(struct member *member, struct front *front, struct client *client,
                             char *rule)
@@ -52,15 +38,15 @@ TEST(a_name_cannot_forge_an_audit_line_and_a_flood_is_counted)
     begin_with_rule(&member, &front, &client, rule);
     client_publish(&client, "a\" user=root\naudit=1", 2, 1, 1);
     client_expect_error(&client, 2, DENIED);
-    ck_assert_uint_eq(count_in_log(&front, "stream=\"a\\x22 user=root\\x0aaudit=1\""), 1);
+    ck_assert_uint_eq(front_wait_for_log(&front, "stream=\"a\\x22 user=root\\x0aaudit=1\""), 1);
     for (uint64_t corr = 3; corr < FLOOD; corr++) {
         client_publish(&client, "secret", corr, 1, 1);
         client_expect_error(&client, corr, DENIED);
     }
     ck_assert_uint_eq(try_login(&front, "rgt1.x"), AUTH_FAILED);
-    ck_assert_uint_eq(count_in_log(&front, "login refused"), 1);
-    ck_assert_uint_lt(count_in_log(&front, "request denied"), FLOOD / 2);
-    for (uint64_t corr = FLOOD; count_in_log(&front, "shop kind=refusals suppressed=") == 0;
+    ck_assert_uint_eq(front_wait_for_log(&front, "login refused"), 1);
+    ck_assert_uint_lt(front_count_in_log(&front, "request denied"), FLOOD / 2);
+    for (uint64_t corr = FLOOD; front_count_in_log(&front, "shop kind=refusals suppressed=") == 0;
          corr++) {
         client_publish(&client, "secret", corr, 1, 1); /* until the second is over */
         client_expect_error(&client, corr, DENIED);
@@ -120,7 +106,7 @@ TEST(a_client_returns_no_message_that_it_could_not_have_received)
     client_send(&client, 0, 2, BODY(ES_RETURN), &returned);
     Railgun__Frame *frame = client_expect(&client, BODY(ES_PUBLISH_OK), 2);
     SCAN_FREE(&frame);
-    ck_assert_uint_eq(count_in_log(&front, "verb=sub topic=\"pay\""), 1);
+    ck_assert_uint_eq(front_wait_for_log(&front, "verb=sub topic=\"pay\""), 1);
 }
 
 /* raftd reads only the low 32 bits of both numbers. */

@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -14,6 +15,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/store/fs.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
 #include "common/wire/frame.h"
@@ -186,6 +188,24 @@ void front_turn(struct front *front)
     loop_timer_start(front->loop, &timer, 2);
     loop_turn(front->loop);
     wheel_cancel(loop_wheel(front->loop), &timer);
+}
+
+size_t front_count_in_log(const struct front *front, const char *part)
+{
+    LOCAL_BUF(log);
+    LOCAL_FD(dir_fd, fs_open_dir(front->run_dir));
+    size_t count = 0;
+    ck_assert_int_eq(fs_read_file(dir_fd, "frontd.log", 1 << 24, &log), 0);
+    for (const char *at = buf_text(&log); (at = strstr(at, part)) != NULL; at++) {
+        count++;
+    }
+    return count;
+}
+
+size_t front_wait_for_log(struct front *front, const char *part)
+{
+    FRONT_UNTIL(front, front_count_in_log(front, part) != 0);
+    return front_count_in_log(front, part);
 }
 
 /* Answer a request. frontd may have ended already. */

@@ -130,6 +130,11 @@ void front_turn(struct front *front);
         front_turn(front);                                                                         \
     }
 
+/* How often frontd's log has this text. A thread writes the log, so a line may follow an answer. */
+size_t front_count_in_log(const struct front *front, const char *part);
+/* The same, once the log has the text. */
+size_t front_wait_for_log(struct front *front, const char *part);
+
 /* --- clients --- */
 
 struct client {

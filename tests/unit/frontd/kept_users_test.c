@@ -77,12 +77,10 @@ TEST(a_frontd_that_starts_without_raftd_knows_the_users_until_raftd_returns)
 static void expect_ignored(const struct member *member, struct span content, mode_t mode)
 {
     struct front front CLOSED_BY(front_close);
-    struct buf log CLOSED_BY(buf_release) = {0};
     open_alone(&front, content, mode);
     ck_assert_uint_eq(try_login(&front, member->token), NO_QUORUM);
-    read_file(&front, "frontd.log", &log);
-    ck_assert(contains(&log, "the file with the users is ignored"));
-    ck_assert(contains(&log, FILE_NAME));
+    (void) front_wait_for_log(&front, "the file with the users is ignored");
+    ck_assert_uint_ne(front_count_in_log(&front, FILE_NAME), 0);
 }
 
 TEST(a_damaged_or_foreign_file_of_users_is_ignored)
