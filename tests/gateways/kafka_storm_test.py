@@ -110,8 +110,6 @@ class Load:
     def close(self) -> None:
         self.is_running = False
         self.thread.join(PATIENCE)
-        for _, member in self.members:
-            member.close()
 
     def topics(self) -> dict[str, Any]:
         found: dict[str, Any] = {}
@@ -160,6 +158,8 @@ class Load:
                 time.sleep(0.1)  # the rate of the load
         except Exception as problem:
             self.problems.append(problem)
+        for _, member in self.members:
+            member.close()  # in this thread, because librdkafka 2.14 can hang in its last revoke
 
     def take(self, group: str, record: Any) -> None:
         where = record.partition(), record.offset()
