@@ -55,20 +55,21 @@ def people(**permissions: tuple[str, str, str]) -> Json:
 
 
 def test_a_corrected_policy_frees_the_dead_letters_that_wait_for_a_route(node: Node) -> None:
-    def import_with(key: str) -> None:
-        definition = {"dead-letter-exchange": "", "dead-letter-routing-key": key, "message-ttl": 0,
-                      "dead-letter-strategy": "at-least-once", "overflow": "reject-publish"}
+    def import_with(exchange: str, key: str) -> None:
+        definition = {"dead-letter-exchange": exchange, "dead-letter-routing-key": key,
+                      "dead-letter-strategy": "at-least-once", "overflow": "reject-publish",
+                      "message-ttl": 0}
         policy = {"name": "keep", "pattern": "^jobs$", "apply-to": "queues"}
         actions(node, in_vhost("typo", policies=[{**policy, "definition": definition}]))
 
-    import_with("daed")
+    import_with("amq.direct", "daed")
     with pika.BlockingConnection(pika.URLParameters(node.amqp_url(vhost="typo"))) as connection:
         channel = connection.channel()
         channel.queue_declare("jobs", durable=True, arguments={"x-queue-type": "quorum"})
         channel.queue_declare("dead", durable=True)
         channel.basic_publish("", "jobs", b"pear")
         wait_for(lambda: "error=NO_ROUTE" in node.log())
-        import_with("dead")
+        import_with("", "dead")
         wait_for(lambda: channel.basic_get("dead", auto_ack=True)[2] == b"pear")
 
 
