@@ -9,7 +9,7 @@
 
 enum {
     LIST_ITEMS_MAX = 2000,
-    STAY_US = 2000000, /* at one node, in case all are outdated */
+    STAY_US = 2000000, /* the shortest stay at a node, because all may be outdated */
 };
 
 void site_leave_outdated(struct rg_client *client, const struct call *call)

@@ -18,7 +18,7 @@
 /* The detail of the error READ_ONLY. */
 #define STREAM_IS_COPY "the stream is a mirror's copy: write to its source, or promote it"
 
-/* A detail of the error NO_QUORUM. Copiers compare it, also with that of earlier releases. */
+/* A detail of the error NO_QUORUM. Do not reword it: copiers of other releases look for it. */
 #define NODE_IS_OUTDATED "this node's catalogue is outdated: use another node"
 
 #define MIRROR_NAME_TAKEN "the name is taken by another stream at this site"
