@@ -263,7 +263,7 @@ static bool has_room(struct sealer *self)
         uint64_t room = free_bytes > self->reserve ? free_bytes - self->reserve : 0;
         self->most = room < PLAN_BYTES ? room : PLAN_BYTES;
     }
-    return self->most >= LEAST_BYTES;
+    return self->thins || self->most >= LEAST_BYTES; /* waste_find takes only what fits */
 }
 
 /* Files are released in order, so kept records must be copied before the removed ones behind them

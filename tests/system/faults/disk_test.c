@@ -507,15 +507,10 @@ static void ballast_leave(const struct node *node, unsigned which, off_t free_by
     }
 }
 
-TEST_WITHIN(chunks_shrink_on_a_disk_that_another_program_has_nearly_filled, 120)
+/* The table t has the keys k.1 to k.60, of which at least the first 30 are in chunks. */
+static void fill_around_chunks(struct node *node, off_t free_bytes)
 {
     char chunks[4096];
-    struct node *node CLOSED_BY(node_destroy) = node_on_small_disk();
-    if (node == NULL) {
-        return;
-    }
-    const char *size =
-        STR_FORMAT(4200, "$(du -sk %s | cut -f1)", node_path(node, "data/logd/chunks", chunks));
     node_set(node, NODE_LOGD, "journal.file_size=1M"); /* so that the journal gives little back */
     node_set(node, NODE_LOGD, "journal.reserve=1M");
     node_set(node, NODE_LOGD, "journal.disk_free=20M");
@@ -528,18 +523,46 @@ TEST_WITHIN(chunks_shrink_on_a_disk_that_another_program_has_nearly_filled, 120)
                 STR_FORMAT(4500,
                            "$A stream ensure t --table && for n in $(seq 60); do "
                            "head -c 100000 /dev/urandom | $A put t k.$n || exit; done; "
-                           "until [ %s -gt 3000 ]; do sleep 0.1; done",
-                           size),
+                           "until [ $(du -sk %s | cut -f1) -gt 3000 ]; do sleep 0.1; done",
+                           node_path(node, "data/logd/chunks", chunks)),
                 OK);
     ballast_leave(node, 0, (off_t) 4 * MIB);
     node_expect(node, "while head -c 100000 /dev/urandom | $A put t late; do :; done", OK);
-    ballast_leave(node, 1, MIB);
+    ballast_leave(node, 1, free_bytes);
+}
+
+TEST_WITHIN(chunks_shrink_on_a_disk_that_another_program_has_nearly_filled, 120)
+{
+    char chunks[4096];
+    struct node *node CLOSED_BY(node_destroy) = node_on_small_disk();
+    if (node == NULL) {
+        return;
+    }
+    fill_around_chunks(node, MIB);
     node_expect(
         node,
         STR_FORMAT(4500,
                    "for key in $($A keys t | grep -v '1$'); do $A del t $key || exit; done; "
-                   "until [ %s -lt 1500 ]; do sleep 0.1; done; "
+                   "until [ $(du -sk %s | cut -f1) -lt 1500 ]; do sleep 0.1; done; "
                    "[ $($A get t k.11 | wc -c) -ge 100000 ]",
-                   size),
+                   node_path(node, "data/logd/chunks", chunks)),
         OK);
+}
+
+TEST_WITHIN(chunks_shrink_although_the_journal_has_nothing_to_give_back, 120)
+{
+    char chunks[4096];
+    struct node *node CLOSED_BY(node_destroy) = node_on_small_disk();
+    if (node == NULL) {
+        return;
+    }
+    fill_around_chunks(node, (off_t) 3 * MIB);
+    node_expect(node,
+                STR_FORMAT(4500,
+                           "oldest=$(ls %s/*.rgc | head -n 1); "
+                           "for n in $(seq 30 | grep -v '[16]$'); do $A del t k.$n || exit; done; "
+                           "while [ -e $oldest ]; do sleep 0.1; done; "
+                           "[ $($A get t k.11 | wc -c) -ge 100000 ]",
+                           node_path(node, "data/logd/chunks", chunks)),
+                OK);
 }
