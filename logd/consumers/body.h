@@ -99,7 +99,7 @@ struct hosted {
     struct dead_progress progress;
     struct group_news news;
     struct hosted_freeze {       /* what this leader knows of work that a freeze must wait for */
-        uint64_t left_until_ms;  /* a member that has left may acknowledge until then */
+        uint64_t kept_ms;        /* when held messages have last become delayed ones; 0: never */
         uint64_t alone_ms;       /* the last commit, if it had `reads_alone`; else 0 */
         uint64_t progress_ms;    /* when its consumers have last finished something */
         uint64_t finished, held; /* messages, in the last turn */

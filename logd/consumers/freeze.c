@@ -31,10 +31,13 @@ static bool may_drain(const struct groups *self, const struct hosted *hosted)
            group_replicated(hosted->group)->limits.drain_timeout_ms;
 }
 
-/* What a JetStream client held when its connection broke is delayed, but may be in its hands. */
+/* What a JetStream client held when its connection broke, or when its leader handed over, is
+ * delayed, but may be in its hands. A new leader cannot tell those from other delayed messages. */
 static uint64_t count_unfinished(const struct groups *self, const struct hosted *hosted)
 {
-    bool may_return = groups_now_ms(self) < hosted->freeze.left_until_ms &&
+    uint64_t kept_ms = max_u64(hosted->freeze.kept_ms, self->leads_since_ms);
+    uint64_t until_ms = kept_ms + group_replicated(hosted->group)->limits.ack_wait_ms;
+    bool may_return = kept_ms != 0 && groups_now_ms(self) < until_ms &&
                       silent_ms(self, hosted, self->freeze.since_ms) < SILENCE_MS;
     if (!may_return && group_member_count(hosted->group) == 0) {
         return 0;
@@ -84,7 +87,7 @@ static bool try_to_close(struct groups *self, struct hosted *hosted)
     hosted->freeze.held = numbers.held;
     if ((count_unfinished(self, hosted) == 0 && is_answered) || !may_drain(self, hosted)) {
         groups_dismiss(hosted, ERR_READ_ONLY);
-        hosted->freeze.left_until_ms = 0;
+        hosted->freeze.kept_ms = 0;
         return true;
     }
     return false;

@@ -36,6 +36,7 @@ void groups_keep_deadlines(struct groups *self)
     LIST_EACH (struct hosted, hosted, &self->active, active) {
         groups_tick(self, hosted);
         group_keep_deadlines(hosted->group, PASSED_ON_MS);
+        hosted->freeze.kept_ms = groups_now_ms(self);
         groups_propose_soon(self, hosted);
     }
     queue_rest(self);

@@ -98,8 +98,7 @@ static void member_leave(struct member *self, bool is_lost)
     groups_tick(self->groups, hosted);
     if (group_has_rule(hosted->group, &self->share, RULE_KEEPS_DEADLINES) &&
         ranges_total(self->share.held) != 0) {
-        hosted->freeze.left_until_ms =
-            groups_now_ms(self->groups) + group_replicated(hosted->group)->limits.ack_wait_ms;
+        hosted->freeze.kept_ms = groups_now_ms(self->groups);
     }
     group_leave(hosted->group, &self->share, is_lost);
     if (group_member_count(hosted->group) == 0) {

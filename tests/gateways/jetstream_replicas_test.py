@@ -1,6 +1,7 @@
 """JetStream's replicas and leaders in a cluster of three nodes. Needs the ports 22000 to 22299."""
 
 import json
+import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -103,6 +104,22 @@ def check_a_pull_outlasts_step_downs(peer: Peer) -> None:
         job = worker.receive("open")
         assert (job.status, job.payload) == ("", step_down)
         worker.answer(job, "+ACK")
+
+
+def check_a_freeze_waits_after_a_step_down(peer: Peer, node: Node) -> None:
+    assert peer.api("STREAM.CREATE.held", {"num_replicas": 3})["did_create"]
+    await_replicas(peer, "held", 3)
+    config = {"durable_name": "c", "ack_policy": "explicit", "ack_wait": 3600 * 10**9}
+    peer.api("CONSUMER.CREATE.held.c", {"config": config})
+    peer.request("held", "job")
+    (job,) = peer.pull("held.c", 1)
+    assert peer.api("STREAM.LEADER.STEPDOWN.held")["success"]
+    command = node.command("stream", "freeze", "held", "--wait", "500ms")
+    assert "consumers of group 'c'" in subprocess.run(command, capture_output=True, text=True).stderr
+    assert peer.answer(job, "+ACK") == ""
+    node.adminctl("stream", "freeze", "held")
+    assert peer.api("CONSUMER.INFO.held.c")["ack_floor"]["stream_seq"] == 1
+    node.adminctl("stream", "delete", "held", "--yes", "held")
 
 
 def check_a_reader_is_created_during_step_downs(peer: Peer, other: Node) -> None:
@@ -212,6 +229,7 @@ def test_replicas_and_leaders_are_shown_and_changed(first: Node) -> None:
             check_replicas_change(peer)
             check_leaders_step_down(peer)
         check_a_pull_outlasts_step_downs(peer)
+        check_a_freeze_waits_after_a_step_down(peer, first)
         check_a_reader_is_created_during_step_downs(peer, others[0])
         check_purges_outlast_step_downs(peer, others[0])
         check_a_pull_outlasts_a_dead_leader(peer, others[0])

@@ -45,7 +45,9 @@ class Crew:
                 is_excused = self.shift - 1 in self.disturbed
                 assert site == open_site or is_excused, f"{kind} got {number} at the closed {site}"
                 last = self.shifts[kind].get(number, self.shift)
-                assert last in {self.shift, *self.disturbed}, f"{kind} got {number} again at {site}"
+                assert last in {self.shift, *self.disturbed}, (
+                    f"{kind} got {number} after switch {last}, and again at {site}"
+                )
                 self.shifts[kind][number] = self.shift
                 counts[kind] += 1
         return counts

@@ -242,6 +242,55 @@ TEST(freeze_takes_consumers_while_messages_are_held)
     join(PLAIN, ERR_READ_ONLY);
 }
 
+static void join_as_jetstream(void)
+{
+    LOCAL_BUF(ask);
+    VIEW_WRITE(&ask, log_attach, .consumer = CONSUMER, .group_id = TALK_GROUP,
+               .group = span_of("group-70"), .spec = GROUP(.ack_wait_ms = HOUR_MS),
+               .credit_messages = 4, .credit_bytes = 1 << 20, WITH(strict_deadlines, true));
+    ends(rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_ATTACH, RIG_STREAM, buf_span(&ask), NULL), 0);
+}
+
+static void hold_and_begin_handover(void)
+{
+    publish_four();
+    join_as_jetstream();
+    while (ranges_total(group()->delayed) != 4) { /* young messages are not delayed yet */
+        groups_keep_deadlines(led()->groups);
+        pass_ms(1);
+    }
+}
+
+static void acknowledge_and_expect_frozen(void)
+{
+    LOCAL_BUF(ack);
+    VIEW_WRITE(&ack, ack, WITH_MESSAGE(ranges, offset_range, .first = 1, .last = 4), .sync = true,
+               .late = true);
+    ends(rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_ACK, CONSUMER, buf_span(&ack), NULL), 0);
+    pass_ms(1);
+    ck_assert_uint_ne(read_state().frozen, 0);
+    ck_assert_uint_eq(group_in(read_state()).floor, 4);
+}
+
+TEST(freeze_waits_for_kept_deadlines_during_a_handover)
+{
+    hold_and_begin_handover();
+    led()->groups->leads_since_ms = 0; /* as if it had always led */
+    STREAM(.frozen = FROZEN);
+    ck_assert_uint_eq(read_state().frozen, 0);
+    acknowledge_and_expect_frozen();
+}
+
+TEST(freeze_waits_for_kept_deadlines_under_a_new_leader)
+{
+    hold_and_begin_handover();
+    fail_over(false);
+    STREAM(.frozen = FROZEN);
+    ck_assert_uint_eq(read_state().frozen, 0);
+    join_as_jetstream();
+    acknowledge_and_expect_frozen();
+}
+
 static uint64_t commit_alone(uint64_t floor)
 {
     LOCAL_BUF(ask);
