@@ -70,7 +70,9 @@ static int copy_write(struct core *self, const struct journal_entry *entry)
         return ERR_AGAIN; /* own entries are still unwritten and would come after the copy */
     }
     struct core_copy *copy = MEM_NEW(struct core_copy);
-    int error = journal_append(self->replica->set->journal, entry, &copy->wseq);
+    /* A new replica's first hard state voids all entries before it, so it must come first. */
+    int error = self->hard.restored ? core_write_hard(self, &copy->wseq) : 0;
+    error = error == 0 ? journal_append(self->replica->set->journal, entry, &copy->wseq) : error;
     if (error != 0) {
         mem_free(copy);
         return error;

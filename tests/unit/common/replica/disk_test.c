@@ -106,6 +106,23 @@ TEST(a_member_that_stops_during_a_copy_starts_in_the_term_of_the_copied_entries)
     ck_assert_uint_eq(replica_term(group->replica), 2);
 }
 
+TEST(a_new_member_keeps_what_it_has_copied_before_it_heard_of_a_leader)
+{
+    struct follower *node CLOSED_BY(follower_free) = follower_new(test_folder(), 1);
+    struct group *group = node->groups;
+    follower_start(node);
+    group_commit(group, 1);
+    ck_assert_uint_eq(replica_copy_begin(group->replica, 0), 0);
+    struct journal_entry entry = group_entry(group, 1, 1, 0);
+    ck_assert_int_eq(replica_copy(group->replica, &entry), 0);
+    slice_release(&entry.payload);
+    follower_settle(node);
+    ck_assert_uint_eq(group->applied, 1);
+    follower_stop(node);
+    follower_start_and_check(node);
+    ck_assert_uint_eq(replica_end(group->replica).index, 1);
+}
+
 TEST(a_member_whose_sync_fails_promises_nothing_more)
 {
     struct follower *node CLOSED_BY(follower_free) = follower_with_entries();
