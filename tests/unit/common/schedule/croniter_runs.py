@@ -6,7 +6,7 @@ croniter gets only local times, because it has other rules for changes of the cl
 
 import random
 import sys
-from datetime import datetime
+from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from croniter import croniter  # type: ignore[import]
@@ -29,6 +29,14 @@ def is_plain(local: datetime, zone: ZoneInfo) -> bool:
     return zone.utcoffset(local.replace(fold=0)) == zone.utcoffset(local.replace(fold=1))
 
 
+def run_after(time: datetime, expression: str, takes_either: bool) -> datetime:
+    """Begin again with each March: on its way to a 31st, croniter skips the first days of it."""
+    run: datetime = croniter(expression, time, day_or=takes_either).get_next(datetime)
+    ends = [datetime(time.year + years, 3, 1) - timedelta(seconds=1) for years in (0, 1)]
+    end_of_february = min(end for end in ends if end > time)
+    return run if run <= end_of_february else run_after(end_of_february, expression, takes_either)
+
+
 def draw_case() -> str:
     """Return a line, or nothing for a case that depends on those rules."""
     fields = [draw_field(*limits) for limits in LIMITS[: random.choice([5, 6])]]
@@ -36,8 +44,8 @@ def draw_case() -> str:
     time = random.randrange(1_700_000_000, 2_100_000_000)
     local = datetime.fromtimestamp(time, zone).replace(tzinfo=None)
     takes_either = "*" not in fields[2] + fields[4]  # as in Vixie cron
-    runs = croniter(" ".join(fields), local, day_or=takes_either)
-    first, second = runs.get_next(datetime), runs.get_next(datetime)
+    first = run_after(local, " ".join(fields), takes_either)
+    second = run_after(first, " ".join(fields), takes_either)
     if not all(is_plain(each, zone) for each in (local, first, second)):
         return ""
     stamps = [str(int(each.replace(tzinfo=zone).timestamp())) for each in (first, second)]
