@@ -36,10 +36,16 @@ static void properties_take(struct amqp_reader *reader, struct amqp_message *mes
 {
     uint64_t flags = amqp_read_number(reader, 2);
     for (unsigned i = 0; i < AMQP_PROPERTY_COUNT; i++) {
-        message->properties[i] = (flags << i & FIRST_FLAG) == 0 ? (struct span){0}
-                                 : i == AMQP_HEADERS            ? amqp_read_table(reader)
-                                 : fixed_sizes[i] != 0 ? amqp_read_bytes(reader, fixed_sizes[i])
-                                                       : amqp_read_short(reader);
+        struct span *property = &message->properties[i];
+        if ((flags << i & FIRST_FLAG) == 0) {
+            *property = (struct span){0};
+        } else if (i == AMQP_HEADERS) {
+            *property = amqp_read_table(reader);
+        } else if (fixed_sizes[i] != 0) {
+            *property = amqp_read_bytes(reader, fixed_sizes[i]);
+        } else {
+            *property = amqp_read_short(reader);
+        }
     }
 }
 

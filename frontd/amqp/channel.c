@@ -293,8 +293,9 @@ static const struct handler {
 static void take_while_closed(struct amqp_channel *self, uint32_t id)
 {
     if (id == AMQP_CHANNEL_CLOSE || id == AMQP_CHANNEL_CLOSE_OK) {
+        struct amqp_method reply = {.id = AMQP_CHANNEL_CLOSE_OK};
         self->state = AMQP_CHANNEL_IS_CLOSED;
-        amqp_done(self, id == AMQP_CHANNEL_CLOSE ? &(struct amqp_method){.id = id + 1} : NULL);
+        amqp_done(self, id == AMQP_CHANNEL_CLOSE ? &reply : NULL);
     } else if (self->state == AMQP_CHANNEL_AWAITS_CLOSE_OK) {
         amqp_done(self, NULL);
     } else if (id == AMQP_CHANNEL_OPEN) {
