@@ -7,11 +7,6 @@
 #include "common/wire/offset_set.h"
 #include "logd/group/private.h"
 
-/* Debug builds check the whole group after each range. Many ranges would stall logd then. */
-#define IS_TOO_LARGE_TO_CHECK(self)                                                                \
-    (ranges_count((self)->acked) + ranges_count((self)->delayed) + ranges_count((self)->ready) >   \
-     256)
-
 void group_settle(struct group *self, uint64_t first, uint64_t last)
 {
     if (ranges_count(self->tries) > 0) {
@@ -290,7 +285,7 @@ static void group_handle(struct group *self, struct group_member *member,
         exclusive_after_return(self, member, returned);
     }
     group_member_changed(self, member);
-    INVARIANT_SLOW(IS_TOO_LARGE_TO_CHECK(self) || group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 void group_handle_range(struct group *self, struct group_member *member, enum group_verb verb,
@@ -326,7 +321,7 @@ void group_ack_up_to(struct group *self, struct group_member *member, uint64_t u
         group_do(self, member, &saying, held.first, min_u64(held.last, up_to), NULL);
     }
     group_member_changed(self, member);
-    INVARIANT_SLOW(IS_TOO_LARGE_TO_CHECK(self) || group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 uint64_t group_floor(const struct group *self)

@@ -44,7 +44,7 @@ void group_claim(struct group *self, struct group_member *member, uint64_t first
         }
     }
     group_member_changed(self, member);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 void group_claim_up_to(struct group *self, struct group_member *member, uint64_t up_to)

@@ -41,7 +41,7 @@ void group_members_changed(struct group *self)
         group_member_changed(self, member);
     }
     group_head_moved(self);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 void group_seek(struct group *self, uint64_t floor)

@@ -81,7 +81,7 @@ bool group_expire(struct group *self, struct group_expired *ret_expired)
         member->is_stale = self->keys != NULL;
         group_member_changed(self, member);
         *ret_expired = (struct group_expired){member, held.first, held.last};
-        INVARIANT_SLOW(group_invariant(self));
+        INVARIANT_SLOW(group_check_step(self));
         return true;
     }
     self->deadline_ms = next_ms;

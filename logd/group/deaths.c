@@ -229,7 +229,7 @@ void group_check_distance(struct group *self)
         at = max_u64(run.last, self->floor) + 1; /* the floor may have passed acknowledged ones */
     }
     deaths->distance_done = max_u64(deaths->distance_done, last);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 uint64_t group_die_of_age(struct group *self, uint64_t first, uint64_t count, bool is_again)
@@ -256,7 +256,7 @@ void group_die_waiting(struct group *self, uint64_t first, uint64_t last, uint32
         INVARIANT(count == range_length(first, last));
     }
     deaths_die(self, first, last, reason);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 void group_die_unread(struct group *self, uint64_t offset)
@@ -265,7 +265,7 @@ void group_die_unread(struct group *self, uint64_t offset)
     group_take_out(self, offset, offset);
     deaths_die(self, offset, offset, RAILGUN__DEAD__REASON__NONE);
     group_note_moved(self, offset, offset, 0, 0);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 /* --- waiting for the dead-letter stream --- */

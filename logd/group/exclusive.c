@@ -207,7 +207,7 @@ bool group_put_back(struct group *self, struct group_member *member)
     member->standing.rewound = 0; /* a standby holds nothing anyway */
     news_role(self, member);
     group_member_changed(self, member);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
     return true;
 }
 

@@ -249,7 +249,7 @@ void group_leave(struct group *self, struct group_member *member, bool is_lost)
     ranges_destroy(&member->held);
     ranges_destroy(&member->removed);
     group_dues_release(&member->deadlines);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 void group_count_delayed(struct group *self)
@@ -624,7 +624,7 @@ uint64_t group_delivered(struct group *self, const struct group_page *page, uint
     member->credit_bytes -= (int64_t) bytes;
     group_member_to_end(self, member);
     group_head_moved(self);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
     return again;
 }
 
@@ -652,7 +652,7 @@ void group_skip(struct group *self, const struct group_page *page, uint64_t last
         keys_go_on(self, page->first, last);
     }
     group_head_moved(self);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 struct group_tries group_tries_at(const struct group *self, uint64_t at, uint64_t last,

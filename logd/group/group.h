@@ -363,5 +363,7 @@ bool group_pending_list(struct group *self, uint64_t after, size_t max, group_pe
 bool group_check(const struct group *self);
 /* Full check of every range. */
 bool group_invariant(const struct group *self);
+/* For debug builds, after each step: the full check, unless so many ranges would stall logd. */
+bool group_check_step(const struct group *self);
 
 #endif

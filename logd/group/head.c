@@ -91,5 +91,5 @@ void group_discard(struct group *self, uint64_t end)
     if (self->priorities != NULL) {
         discard_passed(self);
     }
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }

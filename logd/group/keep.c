@@ -230,6 +230,6 @@ bool group_return(struct group *self, struct group_member *member, const struct 
     member->is_blocked = false;
     member->is_stale = false;
     group_set_busy(self, member, false, 0);
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
     return is_in_order(self, member, said->held);
 }

@@ -267,12 +267,6 @@ static bool add_disjoint(const struct group *self, struct ranges *whole, const s
 
 bool group_invariant(const struct group *self)
 {
-    if (self->is_started && group_has_gaps(self) &&
-        ranges_count(self->acked) + ranges_count(self->state.acked) + ranges_total(self->ready) +
-                self->held >
-            FULL_CHECK_MAX) {
-        return group_check(self); /* each message is a range here, so this is called too often */
-    }
     if (!group_state_invariant(&self->state) || !group_check(self) || !suspects_invariant(self) ||
         (self->keys != NULL && !keys_invariant(self)) ||
         (self->priorities != NULL && !lanes_invariant(self))) {
@@ -306,4 +300,20 @@ bool group_invariant(const struct group *self)
            in_flight <= held && members == self->member_count &&
            (self->floor >= self->state.floor || self->seek_new != 0 || self->proposed > 0 ||
             group_scans(self) || ranges_count(self->resumed_new) != 0);
+}
+
+static size_t count_ranges(const struct group *self)
+{
+    size_t count = ranges_count(self->acked) + ranges_count(self->state.acked) +
+                   ranges_count(self->ready) + ranges_count(self->delayed);
+    MEMBER_EACH (self, member) {
+        count += ranges_count(member->held);
+    }
+    return count;
+}
+
+bool group_check_step(const struct group *self)
+{
+    bool is_large = self->is_started && count_ranges(self) > FULL_CHECK_MAX;
+    return is_large ? group_check(self) : group_invariant(self);
 }

@@ -368,7 +368,7 @@ void group_scan_end(struct group *self, struct group_scan *scan)
             page_end(self);
         }
     }
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 bool keys_want_scan(const struct group *self, uint64_t end)

@@ -36,7 +36,7 @@ void group_txn_take(struct group *self, struct group_member *member, uint64_t fi
 void group_txn_proposed(struct group *self)
 {
     self->proposed++;
-    INVARIANT_SLOW(group_invariant(self));
+    INVARIANT_SLOW(group_check_step(self));
 }
 
 bool group_hold_for_outputs(struct group *self, bool outputs_wait)
