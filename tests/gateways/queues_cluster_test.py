@@ -58,7 +58,9 @@ def test_a_large_dead_letter_reaches_another_node(cluster: Cluster) -> None:
         queue = Queue(cluster.nodes[0], dlq={"note": "n" * 4000})
     record = encode("Record", {"payload": "<<1>>" + "x" * (16 << 20), "ttl_ms": 1})
     record += encode("Record", {"headers": {"name": "a", "value": "b" * 30}}) * 5000
-    queue.call("publish", stream=queue.name, batch={"records": record}, large=True)
+    publish = {"stream": queue.name, "batch": {"records": record}, "large": True}
+    # On a busy machine, so large a record can cause an election. Its outcome is then unknown.
+    wait_for(lambda: "publish_ok" in queue.ask("publish", publish))
     wait_for(lambda: queue.stream_info()["records"] == 0)
     assert queue.stream_info("-dead")["bytes"] > 16 << 20
 
