@@ -117,7 +117,11 @@ class Node:
     def signal_all(self, how: int) -> None:
         """Send a signal to all processes of the node."""
         first = (self.dir / "lock").read_text().strip()
-        for pid in first, *Path(f"/proc/{first}/task/{first}/children").read_text().split():
+        # A daemon that outlived its parent would stop in order, and hand over its streams.
+        if how == signal.SIGKILL:
+            os.kill(int(first), signal.SIGSTOP)
+        children = Path(f"/proc/{first}/task/{first}/children").read_text().split()
+        for pid in [*children, first] if how == signal.SIGKILL else [first, *children]:
             with suppress(ProcessLookupError):
                 os.kill(int(pid), how)
 
