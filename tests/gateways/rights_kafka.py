@@ -92,7 +92,8 @@ def requests(node: Node) -> set[str]:
 
 
 def has_a_right(rights: Rights, _: Target) -> bool:
-    return bool(rights.roles) or any(each.allows for each in rights.rules)
+    """One for an exchange does not count: Kafka has none."""
+    return bool(rights.roles) or any(r.allows and r.kind != "exchange" for r in rights.rules)
 
 
 def describes(rights: Rights, target: Target) -> bool:
