@@ -433,7 +433,8 @@ TEST(publish_waits_for_the_first_catalogue)
 {
     struct front front CLOSED_BY(front_close);
     struct client client CLOSED_BY(client_close);
-    front_open(&front, NULL);
+    const char *sets[] = {"timeouts.catalog=60s", NULL};
+    front_open(&front, sets);
     front_add_stream(&front, "orders");
     fake_start(&front, &front.logd, "logd-0");
     client_open(&client, &front);
