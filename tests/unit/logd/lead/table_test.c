@@ -223,6 +223,17 @@ static void put_thousands(unsigned count)
     }
 }
 
+/* A request waits only so long for a scan. On a slow machine, it must be repeated. */
+static bool gives_up(uint64_t ticket)
+{
+    while (talk_is_open(ticket)) {
+        rig_settle();
+    }
+    bool is_refused = rig.answers[ticket].error == ERR_OVERLOADED;
+    talk_expect(ticket, is_refused ? ERR_OVERLOADED : 0);
+    return is_refused;
+}
+
 TEST(table_hides_its_index_until_a_large_removal_has_left_it)
 {
     TABLE(.per_key = 2);
@@ -233,9 +244,10 @@ TEST(table_hides_its_index_until_a_large_removal_has_left_it)
     ck_assert_ptr_null(table_peek(led()));
     ck_assert_int_eq(table_prepare_removal(led(), false), ERR_AGAIN);
     uint64_t get = GET("k.69999");
-    ends(put("a"), 0); /* the removed record must not count for per_key */
+    while (gives_up(put("a"))) { /* the removed record must not count for per_key */
+    }
     ends(put_if("k.69998", 0), 0);
-    FINDS(get, "");
+    FINDS(gives_up(get) ? GET("k.69999") : get, "");
     FINDS(ALL, "1 70003 70004");
     while (key_index_is_untidy(table_peek(led()))) {
         rig_settle();
