@@ -275,8 +275,9 @@ static void put_head(struct lagging *self, const struct uuid *stream, uint64_t i
 
 TEST_WITH(lagging, a_round_deletes_the_parts_that_are_not_needed_and_keeps_the_others)
 {
-    enum { REPLACED, GONE, LACKS_RECORDS, LACKS_STATE, YOUNG, KINDS };
+    enum { REPLACED, GONE, LACKS_RECORDS, LACKS_STATE, BAD_HEAD, YOUNG, KINDS };
     char name[CHUNK_OBJECT_NAME_BYTES];
+    char head[CHUNK_OBJECT_NAME_BYTES];
     struct uuid ids[KINDS];
     wait_for_all(lagging);
     for (unsigned i = 0; i < KINDS; i++) {
@@ -286,11 +287,14 @@ TEST_WITH(lagging, a_round_deletes_the_parts_that_are_not_needed_and_keeps_the_o
     put_head(lagging, &ids[REPLACED], 6, 10);
     put_head(lagging, &ids[LACKS_RECORDS], 6, 9);
     put_head(lagging, &ids[LACKS_STATE], 4, 10);
+    stream_head_name(&ids[BAD_HEAD], 1, head);
+    depot_put(lagging->depot, head, span_of("not a head"));
     shipper_begin_round(lagging->node->logd->shipper);
     RUN_UNTIL(lagging, count_objects(lagging, "r/0700000000") == 1);
     ck_assert_uint_eq(count_objects(lagging, name), 1);
     ck_assert(!has_part(lagging, &ids[REPLACED]) && !has_part(lagging, &ids[GONE]));
     ck_assert(has_part(lagging, &ids[LACKS_RECORDS]) && has_part(lagging, &ids[LACKS_STATE]));
+    ck_assert(has_part(lagging, &ids[BAD_HEAD]));
     RUN_UNTIL(lagging, !has_part(lagging, &node_stream(lagging->node, NODE_STREAM)->id));
     ck_assert_uint_eq(node_stream(lagging->node, NODE_STREAM)->shipped.end, 4);
 }
@@ -300,13 +304,14 @@ TEST_WITH(lagging, no_failed_request_lets_a_needed_part_be_deleted)
 {
     enum { REQUESTS = 8 };
     char name[CHUNK_OBJECT_NAME_BYTES];
+    struct uuid ids[REQUESTS];
     struct shipper *shipper = lagging->node->logd->shipper;
     wait_for_all(lagging);
     for (unsigned i = 1; i <= REQUESTS; i++) {
-        struct uuid id = uuid_random();
         unsigned sweeps = lagging->depot->sweeps;
-        put_head(lagging, &id, 6, 9);
-        put_object(lagging, &id, 3, name);
+        ids[i - 1] = uuid_random();
+        put_head(lagging, &ids[i - 1], 6, 9);
+        put_object(lagging, &ids[i - 1], 3, name);
         shipper_begin_round(shipper);
         RUN_UNTIL(lagging, lagging->depot->sweeps != sweeps);
         unsigned *fails = i < REQUESTS ? &lagging->depot->fail_any : &lagging->depot->fail_put;
@@ -314,7 +319,9 @@ TEST_WITH(lagging, no_failed_request_lets_a_needed_part_be_deleted)
         RUN_UNTIL(lagging, *fails == 0);
         shipper_begin_round(shipper);
         RUN_UNTIL(lagging, count_objects(lagging, name) == 0);
-        ck_assert(has_part(lagging, &id));
+        for (unsigned k = 0; k < i; k++) {
+            ck_assert(has_part(lagging, &ids[k]));
+        }
     }
 }
 
