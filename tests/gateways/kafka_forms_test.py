@@ -279,6 +279,7 @@ def as_dead_letters(look: Look) -> list[Any]:
 
 @way
 def as_a_push(look: Look) -> list[Any]:
+    Receiver.records.clear()  # an earlier test may have used the same path
     look.run(f"push ensure NAME GROUP -u http://127.0.0.1:{look.twins.receiver.server_port}/GROUP")
     pushed = Receiver.records[f"/{look.group}"]
     wait_for(lambda: len(pushed) >= len(look.kept))
