@@ -117,6 +117,7 @@ void logd_became_ready(struct logd *self)
     STREAM_EACH (self, stream) {
         if (stream->groups != NULL) {
             groups_resume(stream->groups);
+            groups_freeze_take_over(stream->groups);
         }
     }
     outputs_catalog_changed(self);

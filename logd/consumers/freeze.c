@@ -31,11 +31,20 @@ static bool may_drain(const struct groups *self, const struct hosted *hosted)
            group_replicated(hosted->group)->limits.drain_timeout_ms;
 }
 
-/* What a JetStream client held when its connection broke, or when its leader handed over, is
- * delayed, but may be in its hands. A new leader cannot tell those from other delayed messages. */
+void groups_freeze_take_over(struct groups *self)
+{
+    /* A stream freezes only after its consumers have finished. */
+    uint64_t kept_ms = self->stream->frozen_index == 0 ? groups_now_ms(self) : 0;
+    HASH64_EACH (struct hosted, hosted, self->hosted) {
+        hosted->freeze.kept_ms = kept_ms;
+    }
+}
+
+/* What a JetStream client held when its connection broke, or when its leader handed over or
+ * stopped, is delayed, but may be in its hands. */
 static uint64_t count_unfinished(const struct groups *self, const struct hosted *hosted)
 {
-    uint64_t kept_ms = max_u64(hosted->freeze.kept_ms, self->leads_since_ms);
+    uint64_t kept_ms = hosted->freeze.kept_ms;
     uint64_t until_ms = kept_ms + group_replicated(hosted->group)->limits.ack_wait_ms;
     bool may_return = kept_ms != 0 && groups_now_ms(self) < until_ms &&
                       silent_ms(self, hosted, self->freeze.since_ms) < SILENCE_MS;

@@ -154,6 +154,8 @@ bool groups_settle(struct groups *self);
 /* This replica continues to lead: deliver again. */
 void groups_unsettle(struct groups *self);
 
+/* After a restart or a change of leader, any delayed message may still be in a client's hands. */
+void groups_freeze_take_over(struct groups *self);
 /* Call it in each turn. While the stream is being frozen, it ends the consumers of each group as
  * soon as they hold nothing, or after the group's drain_timeout_ms. */
 void groups_freeze_turn(struct groups *self);

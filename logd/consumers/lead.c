@@ -28,6 +28,7 @@ void groups_lead(struct groups *self)
     self->given_up = (struct groups_given_up){0};
     drop_deleted(self);
     groups_resume(self);
+    groups_freeze_take_over(self);
     logd_mark_dirty(stream_logd(self->stream), self->stream);
 }
 

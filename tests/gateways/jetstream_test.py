@@ -73,6 +73,26 @@ def test_an_acknowledgement_counts_after_a_restart_of_the_node(_: Node) -> None:
         node.javascript("jetstream.mjs", "finish", subject)
 
 
+def test_a_freeze_waits_for_an_acknowledgement_after_a_restart(_: Node) -> None:
+    with Node("--nats-port", "0") as node:
+        peer = Peer(node.address("nats"))
+        peer.api("STREAM.CREATE.held")
+        config = {"durable_name": "c", "ack_policy": "explicit", "ack_wait": 3600 * SECOND}
+        peer.api("CONSUMER.CREATE.held.c", {"config": config})
+        peer.request("held", "job")
+        (job,) = peer.pull("held.c", 1)
+        peer.close()
+        node.adminctl("down")
+        node.up()
+        peer = Peer(node.address("nats"))
+        command = node.command("stream", "freeze", "held", "--wait", "500ms")
+        refusal = subprocess.run(command, capture_output=True, text=True, check=False).stderr
+        assert "consumers of group 'c'" in refusal
+        assert peer.answer(job, "+ACK") == ""
+        node.adminctl("stream", "freeze", "held")
+        assert peer.api("CONSUMER.INFO.held.c")["ack_floor"]["stream_seq"] == 1
+
+
 def test_consumers_back_off_and_pause(node: Node) -> None:
     node.javascript("jetstream.mjs", "settings")
 

@@ -275,7 +275,6 @@ static void acknowledge_and_expect_frozen(void)
 TEST(freeze_waits_for_kept_deadlines_during_a_handover)
 {
     hold_and_begin_handover();
-    led()->groups->leads_since_ms = 0; /* as if it had always led */
     STREAM(.frozen = FROZEN);
     ck_assert_uint_eq(read_state().frozen, 0);
     acknowledge_and_expect_frozen();
@@ -289,6 +288,18 @@ TEST(freeze_waits_for_kept_deadlines_under_a_new_leader)
     ck_assert_uint_eq(read_state().frozen, 0);
     join_as_jetstream();
     acknowledge_and_expect_frozen();
+}
+
+TEST(freeze_stays_finished_under_a_new_leader_despite_delayed_messages)
+{
+    hold_and_begin_handover();
+    STREAM(.frozen = FROZEN);
+    while (read_state().frozen == 0) {
+        pass_ms(1000);
+    }
+    fail_over(false);
+    ck_assert_uint_eq(ranges_total(group()->delayed), 4);
+    ck_assert_uint_ne(read_state().frozen, 0);
 }
 
 static uint64_t commit_alone(uint64_t floor)
