@@ -208,7 +208,9 @@ TEST_WITHIN(two_clusters_cannot_use_the_same_store, 120)
     ck_assert_int_eq(NODE_CTL(other, &said, "store", "take-over", address, "--yes", "--key",
                               node_path(node, "key", path)),
                      0);
-    ck_assert_int_eq(NODE_CTL(node, &said, "store", "set", address), USAGE);
+    /* raftd writes its mark into the store after it has answered */
+    ck_assert(WAIT_FOR(NODE_CTL(node, &said, "store", "set", address) == USAGE, SECONDS));
+    ck_assert(process_complained(&said, "another cluster uses this store"));
 }
 
 /* The key is lost on all nodes, but the operator has saved it. */
