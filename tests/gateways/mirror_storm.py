@@ -34,6 +34,9 @@ from table_storm import PORT, SETTINGS, Clients, connect, stop_and_check, tell, 
 
 ROUTING = Path("/proc/sys/net/ipv4/ip_forward")  # of this program's own network
 SURVIVED = ("leader", "logd", "raftd", "database", "disk")  # these faults outlast their switch
+# A Kafka client needs one session timeout (45 s) to leave a coordinator that hangs. Its old member
+# expires after another one.
+SWITCH_SECONDS = 2 * PATIENCE
 GATEWAYS = ("--nats-port", "4222", "--kafka-port", "9092")
 Fault = Callable[[], AbstractContextManager[None]]
 
@@ -64,7 +67,7 @@ class Site(Cluster):
         return json.loads(node.adminctl(*words.split(), "-o", "json", stdin=stdin))
 
     def insist(self, words: str, stdin: str = "") -> Any:
-        until, told = now() + PATIENCE, ""
+        until, told = now() + SWITCH_SECONDS, ""
         while now() < until:
             try:
                 return self.ask(words, stdin)
@@ -278,7 +281,7 @@ class Storm(Clients):
             if stalled:
                 wait(checks)
             if len(self.hosts) > 1 and name.endswith(SURVIVED):
-                assert self.has_switched.wait(PATIENCE), f"the switch waits for the end of: {name}"
+                assert self.has_switched.wait(SWITCH_SECONDS), f"the switch waits for: {name}"
         tell("  the fault is over")
         for check in checks:
             check.result()
