@@ -282,8 +282,11 @@ TEST(freeze_waits_for_kept_deadlines_during_a_handover)
 
 TEST(freeze_waits_for_kept_deadlines_under_a_new_leader)
 {
+    unsigned next = (leader() + 1) % RIG_NODES;
     hold_and_begin_handover();
-    fail_over(false);
+    rig_step_down(RIG_STREAM, 0, true);
+    rig_elect(RIG_STREAM, next); /* without a restart, which would make it wait, too */
+    rig_settle();
     STREAM(.frozen = FROZEN);
     ck_assert_uint_eq(read_state().frozen, 0);
     join_as_jetstream();
