@@ -140,7 +140,11 @@ TEST_WITHIN(a_node_is_removed_after_its_replicas_have_moved_or_by_force, 240)
                             "A=\"$A --namespace shop\"; $A stream move orders --to 1,2,4 && "
                             "until $A -o json stream info orders | grep -q 'copying.: false'; do "
                             "$A cluster status; done >/dev/null") == 0);
-    cluster_crash(c, 3);
+    cluster_crash(c, 3); /* until that is known, a removal first moves the replica to node 3 */
+    EXPECT(c, WAIT_FOR(cluster_shell(c, 0,
+                                     "$A --namespace shop stream info orders | "
+                                     "grep '^ *4 .* down'") == 0,
+                       LONG));
     EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "2") == UNAVAILABLE &&
                   cluster_said(c, "shop/orders"));
     EXPECT(c, CLUSTER_CTL(c, 0, "node", "remove", "2", "--accept-loss") == 0);
