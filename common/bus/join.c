@@ -4,6 +4,7 @@
 #include "common/bus/join.h"
 
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/socket.h>
 
 #include "common/base/err.h"
@@ -17,6 +18,7 @@ enum {
     JOIN_ROUTE_SIZE = 5, /* a routing id: a zero byte and a number */
     JOIN_READ_MAX = 16,
     JOIN_ENCRYPTION = 64,
+    JOIN_FREE_MS_MAX = 1000,
 };
 
 struct join_port {
@@ -163,12 +165,24 @@ int join_port_open(struct loop *loop, uint16_t port, bool is_local, const uint8_
     return 0;
 }
 
+/* ZeroMQ closes its copy of the listening socket in another thread. */
+static void wait_until_free(uint16_t port)
+{
+    int fd = ERR_LOCKED;
+    for (int ms = 0; ms < JOIN_FREE_MS_MAX && (fd = bus_listen_tcp(port, true)) == ERR_LOCKED;
+         ms++) {
+        (void) poll(NULL, 0, 1);
+    }
+    fs_close(fd);
+}
+
 void join_port_close(struct join_port **self)
 {
     struct join_port *port = *self;
     if (port != NULL) {
         join_port_stop(port);
         (void) close(port->listen_fd);
+        wait_until_free(port->port);
         MEM_FREE(*self);
     }
 }

@@ -21,7 +21,8 @@ typedef void join_ask_fn(void *ud, uint64_t asker, struct span question);
  * `is_local`: only at 127.0.0.1. */
 int join_port_open(struct loop *loop, uint16_t port, bool is_local, const uint8_t secret_key[32],
                    join_ask_fn *ask, void *ud, struct join_port **ret_port);
-void join_port_close(struct join_port **self); /* accepts NULL */
+/* Returns when the port can be opened again. Accepts NULL. */
+void join_port_close(struct join_port **self);
 /* Answer a question. Does nothing if the asker has disconnected. */
 void join_port_answer(struct join_port *self, uint64_t asker, struct span answer);
 

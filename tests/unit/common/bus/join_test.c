@@ -65,3 +65,21 @@ TEST(the_joining_port_answers_many_questions_in_a_row)
     join_port_close(&self.port);
     loop_destroy(&self.loop);
 }
+
+/* The last token is revoked, and the next one is made at once. */
+TEST(the_joining_port_opens_again_right_after_it_was_closed)
+{
+    struct asked self = {.loop = loop_new()};
+    uint8_t secret[KEYS_SIZE];
+    keys_make(self.public_key, secret);
+    do {
+        self.number = ports_take();
+    } while (join_port_open(self.loop, self.number, true, secret, echo, &self, &self.port) != 0);
+    for (int i = 0; i < 20; i++) {
+        join_port_close(&self.port);
+        ck_assert_int_eq(
+            join_port_open(self.loop, self.number, true, secret, echo, &self, &self.port), 0);
+    }
+    join_port_close(&self.port);
+    loop_destroy(&self.loop);
+}
