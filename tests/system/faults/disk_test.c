@@ -44,20 +44,26 @@ static bool mount_small_disk(const struct node *node)
     return true;
 }
 
-/* Fill `bytes` of the disk (0: all free space) with file number `which`. */
-static void ballast_put(const struct node *node, unsigned which, off_t bytes)
+static bool ballast_fits(int fd, off_t bytes)
 {
-    char path[4096];
-    char part[64];
     struct statvfs disk;
-    (void) snprintf(part, sizeof(part), "data/logd/ballast-%u", which);
-    int fd = open(node_path(node, part, path), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    ck_assert_int_ge(fd, 0);
     if (bytes == 0) {
         ck_assert_int_eq(fstatvfs(fd, &disk), 0);
         bytes = (off_t) (disk.f_bavail * disk.f_frsize);
     }
-    ck_assert(bytes == 0 || posix_fallocate(fd, 0, bytes) == 0);
+    return bytes == 0 || posix_fallocate(fd, 0, bytes) == 0;
+}
+
+/* Fill `bytes` of the disk (0: all free space) with file number `which`. logd may take space at the
+ * same moment. */
+static void ballast_put(const struct node *node, unsigned which, off_t bytes)
+{
+    char path[4096];
+    char part[64];
+    (void) snprintf(part, sizeof(part), "data/logd/ballast-%u", which);
+    int fd = open(node_path(node, part, path), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    ck_assert_int_ge(fd, 0);
+    ck_assert_msg(WAIT_FOR(ballast_fits(fd, bytes), LONG), "no room for ballast %u", which);
     (void) close(fd);
 }
 

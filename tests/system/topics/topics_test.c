@@ -628,8 +628,10 @@ TEST_WITHIN(members_get_what_they_have_credit_for, 60)
     ck_assert(WAIT_FOR(got_all(all, 2) == 12, LONG));
     ck_assert_uint_eq(got(&all[0]), 5);
     ck_assert_uint_eq(got(&all[1]), 7);
-    ck_assert_int_eq(NODE_CTL(node, &said, "es", "info"), 0);
-    ck_assert_uint_eq(json_number(buf_text(&said.out), NULL, "matched"), 20);
+    /* a message that the other frontd sends back is counted when it has returned */
+    ck_assert(WAIT_FOR(NODE_CTL(node, &said, "es", "info") == 0 &&
+                           json_number(buf_text(&said.out), NULL, "matched") == 20,
+                       LONG));
     ck_assert_uint_eq(json_number(buf_text(&said.out), NULL, "delivered"), 12);
     ck_assert_uint_eq(json_number(buf_text(&said.out), NULL, "dropped"), 8);
     /* grant more to the member on the other frontd */
