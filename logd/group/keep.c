@@ -142,13 +142,29 @@ void group_go_away(struct group *self, struct group_member *member)
     group_end_credit(self, member);
 }
 
-/* Unlike an Ack in strict order, this covers no other message. It may be older than the replay of
- * a dead letter, so it does not cover that either. */
+static bool has_below(const struct ranges *map, uint64_t offset)
+{
+    struct range lowest;
+    return ranges_lowest(map, &lowest) && lowest.first < offset;
+}
+
+static bool waits_below(const struct group *self, uint64_t offset)
+{
+    return has_below(self->ready, offset) || has_below(self->delayed, offset);
+}
+
+/* Unlike an Ack in strict order, this covers no other message: that may be a dead letter which a
+ * crash has undone. So in strict order, all that follows an open message comes again with it.
+ * `done` may be older than the replay of a dead letter, so it does not cover that either. */
 static void settle_done(struct group *self, struct group_member *member, const struct ranges *done)
 {
     RANGE_EACH (run, done) {
         struct range rest = run;
         for (struct range part; next_in(member->held, &rest, &part);) {
+            if (exclusive_is_strict(self) &&
+                (has_below(member->held, part.first) || waits_below(self, part.first))) {
+                return;
+            }
             if (!group_is_reopened(self, part.first, part.last, &part.last)) {
                 ranges_set(self->acked_new, part.first, part.last, 0);
                 group_txn_take(self, member, part.first, part.last);
@@ -197,10 +213,8 @@ static bool is_in_order(const struct group *self, const struct group_member *mem
                         const struct ranges *named)
 {
     struct range highest;
-    struct range other;
     if (exclusive_is_strict(self) && ranges_highest(member->held, &highest) &&
-        ((ranges_lowest(self->ready, &other) && other.first < highest.last) ||
-         (ranges_lowest(self->delayed, &other) && other.first < highest.last))) {
+        waits_below(self, highest.last)) {
         return false;
     }
     return (self->keys == NULL && !self->exclusive.is_on && !has_passed_over(self)) ||

@@ -232,11 +232,7 @@ static void check_owner(struct checker *self, struct owners *owners, const struc
         }
     }
     uint64_t wanted = owners->last_offset + 1;
-    /* A crash may undo a dead letter, while the returning member repeats its later acks. */
-    bool follows_dead = turns[owners->last_offset].is_buried;
-    while (wanted < event->offset &&
-           (turns[wanted].is_buried || (follows_dead && turns[wanted].is_asked))) {
-        follows_dead = true;
+    while (wanted < event->offset && turns[wanted].is_buried) {
         wanted++;
     }
     if (is_strict && owners->last_offset != 0 && event->offset != wanted &&
