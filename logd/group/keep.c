@@ -142,29 +142,36 @@ void group_go_away(struct group *self, struct group_member *member)
     group_end_credit(self, member);
 }
 
-static bool has_below(const struct ranges *map, uint64_t offset)
+/* The lowest message of the map that the consumer does not name; UINT64_MAX: there is none. */
+static uint64_t first_unnamed(const struct ranges *map, const struct group_return *said)
 {
-    struct range lowest;
-    return ranges_lowest(map, &lowest) && lowest.first < offset;
+    struct range named;
+    RANGE_EACH (run, map) {
+        for (uint64_t at = run.first; at <= run.last; at = named.last + 1) {
+            if (!ranges_find(said->held, at, &named) && !ranges_find(said->done, at, &named)) {
+                return at;
+            }
+        }
+    }
+    return UINT64_MAX;
 }
 
-static bool waits_below(const struct group *self, uint64_t offset)
+/* An open message that the consumer does not name comes again. In strict order, so do all later
+ * ones. */
+static void undo_after_gap(const struct group *self, const struct group_member *member,
+                           const struct group_return *said)
 {
-    return has_below(self->ready, offset) || has_below(self->delayed, offset);
+    uint64_t waits = min_u64(first_unnamed(self->ready, said), first_unnamed(self->delayed, said));
+    ranges_clear_range(said->done, min_u64(waits, first_unnamed(member->held, said)), UINT64_MAX);
 }
 
-/* Unlike an Ack in strict order, this covers no other message: that may be a dead letter which a
- * crash has undone. So in strict order, all that follows an open message comes again with it.
- * `done` may be older than the replay of a dead letter, so it does not cover that either. */
+/* Unlike an Ack in strict order, this covers no other message. It may be older than the replay of
+ * a dead letter, so it does not cover that either. */
 static void settle_done(struct group *self, struct group_member *member, const struct ranges *done)
 {
     RANGE_EACH (run, done) {
         struct range rest = run;
         for (struct range part; next_in(member->held, &rest, &part);) {
-            if (exclusive_is_strict(self) &&
-                (has_below(member->held, part.first) || waits_below(self, part.first))) {
-                return;
-            }
             if (!group_is_reopened(self, part.first, part.last, &part.last)) {
                 ranges_set(self->acked_new, part.first, part.last, 0);
                 group_txn_take(self, member, part.first, part.last);
@@ -213,8 +220,10 @@ static bool is_in_order(const struct group *self, const struct group_member *mem
                         const struct ranges *named)
 {
     struct range highest;
+    struct range other;
     if (exclusive_is_strict(self) && ranges_highest(member->held, &highest) &&
-        waits_below(self, highest.last)) {
+        ((ranges_lowest(self->ready, &other) && other.first < highest.last) ||
+         (ranges_lowest(self->delayed, &other) && other.first < highest.last))) {
         return false;
     }
     return (self->keys == NULL && !self->exclusive.is_on && !has_passed_over(self)) ||
@@ -232,6 +241,9 @@ bool group_return(struct group *self, struct group_member *member, const struct 
     }
     if (said->unsure_end != 0) {
         believe(self, member, said->done, said->unsure_end, false);
+    }
+    if (exclusive_is_strict(self)) {
+        undo_after_gap(self, member, said);
     }
     settle_done(self, member, said->done);
     if (said->unsure_end != 0) {

@@ -130,6 +130,19 @@ TEST(in_strict_order_all_that_follows_a_lost_acknowledgement_comes_again)
     ck_assert_uint_eq(held_by(&talk_front), 3);
 }
 
+/* The acknowledgements of a transactional consumer cover no earlier messages. */
+TEST(in_strict_order_an_acknowledgement_counts_after_a_message_that_is_kept)
+{
+    uint64_t token = begin(EXCLUSIVE);
+    talk_publish(3);
+    fake_settle();
+    fake_restart(fake.log_count);
+    ck_assert(
+        is_kept((struct comeback_view){.token = token, RANGE(held, 1, 1), RANGE(done, 2, 3)}));
+    talk_credit(&talk_front, 1, 3, 300 * FAKE_RECORD);
+    ck_assert_uint_eq(held_by(&talk_front), 1);
+}
+
 TEST(a_returning_member_settles_nothing_that_came_after_the_last_leader)
 {
     uint64_t token = begin(SHARED);
