@@ -85,6 +85,13 @@ static enum ownership_step look_at_unknown(struct ownership *self, const char *f
     return OWNER_CONTINUE;
 }
 
+/* Do both texts have the same cluster and mark? */
+static bool is_alike(const char *a, const char *b)
+{
+    const char *number = strrchr(a, ' ');
+    return number != NULL && strncmp(a, b, (size_t) (number - a) + 1) == 0;
+}
+
 enum ownership_step ownership_look(struct ownership *self, const struct ownership_marks *marks,
                                    const char *found)
 {
@@ -95,7 +102,11 @@ enum ownership_step ownership_look(struct ownership *self, const struct ownershi
         self->changes = 0;
         return OWNER_WRITE;
     }
-    if (self->takes || (found[0] == '\0' && self->state == OWNER_THIS)) {
+    if (self->takes && found[0] != '\0' && !ownership_has_mark(marks, found)) {
+        (void) snprintf(self->displaced, sizeof(self->displaced), "%s", found);
+    }
+    if (self->takes ||
+        (self->state == OWNER_THIS && (found[0] == '\0' || is_alike(found, self->displaced)))) {
         return OWNER_WRITE;
     }
     if (self->written[0] != '\0' && strcmp(found, self->before) == 0) {
@@ -115,13 +126,6 @@ void ownership_follow(struct ownership *self, const char *text)
     }
     memcpy(self->before, self->written, sizeof(self->before));
     (void) snprintf(self->written, sizeof(self->written), "%s", text);
-}
-
-/* Do both texts have the same cluster and mark? */
-static bool is_alike(const char *a, const char *b)
-{
-    const char *number = strrchr(a, ' ');
-    return number != NULL && strncmp(a, b, (size_t) (number - a) + 1) == 0;
 }
 
 bool ownership_is_followed(const struct ownership *self, const char *found)

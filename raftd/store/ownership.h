@@ -44,6 +44,8 @@ struct ownership {
     unsigned resumed_looks;
     enum ownership_state state;
     bool takes; /* an operator wants this store, whatever is there */
+    /* What was there at the take-over. A late write of that cluster does not undo it. */
+    char displaced[OWNER_TEXT];
     char written[OWNER_TEXT];
     char before[OWNER_TEXT]; /* is still there if writing failed */
     char seen[OWNER_TEXT];   /* an unknown number */

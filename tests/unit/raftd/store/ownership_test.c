@@ -115,6 +115,25 @@ TEST(a_copy_gives_up_for_good)
     ck_assert_int_eq(site.owner.state, OWNER_OTHER);
 }
 
+TEST(a_late_write_of_the_former_owner_does_not_undo_a_take_over)
+{
+    char object[OWNER_TEXT] = "";
+    char late[OWNER_TEXT];
+    struct site former = new_site(object);
+    struct site next = {.marks = {.cluster = {{2}}, .mark = ++numbers}};
+    memcpy(late, object, OWNER_TEXT);
+    look(&former, late, false);
+    set(&next, object);
+    memcpy(object, late, OWNER_TEXT);
+    run(&next, object, 2);
+    run(&former, object, 1);
+    ck_assert(may_change(&next) && !may_change(&former));
+    former.marks.mark = ++numbers;
+    set(&former, object); /* an operator takes it back */
+    run(&next, object, 1);
+    ck_assert(may_change(&former) && !may_change(&next));
+}
+
 TEST(another_cluster_is_told_apart)
 {
     char object[OWNER_TEXT] = "";
