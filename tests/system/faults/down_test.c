@@ -50,8 +50,9 @@ TEST_WITHIN(without_raftd_traffic_flows_and_ensure_can_be_repeated, 60)
     struct raw *raw CLOSED_BY(raw_close) = raw_open(node);
     struct raw_delivery delivery;
     int code = 0;
+    ck_assert_uint_eq(raw_publish(raw, "orders", "logd knows the stream", &code), 1);
     node_kill(node, NODE_RAFTD);
-    ck_assert_uint_eq(raw_publish(raw, "orders", "without raftd", &code), 1);
+    ck_assert_uint_eq(raw_publish(raw, "orders", "without raftd", &code), 2);
     raw_consume(raw, 1, "orders", "workers", 10);
     ck_assert(raw_deliver(raw, 1, LONG, &delivery));
     ck_assert_int_eq(raw_ack(raw, 1, 1, 1, true), 0);

@@ -19,10 +19,10 @@ RECORDS = "/v1/streams/orders/records"
 Headers = dict[str, str]
 
 
-def ctl(*words: str, folder: str = "") -> Any:
+def ctl(*words: str, folder: str = "", check: bool = True) -> Any:
     """Run adminctl, and return its JSON; for several lines of JSON, their text."""
     command = [os.environ["ADMINCTL"], "--dir", folder or os.environ["NODE"], "-o", "json", *words]
-    text = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+    text = subprocess.run(command, check=check, stdout=subprocess.PIPE, text=True).stdout
     try:
         return json.loads(text)
     except ValueError:
@@ -37,7 +37,7 @@ def bearer(user: str, *words: str) -> Headers:
 
 
 def pid_of(daemon: str, folder: str = "") -> int:
-    daemons = ctl("status", folder=folder)["daemons"]
+    daemons = ctl("status", folder=folder, check=False)["daemons"]  # it may be degraded
     return next(int(each["pid"]) for each in daemons if each["daemon"] == daemon)
 
 
