@@ -173,7 +173,36 @@ static void count_take(struct jet_member *self, const struct jet_scan *scan)
     self->counted_end = scan->end;
 }
 
-static jet_done_fn new_described;
+static void channel_begin(struct jet_member *self, struct jet_call *call)
+{
+    self->state = MEMBER_OPENING;
+    gateway_consumer_begin(&self->consumer);
+    call->channel = self->consumer.channel;
+}
+
+static jet_done_fn attached;
+
+/* A group in memory ends with its stream's leader. If that has failed a step of its creation, make
+ * it again at the next leader, and return true. */
+static bool renew(struct jet_call *call, int error)
+{
+    struct jet_member *self = jet_member_at(call->jet, call->channel);
+    if ((error != ERR_NOT_FOUND && error != ERR_EPHEMERAL_LOST) || self == NULL || !self->is_new ||
+        !self->is_in_memory || self->renewals++ == RENEWALS_MAX) {
+        return false;
+    }
+    jet_channel_close(self, true);
+    channel_begin(self, call);
+    consume_ask(call, self, &self->consumer, attached);
+    return true;
+}
+
+static void new_described(struct jet_call *call, const struct gateway_answer *answer)
+{
+    if (!renew(call, answer->error)) {
+        jet_consumer_described(call, answer);
+    }
+}
 
 static void opened(struct jet_call *call, const struct gateway_answer *answer)
 {
@@ -196,6 +225,9 @@ static void opened(struct jet_call *call, const struct gateway_answer *answer)
 
 static void attached(struct jet_call *call, const struct gateway_answer *answer)
 {
+    if (renew(call, answer->error)) {
+        return;
+    }
     struct jet_member *self = member_after(call, answer);
     struct consume_ok_view ok = consume_ok_view(answer->body);
     uint64_t next = ok.floor + 1;
@@ -264,27 +296,6 @@ static void matches_counted(struct jet_call *call, const struct gateway_answer *
     } else {
         start_found(call, answer);
     }
-}
-
-static void channel_begin(struct jet_member *self, struct jet_call *call)
-{
-    self->state = MEMBER_OPENING;
-    gateway_consumer_begin(&self->consumer);
-    call->channel = self->consumer.channel;
-}
-
-/* A group in memory ends with its stream's leader. A new one is made again at the next leader. */
-static void new_described(struct jet_call *call, const struct gateway_answer *answer)
-{
-    struct jet_member *self = jet_member_at(call->jet, call->channel);
-    if (answer->error != ERR_NOT_FOUND || self == NULL || !self->is_in_memory ||
-        self->renewals++ == RENEWALS_MAX) {
-        jet_consumer_described(call, answer);
-        return;
-    }
-    jet_channel_close(self, true);
-    channel_begin(self, call);
-    consume_ask(call, self, &self->consumer, attached);
 }
 
 void jet_channel_open(struct jet_member *self, struct jet_call *call)
