@@ -18,6 +18,7 @@
  *    its successor never overwrites a position that a newer generation has moved.
  * 7. Any broker takes the commit of a member that the roster has, always with the checks of rule 6.
  *    It writes no roster. So a client loses no commit before it has found its new coordinator.
+ *    A commit without a member therefore waits until the roster has no members either.
  * 8. Mirrors and backups have no rosters, but their records may name generations, as those of
  *    Kafka Connect do. So new generations are above the StreamSpec.epochs_above of the namespace's
  *    streams, taken as seconds since 2020. Each promotion or restore raises that to the present

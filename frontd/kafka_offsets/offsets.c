@@ -507,9 +507,30 @@ static void commit_create(struct kafka_call *call, kafka_step_fn *next)
     }
 }
 
-static void commit_prepare(struct kafka_call *call)
+static void commit_start(struct kafka_call *call)
 {
     commit_create(call, commit_all);
+}
+
+static void commit_emptied(struct kafka_call *call, int error)
+{
+    (void) error; /* then the roster's members are loaded again, and the commit is refused */
+    kafka_then(call, commit_start);
+}
+
+/* See handover.h, rule 7. */
+static void commit_prepare(struct kafka_call *call)
+{
+    struct span group = group_of(call);
+    struct span native;
+    if (((const struct commit *) call->state)->who.member.size == 0 &&
+        groups_check(call, group, &native) == 0 &&
+        coordinator_find(groups_coordinator(call), group) == NULL &&
+        handover_node(call->frontd, call->session->namespace_, group) != 0) {
+        handover_await(groups_handover(call), group, call, commit_emptied);
+    } else {
+        commit_start(call);
+    }
 }
 
 void offsets_commit(struct kafka_call *call)

@@ -280,5 +280,17 @@ def test_an_old_offset_is_refused_even_if_both_topics_have_one_epoch(node: Node)
             assert client.position(name, name)[0] == -1
 
 
+@on_own_node
+def test_offsets_are_reset_only_when_the_leave_of_the_last_member_is_stored(node: Node) -> None:
+    create(node, reset=2)
+    fill(node, "reset", 3)
+    member = Classic(node, "reset")
+    assert member.join() == [0, 1] and member.commit(2) == 0
+    with node.hang("raftd"):
+        member.leave()
+        assert member.client.commit("reset", "reset", 1).error() != 0
+    assert member.client.position("reset", "reset")[0] == 2
+
+
 if __name__ == "__main__":
     main(globals(), "--kafka-port", "0")
