@@ -192,7 +192,8 @@ static void described(struct jet_call *call, const struct gateway_answer *answer
     }
     struct stream_info_view info =
         stream_info_view(answer->error == 0 ? describe_ok_view(answer->body).stream : span_of(""));
-    if (self->old_term != 0 ? info.term > self->old_term : info.behind.count <= 1) {
+    bool has_changed = info.term > self->old_term && is_preferred(self, info.leader);
+    if (self->old_term != 0 ? has_changed : info.behind.count <= 1) {
         jet_confirm(call, answer);
     } else if (++self->looks > LOOKS_MAX) {
         jet_refuse(call, JET_UNAVAILABLE, "no other replica has taken over yet");

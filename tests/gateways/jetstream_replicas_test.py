@@ -153,8 +153,8 @@ def check_purges_outlast_step_downs(peer: Peer, other: Node) -> None:
 
 
 def check_a_pull_outlasts_a_dead_leader(peer: Peer, second: Node) -> None:
-    peer.api("STREAM.LEADER.STEPDOWN.jobs", {"placement": {"preferred": "railgun-2"}})
-    assert cluster_of(peer, "jobs")["leader"] == "railgun-2"
+    answer = peer.api("STREAM.LEADER.STEPDOWN.jobs", {"placement": {"preferred": "railgun-2"}})
+    assert cluster_of(peer, "jobs")["leader"] == "railgun-2", answer
     worker = Peer(peer.address)
     worker.send("SUB last last\r\nPUB $JS.API.CONSUMER.MSG.NEXT.jobs.c last 0\r\n")
     wait_for(lambda: peer.api("CONSUMER.INFO.jobs.c").get("num_waiting") == 1)
