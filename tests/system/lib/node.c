@@ -555,25 +555,6 @@ void node_kill_all(struct node *self)
     }
 }
 
-void node_restart(struct node *self, enum node_daemon daemon)
-{
-    node_kill(self, daemon);
-    node_run(self, daemon);
-}
-
-void node_restart_logd(struct node *self, bool loses_database)
-{
-    char path[PATH_BYTES];
-    struct process removed = {0};
-    node_kill(self, NODE_LOGD);
-    if (loses_database) {
-        const char *const words[] = {"/bin/rm", "-r", node_path(self, "data/logd/db", path), NULL};
-        ck_assert_int_eq(process_run(&removed, START_SECONDS, words, NULL), 0);
-        process_release(&removed);
-    }
-    node_run(self, NODE_LOGD);
-}
-
 void node_stop_all(struct node *self)
 {
     char text[32];
@@ -646,6 +627,41 @@ bool node_logged(const struct node *self, enum node_daemon daemon, const char *t
 {
     const struct daemon_process *own = &self->daemons[daemon];
     return count_in_file(own->log_fd, own->log_start, text) > 0;
+}
+
+/* Until frontd has noticed that logd is gone, it sends requests there, and they fail. A test may
+ * have suspended frontd, so the wait is short. */
+static void kill_noticed(struct node *self, enum node_daemon daemon)
+{
+    static const char lost[] = "connection to logd lost";
+    const struct daemon_process *frontd = &self->daemons[NODE_FRONTD];
+    node_kill(self, daemon);
+    uint64_t deadline = deadline_in(2);
+    while (daemon == NODE_LOGD && frontd->pid != 0 &&
+           count_in_file(frontd->log_fd, frontd->log_start, lost) <
+               count_in_file(frontd->log_fd, frontd->log_start, "logd is there") &&
+           now_ms() < deadline) {
+        (void) poll(NULL, 0, 5);
+    }
+}
+
+void node_restart(struct node *self, enum node_daemon daemon)
+{
+    kill_noticed(self, daemon);
+    node_run(self, daemon);
+}
+
+void node_restart_logd(struct node *self, bool loses_database)
+{
+    char path[PATH_BYTES];
+    struct process removed = {0};
+    kill_noticed(self, NODE_LOGD);
+    if (loses_database) {
+        const char *const words[] = {"/bin/rm", "-r", node_path(self, "data/logd/db", path), NULL};
+        ck_assert_int_eq(process_run(&removed, START_SECONDS, words, NULL), 0);
+        process_release(&removed);
+    }
+    node_run(self, NODE_LOGD);
 }
 
 struct rg_client *node_client(const struct node *self)
