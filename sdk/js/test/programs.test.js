@@ -292,9 +292,10 @@ test("a responder goes on after an exception and after a lost connection", async
   const client = await clientFor(t, node.address);
   await server.respond("double", (request) => String(2 * Number(request.json())),
     { prefetch: 64, onEvent: ({ type }) => seen.push(type) });
-  await assert.rejects(client.request("double", "{", { timeoutMs: 50 }), { outcomeUnknown: true });
+  const unanswered = client.request("double", "{", { timeoutMs: 60000 });
   await until(() => seen[0] instanceof SyntaxError);
   proxy.cut();
+  await assert.rejects(unanswered, { outcomeUnknown: true });
   await until(() => seen.includes("up"));
   for (let i = 0; i < 200; i++) {
     assert.equal((await client.request("double", `${i}`, { timeoutMs: 60000 })).json(), 2 * i);
