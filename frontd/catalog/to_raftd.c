@@ -236,11 +236,11 @@ static void refresh_ask(struct to_raftd *self)
     to_raftd_ask(self, request, RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION, (struct span){0});
 }
 
-bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark)
+bool to_raftd_has_caught_up(struct to_raftd *self, uint64_t *mark)
 {
     bool is_away =
         upstream_link(self->upstream) == NULL || freshness_is_stuck(self->frontd->freshness);
-    if (!self->has_others || (is_away && !standby_is_expected(self->standby))) {
+    if (is_away && !(self->has_others && standby_is_expected(self->standby))) {
         *mark = 0;
         return true;
     }
@@ -258,6 +258,11 @@ bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark)
     }
     *mark = 0;
     return true;
+}
+
+bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark)
+{
+    return !self->has_others || to_raftd_has_caught_up(self, mark);
 }
 
 /* --- the level of a node that is alone --- */

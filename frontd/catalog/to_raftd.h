@@ -41,6 +41,8 @@ void to_raftd_when(struct to_raftd *self, struct request *request, uint64_t revi
  * here has everything that existed at the first call, or if raftd is away or stuck. While it
  * returns false, let the frame wait: its handler is called again when the catalogue is fresh. */
 bool to_raftd_is_fresh(struct to_raftd *self, uint64_t *mark);
+/* The same, but it also asks on a node that is alone, whose other frontds create groups. */
+bool to_raftd_has_caught_up(struct to_raftd *self, uint64_t *mark);
 
 /* Let the raftd of a node that is alone raise its level. Returns ERR_AGAIN: let the frame wait, its
  * handler is called again; or ERR_UNSUPPORTED or ERR_NO_QUORUM if that has just failed. */

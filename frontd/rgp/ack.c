@@ -17,7 +17,6 @@
 #include "frontd/stream/to_logd.h"
 #include "frontd/switch/subscription.h"
 #include "frontd/base/upstream.h"
-#include "frontd/catalog/to_raftd.h"
 
 /* Answer an Ack or Extend, or repeat it at the next leader. Returns false if it has failed. */
 static bool report_end(struct request *request, enum bus_outcome outcome,
@@ -218,16 +217,8 @@ int handle_settle(struct session *self, const struct frame_view *view, struct pa
     if (result != 0) {
         return result;
     }
-    uint64_t mark = self->catalog_mark;
     result =
-        session_find_stream(self, view, settle.stream, (struct span){0}, ERR_NOT_FOUND, &stream);
-    if (result == 0 && catalog_find_group(self->frontd->catalog, stream, settle.group) == NULL) {
-        /* A fetch at another frontd may have created the group a moment ago. */
-        self->catalog_mark = mark;
-        if (!to_raftd_is_fresh(self->frontd->raftd, &self->catalog_mark)) {
-            return ERR_AGAIN;
-        }
-    }
+        session_find_stream_of(self, view, settle.stream, (struct span){0}, settle.group, &stream);
     if (result == 0) {
         result = session_find_group(self, view, stream, settle.group, &group);
     }

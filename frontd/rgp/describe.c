@@ -261,9 +261,11 @@ static int describe_ask(struct session *self, const struct frame_view *view,
     const struct catalog_group *group = NULL;
     struct request *request = NULL;
     bool is_group = describe->kind == RAILGUN__KIND__KIND_GROUP;
-    int result = session_find_stream(self, view, span_of_field(describe->name), (struct span){0},
-                                     ERR_NOT_FOUND, &stream);
     struct span name = span_of_field(describe->group);
+    /* Gateways often ask about groups that the catalogue does not have. */
+    int result =
+        session_find_stream_of(self, view, span_of_field(describe->name), (struct span){0},
+                               is_group && frontd->ports == NULL ? name : span_of(""), &stream);
     LOCAL_BUF(ref);
     if (result == 0 && is_group) {
         group = catalog_find_group(frontd->catalog, stream, name);

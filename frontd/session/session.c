@@ -344,6 +344,20 @@ int session_find_stream(struct session *self, const struct frame_view *view, str
     return 0;
 }
 
+int session_find_stream_of(struct session *self, const struct frame_view *view, struct span name,
+                           struct span pin, struct span group,
+                           const struct catalog_stream **ret_stream)
+{
+    uint64_t mark = self->catalog_mark;
+    int result = session_find_stream(self, view, name, pin, ERR_NOT_FOUND, ret_stream);
+    if (result != 0 || group.size == 0 ||
+        catalog_find_group(self->frontd->catalog, *ret_stream, group) != NULL) {
+        return result;
+    }
+    self->catalog_mark = mark;
+    return to_raftd_has_caught_up(self->frontd->raftd, &self->catalog_mark) ? 0 : ERR_AGAIN;
+}
+
 int session_find_group(struct session *self, const struct frame_view *view,
                        const struct catalog_stream *stream, struct span name,
                        const struct catalog_group **ret_group)

@@ -225,6 +225,11 @@ int session_need_level_of(struct session *self, const struct frame_view *view, u
 int session_find_stream(struct session *self, const struct frame_view *view, struct span name,
                         struct span pin, int unknown_error,
                         const struct catalog_stream **ret_stream);
+/* The same with NOT_FOUND, for a request about `group` (empty: about none). A consumer at another
+ * frontd may just have created it. So if it is unknown, the frame waits for a fresh catalogue. */
+int session_find_stream_of(struct session *self, const struct frame_view *view, struct span name,
+                           struct span pin, struct span group,
+                           const struct catalog_stream **ret_stream);
 /* Find a group in the catalogue. Returns 0, or 1 if the request was refused with NOT_FOUND. */
 int session_find_group(struct session *self, const struct frame_view *view,
                        const struct catalog_stream *stream, struct span name,

@@ -276,8 +276,6 @@ def test_only_a_present_member_commits(node: Node) -> None:
         assert producer.add_offsets() == producer.offset(offset, member, 1) == 0
         assert producer.end(commits) == 0
     assert client.commit("member", "member", 3, member).error() == 0
-    # The commit has created the group, and the other frontd hears of it a moment later.
-    wait_for(lambda: "member" in node.adminctl("group", "ls", "member"))
     node.adminctl("group", "seek", "member", "member", "--to", "first", "--yes", "member")
     assert (producer.add_offsets(), producer.offset(3, member, 1)) == (0, 25)
     new = Member(client, "member", "new")

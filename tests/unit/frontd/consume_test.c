@@ -155,6 +155,25 @@ TEST(consume_creates_a_missing_group)
     }
 }
 
+TEST_WITH(client, a_group_that_a_consumer_at_another_frontd_has_just_created_is_found)
+{
+    struct front *front = client->front;
+    char stream[] = "orders";
+    char group[] = "fresh";
+    Railgun__Describe describe = RAILGUN__DESCRIBE__INIT;
+    describe.has_kind = describe.has_only_settings = describe.only_settings = true;
+    describe.kind = RAILGUN__KIND__KIND_GROUP;
+    describe.name = stream;
+    describe.group = group;
+    unsigned asked = front->revisions_asked;
+    front->revision++; /* raftd has the change, but has not sent it yet */
+    client_send(client, 0, 2, BODY(DESCRIBE), &describe);
+    FRONT_UNTIL(front, front->revisions_asked > asked);
+    front->revision--;
+    front_add_group(front, 1024, group);
+    (void) client_expect(client, BODY(DESCRIBE_OK), 2);
+}
+
 TEST_WITH(client, consume_reports_or_refuses_a_different_configuration)
 {
     Railgun__Consume consume = RAILGUN__CONSUME__INIT;

@@ -390,6 +390,7 @@ static void raftd_message(struct front *front, const struct bus_message *message
         struct bus_outgoing out = {.type = message->type, .meta = buf_span(&meta)};
         fake_reply(&front->raftd, message->ticket, &out);
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION) {
+        front->revisions_asked++;
         pb_append_varint(&meta, CATALOG_WATCH_OK__REVISION, front->revision);
         bus_answer(front->raftd.bus, message->ticket, message->type, buf_span(&meta));
     } else if (message->type == RAILGUN__BUS_TYPE__BUS_CATALOG_ENSURE) {

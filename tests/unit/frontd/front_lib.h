@@ -76,6 +76,7 @@ struct front {
     char namespace_[64];         /* the namespace in the last Ensure or Delete */
     struct authority *authority; /* signs frontd's certificates; NULL: raftd refuses to */
     unsigned signs;
+    unsigned revisions_asked;
     /* logd */
     struct logd_seen seen;
     uint64_t window_bytes; /* used by the next logd's bus; 0: the default */
