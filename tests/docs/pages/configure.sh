@@ -4,4 +4,4 @@ small_nodes
 start 1
 
 # finally
-prints frontd-2 adminctl status
+eventually prints frontd-2 adminctl status # the frontds connect a moment later
