@@ -60,15 +60,19 @@ static int ask_until(struct ctl *ctl, Railgun__Cluster *request, uint64_t until_
 {
     uint64_t note_ms = ctl_now_ms() + QUIET_MS;
     unsigned unanswered = 0;
+    bool removes = request->op == RAILGUN__CLUSTER__OP__REMOVE_NODE;
     int result = ctl_connect(ctl);
     request->has_can_wait = request->can_wait = 1;
     while (result == 0) {
         LOCAL_MESSAGE(Railgun__Error, refusal);
         int error = ASK_QUIETLY(ctl, request, ret_answer, &refusal);
-        /* The catalogue's leader may have failed. The next one goes on with the removal. */
+        /* The catalogue's leader may have failed, or the removed node had to pass the answer on. */
+        if (removes && unanswered != 0 && error == ERR_NOT_FOUND) {
+            return 0;
+        }
         unanswered = error == ERR_TIMEOUT ? unanswered + 1 : 0;
-        if (request->again && unanswered != 0 && unanswered <= UNANSWERED_MAX &&
-            !message_is_stopped() && ctl_now_ms() < until_ms) {
+        if (removes && unanswered != 0 && unanswered <= UNANSWERED_MAX && !message_is_stopped() &&
+            ctl_now_ms() < until_ms) {
             continue;
         }
         const char *advice = refusal != NULL && refusal->detail != NULL

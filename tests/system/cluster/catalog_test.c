@@ -214,6 +214,18 @@ TEST_WITHIN(the_first_node_is_removed_like_any_other, 180)
     cluster_close(&cluster);
 }
 
+TEST_WITHIN(a_removal_whose_answer_is_lost_is_asked_for_again, 180)
+{
+    struct cluster cluster;
+    cluster_open_started(&cluster, 4);
+    ck_assert(WAIT_FOR(is_safe(&cluster), LONG));
+    cluster_hang(&cluster, 0, "raftd-0");
+    ck_assert_msg(CLUSTER_CTL(&cluster, 1, "node", "remove", "4") == 0, "%s",
+                  buf_text(&cluster.said.err));
+    cluster_resume(&cluster, 0, "raftd-0");
+    cluster_close(&cluster);
+}
+
 /* Stop the node, and put the steady clock of its raftd a month ahead. */
 static void stop_with_clock_ahead(struct cluster *self, int index)
 {
