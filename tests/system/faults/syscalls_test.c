@@ -122,8 +122,9 @@ TEST_WITHIN(nothing_after_a_failed_sync_is_acknowledged, 60)
         acknowledged += code == 0;
         ck_assert(code != 0 || offset == acknowledged + 1);
     }
-    /* the outcome is unknown, because the record may have been written */
-    ck_assert_int_eq(code, -ERR_TIMEOUT);
+    /* The outcome is unknown, unless a sync of the database has ended logd between two records. */
+    bool may_be_written = code == -ERR_TIMEOUT;
+    ck_assert_msg(may_be_written || code == -ERR_NO_QUORUM, "%d", code);
     ck_assert_uint_le(acknowledged, SYNCS_GOOD);
     expect_failed(node);
     node_run(node, NODE_LOGD);
@@ -131,7 +132,7 @@ TEST_WITHIN(nothing_after_a_failed_sync_is_acknowledged, 60)
     raw_read(raw, "orders", 1, &page);
     ck_assert_int_eq(page.code, 0);
     ck_assert_uint_ge(page.count, acknowledged + 1);
-    ck_assert_uint_le(page.count, acknowledged + 2);
+    ck_assert_uint_le(page.count, acknowledged + 1 + may_be_written);
     buf_release(&page.batch);
 }
 
