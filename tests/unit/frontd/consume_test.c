@@ -171,7 +171,9 @@ TEST_WITH(client, a_group_that_a_consumer_at_another_frontd_has_just_created_is_
     FRONT_UNTIL(front, front->revisions_asked > asked);
     front->revision--;
     front_add_group(front, 1024, group);
-    (void) client_expect(client, BODY(DESCRIBE_OK), 2);
+    Railgun__Frame *frame = client_expect(client, BODY(DESCRIBE_OK), 2);
+    ck_assert_str_eq(frame->describe_ok->group->name, group);
+    SCAN_FREE(&frame);
 }
 
 TEST_WITH(client, consume_reports_or_refuses_a_different_configuration)

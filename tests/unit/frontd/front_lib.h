@@ -163,7 +163,7 @@ void client_poll(struct client *client);
 /* Returns the next frame except Ping, or NULL if the connection has ended. Release it with
  * SCAN_FREE. */
 Railgun__Frame *client_recv(struct client *client);
-/* Returns the next frame, which must be of this type. Valid until the next call. */
+/* Returns the next frame, which must be of this type. Release it with SCAN_FREE. */
 Railgun__Frame *client_expect(struct client *client, uint32_t field, uint64_t corr);
 void client_expect_error(struct client *client, uint64_t corr, unsigned code);
 void client_expect_end(struct client *client);
