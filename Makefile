@@ -14,7 +14,7 @@ JOBS  ?= $(shell nproc)
 # For targets that people type: builds in parallel, without -j, and shows its progress.
 BUILD_NOW = $(if $(V),,bash mk/progress.sh) $(MAKE) --no-print-directory -j$(JOBS)
 
-VERSION := 0.5.0
+VERSION := 0.6.0
 # With ccache, all clones share their objects. CCACHE= turns it off.
 CCACHE  := $(shell command -v ccache)
 COMPILE := $(CCACHE) $(CC) "-fdebug-prefix-map=$$PWD=."

@@ -62,7 +62,7 @@
 extern "C" {
 #endif
 
-#define RG_VERSION "0.5.0"
+#define RG_VERSION "0.6.0"
 
 /* The most common codes. Functions may return any code of the protocol, negated. */
 enum rg_err {

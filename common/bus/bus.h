@@ -129,7 +129,7 @@ void bus_set_cluster(struct bus *self, const struct uuid *cluster);
 
 /* Levels of formats: the highest that this release supports, and that of a daemon whose HELLO names
  * none. */
-enum { BUS_LEVEL = 6, BUS_LEVEL_UNSAID = 2 };
+enum { BUS_LEVEL = 7, BUS_LEVEL_UNSAID = 2 };
 /* From now on, daemons that do not support this level get no session (ERR_VERSION), on this node or
  * another. The sessions that they have end. */
 void bus_require_level(struct bus *self, uint32_t level);

@@ -22,9 +22,9 @@ static uint32_t level_of_fields(enum spec_kind kind, uint64_t mask)
 {
     static const unsigned last_of_level[][CLUSTER_LEVEL_NEWEST - CLUSTER_LEVEL_OLDEST] = {
         [SPEC_STREAM] = {SPEC_STREAM_RESTORING, SPEC_STREAM_SUBJECTS, SPEC_STREAM_MIRROR_SECRET,
-                         SPEC_STREAM_MIRROR_EXCLUDE},
+                         SPEC_STREAM_MIRROR_EXCLUDE, SPEC_STREAM_TRANSIENT},
         [SPEC_GROUP] = {SPEC_GROUP_DLQ_BREAKER_MIN, SPEC_GROUP_LABELS, SPEC_GROUP_COPIED,
-                        SPEC_GROUP_ISOLATE},
+                        SPEC_GROUP_ISOLATE, SPEC_GROUP_DLQ_READY_BELOW},
     };
     uint32_t level = CLUSTER_LEVEL_OLDEST;
     while (level < CLUSTER_LEVEL_NEWEST &&
