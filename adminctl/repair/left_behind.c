@@ -9,7 +9,6 @@
 #include "common/base/minmax.h"
 #include "common/chunk/relatives.h"
 
-#include "adminctl/base/typed.h"
 #include "adminctl/repair/repair.h"
 #include "adminctl/store/reader.h"
 #include "adminctl/store/saved_streams.h"
@@ -77,16 +76,8 @@ static bool lacks_last(struct census *census, uint32_t node, uint64_t log_group,
             census_ask_time(census, node, log_group, &last) > saved->last_ts_us);
 }
 
-/* Released scripts let a copy of the disks replace a newer original, so they get a warning. */
-static int refuse(const struct search *self, const Railgun__CatalogStream *stream,
-                  const char *remedy)
+static int refuse(const Railgun__CatalogStream *stream, const char *remedy)
 {
-    if (!typed_by_person(self->census.ctl)) {
-        ctl_note("warning: the store has records that stream '%s' in namespace '%s' lacks here. "
-                 "The take-over gives them up",
-                 stream->name, stream->namespace_);
-        return 0;
-    }
     return ctl_refuse(ERR_DIFFERS,
                       "cannot take the store over: it has records that stream '%s' in namespace "
                       "'%s' lacks here. %s. To give them up for all streams, add --accept-loss",
@@ -106,9 +97,9 @@ static int check_successors(struct search *self, const Railgun__CatalogStream *s
             result = read_uploaded(self, &self->folders.items[i], &other);
         }
         if (other.saved_us > saved->saved_us && other.end > saved->end) {
-            result = refuse(self, stream,
-                            "A cluster that was restored from the store has added them. To keep "
-                            "them, use `adminctl restore` in an empty cluster instead");
+            result =
+                refuse(stream, "A cluster that was restored from the store has added them. To keep "
+                               "them, use `adminctl restore` in an empty cluster instead");
         }
     }
     return result;
@@ -134,9 +125,8 @@ static int check_stream(struct search *self, const struct census_stream *each)
     }
     uint32_t node = find_node(&self->census, each);
     if (node != 0 && lacks_last(&self->census, node, each->log_group, &saved)) {
-        return refuse(self, stream,
-                      "If these disks are old copies: stop all nodes, and run `adminctl "
-                      "node restored DIR`, which names the next steps");
+        return refuse(stream, "If these disks are old copies: stop all nodes, and run `adminctl "
+                              "node restored DIR`, which names the next steps");
     }
     return is_repaired || node == 0 ? check_successors(self, stream, &id, &saved) : 0;
 }

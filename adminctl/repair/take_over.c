@@ -6,7 +6,6 @@
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/typed.h"
 #include "adminctl/repair/command.h"
 #include "adminctl/repair/left_behind.h"
 #include "adminctl/store/key_file.h"
@@ -30,8 +29,7 @@ static int look_first(struct ctl *ctl, const char *url, Railgun__Cluster request
     if (result != 0) {
         return result;
     }
-    result = left_behind_check(ctl);
-    return typed_by_person(ctl) ? result : 0; /* a script goes on even if the check fails */
+    return left_behind_check(ctl);
 }
 
 static int store_take_over(struct ctl *ctl)
@@ -61,8 +59,7 @@ const struct command take_over_commands[] = {
              "copy of this one. The other one then stores and deletes nothing there any more. "
              "Without a URL, it is the store in use.\nIf this cluster has lost its master key, "
              "give it back with --key.\nExit code 4: the disks were restored, and `adminctl stream "
-             "repair --all` must come first; or the store has records that the streams lack "
-             "(a script only gets a warning).",
+             "repair --all` must come first; or the store has records that the streams lack.",
      OPTIONS(store_take_over_specs),
      .run = store_take_over},
     {0},

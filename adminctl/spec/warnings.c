@@ -1,4 +1,4 @@
-/* warnings: see the header. Must never refuse a script: released ones give such settings. */
+/* warnings: see the header. */
 #include "adminctl/spec/warnings.h"
 
 #include "common/base/str.h"
@@ -10,7 +10,6 @@
 #include "adminctl/base/doubts.h"
 #include "adminctl/spec/stored.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/typed.h"
 
 void warnings_of_value(const ProtobufCMessageDescriptor *type, const char *path, const char *value)
 {
@@ -126,7 +125,7 @@ int warnings_refuse(struct ctl *ctl, const Railgun__Ensure *request)
 {
     LOCAL_BUF(lines);
     const Railgun__GroupSpec *group = request->group_spec;
-    if (!typed_by_person(ctl) || request->mode == RAILGUN__ENSURE__MODE__MODE_CHECK ||
+    if (request->mode == RAILGUN__ENSURE__MODE__MODE_CHECK ||
         (group == NULL && request->stream == NULL)) {
         return 0;
     }
@@ -143,5 +142,5 @@ int warnings_refuse(struct ctl *ctl, const Railgun__Ensure *request)
     }
     const char *name = group != NULL ? request->group : request->name;
     print_lines("", name, span_make(lines.data, untold));
-    return ctl_refuse(ERR_USAGE, "nothing was changed. If you do want '%s' so, add `| cat`", name);
+    return ctl_refuse(ERR_USAGE, "nothing was changed");
 }

@@ -12,7 +12,6 @@
 
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/typed.h"
 #include "adminctl/spec/stored.h"
 
 enum {
@@ -71,23 +70,9 @@ static int wait_for(struct ctl *ctl, const char *stream, uint64_t until_ms)
     }
 }
 
-static void warn(struct ctl *ctl)
-{
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    answer = stored_peek(ctl, ctl->arguments[0], ctl->arguments[1]);
-    if (is_held(ctl, ctl->arguments[0], answer)) {
-        ctl_note("warning: the group's Kafka members have not stopped yet. To wait for that, add "
-                 "--all-partitions or --partition N");
-    }
-}
-
 int paused_members_wait(struct ctl *ctl)
 {
     const struct partitions *chosen = ctl->partitions;
-    if (!chosen->wants_whole && !options_has(span_of("partition"))) {
-        warn(ctl);
-        return 0;
-    }
     uint64_t until_ms =
         ctl_now_ms() + (options_has(span_of("timeout")) ? ctl->timeout_ms : WAIT_MS);
     int result = wait_for(ctl, ctl->arguments[0], until_ms);
@@ -201,13 +186,9 @@ static Railgun__DescribeOk *peek_chosen(struct ctl *ctl)
     return found;
 }
 
-static int object(const struct ctl *ctl, const char *problem, const char *remedy)
+static int object(const char *problem, const char *remedy)
 {
-    if (typed_by_person(ctl)) {
-        return ctl_fail_with(ERR_DIFFERS, problem, remedy, "nothing was changed");
-    }
-    ctl_note("warning: %s. To avoid this, %s", problem, remedy);
-    return 0;
+    return ctl_fail_with(ERR_DIFFERS, problem, remedy, "nothing was changed");
 }
 
 int paused_members_check_seek(struct ctl *ctl)
@@ -218,7 +199,7 @@ int paused_members_check_seek(struct ctl *ctl)
         !is_held(ctl, or_empty(found->group->stream), found)) {
         return 0;
     }
-    return object(ctl, "the group has running Kafka members, which ignore a seek until they commit",
+    return object("the group has running Kafka members, which ignore a seek until they commit",
                   "run `group pause`, then `group seek`, then `group resume`");
 }
 
@@ -232,5 +213,5 @@ int paused_members_check_delete(struct ctl *ctl)
     }
     const char *problem = STR_FORMAT(
         128, "a deleted group comes back while it has Kafka members, and this one has %zu", count);
-    return count != 0 ? object(ctl, problem, "stop the members first; `group info` names them") : 0;
+    return count != 0 ? object(problem, "stop the members first; `group info` names them") : 0;
 }

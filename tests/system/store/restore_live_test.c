@@ -248,19 +248,17 @@ TEST_WITHIN(an_empty_store_proves_nothing, 300)
 TEST_WITHIN(a_take_over_hides_no_records_that_only_the_store_has, 300)
 {
     play("", SNAPSHOTS
-         "typed() { python3 -c 'import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) >> 8)' "
-         "bash -c 'set -m; \"$@\"; exit $?' - \"$@\" < /dev/null; }; "
          "back() { put_back $1; $A stream repair --all --accept-loss; }; "
          "$A store unset; $A stream ensure s; $A pub s 1; snapshot old; up $A; take dir:$S; "
-         "$A pub s 2; ship; back old; ends 4 typed $A store take-over dir:$S --yes; "
-         "ends 4 typed $A store take-over --yes; snapshot again; back again; take; "
+         "$A pub s 2; ship; back old; ends 4 $A store take-over dir:$S --yes; "
+         "ends 4 $A store take-over --yes; snapshot again; back again; take; "
          "is '1 2' $A read s; "
          /* other records at the same offsets */
          "ship; snapshot two; up $A; take; $A pub s 3; ship; $A down; rm -r $a/data; "
-         "cp -a $b/two $a/data; up $A; $A pub s other; ends 4 typed $A store take-over --yes; "
+         "cp -a $b/two $a/data; up $A; $A pub s other; ends 4 $A store take-over --yes; "
          "lose; restore; take; $A pub s 4; ship; lose; "
-         "back two; ends 4 typed $A store take-over --yes; said 'was restored'; "
-         "typed $A store take-over --yes --accept-loss");
+         "back two; ends 4 $A store take-over --yes; said 'was restored'; "
+         "$A store take-over --yes --accept-loss");
 }
 
 TEST_WITHIN(a_repair_names_recent_records_that_the_store_has_lost, 300)
