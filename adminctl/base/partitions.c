@@ -1,11 +1,8 @@
 /* partitions: finds the partitions of a topic, and decides which of them the user means. Must never
- * widen a command that destroys, unless an option or a person says so. */
-#include "adminctl/base/context.h"
+ * widen a command that destroys, unless an option says so. */
 #include "adminctl/base/partitions.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <strings.h>
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
@@ -16,8 +13,6 @@
 #include "adminctl/base/held_errors.h"
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
-#include "adminctl/base/topic_glance.h"
-#include "adminctl/base/typed.h"
 
 #define NOT_GIVEN UINT64_MAX
 
@@ -127,8 +122,6 @@ static void on_counted(void *ud, uint32_t partition, const Railgun__ListItem *it
 /* *ret_count is 0 if the user sees no such stream. A list needs no leader and no permission. */
 static int look_up(struct ctl *ctl, const char *topic, uint32_t *ret_count)
 {
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    LOCAL_BUF(spec);
     struct span other;
     struct walking walking = {topic, true, on_counted, ret_count};
     const char *first = PARTITION_NAME(topic, 0);
@@ -136,24 +129,7 @@ static int look_up(struct ctl *ctl, const char *topic, uint32_t *ret_count)
     if (*ret_count != 0 || kafka_topic_problem(span_of(topic)) != NULL) {
         return 0;
     }
-    int result = walk_prefix(ctl, &walking, PARTITIONS_LIVING, first);
-    if (result != 0 || *ret_count != 1) {
-        return result;
-    }
-    /* The lists of release 0.3.0 lack the number. */
-    result = walk_others(ctl, &walking, PARTITIONS_LIVING);
-    if (result != 0 || *ret_count == 1) {
-        return result;
-    }
-    Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                                 .name = borrowed(first), WITH(only_settings, true)};
-    result = ASK(ctl, &request, finding, &answer);
-    if (result == 0 && answer->stream != NULL && answer->stream->spec != NULL) {
-        scan_pack(&spec, &answer->stream->spec->base);
-    }
-    uint32_t count = gateway_state_of(GATEWAY_STREAM, buf_span(&spec)).partitions;
-    *ret_count = (uint32_t) min_u64(max_u64(count, 1), KAFKA_PARTITIONS_MAX);
-    return result;
+    return walk_prefix(ctl, &walking, PARTITIONS_LIVING, first);
 }
 
 int partitions_count(struct ctl *ctl, const char *name, uint32_t *ret_count)
@@ -172,7 +148,7 @@ size_t partitions_options(struct option_spec *specs)
 {
     static const struct option_spec own[] = {
         {"all-partitions", 0, OPTION_FLAG, &given_all, NULL,
-         "the whole Kafka topic; the default if you type the command"},
+         "confirm that a command may destroy something in all partitions of a Kafka topic"},
         {"partition", 0, OPTION_NUMBER, &given_partition, "N",
          "only this partition of a Kafka topic; the first is 0"},
     };
@@ -215,30 +191,14 @@ int partitions_refuse_loss(const struct partitions *self)
                      self->count, self->topic);
 }
 
-static int ask_person(const struct partitions *self, struct ctl *ctl, const char *question)
+static int refuse_unconfirmed(const struct partitions *self, const struct ctl *ctl,
+                              const char *question)
 {
     LOCAL_BUF(text);
-    char line[NAME_SIZE_MAX + 2] = "";
-    struct topic_glance glance = topic_glance(ctl, self->topic);
-    if (glance.has_records) {
-        buf_printf(&text, "The topic has %s record%s.\n", COUNT_TEXT(glance.records),
-                   glance.records == 1 ? "" : "s");
-    }
     partitions_expand(&text, question, ctl->arguments);
-    buf_printf(&text, " all %" PRIu32 " partitions of '%s'", self->count, self->topic);
-    if (context_namespace(ctl) != NULL) {
-        buf_printf(&text, " in namespace %s", context_namespace(ctl));
-    }
-    buf_printf(&text, " at %s? [y/N] ", context_cluster(ctl));
-    if (dprintf(typed_screen(ctl), "%s", buf_text(&text)) > 0 &&
-        fgets(line, sizeof(line), stdin) != NULL) {
-        line[strcspn(line, "\r\n")] = '\0';
-        if (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0) {
-            return 0;
-        }
-    }
-    ctl_note("nothing was changed. With --all-partitions or --partition N, there is no question");
-    return CTL_FAILED;
+    return ctl_usage("%s all %" PRIu32 " partitions of '%s'? Then add --all-partitions, or choose "
+                     "one with --partition N. Nothing was changed",
+                     buf_text(&text), self->count, self->topic);
 }
 
 static int count_partitions(struct ctl *ctl, struct partitions *self)
@@ -263,13 +223,10 @@ int partitions_choose(const struct command *row, struct ctl *ctl, const char *na
     const char *question = rule->question_of != NULL ? rule->question_of(ctl) : rule->question;
     struct span offset = find_offset(rule, ctl);
     bool is_one = given_partition != NOT_GIVEN;
-    bool is_person =
-        question != NULL ? typed_screen(ctl) >= 0 : typed_by_person(ctl) && offset.size == 0;
-    bool has_count = options_has(span_of("partitions")); /* it speaks of the whole topic */
     *self = (struct partitions){.row = row,
                                 .topic = name,
                                 .current = is_one ? (uint32_t) given_partition : 0,
-                                .wants_whole = given_all || has_count || (is_person && !is_one)};
+                                .wants_whole = !is_one};
     int result = name != NULL && ctl_try_connect(ctl) ? count_partitions(ctl, self) : 0;
     if (result != 0) {
         return result;
@@ -281,19 +238,12 @@ int partitions_choose(const struct command *row, struct ctl *ctl, const char *na
         return ctl_refuse(ERR_NOT_FOUND, "'%s' has no partition %" PRIu32 ": its last is %" PRIu32,
                           name, self->current, self->count - 1);
     }
-    if (self->count > 1 && !self->is_whole && !is_one && !rule->is_silent) {
-        ctl_note("warning: '%s' is a Kafka topic with %" PRIu32 " partitions, and this is only "
-                 "partition 0. Add %s--partition N",
-                 name, self->count,
-                 offset.size != 0 && typed_by_person(ctl) ? "" : "--all-partitions, or ");
-    }
     if (self->is_whole && offset.size != 0) {
         return refuse_offset(self, offset);
     }
-    if (!self->is_whole || given_all || question == NULL) {
-        return 0;
-    }
-    return is_person ? ask_person(self, ctl, question) : partitions_refuse_loss(self);
+    return self->is_whole && question != NULL && !given_all
+               ? refuse_unconfirmed(self, ctl, question)
+               : 0;
 }
 
 static int check_options(const struct command *row, struct ctl *ctl)

@@ -3,9 +3,9 @@
  *
  *     PARTITIONS(.sums = "purged", .offsets = "before", .question = "Purge"),
  *
- * It then has --all-partitions and --partition N. With neither, a person gets the whole topic. A
- * script gets partition 0, which is the stream of that name, and a warning. A plain stream is like
- * a topic with one partition, and so is a partition that is called by its own name: "a._p3". */
+ * It then has --all-partitions and --partition N. A topic's name means all of its partitions, and
+ * --partition N names one. A plain stream is like a topic with one partition, and so is a partition
+ * that is called by its own name: "a._p3". */
 #ifndef ADMINCTL_BASE_PARTITIONS_H
 #define ADMINCTL_BASE_PARTITIONS_H
 
@@ -24,7 +24,7 @@ struct partitions {
     uint32_t current;     /* the partition that ctl->arguments[0] names */
     bool exists;          /* as far as the user can see */
     bool is_whole;        /* all partitions are chosen, and there are several */
-    bool wants_whole;     /* by --all-partitions, or as a person; whatever `count` is */
+    bool wants_whole;     /* no --partition is given; whatever `count` is */
 };
 
 struct partitions_rule {
@@ -33,13 +33,12 @@ struct partitions_rule {
     /* These members of the results are added up: "records bytes". */
     const char *sums;
     /* With one of these options, the whole topic is refused: "before after". "$3" is the third
-     * argument. An offset means nothing in another partition. If the command destroys nothing, a
-     * person gets partition 0, as a script does. */
+     * argument. An offset means nothing in another partition. */
     const char *offsets;
     /* The same for options with a position, if that is an offset: "from to". */
     const char *positions;
-    /* The command destroys something: "Purge" asks "Purge all 12 partitions of 'a' at HOST?". $2 is
-     * the second argument. Without --all-partitions, only a person's yes gives the whole topic. */
+    /* The command destroys something, so several partitions need --all-partitions. With "Purge",
+     * the refusal begins "Purge all 12 partitions of 'a'?". $2 is the second argument. */
     const char *question;
     /* Instead of `question`, if the options decide about it. Returns the question, or NULL. */
     const char *(*question_of)(const struct ctl *ctl);
@@ -51,8 +50,6 @@ struct partitions_rule {
     bool first_decides;
     /* A table has no row for each partition. */
     bool is_brief;
-    /* No warning for scripts: the output has the whole topic's numbers anyway. */
-    bool is_silent;
     /* Check the options, before anything is asked. Returns 0 or an exit code. May be NULL. */
     int (*check)(struct ctl *ctl);
     /* Correct the count, for a topic that is deleted or half deleted. May be NULL. */
@@ -89,17 +86,16 @@ int partitions_count(struct ctl *ctl, const char *name, uint32_t *ret_count);
  * Partitions without a leader come last. After a failure the others are still tried, unless the
  * cluster is unavailable; those that are left are named. Returns the first failure's exit code. */
 int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl));
-/* The same to show records, until `has_enough`, which may be NULL. A person without --timeout waits
- * only a few seconds for a leader. */
+/* The same, but it ends early once `has_enough` returns true. */
 int partitions_read_each(struct ctl *ctl, int (*run)(struct ctl *ctl), bool (*has_enough)(void));
 /* Call `run` in the same way for one partition. */
 int partitions_call(struct ctl *ctl, uint32_t partition, int (*run)(struct ctl *ctl));
 
-/* Decide about a name, and warn or ask. A command needs this only for further names. Returns 0, or
+/* Decide about a name. A command needs this only for further names. Returns 0, or
  * an exit code after printing the error. */
 int partitions_choose(const struct command *row, struct ctl *ctl, const char *name,
                       struct partitions *ret_chosen);
-/* A script would change the whole topic without --all-partitions. Says so; returns CTL_USAGE. */
+/* Print that the change needs --all-partitions, as it may remove data. Returns CTL_USAGE. */
 int partitions_refuse_loss(const struct partitions *self);
 
 /* --- for command.c --- */

@@ -1,7 +1,6 @@
 /* partitions_each: runs a command for one partition after the other, and reports once. Must never
  * return 0 if a partition has failed or was not tried. */
 #include <inttypes.h>
-#include <poll.h>
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
@@ -12,13 +11,10 @@
 #include "adminctl/base/held_errors.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/topic_glance.h"
-#include "adminctl/base/typed.h"
 
 enum {
     ERRORS_SHOWN = 3,
     UNAVAILABLE_MAX = 3, /* in a row; each may take as long as the timeout */
-    ELECTION_MS = 3000,
-    LOOK_MS = 200,
 };
 
 enum outcome { OUTCOME_LEFT, OUTCOME_DONE, OUTCOME_LACKS, OUTCOME_COUNT };
@@ -32,7 +28,6 @@ struct round {
     uint32_t counts[OUTCOME_COUNT]; /* of those that were tried */
     struct buf lack;                /* the first error that says "not found" */
     int exit_code;
-    bool is_impatient; /* it waits for a leader only as long as an election takes */
     bool (*has_enough)(void);
 };
 
@@ -153,26 +148,6 @@ static void tell_of_wait(const struct topic_glance *glance, const char *topic)
              glance->first_leaderless, glance->leaderless > 1 ? more : "");
 }
 
-static bool gets_leader(struct ctl *ctl, uint32_t partition)
-{
-    for (uint64_t until_ms = ctl_now_ms() + ELECTION_MS; ctl_now_ms() < until_ms;) {
-        const struct topic_glance glance = topic_glance(ctl, ctl->partitions->topic);
-        if (!glance.is_leaderless[partition]) {
-            return true;
-        }
-        (void) poll(NULL, 0, LOOK_MS); /* a shorter pause does no harm */
-    }
-    return false;
-}
-
-static int give_up(struct ctl *ctl)
-{
-    return ctl_fail_with(ERR_NO_QUORUM, "it has no leader",
-                         "see `adminctl cluster status`. To wait longer, add --timeout",
-                         "cannot read partition %" PRIu32 " of '%s'", ctl->partitions->current,
-                         ctl->partitions->topic);
-}
-
 static enum turn turn_of(const struct partitions_rule *rule, const struct topic_glance *glance,
                          uint32_t partition)
 {
@@ -203,8 +178,7 @@ static void try_all(struct round *self, struct ctl *ctl, int (*run)(struct ctl *
                 tell_of_wait(&glance, chosen->topic);
                 must_tell = false;
             }
-            bool is_in_vain = self->is_impatient && glance.is_leaderless[i] && !gets_leader(ctl, i);
-            int result = try_one(self, ctl, i, is_in_vain ? give_up : run);
+            int result = try_one(self, ctl, i, run);
             unavailable = result == CTL_UNAVAILABLE ? unavailable + 1 : 0;
             if (unavailable >= UNAVAILABLE_MAX || self->exit_code == CTL_USAGE ||
                 (turn == TURN_DECIDES && self->exit_code != 0)) {
@@ -246,8 +220,5 @@ int partitions_each(struct ctl *ctl, int (*run)(struct ctl *ctl))
 
 int partitions_read_each(struct ctl *ctl, int (*run)(struct ctl *ctl), bool (*has_enough)(void))
 {
-    bool is_impatient =
-        ctl_is_for_person(ctl) && typed_by_person(ctl) && !options_has(span_of("timeout"));
-    return run_round((struct round){.is_impatient = is_impatient, .has_enough = has_enough}, ctl,
-                     run);
+    return run_round((struct round){.has_enough = has_enough}, ctl, run);
 }

@@ -24,8 +24,6 @@ struct topic_glance topic_glance(struct ctl *ctl, const char *topic)
         return self;
     }
     const Railgun__ListItem *item = page->items[0];
-    self.has_records = item->has_records && item->n_parts != 0;
-    self.records = self.has_records ? item->records : 0;
     for (size_t i = 0; i < item->n_parts; i++) {
         struct list_item_view part = list_item_view(bytes_of(item->parts[i]));
         if (part.unavailable != 0 && part.has_spec && part.partition < KAFKA_PARTITIONS_MAX) {

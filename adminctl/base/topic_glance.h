@@ -7,14 +7,12 @@
 #include "adminctl/base/ctl.h"
 
 struct topic_glance {
-    bool has_records;
-    uint64_t records;
     uint32_t leaderless; /* so many partitions */
     uint32_t first_leaderless;
     bool is_leaderless[KAFKA_PARTITIONS_MAX];
 };
 
-/* Prints nothing. After an error, and with an older server, all is zero. */
+/* Prints nothing. After an error, all is zero. */
 struct topic_glance topic_glance(struct ctl *ctl, const char *topic);
 
 #endif

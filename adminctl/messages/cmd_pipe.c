@@ -279,16 +279,12 @@ static int check_target(struct stage *self)
     return code;
 }
 
-/* --partition is about the source. With either option, outputs go to the whole target. */
+/* --partition is about the source. Outputs go to the whole target. */
 static int choose_targets(struct stage *self)
 {
     struct ctl *ctl = self->member.ctl;
     const struct partitions *source = ctl->partitions;
-    struct partitions ignored;
     uint32_t at = 0;
-    if (!source->wants_whole && !options_has(span_of("partition"))) {
-        return partitions_choose(source->row, ctl, self->target, &ignored); /* for its warning */
-    }
     int result = partitions_count(ctl, self->target, &self->target_count);
     if ((source->is_whole && partitions_number(source->topic, self->target, &at) &&
          at < source->count) ||

@@ -29,7 +29,7 @@
 #include "adminctl/messages/pub_timers.h"
 #include "adminctl/records/message.h"
 
-enum { PUB_RETRY_MS = 60000, DELIMITER_MAX = 32, STICKY_BYTES = 16 << 10 };
+enum { PUB_RETRY_MS = 60000, DELIMITER_MAX = 32 };
 
 /* --- results of lines --- */
 
@@ -120,15 +120,13 @@ static void done_in_topic(void *ud, int result, uint64_t offset)
     mem_free(line);
 }
 
-/* As in Kafka, records without a key go to one partition for a while, and then to another. */
-static int send_to_topic(struct pub *self, const struct rg_message *message, uint64_t *bytes)
+/* Records without a key stay in partition 0, so that they keep their order. */
+static int send_to_topic(struct pub *self, const struct rg_message *message)
 {
     struct sent_line *line = MEM_NEW(struct sent_line);
-    pub_turn_to(self, message->key.size != 0
-                          ? partition_of_key(message->key, self->partitions)
-                          : (uint32_t) (*bytes / STICKY_BYTES % self->partitions));
+    pub_turn_to(self,
+                message->key.size != 0 ? partition_of_key(message->key, self->partitions) : 0);
     *line = (struct sent_line){self, self->lines, self->partition};
-    *bytes += message->payload.size + 1;
     int error = rg_publish_async(self->ctl->client, self->stream, message, done_in_topic, line);
     if (error != 0) {
         mem_free(line);
@@ -138,7 +136,6 @@ static int send_to_topic(struct pub *self, const struct rg_message *message, uin
 
 static void pub_in_background(struct pub *self, struct lines *lines)
 {
-    uint64_t bytes = ctl_now_ms() * STICKY_BYTES; /* each run begins with another partition */
     struct span line;
     int error = 0;
     int got = 0;
@@ -148,7 +145,7 @@ static void pub_in_background(struct pub *self, struct lines *lines)
         struct rg_message message = pub_message(self, line);
         self->lines++;
         error = self->topic != NULL
-                    ? send_to_topic(self, &message, &bytes)
+                    ? send_to_topic(self, &message)
                     : rg_publish_async(self->ctl->client, self->stream, &message, done, self);
         progress_step(&self->progress, 1);
     }

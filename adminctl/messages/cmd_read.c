@@ -164,7 +164,7 @@ static int cmd_get(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    result = partitions_read_each(ctl, get_newer, NULL);
+    result = partitions_each(ctl, get_newer);
     if (newest == NULL) {
         return result != 0
                    ? result

@@ -210,7 +210,7 @@ const struct command freeze_commands[] = {
          "messages that they hold, and get no more. Publishers get READ_ONLY. Retention stops. "
          "Reading still works.\nName all streams of a pipeline, including its dead-letter streams.",
      OPTIONS(freeze_specs),
-     PARTITIONS(.runs_once = true, .is_silent = true),
+     PARTITIONS(.runs_once = true),
      .run = stream_freeze},
     {0},
 };

@@ -13,7 +13,7 @@ from gateway_node import PATIENCE, Node, main, wait_for
 from kafka.partitioner.default import murmur2  # type: ignore[import]
 from kafka_groups_test import administrator, commit, options
 from kafka_settings_test import create
-from keyboard import by_hand
+from terminal import in_terminal
 
 ALL = "--all-partitions"
 VALUES = sorted(map(str, range(60)))
@@ -35,7 +35,7 @@ def result(node: Node, line: str, code: int = 0) -> Any:
 
 
 def person(node: Node, line: str, typed: str | None = "", code: int = 0) -> str:
-    done = by_hand(node.command(*line.split()), typed)
+    done = in_terminal(node.command(*line.split()), typed)
     assert done.code == code, done
     return done.text
 
@@ -177,7 +177,7 @@ def test_views_of_a_topic(node: Node) -> None:
     assert person(node, "stream info viewed --all").count("1 (leader)") == 4
     assert values(node, "viewed", f"--from earliest {ALL}") == VALUES
     listing = node.command("stream", "ls", "--prefix", "viewed")
-    narrow = by_hand(["sh", "-c", 'stty cols 64; "$@"', "sh", *listing]).text
+    narrow = in_terminal(["sh", "-c", 'stty cols 64; "$@"', "sh", *listing]).text
     assert "RECORDS" in narrow and max(map(len, narrow.splitlines())) <= 64, narrow
 
     script(node, f"stream delete viewed -y viewed {ALL}")
@@ -198,8 +198,8 @@ def test_a_person_gets_few_lines_about_one_record(node: Node) -> None:
     script(node, "group ensure lone g --dlq lone.dead --from 2")
     script(node, "consume lone -g g --reject -n 1")
     show = node.command("dlq", "show", "lone", "g", "2")
-    wait_for(lambda: by_hand(show).code == 0)
-    text = by_hand(show).text
+    wait_for(lambda: in_terminal(show).code == 0)
+    text = in_terminal(show).text
     assert text.startswith("offset  2 ") and "\nheader  rg-dlq-group=g\n" in text, text
 
 

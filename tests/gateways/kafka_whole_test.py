@@ -9,7 +9,6 @@ import kafka  # type: ignore[import]
 from gateway_node import PATIENCE, Node, main, run
 from kafka_groups_test import administrator, consumer, spec
 from kafka_topics_test import BROKER, DELETE, change, create, entries
-from keyboard import by_hand
 
 USAGE, NOT_FOUND, CONFLICT = 2, 3, 4
 
@@ -112,8 +111,8 @@ def test_settings_reach_the_chosen_partitions(node: Node) -> None:
     assert ages() == [20, 10, 30]
     assert "aged._p1" in do(node, "stream ensure aged --max-age 20s --all-partitions", CONFLICT)
     shorten = node.command("stream", "set", "aged", "max_age=5s", "--allow-data-loss")
-    assert by_hand(shorten, typed="n\n").code != 0 and ages() == [20, 10, 30]
-    assert by_hand(shorten, typed="y\n").code == 0 and ages() == [5, 5, 5]
+    assert in_terminal(shorten, typed="n\n").code != 0 and ages() == [20, 10, 30]
+    assert in_terminal(shorten, typed="y\n").code == 0 and ages() == [5, 5, 5]
     do(node, "group ensure aged g --partition 1 --mode keyed")
     do(node, "group ensure aged g --all-partitions --mode keyed")
     do(node, "group set aged g --all-partitions --ack-wait 3s")

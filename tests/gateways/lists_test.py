@@ -11,13 +11,13 @@ from urllib.request import urlopen
 from gateway_node import PATIENCE, Node, main, run, wait_for
 from kafka import KafkaConsumer, OffsetAndMetadata, TopicPartition  # type: ignore[import]
 from kafka_settings_test import create
-from keyboard import by_hand
 from rights_limits_test import rules, run_as
+from terminal import in_terminal
 
 
 def seen(node: Node, line: str, code: int = 0) -> list[list[str]]:
     """Return the cells that a person sees."""
-    done = by_hand(node.command(*line.split()))
+    done = in_terminal(node.command(*line.split()))
     assert done.code == code, done
     return [re.split(" {2,}", row.strip()) for row in done.text.splitlines()]
 
@@ -228,7 +228,7 @@ def test_small_commands_say_what_they_did(node: Node) -> None:
     assert do(node, "group resume once g")["state"] == "running"
     with subprocess.Popen(node.command("reply", "words", "--exec", "wc -w")) as responder:
         try:
-            wait_for(lambda: by_hand(node.command("req", "words", "a b")) == (0, "2\n"))
+            wait_for(lambda: in_terminal(node.command("req", "words", "a b")) == (0, "2\n"))
         finally:
             responder.kill()
 
@@ -242,7 +242,7 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         return not info["copying"] and [each["node"] for each in info["replicas"]] == [1]
 
     def status() -> str:
-        return by_hand(first.command("cluster", "status", "-o", "json")).text
+        return in_terminal(first.command("cluster", "status", "-o", "json")).text
 
     with ExitStack() as stack:
         first = stack.enter_context(Node("--cluster-port", "23100"))
@@ -269,7 +269,7 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         wait_for(lambda: states() == [("ok", 1), ("degraded", 2)])
         assert "2/3" in seen(first, "stream ls")[2]
         narrow = ["sh", "-c", 'stty cols 64; "$@"', "sh", *first.command("streams")]
-        assert "2/3" in by_hand(narrow).text
+        assert "2/3" in in_terminal(narrow).text
         assert facts(first, "stream info orders")["replicas"].startswith("2/3 on nodes")
         names = "default/orders", "t/wide", "t/zoo"  # the partitions leave room for the others
         wait_for(lambda: all(name in status() for name in names))
