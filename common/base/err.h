@@ -103,6 +103,8 @@ enum err_class {
       "repeat if the request is safe to repeat")                                                   \
     X(503, NO_RESPONDERS, RETRY, "no responder has subscribed to this topic", "start a responder") \
     X(504, RS_TIMEOUT, UNSURE, "no reply in time", "repeat if the request is safe to repeat")      \
+    X(505, RESPONDER_FAILED, REJECT, "the responder has answered with an error",                   \
+      "see the responder's error in the detail, and the responder's log")                          \
     X(510, NOT_LEADER, RETRY,                                                                      \
       "internal: another node is the leader; frontd repeats the request there", "try again")       \
     X(511, NO_QUORUM, RETRY, "nothing can be changed now: too few nodes of the cluster answer",    \
