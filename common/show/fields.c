@@ -182,25 +182,23 @@ static int enum_parse(const ProtobufCEnumDescriptor *type, const char *text, uin
     return ERR_USAGE;
 }
 
-/* Returns true, with an error in `problem`, if the number must have a unit but has none. A unit is
- * needed where too small a value would remove records, message IDs or groups. A name such as
- * "max_age_ms" contains the unit, "max_age" does not. */
+/* Returns true, with an error in `problem`, if a number must have a unit but has none. A name such
+ * as "max_age_ms" contains the unit, "max_age" does not. */
 static bool unit_is_missing(const ProtobufCFieldDescriptor *field, struct span word,
                             const char *value, struct buf *problem)
 {
-    static const char *const times[] = {SPEC_NAMES_NEEDING_UNIT NULL};
     enum { BYTES_MEANT = 1 << 20 }; /* a smaller limit was probably meant in another unit */
-    uint64_t number = 0;
-    if (str_to_u64(span_of(value), &number) < 0 || number == 0) {
-        return false;
-    }
-    if (field_is_in(field, times) && word.size < strlen(field->name)) {
-        buf_printf(problem, "'%s' has no unit: add ms, s, m, h or d", value);
-        return true;
-    }
-    if (strcmp(field->name, "max_bytes") == 0 && number < BYTES_MEANT) {
-        buf_printf(problem, "'%s' has no unit: add B, k, M or G", value);
-        return true;
+    bool needs_time = str_ends_with(field->name, "_ms") && word.size < strlen(field->name);
+    for (struct span rest = span_of(value); rest.size != 0;) {
+        uint64_t number = 0;
+        if (str_to_u64(str_take(&rest, ','), &number) < 0 || number == 0) {
+            continue;
+        }
+        if (needs_time || (strcmp(field->name, "max_bytes") == 0 && number < BYTES_MEANT)) {
+            buf_printf(problem, "'%" PRIu64 "' has no unit: add %s", number,
+                       needs_time ? "ms, s, m, h or d" : "B, k, M or G");
+            return true;
+        }
     }
     return false;
 }
@@ -386,6 +384,17 @@ int setting_put(ProtobufCMessage *message, const char *path, const char *value, 
     return error;
 }
 
+/* Does the field of this path have a value? */
+static bool is_set(const ProtobufCMessage *message, const char *path)
+{
+    const ProtobufCFieldDescriptor *field = field_find(message->descriptor, path_word(&path));
+    if (field == NULL || !field_is_set(message, field)) {
+        return false;
+    }
+    return field->type != PROTOBUF_C_TYPE_MESSAGE ||
+           (path != NULL && is_set(MEMBER_AT(ProtobufCMessage *, message, field->offset), path));
+}
+
 int setting_assign(ProtobufCMessage *message, const char *assignment, struct buf *problem)
 {
     const char *equals = strchr(assignment, '=');
@@ -395,6 +404,10 @@ int setting_assign(ProtobufCMessage *message, const char *assignment, struct buf
     }
     LOCAL_BUF(path);
     buf_append(&path, span_make(assignment, (size_t) (equals - assignment)));
+    if (is_set(message, buf_text(&path))) {
+        buf_printf(problem, "%s is given more than once", buf_text(&path));
+        return ERR_USAGE;
+    }
     return setting_put(message, buf_text(&path), equals + 1, problem);
 }
 

@@ -69,7 +69,7 @@ function c_row(r, id,    text, list, items) {
 function c_option(r,    option, target, help) {
     split(row[r, "option"], option)
     target = path[r]
-    if (has_flag(r, "needs_unit")) sub(/_ms$/, "", target)
+    sub(/_ms$/, "", target) # without this ending, the value needs a unit
     help = row[r, "help"]
     sub(/%\)/, row[r, "default"] ")", help)
     return "{\"" substr(option[1], 3) "\", \"" target "\", \"" option[2] "\", \"" help "\"}"
@@ -99,7 +99,6 @@ function put_header(    r, id, prefix, member, k) {
         if (row[r, "option"] != "") add(prefix "OPTIONS", c_option(r))
         member = path[r]
         sub(/.*\./, "", member)
-        if (has_flag(r, "needs_unit")) add("SPEC_NAMES_NEEDING_UNIT", "\"" member "\"")
         if (has_flag(r, "hidden")) add("SPEC_NAMES_HIDDEN", "\"" member "\"")
     }
     for (k in count) print "#define SPEC_" toupper(k) "_FIELD_COUNT " count[k]
@@ -161,7 +160,7 @@ FNR != NR {
     }
     next
 }
-/^  (default|class|option|help) / || /^  flags( sparse| needs_unit| hidden)+$/ {
+/^  (default|class|option|help) / || /^  flags( sparse| hidden)+$/ {
     row[r, key = $1] = words_from(2)
     next
 }

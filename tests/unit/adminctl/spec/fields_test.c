@@ -32,8 +32,9 @@ TEST(a_setting_takes_durations_sizes_names_and_texts)
     assign(message, "dedup.mode=required");
     assign(message, "dedup.window_ms=90");
     assign(message, "dedup.forever=true");
-    assign(message, "fence=a=b");
     assign(message, "fence=c=d");
+    check_refused(message, "fence=a=b", "fence is given more than once");
+    check_refused(message, "dedup.window=5s", "dedup.window is given more than once");
     ck_assert(spec->has_max_age_ms);
     ck_assert_uint_eq(spec->max_age_ms, 86400000);
     ck_assert(spec->has_max_bytes);
@@ -51,7 +52,7 @@ TEST(a_setting_takes_lists_and_enums_with_and_without_a_prefix)
 {
     ProtobufCMessage *message = setting_new(&railgun__group_spec__descriptor);
     const Railgun__GroupSpec *spec = (const Railgun__GroupSpec *) message;
-    assign(message, "backoff=1");
+    check_refused(message, "backoff=1s,5", "backoff: '5' has no unit: add ms, s, m, h or d");
     assign(message, "backoff=1s,5s,2m");
     assign(message, "mode=exclusive");
     assign(message, "order=relaxed");
@@ -89,7 +90,7 @@ TEST(a_setting_that_is_wrong_is_refused_with_the_reason)
     scan_free(&message);
 }
 
-TEST(a_number_without_a_unit_is_refused_where_it_could_remove_data)
+TEST(a_number_without_a_unit_is_refused)
 {
     ProtobufCMessage *stream = setting_new(&railgun__stream_spec__descriptor);
     ProtobufCMessage *group = setting_new(&railgun__group_spec__descriptor);
@@ -103,16 +104,18 @@ TEST(a_number_without_a_unit_is_refused_where_it_could_remove_data)
     check_refused(stream, "max_bytes=500", "max_bytes: '500' has no unit: add B, k, M or G");
     check_refused(group, "inactive_ttl=7", "inactive_ttl: '7' has no unit: add ms, s, m, h or d");
     check_refused(group, "dlq.max_age=7", "dlq.max_age: '7' has no unit: add ms, s, m, h or d");
-    assign(stream, "max_age=0");
+    check_refused(group, "ack_wait=30000", "ack_wait: '30000' has no unit: add ms, s, m, h or d");
+    assign(group, "ack_wait=0");
     assign(stream, "max_bytes=500B");
     assign(stream, "delete_grace=30ms");
     ck_assert_uint_eq(spec->max_bytes, 500);
-    assign(stream, "max_bytes=4299161600");
     /* allowed without a unit, because the field's name contains the unit */
     assign(stream, "max_age_ms=30");
-    assign(group, "ack_wait=30000");
-    ck_assert_uint_eq(spec->max_bytes, UINT64_C(4299161600));
     ck_assert_uint_eq(spec->max_age_ms, 30);
+    scan_free(&stream);
+    stream = setting_new(&railgun__stream_spec__descriptor);
+    assign(stream, "max_bytes=4299161600");
+    ck_assert_uint_eq(((const Railgun__StreamSpec *) stream)->max_bytes, UINT64_C(4299161600));
     scan_free(&stream);
     scan_free(&group);
 }
