@@ -56,8 +56,9 @@ void specs_fill_stream(Railgun__StreamSpec *to, Railgun__DedupSpec *dedup,
                         ? RAILGUN__STREAM_SPEC__RETENTION__INTEREST
                         : RAILGUN__STREAM_SPEC__RETENTION__LIMITS;
     dedup->has_mode = spec->dedup != RG_DEDUP_UNSET;
-    dedup->mode = dedup->has_mode ? (Railgun__DedupSpec__Mode) (spec->dedup - RG_DEDUP_OFF)
-                                  : RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
+    dedup->mode = spec->dedup > RG_DEDUP_OFF
+                      ? (Railgun__DedupSpec__Mode) (spec->dedup - RG_DEDUP_OFF)
+                      : RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
     fill_big(&dedup->window_ms, &dedup->has_window_ms, spec->dedup_window_ms);
     fill_big(&dedup->max_ids, &dedup->has_max_ids, spec->dedup_max_ids);
     fill_choice(&dedup->reject_duplicates, &dedup->has_reject_duplicates,
