@@ -119,8 +119,7 @@ static bool token_needs_tls(const struct session *session)
 static bool login_needs_token(const struct nats_client *self)
 {
     const struct session *session = self->gateway.session;
-    return self->needs_token || token_needs_tls(session) || session->is_proxy ||
-           strcmp(session->frontd->settings->listen_local, "none") == 0;
+    return self->needs_token || auth_needs_token(session);
 }
 
 /* TLS is required or not offered: nats.js would use an optional one, and distrust it. */

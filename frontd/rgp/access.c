@@ -98,8 +98,7 @@ static int tell_who(struct session *self, const struct frame_view *view)
     }
     size_t local = pb_begin(&body, ACCESS_OK__USER);
     pb_append_bytes(&body, USER__NAMESPACE, self->namespace_);
-    pb_append_bytes(&body, USER__ROLES,
-                    span_of(self->is_owner ? "root" : frontd->settings->listen_local));
+    pb_append_bytes(&body, USER__ROLES, span_of(auth_local_role(self)));
     pb_end(&body, local);
     const char *socket = listener_socket(frontd->socket);
     if (!self->is_owner && socket != NULL && limits_address_is_loopback(&self->address)) {
@@ -242,10 +241,7 @@ static int tell_whether(struct session *self, const struct frame_view *view,
     buf_append_text(&text, reach == RULES_SOME ? "except what is denied, as by: " : "");
     if (reason == NULL && is_allowed) {
         const char *role = user != NULL ? role_of(user, wish.verb) : NULL;
-        buf_printf(&text, "role %s",
-                   role != NULL     ? role
-                   : self->is_owner ? "root"
-                                    : self->frontd->settings->listen_local);
+        buf_printf(&text, "role %s", role != NULL ? role : auth_local_role(self));
     } else {
         buf_append_text(&text, reason != NULL ? reason : "no role and no rule allows it");
     }

@@ -304,7 +304,7 @@ int pushes_answer_pushd(struct session *session, const struct frame_view *view,
     socklen_t size = 0;
     LOCAL_SECRET(body);
     /* URLs and makers may have changed: leave all pushes to the nodes that know it. */
-    bool is_outdated = freshness_is_stuck(frontd->freshness);
+    bool is_outdated = freshness_is_stuck(frontd->freshness) || auth_is_unconfirmed(frontd);
     uint64_t revision = is_outdated ? 0 : catalog_revision(frontd->catalog);
     size_t page = pb_begin(&body, LIST_OK__TO_SERVE);
     VIEW_WRITE(&body, push_page, WITH(revision, revision),
