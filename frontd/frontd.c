@@ -19,7 +19,6 @@
 #include "common/bus/nodes.h"
 #include "common/daemon/report.h"
 #include "common/gateways/jet_domain.h"
-#include "common/run/address.h"
 #include "common/run/advertise.h"
 #include "common/run/descriptors.h"
 #include "common/run/log.h"
@@ -129,8 +128,8 @@ static void frontd_nodes_changed(struct frontd *self, struct span changes)
     }
 }
 
-/* A cluster never raises its level by itself. */
-static void gateway_check_level(const struct frontd *self)
+/* A cluster never raises its level by itself. Returns "" if the level is high enough. */
+static const char *gateway_check_level(const struct frontd *self)
 {
     static const char problem[] = "Kafka and JetStream need level 3. When all nodes have this "
                                   "version: adminctl cluster upgrade";
@@ -140,10 +139,10 @@ static void gateway_check_level(const struct frontd *self)
         "AMQP needs level 6. When all nodes have this version: adminctl cluster upgrade";
     bool lacks_queues = self->settings->amqp.is_enabled && self->peers->node_count > 1 &&
                         catalog_mode(self->catalog)->level < CLUSTER_LEVEL_QUEUES;
-    daemon_warn(self->context, lacks_level ? problem : lacks_queues ? of_amqp : "");
     if (lacks_level && self->has_new_nodes) {
         log_warn("the cluster has level 2", "problem=\"%s\" action=\"they are refused\"", problem);
     }
+    return lacks_level ? problem : lacks_queues ? of_amqp : "";
 }
 
 static void frontd_catalog_changed(struct frontd *self)
@@ -160,9 +159,8 @@ static void frontd_catalog_changed(struct frontd *self)
         daemon_ready(self->context);
     }
     bus_require_level(self->bus, catalog_mode(self->catalog)->level);
-    if (self->ports != NULL) {
-        gateway_check_level(self);
-    }
+    const char *level_problem = self->ports != NULL ? gateway_check_level(self) : "";
+    daemon_warn(self->context, auth_is_unconfirmed(self) ? AUTH_UNCONFIRMED : level_problem);
     away_set(self->away, AWAY_ON_HOLD,
              catalog_mode(self->catalog)->is_on_hold
                  ? "the cluster is on hold after a recovery, until `adminctl cluster resume`"
@@ -309,25 +307,15 @@ static int frontd_check(const void *values, struct buf *problem)
         buf_append_text(problem, "limits: must be record <= batch <= frame - 64k");
         return ERR_BAD_CONFIG;
     }
-    union address http = {0};
-    socklen_t size = 0;
-    /* cannot fail: the address was checked before */
-    (void) address_parse(settings->daemon.http_address, 0, &http, &size);
-    if (settings->daemon.http_enabled && !address_is_loopback(&http) &&
-        !settings->insecure_listen && strcmp(settings->listen_local, "none") != 0) {
-        buf_append_text(problem, "http.address: would show all records to others; use a loopback "
-                                 "address, or set listen.local to none, or set insecure_listen");
-        return ERR_BAD_CONFIG;
-    }
     if ((settings->tls_certificate[0] == '\0') != (settings->tls_key[0] == '\0')) {
         buf_printf(problem, "%s: is missing; the certificate and its key are needed together",
                    settings->tls_key[0] == '\0' ? "tls.key" : "tls.certificate");
         return ERR_BAD_CONFIG;
     }
     uint32_t verbs = 0;
-    if (role_find(span_of(settings->listen_local), &verbs) != 0 &&
+    if (role_find(span_of(settings_local_role(settings)), &verbs) != 0 &&
         strcmp(settings->listen_local, "none") != 0) {
-        buf_append_text(problem, "listen.local: must be " ROLES_TEXT ", or none");
+        buf_append_text(problem, "listen.local: must be " ROLES_TEXT ", all:ROLE, or none");
         return ERR_BAD_CONFIG;
     }
     if (!kafka_libraries_are_valid(settings->kafka_fetch_codecs)) {
@@ -578,7 +566,7 @@ static void frontd_report(void *ud, struct span ask, struct buf *out)
     const struct frontd *self = ud;
     (void) ask;
     daemon_report_problem(out, RAILGUN__DAEMON_PROBLEM__KIND__OLD_CATALOG,
-                          freshness_is_stuck(self->freshness));
+                          freshness_is_stuck(self->freshness) || auth_is_unconfirmed(self));
     const char *problem = certificates_problem(self->certificates);
     bool has_kafka = self->kafka_room != NULL;
     if (problem[0] == '\0' &&

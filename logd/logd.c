@@ -12,8 +12,11 @@
 #include "logd/detailed.h"
 #include "logd/report.h"
 
+enum { TOKEN_SIZE_MIN = 16 };
+
 struct logd_conf {
     struct daemon_conf daemon;
+    char *http_token;
     char *catalog;
     struct logd_options options; /* only the numbers of these options are used */
     uint64_t batch_records_max;
@@ -28,6 +31,10 @@ struct logd_conf {
 
 static const struct conf_key logd_keys[] = {
     DAEMON_KEYS(struct logd_conf, "/var/lib/railgun/logd", "8471"),
+    KEY("http.token", CONF_STRING, http_token, "", 0, 256,
+        "A secret of at least 16 characters. With it as a bearer token, other accounts and "
+        "machines "
+        "can read /metrics/detailed."),
     KEY("catalog", CONF_STRING, catalog, "raftd-0", 1, 64,
         "The raftd that keeps the catalogue of streams."),
     KEY("workers", CONF_NUMBER, options.workers, "0", 0, WORKERS_MAX,
@@ -204,6 +211,10 @@ static int logd_check(const void *values, struct buf *problem)
                         "journal.file_size: must be at least four times limits.batch_size");
         return ERR_BAD_CONFIG;
     }
+    if (conf->http_token[0] != '\0' && strlen(conf->http_token) < TOKEN_SIZE_MIN) {
+        buf_printf(problem, "http.token: must have at least %d characters", TOKEN_SIZE_MIN);
+        return ERR_BAD_CONFIG;
+    }
     return 0;
 }
 
@@ -221,6 +232,11 @@ static int logd_start(struct daemon_context *context, void **ret_self)
                             reporter_new(logd, logd_end_report, context));
     report_add_gauges(options.metrics, logd);
     if (daemon_http(context) != NULL) {
+        const struct logd_conf *conf = daemon_values(context);
+        http_set_access(daemon_http(context),
+                        (struct http_access){.token = conf->http_token,
+                                             .remedy = "Others send the value of logd's key "
+                                                       "http.token as a bearer token."});
         http_handle(daemon_http(context), "/metrics/detailed", detailed_handle, logd);
     }
     return 0; /* the bus is bound when logd is ready; earlier requests wait */

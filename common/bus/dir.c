@@ -15,6 +15,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
+#include "common/run/accounts.h"
 #include "common/store/fs.h"
 
 enum { BUS_DIR_BACKLOG = 1024, BUS_DIR_FILE_MAX = 80 };
@@ -132,7 +133,8 @@ int bus_dir_listen(const struct bus_dir *self, const char *name)
     bus_dir_unlink(self, name);
     /* Nobody can connect before listen, and by then the permissions are right. */
     if (bind(fd, (const struct sockaddr *) &address, sizeof(address)) != 0 ||
-        fchmodat(self->fd, file, 0660, 0) != 0 || listen(fd, BUS_DIR_BACKLOG) != 0) {
+        fchmodat(self->fd, file, accounts_socket_mode(), 0) != 0 ||
+        listen(fd, BUS_DIR_BACKLOG) != 0) {
         int rc = err_from_errno(errno);
         (void) close(fd);
         return rc;

@@ -59,6 +59,9 @@ static void monitor_ready(void *ud, struct http_request *request)
                                          : "this node is catching up on its streams";
     }
     bool is_ready = strcmp(status.state, "ready") == 0;
+    if (is_ready && status.detail[0] != '\0' && !http_is_admitted(request)) {
+        status.detail = ""; /* a warning may name a stream, a push or the object store */
+    }
     bool is_verbose = http_argument(request, "verbose") != NULL;
     if (is_verbose) {
         buf_printf(&text, "{\"daemon\": \"%s\", \"state\": \"%s\", \"detail\": ", status.daemon,
@@ -120,10 +123,10 @@ struct monitor *monitor_open(const struct monitor_options *options)
     self->read_status = options->read_status;
     self->put_metrics = options->put_metrics;
     self->ud = options->ud;
-    http_handle(http, "/metrics", monitor_metrics, self);
-    http_handle(http, "/livez", monitor_live, self);
-    http_handle(http, "/readyz", monitor_ready, self);
-    http_handle(http, "/healthz", monitor_ready, self);
+    http_handle_public(http, "/metrics", monitor_metrics, self);
+    http_handle_public(http, "/livez", monitor_live, self);
+    http_handle_public(http, "/readyz", monitor_ready, self);
+    http_handle_public(http, "/healthz", monitor_ready, self);
     return self;
 }
 

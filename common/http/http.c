@@ -4,6 +4,7 @@
 #include "common/http/http.h"
 
 #include <microhttpd.h>
+#include <openssl/crypto.h>
 #include <strings.h>
 
 #include "common/base/err.h"
@@ -30,6 +31,7 @@ struct http_path {
     http_handler_fn *handler;
     void *ud;
     bool is_change;
+    bool is_public;
 };
 
 struct http_socket {
@@ -46,6 +48,7 @@ struct http {
     char address_text[ADDRESS_TEXT_SIZE];
     struct http_path paths[HTTP_PATHS_MAX];
     unsigned path_count;
+    struct http_access access;
     uint64_t time_ms;
     bool runs_again; /* http_run is deferred */
 };
@@ -237,6 +240,37 @@ static unsigned http_check(const struct http *self, struct MHD_Connection *mhd, 
     return 0;
 }
 
+static bool has_token(const struct http_request *request)
+{
+    static const char scheme[] = "Bearer ";
+    const char *token = or_empty(request->http->access.token);
+    const char *header = or_empty(
+        MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Authorization"));
+    size_t size = strlen(token);
+    return size != 0 && strlen(header) == strlen(scheme) + size &&
+           strncasecmp(header, scheme, strlen(scheme)) == 0 &&
+           CRYPTO_memcmp(header + strlen(scheme), token, size) == 0;
+}
+
+/* A proxy may run as root, but its clients are on other machines. */
+static struct peer_account sender_of(struct MHD_Connection *mhd)
+{
+    static const char *const marks[] = {HTTP_PROXY_HEADERS};
+    for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++) {
+        if (MHD_lookup_connection_value(mhd, MHD_HEADER_KIND, marks[i]) != NULL) {
+            return (struct peer_account){0};
+        }
+    }
+    return accounts_peer(
+        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd);
+}
+
+bool http_is_admitted(const struct http_request *request)
+{
+    return has_token(request) ||
+           accounts_admit(request->http->access.scope, sender_of(request->connection));
+}
+
 /* --- requests --- */
 
 /* Set the headers. Pages of other sites must not read or frame these pages, nor add scripts to
@@ -345,8 +379,17 @@ static void request_dispatch(struct http_request *request, const char *path)
     const struct http *self = request->http;
     const struct http_path *found = http_find(self, path);
     LOCAL_BUF(known);
-    if (found != NULL) {
+    if (found != NULL && (found->is_public || http_is_admitted(request))) {
         found->handler(found->ud, request);
+        return;
+    }
+    if (found != NULL) {
+        LOCAL_BUF(refusal);
+        buf_printf(&refusal,
+                   "This page is only for root, and for the node's account and group, on the "
+                   "node's machine. %s\n",
+                   or_empty(self->access.remedy));
+        http_answer(request, MHD_HTTP_FORBIDDEN, "text/plain; charset=utf-8", buf_span(&refusal));
         return;
     }
     for (unsigned i = 0; i < self->path_count; i++) {
@@ -571,7 +614,19 @@ uint16_t http_port(const struct http *self)
 void http_handle(struct http *self, const char *path, http_handler_fn *handler, void *ud)
 {
     INVARIANT(self->path_count < HTTP_PATHS_MAX);
-    self->paths[self->path_count++] = (struct http_path){path, handler, ud, false};
+    self->paths[self->path_count++] =
+        (struct http_path){.path = path, .handler = handler, .ud = ud};
+}
+
+void http_handle_public(struct http *self, const char *path, http_handler_fn *handler, void *ud)
+{
+    http_handle(self, path, handler, ud);
+    self->paths[self->path_count - 1].is_public = true;
+}
+
+void http_set_access(struct http *self, struct http_access access)
+{
+    self->access = access;
 }
 
 void http_handle_change(struct http *self, const char *path, http_handler_fn *handler, void *ud)

@@ -3,7 +3,9 @@
  *
  * Limits: 64 connections, 8 KiB of headers, 10 s for a request and its answer. If the server
  * listens on a loopback address, the Host header must name one, too. Pages of other origins are
- * refused. So a web site in a browser on this machine cannot read the answers. */
+ * refused. So a web site in a browser on this machine cannot read the answers.
+ *
+ * Unless a path is public, only the node's own accounts may use it (common/run/accounts.h). */
 #ifndef COMMON_HTTP_HTTP_H
 #define COMMON_HTTP_HTTP_H
 
@@ -12,7 +14,12 @@
 
 #include "common/base/buf.h"
 #include "common/base/span.h"
+#include "common/run/accounts.h"
 #include "common/run/loop.h"
+
+/* The headers by which a proxy shows that it passes on another client's request. */
+#define HTTP_PROXY_HEADERS                                                                         \
+    "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP", "Via"
 
 struct http;
 struct http_request;
@@ -38,10 +45,22 @@ uint16_t http_port(const struct http *self);
 typedef void http_handler_fn(void *ud, struct http_request *request);
 /* Call `handler` for requests with this path (a literal). */
 void http_handle(struct http *self, const char *path, http_handler_fn *handler, void *ud);
+/* Like http_handle, for everybody. The answer must not name streams, groups, users or clients. */
+void http_handle_public(struct http *self, const char *path, http_handler_fn *handler, void *ud);
 /* Like http_handle, for a request that changes something. It must be a POST with the header
  * X-Railgun, sent by a page of this server, which must listen on a loopback address. So no other
  * web site can send it. */
 void http_handle_change(struct http *self, const char *path, http_handler_fn *handler, void *ud);
+
+/* Who may use the paths that are not public. The texts are borrowed. */
+struct http_access {
+    enum accounts_scope scope;
+    const char *token;  /* also admit requests with this bearer token; NULL or empty: none */
+    const char *remedy; /* a sentence for the others; may be NULL */
+};
+void http_set_access(struct http *self, struct http_access access);
+/* May the sender of this request use the paths that are not public? */
+bool http_is_admitted(const struct http_request *request);
 
 /* Returns the value of the argument `name` in the request's query; "" if it has no value, or NULL
  * if there is no such argument. */

@@ -542,9 +542,13 @@ unsigned conf_reload(const struct conf_table *table, void *values, const void *f
             continue;
         }
         buf_printf(report, "%s: ", key->name);
-        conf_format(key, values, report);
-        buf_append_text(report, " -> ");
-        conf_format(key, fresh, report);
+        if (str_ends_with(key->name, "token") || str_ends_with(key->name, "secret")) {
+            buf_append_text(report, "a new value"); /* the report is logged */
+        } else {
+            conf_format(key, values, report);
+            buf_append_text(report, " -> ");
+            conf_format(key, fresh, report);
+        }
         if (key->reloadable) {
             conf_take_over(key, values, fresh);
             changed++;

@@ -93,7 +93,9 @@ static void hello_answered(struct gateway_call *call, void *note,
                          !session->frontd->settings->insecure_listen;
         buf_printf(&text, "Login was refused using authentication mechanism %s. %s", (char *) note,
                    needs_tls ? "Clients on other machines need TLS (amqps://) and a user."
-                             : "For details see the broker logfile.");
+                   : session->address.account.is_local && answer->detail.size != 0
+                       ? STR_ESCAPE(200, answer->detail)
+                       : "For details see the broker logfile.");
         amqp_close(self, AMQP_ACCESS_REFUSED, 0, buf_text(&text));
     } else {
         gateway_error_text(&text, answer->error, answer->detail);

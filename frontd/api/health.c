@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/daemon/freshness.h"
 
+#include "frontd/session/auth.h"
 #include "frontd/session/away.h"
 #include "frontd/stream/to_logd.h"
 
@@ -24,7 +25,8 @@ const char *api_health_problem(const struct frontd *frontd)
     if (freshness_is_stuck(frontd->freshness)) {
         return "this node's catalogue is outdated";
     }
-    return away_refusal(frontd->away, &remote);
+    const char *refusal = away_refusal(frontd->away, &remote);
+    return refusal == NULL && auth_is_unconfirmed(frontd) ? AUTH_UNCONFIRMED : refusal;
 }
 
 static void answer(struct web_call *call)

@@ -1,6 +1,8 @@
 /* settings: the table of frontd's configuration keys. */
 #include "frontd/base/settings.h"
 
+#include <string.h>
+
 #include "common/access/roles.h"
 #include "common/run/workers.h"
 #include "common/wire/frame.h"
@@ -19,9 +21,11 @@ static const struct conf_key keys[] = {
      "IPv4 or IPv6 address for clients."},
     {"listen.port", CONF_NUMBER, AT(listen_port), "7470", 0, 65535, false,
      "Port for clients. 0: any free port, written to RUN_DIR/frontd-INSTANCE.port."},
-    {"listen.local", CONF_STRING, AT(listen_local), "operator", 1, 16, false,
-     "What programs on this machine may do without a token: a role (" ROLES_TEXT
-     "), or none. Whoever can open the socket RUN_DIR/clients-INSTANCE.sock may do everything."},
+    {"listen.local", CONF_STRING, AT(listen_local), "operator", 1, 32, false,
+     "What root and the node's account and group may do on this machine without a token: a role "
+     "(" ROLES_TEXT
+     "), or none. all:ROLE admits all other accounts of this machine, too, with that role. Whoever "
+     "can open the socket RUN_DIR/clients-INSTANCE.sock may do everything."},
     {"listen.trusted_proxies", CONF_STRING, AT(listen_trusted_proxies), "", 0, 4096, false,
      "Addresses or networks of reverse proxies, separated by commas, such as 10.0.0.0/28. Limits "
      "and the audit log use the address in their header X-Forwarded-For. They always need a "
@@ -237,3 +241,19 @@ const struct conf_table settings_table = {
     .count = sizeof(keys) / sizeof(keys[0]),
     .size = sizeof(struct settings),
 };
+
+static const char FOR_ALL[] = "all:";
+
+const char *settings_local_role(const struct settings *self)
+{
+    bool is_for_all = strncmp(self->listen_local, FOR_ALL, strlen(FOR_ALL)) == 0;
+    return self->listen_local + (is_for_all ? strlen(FOR_ALL) : 0);
+}
+
+enum accounts_scope settings_local_scope(const struct settings *self)
+{
+    if (self->insecure_listen) {
+        return ACCOUNTS_ANYWHERE;
+    }
+    return settings_local_role(self) != self->listen_local ? ACCOUNTS_MACHINE : ACCOUNTS_OWN;
+}

@@ -122,4 +122,8 @@ struct settings {
 
 extern const struct conf_table settings_table;
 
+/* The role of clients without a token, or "none"; and which clients get that role. */
+const char *settings_local_role(const struct settings *self);
+enum accounts_scope settings_local_scope(const struct settings *self);
+
 #endif

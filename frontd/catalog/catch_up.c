@@ -25,6 +25,9 @@ enum {
 struct catch_up {
     struct frontd *frontd;
     struct upstream *const *raftd;
+    void (*on_change)(struct frontd *frontd);
+    enum catch_up_start start;
+    bool is_raftd_confirmed;
     bool has_catalog;
     bool is_behind;       /* it may have missed a change */
     bool has_stalled;     /* since the last round */
@@ -37,10 +40,28 @@ struct catch_up {
 
 static void end_if_reached(struct catch_up *self)
 {
-    if (self->is_behind && catalog_revision(self->frontd->catalog) >= self->revision) {
-        self->is_behind = false;
-        frontd_retry(self->frontd);
+    uint64_t revision = catalog_revision(self->frontd->catalog);
+    if (!self->is_behind || revision < self->revision) {
+        return;
     }
+    bool was_refusing = self->start == CATCH_UP_UNCONFIRMED;
+    self->is_behind = false;
+    self->start = CATCH_UP_CONFIRMED;
+    if (was_refusing) {
+        log_info("this node has caught up, and accepts logins", "revision=%" PRIu64, revision);
+        self->on_change(self->frontd);
+    }
+    frontd_retry(self->frontd);
+}
+
+static void refuse_logins(struct catch_up *self)
+{
+    self->start = CATCH_UP_UNCONFIRMED;
+    log_warn("this node has not reached a majority since its start",
+             "revision=%" PRIu64 " action=\"logins are refused, because they may have been "
+             "revoked\" remedy=\"start the other nodes\"",
+             catalog_revision(self->frontd->catalog));
+    self->on_change(self->frontd);
 }
 
 static void on_answer(void *ud, enum bus_outcome outcome, const struct bus_message *reply)
@@ -107,6 +128,20 @@ static void on_round(struct wheel_timer *timer, void *ud)
                  catalog_revision(self->frontd->catalog));
         frontd_retry(self->frontd);
     }
+    if (self->rounds_left == 0 && self->start == CATCH_UP_WAITING) {
+        refuse_logins(self);
+    }
+}
+
+enum catch_up_start catch_up_start(const struct catch_up *self)
+{
+    bool is_partial = !self->has_catalog && self->frontd->peers->node_count > 1;
+    return is_partial ? CATCH_UP_WAITING : self->start;
+}
+
+void catch_up_watched(struct catch_up *self, bool has_caught_up)
+{
+    self->is_raftd_confirmed = has_caught_up;
 }
 
 void catch_up_look(struct catch_up *self)
@@ -114,16 +149,18 @@ void catch_up_look(struct catch_up *self)
     if (!self->has_catalog && catalog_is_known(self->frontd->catalog)) {
         self->has_catalog = true;
         if (self->frontd->peers->node_count > 1) { /* this node's raftd may have been away, too */
+            self->start = self->is_raftd_confirmed ? CATCH_UP_CONFIRMED : CATCH_UP_WAITING;
             begin(self);
         }
     }
     end_if_reached(self);
 }
 
-struct catch_up *catch_up_new(struct frontd *frontd, struct upstream *const *raftd)
+struct catch_up *catch_up_new(struct frontd *frontd, struct upstream *const *raftd,
+                              void (*on_change)(struct frontd *frontd))
 {
     struct catch_up *self = OWNER_NEW(frontd->owner, struct catch_up);
-    *self = (struct catch_up){.frontd = frontd, .raftd = raftd};
+    *self = (struct catch_up){.frontd = frontd, .raftd = raftd, .on_change = on_change};
     owner_timer(frontd->owner, &self->timer, on_round, self);
     on_round(&self->timer, self);
     conn_set_use_gate(frontd->conns, input_waits, self);

@@ -1,5 +1,6 @@
-/* kept_users: the users of the cluster in a file, for a frontd that starts while raftd is away. The
- * file is RUN_DIR/frontd-N.users. It has hashes of tokens, but no tokens. */
+/* kept_users: the users of a lone node in a file, for a frontd that starts while raftd is away. The
+ * file is RUN_DIR/frontd-N.users. It has hashes of tokens, but no tokens. A node of a cluster has no
+ * such file, because other nodes can revoke a token while this one is down. */
 #ifndef FRONTD_CATALOG_KEPT_USERS_H
 #define FRONTD_CATALOG_KEPT_USERS_H
 

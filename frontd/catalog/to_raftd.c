@@ -34,7 +34,6 @@ struct to_raftd {
     struct upstream *own;      /* the raftd of this node */
     struct upstream *upstream; /* the raftd in use */
     struct standby *standby;   /* NULL: this frontd serves neither Kafka nor AMQP */
-    struct catch_up *catch_up;
     bool has_switched; /* changes belong to an earlier watch until the new one is answered */
     struct wheel_timer watch_timer;
     bool is_watch_open; /* the watch was sent, but not answered yet */
@@ -114,7 +113,7 @@ struct to_raftd *to_raftd_new(struct frontd *frontd, struct to_raftd_events even
         .ud = frontd,
     };
     self->upstream = self->own = upstream_new(&options);
-    self->catch_up = catch_up_new(frontd, &self->upstream);
+    frontd->catch_up = catch_up_new(frontd, &self->upstream, events.on_change);
     if (frontd->settings->kafka.is_enabled || frontd->settings->amqp.is_enabled) {
         self->standby = standby_new(frontd, self->own, &options, use_raftd, self);
     }
@@ -354,7 +353,8 @@ static void watch_done(struct request *request, enum bus_outcome outcome,
         bus_set_cluster(frontd->bus, &cluster);
     }
     catalog_watched(frontd->catalog, ok.revision);
-    catch_up_look(self->catch_up);
+    catch_up_watched(frontd->catch_up, ok.has_caught_up);
+    catch_up_look(frontd->catch_up);
     self->events.on_change(frontd);
 }
 
@@ -446,7 +446,7 @@ void to_raftd_on_changes(struct to_raftd *self, struct span changes)
     self->has_others |= view_last_bytes(view.cluster).size != 0;
     self->events.on_nodes(self->frontd, changes);
     nodes_keep(self->frontd, &view);
-    catch_up_look(self->catch_up);
+    catch_up_look(self->frontd->catch_up);
     self->events.on_change(self->frontd);
     freshness_apply(self->frontd->freshness, changes);
     waiting_resume(self, false);

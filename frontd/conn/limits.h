@@ -11,6 +11,8 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
+#include "common/run/accounts.h"
+
 struct limits;
 
 /* An address without its port. IPv4 is stored as IPv4-mapped IPv6. */
@@ -18,6 +20,7 @@ struct limits_address {
     uint8_t bytes[16];
     int refusal;  /* not 0: the connection is a surplus one, and limits_enter has returned this */
     bool is_free; /* the connection no longer counts for its address */
+    struct peer_account account; /* who has connected over TCP */
 };
 struct limits_address limits_address_of(const struct sockaddr *address);
 bool limits_address_is_loopback(const struct limits_address *address);

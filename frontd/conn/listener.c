@@ -77,6 +77,14 @@ static bool port_is_taken(const union address *address, socklen_t size)
            bind(fd, &address->any, size) < 0 && errno == EADDRINUSE;
 }
 
+/* The same at either address of localhost, because clients that use this name may try either. */
+static bool any_port_is_taken(const union address *address, socklen_t size)
+{
+    union address twin = *address;
+    socklen_t twin_size = address_make_twin(&twin);
+    return port_is_taken(address, size) || (twin_size != 0 && port_is_taken(&twin, twin_size));
+}
+
 /* Choose the address for connection strings. `local` is the one for clients on this host. */
 static void address_choose(struct listener *self, const union address *local)
 {
@@ -176,6 +184,10 @@ static void listener_take(struct listener *self, int fd, const union address *ad
             listener_refuse(self, fd, result);
             return;
         }
+    }
+    if (limits_address_is_loopback(&from)) {
+        from.account = accounts_peer(fd);
+        from.account.is_local = true; /* even if the client has reset the connection */
     }
     /* if this fails, the connection is only slower */
     (void) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
@@ -374,7 +386,7 @@ static int listener_start(struct listener *self, struct frontd *frontd,
     bool is_published = self->gateway.settings == &settings->kafka_published;
     /* a node is one broker */
     bool may_share = !is_published && self->gateway.settings != &settings->kafka;
-    if (port_is_taken(&address, size) &&
+    if (any_port_is_taken(&address, size) &&
         !(may_share && run_files_share_port(&self->files, self->wanted_port))) {
         char *option =
             STR_FORMAT(64, "adminctl up --%s%sport, or ", or_empty(name), name != NULL ? "-" : "");

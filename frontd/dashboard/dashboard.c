@@ -175,6 +175,9 @@ static struct session *connect_inside(struct frontd *frontd, int *ret_fd)
     int ends[2];
     (void) address_parse("127.0.0.1", 0, &address, &size); /* cannot fail: it is a valid address */
     struct limits_address from = limits_address_of(&address.any);
+    /* The monitoring port has admitted the request, perhaps from another account. */
+    bool is_own = settings_local_scope(frontd->settings) == ACCOUNTS_OWN;
+    from.account = is_own ? accounts_self() : (struct peer_account){.is_local = true};
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) < 0) {
         return NULL;
     }
@@ -408,6 +411,11 @@ struct dashboard *dashboard_new(struct frontd *frontd)
     self->frontd = frontd;
     list_init(&self->asks);
     page_forward(http, frontd);
+    http_set_access(
+        http, (struct http_access){
+                  .scope = settings_local_scope(frontd->settings),
+                  .remedy = "Others use the client port, with a token from `adminctl user add "
+                            "NAME`. To admit all accounts, set listen.local to all:ROLE."});
     http_handle(http, "/api/node", handle_node, self);
     http_handle(http, "/api/cluster", handle_health, self);
     http_handle(http, "/api/streams", handle_streams, self);

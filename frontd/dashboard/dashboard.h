@@ -1,7 +1,7 @@
 /* dashboard: the JSON below /api of the monitoring port, which scripts read; the page itself uses
  * the client port. It can also pause and resume groups and replay dead letters, but removes
- * nothing. It sends all requests through client connections of its own, so it may do what a program
- * on this machine may do without a token (listen.local). */
+ * nothing. It sends all requests through client connections of its own, so it may do what
+ * listen.local allows, and only for the accounts that need no token. */
 #ifndef FRONTD_DASHBOARD_DASHBOARD_H
 #define FRONTD_DASHBOARD_DASHBOARD_H
 

@@ -87,6 +87,6 @@ static void forward_js(void *ud, struct http_request *request)
 
 void page_forward(struct http *http, struct frontd *frontd)
 {
-    http_handle(http, "/", forward_html, NULL);
-    http_handle(http, "/page.js", forward_js, frontd);
+    http_handle_public(http, "/", forward_html, NULL);
+    http_handle_public(http, "/page.js", forward_js, frontd);
 }

@@ -11,11 +11,14 @@
 #include "common/base/str.h"
 #include "common/daemon/freshness.h"
 
+#include "frontd/catalog/catch_up.h"
 #include "frontd/catalog/kept_users.h"
+#include "frontd/catalog/peers.h"
 #include "frontd/conn/listener.h"
 #include "frontd/session/audit.h"
 #include "frontd/session/away.h"
 #include "frontd/session/proof.h"
+#include "frontd/session/removal.h"
 
 enum {
     KEEP_AT_ONCE_BYTES = 64 << 10,
@@ -31,6 +34,7 @@ struct auth {
     uint64_t next_us;      /* when the next credential expires; UINT64_MAX: never */
     struct wheel_timer timer;
     struct wheel_timer keep_timer; /* runs while the users are not in their file */
+    bool is_in_cluster;            /* then that file is gone */
     char detail[2 * NAME_SIZE_MAX + 64];
 };
 
@@ -252,6 +256,11 @@ int auth_users_known(const struct frontd *frontd)
     return has_kept ? 0 : ERR_NO_QUORUM;
 }
 
+bool auth_is_unconfirmed(const struct frontd *frontd)
+{
+    return catch_up_start(frontd->catch_up) == CATCH_UP_UNCONFIRMED;
+}
+
 /* Is the connection safe from eavesdropping? */
 static bool session_is_private(const struct session *session)
 {
@@ -282,6 +291,9 @@ static int check_credential(struct session *session, const Railgun__Auth *auth,
     if (result != 0) {
         return result;
     }
+    if (catch_up_start(frontd->catch_up) != CATCH_UP_CONFIRMED) {
+        return auth_is_unconfirmed(frontd) ? ERR_GOING_AWAY : ERR_AGAIN;
+    }
     if (freshness_lacks_users(frontd->freshness)) {
         return freshness_is_stuck(frontd->freshness) ? ERR_GOING_AWAY : ERR_AGAIN;
     }
@@ -310,36 +322,82 @@ static int greet_user(struct session *session, const Railgun__Hello *hello,
     return 0;
 }
 
-/* Greet a program on this machine that sent no token. */
-static int greet_local(struct session *session, const char *namespace_, const char **ret_detail)
+bool auth_needs_token(const struct session *session)
+{
+    const struct settings *settings = session->frontd->settings;
+    return !session->is_owner &&
+           (session->is_proxy || strcmp(settings->listen_local, "none") == 0 ||
+            !accounts_admit(settings_local_scope(settings), session->address.account));
+}
+
+const char *auth_local_role(const struct session *session)
+{
+    const struct settings *settings = session->frontd->settings;
+    const char *role = settings_local_role(settings);
+    if (session->is_owner || strcmp(role, "root") == 0) {
+        return "root";
+    }
+    /* Admitting other accounts takes nothing away from the node's own. */
+    bool is_for_all = strcmp(role, settings->listen_local) != 0;
+    return is_for_all && accounts_admit(ACCOUNTS_OWN, session->address.account) ? "operator" : role;
+}
+
+/* Why this client needs a token. The text lasts until the next call. */
+static const char *explain_need(const struct session *session)
 {
     const struct frontd *frontd = session->frontd;
+    const struct peer_account *account = &session->address.account;
     struct auth *self = frontd->auth;
-    if (session->is_owner) {
-        return role_find(span_of("root"), &session->who.verbs);
-    }
     if (session->is_proxy) {
-        *ret_detail = "a connection from an address in listen.trusted_proxies needs a token";
-        return ERR_AUTH_FAILED;
+        return "a connection from an address in listen.trusted_proxies needs a token";
     }
-    bool is_local = limits_address_is_loopback(&session->address);
-    *ret_detail = is_local ? NULL : "a connection from another machine needs a token";
-    if (!is_local && !frontd->settings->insecure_listen) {
-        return ERR_AUTH_FAILED;
+    if (!account->is_local) {
+        return "a connection from another machine needs a token";
     }
-    if (role_find(span_of(frontd->settings->listen_local), &session->who.verbs) == 0) {
-        bool is_allowed = may_use_namespace(session->who.verbs, namespace_, NAME_NAMESPACE);
-        *ret_detail = is_allowed ? NULL : "without a token, only the namespace default can be used";
-        return is_allowed ? 0 : ERR_AUTH_FAILED;
+    if (strcmp(frontd->settings->listen_local, "none") == 0) {
+        return str_format(self->detail, sizeof(self->detail),
+                          "this node wants a token (listen.local = none); its operator uses "
+                          "--server unix:%s",
+                          listener_socket(frontd->socket));
     }
-    if (is_local) {
-        (void) snprintf(self->detail, sizeof(self->detail),
-                        "this node wants a token (listen.local = none); its operator uses "
-                        "--server unix:%s",
-                        listener_socket(frontd->socket));
-        *ret_detail = self->detail;
+    return str_format(self->detail, sizeof(self->detail),
+                      "%s needs a token, unlike root and the node's account and group. They can "
+                      "make one with `adminctl user add NAME`, or admit all accounts with "
+                      "listen.local = all:%s",
+                      account->is_known ? STR_FORMAT(16, "uid %u", (unsigned) account->uid)
+                                        : "an unknown account",
+                      frontd->settings->listen_local);
+}
+
+/* Greet a client that sent no token. */
+static int greet_local(struct session *session, const char *namespace_,
+                       struct credential *credential, const char **ret_detail)
+{
+    const struct settings *settings = session->frontd->settings;
+    if (auth_needs_token(session)) {
+        bool is_other_account = session->address.account.is_local && !session->is_proxy &&
+                                strcmp(settings->listen_local, "none") != 0;
+        *ret_detail = explain_need(session);
+        /* NATS and Kafka have no place for the reason, so the log has it. */
+        return refuse(credential, is_other_account ? *ret_detail : "no token");
     }
-    return ERR_AUTH_FAILED;
+    /* cannot fail: listen.local was checked at the start */
+    (void) role_find(span_of(auth_local_role(session)), &session->who.verbs);
+    if (!may_use_namespace(session->who.verbs, namespace_, NAME_NAMESPACE)) {
+        *ret_detail = "without a token, only the namespace default can be used";
+        return refuse(credential, "no token");
+    }
+    return 0;
+}
+
+/* Why the users here cannot be trusted. */
+static const char *explain_doubt(const struct frontd *frontd)
+{
+    if (!auth_is_unconfirmed(frontd)) {
+        return OUTDATED;
+    }
+    const char *removal = removal_reason(frontd->removal);
+    return removal != NULL ? removal : AUTH_UNCONFIRMED;
 }
 
 int auth_greet(struct session *session, const Railgun__Hello *hello, const char **ret_detail)
@@ -349,13 +407,13 @@ int auth_greet(struct session *session, const Railgun__Hello *hello, const char 
     *ret_detail = NULL;
     if (hello->auth != NULL || session->proof != NULL) {
         result = greet_user(session, hello, &credential);
-    } else if (greet_local(session, hello->namespace_, ret_detail) != 0) {
-        result = refuse(&credential, "no token");
+    } else {
+        result = greet_local(session, hello->namespace_, &credential, ret_detail);
     }
     if (result == ERR_AUTH_FAILED) {
         audit_login_refusal(session, &credential.proved);
     } else if (result == ERR_GOING_AWAY) {
-        *ret_detail = OUTDATED;
+        *ret_detail = explain_doubt(session->frontd);
     }
     credential_release(&credential);
     return result;
@@ -445,8 +503,17 @@ static void keep_users(struct auth *self)
 
 void auth_catalog_changed(struct auth *self)
 {
-    if (self->users_serial != catalog_users_serial(self->frontd->catalog)) {
-        auth_look(self);
+    struct frontd *frontd = self->frontd;
+    if (!self->is_in_cluster && frontd->peers->node_count > 1) {
+        self->is_in_cluster = true;
+        wheel_cancel(loop_wheel(frontd->loop), &self->keep_timer);
+        kept_users_remove(frontd);
+    }
+    if (self->users_serial == catalog_users_serial(frontd->catalog)) {
+        return;
+    }
+    auth_look(self);
+    if (!self->is_in_cluster) {
         keep_users(self);
     }
 }

@@ -16,10 +16,20 @@ struct auth *auth_new(struct frontd *frontd);
 /* Returns 0 if the users are known, ERR_AGAIN if not yet, or ERR_NO_QUORUM if raftd is too late. */
 int auth_users_known(const struct frontd *frontd);
 
+/* Does this node refuse all credentials, because it has started without a majority? */
+bool auth_is_unconfirmed(const struct frontd *frontd);
+#define AUTH_UNCONFIRMED                                                                           \
+    "this node has not reached a majority since its start, so it cannot check logins: use "        \
+    "another node"
+
+/* Would this client be refused unless it shows a token or another credential? */
+bool auth_needs_token(const struct session *session);
+/* The role of a client that needs no token and has sent none. */
+const char *auth_local_role(const struct session *session);
 /* Decide who sent this Hello, and set session->who and its namespace. Returns 0, an error of
- * auth_users_known or of the session's proof, ERR_GOING_AWAY if the users here are outdated, or
- * ERR_AUTH_FAILED. Then only programs on this machine are told the reason: for others *ret_detail
- * is NULL. */
+ * auth_users_known or of the session's proof, ERR_GOING_AWAY if the users here may be outdated, or
+ * ERR_AUTH_FAILED. Then only clients without a credential are told the reason: for others
+ * *ret_detail is NULL. */
 int auth_greet(struct session *session, const Railgun__Hello *hello, const char **ret_detail);
 /* Replace the token by another one of the same user, or take a new proof of the same binding.
  * Returns like auth_greet. */

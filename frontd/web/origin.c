@@ -1,7 +1,7 @@
-/* origin: keeps out the pages of other web sites. A program on this machine needs no token, and a
- * browser is such a program: any site can make it send requests. So a request is refused if it
- * shows that a foreign page has sent it, or if it needs no token and names a host that a stranger
- * could have pointed at this machine (DNS rebinding). */
+/* origin: keeps out the pages of other web sites. The programs of some accounts on this machine need
+ * no token, and a browser is such a program: any site can make it send requests. So a request is
+ * refused if it shows that a foreign page has sent it, or if it needs no token and names a host
+ * that a stranger could have pointed at this machine (DNS rebinding). */
 #include "frontd/web/private.h"
 
 #include <arpa/inet.h>
@@ -121,8 +121,7 @@ static const char *host_problem(const struct web_client *self, const char *host)
 {
     const struct web_call *call = &self->call;
     bool is_insecure = call->frontd->settings->insecure_listen;
-    static const char *const marks[] = {"Forwarded",         "X-Forwarded-For", "X-Forwarded-Host",
-                                        "X-Forwarded-Proto", "X-Real-IP",       "Via"};
+    static const char *const marks[] = {HTTP_PROXY_HEADERS};
     if (call->session->is_owner || call->session->is_proxy ||
         (!is_insecure && !limits_address_is_loopback(&call->session->address))) {
         return NULL; /* its address gives it nothing */

@@ -21,7 +21,8 @@ struct leader {
     bool is_followed;
     uint32_t via; /* see leader_follow */
     uint64_t revision;
-    struct list waiting; /* requests for a leader */
+    uint64_t first_revision; /* see leader_note_confirmed; 0: none yet */
+    struct list waiting;     /* requests for a leader */
     struct list sent;
     struct wheel_timer timer; /* runs while requests wait */
     leader_handle_fn *handle;
@@ -72,6 +73,7 @@ static void passed_done(void *ud, enum bus_outcome outcome, const struct bus_mes
     if (outcome == BUS_OK) {
         if (self->type == RAILGUN__BUS_TYPE__BUS_CATALOG_REVISION && reply->status == 0) {
             self->leader->revision = catalog_watch_ok_view(reply->meta).revision;
+            leader_note_confirmed(self->leader, self->leader->revision);
         }
         struct bus_outgoing out = {.type = reply->type,
                                    .subject = reply->subject,
@@ -223,6 +225,18 @@ uint32_t leader_node(const struct leader *self)
 uint64_t leader_revision(const struct leader *self)
 {
     return self->revision;
+}
+
+void leader_note_confirmed(struct leader *self, uint64_t revision)
+{
+    if (self->first_revision == 0) {
+        self->first_revision = revision;
+    }
+}
+
+bool leader_was_reached(const struct leader *self, uint64_t own_revision)
+{
+    return self->first_revision != 0 && own_revision >= self->first_revision;
 }
 
 struct bus_link *leader_link(const struct leader *self)

@@ -29,6 +29,10 @@ bool leader_is_followed(const struct leader *self);
 uint32_t leader_node(const struct leader *self);
 /* The revision that the leader has named last; 0: none. */
 uint64_t leader_revision(const struct leader *self);
+/* The leader, which may be this node, has confirmed that this revision is the newest. */
+void leader_note_confirmed(struct leader *self, uint64_t revision);
+/* Does a catalogue with this revision have all changes from before this process started? */
+bool leader_was_reached(const struct leader *self, uint64_t own_revision);
 /* The session for requests. Returns NULL if no leader is known or reachable, or this node
  * leads. */
 struct bus_link *leader_link(const struct leader *self);

@@ -6,6 +6,7 @@
 #include "common/wire/scan.h"
 #include "raftd/cluster/joining.h"
 #include "raftd/base/raftd.h"
+#include "raftd/base/to_leader.h"
 #include "raftd/requests/level.h"
 
 void handle_refuse(struct raftd *self, uint64_t ticket, int error, const char *detail)
@@ -28,6 +29,7 @@ static void reply_revision(struct raftd *self, uint64_t ticket)
 
 static int handle_revision(struct raftd *self, struct call *call)
 {
+    leader_note_confirmed(raftd_leader(self), catalog_revision(raftd_catalog(self)));
     reply_revision(self, call->ticket);
     return 0;
 }

@@ -14,6 +14,7 @@
 #include "raftd/cluster/joining.h"
 #include "raftd/cluster/membership.h"
 #include "raftd/base/raftd.h"
+#include "raftd/base/to_leader.h"
 #include "raftd/catalog/catalog.h"
 
 /* Does the watcher belong to another cluster? */
@@ -179,6 +180,7 @@ void handle_watch(struct raftd *self, struct bus_link *link, const struct bus_me
         MESSAGE(catalog_watch_ok), WITH(cluster, binary_of(&cluster, sizeof(cluster))),
         WITH(node, raftd_node(self)), WITH(revision, catalog_revision(raftd_catalog(self))),
         .lost = &lost};
+    ok.has_has_caught_up = ok.has_caught_up = leader_was_reached(raftd_leader(self), ok.revision);
     ok.disks = logd_disks_note(raftd_data_dir(self), raftd_catalog(self), request);
     LOCAL_BUF(meta);
     scan_pack(&meta, &ok.base);

@@ -3,9 +3,10 @@
 import re
 import socket
 import subprocess
+import tempfile
 import urllib.request
 
-from gateway_node import PATIENCE, Node, Skipped, main, run, wait_for
+from gateway_node import PATIENCE, Node, Skipped, main, run
 
 GATEWAYS = ("--nats-port", "0", "--kafka-port", "0")
 
@@ -61,10 +62,14 @@ def test_so_does_a_node_that_listens_on_the_loopback_of_ipv6_or_on_all_of_ipv4(_
             check_all_ports(node)
 
 
-def test_a_node_starts_although_another_program_has_its_port_at_the_other_address(_: Node) -> None:
-    with ipv6_listener() as other, Node("--nats-port", str(other.getsockname()[1])) as node:
-        wait_for(lambda: "another program has this port" in node.log())
-        node.adminctl("status")
+def test_a_port_is_in_use_if_another_program_has_it_at_the_other_address(node: Node) -> None:
+    """Else that program would get the clients that connect to localhost, and their tokens."""
+    with ipv6_listener() as other, tempfile.TemporaryDirectory() as folder:
+        port = str(other.getsockname()[1])
+        up = str(node.program), "up", "--dir", folder, "--detach", "--port", port
+        done = subprocess.run(up, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        subprocess.run([node.program, "down", "--dir", folder], capture_output=True, check=False)
+        assert done.returncode != 0 and "in use" in done.stderr, done
 
 
 def test_a_node_starts_on_a_machine_without_ipv6(_: Node) -> None:

@@ -239,8 +239,8 @@ TEST(values_that_do_not_fit_together_are_found_in_the_file)
         const char *set;
         const char *problem;
     } cases[] = {
-        {"run_dir = \"/run\";\nhttp.address = \"10.0.0.1\";", "listen.port=1",
-         "frontd.conf:2: http.address: would show all records to others"},
+        {"run_dir = \"/run\";\nlisten.local = \"all:none\";", "listen.port=1",
+         "frontd.conf:2: listen.local: must be"},
         {"listen.address = \"127.0.0.1\";", "listen.address=nowhere",
          "--set: listen.address: must be an IPv4 or IPv6 address"},
         {"run_dir = \"/run\";", "limits.record=32M", "frontd.conf: limits: must be"},
