@@ -1,25 +1,21 @@
 #!/bin/bash
 # run: installs the release build into a temporary folder, builds an example against it, checks that
-# it serves what users of each earlier release have (tests/compat/*/check.sh), and uninstalls. Ends
-# with "N passed, N failed". A word chooses one part:
-#     run.sh build      only builds the earlier releases
+# it opens the data of each earlier format and serves the programs of the last release
+# (tests/compat/*/check.sh), and uninstalls. Ends with "N passed, N failed".
+# A word chooses one part:
+#     run.sh build      only builds the last release
 #     run.sh install    installs and uninstalls
 #     run.sh RELEASE    checks build/release against this release, such as 80771a3
 # After `run.sh build` and `make BUILD=release all`, the parts need no network, and can run at once
-# in network namespaces. With UPGRADES=last, only the last release's daemons run, and their
-# cluster does not go back. The data and the programs of all releases are still checked.
+# in network namespaces.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
-releases=(80771a3 c2207646 970d25a0 88a3927a 316f691c) # the oldest first
+releases=(80771a3 c2207646 970d25a0 88a3927a 316f691c f499b275) # the oldest first
 prefix=$(mktemp -d)
 trap 'rm -rf "$prefix" "$prefix.log"' EXIT
 passed=0 failed=0
 report() { # report CODE TEXT
     if [ "$1" -eq 0 ]; then passed=$((passed + 1)); else failed=$((failed + 1)); echo "FAILED $2"; fi
-}
-has_source() { [ -f "tests/compat/$1/source.tar.xz" ]; }
-option_for() {
-    [ "${UPGRADES:-}" = last ] && [ "$1" != "${releases[-1]}" ] && has_source "$1" && echo --without-upgrade
 }
 
 check_install() {
@@ -58,8 +54,7 @@ check_uninstall() {
 }
 
 check_release() {
-    # shellcheck disable=SC2046 # one word or none
-    "tests/compat/$1/check.sh" $(option_for "$1") "$prefix/bin" "$prefix" | tee "$prefix.log" |
+    "tests/compat/$1/check.sh" "$prefix/bin" "$prefix" | tee "$prefix.log" |
         sed -u "s/^[0-9]* passed, /release $1: &/"
     if [[ $(tail -n 1 "$prefix.log") =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
         passed=$((passed + BASH_REMATCH[1])) failed=$((failed + BASH_REMATCH[2]))
@@ -75,11 +70,8 @@ case ${1:-} in
     check_uninstall
     ;;
 build)
-    for release in "${releases[@]}"; do
-        has_source "$release" || continue
-        tests/compat/lib/build.sh "$release" "$(option_for "$release")"
-        report $? "the programs of $release cannot be built"
-    done
+    tests/compat/lib/build.sh "${releases[-1]}"
+    report $? "the programs of ${releases[-1]} cannot be built"
     ;;
 install)
     check_install

@@ -18,7 +18,6 @@ import crashes
 from . import ROOT
 from .nodes import Machine
 from .rounds import rounds_of
-from .rows import JOBS, ROWS
 from .verdict import Late, Law, Unsure
 from .world import Stop, World
 
@@ -45,8 +44,6 @@ def read_options() -> argparse.Namespace:
 
 
 def play_inside(options: argparse.Namespace) -> int:
-    for row in JOBS if options.earlier else ():
-        del ROWS[row]
     (chosen,) = (r for r in rounds_of(options.seed, options.stream) if r.name == options.round)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=0700", "none", options.inside], check=True)
     machine = Machine(options.inside, options.programs.resolve(), options.library.resolve())

@@ -98,9 +98,6 @@ def judge(world: World, uses_store: bool, moment: Moment) -> None:
 
 def resume(world: World, uses_store: bool) -> None:
     """After the catalogue has gone back."""
-    if uses_store and world.machine.earlier:  # as upgrade.md says; that ends the way back
-        succeed(world.node, "cluster", "upgrade")
-        world.machine.earlier = None
     repair(world, uses_store, "--all")
     succeed(world.node, "cluster", "resume")
     if world.setup.has_store:

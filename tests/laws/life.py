@@ -59,25 +59,20 @@ def begin_jobs(world: World) -> dict[str, int]:
     return later.begin(world)
 
 
-def raise_the_level(world: World) -> dict[str, int]:
-    """The streams that the earlier release has known get timers. Return what `later.begin` does."""
+def raise_the_level(world: World) -> None:
     world.machine.earlier = None
     with world.checking(Law.MAINTENANCE, "cluster upgrade"):
         maintenance.succeed(world.node, "cluster", "upgrade")
-    use_all(world, 1, uses.switch_timers)
-    due = begin_jobs(world)
+    use_all(world, TURNS)
     maintenance.maintain(world, "crash")
-    later.judge(world, due, "crash")
-    return due
 
 
 def live(world: World, draws: dict[str, Settings]) -> None:
     with world.checking(Law.SUCCESS, "create", "users"):
         users.enrol(world)
     before = costs.measure(world)
-    has_level = not world.machine.earlier
     with world.checking(Law.SUCCESS, "create", "packed"):  # most draws rule packed batches out
-        uses.create(world, "packed", FIXED | {"stream timers": has_level})
+        uses.create(world, "packed", FIXED | {"stream timers": True})
     use_all(world, 1, uses.produce_with_each_codec)
     for _, use in dict.fromkeys(uses.USES):
         use_all(world, 1, use)
@@ -86,8 +81,8 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             uses.create(world, name, settings)
     use_all(world, 5, uses.publish)
     use_all(world, 1, uses.wait_for_the_push)
-    due = begin_jobs(world) if has_level else {}
-    sent = queues.begin(world) if has_level else queues.Sent()
+    due = begin_jobs(world)
+    sent = queues.begin(world)
     events = [k for k in kinds_of(world) if not ONLY or k in ONLY.split(",")] + ["day"] * DAYS
     world.dice.shuffle(events)
     for event in events:
@@ -102,8 +97,10 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             maintenance.visit_earlier_release(world, partial(users.judge_after, kind="restart"))
         later.judge(world, due, event)
         queues.judge(world, sent, event)
-    due = due if has_level else raise_the_level(world)
-    sent = sent if has_level else queues.begin(world)
+    if world.machine.earlier:
+        raise_the_level(world)
+        later.judge(world, due, "cluster upgrade")
+        queues.judge(world, sent, "cluster upgrade")
     pass_days(world, 4)
     use_all(world, 1, uses.finish_all_jobs)
     pass_days(world, 10)

@@ -116,8 +116,7 @@ class Node:
 
     def up(self, *more: str) -> None:
         ports = f"--port {self.port} --nats-port {self.nats_port} --kafka-port {self.kafka_port}"
-        if self.machine.programs != self.machine.earlier:
-            ports += f" --amqp-port {self.amqp_port} --amqp-monitor-port off"
+        ports += f" --amqp-port {self.amqp_port} --amqp-monitor-port off"
         self.run("up", "--detach", *ports.split(), "--cluster-port", self.port + 100, *more)
 
     def hold(self, daemon: str) -> None:

@@ -49,7 +49,7 @@ mirror-storms   mirror-storms
 timer-storms    timer-storms
 amqp-storms     amqp-storms
 laws            laws SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
-going-back      laws SEED=$FIRST EARLIER=316f691c KEEP_GOING=1
+going-back      laws SEED=$FIRST EARLIER=f499b275 KEEP_GOING=1
 beside-kafka    beside-kafka SEED=$FIRST MINUTES=${MINUTES:-30} KEEP_GOING=1
 beside-nats     beside-nats SEED=$FIRST MINUTES=${MINUTES:-30}
 beside-rabbit   beside-rabbit SEED=$FIRST MINUTES=${MINUTES:-30}

@@ -153,7 +153,7 @@ case ${LINT_ONLY:-all} in all | fast)
     refuses shellcheck SC2154 shellcheck -S warning $here/bad/bad.sh
     run mypy mypy --cache-dir "$cache/mypy" --strict $python
     run mypy-compat env MYPYPATH=tests/lib:tests/gateways:sdk/python mypy --cache-dir "$cache/mypy-compat" --strict \
-        tests/compat/lib/*.py tests/compat/80771a3/answers.py tests/compat/316f691c/*.py
+        tests/compat/lib/*.py tests/compat/f499b275/*.py
     refuses mypy no-untyped-def mypy --cache-dir "$cache/mypy-bad" --strict $here/bad/bad.py
     run ruff remembered '*.py *.pyi *.toml' node $here/ruff.mjs $python tests/compat/*/*.py
     refuses ruff "Undefined name" node $here/ruff.mjs $here/bad/bad.py

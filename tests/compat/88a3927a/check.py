@@ -1,12 +1,10 @@
-"""check: see check.sh, which builds the programs of the release and then runs this."""
+"""check: see check.sh."""
 from argparse import Namespace
 
 import clients
-import downgrade
 import questions
 import rights
-import upgrade
-from checks import check_configuration, check_program, count, judge, main
+from checks import check_configuration, count, judge, main
 from copies import expect_positions, sites
 from gateways import Cluster
 from nodes import KIT, PATIENCE, expect, wait_for
@@ -37,32 +35,21 @@ def check_limits(cluster: Cluster) -> None:
              lambda: f'max_bytes does not remove the stored records: {cluster.said}')
 
 
-def check_all_at_once(folder: str, arguments: Namespace) -> None:
-    old, new, write = arguments.old + '/bin', arguments.bin, arguments.write
+def check_stored_data(folder: str, arguments: Namespace) -> None:
+    new, write = arguments.bin, arguments.write
     with Cluster(folder, KIT + '/data.tar.xz') as cluster:
         check_configuration(cluster, new)
         if not write:
             sites.restore(cluster, new)
             sites.restore_backups(cluster, new)
-        if not write and not arguments.without_upgrade:
-            rights.check(cluster, old, new)
-            downgrade.check(cluster, old, new)
+            rights.check(cluster, new)
         cluster.start_all(new)
         check_data(cluster, new, 2, write)
-        check_data(cluster, old, 3)
         expect_positions(cluster, 1)
         count(*questions.ask(cluster, 'after', new, 1, write))
         check_unfinished(cluster)
         if not write:
             check_limits(cluster)
-        count(*questions.ask(cluster, 'scripts', new, 1, write))
-        check_program(cluster, arguments, 'taken 1, refused 1, deleted 2, removed 1\n')
-    count(1, 0)
 
 
-def check_node_by_node(folder: str, arguments: Namespace) -> None:
-    upgrade.run(folder, arguments.old, arguments.bin, lambda cluster, programs: check_data(cluster, programs, 1))
-    count(1, 0)
-
-
-main(Cluster, check_all_at_once, check_node_by_node)
+main(check_stored_data)

@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 sys.path += [f'{sys.path[0]}/{folder}' for folder in ('../lib', '../../lib')]
 import clients  # noqa: E402
+import rights  # noqa: E402
 from copies import STREAMS  # noqa: E402
 from gateways import Cluster, Nats  # noqa: E402
 from nodes import PATIENCE, wait_for  # noqa: E402
@@ -103,6 +104,8 @@ def main() -> None:
         for add in add_tables, add_removed, add_limits, add_kafka, add_jetstream, add_backups, add_unfinished:
             add(cluster)
         cluster.save('store', 'store.key', 'backups')
+    with tempfile.TemporaryDirectory() as folder, Cluster(folder) as cluster:
+        rights.make(cluster, programs)
 
 
 main()

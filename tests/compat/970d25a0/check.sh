@@ -1,5 +1,5 @@
 #!/bin/bash
-# check: does a build of Railgun still serve those who run a cluster of 970d25a0, and can they
-# upgrade it and go back? Without arguments, it prints its usage.
+# check: does a build of Railgun open the data that 970d25a0 has stored? Without arguments, it
+# prints its usage.
 # shellcheck source=tests/compat/lib/release.sh
 . "$(dirname "$0")/../lib/release.sh"

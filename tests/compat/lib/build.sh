@@ -1,23 +1,19 @@
 #!/bin/bash
 # build: builds the programs and libraries of a release once for all clones, and links
-# build/compat/RELEASE to them. Usage: build.sh RELEASE [--without-upgrade]
-# With that option, the daemons are left out.
+# build/compat/RELEASE to them. Usage: build.sh RELEASE
 set -uo pipefail
 cd "$(dirname "$0")/../../.." || exit 1
 kit=$PWD/tests/compat/$1 link=$PWD/build/compat/$1
 python=$(command -v /usr/bin/python3 || echo python3) # Debian's has the headers
-targets=programs
-[ "${2:-}" != --without-upgrade ] || targets=out/bin/adminctl
 
 # Without optimisation, which is quicker. A later compiler may warn of more.
 build_programs() {
     env -u MAKEFLAGS make -j"$(nproc)" CC="${CCACHE-$(command -v ccache)} ${CC:-gcc}" \
-        BUILD=release B=out FLAGS_release='-O0 -pipe' HARDEN=-fPIC WARN=-w $targets lib &&
+        BUILD=release B=out FLAGS_release='-O0 -pipe' HARDEN=-fPIC WARN=-w programs lib &&
         ln -s out/bin out/lib . && install -D -m 644 client/railgun.h include/railgun.h
 }
 
 build_packages() {
-    [ -d sdk/python ] || return 0
     CFLAGS=-O0 "$python" sdk/python/backend/railgun_build.py --archives out/lib --package python &&
         mkdir -p js/railgun &&
         tar --no-same-owner -xzf "$kit"/railgun-*.tgz --strip-components=1 -C js/railgun
@@ -25,7 +21,6 @@ build_packages() {
 
 sum=$({ cat "$kit/source.tar.xz" tests/compat/lib/build.sh; ${CC:-gcc} --version; "$python" -V; } | sha256sum)
 old=${XDG_CACHE_HOME:-$HOME/.cache}/railgun/releases/$1-${sum:0:12}
-[ -e "$old/ready" ] || [ $targets = programs ] || old+=-clients
 mkdir -p "${old%/*}" "${link%/*}" && exec 9> "${old%/*}/lock" && flock 9 || exit 1
 if [ ! -e "$old/ready" ]; then
     echo "--- building the programs of $1"

@@ -15,6 +15,10 @@ def kafka_port(number: int) -> int:
     return client_port(number) + 6
 
 
+def amqp_port(number: int) -> int:
+    return client_port(number) + 500
+
+
 class Cluster(nodes.Cluster):
     def begin(self, number: int, programs: str, *words: str) -> Done:
         return super().begin(number, programs, '--nats-port', str(nats_port(number)),

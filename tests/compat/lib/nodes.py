@@ -15,7 +15,7 @@ from typing import Any, Self
 
 KIT = os.path.dirname(os.path.abspath(sys.argv[0]))  # the folder of the release
 LIB = os.path.dirname(os.path.abspath(__file__))
-NEWEST_LEVEL = 6
+NEWEST_LEVEL = 7
 NUMBERS = (1, 2, 3)
 STORE = 'dir:/proc/self/cwd/store'
 PATIENCE = 120  # seconds, for whatever must happen
@@ -32,6 +32,9 @@ def client_port(number: int) -> int:
 
 def cluster_port(number: int) -> int:
     return 27400 + 100 * number
+
+
+ADDRESSES = ','.join(f'127.0.0.1:{client_port(number)}' for number in NUMBERS)
 
 
 def wait_for(fact: Callable[[], object], what: Callable[[], str]) -> None:

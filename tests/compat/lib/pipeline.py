@@ -7,10 +7,10 @@ import signal
 import subprocess
 import sys
 import threading
+from pathlib import Path
 
 from gateways import Cluster
-from load import ADDRESSES, read
-from nodes import LIB, Failed, wait_for
+from nodes import ADDRESSES, LIB, Failed, wait_for
 from receiver import URL, Receiver
 
 KEYS = 5
@@ -23,7 +23,7 @@ class Pipeline:
 
     def __init__(self, cluster: Cluster, old: str, receiver: Receiver) -> None:
         self.receiver = receiver
-        self.errors = cluster.folder + '/pipeline.err'
+        self.errors = Path(cluster.folder, 'pipeline.err')
         self.sent: list[str] = []
         self.ending = threading.Event()
         for i in 1, 2, 3, 4:
@@ -49,6 +49,9 @@ class Pipeline:
             program.kill()
             program.wait()
 
+    def last_errors(self) -> str:
+        return self.errors.read_text(errors='replace')[-2000:]
+
     def feed(self) -> None:
         assert self.programs[0].stdin
         while not self.ending.wait(0.05) and self.programs[0].poll() is None:
@@ -60,10 +63,10 @@ class Pipeline:
         def has_arrived() -> bool:
             for program in self.programs:
                 if program.poll() is not None:
-                    raise Failed(f'{program.args!r} has ended: {read(self.errors)[-2000:]}')
+                    raise Failed(f'{program.args!r} has ended: {self.last_errors()}')
             return len(self.receiver.of('flow.4')) >= count
 
-        wait_for(has_arrived, lambda: f'the pipeline stands still: {read(self.errors)[-2000:]}')
+        wait_for(has_arrived, lambda: f'the pipeline stands still: {self.last_errors()}')
 
     def wait_for_progress(self) -> None:
         self.wait_until(len(self.sent) + PROGRESS)
@@ -78,7 +81,7 @@ class Pipeline:
         self.programs[-1].send_signal(signal.SIGINT)
         wait_for(lambda: all(program.poll() is not None for program in self.programs), lambda: 'a program does not end')
         if any(program.returncode != 0 for program in self.programs):
-            raise Failed(f'exit codes {[program.returncode for program in self.programs]}: {read(self.errors)[-2000:]}')
+            raise Failed(f'exit codes {[program.returncode for program in self.programs]}: {self.last_errors()}')
         sent, arrived = (sorted(each, key=lambda line: line.split()[0]) for each in (self.sent, self.receiver.of('flow.4')))
         if sent != arrived:
             raise Failed(f'{len(sent)} records were published, but {len(arrived)} arrived, or in another order')

@@ -7,11 +7,8 @@ import shlex
 import sys
 from typing import Any
 
-from nodes import KIT, PATIENCE, Cluster, Done
-from terminal import in_terminal
-
-sys.path.append(KIT + '/../80771a3')
-import answers  # noqa: E402
+import answers
+from nodes import KIT, Cluster
 
 # What depends on the node that leads, and on the work in the background.
 VOLATILE = {'bytes', 'leader', 'replicas', 'shipped', 'epoch', 'last_record', 'frontds', 'routerds'}
@@ -38,25 +35,14 @@ def titles(table: str) -> dict[int, str]:
     return dict(enumerate(re.split('  +', line[0].strip()))) if line else {}
 
 
-def call_at_terminal(cluster: Cluster, words: list[str], **variables: str) -> Done:
-    """Like Cluster.call, as a line of a script that a person has started."""
-    script = ['sh', '-c', 'cd "$0" && "$@" 2> errors; exit', cluster.folder, *words]
-    done = in_terminal(script, env=variables, timeout=2 * PATIENCE)
-    return Done(words, done.code, done.text)
-
-
-def answer(cluster: Cluster, adminctl: str, number: int, question: str, only_shape: bool,
-           at_terminal: bool = False) -> tuple[str, int]:
+def answer(cluster: Cluster, adminctl: str, number: int, question: str, only_shape: bool) -> tuple[str, int]:
     words = shlex.split(question.replace('\\', '\\\\'))
     form = words.pop(0) if words[0] in ('sha256', 'sorted', 'columns') else None
     target, variables = ['--dir', cluster.dir(number)], {}
     if words[0] == 'as':
         target, variables, words = [], {'RAILGUN_SERVER': cluster.connection_string(words[1])}, words[2:]
-    output = 'table' if '-f' in words or form == 'columns' or at_terminal else 'json'
-    if at_terminal:
-        done = call_at_terminal(cluster, [adminctl, *target, *words], **variables)
-    else:
-        done = cluster.call([adminctl, *target, '-o', output, *words], **variables)
+    output = 'table' if '-f' in words or form == 'columns' else 'json'
+    done = cluster.call([adminctl, *target, '-o', output, *words], **variables)
     values = answers.parse(done.stdout) if output == 'json' else None
     if form == 'sha256':
         text = 'sha256 ' + hashlib.sha256(done.stdout.encode()).hexdigest()
@@ -74,22 +60,6 @@ def answer(cluster: Cluster, adminctl: str, number: int, question: str, only_sha
 def listed(name: str) -> list[str]:
     with open(f'{KIT}/questions.{name}') as file:
         return [line.strip() for line in file if line.strip() and not line.startswith('#')]
-
-
-def ask_at_terminal(cluster: Cluster, name: str, programs: str) -> tuple[int, int]:
-    """Like `ask`, without `-o json`. Results may look different there, unless `-f` gives their
-    format. Exit codes must be the same."""
-    expected = answers.questions(f'{KIT}/expected/{name}')
-    found = {question: answer(cluster, programs + '/adminctl', 1, question, False, True)
-             for question in listed(name)}
-    wrong = 0
-    for question, (text, code) in found.items():
-        was_text, was_code = expected[question]
-        if code != int(was_code) or (' -f ' in question and text + '\n' != was_text):
-            wrong += 1
-            print(f'FAILED at a terminal: adminctl {question}: exit code {code} (was {was_code}): '
-                  f'{text[:300]!r} (was {was_text[:300]!r})')
-    return len(found) - wrong, wrong
 
 
 def ask(cluster: Cluster, name: str, programs: str, number: int = 1,

@@ -1,4 +1,4 @@
-/* program: uses what this release has added to the library: partitions, and the rule for crashes.
+/* program: uses the library of the release: partitions, and the rule for crashes.
  * Usage: program SERVER GROUP. Creates the group in each partition of the topic `clicks`. */
 #include <railgun.h>
 #include <stdio.h>
