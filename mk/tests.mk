@@ -120,9 +120,10 @@ done      = || exit 1; done
 AS_ROOT = $(shell [ "$$(id -u)" = 0 ] || ! unshare -r true 2> /dev/null || echo unshare -r)
 # Cluster ports are open on all addresses, so give them a network that has only loopback.
 APART = PATH="$$PATH:/usr/sbin" $(AS_ROOT) unshare --net sh -c 'ip link set lo up && exec "$$@"' sh
-check: ## install what is missing, build, run the unit tests and real daemons for each subject
+check: ## install what is missing, build, run the unit tests and real daemons for each subject; SANITIZE=1: the quick ones with ASan and UBSan
 	@sh tests/lib/deps.sh check
 	@targets=$$($(CHOOSE) targets $(B) check) && $(BUILD_NOW) $$targets
+	@$(if $(SANITIZE),targets=$$($(CHOOSE) targets build/asan sanitized) && $(BUILD_NOW) BUILD=asan $$targets)
 	@$(RUN) check
 check-all: ## the same with every test, also with browsers, proxies and all clients; BUILD=asan: with ASan and UBSan
 	@sh tests/lib/deps.sh check-all

@@ -40,7 +40,10 @@ def costly() -> list[str]:
 
 
 def parts_of(word: str) -> list[str]:
-    """Return the words for which "check", "all" or "costly" stands. For another word, nothing."""
+    """Return the words for which "check", "sanitized", "all" or "costly" stands; else nothing."""
+    if word == "sanitized":  # with sanitizers, the system tests take long to compile
+        checked = {line: files_of(line) for line in check_lines()}
+        return [line for line in checked if not any(f.is_relative_to(SYSTEM) for f in checked[line])]
     with_costly = ["unit", "system", "gateways", "sdk"]
     parts = {"check": list(check_lines()), "all": ALL, "costly": with_costly}
     return parts.get(word, [])

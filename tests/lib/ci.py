@@ -1,7 +1,10 @@
-"""ci: what `.ci/run` builds and tests, and what each part may cost.
+"""ci: what `.ci/run` builds and tests beside `make check`, and what each part may cost.
 
-The builds come first. Then all tests run from one queue. The logs stay in build/ci, and the cost of
-each job in processor.txt there. A part that is over its budget fails nothing, because machines
+    ci.py build    build everything from scratch; a warning is a failure
+    ci.py rest     run the tests that `make check` lacks, and add the result of `make check`
+
+The logs stay in build/ci, and the cost of each job in processor.txt there.
+A part that is over its budget fails nothing, because machines
 differ. Shrink its costliest job then, and keep the full size in long.sh; or add it to costly.txt.
 """
 
@@ -9,46 +12,30 @@ import os
 import re
 import shutil
 import sys
-import time
 from pathlib import Path
 
 import choose
 from job import Job
-from runner import PROCESSORS, Queue, conclude, set_seed, without_repeats
-from suites import jobs_of, split_costly
+from runner import PROCESSORS, Queue, conclude, set_seed
+from suites import ASAN, jobs_of, split_costly, without_repeats
 
-LOGS, RELEASE, ASAN = Path("build/ci"), Path("build/release"), Path("build/asan")
+LOGS, RELEASE = Path("build/ci"), Path("build/release")
 WARNING = re.compile(r"^\S+\.[ch]:[0-9:]+ warning: .*|^.* \[-W\S+\]$", re.M)
 # In processor seconds, when the compiler's cache is warm.
 BUDGETS = {
-    "builds, lint, demo": 400,
-    "sanitizers": 500,
+    "lint, demo": 200,
+    "fuzzers' inputs": 100,
     "unit, system": 700,
     "clients, manual": 750,
     "releases": 150,
     "judges, simulators": 200,
 }
 NATS_STORIES = "buckets1,consumers1,deadlines,jobs1,messages1,refusals1,streams1"
-# These jobs of `make check` get sanitizers only in the long run, as do the long unit tests.
-SLOW_WITH_SANITIZERS = re.compile(
-    r"unit/(routerd|sim)/|unit/logd/lead/(freeze|remove|removing|table|timers)$"
-    r"|unit/logd/(chunk/shipped|consumers/memory_groups|dedup|fitness|join|seal|search|ship)$"
-    r"|gateways/(adminctl|kafka_(pause|protect|topics|whole)|mirror|passwords|timer_commands)"
-)
 
 
 def shell(name: str, line: str, guess: float = 60, *, is_online: bool = False) -> Job:
     """Return a job for a command line."""
     return Job(name, ["sh", "-c", line], guess, is_online=is_online)
-
-
-def sanitized_words() -> list[str]:
-    """Return `make check` and the fuzzers' inputs, without the system tests: they compile long."""
-    return [
-        word
-        for word in [*choose.parts_of("check"), "replay"]
-        if not any(file.is_relative_to(choose.SYSTEM) for file in choose.files_of(word))
-    ]
 
 
 def builds() -> list[Job]:
@@ -62,7 +49,7 @@ def builds() -> list[Job]:
     release = make_for(RELEASE, ["unit", "system", "sim", "sdk"])
     lines = {
         # These two share the generated files, so they take turns.
-        "own": f"{release} {RELEASE}/tests/stalls.so && {make_for(ASAN, sanitized_words())}",
+        "own": f"{release} {RELEASE}/tests/stalls.so && {make_for(ASAN, ['sanitized', 'replay'])}",
         "debian-13": "bash tests/packages/debian.sh --keep trixie "
         f"'sh tests/lib/deps.sh demo; {make} objects CCACHE_DEPEND=1 CFLAGS=-fsyntax-only'",
         "kafka": "sh tests/lib/jars.sh kafka",
@@ -71,36 +58,27 @@ def builds() -> list[Job]:
     return [shell(f"build/{name}", line, is_online=True) for name, line in lines.items()]
 
 
-def is_sanitized(job: Job) -> bool:
-    """Does this job of `make check` run with sanitizers?"""
-    is_long_unit = job.name.startswith("unit/") and Path(job.name).name in job.tests
-    return not is_long_unit and not SLOW_WITH_SANITIZERS.match(job.name)
-
-
 def tests() -> dict[str, list[Job]]:
     """Return the jobs of each part. A test runs only in the first list that has it."""
     taken: set[str] = set()
 
     def of(build: Path, words: str) -> list[Job]:
         jobs = [job for word in words.split() for job in jobs_of(build, word)]
-        jobs = [job for job in split_costly(jobs)[0] if build != ASAN or is_sanitized(job)]
-        return without_repeats(jobs, taken)
+        return without_repeats(split_costly(jobs)[0], taken)
 
     def make(name: str, words: str) -> Job:
         return shell(name, f"make -s BUILD=release {words}", 200, is_online=True)
 
-    in_full = of(RELEASE, "unsanitized")
-    for job in in_full:
-        job.name += "+unsanitized"  # the other tests of its file are a job, too
+    without_repeats(jobs_of(RELEASE, "check"), taken)
     releases = [path.parent.name for path in Path("tests/compat").glob("*/check.sh")]
     return {
-        "builds, lint, demo": [
+        "lint, demo": [
             make("lint", "lint LINT_ONLY=fast UNRELEASED=1"),
             make("analysis", "lint LINT_ONLY=slow UNRELEASED=1"),
             shell("demo", "make -s demo"),
         ],
-        "sanitizers": of(ASAN, " ".join(sanitized_words())),
-        "unit, system": in_full + of(RELEASE, "unit system tls"),
+        "fuzzers' inputs": of(ASAN, "replay"),
+        "unit, system": of(RELEASE, "unit system tls"),
         "clients, manual": of(RELEASE, "docs gateways sdk"),
         "releases": [
             shell(f"compat/{name}", f"bash tests/compat/run.sh {name}")
@@ -128,6 +106,16 @@ def build(queue: Queue, jobs: list[Job]) -> bool:
     return True
 
 
+def build_all() -> int:
+    """Build everything from scratch. Return 1 if that fails."""
+    for folder in LOGS, RELEASE, ASAN:  # ccache then repeats the warnings of each file
+        shutil.rmtree(folder, ignore_errors=True)
+    if build(Queue(LOGS), builds()):
+        return 0
+    print("0 passed, 1 failed")
+    return 1
+
+
 def print_costs(parts: dict[str, list[Job]]) -> None:
     """Print the processor seconds of each job, and of each part beside its budget."""
     for name, jobs in parts.items():
@@ -140,31 +128,23 @@ def print_costs(parts: dict[str, list[Job]]) -> None:
         print(f"=== {name:20} {cost:5.0f} of {BUDGETS[name]} processor seconds{verdict}")
 
 
-def main() -> int:
-    """Build and test. Return 1 if anything has failed."""
-    start = time.monotonic()
-    # A version manager's wrapper script would slow down each start of Python.
-    os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
-    os.environ["SIM_RUNS"] = "500"
-    os.environ["UPGRADES"] = "last"  # for tests/compat
-    os.environ["ROUNDS"] = "6"  # drawn users in gateways/rights
-    os.environ["PARTITION_FAULTS"] = "2"
-    os.environ["CCACHE_DEPEND"] = "1"  # with an empty cache, no file is preprocessed twice
+def result_of_check() -> tuple[int, int]:
+    """Return how many tests of `make check` have passed and failed. No result is a failure."""
+    found = re.findall(r"^(\d+) passed, (\d+) failed$", (LOGS / "check.txt").read_text(), re.M)
+    return (int(found[-1][0]), int(found[-1][1])) if found else (0, 1)
+
+
+def rest() -> int:
+    """Run the other tests. Return 1 if any test has failed, also in `make check`."""
     set_seed()
-    for folder in LOGS, RELEASE, ASAN:  # ccache then repeats the warnings of each file
-        shutil.rmtree(folder, ignore_errors=True)
-    queue, built = Queue(LOGS), builds()
-    if not build(queue, built):
-        print("0 passed, 1 failed")
-        return 1
-    parts = tests()
+    queue, parts = Queue(LOGS), tests()
     jobs = sorted((job for part in parts.values() for job in part), key=lambda job: -job.guess)
     queue.run(jobs, queue.most)
-    parts["builds, lint, demo"] += built
     print_costs(parts)
-    print(f"=== {time.monotonic() - start:.0f} s in all")
-    return conclude(queue, built + jobs)
+    return conclude(queue, jobs, result_of_check())
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    # A version manager's wrapper script would slow down each start of Python.
+    os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    sys.exit({"build": build_all, "rest": rest}[sys.argv[1]]())

@@ -8,6 +8,7 @@ page or part of a test's name (choose.py). The environment may have:
 
     SEED=n      the seed of all tests; 1 by default. SEED=new draws one
     TLS=1       all system tests have encrypted clients with a token
+    SANITIZE=1  the quick tests of `check` come from build/asan
     QUICK=1     leave out long tests, and those that have not begun after half a minute
 
 Most tests wait most of the time. So three jobs run for each processor, and more while one has time
@@ -29,12 +30,11 @@ import subprocess
 import sys
 import time
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 
 from crashes import reports_in
 from job import CHATTER, SKIPPED, Job
-from suites import jobs_of
+from suites import jobs_of, sanitized_check, without_repeats
 
 REAPER = ["sh", "-c", '"$@"; exit', "sh"]  # waits for adopted processes, too
 PR_SET_CHILD_SUBREAPER = 36
@@ -220,24 +220,17 @@ def set_seed() -> None:
     print(f"SEED={seed}", flush=True)
 
 
-def without_repeats(jobs: list[Job], taken: set[str]) -> list[Job]:
-    """Return the jobs without the tests that are taken, and take the others."""
-    left: dict[str, Job] = {}
-    for job in jobs:
-        if tests := [test for test in job.tests or [""] if f"{job.name}:{test}" not in taken]:
-            taken.update(f"{job.name}:{test}" for test in tests)
-            first = left.setdefault(job.name, replace(job, tests=[]))
-            first.tests += filter(None, tests)
-    return list(left.values())
+def conclude(queue: Queue, jobs: list[Job], earlier: tuple[int, int] = (0, 0)) -> int:
+    """Repeat the timeouts, and print the summary. Return 1 if a test failed, or none ran.
 
-
-def conclude(queue: Queue, jobs: list[Job]) -> int:
-    """Repeat the timeouts, and print the summary. Return 1 if a test failed, or none ran."""
+    `earlier` has the passed and failed tests of another run, which the summary includes.
+    """
     costs = sorted(((job.processor_seconds, job.name) for job in jobs), reverse=True)
     (queue.logs / "processor.txt").write_text("".join(f"{s:.2f} {name}\n" for s, name in costs))
     report, failed, late = try_again(queue, jobs)
     skipped = {match[1]: match[0] for job in jobs for match in SKIPPED.finditer(job.output)}
-    passed = sum(map(Job.count_passed, jobs)) + late
+    passed = sum(map(Job.count_passed, jobs)) + late + earlier[0]
+    failed += earlier[1]
     print(*skipped.values(), *report, sep="\n")
     print(f"{len(skipped)} skipped, {late} late, SEED={os.environ['SEED']}")
     print(f"{passed} passed, {failed} failed")
@@ -250,7 +243,10 @@ def main(build: Path, words: list[str]) -> int:
     queue = Queue(build / "tests/log")
     times_file = queue.logs / "seconds.json"
     times: dict[str, float] = json.loads(times_file.read_text()) if times_file.exists() else {}
-    jobs = without_repeats([job for word in words for job in jobs_of(build, word)], set())
+    if words == ["check"] and os.environ.get("SANITIZE"):
+        jobs = sanitized_check(build)
+    else:
+        jobs = without_repeats([job for word in words for job in jobs_of(build, word)], set())
     jobs.sort(key=lambda job: -times.get(job.name, job.guess))
     if os.environ.get("QUICK"):
         jobs = run_quickly(queue, jobs, words)

@@ -14,6 +14,13 @@ from job import Job
 USUAL_TIMEOUT = 30
 QUICK_TIMEOUT = 60
 DEBIAN_PYTHON = shutil.which("/usr/bin/python3") or sys.executable  # has the modules of deps.sh
+ASAN = Path("build/asan")
+# These jobs of `make check` get sanitizers only in the long run, as do the long unit tests.
+SLOW_WITH_SANITIZERS = re.compile(
+    r"unit/(routerd|sim)/|unit/logd/lead/(freeze|remove|removing|table|timers)$"
+    r"|unit/logd/(chunk/shipped|consumers/memory_groups|dedup|fitness|join|seal|search|ship)$"
+    r"|gateways/(adminctl|kafka_(pause|protect|topics|whole)|mirror|passwords|timer_commands)"
+)
 
 
 def test_jobs(build: Path, files: dict[Path, str], environment: dict[str, str]) -> list[Job]:
@@ -116,6 +123,33 @@ def split_costly(jobs: list[Job]) -> tuple[list[Job], list[Job]]:
         if tests:
             costly.append(replace(job, command=job.command + tests))
     return cheap, costly
+
+
+def is_sanitized(job: Job) -> bool:
+    """Does this job of `make check` run with sanitizers?"""
+    is_long_unit = job.name.startswith("unit/") and Path(job.name).name in job.tests
+    return not is_long_unit and not SLOW_WITH_SANITIZERS.match(job.name)
+
+
+def without_repeats(jobs: list[Job], taken: set[str]) -> list[Job]:
+    """Return the jobs without the tests that are taken, and take the others."""
+    left: dict[str, Job] = {}
+    for job in jobs:
+        if tests := [test for test in job.tests or [""] if f"{job.name}:{test}" not in taken]:
+            taken.update(f"{job.name}:{test}" for test in tests)
+            first = left.setdefault(job.name, replace(job, tests=[]))
+            first.tests += filter(None, tests)
+    return list(left.values())
+
+
+def sanitized_check(build: Path) -> list[Job]:
+    """Return the jobs of `make check`. Those that are quick with sanitizers come from ASAN."""
+    in_full: set[str] = set()  # tests that would check less with sanitizers
+    without_repeats(jobs_of(build, "unsanitized"), in_full)
+    taken = set(in_full)
+    jobs = without_repeats(list(filter(is_sanitized, jobs_of(ASAN, "sanitized"))), taken)
+    others = without_repeats(jobs_of(build, "check"), taken - in_full)
+    return [replace(job, name=f"{job.name}+asan") for job in jobs] + others
 
 
 def jobs_of(build: Path, word: str) -> list[Job]:
