@@ -31,6 +31,7 @@ import pushes
 import single_records
 import topics
 import transactions
+from comparison import OURS
 from processes import exit_on_signals
 from report import Section
 from settings import Settings
@@ -129,8 +130,9 @@ def main() -> None:
             json.dump({name: each.results.runs for name, each in sections.items()}, file, indent=1)
     if arguments.write and not arguments.only:
         pages.write_all(text, arguments.cluster)
-    if arguments.write and arguments.cluster:
-        pages.write_headlines(sections)
+    if arguments.write and "gateways" in sections:
+        row, results = f"JetStream: {batches.PUBLISH}", sections["gateways"].results
+        pages.headline(row, results.median(row, OURS), results.median(row, "NATS"))
 
 
 if __name__ == "__main__":

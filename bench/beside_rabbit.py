@@ -171,7 +171,11 @@ def main() -> None:
             f"- Options: `--rounds {arguments.rounds} --seconds {arguments.seconds} "
             f"--queues {arguments.queues}`\n- PerfTest: `{arguments.load}`\n\n")
     for nodes in [arguments.nodes] if arguments.nodes else SETUPS:
-        text += table(comparison.measure(nodes), SETUPS[nodes][0])
+        results = comparison.measure(nodes)
+        text += table(results, SETUPS[nodes][0])
+        if arguments.write and nodes == 3:
+            rates = (results.median(FULL, side, "confirmed") for side in (OURS, SERVERS["rabbit"]))
+            pages.headline("publish with confirms", *rates)
     print(text, end="")
     if arguments.write:
         pages.replace(pages.MANUAL, "bench-rabbit", text)

@@ -3,11 +3,6 @@
 import re
 import sys
 
-import batches
-from comparison import OURS
-from report import Section
-from single_records import JETSTREAM, WRITERS
-
 MANUAL, README = "docs/reference/performance.md", "README.md"
 ROUNDS_MIN = 3
 PROCESSOR_TABLE = re.compile(r"^\| processor µs a record.*\n(\|.*\n)+\n", re.MULTILINE)
@@ -25,7 +20,7 @@ def replace(path: str, target: str, text: str) -> None:
 
 def headline(load: str, ours: float, theirs: float) -> None:
     """Replace the figures of a load, if the README's table has it."""
-    row = rf"(?m)^(\| {re.escape(load)} \|[^|]*\|) [\d,]+ (\| \w+:) [\d,]+"
+    row = rf"(?m)^(\| {re.escape(load)} \|[^|]*\|[^|]*\|) [\d,]+ (\| \w+:) [\d,]+"
     with open(README, encoding="utf-8") as file:
         text = re.sub(row, rf"\1 {ours:,.0f} \2 {theirs:,.0f}", file.read())
     with open(README, "w", encoding="utf-8") as file:
@@ -50,13 +45,3 @@ def write_one(title: str, body: str) -> None:
         text = replace_section(file.read(), title, PROCESSOR_TABLE.sub("", body))
     with open(MANUAL, "w", encoding="utf-8") as file:
         file.write(text)
-
-
-def write_headlines(sections: dict[str, Section]) -> None:
-    """Takes the sections of a cluster's run."""
-    rows = {f"publish and wait, {row}": ("single", row) for row in WRITERS}
-    rows[f"{batches.PUBLISH}, in batches"] = "batches", batches.PUBLISH
-    for load, (section, row) in rows.items():
-        if section in sections:
-            results = sections[section].results
-            headline(load, results.median(row, OURS), results.median(row, JETSTREAM))
