@@ -186,3 +186,25 @@ void copy_request_handle(const struct request *request)
     refusal.next_offset = stream->next_offset;
     restore_answer(request, &refusal);
 }
+
+void copy_request_handle_restore(const struct request *request)
+{
+    struct stream *stream = request->stream;
+    struct restore_view ask;
+    if (restore_view_read(request->message->meta, &ask) != 0 || !ask.has_group ||
+        !stream->is_restoring || request->logd->draining) {
+        restore_handle(request);
+        return;
+    }
+    LOCAL_BUF(state);
+    LOCAL_BUF(detail);
+    uint64_t index;
+    pb_append_bytes(&state, SOURCE_STATE__GROUPS, ask.group);
+    struct answer_error refusal = {
+        .error = stream_is_other(stream, ask.stream_id)
+                     ? ERR_STREAM_CHANGED
+                     : groups_copy(stream->groups, source_state_view(buf_span(&state)).groups, 0,
+                                   &index, &detail)};
+    refusal.detail = detail.size != 0 ? buf_text(&detail) : NULL;
+    restore_answer(request, &refusal);
+}

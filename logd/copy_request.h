@@ -6,5 +6,7 @@
 
 /* Handle BUS_LOG_COPY. Answers when the effect is durable. */
 void copy_request_handle(const struct request *request);
+/* Handle BUS_LOG_RESTORE, which may also bring the state of a group. */
+void copy_request_handle_restore(const struct request *request);
 
 #endif

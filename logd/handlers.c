@@ -23,7 +23,6 @@
 #include "logd/readers/info.h"
 #include "logd/readers/readers.h"
 #include "logd/readers/remove_request.h"
-#include "logd/stream/restore.h"
 #include "logd/stream/trim.h"
 #include "logd/readers/verify.h"
 #include "logd/timers/listing.h"
@@ -71,7 +70,7 @@ static const struct handler HANDLERS[] = {
                           &timers_view_type, .malformed = "Timers"},
     [TYPE(LOG_DEDUP)] = {AS_REQUEST | TO_LEADER, dedup_handle, &dedup_view_type,
                          .malformed = "Dedup"},
-    [TYPE(LOG_RESTORE)] = {AS_REQUEST | TO_LEADER | WHILE_RESTORING, restore_handle},
+    [TYPE(LOG_RESTORE)] = {AS_REQUEST | TO_LEADER | WHILE_RESTORING, copy_request_handle_restore},
     [TYPE(LOG_COPY)] = {AS_REQUEST | TO_LEADER, copy_request_handle, &copy_view_type,
                         .malformed = "Copy"},
     [TYPE(LOG_STREAM_INFO)] = {AS_REQUEST | TO_LEADER | CONFIRMED | WHILE_RESTORING | LENIENT,

@@ -38,7 +38,6 @@ enum {
 
     SUM_BYTES = 32,
     SUM_TEXT = 2 * SUM_BYTES,
-    FILE_BYTES_MAX = 256 << 20,
     READ_BYTES = 64 << 10,
 };
 
@@ -58,12 +57,11 @@ static unsigned header_sum(const uint8_t header[BLOCK])
 
 static const uint8_t zeros[2 * BLOCK];
 
-static void header_fill(uint8_t header[BLOCK], const char *name, unsigned mode, uint64_t size,
-                        uint64_t time_s)
+static void header_fill(uint8_t header[BLOCK], const char *name, uint64_t size, uint64_t time_s)
 {
     memset(header, 0, BLOCK);
     (void) snprintf((char *) header, AT_MODE, "%s", name);
-    (void) snprintf((char *) header + AT_MODE, 8, "%07o", mode);
+    (void) snprintf((char *) header + AT_MODE, 8, "%07o", 0600);
     (void) snprintf((char *) header + AT_MODE + 8, 8, "%07o", 0);
     (void) snprintf((char *) header + AT_MODE + 16, 8, "%07o", 0);
     (void) snprintf((char *) header + AT_SIZE, 12, "%011" PRIo64, size);
@@ -82,7 +80,7 @@ static struct span padding_of(struct span content)
 
 void archive_append(struct buf *tar, const char *name, struct span content, uint64_t time_s)
 {
-    header_fill(buf_reserve(tar, BLOCK), name, 0600, content.size, time_s);
+    header_fill(buf_reserve(tar, BLOCK), name, content.size, time_s);
     buf_advance(tar, BLOCK);
     buf_append(tar, content);
     buf_append(tar, padding_of(content));
@@ -96,8 +94,8 @@ void archive_append_end(struct buf *tar)
 static int write_file(struct archive_writer *self, const char *name, struct span content)
 {
     uint8_t header[BLOCK];
-    INVARIANT(strlen(name) < AT_MODE && content.size <= FILE_BYTES_MAX);
-    header_fill(header, name, 0644, content.size, self->now_s);
+    INVARIANT(strlen(name) < AT_MODE && content.size <= ARCHIVE_FILE_BYTES_MAX);
+    header_fill(header, name, content.size, self->now_s);
     int error = output_write_to(self->fd, span_make(header, BLOCK));
     error = error == 0 ? output_write_to(self->fd, content) : error;
     return error == 0 ? output_write_to(self->fd, padding_of(content)) : error;
@@ -139,7 +137,7 @@ void archive_close(struct archive *self)
 int archive_read(const struct archive *self, const struct archive_file *file, struct buf *out)
 {
     buf_reset(out);
-    if (file->size > FILE_BYTES_MAX) {
+    if (file->size > ARCHIVE_FILE_BYTES_MAX) {
         errno = EFBIG;
         return ERR_IO;
     }

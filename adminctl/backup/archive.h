@@ -1,6 +1,7 @@
 /* archive: a tar file (POSIX ustar) with the SHA-256 sums of its files in its last one, SHA256SUMS.
  * `tar` and `sha256sum -c` can read it, too. It may have been unpacked and packed again: in any
- * order, in a folder, with other files, and with the headers of GNU tar or pax. */
+ * order, in a folder, with other files, and with the headers of GNU tar or pax.
+ * Only their owner can read the unpacked files. */
 #ifndef ADMINCTL_BACKUP_ARCHIVE_H
 #define ADMINCTL_BACKUP_ARCHIVE_H
 
@@ -10,7 +11,7 @@
 #include "common/base/buf.h"
 #include "common/base/span.h"
 
-enum { ARCHIVE_NAME_SIZE = 101 };
+enum { ARCHIVE_NAME_SIZE = 101, ARCHIVE_FILE_BYTES_MAX = 256 << 20 };
 
 /* --- writing --- */
 
@@ -25,7 +26,7 @@ int archive_write(struct archive_writer *self, const char *name, struct span con
 int archive_write_end(struct archive_writer *self);
 void archive_writer_release(struct archive_writer *self);
 
-/* Make a tar file in memory, without sums. Only their owner can read the unpacked files. */
+/* Make a tar file in memory, without sums. */
 void archive_append(struct buf *tar, const char *name, struct span content, uint64_t time_s);
 void archive_append_end(struct buf *tar);
 

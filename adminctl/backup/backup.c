@@ -3,7 +3,6 @@
  * Keeps at most one chunk in memory. */
 #include <errno.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -20,10 +19,11 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/backup/archive.h"
-#include "adminctl/backup/held_back.h"
+#include "adminctl/backup/groups.h"
 #include "adminctl/backup/manifest.h"
 #include "adminctl/backup/routing.h"
 #include "adminctl/backup/runs.h"
+#include "adminctl/backup/transactions.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
 #include "adminctl/base/partitions.h"
@@ -49,7 +49,6 @@ struct writing {
     uint64_t run_ts_us;
     struct progress progress;
     uint64_t records;  /* that the stream had at the beginning */
-    uint64_t held_end; /* see held_back_end */
     bool is_file;      /* it can be written again */
     uint64_t next;     /* the offset after the last record that was taken; 0: none was */
     unsigned restarts; /* because records were removed before they were read */
@@ -59,7 +58,6 @@ struct writing {
     off_t earlier_bytes;
     size_t earlier_sums;
     uint64_t earlier_records;
-    uint64_t held_back; /* offsets */
     uint64_t timers;
     uint32_t tables; /* of timers */
     uint32_t partitions;
@@ -68,79 +66,18 @@ struct writing {
 
 /* --- the description --- */
 
-static int describe_group(struct writing *self, const char *name)
-{
-    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    const char *what =
-        STR_FORMAT(600, "back up group '%.255s' of stream '%.255s'", name, self->backup.name);
-    int result = ask_describe(self->ctl, self->backup.name, name, what, &answer);
-    if (result != 0) {
-        return result;
-    }
-    struct backup_group *group = backup_add_group(&self->backup);
-    group->name = mem_strdup(name);
-    group->version = answer->group->version;
-    group->has_position = answer->group->next_offset != 0;
-    group->position = answer->group->floor;
-    if (answer->group->first_dying != 0) { /* no dead-letter stream has them yet */
-        group->position = min_u64(group->position, answer->group->first_dying - 1);
-    }
-    group->epoch = answer->group->epoch;
-    group->paused = answer->group->paused != 0;
-    group->has_note = answer->group->has_note;
-    group->has_note_floor = answer->group->has_note_floor;
-    group->note_floor = answer->group->note_floor;
-    group->note_holds = answer->group->note_holds != 0;
-    buf_append(&group->note, bytes_of(answer->group->note));
-    group->spec = answer->group->spec;
-    answer->group->spec = NULL;
-    return 0;
-}
-
-static int describe_groups(struct writing *self)
-{
-    struct rg_groups groups = {0};
-    LOCAL_BUF(after);
-    int result = 0;
-    do {
-        int error = rg_group_list(self->ctl->client, self->backup.name,
-                                  after.size > 0 ? buf_text(&after) : NULL, 0, &groups);
-        if (error < 0) {
-            result = CTL_FAIL_CALL(self->ctl, error, "cannot list the groups of stream '%s'",
-                                   self->backup.name);
-            break;
-        }
-        for (size_t i = 0; i < groups.count && result == 0; i++) {
-            result = describe_group(self, groups.items[i].group);
-            buf_reset(&after);
-            buf_printf(&after, "%s/%s", self->backup.name, groups.items[i].group);
-        }
-        bool more = groups.more;
-        rg_groups_free(&groups);
-        if (!more) {
-            break;
-        }
-    } while (result == 0);
-    return result;
-}
-
 /* First the groups, then the end of the stream: so no position is behind the end. */
 static int describe(struct writing *self)
 {
     struct backup *backup = &self->backup;
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    int result = describe_groups(self);
+    int result = groups_save(self->ctl, backup);
     const char *what = STR_FORMAT(320, "back up stream '%.255s'", backup->name);
     result = result == 0 ? ask_describe(self->ctl, backup->name, NULL, what, &answer) : result;
     if (result != 0) {
         return result;
     }
     const Railgun__StreamInfo *stream = answer->stream;
-    if (stream->n_outbox != 0 && stream->spec != NULL &&
-        span_or_empty(stream->spec->timers_of).size == 0) {
-        ctl_note("outputs of transactions wait in this stream. The backup lacks them, although "
-                 "their inputs count as acknowledged: `adminctl stream info` says why they wait");
-    }
     if (stream->spec == NULL || stream->spec->restoring) {
         result =
             ctl_refuse(ERR_READ_ONLY, "stream '%s' is being restored: wait until it is complete",
@@ -155,7 +92,6 @@ static int describe(struct writing *self)
     }
     backup->version = stream->version;
     self->records = stream->records;
-    self->held_end = held_back_end(stream);
     backup->first_offset = stream->first_offset;
     backup->next_offset = stream->has_stable_offset ? stream->stable_offset : stream->next_offset;
     backup->spec = stream->spec;
@@ -368,10 +304,10 @@ static int write_records(struct writing *self)
         result = restart(self);
         result = result == 0 ? take_records(self, &is_overtaken) : result;
     }
-    if (result == 0 && is_overtaken && self->next == 0 && !is_emptied(self)) {
+    if (result == 0 && is_overtaken && !is_emptied(self)) {
         return ctl_refuse(ERR_OUT_OF_RANGE,
-                          "the limits of stream '%s' remove its records before the first one is "
-                          "read: raise them, or pause its publishers",
+                          "stream '%s' removes its records before the backup has read them: raise "
+                          "its limits, or pause its publishers or consumers",
                           self->backup.name);
     }
     result = result == 0 ? end_run(self) : result;
@@ -393,7 +329,6 @@ static void settle(struct writing *self)
     struct backup *backup = &self->backup;
     uint64_t end = self->next != 0 ? self->next : backup->first_offset;
     bool ends_early = end < backup->next_offset;
-    self->held_back += held_back_tell(backup->name, "backup", backup->next_offset, self->held_end);
     settle_ends(self);
     for (size_t i = 0; i < backup->group_count; i++) {
         if (backup->groups[i].position >= backup->next_offset) {
@@ -419,6 +354,12 @@ static int write_description(struct writing *self)
 {
     LOCAL_BUF(json);
     backup_write(&self->backup, &json);
+    if (json.size > ARCHIVE_FILE_BYTES_MAX) {
+        return ctl_refuse(ERR_TOO_LARGE,
+                          "the groups of stream '%s' have too many dead letters for a backup: "
+                          "replay or drop some",
+                          self->backup.name);
+    }
     const char *name = STR_FORMAT(ARCHIVE_NAME_SIZE, "%s" BACKUP_DESCRIPTION, self->prefix);
     int error = archive_write(&self->archive, name, buf_span(&json));
     return error != 0 ? fail_writing(error) : 0;
@@ -468,20 +409,8 @@ static int write_timers(struct writing *self)
     int result = begin_files(self, timer_table_name(span_of(name), room),
                              STR_FORMAT(ARCHIVE_NAME_SIZE, BACKUP_TIMERS "%s", self->prefix));
     result = result == 0 ? write_table(self) : result;
-    result = result == 0 ? begin_files(self, span_of(name), prefix) : result;
-    uint64_t end = min_u64(self->runs.end, self->held_end);
-    uint64_t until_ms = ctl_now_ms() + self->ctl->timeout_ms;
-    while (result == 0 && self->backup.next_offset < end) {
-        if (ctl_now_ms() > until_ms || message_is_stopped()) {
-            return ctl_refuse(ERR_TIMEOUT,
-                              "an open transaction holds back runs of the timers of '%s'. Repeat "
-                              "the command when it has ended; `adminctl stream info %s` shows it",
-                              name, name);
-        }
-        (void) poll(NULL, 0, 10 * LOOK_MS); /* a shorter pause does no harm */
-        result = begin_files(self, span_of(name), prefix);
-    }
-    return result;
+    result = result == 0 ? transactions_await(self->ctl, name, self->runs.end) : result;
+    return result == 0 ? begin_files(self, span_of(name), prefix) : result;
 }
 
 /* The runs that the stream does not take now become the last records of its backup. */
@@ -513,7 +442,8 @@ static int write_stream(struct writing *self)
     settle(self);
     backup_name_groups(&self->backup, self->groups);
     self->partitions++;
-    result = write_waiting_runs(self);
+    result = transactions_await_outputs(self->ctl, &self->backup);
+    result = result == 0 ? write_waiting_runs(self) : result;
     result = result == 0 ? routing_save(self->ctl, &self->backup) : result;
     return result == 0 ? write_description(self) : result;
 }
@@ -566,9 +496,6 @@ static int show(const struct writing *self, const char *path)
     if (self->tables != 0) {
         output_number(out, "timers", self->timers);
     }
-    if (self->held_back != 0) {
-        output_number(out, "held_back", self->held_back);
-    }
     return report_end(&out);
 }
 
@@ -601,6 +528,7 @@ static int stream_backup(struct ctl *ctl)
     self.backup.name = mem_strdup(ctl->arguments[0]);
     self.archive.now_s = timesource_real_us(timesource_system()) / 1000000;
     int result = ctl_connect(ctl);
+    result = result == 0 ? transactions_await_chosen(ctl, UINT64_MAX) : result;
     result = result == 0 ? describe(&self) : result;
     if (result == 0 && backup_timers_of(&self.backup).size != 0) {
         result = ctl_refuse(ERR_BAD_REQUEST, "timers are backed up with their stream: name '%s'",
@@ -625,7 +553,9 @@ const struct command backup_commands[] = {
          "`stream restore` makes a stream of it.\n"
          "The backup ends where the stream ended when it began; that of a table "
          "or compacted stream, when it has caught up. It has no removed records. If retention "
-         "removes records before they are read, it begins again, and says which offsets it has.\n"
+         "removes records before they are read, it begins again, and says which offsets it has. It "
+         "waits "
+         "for open transactions for at most --timeout, by default 30 s, and then fails.\n"
          "All partitions of a Kafka topic go into one file, one after the other.",
      PARTITIONS(.runs_once = true),
      .run = stream_backup},

@@ -6,12 +6,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
-#include "adminctl/backup/held_back.h"
+#include "adminctl/backup/transactions.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
 #include "adminctl/base/partitions.h"
@@ -31,7 +30,7 @@ enum file_format { FORMAT_JSONL, FORMAT_RAW };
 /* Make a new file the standard output. Returns 0, or an exit code after printing the error. */
 static int write_to(struct new_file *file, const char *path)
 {
-    int result = new_file_open(file, path, 0666);
+    int result = new_file_open(file, path, 0600);
     if (result != 0 && errno == EEXIST) {
         return ctl_refuse(RG_ERR_IO, "'%s' exists. To add records to it, use: >> %s", path, path);
     }
@@ -77,19 +76,30 @@ struct export_job {
     struct buf remedy;
 };
 
+static uint64_t first_with_newline; /* an offset; 0: none */
+
+static bool fits_in_line(const struct rg_record *record)
+{
+    if (first_with_newline == 0 && record->payload.size != 0 &&
+        memchr(record->payload.data, '\n', record->payload.size) != NULL) {
+        first_with_newline = record->offset;
+    }
+    return first_with_newline == 0;
+}
+
 static int export_stream(struct export_job *self, struct ctl *ctl, const char *stream,
                          uint32_t partition)
 {
     struct printing printing = {.json = self->json,
                                 .format = "%p\\n",
                                 .count = UINT64_MAX,
+                                .wants = self->json ? NULL : fits_in_line,
                                 .has_partition = ctl->partitions->is_whole,
                                 .partition = partition};
     struct rg_reader *reader = NULL;
     int result = find_stop(ctl, stream, &self->to, &printing.to);
     LOCAL_MESSAGE(Railgun__DescribeOk, ok);
     bool is_known = result == RG_OK && ask_describe(ctl, stream, NULL, NULL, &ok) == 0;
-    uint64_t held_end = is_known ? min_u64(held_back_end(ok->stream), printing.to) : 0;
     if (self->to.at == RG_START_DEFAULT && (!is_known || displaces_records(ok->stream->spec))) {
         printing.to = UINT64_MAX;
     }
@@ -111,18 +121,21 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
         printing.has_partition |= options_has(span_of("partition"));
         message_catch_stop();
         result = printing_run(&printing, ctl, reader);
-        result = result == CTL_OK && message_is_stopped() ? CTL_FAILED : result;
+        result =
+            result == CTL_OK && (message_is_stopped() || printing.is_over) ? CTL_FAILED : result;
     }
-    if (result == CTL_OK && !printing.is_over) {
-        (void) held_back_tell(stream, "export", printing.next, held_end); /* it prints no counts */
-    }
-    if (result != CTL_OK && printing.next != 0 && printing.next < printing.to) {
+    if (first_with_newline != 0) {
+        result = ctl_refuse(RG_ERR_BAD_REQUEST,
+                            "record %" PRIu64 " of stream '%s' has a newline, so an import would "
+                            "split it: leave out --format raw",
+                            first_with_newline, stream);
+    } else if (result != CTL_OK && printing.next != 0 && printing.next < printing.to) {
         const char *named =
             STR_FORMAT(300, "%s --partition %" PRIu32, ctl->partitions->topic, partition);
-        buf_printf(&self->remedy,
-                   ". To continue: adminctl stream export %s%s --from %" PRIu64 "%s%s",
-                   printing.has_partition ? named : stream, self->json ? "" : " --format raw",
-                   printing.next, self->path != NULL ? " >> " : "", or_empty(self->path));
+        buf_printf(
+            &self->remedy, ". To continue: adminctl stream export %s%s --from %" PRIu64 "%s%s",
+            printing.has_partition ? named : stream, self->json ? "" : " --format raw",
+            printing.next, self->path != NULL ? " >> " : "", or_empty(self->file.incomplete));
     }
     rg_reader_close(&reader);
     return result;
@@ -132,12 +145,11 @@ static struct export_job *running; /* partitions_each passes nothing to its func
 
 static int export_partition(struct ctl *ctl)
 {
-    if (running->lacks_file || message_is_stopped() || output_is_lost()) {
+    if (running->lacks_file || message_is_stopped() || output_is_lost() ||
+        first_with_newline != 0 || (running->has_begun && message_output_is_closed())) {
         return CTL_FAILED;
     }
-    return running->has_begun && message_output_is_closed()
-               ? 0
-               : export_stream(running, ctl, ctl->arguments[0], ctl->partitions->current);
+    return export_stream(running, ctl, ctl->arguments[0], ctl->partitions->current);
 }
 
 static int export_run(struct export_job *self, struct ctl *ctl)
@@ -145,14 +157,18 @@ static int export_run(struct export_job *self, struct ctl *ctl)
     running = self;
     int result = partitions_each(ctl, export_partition);
     running = NULL;
-    /* the file gets its name also if records are missing: they can be added */
-    int named = self->path != NULL && self->has_begun ? new_file_end(&self->file) : 0;
-    if (named == 0 && self->remedy.size != 0) {
+    if (self->path != NULL && self->has_begun && result == 0) {
+        result = new_file_end(&self->file);
+    } else if (self->path != NULL && self->has_begun) {
+        new_file_keep(&self->file);
+        ctl_note("not complete: the records so far are in '%s'%s", self->file.incomplete,
+                 buf_text(&self->remedy));
+    } else if (self->remedy.size != 0 && !message_output_is_closed()) {
         ctl_note("not complete%s", buf_text(&self->remedy));
     }
     new_file_release(&self->file);
     buf_release(&self->remedy);
-    return named != 0 ? named : result;
+    return result;
 }
 
 static unsigned given_format = FORMAT_JSONL;
@@ -179,6 +195,8 @@ static int stream_export(struct ctl *ctl)
     self.path =
         ctl->argument_count == 2 && strcmp(ctl->arguments[1], "-") != 0 ? ctl->arguments[1] : NULL;
     int result = ctl_connect(ctl);
+    uint64_t below = self.to.at == RG_START_OFFSET ? self.to.value : UINT64_MAX;
+    result = result == 0 ? transactions_await_chosen(ctl, below) : result;
     return result != 0 ? result : export_run(&self, ctl);
 }
 
@@ -264,7 +282,9 @@ const struct command export_commands[] = {
     {.usage = "adminctl stream export NAME [FILE] [options]",
      .summary = "write the records to a file",
      .help = "Write the records of a stream to a new file or to standard output, one a line. "
-             "`stream import` reads them.\nWith --format raw, payloads should have no newlines.",
+             "`stream import` reads them.\nWith --format raw, payloads must have no newlines. "
+             "The export waits for open transactions as `stream backup` does. If it fails, the "
+             "file is named FILE.incomplete-NUMBER.",
      OPTIONS(stream_export_specs),
      PARTITIONS(.runs_once = true, .positions = "from to"),
      .run = stream_export},

@@ -16,6 +16,7 @@ void backup_group_release(struct backup_group *self)
 {
     mem_free(self->name);
     buf_release(&self->note);
+    buf_release(&self->dead_list);
     SCAN_FREE(&self->spec);
 }
 
@@ -148,6 +149,9 @@ void backup_write(const struct backup *self, struct buf *json)
         if (group->has_note) {
             put_note(out, group);
         }
+        if (group->dead_list.size != 0) {
+            put_base64(out, "dead_list_base64", &group->dead_list);
+        }
         output_boolean(out, "paused", group->paused);
         put_spec(out, &group->spec->base);
         output_end(out);
@@ -233,6 +237,9 @@ static void take_group(struct reading *self, struct backup *backup)
             struct text note = parser_base64(parser);
             group->has_note = true;
             buf_append(&group->note, span_make(note.data, note.size));
+        } else if (is(field, "dead_list_base64")) {
+            struct text list = parser_base64(parser);
+            buf_set(&group->dead_list, span_make(list.data, list.size));
         } else if (is(field, "note_floor")) {
             group->has_note_floor = true;
             group->note_floor = take_number(parser);

@@ -39,6 +39,7 @@ struct backup_group {
     bool note_holds; /* as in GroupInfo */
     uint64_t note_floor;
     struct buf note;
+    struct buf dead_list; /* a CopiedGroup, see dead_list.h; empty: no dead letters */
     Railgun__GroupSpec *spec;
 };
 

@@ -7,19 +7,25 @@
 #include "common/base/causes.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
 #include "common/gateways/gateway_state.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/log.view.h"
 #include "common/wire/pb.h"
 #include "common/wire/retention_spec.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/backup/dead_list.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 #include "adminctl/spec/stored.h"
 
-enum { RETRY_MS = 60000, PAUSE_MS = 50, REPLICAS_USUAL = 3 };
+enum { RETRY_MS = 60000, PAUSE_MS = 50, REPLICAS_USUAL = 3, STATE_PART_BYTES = 128 << 10 };
+
+static int send_fields(struct ctl *ctl, const char *stream, const struct uuid *id,
+                       struct span fields, uint64_t base, struct restore_ok_view *ret_answer);
 
 /* --- the stream --- */
 
@@ -224,8 +230,40 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
     return error;
 }
 
-int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group,
-                  const struct uuid *origin)
+/* The state replaces the group's position, note and pause. */
+static int send_dead_list(struct ctl *ctl, const char *stream, const struct backup *backup,
+                          const struct backup_group *group)
+{
+    LOCAL_BUF(state);
+    dead_list_put_state(backup, group, &state);
+    uint64_t sum = hash_bytes(buf_span(&state), 0);
+    int result = 0;
+    for (size_t at = 0, size = 0; result == 0 && at < state.size; at += size) {
+        struct restore_ok_view answer = {0};
+        LOCAL_BUF(part);
+        LOCAL_BUF(fields);
+        size = min_u64(state.size - at, STATE_PART_BYTES);
+        VIEW_EACH (copied_dlq, dlq, copied_group_view(buf_span(&group->dead_list)).dlqs) {
+            pb_append_bytes(&part, COPIED_GROUP__DLQS, dlq.encoded);
+        }
+        VIEW_WRITE(&part, copied_group, .sum = sum, .at = at,
+                   .part = span_make(state.data + at, size), .more = at + size < state.size);
+        VIEW_WRITE(&fields, restore, .has_stream_id = true,
+                   WITH_MESSAGE(group, source_group, .name = span_of(group->name),
+                                .state = buf_span(&part)));
+        result = send_fields(ctl, stream, &backup->stream_id, buf_span(&fields), 1, &answer);
+        if (result == 0 && !answer.took_group) {
+            return ctl_refuse(ERR_UNSUPPORTED,
+                              "this server cannot restore the dead letters of group '%s': upgrade "
+                              "it, and repeat the command",
+                              group->name);
+        }
+    }
+    return result;
+}
+
+int rebuild_group(struct ctl *ctl, const char *stream, const struct backup *backup,
+                  const struct backup_group *group, const struct uuid *origin)
 {
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     LOCAL_MESSAGE(Railgun__GroupSpec, portable);
@@ -254,6 +292,12 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group
     int error = group->has_position
                     ? rg_group_seek(client, stream, group->name, start, RG_GAP_FIRST, NULL)
                     : 0;
+    if (error == 0 && group->dead_list.size != 0) {
+        result = send_dead_list(ctl, stream, backup, group);
+        if (result != 0) {
+            return result;
+        }
+    }
     error = error == 0 ? put_note(ctl, stream, group) : error;
     if (error == 0 && group->paused) {
         error = rg_group_pause(client, stream, group->name, NULL);

@@ -29,8 +29,8 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
  * there is an answer. Then *next is where to continue. */
 int rebuild_send(struct ctl *ctl, const char *stream, const struct uuid *id, struct span fields,
                  uint64_t *next);
-int rebuild_group(struct ctl *ctl, const char *stream, const struct backup_group *group,
-                  const struct uuid *origin);
+int rebuild_group(struct ctl *ctl, const char *stream, const struct backup *backup,
+                  const struct backup_group *group, const struct uuid *origin);
 /* The age at which the open stream removes records; 0 if their age does not matter. */
 uint64_t rebuild_max_age_ms(const struct backup *backup);
 /* Let everybody use the stream, and wait until they can. */

@@ -389,9 +389,9 @@ static int restore_run(struct restore *self)
     result = result == 0 ? choose_max_age(self) : result;
     result = result == 0 ? build(self) : result;
     result = result == 0 ? show(self) : result;
-    /* A missing partition is no error: scripts restore one after the other. */
-    return result == 0 ? rebuild_check_topic(ctl, first->stream, &first->backup, &is_whole)
-                       : result;
+    result =
+        result == 0 ? rebuild_check_topic(ctl, first->stream, &first->backup, &is_whole) : result;
+    return result == 0 && !is_whole && given_partition == NOT_GIVEN ? CTL_FAILED : result;
 }
 
 static int stream_restore(struct ctl *ctl)

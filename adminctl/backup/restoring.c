@@ -227,7 +227,8 @@ int restoring_add_groups(struct restoring *self)
 {
     int result = routing_restore(self->from->ctl, &self->backup);
     for (size_t i = 0; result == 0 && i < self->backup.group_count; i++) {
-        result = rebuild_group(self->from->ctl, self->stream, &self->backup.groups[i], NULL);
+        result = rebuild_group(self->from->ctl, self->stream, &self->backup,
+                               &self->backup.groups[i], NULL);
     }
     return result;
 }

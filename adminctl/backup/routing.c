@@ -87,12 +87,20 @@ int routing_save(struct ctl *ctl, struct backup *backup)
                              WITH(known, 0)};
     bool is_relay = amqp_is_relay(span_of(backup->name), span_or_empty(backup->spec->gateway));
     LOCAL_BUF(listed);
-    if (!is_relay && !backup->spec->queue && span_or_empty(backup->spec->bindings).size == 0) {
+    LOCAL_BUF(packed);
+    LOCAL_BUF(room);
+    struct amqp_declared queue = queue_of(backup, &packed, &room);
+    if (!is_relay && amqp_queue_dead_exchange(&queue).size == 0 &&
+        span_or_empty(backup->spec->bindings).size == 0) {
         return 0;
     }
-    if (!is_relay && ASK_QUIETLY(ctl, &request, NULL, NULL) == ERR_DENIED) {
-        ctl_note("warning: the file has no exchanges, because this user may not see them all");
-        return 0;
+    if (ASK_QUIETLY(ctl, &request, NULL, NULL) == ERR_DENIED) {
+        return ctl_refuse(
+            ERR_DENIED,
+            "the backup of '%s' needs its exchanges, but some exchanges are hidden "
+            "from this user. Give the user the rule 'allow sub stream:" AMQP_RELAY_STREAM
+            "', and no deny rule for an exchange",
+            backup->name);
     }
     int result = namespaces_walk(ctl, &request, "list the exchanges", take_listed,
                                  is_relay ? &backup->exchanges : &listed);

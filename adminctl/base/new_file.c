@@ -64,6 +64,12 @@ int new_file_end(struct new_file *self)
     return 0;
 }
 
+void new_file_keep(struct new_file *self)
+{
+    fs_close(self->fd);
+    self->fd = -1;
+}
+
 void new_file_release(struct new_file *self)
 {
     if (self->fd >= 0) {

@@ -15,6 +15,8 @@ int new_file_open(struct new_file *self, const char *path, unsigned mode);
 /* Everything is written: put the file on stable storage, and give it its name. Returns 0, or an
  * exit code after printing the error. */
 int new_file_end(struct new_file *self);
+/* Leave the file under its incomplete name, because its part is of use. */
+void new_file_keep(struct new_file *self);
 /* Call this last. Deletes the file if it did not come to its end. */
 void new_file_release(struct new_file *self);
 

@@ -565,9 +565,11 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
         if (all[i].is_open) {
             continue;
         }
+        lost_name_dead_streams(&all[i], all, count);
         result = lost_outputs_send(ctl, &all[i], all, count);
         for (size_t j = 0; result == 0 && j < backup->group_count; j++) {
-            result = rebuild_group(ctl, backup->name, &backup->groups[j], &backup->stream_id);
+            result =
+                rebuild_group(ctl, backup->name, backup, &backup->groups[j], &backup->stream_id);
         }
         if (result == 0 && all[i].entry != NULL) {
             result = lost_access_locks(ctl, all[i].entry);
@@ -747,7 +749,7 @@ static void tell(const struct restore_all *self)
                  "deleted. Those that could still be undeleted are back: delete them again");
     }
     if (live->count != self->existing) {
-        ctl_note("not restored: delays and failures of messages, the lists of dead letters, join "
+        ctl_note("not restored: delays and failures of messages, join "
                  "tokens, and certificate authorities. If clients use TLS, correct `ca` in their "
                  "connection strings: `adminctl cert ls` shows the pin. Kafka and NATS clients "
                  "need the file from `adminctl cert ca`");

@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/name.h"
+#include "common/base/ranges.h"
 #include "common/chunk/key.h"
 #include "common/chunk/recents.h"
 #include "common/chunk/relatives.h"
@@ -17,6 +18,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/backup/dead_list.h"
 #include "adminctl/backup/rebuild.h"
 #include "adminctl/base/ctl.h"
 #include "adminctl/store/reader.h"
@@ -170,7 +172,23 @@ static int read_group(struct span bytes, struct lost_stream *stream)
             group->position = dying.first - 1;
         }
     }
+    dead_list_take(group, bytes);
     return SCAN_UNPACK(state.spec, railgun__group_spec, &group->spec);
+}
+
+void lost_name_dead_streams(struct lost_stream *stream, const struct lost_stream *all, size_t count)
+{
+    for (size_t i = 0; i < stream->backup.group_count; i++) {
+        struct backup_group *group = &stream->backup.groups[i];
+        struct ranges *used = dead_list_log_groups(group);
+        struct range found;
+        for (size_t j = 0; j < count && ranges_count(used) != 0; j++) {
+            if (ranges_find(used, all[j].log_group, &found)) {
+                dead_list_name_stream(group, all[j].log_group, span_of(all[j].backup.name));
+            }
+        }
+        ranges_destroy(&used);
+    }
 }
 
 static int read_state(struct span bytes, struct lost_stream *stream)

@@ -75,6 +75,10 @@ int lost_read_state(struct ctl *ctl, struct span masters, struct recents *recent
                     const struct lost_folder *folder, struct lost_stream *ret_stream,
                     int *ret_error, struct buf *problem);
 
+/* Find the dead-letter streams of its groups among `all`, the streams of its namespace. */
+void lost_name_dead_streams(struct lost_stream *stream, const struct lost_stream *all,
+                            size_t count);
+
 /* saved_objects_open, which may move the stream's end. */
 int lost_objects_open(struct ctl *ctl, struct span masters, struct lost_stream *stream,
                       struct saved_objects **ret_objects);

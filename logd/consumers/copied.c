@@ -1,5 +1,6 @@
 /* groups_copied: proposes the positions that a mirror has read at its source. A state that the
- * group has already takes no log entry. Must never move a group that is not a copied one. */
+ * group has already takes no log entry. A restore brings dead letters in the same way. Must never
+ * move a group that is neither a copied one nor in a stream that is being restored. */
 
 #include "logd/consumers/body.h"
 #include "logd/consumers/dead_move.h"
@@ -144,7 +145,7 @@ int groups_copy(struct groups *self, struct view_list groups, uint64_t age_ms, u
     struct hash *by_name = hash_new();
     int error = 0;
     for (struct known_group *group = all; group->id != 0; group++) {
-        if (groups_is_copied(self, group->spec)) {
+        if (groups_is_copied(self, group->spec) || self->stream->is_restoring) {
             (void) hash_put(by_name, group->name, group); /* the newest one counts */
         }
     }

@@ -104,6 +104,12 @@ static bool is_gone(const struct stream *stream, uint64_t offset)
     return offset < stream->first_offset || offset_set_has(removal_hidden(stream), offset);
 }
 
+/* A restored dead-letter stream may end before the copy. */
+static bool is_beyond(const struct stream *dlq, uint64_t offset)
+{
+    return stream_leads(dlq) && offset >= dlq->next_offset;
+}
+
 /* Are both the record and its copy gone? */
 static bool has_expired(struct change *self, const struct dead_letters *letters, uint64_t offset)
 {
@@ -113,7 +119,7 @@ static bool has_expired(struct change *self, const struct dead_letters *letters,
     struct forward_target dlq = deadletter_copies(self->groups, self->hosted, letters);
     uint64_t copy = letters->dlq_first + (offset - letters->first);
     if (dlq.away == NULL) {
-        return dlq.here != NULL ? is_gone(dlq.here, copy)
+        return dlq.here != NULL ? is_gone(dlq.here, copy) || is_beyond(dlq.here, copy)
                                 : logd_has_read_catalog(self->groups->stream->logd);
     }
     if (dlq.away->log_group > self->asked &&

@@ -93,6 +93,7 @@ static struct deadletter_origin origin_of(const struct groups *groups, struct ho
         .stream_spec = entry_config_view(buf_span(&groups->stream->config)).spec,
         .group_spec = spec,
         .note = dlq_spec_view(group_spec_view(spec).dlq).note,
+        .key_seed = group_replicated(hosted->group)->key_seed,
     };
 }
 

@@ -47,7 +47,8 @@ struct deadletter_origin {
     bool has_kafka_headers;  /* the copies have them beside ours */
     struct span stream_spec; /* these two may note the names that Kafka clients use */
     struct span group_spec;
-    struct span note; /* dlq.note */
+    struct span note;  /* dlq.note */
+    uint64_t key_seed; /* of a restored group: a part of its earlier stream's ID; else 0 */
 };
 /* Write the ID of a dead letter's copy, at most 128 bytes, to `out`. */
 void deadletter_id(const struct deadletter_origin *origin, uint64_t offset, uint32_t round,

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/base/bytes.h"
 #include "common/base/invariant.h"
 #include "common/base/str.h"
 #include "common/gateways/kafka_group.h"
@@ -146,6 +147,14 @@ void deadletter_append(const struct deadletter_origin *origin, const struct dead
     batch_append(batch, read.payload, buf_span(&id), read.key, buf_span(&headers));
 }
 
+/* The ID of a copy begins with the ID of its stream. */
+static bool is_from_earlier_stream(const struct deadletter_origin *origin, struct span id)
+{
+    struct uuid stream;
+    return origin->key_seed != 0 && uuid_parse(str_take(&id, '/'), &stream) == 0 &&
+           bytes_get_u64(stream.bytes + 8) == origin->key_seed;
+}
+
 bool deadletter_is_copy(const struct deadletter_origin *origin, uint64_t offset, struct span record,
                         uint64_t *ret_ts_us)
 {
@@ -157,8 +166,9 @@ bool deadletter_is_copy(const struct deadletter_origin *origin, uint64_t offset,
         find_number(read.raw, "rg-dlq-offset") != offset) {
         return false;
     }
-    /* The stream may have been undeleted under a new name. */
-    if (!span_equal(stream, origin->stream) && !span_begins_with(read.id, origin->stream_id)) {
+    /* The stream may have been undeleted or restored under a new name. */
+    if (!span_equal(stream, origin->stream) && !span_begins_with(read.id, origin->stream_id) &&
+        !is_from_earlier_stream(origin, read.id)) {
         return false;
     }
     *ret_ts_us = find_number(read.raw, "rg-dlq-ts");

@@ -156,6 +156,19 @@ static void append_runs(const struct stream *stream, const struct read_state_vie
     VIEW_WRITE(state, source_state, .round = round, .runs = piece);
 }
 
+static void append_owed(const struct stream *stream, struct buf *state)
+{
+    uint64_t lowest = UINT64_MAX;
+    LIST_EACH (struct outbox_target, target, &stream->outbox.targets, node) {
+        LIST_EACH (struct outbox_output, output, &target->outputs, node) {
+            lowest = min_u64(lowest, output->group_id != 0 ? output->first : 0);
+        }
+    }
+    if (lowest != UINT64_MAX) {
+        VIEW_WRITE(state, source_state, WITH(owed_from, lowest));
+    }
+}
+
 /* Returns as append_groups. */
 static int append_part(struct reading *self)
 {
@@ -206,6 +219,8 @@ static int answer_state(struct groups *groups, const struct read_state_view *ask
                .timer_mark = buf_span(&stream->removal.timer_mark));
     if (ask->head_only && stream->spec.is_timers) {
         append_runs(stream, ask, &state);
+    } else if (ask->head_only && !ask->has_known) { /* only copiers send `known` */
+        append_owed(stream, &state);
     }
     struct span spec = entry_config_view(buf_span(&stream->config)).spec;
     VIEW_WRITE(out, read_state_ok, .state = buf_span(&state), .next = buf_span(&next),

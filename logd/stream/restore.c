@@ -359,7 +359,8 @@ static void answer(const struct stream *stream, uint64_t ticket)
     buf_reset(meta);
     if (stream->is_restoring) {
         VIEW_WRITE(meta, restore_ok, WITH(next_offset, stream->next_offset),
-                   .takes_skips = logd_has_level(stream->logd, CLUSTER_LEVEL_FOUR));
+                   .takes_skips = logd_has_level(stream->logd, CLUSTER_LEVEL_FOUR),
+                   .took_group = true);
     } else {
         type = RAILGUN__BUS_TYPE__BUS_LOG_COPY;
         VIEW_WRITE(meta, copy_ok, WITH(next_offset, stream->next_offset),
