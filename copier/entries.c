@@ -8,6 +8,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/gateways/amqp_vhost.h"
+#include "common/wire/mirror_problem.h"
 
 struct entry *entry_get(struct source_list *self, struct span name, struct span timers_of)
 {
@@ -178,6 +179,10 @@ int entries_list_source(struct source_list *self, struct buf *why)
     update_matchers(self);
     self->listing_us = client_now_us();
     buf_reset(&self->new_remarks);
+    if (strcmp(secret, MIRROR_SECRET_LOST) == 0) {
+        buf_append_text(why, MIRROR_IS_RESTORED);
+        return RG_ERR_DENIED;
+    }
     int result = mirror->source == NULL
                      ? mirror->type->connect(self->spec->from, secret, &mirror->source, why)
                      : 0;

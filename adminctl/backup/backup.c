@@ -503,10 +503,13 @@ static int write_file(struct writing *self, const char *path)
 {
     struct new_file file = {.fd = -1};
     bool is_output = strcmp(path, "-") == 0;
-    if (!is_output && new_file_open(&file, path, 0600) != 0) {
+    if (!is_output && new_file_open(&file, path) != 0) {
         int result = ctl_refuse(ERR_IO, "cannot create '%s': %s", path, strerror(errno));
         new_file_release(&file);
         return result;
+    }
+    if (is_output) {
+        new_file_protect_output();
     }
     self->archive.fd = is_output ? STDOUT_FILENO : file.fd;
     self->is_file = !is_output;

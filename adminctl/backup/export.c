@@ -30,7 +30,7 @@ enum file_format { FORMAT_JSONL, FORMAT_RAW };
 /* Make a new file the standard output. Returns 0, or an exit code after printing the error. */
 static int write_to(struct new_file *file, const char *path)
 {
-    int result = new_file_open(file, path, 0600);
+    int result = new_file_open(file, path);
     if (result != 0 && errno == EEXIST) {
         return ctl_refuse(RG_ERR_IO, "'%s' exists. To add records to it, use: >> %s", path, path);
     }
@@ -154,6 +154,9 @@ static int export_partition(struct ctl *ctl)
 
 static int export_run(struct export_job *self, struct ctl *ctl)
 {
+    if (self->path == NULL) {
+        new_file_protect_output();
+    }
     running = self;
     int result = partitions_each(ctl, export_partition);
     running = NULL;

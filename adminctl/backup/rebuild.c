@@ -12,6 +12,7 @@
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/log.view.h"
+#include "common/wire/mirror_problem.h"
 #include "common/wire/pb.h"
 #include "common/wire/retention_spec.h"
 #include "common/wire/scan.h"
@@ -26,6 +27,13 @@ enum { RETRY_MS = 60000, PAUSE_MS = 50, REPLICAS_USUAL = 3, STATE_PART_BYTES = 1
 
 static int send_fields(struct ctl *ctl, const char *stream, const struct uuid *id,
                        struct span fields, uint64_t base, struct restore_ok_view *ret_answer);
+
+static bool has_omitted;
+
+bool rebuild_has_omitted(void)
+{
+    return has_omitted;
+}
 
 /* --- the stream --- */
 
@@ -104,6 +112,12 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
                                .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY};
     put_origin(&request, origin);
     request.stream = &spec;
+    Railgun__MirrorSpec mirror;
+    if (spec.mirror != NULL) {
+        mirror = *spec.mirror;
+        mirror.secret = borrowed(MIRROR_SECRET_LOST);
+        spec.mirror = &mirror;
+    }
     request.stream->has_epochs_above = true;
     request.stream->epochs_above = epochs_above(backup);
     request.stream->has_restored_end = true;
@@ -113,10 +127,13 @@ int rebuild_create(struct ctl *ctl, const char *stream, const struct backup *bac
     request.stream->restoring = true;
     /* Five were chosen. Fewer may only be what the lost cluster gave to new streams. */
     request.stream->has_replicas = spec.replicas > REPLICAS_USUAL;
+    bool has_subjects = spec.subjects != NULL;
     int result = ensure(ctl, stream, &request, &answer);
     if (result != 0) {
         return result;
     }
+    /* Under another name, the original stream is expected to keep its subjects. */
+    has_omitted |= has_subjects && spec.subjects == NULL && strcmp(stream, backup->name) == 0;
     *ret_is_new = answer->result == RAILGUN__ENSURE_OK__RESULT__CREATED;
     (void) uuid_from_bytes(bytes_of(answer->stream_id), ret_id); /* the server sends it */
     return 0;
@@ -225,6 +242,7 @@ static int put_note(struct ctl *ctl, const char *stream, const struct backup_gro
         error == ERR_FENCED) { /* a consumer has joined already */
         ctl_note("group '%s' of stream '%s' gets its position, but not its note: %s", group->name,
                  stream, rg_last_error(ctl->client));
+        has_omitted = true;
         return 0;
     }
     return error;

@@ -35,6 +35,8 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup *back
 uint64_t rebuild_max_age_ms(const struct backup *backup);
 /* Let everybody use the stream, and wait until they can. */
 int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backup);
+/* Has a step gone on without a stream's subjects or a group's note? Then the command must fail. */
+bool rebuild_has_omitted(void);
 /* Warn if the stream begins a Kafka topic of which the cluster lacks partitions. */
 int rebuild_check_topic(struct ctl *ctl, const char *stream, const struct backup *backup,
                         bool *ret_is_whole);

@@ -391,7 +391,8 @@ static int restore_run(struct restore *self)
     result = result == 0 ? show(self) : result;
     result =
         result == 0 ? rebuild_check_topic(ctl, first->stream, &first->backup, &is_whole) : result;
-    return result == 0 && !is_whole && given_partition == NOT_GIVEN ? CTL_FAILED : result;
+    bool is_partial = (!is_whole && given_partition == NOT_GIVEN) || rebuild_has_omitted();
+    return result == 0 && is_partial ? CTL_FAILED : result;
 }
 
 static int stream_restore(struct ctl *ctl)

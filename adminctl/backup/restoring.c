@@ -195,8 +195,10 @@ static int continue_stream(struct restoring *self)
     }
     if (result == 0 && info->spec != NULL &&
         info->spec->max_age_ms != self->backup.spec->max_age_ms) {
-        ctl_note("warning: the stream keeps the max_age that it got when the restore began. For "
-                 "another one, delete the stream and restore it again");
+        result = ctl_refuse(ERR_DIFFERS,
+                            "the restore of stream '%s' began with another max_age. To continue, "
+                            "add --max-age %" PRIu64 "ms. Otherwise delete the stream first",
+                            self->stream, info->spec->max_age_ms);
     }
     (void) uuid_from_bytes(bytes_of(info->stream_id), &self->stream_id); /* the server sends it */
     return result;

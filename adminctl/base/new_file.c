@@ -7,6 +7,7 @@
 #include <libgen.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/buf.h"
@@ -17,7 +18,7 @@
 
 #include "adminctl/base/ctl.h"
 
-int new_file_open(struct new_file *self, const char *path, unsigned mode)
+int new_file_open(struct new_file *self, const char *path)
 {
     LOCAL_BUF(name);
     *self = (struct new_file){.path = path, .fd = -1};
@@ -27,7 +28,7 @@ int new_file_open(struct new_file *self, const char *path, unsigned mode)
     }
     buf_printf(&name, "%s.incomplete-%08" PRIx32, path, (uint32_t) entropy_u64());
     self->incomplete = mem_strdup(buf_text(&name));
-    self->fd = open(self->incomplete, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+    self->fd = open(self->incomplete, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     return self->fd >= 0 ? 0 : -1;
 }
 
@@ -78,4 +79,12 @@ void new_file_release(struct new_file *self)
     }
     mem_free(self->incomplete);
     *self = (struct new_file){.fd = -1};
+}
+
+void new_file_protect_output(void)
+{
+    struct stat info;
+    if (fstat(STDOUT_FILENO, &info) == 0 && S_ISREG(info.st_mode) && info.st_size == 0) {
+        (void) fchmod(STDOUT_FILENO, info.st_mode & S_IRWXU); /* another owner has chosen a mode */
+    }
 }

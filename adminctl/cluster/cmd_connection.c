@@ -65,10 +65,12 @@ static int connection_ls(struct ctl *ctl)
         listing_set_form(ctl, "id node protocol user address age unsent client");
     }
     int printed = report_end(&out);
-    if (shown < count) {
-        ctl_note("only %" PRIu64 " of %" PRIu64 " connections are shown: search for the others "
-                 "with `adminctl connection ls TEXT`",
-                 shown, count);
+    if (result == 0 && shown < count) {
+        result = ctl_refuse(ERR_IO,
+                            "only %" PRIu64 " of %" PRIu64
+                            " connections are shown: search for the others "
+                            "with `adminctl connection ls TEXT`",
+                            shown, count);
     }
     return result != 0 ? result : printed;
 }

@@ -259,13 +259,15 @@ static int change_mode(struct ctl *ctl, Railgun__Cluster__Op op, const char *wha
     struct output *out = report_object(ctl);
     output_text(out, "result", span_of(answer->unchanged ? "unchanged" : done));
     output_number(out, "level", answer->level);
-    if (answer->n_unconfirmed != 0) {
-        ctl_note("node %" PRIu32 " has not confirmed it, and may still be on hold",
-                 answer->unconfirmed[0]);
-    }
     result = report_end(&out);
     if (op == RAILGUN__CLUSTER__OP__RESUME && !answer->unchanged) {
         aftermath_tell_nodes(ctl);
+    }
+    if (result == 0 && answer->n_unconfirmed != 0) {
+        return ctl_refuse(ERR_TIMEOUT,
+                          "the cluster is resumed, but node %" PRIu32 " has not confirmed it, and "
+                          "may still be on hold. Start that node, and run the command again",
+                          answer->unconfirmed[0]);
     }
     return result;
 }

@@ -90,7 +90,8 @@ static int declare(struct ctl *ctl, struct folders *self)
         output_end(out);
     }
     ctl_note("start the node. If all nodes were restored, then run: adminctl cluster recover (not "
-             "on a lone node), adminctl stream repair --all, and adminctl cluster resume");
+             "on a lone node), adminctl stream repair --all, and adminctl cluster resume. "
+             "Pushes stay paused until adminctl push resume");
     return report_end(&out);
 }
 

@@ -212,6 +212,20 @@ static void describe_loss(struct repair *self, struct census *census,
     }
 }
 
+static void describe_pushes(const struct repair *self, const Railgun__ReplicaReport *report)
+{
+    bool is_old_copy = report != NULL && report->state == RAILGUN__REPLICA_REPORT__STATE__STOPPED;
+    for (size_t i = 0; is_old_copy && i < report->n_groups; i++) {
+        const Railgun__EntryGroup *group = report->groups[i];
+        if (group->spec != NULL && group->spec->push != NULL) {
+            ctl_note(
+                "stream '%s' in namespace '%s': a repair pauses the push '%s', so that a drill "
+                "posts nothing. Check its receiver, then run `adminctl push resume`",
+                self->name, self->namespace_, or_empty(group->name));
+        }
+    }
+}
+
 static void describe_store_loss(const struct repair *self, const Railgun__RepairOk *store)
 {
     const Railgun__ReplicaReport *lost = store->n_replicas != 0 ? store->replicas[0] : NULL;
@@ -482,6 +496,7 @@ static void begin_with(struct repair *self, struct census *census,
     uint64_t next_before = self->next_offset;
     describe(self, &round->diagnosis, &choice, store != NULL ? store->store : NULL);
     describe_loss(self, census, &round->diagnosis, &choice, store != NULL ? store->store : NULL);
+    describe_pushes(self, choice.report);
     if (store != NULL) {
         describe_store_loss(self, store);
     }

@@ -809,7 +809,7 @@ static int show(const struct restore_all *self)
     bool is_complete = live->unreadable == 0 && live->guessed == 0 && self->doubts == 0 &&
                        self->counts.incomplete == 0 && self->counts.refused == 0 &&
                        recents_problems(live->recents)[0] == '\0';
-    return output_finish(&out) < 0 || !is_complete ? CTL_FAILED : CTL_OK;
+    return output_finish(&out) < 0 || !is_complete || rebuild_has_omitted() ? CTL_FAILED : CTL_OK;
 }
 
 static int run(struct restore_all *self, const char *url)

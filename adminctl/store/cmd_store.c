@@ -21,6 +21,7 @@
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/health.h"
+#include "adminctl/base/new_file.h"
 #include "adminctl/base/node_folder.h"
 #include "adminctl/base/request.h"
 #include "adminctl/store/key_file.h"
@@ -300,9 +301,10 @@ static int check_catalogue(const struct lost_copy *copy, bool waits, const char 
 {
     int error = copy->error != 0 ? copy->error : copy->spare_error;
     if (error == ERR_NOT_FOUND && waits) {
-        ctl_note("the store lacks a copy of the catalogue so far: `adminctl store ship --wait` "
-                 "waits for it");
-        return 0;
+        return ctl_refuse(ERR_TIER_UNAVAILABLE,
+                          "a restore could not read the catalogue, because the store has no copy "
+                          "of it yet: %s",
+                          LET_UPLOAD);
     }
     if (error == 0) {
         return 0;
@@ -372,9 +374,8 @@ static int check_keys(struct ctl *ctl, struct span given)
     Railgun__Cluster request = {MESSAGE(cluster), WITH(op, RAILGUN__CLUSTER__OP__STORE_KEY)};
     int error = ASK_QUIETLY(ctl, &request, &answer, &refusal);
     if (error == ERR_DENIED) {
-        ctl_note("the master key, the catalogue and the recent changes were not tested: that needs "
-                 "the role root");
-        return 0;
+        return ctl_refuse(ERR_DENIED, "the master key, the catalogue and the recent changes were "
+                                      "not tested: that needs the role root");
     }
     if (error != 0) {
         return ask_explain(ctl, error, refusal, "get the master key");
@@ -405,6 +406,7 @@ static int store_check(struct ctl *ctl)
 static int print_key(const uint8_t *key, size_t size)
 {
     LOCAL_SECRET(line);
+    new_file_protect_output();
     hex_append(&line, span_make(key, size));
     buf_append_byte(&line, '\n');
     return output_write(buf_span(&line));

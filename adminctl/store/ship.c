@@ -192,9 +192,12 @@ static int wait_for_namespace(struct ctl *ctl, struct ships *self)
     return result;
 }
 
-static bool given_waits;
+static bool given_waits; /* the default */
+static bool given_no_wait;
 static const struct option_spec store_ship_specs[] = {
-    {"wait", 0, OPTION_FLAG, &given_waits, NULL, "return when all these records are there"},
+    {"wait", 0, OPTION_FLAG, &given_waits, NULL,
+     "return when all these records are there (default)"},
+    {"no-wait", 0, OPTION_FLAG, &given_no_wait, NULL, "only begin the uploads"},
 };
 
 int store_ship_all(struct ctl *ctl, bool waits)
@@ -221,7 +224,10 @@ int store_ship_all(struct ctl *ctl, bool waits)
 
 static int store_ship(struct ctl *ctl)
 {
-    return store_ship_all(ctl, given_waits);
+    if (given_waits && given_no_wait) {
+        return ctl_usage("use --wait or --no-wait, not both");
+    }
+    return store_ship_all(ctl, !given_no_wait);
 }
 
 /* What is left of some streams in the store. */
@@ -285,11 +291,11 @@ int store_wait_erased(struct ctl *ctl, const struct uuid *streams, size_t count)
 }
 
 const struct command ship_commands[] = {
-    {.usage = "adminctl store ship [--wait]",
+    {.usage = "adminctl store ship [--no-wait]",
      .summary = "upload all records now",
      .help = "Upload now all records that the streams of all namespaces have; with -N, only those "
              "of that namespace. If a stream is left out, it says why, and the exit code is not 0. "
-             "--wait has no time limit: the timeout applies to each answer of the node.",
+             "The wait has no time limit: the timeout applies to each answer of the node.",
      OPTIONS(store_ship_specs),
      .run = store_ship},
     {0},

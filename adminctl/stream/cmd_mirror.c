@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "common/base/err.h"
+#include "common/wire/mirror_problem.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/base/listing.h"
@@ -48,6 +49,26 @@ static const struct option_spec ensure_specs[] = {
      "only show what would be copied, changed or left behind"},
     TIMEOUT_OPTION,
 };
+
+/* A secret is never shown, but the server says whether it differs from this one. */
+static bool has_lost_secret(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__EnsureOk, answer);
+    Railgun__MirrorSpec mirror = {MESSAGE(mirror_spec), .from = given.from,
+                                  .secret = borrowed(MIRROR_SECRET_LOST)};
+    Railgun__Ensure request = {MESSAGE(ensure),
+                               WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               .name = mirror_stream(ctl),
+                               .stream =
+                                   &(Railgun__StreamSpec){MESSAGE(stream_spec), .mirror = &mirror},
+                               WITH(version, INT32_MAX),
+                               WITH(mode, RAILGUN__ENSURE__MODE__MODE_CHECK)};
+    bool is_lost = ASK_QUIETLY(ctl, &request, &answer, NULL) == 0 && answer->stream_id.len != 0;
+    for (size_t i = 0; is_lost && i < answer->n_diff; i++) {
+        is_lost = strcmp(or_empty(answer->diff[i]->path), "mirror.secret") != 0;
+    }
+    return is_lost;
+}
 
 static int start_mirror(struct ctl *ctl, Railgun__Ensure request)
 {
@@ -99,7 +120,7 @@ static int mirror_ensure(struct ctl *ctl)
         given.exclude = borrowed(buf_text(&exclude));
     }
     if (strchr(or_empty(given.streams), '>') != NULL || strchr(buf_text(&exclude), '>') != NULL) {
-        ctl_note("warning: '>' matches no stream's name: use '#'");
+        return ctl_usage("'>' matches no stream's name: use '#'");
     }
     given.has_max_lag_ms = given.max_lag_ms != 0;
     Railgun__StreamSpec spec = {MESSAGE(stream_spec), .mirror = &given, WITH(delete_grace_ms, 0)};
@@ -114,6 +135,9 @@ static int mirror_ensure(struct ctl *ctl)
     if ((exclude.size != 0 || given_dry_run) &&
         ASK_QUIETLY(ctl, &newer, NULL, NULL) == ERR_UNKNOWN_FRAME) {
         return ctl_refuse(ERR_UNSUPPORTED, "--exclude and --dry-run need a newer server");
+    }
+    if (given.secret == NULL && !given_dry_run && has_lost_secret(ctl)) {
+        given.secret = borrowed("");
     }
     return given_dry_run ? mirror_dry_run(ctl, &request) : start_mirror(ctl, request);
 }

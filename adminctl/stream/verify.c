@@ -134,6 +134,18 @@ static void on_found(void *ud, uint32_t node, enum compare_state state, uint64_t
     put_row(ud, node, words[state], first, last);
 }
 
+/* The oldest records leave the disks first. */
+static void verify_without_store(struct verifying *self)
+{
+    Railgun__Start start = {MESSAGE(start), WITH(at, RAILGUN__START__AT__AT_FIRST)};
+    Railgun__Read request = {MESSAGE(read), .stream = borrowed(self->name), .start = &start,
+                             WITH(max_records, 1), WITH(takes_skips, true)};
+    ctl_note("no store is set, so the objects of stream '%s' are not verified", self->name);
+    if (ASK_QUIETLY(self->ctl, &request, NULL, NULL) == ERR_TIER_UNAVAILABLE) {
+        put_row(self, 0, "store down", 1, 0);
+    }
+}
+
 /* Let the leader read the stream's objects. */
 static int verify_store(struct verifying *self)
 {
@@ -143,7 +155,7 @@ static int verify_store(struct verifying *self)
         store_ask(self->ctl, RAILGUN__CLUSTER__OP__STORE, "get the state of the store", &state);
     const Railgun__StoreInfo *store = state != NULL ? state->store : NULL;
     if (result == 0 && (store == NULL || store->address == NULL)) {
-        ctl_note("no store is set, so the objects of stream '%s' are not verified", self->name);
+        verify_without_store(self);
     } else if (result == 0 && self->was_store_down && store->state != NULL &&
                strcmp(store->state, "fails") == 0) {
         /* The state alone is not enough: the store of another cluster fails, but can be read. */

@@ -7,6 +7,12 @@
 
 #define MIRROR_PROBLEM_OF_STREAM "stream '"
 
+/* A restored mirror has this in the place of its secret, so that a drill leaves the source alone. */
+#define MIRROR_SECRET_LOST "(lost in a restore)"
+#define MIRROR_IS_RESTORED                                                                         \
+    "the mirror was restored, and does not connect to its source until you run `adminctl mirror "  \
+    "ensure`, with --secret-file if the source needs a login"
+
 static inline void mirror_problem_blame(struct buf *problem, const char *stream, const char *reason)
 {
     buf_printf(problem, MIRROR_PROBLEM_OF_STREAM "%s': %s", stream, reason);

@@ -2,6 +2,7 @@
  * stream's end. */
 #include "logd/repair/entries.h"
 
+#include "common/wire/log.pb-c.h"
 #include "common/wire/rewind.h"
 #include "logd/consumers/groups.h"
 #include "logd/group/epoch.h"
@@ -224,10 +225,11 @@ static void add_mark(struct repair_entries *self, struct span timer_mark)
 
 struct grouping {
     struct repair_entries *entries;
-    struct span head;   /* a StateContent; empty: none */
-    bool is_newer;      /* its positions count */
-    bool knows_more;    /* also lower ones, and its notes */
-    uint64_t last;      /* the stream's last offset */
+    struct span head; /* a StateContent; empty: none */
+    bool is_newer;    /* its positions count */
+    bool knows_more;  /* also lower ones, and its notes */
+    uint64_t last;    /* the stream's last offset */
+    bool pauses_pushes;
     struct ranges *own; /* the IDs of the replica's groups */
 };
 
@@ -298,12 +300,15 @@ static void add_group(const struct grouping *self, uint64_t id, struct span own,
     if ((self->knows_more || own.size == 0) && position_of(self, stored) == later.floor) {
         put_note(out, own, &later);
     }
-    if (epoch != 0 ||
-        (group_limits_read(group_state_view(state).spec, &limits) == 0 && limits.is_exclusive)) {
+    bool has_limits = group_limits_read(group_state_view(state).spec, &limits) == 0;
+    if (epoch != 0 || (has_limits && limits.is_exclusive)) {
         group_epoch_append(out, ENTRY_ACKS__OF_GROUP__EPOCH, epoch + GROUP_EPOCH_REPAIR,
                            (struct span){0});
     }
-    if (self->is_newer && stored.size != 0) {
+    if (self->pauses_pushes && has_limits && limits.is_push) {
+        pb_append_varint(out, ENTRY_ACKS__OF_GROUP__PAUSED,
+                         RAILGUN__GROUP_PAUSE__PAUSED_BY_OPERATOR);
+    } else if (self->is_newer && stored.size != 0) {
         pb_append_varint(out, ENTRY_ACKS__OF_GROUP__PAUSED, group_state_view(stored).paused);
     }
     pb_end(out, group);
@@ -348,12 +353,13 @@ static void add_groups(struct grouping *self, const struct stream *stream)
 
 int repair_entries_make(struct repair_entries *self, struct stream *stream,
                         const struct placed *placed, const struct stored_stream *stored,
-                        bool is_newer)
+                        bool is_newer, bool is_old_copy)
 {
     uint64_t ts_us = stream->ts_us;
     int error = 0;
     bool knows_more = stored != NULL && store_knows_more(stream, stored);
-    struct grouping grouping = {self, {0}, is_newer, knows_more, stream->next_offset - 1, NULL};
+    struct grouping grouping = {self,        {0}, is_newer, knows_more, stream->next_offset - 1,
+                                is_old_copy, NULL};
     add_config(self, stream, is_newer ? stored_state(stored).config : (struct span){0},
                &placed->repair);
     if (stored != NULL) {

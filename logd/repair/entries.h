@@ -22,11 +22,12 @@ struct repair_entries {
 };
 
 /* Call it when the replica has applied all its entries. `stored`: NULL if the store adds nothing.
- * `is_newer`: its head is newer than the replica, so its positions of groups count. Returns 0, or
+ * `is_newer`: its head is newer than the replica, so its positions of groups count. `is_old_copy`: its
+ * disk was restored, maybe for a drill, so its pushes are paused. Returns 0, or
  * ERR_OUT_OF_RANGE if the store has an object with an impossible name or content. */
 int repair_entries_make(struct repair_entries *self, struct stream *stream,
                         const struct placed *placed, const struct stored_stream *stored,
-                        bool is_newer);
+                        bool is_newer, bool is_old_copy);
 void repair_entries_release(struct repair_entries *self);
 
 #endif

@@ -32,6 +32,7 @@ struct survivor {
     struct stored_stream *stored; /* NULL: the store adds nothing */
     bool is_behind;               /* the store has records that the replica lacks */
     bool has_newer_head;
+    bool is_old_copy; /* it was stopped before this repair */
     struct repair_entries entries;
     size_t written;
 };
@@ -85,7 +86,7 @@ static int seal(struct survivor *self)
     if (error == 0 && stream->groups != NULL) { /* else one of the entries has deleted the stream */
         self->written = 0;
         error = repair_entries_make(&self->entries, stream, &self->placed, self->stored,
-                                    self->has_newer_head);
+                                    self->has_newer_head, self->is_old_copy);
     }
     return error;
 }
@@ -291,6 +292,7 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
     struct survivor *survivor = MEM_NEW(struct survivor);
     survivor->stream = stream;
     survivor->placed = placed;
+    survivor->is_old_copy = stream_is_stopped(stream);
     survivor->disk = self->logd->disk;
     /* the caller has checked the ID */
     (void) uuid_from_bytes(view.stream_id, &survivor->id);

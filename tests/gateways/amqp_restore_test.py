@@ -81,7 +81,7 @@ def test_a_file_keeps_dead_letters_that_have_not_left_their_queue(node: Node) ->
         assert take(channel, "jobs")[0] == rejected
 
 
-def test_a_user_who_sees_no_exchanges_can_save_a_queue(node: Node) -> None:
+def test_a_user_who_sees_no_exchanges_gets_no_file_of_a_bound_queue(node: Node) -> None:
     filled(node, "ruled")
     server = node.adminctl("-N", "ruled", "user", "add", "narrow", "--rule=allow sub stream:jobs")
     words = "stream", "backup", "jobs", f"{node.dir}/narrow.tar"
@@ -91,9 +91,10 @@ def test_a_user_who_sees_no_exchanges_can_save_a_queue(node: Node) -> None:
         capture_output=True,
         text=True,
         timeout=PATIENCE,
-        check=True,
+        check=False,
     )
-    assert "the file has no exchanges" in done.stderr
+    assert done.returncode == 6 and "exchanges are hidden" in done.stderr
+    assert not list(node.dir.glob("narrow.tar*"))
 
 
 def test_a_restored_relay_waits_for_the_queues(node: Node) -> None:

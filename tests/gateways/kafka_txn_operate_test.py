@@ -44,17 +44,21 @@ def test_the_command_aborts_in_all_streams_and_fences(node: Node) -> None:
     info = json.loads(node.adminctl("stream", "info", "right", "-o", "json"))
     assert (info["stable_offset"], info["transactions"][0]["id"]) == (2, "left")
     assert 'railgun_stream_hidden_records{stream="right"} 2' in metrics(node, "/detailed")
-    assert words(node, "stream", "export", "right", "--format", "raw") == "1"
-    for command, file in ("backup", f"{node.dir}/right.tar"), ("export", "-"):
-        done = attempt(node, "stream", command, "right", file)
-        assert done.returncode == 0 and "lacks the offsets 2 to 3" in done.stderr
+    assert words(node, "stream", "export", "right", "--format", "raw", "--to", "2") == "1"
+    for command in "backup", "export":
+        done = attempt(node, "stream", command, "right", f"{node.dir}/right.tar", "--timeout", "2s")
+        assert done.returncode == 5 and "holds back the offsets 2 to 3" in done.stderr
+        assert not list(node.dir.glob("right.tar*"))
+    backup = node.command("stream", "backup", "right", f"{node.dir}/right.tar")
+    waiting = subprocess.Popen(backup, stdout=subprocess.DEVNULL)
     assert "aborted" in node.adminctl("stream", "end-transaction", "right", "left")
     assert words(node, "read", "left") == words(node, "read", "right") == "1 3"
     assert (producer.produce("left", b"4"), producer.end()) == (47, 90)
     assert attempt(node, "stream", "end-transaction", "right", "left").returncode == 3
+    assert waiting.wait() == 0
     node.adminctl("stream", "delete", "right", "--yes", "right")
     node.adminctl("stream", "restore", f"{node.dir}/right.tar")
-    assert words(node, "read", "right") == "1"
+    assert words(node, "read", "right") == "1 3"
 
 
 def test_without_a_gateway_a_transaction_is_named_and_ended_as_decided(_: Node) -> None:

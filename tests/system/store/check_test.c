@@ -134,7 +134,7 @@ TEST_WITHIN(a_copy_of_the_data_stores_and_deletes_nothing, 120)
     node_run(copy, NODE_TIERD);
     ck_assert(WAIT_FOR(has_state(copy, &said, "fails"), SECONDS));
     ck_assert(process_said(&said, "another cluster uses it, or a copy of this one"));
-    ck_assert_int_eq(NODE_CTL(copy, &said, "store", "ship"), UNAVAILABLE);
+    ck_assert_int_eq(NODE_CTL(copy, &said, "store", "ship", "--no-wait"), UNAVAILABLE);
     ck_assert_int_eq(NODE_CTL(copy, &said, "store", "check"), UNAVAILABLE);
     ck_assert_int_eq(NODE_CTL(copy, &said, "status"), 0);
     ck_assert(process_said(&said, "another cluster uses it, or a copy of this one"));
@@ -238,7 +238,7 @@ TEST_WITHIN(a_master_key_that_was_lost_can_be_given_back, 120)
     /* now the cluster makes another one */
     ck_assert_int_eq(node_shell(node, &said,
                                 "$A store set dir:$D/other && $A stream ensure new && "
-                                "$A pub new 1 && $A pub logs 2 && $A store ship"),
+                                "$A pub new 1 && $A pub logs 2 && $A store ship --no-wait"),
                      0);
     ck_assert(WAIT_FOR(node_logged(node, NODE_LOGD, "lacks the master key"), SECONDS));
     ck_assert_int_eq(node_shell(node, &said, "$A store take-over dir:$D/store --key $D/key --yes"),

@@ -106,7 +106,7 @@ TEST_WITHIN(leaders_may_die_while_they_upload, 360)
     ck_assert_int_eq(shell(&cluster, 0, "$A stream ensure logs --replicas 3"), 0);
     for (int i = 0; i < 3; i++) {
         publish(&cluster, 0);
-        ck_assert_int_eq(shell(&cluster, 0, "$A store ship"), 0);
+        ck_assert_int_eq(shell(&cluster, 0, "$A store ship --no-wait"), 0);
         for (int node = 0; node < 3; node++) {
             cluster_kill(&cluster, node, daemons[i]);
         }

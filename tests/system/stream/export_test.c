@@ -72,7 +72,8 @@ TEST_WITHIN(an_interrupted_export_or_import_says_how_to_continue, 60)
     ck_assert_int_eq(SHELL("$A stream ensure a; $A stream ensure b; seq 20000 | $A pub a"), OK);
     /* the file may have 100 KiB: it ends with a whole record, and the rest can be added */
     ck_assert_int_eq(SHELL("cd $D; (ulimit -f 100; trap '' XFSZ; $A stream export a file); "
-                           "test $? = 1 && tail -n 1 file"),
+                           "test $? = 1 && test ! -e file && mv file.incomplete-* file && "
+                           "tail -n 1 file"),
                      OK);
     ck_assert(process_said(&said, "\"}\n"));
     ck_assert(process_complained(&said, "To continue: adminctl stream export a --from "));
