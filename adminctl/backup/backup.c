@@ -21,6 +21,7 @@
 #include "adminctl/backup/archive.h"
 #include "adminctl/backup/groups.h"
 #include "adminctl/backup/manifest.h"
+#include "adminctl/backup/one_stream.h"
 #include "adminctl/backup/routing.h"
 #include "adminctl/backup/runs.h"
 #include "adminctl/backup/transactions.h"
@@ -203,9 +204,9 @@ static int restart(struct writing *self)
 
 static bool is_emptied(const struct writing *self)
 {
-    struct rg_stream_info info;
-    return rg_stream_describe(self->ctl->client, self->backup.name, &info) == 0 &&
-           info.first_offset == info.next_offset;
+    uint64_t first = 0;
+    uint64_t next = 0;
+    return one_stream_ends(self->ctl, self->backup.name, &first, &next) == 0 && first == next;
 }
 
 /* Get the next record. If only removed records follow before `end`, it is empty, and has the offset
@@ -234,11 +235,11 @@ static int read_next(const struct ctl *ctl, struct rg_reader *reader, uint64_t e
  * stream's beginning meanwhile. Returns 0 or an rg_err. */
 static int find_beginning(struct writing *self, uint64_t offset)
 {
-    struct rg_stream_info info = {.first_offset = offset};
+    uint64_t first = offset;
     int error = offset > self->backup.first_offset
-                    ? rg_stream_describe(self->ctl->client, self->backup.name, &info)
+                    ? one_stream_ends(self->ctl, self->backup.name, &first, &(uint64_t){0})
                     : 0;
-    uint64_t first = min_u64(info.first_offset, offset);
+    first = min_u64(first, offset);
     if (error != 0 || first >= self->backup.next_offset) {
         return error != 0 ? error : RG_ERR_OUT_OF_RANGE;
     }
@@ -258,7 +259,7 @@ static int take_records(struct writing *self, bool *ret_is_overtaken)
     uint64_t goal = backup->next_offset;
     int result = 0;
     int error =
-        rg_reader_open(ctl->client, backup->name, (struct rg_start){.at = RG_START_FIRST}, &reader);
+        one_stream_open(ctl, backup->name, (struct rg_start){.at = RG_START_FIRST}, &reader);
     while (error == 0 && result == 0 &&
            (self->next != 0 ? self->next : backup->first_offset) < backup->next_offset) {
         if (message_is_stopped()) {

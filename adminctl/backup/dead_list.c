@@ -92,6 +92,12 @@ void dead_list_put_state(const struct backup *backup, const struct backup_group 
                    WITH_MESSAGE(acked, offset_range, .first = run.first, .last = run.last));
     }
     ranges_destroy(&acked);
+    uint64_t bypassed_last = min_u64(group->bypassed_last, group->position);
+    if (group->bypassed_first != 0 && group->bypassed_first <= bypassed_last) {
+        VIEW_WRITE(state, group_state,
+                   WITH_MESSAGE(bypassed, offset_range, .first = group->bypassed_first,
+                                .last = bypassed_last));
+    }
     /* With the old stream's seed, logd recognises the copies that have the old stream's name. */
     VIEW_WRITE(state, group_state, .delivered = delivered,
                .key_seed = bytes_get_u64(backup->stream_id.bytes + 8));

@@ -10,6 +10,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/backup/one_stream.h"
 #include "adminctl/backup/transactions.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/new_file.h"
@@ -45,14 +46,12 @@ static int write_to(struct new_file *file, const char *path)
 static int find_stop(struct ctl *ctl, const char *stream, const struct rg_start *to,
                      uint64_t *ret_offset)
 {
-    struct rg_stream_info info;
     struct rg_reader *reader = NULL;
-    int result = rg_stream_describe(ctl->client, stream, &info);
-    *ret_offset = info.next_offset;
+    int result = one_stream_ends(ctl, stream, &(uint64_t){0}, ret_offset);
     if (result == RG_OK && to->at == RG_START_OFFSET) {
-        *ret_offset = to->value < info.next_offset ? to->value : info.next_offset;
+        *ret_offset = to->value < *ret_offset ? to->value : *ret_offset;
     } else if (result == RG_OK && to->at != RG_START_DEFAULT) {
-        result = rg_reader_open(ctl->client, stream, *to, &reader);
+        result = one_stream_open(ctl, stream, *to, &reader);
         *ret_offset = result == RG_OK ? rg_reader_offset(reader) : 0;
         rg_reader_close(&reader);
     }
@@ -107,7 +106,7 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
         ctl_note("an export has no waiting timers: `adminctl stream backup` saves them");
     }
     if (result == RG_OK) {
-        result = rg_reader_open(ctl->client, stream, self->from, &reader);
+        result = one_stream_open(ctl, stream, self->from, &reader);
     }
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot export stream '%s'", stream);

@@ -9,6 +9,7 @@
 #include "common/wire/log.view.h"
 
 #include "adminctl/backup/dead_list.h"
+#include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 
 enum { PAUSE_MS = 20 };
@@ -38,6 +39,10 @@ static int describe_group(struct reading *self, const char *name)
     group->version = answer->group->version;
     group->has_position = answer->group->next_offset != 0;
     group->position = answer->group->floor;
+    if (answer->group->bypassed != NULL) {
+        group->bypassed_first = answer->group->bypassed->first;
+        group->bypassed_last = answer->group->bypassed->last;
+    }
     group->epoch = answer->group->epoch;
     group->paused = answer->group->paused != 0;
     group->has_note = answer->group->has_note;
@@ -50,31 +55,9 @@ static int describe_group(struct reading *self, const char *name)
     return 0;
 }
 
-static int describe_groups(struct reading *self)
+static int describe_listed(void *ud, const Railgun__ListItem *item)
 {
-    struct rg_groups groups = {0};
-    LOCAL_BUF(after);
-    int result = 0;
-    do {
-        int error = rg_group_list(self->ctl->client, self->backup->name,
-                                  after.size > 0 ? buf_text(&after) : NULL, 0, &groups);
-        if (error < 0) {
-            result = CTL_FAIL_CALL(self->ctl, error, "cannot list the groups of stream '%s'",
-                                   self->backup->name);
-            break;
-        }
-        for (size_t i = 0; i < groups.count && result == 0; i++) {
-            result = describe_group(self, groups.items[i].group);
-            buf_reset(&after);
-            buf_printf(&after, "%s/%s", self->backup->name, groups.items[i].group);
-        }
-        bool more = groups.more;
-        rg_groups_free(&groups);
-        if (!more) {
-            break;
-        }
-    } while (result == 0);
-    return result;
+    return describe_group(ud, or_empty(item->group));
 }
 
 /* --- states, as a mirror gets them --- */
@@ -147,7 +130,10 @@ static int read_states(struct reading *self)
 int groups_save(struct ctl *ctl, struct backup *backup)
 {
     struct reading self = {.ctl = ctl, .backup = backup, .numbers = hash_new()};
-    int result = describe_groups(&self);
+    Railgun__List list = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                          .stream = backup->name};
+    const char *what = STR_FORMAT(320, "list the groups of stream '%.255s'", backup->name);
+    int result = namespaces_walk(ctl, &list, what, describe_listed, &self);
     result = result == 0 ? read_states(&self) : result;
     hash_destroy(&self.numbers);
     buf_release(&self.state);

@@ -66,6 +66,20 @@ static void put_spec(struct output *out, const ProtobufCMessage *spec)
     output_end(out);
 }
 
+/* In a file, the mode of deduplication "off" means the default, DEDUP_AUTO. */
+static void put_stream_spec(struct output *out, Railgun__StreamSpec spec)
+{
+    Railgun__DedupSpec dedup;
+    if (spec.dedup != NULL && spec.dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF) {
+        output_number(out, "refuses_ids", 1);
+    } else if (spec.dedup != NULL && spec.dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_AUTO) {
+        dedup = *spec.dedup;
+        dedup.mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
+        spec.dedup = &dedup;
+    }
+    put_spec(out, &spec.base);
+}
+
 static void put_base64(struct output *out, const char *name, const struct buf *bytes)
 {
     LOCAL_BUF(text);
@@ -127,7 +141,7 @@ void backup_write(const struct backup *self, struct buf *json)
         output_text(out, "mirror", buf_span(&self->mirror));
         output_number(out, "fork", self->fork);
     }
-    put_spec(out, &self->spec->base);
+    put_stream_spec(out, *self->spec);
     if (self->spec->epochs_above != 0) { /* it is not shown with the other settings */
         output_number(out, "epochs_above", self->spec->epochs_above);
     }
@@ -142,6 +156,10 @@ void backup_write(const struct backup *self, struct buf *json)
         output_number(out, "version", group->version);
         if (group->has_position) {
             output_number(out, "position", group->position);
+        }
+        if (group->bypassed_first != 0) {
+            output_number(out, "bypassed_first", group->bypassed_first);
+            output_number(out, "bypassed_last", group->bypassed_last);
         }
         if (group->epoch != 0) {
             output_number(out, "epoch", group->epoch);
@@ -231,6 +249,10 @@ static void take_group(struct reading *self, struct backup *backup)
         } else if (is(field, "position")) {
             group->has_position = true;
             group->position = take_number(parser);
+        } else if (is(field, "bypassed_first")) {
+            group->bypassed_first = take_number(parser);
+        } else if (is(field, "bypassed_last")) {
+            group->bypassed_last = take_number(parser);
         } else if (is(field, "epoch")) {
             group->epoch = take_number(parser);
         } else if (is(field, "note_base64") && !group->has_note) {
@@ -300,6 +322,7 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
                               .problem = problem};
     struct parser *parser = &reading.parser;
     struct backup self = {0};
+    bool refuses_ids = false;
     struct text field;
     (void) parser_expect(parser, '{');
     for (bool first = true; parser_next_field(parser, first, &field); first = false) {
@@ -325,6 +348,8 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
             char *text = take_value(parser);
             buf_set(&self.mirror, span_of(text));
             mem_free(text);
+        } else if (is(field, "refuses_ids")) {
+            refuses_ids = take_number(parser) != 0;
         } else if (is(field, "fork")) {
             self.fork = take_number(parser);
         } else if (is(field, "first_offset")) {
@@ -354,6 +379,10 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         buf_printf(problem, "%s%s", problem->size > 0 ? ": " : "", parser->problem);
         backup_release(&self);
         return ERR_BAD_FORMAT;
+    }
+    Railgun__DedupSpec *dedup = self.spec->dedup;
+    if (dedup != NULL && dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF && !refuses_ids) {
+        dedup->mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_AUTO;
     }
     *ret_backup = self;
     return 0;

@@ -28,10 +28,12 @@ struct ctl;
 struct backup_group {
     char *name;
     uint64_t version;
-    bool has_position; /* it was used */
-    uint64_t position; /* everything up to here is acknowledged */
-    uint64_t epoch;    /* of an exclusive group; 0: not known */
-    uint64_t id;       /* in the lost cluster; 0: not known */
+    bool has_position;       /* it was used */
+    uint64_t position;       /* everything up to here is acknowledged */
+    uint64_t bypassed_first; /* as in GroupInfo; 0: none */
+    uint64_t bypassed_last;
+    uint64_t epoch; /* of an exclusive group; 0: not known */
+    uint64_t id;    /* in the lost cluster; 0: not known */
     bool paused;
     bool has_note;    /* its floor was set: see GroupInfo */
     uint64_t keep_ms; /* as in GroupControl; only the object store has it */

@@ -18,6 +18,7 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/backup/dead_list.h"
+#include "adminctl/backup/one_stream.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
@@ -175,8 +176,7 @@ int rebuild_open(struct ctl *ctl, const char *stream, const struct backup *backu
         return result;
     }
     struct rg_reader *reader = NULL; /* opening it waits */
-    int error =
-        rg_reader_open(ctl->client, stream, (struct rg_start){.at = RG_START_LATEST}, &reader);
+    int error = one_stream_open(ctl, stream, (struct rg_start){.at = RG_START_LATEST}, &reader);
     rg_reader_close(&reader);
     return error == 0 || error == RG_ERR_DENIED /* the user need not be allowed to read */
                ? 0
@@ -211,6 +211,25 @@ int rebuild_check_topic(struct ctl *ctl, const char *stream, const struct backup
                  stream, census.missing, count, PARTITION_NAME(stream, 1), stream, count);
     }
     return result;
+}
+
+/* Returns 0 or an rg_err. */
+static int put_position(struct ctl *ctl, const char *stream, const struct backup_group *group)
+{
+    Railgun__Start start = {MESSAGE(start), WITH(at, RAILGUN__START__AT__AT_OFFSET),
+                            WITH(offset, group->position + 1)};
+    Railgun__OffsetRange bypassed = {MESSAGE(offset_range), WITH(first, group->bypassed_first),
+                                     WITH(last, min_u64(group->bypassed_last, group->position))};
+    Railgun__GroupControl request = {
+        MESSAGE(group_control),
+        .stream = borrowed(stream),
+        .group = group->name,
+        WITH(op, RAILGUN__GROUP_CONTROL__OP__SEEK),
+        .to = &start,
+        WITH(on_gap, RAILGUN__CONSUME__ON_GAP__GAP_FIRST),
+        .bypassed = bypassed.first != 0 && bypassed.first <= bypassed.last ? &bypassed : NULL,
+    };
+    return ASK_QUIETLY(ctl, &request, NULL, NULL);
 }
 
 /* Returns 0 or an rg_err. A note about an earlier position is left out. */
@@ -286,8 +305,6 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup *back
     LOCAL_MESSAGE(Railgun__EnsureOk, answer);
     LOCAL_MESSAGE(Railgun__GroupSpec, portable);
     portable = group->spec != NULL ? gateway_message_as_labels(&group->spec->base) : NULL;
-    struct rg_client *client = ctl->client;
-    struct rg_start start = {RG_START_OFFSET, group->position + 1};
     Railgun__Ensure request = {
         MESSAGE(ensure),
         .kind = RAILGUN__KIND__KIND_GROUP,
@@ -307,9 +324,7 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup *back
                  "beyond the restored records",
                  group->name, stream);
     }
-    int error = group->has_position
-                    ? rg_group_seek(client, stream, group->name, start, RG_GAP_FIRST, NULL)
-                    : 0;
+    int error = group->has_position ? put_position(ctl, stream, group) : 0;
     if (error == 0 && group->dead_list.size != 0) {
         result = send_dead_list(ctl, stream, backup, group);
         if (result != 0) {
@@ -318,10 +333,13 @@ int rebuild_group(struct ctl *ctl, const char *stream, const struct backup *back
     }
     error = error == 0 ? put_note(ctl, stream, group) : error;
     if (error == 0 && group->paused) {
-        error = rg_group_pause(client, stream, group->name, NULL);
+        Railgun__GroupControl pause = {MESSAGE(group_control), .stream = borrowed(stream),
+                                       .group = group->name,
+                                       WITH(op, RAILGUN__GROUP_CONTROL__OP__PAUSE)};
+        error = ASK_QUIETLY(ctl, &pause, NULL, NULL);
     }
     return error == 0 ? 0
-                      : ctl_fail(ctl, error, rg_last_error(client),
+                      : ctl_fail(ctl, error, rg_last_error(ctl->client),
                                  "cannot restore the position of group '%s'", group->name);
 }
 

@@ -156,6 +156,8 @@ static int read_group(struct span bytes, struct lost_stream *stream)
     stream->group_ids = mem_resize(stream->group_ids, stream->backup.group_count, sizeof(uint64_t));
     stream->group_ids[stream->backup.group_count - 1] = state.group_id;
     group->position = state.floor;
+    group->bypassed_first = offset_range_view(state.bypassed).first;
+    group->bypassed_last = offset_range_view(state.bypassed).last;
     group->paused = state.paused != 0;
     group->has_position = state.has_floor;
     struct group_note_view note = group_note_view(state.note);
