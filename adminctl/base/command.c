@@ -192,7 +192,8 @@ int command_run(const struct command *self, struct ctl *ctl, int argc, char **ar
         return CTL_USAGE;
     }
     const char *name = self->confirm != NULL ? args.arguments[args.count - 1] : NULL;
-    if (name != NULL && (given_confirm == NULL || strcmp(given_confirm, name) != 0)) {
+    if (name != NULL && !options_has(span_of("dry-run")) &&
+        (given_confirm == NULL || strcmp(given_confirm, name) != 0)) {
         return ctl_usage("%s %s: repeat the name to confirm: --yes %s", ctl->noun,
                          or_empty(ctl->verb), name);
     }

@@ -19,7 +19,6 @@
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
 #include "adminctl/spec/spread.h"
-#include "adminctl/spec/warnings.h"
 
 enum { RETRY_FIRST_MS = 100, RETRY_MAX_MS = 60000 };
 enum { TURN_MESSAGES = 256, TOPIC_PREFETCH_BYTES = 16 << 20 };
@@ -172,20 +171,6 @@ static int join_lane(struct member_lane *lane, const char *stream, unsigned flag
     return 0;
 }
 
-/* Joining creates a group that does not exist. */
-static int check_new_filter(const struct member *self, const char *stream)
-{
-    Railgun__GroupSpec spec = {MESSAGE(group_spec), .filter = borrowed(self->filter)};
-    const Railgun__Ensure request = {MESSAGE(ensure),
-                                     WITH(kind, RAILGUN__KIND__KIND_GROUP),
-                                     WITH(mode, RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY),
-                                     .name = borrowed(stream),
-                                     .group = borrowed(self->group),
-                                     .group_spec = &spec};
-    return self->group != NULL && !self->options.ephemeral ? warnings_refuse(self->ctl, &request)
-                                                           : 0;
-}
-
 /* The library's default suits all but commands in an exclusive group, where each nack or takeover
  * would cost thousands of messages an attempt. Partitions share what is fetched ahead. */
 static void choose_prefetch(struct member *self, const char *stream)
@@ -207,10 +192,6 @@ int member_join(struct member *self, const char *stream, unsigned flags)
 {
     const struct partitions *chosen = self->ctl->partitions;
     const struct rg_consume_options *options = &self->options;
-    int refused = check_new_filter(self, stream);
-    if (refused != 0) {
-        return refused;
-    }
     if (self->group != NULL && !options->ephemeral && (chosen->is_whole || chosen->current != 0)) {
         /* for the topic, the group is not new: --from must not skip records of added partitions */
         int result = spread_group(self->ctl, self->group, chosen->is_whole ? NULL : self->from);

@@ -1,14 +1,12 @@
-/* group: ls, info, pending and delete. ensure is in configure.c; pause, resume, seek and release
+/* group: ls, info and pending. ensure is in configure.c; pause, resume, seek, release and delete
  * are in group_control.c. */
 #include "common/wire/client.pb-c.h"
 
 #include "adminctl/base/command.h"
-#include "adminctl/base/context.h"
 #include "adminctl/base/foreign.h"
 #include "adminctl/base/listing.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
-#include "adminctl/stream/paused_members.h"
 #include "adminctl/stream/summary.h"
 
 static int list_groups(struct ctl *ctl)
@@ -33,26 +31,6 @@ static const struct option_spec group_pending_specs[] = {
     {"limit", 'n', OPTION_NUMBER, &given_page.limit, "N",
      "at most N ranges of offsets (default 1000)"},
 };
-
-static int delete_one(struct ctl *ctl)
-{
-    int result = ask_delete(ctl, ctl->arguments[0], ctl->arguments[1]);
-    if (result != 0) {
-        return result;
-    }
-    struct output *out = report_object(ctl);
-    output_text(out, "stream", span_of(ctl->arguments[0]));
-    output_text(out, "group", span_of(ctl->arguments[1]));
-    output_text(out, "result", span_of("deleted"));
-    context_report(out, ctl);
-    return report_end(&out);
-}
-
-static int group_delete(struct ctl *ctl)
-{
-    int result = paused_members_check_delete(ctl);
-    return result == 0 ? partitions_each(ctl, delete_one) : result;
-}
 
 const struct command group_commands[] = {
     {.usage = "adminctl group VERB ...",
@@ -87,12 +65,5 @@ const struct command group_commands[] = {
      .page = &given_page,
      .columns = "first last state consumer attempt failed age_ms:duration due=due_us:time_if_set "
                 "deadline_in=deadline_ms:duration_if_set"},
-    {.usage = "adminctl group delete STREAM GROUP --yes GROUP",
-     .summary = "delete a group and its position",
-     .help = "Delete a group and its position; the records stay. Stop its Kafka members first.",
-     .confirm = "repeat the group's name to confirm: its position will be lost",
-     PARTITIONS(.runs_once = true, .question = "Delete group '$2' in", .may_lack = true),
-     .connect = ctl_connect,
-     .run = group_delete},
     {0},
 };

@@ -97,7 +97,6 @@ static int start_mirror(struct ctl *ctl, Railgun__Ensure request)
     } else { /* such a stream may come later */
         (void) survey_warn_unmatched(&survey, span_or_empty(given.streams));
     }
-    ensure_without_version(stored);
     return ensure_show(ctl, &(struct ensure_object){"mirror", NULL, survey.name, 0},
                        answer != NULL ? answer : stored, false);
 }

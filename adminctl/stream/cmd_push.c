@@ -18,7 +18,6 @@
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
-#include "adminctl/spec/warnings.h"
 
 enum { FORMAT_NOT_GIVEN = 99 };
 
@@ -231,7 +230,6 @@ static int ensure_one(struct ctl *ctl)
         result = ctl_usage("--headers-file: not valid");
     }
     result = result != 0 ? result : check_server(ctl, ctl->what);
-    result = result != 0 ? result : warnings_refuse(ctl, &request);
     if (result == 0 && (given_secret_file != NULL || given_headers_file != NULL)) {
         raise_version_of_copy(ctl, &request);
     }

@@ -377,7 +377,7 @@ static void control(struct dashboard *self, struct http_request *request,
     LOCAL_BUF(body);
     put_argument(&body, GROUP_CONTROL__STREAM, request, "stream");
     put_argument(&body, GROUP_CONTROL__GROUP, request, "group");
-    VIEW_WRITE(&body, group_control, WITH(op, op));
+    VIEW_WRITE(&body, group_control, WITH(op, op), .scope = RAILGUN__SCOPE__SCOPE_TOPIC);
     ask(self, request, BODY(GROUP_CONTROL), buf_span(&body));
 }
 

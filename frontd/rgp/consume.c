@@ -3,7 +3,9 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/str.h"
 #include "common/gateways/gateway_state.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
@@ -66,23 +68,38 @@ static const char *consume_problem(const struct session *self, const struct fram
     return session_name_problem("group", span_of(consume->group), text, capacity);
 }
 
-/* Refuse the request if a client that joins insists on certain settings (`strict`), but the group
- * has others. Returns true if it was refused. */
-static bool consume_differs(struct session *self, const struct frame_view *view,
-                            Railgun__Consume *consume, const struct catalog_group *group)
+/* Append an Error if a consumer that joins gives other settings than its group has. A gateway
+ * chooses with `strict`. What an operator has locked is no reason, as in an Ensure. */
+static bool consume_differs(const struct session *self, const struct consume_view *consume,
+                            const struct catalog_group *group, struct buf *error)
 {
-    if (!consume->strict || consume->spec == NULL || consume->comeback != NULL) {
+    LOCAL_BUF(diffs);
+    LOCAL_BUF(detail);
+    if (group == NULL || consume->has_comeback || (self->has_marked_corrs && !consume->strict) ||
+        attach_differs(&diffs, ERROR__DIFF, consume->spec, group->spec) == 0) {
         return false;
     }
-    LOCAL_BUF(wanted);
-    LOCAL_BUF(body);
-    scan_pack(&wanted, &consume->spec->base);
-    answer_error_body(&body, ERR_DIFFERS, NULL);
-    unsigned count = attach_differs(&body, ERROR__DIFF, buf_span(&wanted), group->spec);
-    if (count != 0) {
-        session_send_error_body(self, view->channel, view->corr, buf_span(&body));
+    VIEW_EACH (diff, diff, error_view(buf_span(&diffs)).diff) {
+        struct view_list locked = catalog_group_view(group->message).locked;
+        bool is_locked = false;
+        for (struct span path; !consume->strict && view_next_bytes(&locked, &path);) {
+            is_locked = is_locked || span_equal(path, diff.path);
+        }
+        if (!is_locked) {
+            buf_printf(&detail, "%s is '%s', not '%s'; ", STR_ESCAPE(64, diff.path),
+                       STR_ESCAPE(80, diff.current), STR_ESCAPE(80, diff.wanted));
+        }
     }
-    return count != 0;
+    if (detail.size == 0) {
+        return false;
+    }
+    answer_error_body(error, ERR_DIFFERS,
+                      STR_FORMAT(2048,
+                                 "the group's %sa consumer changes no settings: leave them out, or "
+                                 "change the group first",
+                                 buf_text(&detail)));
+    buf_append(error, buf_span(&diffs));
+    return true;
 }
 
 /* If the stream was added to a Kafka topic whose partitions all had this group, return the group of
@@ -131,7 +148,21 @@ static void take_settings(struct buf *spec, const struct catalog_group *model)
 static void consume_resume(struct request *request)
 {
     struct channel *channel = channels_find(request->frontd->channels, request->consumer);
-    if (channel != NULL && channel->sm.state == CHANNEL_ENSURING) {
+    if (channel == NULL || channel->sm.state != CHANNEL_ENSURING) {
+        return;
+    }
+    /* Another consumer may have created the group at the same time. */
+    struct session *session = channel->session;
+    const struct catalog_stream *stream = session_stream(session, channel->consume.stream);
+    const struct catalog_group *group =
+        stream != NULL && !channel->created
+            ? catalog_find_group(request->frontd->catalog, stream, channel->consume.group)
+            : NULL;
+    LOCAL_BUF(refusal);
+    if (consume_differs(session, &channel->consume, group, &refusal)) {
+        session_send_error_body(session, channel->number, channel->corr, buf_span(&refusal));
+        channel_remove(channel);
+    } else {
         channel_attach(channel);
     }
 }
@@ -223,7 +254,10 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
     if (lacks_level(frontd, consume) && frontd->peers->node_count > 1) {
         return session_refuse(self, view, ERR_UNSUPPORTED, TXN_NEEDS_LEVEL);
     }
-    if (group != NULL && consume_differs(self, view, consume, group)) {
+    LOCAL_BUF(refusal);
+    const struct consume_view asked = consume_view(view->body);
+    if (consume_differs(self, &asked, group, &refusal)) {
+        session_send_error_body(self, view->channel, view->corr, buf_span(&refusal));
         return 0;
     }
     struct channel *channel = channel_open(self, view->channel, view->corr, view->body);
