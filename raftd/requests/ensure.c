@@ -17,6 +17,7 @@
 #include "raftd/spec/gateway.h"
 #include "raftd/spec/jobs.h"
 #include "raftd/spec/mirror.h"
+#include "raftd/spec/no_effect.h"
 #include "raftd/spec/push.h"
 #include "raftd/spec/queues.h"
 
@@ -358,6 +359,26 @@ static bool start_lacks_at(const Railgun__GroupSpec *spec)
            (start->offset != 0 || start->ts_us != 0 || start->allow_future);
 }
 
+/* Refuse settings without effect, if the request may store them. A restore brings back whatever its
+ * stream and that stream's groups had. */
+static int handle_ensure_check_effect(const struct raftd *self, const Railgun__Ensure *ensure,
+                                      const struct ensure_request *request, struct buf *problem)
+{
+    LOCAL_BUF(key);
+    name_join(&key, request->namespace_, request->name);
+    const struct catalog_stream *stream = catalog_find_stream(raftd_catalog(self), buf_span(&key));
+    const struct spec *stored = NULL;
+    uint64_t version = catalog_stored(raftd_catalog(self), request->namespace_, ensure, &stored);
+    bool may_store = stored == NULL
+                         ? request->mode != ENSURE_MODE_UPDATE_ONLY
+                         : request->version > version && request->mode != ENSURE_MODE_CREATE_ONLY;
+    bool is_restored = stream != NULL ? stream->spec.numbers[SPEC_STREAM_RESTORING] != 0
+                                      : ensure->stream != NULL && ensure->stream->restoring;
+    return may_store && !is_restored && !ensure->as_stored
+               ? spec_check_effect(stored, &request->wanted, problem)
+               : 0;
+}
+
 int handle_ensure_read(struct raftd *self, Railgun__CatalogEnsure *ensure,
                        struct ensure_request *ret_request, struct buf *problem)
 {
@@ -386,6 +407,10 @@ int handle_ensure_read(struct raftd *self, Railgun__CatalogEnsure *ensure,
                 ? error
                 : spec_gateway_check(catalog_level(raftd_catalog(self)), &request.wanted, problem);
     error = error != 0 ? error : handle_ensure_check_replicas(self, &request, problem);
+    error =
+        error != 0 ? error : handle_ensure_check_effect(self, ensure->ensure, &request, problem);
+    /* these two do not belong into the log */
+    ensure->ensure->has_as_stored = ensure->ensure->has_scope = false;
     if (error != 0) {
         ensure_request_release(&request);
         return error;
