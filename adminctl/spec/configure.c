@@ -6,12 +6,10 @@
 #include "common/base/str.h"
 #include "common/wire/table_spec.h"
 
-#include "adminctl/base/doubts.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/position.h"
 #include "adminctl/spec/ensure.h"
 #include "adminctl/spec/plan.h"
-#include "adminctl/spec/warnings.h"
 
 static const struct configure_field stream_fields[] = {
     {"partitions", "partitions", "N", "make it a Kafka topic with so many; they can only grow"},
@@ -70,20 +68,6 @@ int configure_put(bool is_group, ProtobufCMessage *spec, struct buf *problem)
         if (given_values[i] != NULL) {
             error = setting_put(spec, fields[i].path, given_values[i], problem);
         }
-        if (error == 0 && given_values[i] != NULL && strstr(fields[i].value_name, "TIME") != NULL) {
-            doubts_of_times(STR_FORMAT(64, "--%s", fields[i].option), given_values[i]);
-        }
-    }
-    return error;
-}
-
-int configure_assign(ProtobufCMessage *spec, const char *assignment, struct buf *problem)
-{
-    int error = setting_assign(spec, assignment, problem);
-    if (error == 0) {
-        int size = (int) strcspn(assignment, "=");
-        warnings_of_value(spec->descriptor, STR_FORMAT(128, "%.*s", size, assignment),
-                          assignment + size + 1);
     }
     return error;
 }
@@ -172,7 +156,7 @@ static int configure_fill(bool is_group, ProtobufCMessage *spec)
     LOCAL_BUF(problem);
     int error = configure_put(is_group, spec, &problem);
     for (size_t i = 0; error == 0 && i < given_sets.count; i++) {
-        error = configure_assign(spec, given_sets.values[i], &problem);
+        error = setting_assign(spec, given_sets.values[i], &problem);
     }
     int result = error != 0 ? ctl_refuse(ERR_USAGE, "%s", buf_text(&problem)) : 0;
     if (!is_group) {
@@ -198,13 +182,7 @@ static int ensure_alone(struct ctl *ctl, const struct planfile_object *object)
     const struct ensure_object shown = {ctl->noun, is_group ? object->name : NULL,
                                         is_group ? object->group : object->name, 0};
     const Railgun__Ensure request = plan_request(object, given_allow_data_loss);
-    int result = ctl_connect(ctl);
-    result = result == 0 ? warnings_refuse(ctl, &request) : result;
-    result = result == 0 ? ensure_ask(ctl, &shown, &request) : result;
-    if (result == 0) {
-        warnings_of_spec(ctl, object->name, object->group, object->spec);
-    }
-    return result;
+    return ensure_ask(ctl, &shown, &request);
 }
 
 /* Ensure the stream, or with a second argument the group. */

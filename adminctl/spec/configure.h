@@ -26,8 +26,6 @@ size_t configure_group_options(struct option_spec *specs);
 bool configure_has_fields(void);
 /* Set the given fields. Returns 0, or ERR_USAGE with the reason in `problem`. */
 int configure_put(bool is_group, ProtobufCMessage *spec, struct buf *problem);
-/* The same for PATH=VALUE. */
-int configure_assign(ProtobufCMessage *spec, const char *assignment, struct buf *problem);
 
 /* Like planfile_take_partitions, for the command line. Returns 0 or an exit code. */
 int configure_partitions(struct planfile_object *object);

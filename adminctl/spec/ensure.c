@@ -122,8 +122,5 @@ int ensure_ask(struct ctl *ctl, const struct ensure_object *object, const Railgu
         (void) snprintf(what, sizeof(what), "ensure %s '%.255s'", object->kind, object->name);
         return ensure_explain(ctl, object, error, refusal, what, true);
     }
-    if (!request->has_version) {
-        ensure_without_version(answer);
-    }
     return ensure_show(ctl, object, answer, request->mode == RAILGUN__ENSURE__MODE__MODE_WARN);
 }

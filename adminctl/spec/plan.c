@@ -23,7 +23,6 @@
 #include "adminctl/spec/ensure.h"
 #include "adminctl/spec/spread.h"
 #include "adminctl/spec/topics.h"
-#include "adminctl/spec/warnings.h"
 
 /* The planned or actual result for one object. */
 struct step {
@@ -97,9 +96,6 @@ static void step_ask(struct ctl *ctl, const struct planfile_object *object, bool
     Railgun__Ensure request = plan_request(object, allow_data_loss);
     request.mode = dry_run ? RAILGUN__ENSURE__MODE__MODE_CHECK : request.mode;
     step.error = ASK_QUIETLY(ctl, &request, &step.answer, &step.refusal);
-    if (step.error == 0 && !object->has_version) {
-        ensure_without_version(step.answer);
-    }
     if (step.error == 0) {
         step_read(&step, !dry_run);
     } else if (dry_run && (step.error == ERR_NOT_FOUND || step.error == ERR_STREAM_DELETED)) {
@@ -452,28 +448,12 @@ static void steps_fold(const struct run *self, size_t first, size_t last, struct
     *step = (struct step){0};
 }
 
-/* Only a change needs a further request. */
-static void step_warn(struct ctl *ctl, const struct planfile_object *object,
-                      const struct step *step)
-{
-    size_t changes = 0;
-    bool is_new = span_begins_with(span_or_empty(step->action), span_of("create"));
-    (void) step_diffs(step, &changes); /* only their number */
-    if (is_new || changes != 0) {
-        warnings_of_spec(is_new ? NULL : ctl, object->name, object->group, object->spec);
-    }
-}
-
 /* Fill in one step for each object of the file. Returns like run_all. */
 static int run_with_topics(struct ctl *ctl, const struct planfile *file, struct step *steps,
                            bool dry_run, bool allow_data_loss)
 {
     struct planfile parts = {0};
     int result = ctl_connect(ctl);
-    for (size_t i = 0; result == 0 && !dry_run && i < file->count; i++) {
-        const Railgun__Ensure request = plan_request(&file->objects[i], allow_data_loss);
-        result = warnings_refuse(ctl, &request);
-    }
     uint32_t *old_counts = MEM_NEW_ARRAY(file->count + 1, uint32_t);
     result = result == 0 ? topics_expand(ctl, file, &parts, old_counts) : result;
     const struct run run = {ctl, &parts, MEM_NEW_ARRAY(parts.count + 1, struct step),
@@ -491,9 +471,6 @@ static int run_with_topics(struct ctl *ctl, const struct planfile *file, struct 
             first = i + 1;
         }
     }
-    for (size_t i = 0; result == 0 && i < file->count; i++) {
-        step_warn(ctl, &file->objects[i], &steps[i]);
-    }
     for (size_t i = 0; i < parts.count; i++) {
         step_release(&run.steps[i]);
     }
@@ -510,15 +487,14 @@ static int add_name(void *ud, const Railgun__ListItem *item)
     return 0;
 }
 
-/* An entry without `partitions` means one stream, wherever the file is applied. Only the option
- * --all-partitions widens it. Returns 0 or an exit code. */
-static int find_topics(struct ctl *ctl, struct planfile *file)
+/* An entry that names a topic means all of its partitions, also without `partitions`. Returns 0 or
+ * an exit code. */
+static int find_topics(struct ctl *ctl, struct planfile *file, bool may_lose)
 {
     const Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
-    bool widens = options_has(span_of("all-partitions"));
     struct hash *names = hash_new();
     uint32_t count = 1;
-    int result = namespaces_walk(ctl, &request, widens ? "look for topics" : NULL, add_name, names);
+    int result = namespaces_walk(ctl, &request, "look for topics", add_name, names);
     for (size_t i = 0; result == 0 && i < file->count; i++) {
         struct planfile_object *object = &file->objects[i];
         if (object->partitions != 0 || object->kind == RAILGUN__KIND__KIND_EXCHANGE ||
@@ -528,16 +504,16 @@ static int find_topics(struct ctl *ctl, struct planfile *file)
         if (object->group == NULL) { /* its groups follow */
             result = partitions_count(ctl, object->name, &count);
         }
-        if (count > 1 && widens) {
-            object->partitions = count;
-        } else if (count > 1 && object->group == NULL) {
-            ctl_note("warning: '%s' is a Kafka topic, and this is only partition 0. Write "
-                     "`partitions = %" PRIu32 ";` in the file, or add --all-partitions",
-                     object->name, count);
+        if (result == 0 && count > 1 && may_lose && !options_has(span_of("all-partitions"))) {
+            result = ctl_usage("'%s' has %" PRIu32 " partitions, and --allow-data-loss may remove "
+                               "data in all: add --all-partitions, or write `partitions = %" PRIu32
+                               ";` in the file",
+                               object->name, count, count);
         }
+        object->partitions = count > 1 ? count : 0;
     }
     hash_destroy_all(&names);
-    return widens ? result : 0;
+    return result;
 }
 
 /* --- the commands --- */
@@ -608,7 +584,7 @@ int plan_run(struct ctl *ctl, const char *path, bool dry_run, bool allow_data_lo
     }
     struct step *steps = MEM_NEW_ARRAY(file.count, struct step);
     int result = ctl_connect(ctl);
-    result = result == 0 ? find_topics(ctl, &file) : result;
+    result = result == 0 ? find_topics(ctl, &file, allow_data_loss && !dry_run) : result;
     result = result == 0 ? plan_file(ctl, &file, steps, dry_run, allow_data_loss) : result;
     for (size_t i = 0; i < file.count; i++) {
         step_release(&steps[i]);

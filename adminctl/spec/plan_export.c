@@ -164,7 +164,8 @@ static int take_partition(struct exporting *self, const char *stream, struct spa
     LOCAL_BUF(own);
     int result = stored_find(self->ctl, stream, NULL, &answer);
     if (result == 0 && answer == NULL) {
-        ctl_note("warning: the partition '%s' is missing: the plan would create it", stream);
+        buf_printf(&self->remarks, "the partition '%s' is missing: the plan would create it\n",
+                   stream);
     }
     if (answer == NULL) {
         return result;

@@ -15,7 +15,6 @@
 #include "common/wire/table_spec.h"
 
 #include "adminctl/base/node_conf.h"
-#include "adminctl/spec/warnings.h"
 
 void planfile_release(struct planfile *self)
 {
@@ -88,7 +87,6 @@ static int field_put(ProtobufCMessage *spec, const char *path, const config_sett
     if (error != 0) {
         return refuse(problem, setting, buf_text(&reason));
     }
-    warnings_of_value(spec->descriptor, path, buf_text(&value));
     return 0;
 }
 

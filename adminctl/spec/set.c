@@ -17,8 +17,7 @@
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
 #include "adminctl/spec/plan.h"
-#include "adminctl/spec/topic_spec.h"
-#include "adminctl/spec/warnings.h"
+#include "adminctl/spec/preview.h"
 
 enum { CHANGE_TRIES = 20 };
 
@@ -41,7 +40,10 @@ static int version_read(struct ctl *ctl, const Railgun__Ensure *request, const c
                         const char *what, uint64_t *ret_version)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    int result = ask_describe(ctl, request->name, group, what, &answer);
+    Railgun__Describe describe = {MESSAGE(describe),         WITH(kind, request->kind),
+                                  .name = request->name,     .group = borrowed(group),
+                                  WITH(only_settings, true), UNLESS_0(scope, request->scope)};
+    int result = ASK(ctl, &describe, what, &answer);
     if (result == 0) {
         *ret_version = group != NULL ? answer->group->version : answer->stream->version;
         result = group != NULL ? 0 : replicas_check(request->stream, answer->stream->spec, what);
@@ -96,7 +98,8 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
     int result = 0;
     const struct ensure_object object = {group != NULL ? "group" : "stream",
                                          group != NULL ? request->name : NULL,
-                                         group != NULL ? group : request->name, 0};
+                                         group != NULL ? group : request->name,
+                                         ctl->partitions->is_whole ? ctl->partitions->count : 0};
     for (unsigned tries = 1; result == 0; tries++) {
         uint64_t version = 0;
         LOCAL_MESSAGE(Railgun__EnsureOk, answer);
@@ -107,6 +110,10 @@ static int set_ask(struct ctl *ctl, Railgun__Ensure *request, const char *group,
         }
         request->has_version = true;
         request->version = version + 1;
+        if (preview_given) {
+            request->mode = RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY;
+            return preview_show(ctl, &(Railgun__Preview){MESSAGE(preview), .ensure = request});
+        }
         int error = set_once(ctl, request, &answer, &refusal);
         if (error == ERR_VERSION_CONFLICT && tries < CHANGE_TRIES) {
             continue;
@@ -123,7 +130,7 @@ static int set_fill(ProtobufCMessage *spec, const struct ctl *ctl, int first, bo
     LOCAL_BUF(problem);
     int error = configure_put(is_group, spec, &problem);
     for (int i = first; error == 0 && i < ctl->argument_count; i++) {
-        error = configure_assign(spec, ctl->arguments[i], &problem);
+        error = setting_assign(spec, ctl->arguments[i], &problem);
     }
     return error != 0 ? ctl_usage("set: %s", buf_text(&problem)) : 0;
 }
@@ -132,27 +139,25 @@ static bool given_allow_data_loss;
 static const struct option_spec set_specs[] = {
     {"allow-data-loss", 0, OPTION_FLAG, &given_allow_data_loss, NULL,
      "allow changes that remove data"},
+    PREVIEW_OPTION,
 };
 
 static ProtobufCMessage *given_spec;
 
-static int set_one(struct ctl *ctl)
+/* The server changes all chosen partitions, or none. */
+static int set_all(struct ctl *ctl)
 {
     bool is_group = strcmp(ctl->noun, "group") == 0;
-    LOCAL_MESSAGE(Railgun__StreamSpec, shared);
-    if (!is_group && ctl->partitions->is_whole && ctl->partitions->current != 0) {
-        shared = topic_spec_shared((const Railgun__StreamSpec *) given_spec);
-    }
     const struct planfile_object object = {
         .kind = is_group ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM,
         .name = borrowed(ctl->arguments[0]),
         .group = borrowed(is_group ? ctl->arguments[1] : NULL),
-        .spec = shared != NULL ? &shared->base : given_spec,
+        .spec = given_spec,
     };
     Railgun__Ensure request = plan_request(&object, given_allow_data_loss);
-    bool is_first = !ctl->partitions->is_whole || ctl->partitions->current == 0;
-    int result = is_first ? warnings_refuse(ctl, &request) : 0;
-    return result != 0 ? result : set_ask(ctl, &request, object.group, ctl->what);
+    request.scope = preview_scope(ctl);
+    request.has_scope = request.scope != 0;
+    return set_ask(ctl, &request, object.group, ctl->what);
 }
 
 /* New partitions come in one step with the other changes. */
@@ -165,12 +170,14 @@ static int set_partitions(struct ctl *ctl)
     int result = configure_partitions(&object);
     if (result != 0 || object.partitions == ctl->partitions->count) {
         ((Railgun__StreamSpec *) given_spec)->has_partitions = false;
-        return result != 0 ? result : partitions_each(ctl, set_one);
+        return result != 0 ? result : set_all(ctl);
     }
     const Railgun__Ensure request = plan_request(&object, given_allow_data_loss);
     result = version_read(ctl, &request, NULL, ctl->what, &object.version);
     object.version++;
-    return result == 0 ? plan_ensure(ctl, &object, given_allow_data_loss) : result;
+    return result != 0     ? result
+           : preview_given ? plan_one(ctl, &object, given_allow_data_loss)
+                           : plan_ensure(ctl, &object, given_allow_data_loss);
 }
 
 static int set_run(struct ctl *ctl)
@@ -189,8 +196,8 @@ static int set_run(struct ctl *ctl)
                         ((Railgun__StreamSpec *) given_spec)->has_partitions;
     if (result == 0 && (counts_topic || options_has(span_of("partitions")))) {
         result = set_partitions(ctl);
-    } else if (result == 0 && (result = partitions_each(ctl, set_one)) == 0) {
-        warnings_of_spec(ctl, ctl->arguments[0], is_group ? ctl->arguments[1] : NULL, given_spec);
+    } else if (result == 0) {
+        result = set_all(ctl);
     }
     scan_free(&given_spec);
     return result;
@@ -262,8 +269,7 @@ const struct command set_commands[] = {
      .arguments = {1, OPTIONS_ARGUMENTS_MAX},
      OPTIONS(set_specs),
      .more_options = configure_stream_options,
-     PARTITIONS(.runs_once = true, .question_of = configure_question, .is_brief = true,
-                .first_decides = true),
+     PARTITIONS(.runs_once = true, .question_of = configure_question),
      .what = "set stream '$1'",
      .run = set_run},
     {.usage = "adminctl stream lock NAME [PATH...]",
@@ -285,8 +291,7 @@ const struct command set_commands[] = {
      .arguments = {2, OPTIONS_ARGUMENTS_MAX},
      OPTIONS(set_specs),
      .more_options = configure_group_options,
-     PARTITIONS(.runs_once = true, .question_of = configure_question, .is_brief = true,
-                .may_lack = true, .first_decides = true),
+     PARTITIONS(.runs_once = true, .question_of = configure_question),
      .what = "set group '$2'",
      .run = set_run},
     {.usage = "adminctl group lock STREAM GROUP [PATH...]",

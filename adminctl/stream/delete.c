@@ -12,6 +12,7 @@
 #include "adminctl/base/context.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
+#include "adminctl/spec/preview.h"
 #include "adminctl/store/reader.h"
 #include "adminctl/store/saved_catalog.h"
 #include "adminctl/store/store.h"
@@ -66,7 +67,8 @@ static const struct option_spec stream_delete_specs[] = {
      "delete it for ever, so that it cannot be undeleted; also works after an ordinary delete"},
     {"shred", 0, OPTION_FLAG, &given_shred, NULL,
      "as --now, and wait until its key and records are deleted in the object store"},
-    {"id", 0, OPTION_TEXT, &given_id, "ID", "only the stream with this ID"}};
+    {"id", 0, OPTION_TEXT, &given_id, "ID", "only the stream with this ID"},
+    PREVIEW_OPTION};
 
 /* Waits until the object store has nothing of a stream that is deleted for good: neither its own
  * objects, nor those of the streams that it was restored from, or that drills have made of it.
@@ -218,7 +220,7 @@ static int check_gone(struct ctl *ctl)
     return error == ERR_DENIED ? CTL_FAIL_CALL(ctl, error, "cannot %s", ctl->what) : 0;
 }
 
-static int stream_delete(struct ctl *ctl)
+static int delete_one(struct ctl *ctl)
 {
     struct uuid id = {{0}};
     LOCAL_MESSAGE(Railgun__DeleteOk, answer);
@@ -255,6 +257,20 @@ static int stream_delete(struct ctl *ctl)
     }
     result = given_shred ? shred_wait(ctl, &shred, bytes_of(answer->stream_id)) : 0;
     return result == 0 ? show_deleted(ctl, ctl->arguments[0], answer, given_shred) : result;
+}
+
+static int stream_delete(struct ctl *ctl)
+{
+    Railgun__Delete request = {MESSAGE(delete),
+                               WITH(kind, RAILGUN__KIND__KIND_STREAM),
+                               .name = borrowed(ctl->arguments[0]),
+                               UNLESS_0(now, given_now || given_shred),
+                               .has_stream_id = given_id != NULL,
+                               .stream_id = {sizeof(parsed_id.bytes), parsed_id.bytes},
+                               UNLESS_0(scope, preview_scope(ctl))};
+    return preview_given
+               ? preview_show(ctl, &(Railgun__Preview){MESSAGE(preview), .delete_ = &request})
+               : partitions_each(ctl, delete_one);
 }
 
 static const char *given_as;
@@ -372,8 +388,8 @@ const struct command delete_commands[] = {
              "stream undelete` restores it within its delete_grace_ms (default 24 h).",
      .confirm = "repeat the stream's name to confirm",
      OPTIONS(stream_delete_specs),
-     PARTITIONS(.question_of = delete_question, .ends_with_first = true, .is_brief = true,
-                .check = check_id, .recount = find_to_delete),
+     PARTITIONS(.runs_once = true, .question_of = delete_question, .ends_with_first = true,
+                .is_brief = true, .check = check_id, .recount = find_to_delete),
      .what = "delete stream '$1'",
      .run = stream_delete},
     {.usage = "adminctl stream undelete NAME [--as NAME] [--id ID]",

@@ -7,7 +7,9 @@
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
 #include "adminctl/base/partitions.h"
+#include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
+#include "adminctl/spec/preview.h"
 #include "adminctl/spec/stored.h"
 
 static uint64_t given_before = UINT64_MAX;
@@ -22,6 +24,7 @@ static const struct option_spec stream_purge_specs[] = {
      "forget the message IDs of removed records, so that they can be published again"},
     {"yes", 'y', OPTION_TEXT, &given_confirm, "NAME",
      "repeat the stream's name to confirm: this cannot be undone"},
+    PREVIEW_OPTION,
 };
 
 static int check_purge(struct ctl *ctl)
@@ -32,7 +35,8 @@ static int check_purge(struct ctl *ctl)
     if (given_before == 0) {
         return ctl_usage("stream purge: --before is a number from 1");
     }
-    if (given_confirm == NULL || strcmp(given_confirm, ctl->arguments[0]) != 0) {
+    if (!preview_given &&
+        (given_confirm == NULL || strcmp(given_confirm, ctl->arguments[0]) != 0)) {
         return ctl_usage("stream purge: repeat the name to confirm: --yes %s", ctl->arguments[0]);
     }
     return 0;
@@ -49,28 +53,42 @@ static void note_timers(struct ctl *ctl)
     }
 }
 
-static int stream_purge(struct ctl *ctl)
+static Railgun__Purge purge_of(const struct ctl *ctl, Railgun__Scope scope)
 {
-    struct rg_purged purged;
-    int result = ctl_connect(ctl);
+    return (Railgun__Purge){MESSAGE(purge),
+                            .stream = borrowed(ctl->arguments[0]),
+                            .has_before = given_before != UINT64_MAX,
+                            .before = given_before,
+                            .has_keep = given_keep != UINT64_MAX,
+                            .keep = given_keep,
+                            UNLESS_0(forget_ids, given_forget_ids),
+                            UNLESS_0(scope, scope)};
+}
+
+static int purge_one(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__PurgeOk, answer);
+    Railgun__Purge request = purge_of(ctl, RAILGUN__SCOPE__SCOPE_STREAM);
+    int result = ASK(ctl, &request, ctl->what, &answer);
     if (result != 0) {
         return result;
-    }
-    const struct rg_purge what = {.before = given_before != UINT64_MAX ? given_before : 0,
-                                  .keep = given_keep != UINT64_MAX ? given_keep : 0,
-                                  .forget_ids = given_forget_ids};
-    result = rg_stream_purge(ctl->client, ctl->arguments[0], &what, &purged);
-    if (result < 0) {
-        return CTL_FAIL_CALL(ctl, result, "cannot purge stream '%s'", ctl->arguments[0]);
     }
     note_timers(ctl);
     struct output *out = report_object(ctl);
     output_text(out, "stream", span_of(ctl->arguments[0]));
-    output_number(out, "purged", purged.purged);
-    output_number(out, "first_offset", purged.first_offset);
-    output_number(out, "next_offset", purged.next_offset);
+    output_number(out, "purged", answer->purged);
+    output_number(out, "first_offset", answer->first_offset);
+    output_number(out, "next_offset", answer->next_offset);
     context_report(out, ctl);
     return report_end(&out);
+}
+
+static int stream_purge(struct ctl *ctl)
+{
+    Railgun__Purge request = purge_of(ctl, preview_scope(ctl));
+    return preview_given
+               ? preview_show(ctl, &(Railgun__Preview){MESSAGE(preview), .purge = &request})
+               : partitions_each(ctl, purge_one);
 }
 
 static const char *given_offsets;
@@ -141,8 +159,9 @@ const struct command purge_commands[] = {
              "have not "
              "acknowledged, and their consumers get a GAP event.",
      OPTIONS(stream_purge_specs),
-     PARTITIONS(.sums = "purged", .offsets = "before", .question = "Purge", .is_brief = true,
-                .check = check_purge),
+     PARTITIONS(.runs_once = true, .sums = "purged", .offsets = "before", .question = "Purge",
+                .is_brief = true, .check = check_purge),
+     .what = "purge stream '$1'",
      .run = stream_purge},
     {.usage = "adminctl stream remove NAME --offsets RANGE|--key KEY|--filter MATCHERS --yes NAME",
      .summary = "remove single records",

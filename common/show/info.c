@@ -56,15 +56,6 @@ size_t ensure_count_locked(const Railgun__EnsureOk *answer)
     return count;
 }
 
-void ensure_without_version(Railgun__EnsureOk *answer)
-{
-    if (answer->result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
-        answer->result = ensure_count_locked(answer) < answer->n_diff
-                             ? RAILGUN__ENSURE_OK__RESULT__DIFFERS
-                             : RAILGUN__ENSURE_OK__RESULT__UNCHANGED;
-    }
-}
-
 void ensure_put_differences(struct output *out, Railgun__Diff *const *diffs, size_t count)
 {
     output_list(out, "differences");
@@ -202,7 +193,31 @@ static void put_table_keys(struct output *out, const Railgun__StreamInfo *info)
     }
 }
 
-void show_stream(struct output *out, const Railgun__StreamInfo *info)
+static void put_log(struct output *out, const Railgun__StreamInfo *info)
+{
+    output_number(out, "log_group", info->log_group);
+    put_replicas(out, info);
+    if (info->copying) {
+        put_leaving(out, info);
+    }
+    output_boolean(out, "copying", info->copying);
+    output_number(out, "term", info->term);
+    output_number(out, "commit_index", info->commit_index);
+}
+
+static void put_partitions(struct output *out, const Railgun__DescribeOk *sum)
+{
+    LOCAL_BUF(paths);
+    for (size_t i = 0; i < sum->n_differing; i++) {
+        buf_printf(&paths, "%s%s", i == 0 ? "" : " ", sum->differing[i]);
+    }
+    output_number(out, "partitions", sum->partitions);
+    output_text(out, "differing", buf_span(&paths));
+}
+
+/* `sum` is NULL unless the description is of several partitions. */
+static void put_stream(struct output *out, const Railgun__StreamInfo *info,
+                       const Railgun__DescribeOk *sum)
 {
     output_object(out, NULL);
     put_text(out, "name", info->name);
@@ -212,8 +227,12 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
     put_time(out, "created", info->created_us);
     put_time(out, "first_record", info->first_ts_us);
     put_time(out, "last_record", info->last_ts_us);
-    output_number(out, "first_offset", info->first_offset);
-    output_number(out, "next_offset", info->next_offset);
+    if (sum != NULL) {
+        put_partitions(out, sum);
+    } else {
+        output_number(out, "first_offset", info->first_offset);
+        output_number(out, "next_offset", info->next_offset);
+    }
     output_number(out, "records", info->records);
     if (info->removed != 0) {
         output_number(out, "removed", info->removed);
@@ -222,18 +241,15 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
         put_table_keys(out, info);
     }
     put_bytes(out, "bytes", info->bytes);
-    output_number(out, "shipped", info->shipped);
+    if (sum == NULL) {
+        output_number(out, "shipped", info->shipped);
+    }
     put_bytes(out, "pinned_bytes", info->pinned_bytes);
     put_dedup(out, info);
     output_number(out, "groups", info->groups);
-    output_number(out, "log_group", info->log_group);
-    put_replicas(out, info);
-    if (info->copying) {
-        put_leaving(out, info);
+    if (sum == NULL) {
+        put_log(out, info);
     }
-    output_boolean(out, "copying", info->copying);
-    output_number(out, "term", info->term);
-    output_number(out, "commit_index", info->commit_index);
     if (info->spec != NULL) {
         Railgun__StreamSpec spec = *info->spec;
         spec.has_per_key |= spec.table; /* 0 is not what `ensure` gives a table by default */
@@ -254,6 +270,9 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
     if (info->unmatched_offset != 0) {
         output_number(out, "unmatched_offset", info->unmatched_offset);
     }
+    if (sum != NULL) {
+        return;
+    }
     output_list(out, "corrupt");
     for (size_t i = 0; i < info->n_corrupt; i++) {
         output_object(out, NULL);
@@ -263,6 +282,29 @@ void show_stream(struct output *out, const Railgun__StreamInfo *info)
         output_end(out);
     }
     output_end(out);
+}
+
+void show_stream(struct output *out, const Railgun__StreamInfo *info)
+{
+    put_stream(out, info, NULL);
+}
+
+void show_preview(struct output *out, const Railgun__PreviewOk *answer)
+{
+    output_text(out, "result", span_of("dry_run"));
+    output_number(out, "records", answer->records);
+    output_boolean(out, "needs_allow_data_loss", answer->needs_allow_data_loss);
+    output_number(out, "partitions", answer->partitions);
+    output_list(out, "effects");
+    for (size_t i = 0; i < answer->n_effects; i++) {
+        output_object(out, NULL);
+        put_text(out, "effect", answer->effects[i]);
+        output_end(out);
+    }
+    output_end(out);
+    if (answer->n_diff != 0) {
+        ensure_put_differences(out, answer->diff, answer->n_diff);
+    }
 }
 
 void show_stream_deleted(struct output *out, const char *name, const Railgun__DeleteOk *answer)
@@ -332,7 +374,8 @@ static void put_keys(struct output *out, const Railgun__GroupInfo *info)
     output_end(out);
 }
 
-void show_group(struct output *out, const Railgun__GroupInfo *info)
+static void put_group(struct output *out, const Railgun__GroupInfo *info,
+                      const Railgun__DescribeOk *sum)
 {
     output_object(out, NULL);
     put_text(out, "stream", info->stream);
@@ -348,7 +391,11 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
         put_text(out, "push_headers", info->push_headers);
         output_number(out, "push_lost", info->push_lost);
     }
-    output_number(out, "floor", info->floor);
+    if (sum != NULL) {
+        put_partitions(out, sum);
+    } else {
+        output_number(out, "floor", info->floor);
+    }
     if (info->note.len != 0) {
         output_text(out, "note", span_make(info->note.data, info->note.len));
     }
@@ -356,7 +403,9 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
     output_number(out, "holes", info->holes);
     output_number(out, "in_flight", info->in_flight);
     output_number(out, "redelivery", info->redelivery);
-    output_number(out, "next_offset", info->next_offset);
+    if (sum == NULL) {
+        output_number(out, "next_offset", info->next_offset);
+    }
     output_number(out, "lag", info->lag);
     output_number(out, "redelivered_total", info->redelivered_total);
     output_number(out, "delayed", info->delayed);
@@ -395,4 +444,19 @@ void show_group(struct output *out, const Railgun__GroupInfo *info)
     }
     put_members(out, info);
     output_end(out);
+}
+
+void show_group(struct output *out, const Railgun__GroupInfo *info)
+{
+    put_group(out, info, NULL);
+}
+
+void show_described(struct output *out, const Railgun__DescribeOk *answer)
+{
+    const Railgun__DescribeOk *sum = answer->partitions != 0 ? answer : NULL;
+    if (answer->group != NULL) {
+        put_group(out, answer->group, sum);
+    } else if (answer->stream != NULL) {
+        put_stream(out, answer->stream, sum);
+    }
 }

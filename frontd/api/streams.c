@@ -16,6 +16,7 @@
 #include "common/wire/scan.h"
 #include "common/wire/table_spec.h"
 
+#include "frontd/api/change.h"
 #include "frontd/api/spec.h"
 
 WEB_FILE(streams_json, "frontd/api/streams.json");
@@ -33,7 +34,11 @@ static void ask_about(struct web_call *call, uint32_t type, struct buf *more)
     if (group != NULL) {
         pb_append_bytes(more, DESCRIBE__GROUP, span_of(group));
     }
-    web_ask(call, 0, type, buf_span(more));
+    if (type == BODY(DESCRIBE)) {
+        web_ask(call, 0, type, buf_span(more));
+    } else {
+        api_ask_change(call, type, buf_span(more));
+    }
     buf_release(more);
 }
 
@@ -75,11 +80,9 @@ static void described(struct web_call *call, const struct gateway_answer *answer
     }
     described_add_labels(ok);
     struct output *out = output_new(OUTPUT_JSON);
-    if (ok->group != NULL) {
-        show_group(out, ok->group);
-    } else if (ok->stream != NULL) {
+    show_described(out, ok);
+    if (ok->stream != NULL) {
         const struct amqp_shown shown = amqp_shown_of(ok->stream->name, ok->stream->spec);
-        show_stream(out, ok->stream);
         amqp_show(out, &shown);
     }
     respond(call, 200, out);
@@ -88,8 +91,10 @@ static void described(struct web_call *call, const struct gateway_answer *answer
 static void describe(struct web_call *call)
 {
     static const struct web_events events = {.on_answer = described};
+    struct buf message = {0};
     call->events = &events;
-    ask_about(call, BODY(DESCRIBE), &(struct buf){0});
+    VIEW_WRITE(&message, describe, .scope = RAILGUN__SCOPE__SCOPE_TOPIC);
+    ask_about(call, BODY(DESCRIBE), &message);
 }
 
 static void partitions_listed(struct web_call *call, const struct gateway_answer *answer)
@@ -152,7 +157,11 @@ static void make_secret(struct web_call *call, Railgun__GroupSpec *spec, struct 
 {
     const struct catalog *catalog = call->frontd->catalog;
     const struct catalog_stream *stream =
-        catalog_find_stream(catalog, call->session->namespace_, span_of(web_param(call, "stream")));
+        session_stream(call->session, span_of(web_param(call, "stream")));
+    bool is_dry_run = false;
+    if (!web_param_flag(call, "dry_run", &is_dry_run) || is_dry_run) {
+        return;
+    }
     bool is_new = stream == NULL ||
                   catalog_find_group(catalog, stream, span_of(web_param(call, "group"))) == NULL;
     bool is_check = ensure_view(buf_span(message)).mode == RAILGUN__ENSURE__MODE__MODE_CHECK;
@@ -203,9 +212,6 @@ static void ensured(struct web_call *call, const struct gateway_answer *answer)
         !is_unpacked(call, SCAN_UNPACK(answer->body, railgun__ensure_ok, &ok))) {
         return;
     }
-    if (web_param(call, "version") == NULL) {
-        ensure_without_version(ok);
-    }
     size_t result = (size_t) ok->result < sizeof(results) / sizeof(results[0]) ? ok->result : 0;
     if (only_creates(call) && result != RAILGUN__ENSURE_OK__RESULT__CREATED) {
         web_fail_as(call, 412, ERR_DIFFERS, "If-None-Match: it exists already");
@@ -231,13 +237,14 @@ static void ensured(struct web_call *call, const struct gateway_answer *answer)
 /* Returns false after web_fail. */
 static bool read_ensure(struct web_call *call, struct buf *out)
 {
-    static const char *const modes[] = {"update", "check", "warn", "create-only"};
+    static const char *const modes[] = {"update", "check", "warn", "create-only", "update-only"};
     const char *mode = web_param(call, "mode");
     uint64_t version = 0;
     size_t number = 0;
     while (mode != NULL && strcmp(mode, modes[number]) != 0) {
         if (++number == sizeof(modes) / sizeof(modes[0])) {
-            web_fail(call, ERR_BAD_REQUEST, "mode: must be update, check, warn or create-only");
+            web_fail(call, ERR_BAD_REQUEST,
+                     "mode: must be update, check, warn, create-only or update-only");
             return false;
         }
     }
@@ -251,7 +258,7 @@ static bool read_ensure(struct web_call *call, struct buf *out)
     if (web_param(call, "version") != NULL) {
         pb_append_varint(out, ENSURE__VERSION, version);
     }
-    return read_flag(call, "allow_data_loss", ENSURE__ALLOW_DATA_LOSS, out);
+    return true;
 }
 
 /* A request makes only one stream. */
@@ -319,7 +326,14 @@ static void delete_one(struct web_call *call)
     static const struct web_events events = {.on_answer = deleted};
     struct buf message = {0};
     call->events = &events;
-    if (read_flag(call, "now", DELETE__NOW, &message)) {
+    const char *pin = web_param(call, "stream_id");
+    struct uuid id;
+    if (pin != NULL && uuid_parse(span_of(pin), &id) != 0) {
+        web_fail(call, ERR_BAD_REQUEST, "stream_id: must be the ID of a stream");
+    } else if (read_flag(call, "now", DELETE__NOW, &message)) {
+        if (pin != NULL) {
+            pb_append_bytes(&message, DELETE__STREAM_ID, uuid_span(&id));
+        }
         ask_about(call, BODY(DELETE), &message);
     }
 }
@@ -431,14 +445,16 @@ static const struct web_route routes[] = {
     {"GET", "/v1/streams", list_streams, "prefix after limit sums parts", 0},
     {"GET", "/v1/streams/{stream}", describe, NULL, 0},
     {"GET", "/v1/streams/{stream}/partitions", list_partitions, NULL, 0},
-    {"PUT", "/v1/streams/{stream}", ensure, "version mode allow_data_loss", WEB_CREATES},
-    {"DELETE", "/v1/streams/{stream}", delete_one, "now", 0},
+    {"PUT", "/v1/streams/{stream}", ensure, "version mode allow_data_loss all_partitions dry_run",
+     WEB_CREATES},
+    {"DELETE", "/v1/streams/{stream}", delete_one, "now stream_id all_partitions dry_run", 0},
     {"GET", "/v1/groups", list_groups, "prefix after limit sums parts", 0},
     {"GET", "/v1/streams/{stream}/groups", list_groups, "prefix after limit sums parts", 0},
     {"GET", "/v1/streams/{stream}/groups/{group}", describe, NULL, 0},
-    {"PUT", "/v1/streams/{stream}/groups/{group}", ensure, "version mode allow_data_loss",
-     WEB_CREATES},
-    {"DELETE", "/v1/streams/{stream}/groups/{group}", delete_one, NULL, 0},
+    {"PUT", "/v1/streams/{stream}/groups/{group}", ensure,
+     "version mode allow_data_loss all_partitions dry_run", WEB_CREATES},
+    {"DELETE", "/v1/streams/{stream}/groups/{group}", delete_one,
+     "allow_data_loss all_partitions dry_run", 0},
     {0},
 };
 

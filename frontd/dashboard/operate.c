@@ -12,6 +12,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/api/change.h"
 #include "frontd/api/records.h"
 
 enum { STATUS_OK = 200, LIMIT_MAX = 10000, CHANNEL = 1 };
@@ -60,7 +61,11 @@ static void ask(struct web_call *call, uint32_t type, const struct buf *body)
 {
     static const struct web_events events = {.on_answer = on_answer};
     call->events = &events;
-    web_ask(call, 0, type, buf_span(body));
+    if (type == BODY(PURGE) || type == BODY(GROUP_CONTROL)) {
+        api_ask_change(call, type, buf_span(body));
+    } else {
+        web_ask(call, 0, type, buf_span(body));
+    }
 }
 
 /* Append a parameter as a field. If it is absent, the field is empty. */
@@ -222,7 +227,7 @@ static void get_users(struct web_call *call)
 
 /* --- streams --- */
 
-/* `before` is needed, so that a request that is repeated removes nothing more. */
+/* With `before`, a request that is repeated removes nothing more. A topic needs `keep`. */
 static void post_purge(struct web_call *call)
 {
     const char *pin = web_param(call, "stream_id");
@@ -231,8 +236,14 @@ static void post_purge(struct web_call *call)
     put_text(&body, PURGE__STREAM, call, "stream");
     size_t size = body.size;
     put_number(&body, PURGE__BEFORE, call, "before", UINT64_MAX);
+    uint64_t keep = 0;
+    if (web_param(call, "keep") != NULL && web_param_number(call, "keep", UINT64_MAX, &keep)) {
+        pb_append_varint(&body, PURGE__KEEP, keep);
+    }
     if (body.size == size) {
-        web_fail(call, ERR_BAD_REQUEST, "before: must be the first offset that stays");
+        web_fail(call, ERR_BAD_REQUEST,
+                 "before: must be the first offset that stays. Or give keep, the number of records "
+                 "that stay");
     } else if (pin != NULL && uuid_parse(span_of(pin), &id) != 0) {
         web_fail(call, ERR_BAD_REQUEST, "stream_id: must be the ID of a stream");
     } else if (pin != NULL) {
@@ -375,11 +386,12 @@ static const struct web_route routes[] = {
     {"GET", "/v1/can-i", get_can_i, "verb resource", 0},
     {"GET", "/v1/users", get_users, "after", 0},
     {"GET", "/v1/events", get_events, "stream group", WEB_VIEWER},
-    {"POST", "/v1/streams/{stream}/purge", post_purge, "before stream_id", 0},
+    {"POST", "/v1/streams/{stream}/purge", post_purge,
+     "before keep stream_id all_partitions dry_run", 0},
     {"GET", GROUP "/pending", get_pending, "after limit", 0},
     {"POST", GROUP "/pause", post_pause, NULL, 0},
     {"POST", GROUP "/resume", post_resume, "accept_loss", 0},
-    {"POST", GROUP "/seek", post_seek, "to", 0},
+    {"POST", GROUP "/seek", post_seek, "to allow_data_loss all_partitions dry_run", 0},
     {"GET", GROUP "/dead-letters", get_dead_letters, "after limit", 0},
     {"POST", GROUP "/dead-letters/replay", post_replay, "offsets", 0},
     {"POST", GROUP "/dead-letters/drop", post_drop, "offsets", 0},

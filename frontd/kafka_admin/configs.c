@@ -16,8 +16,9 @@ struct listing {
     struct buf lines[SOURCES];
     struct hash *keys; /* NULL: all */
     int64_t wants_synonyms;
-    bool is_short;    /* as in CreateTopics */
-    bool is_of_group; /* FROM_TOPIC has the group's lines */
+    bool is_short;      /* as in CreateTopics */
+    bool is_of_group;   /* FROM_TOPIC has the group's lines */
+    char differing[64]; /* the limits in which a topic's partitions differ; they are left out */
     int64_t count;
 };
 
@@ -58,7 +59,8 @@ static void entry_write(struct listing *self, const struct definition *row, stru
     while (source < SOURCES && !label_find(buf_span(&self->lines[source]), name, &value)) {
         source++;
     }
-    if (source == SOURCES || (self->keys != NULL && hash_get(self->keys, name) == NULL)) {
+    if (source == SOURCES || (self->keys != NULL && hash_get(self->keys, name) == NULL) ||
+        definition_list_has(span_of(self->differing), name)) {
         return;
     }
     KAFKA_WRITE(self->out, PUT_BYTES(STRING, name), PUT_BYTES(STRING, value), PUT(I8, is_read_only),
@@ -138,6 +140,31 @@ void configs_write_created(struct kafka_call *call, struct span settings, int64_
     size_t begin = kafka_begin_array(&call->out);
     topic_write(&listing, call->frontd, settings, factor);
     listing_end(&listing, begin);
+}
+
+/* Other protocols can give each partition limits of its own. Then the topic has no such value. */
+static void find_differing(struct listing *self, const struct frontd *frontd,
+                           const struct catalog_stream *first)
+{
+    struct span topic;
+    struct stream_spec_view a = stream_spec_view(first->spec);
+    uint32_t count = gateway_state_of(GATEWAY_STREAM, first->spec).partitions;
+    bool age = false;
+    bool size = false;
+    bool record = false;
+    (void) kafka_partition_in(first->name, first->spec, &topic); /* 0 */
+    for (uint32_t i = 1; i < count; i++) {
+        char room[NAME_SIZE_MAX];
+        const struct catalog_stream *other = catalog_find_stream(
+            frontd->catalog, first->namespace_, kafka_partition_name(topic, i, room));
+        struct stream_spec_view b = other != NULL ? stream_spec_view(other->spec) : a;
+        age |= a.max_age_ms != b.max_age_ms;
+        size |= a.max_bytes != b.max_bytes;
+        record |= a.record_max_bytes != b.record_max_bytes;
+    }
+    (void) str_format(self->differing, sizeof(self->differing), "%s%s%s",
+                      age ? "retention.ms," : "", size ? "retention.bytes," : "",
+                      record ? "max.message.bytes," : "");
 }
 
 /* --- groups --- */
@@ -271,6 +298,7 @@ static void describe_resource(struct kafka_call *call, int64_t wants_synonyms)
     if (first != NULL) {
         LOCAL_BUF(settings);
         settings_in_effect(call->frontd, first, &settings);
+        find_differing(&listing, call->frontd, first);
         topic_write(&listing, call->frontd, buf_span(&settings), factor_shown(call->frontd, first));
     } else if (error == 0 && type == RESOURCE_GROUP) {
         group_write(&listing, call, name);

@@ -3,11 +3,15 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/base/str.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
+#include "common/wire/fields.h"
 #include "common/wire/scan.h"
 
+#include "frontd/base/answer.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/session/audit.h"
@@ -41,6 +45,72 @@ static void ensure_without_loss_done(struct request *request, enum bus_outcome o
         return;
     }
     session_fail_request(request, ERR_DENIED, ENSURE_LOSS_DENIED);
+}
+
+/* Answer an Ensure without a version. raftd counts that as 1, which is stale after any change. But
+ * such a request asks for its settings, whichever version is stored. */
+static void answer_without_version(struct request *request, enum bus_outcome outcome,
+                                   const struct bus_message *reply, bool fails)
+{
+    struct ensure_ok_view ok =
+        ensure_ok_view(outcome == BUS_OK && reply->status == 0 ? reply->meta : span_of(""));
+    if (ok.result != RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
+        ensure_done(request, outcome, reply);
+        return;
+    }
+    LOCAL_BUF(body);
+    struct bus_message instead = *reply;
+    bool differs = false;
+    VIEW_EACH (diff, diff, ok.diff) {
+        differs = differs || !span_is(diff.effect, "locked");
+    }
+    if (differs && fails) {
+        answer_error_body(&body, ERR_VERSION_CONFLICT,
+                          STR_FORMAT(160,
+                                     "version %" PRIu64 " is stored with other settings: give a "
+                                     "higher version to change them",
+                                     ok.version));
+        for (struct span diff; view_next_bytes(&ok.diff, &diff);) {
+            pb_append_bytes(&body, ERROR__DIFF, diff);
+        }
+        instead.status = ERR_VERSION_CONFLICT;
+        instead.meta = buf_span(&body);
+    } else {
+        ok.result =
+            differs ? RAILGUN__ENSURE_OK__RESULT__DIFFERS : RAILGUN__ENSURE_OK__RESULT__UNCHANGED;
+        instead.meta = ensure_ok_view_write(&body, &ok);
+    }
+    ensure_done(request, outcome, &instead);
+}
+
+static void update_without_version_done(struct request *request, enum bus_outcome outcome,
+                                        const struct bus_message *reply)
+{
+    answer_without_version(request, outcome, reply, true);
+}
+
+static void comparison_without_version_done(struct request *request, enum bus_outcome outcome,
+                                            const struct bus_message *reply)
+{
+    answer_without_version(request, outcome, reply, false);
+}
+
+/* Gateways and copiers give the settings that their own protocols or their sources have. */
+static bool is_translator(const struct session *self)
+{
+    return self->has_marked_corrs || self->mirror != NULL;
+}
+
+static request_done_fn *done_of(const struct session *self, const Railgun__Ensure *ensure,
+                                const struct ensure_allowed *allowed)
+{
+    if (ensure->has_version || is_translator(self)) {
+        return allowed->hides_loss ? ensure_without_loss_done : ensure_done;
+    }
+    return ensure->mode == RAILGUN__ENSURE__MODE__MODE_UPDATE ||
+                   ensure->mode == RAILGUN__ENSURE__MODE__MODE_UPDATE_ONLY
+               ? update_without_version_done
+               : comparison_without_version_done;
 }
 
 /* Check kind and names of what is to be changed. Returns NULL if they are valid. */
@@ -139,6 +209,7 @@ bool ensure_allow(struct session *self, const struct frame_view *view, Railgun__
         return false;
     }
     ensure->allow_data_loss = ensure->allow_data_loss && !ret_allowed->hides_loss;
+    ensure->has_as_stored = ensure->as_stored = ensure->as_stored || is_translator(self);
     if (is_push) { /* with the client's user as its maker */
         pushes_pack_ensure(self, ensure, body);
     } else {
@@ -159,8 +230,7 @@ int handle_ensure(struct session *self, const struct frame_view *view, const Rai
     }
     struct frame_view passed = *view;
     passed.body = buf_span(&body);
-    return pass_to_raftd(self, &passed, &ENSURE,
-                         allowed.hides_loss ? ensure_without_loss_done : ensure_done,
+    return pass_to_raftd(self, &passed, &ENSURE, done_of(self, frame->ensure, &allowed),
                          allowed.guarded);
 }
 
@@ -210,6 +280,15 @@ int handle_undelete(struct session *self, const struct frame_view *view,
     return pass_to_raftd(self, view, &pass, effect_answer, NULL);
 }
 
+/* In a later partition of a topic, a consumer's group gets the settings of the first partition. */
+static bool has_model(const struct session *self, struct span stream, struct span group)
+{
+    struct span topic;
+    const struct catalog_stream *first =
+        kafka_partition_of(stream, &topic) != 0 ? session_stream(self, topic) : NULL;
+    return first != NULL && catalog_find_group(self->frontd->catalog, first, group) != NULL;
+}
+
 void ensure_group(struct session *self, struct request *request, struct span stream,
                   struct span group, struct span spec, bool for_transactions)
 {
@@ -222,6 +301,7 @@ void ensure_group(struct session *self, struct request *request, struct span str
         .version = 1,
         .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY,
         WITH(group_spec, labels_fit_new_group(self, spec, &room)),
+        .as_stored = is_translator(self) || has_model(self, stream, group),
     };
     LOCAL_BUF(meta);
     VIEW_WRITE(&meta, catalog_ensure, .namespace_ = self->namespace_, .ensure_view = &ensure,

@@ -17,6 +17,7 @@
 
 #include "frontd/base/answer.h"
 #include "frontd/responses/responses.h"
+#include "frontd/rgp/admin.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/rgp/kinds.h"
 #include "frontd/routers/routers.h"
@@ -33,8 +34,6 @@
 #include "frontd/stream/watchers.h"
 #include "frontd/switch/inlet.h"
 #include "frontd/switch/subscription.h"
-
-#define BODY(name) RAILGUN__FRAME__BODY_##name
 
 /* One of the topics of a frame. */
 static struct span frame_topic(const struct frame_view *view)
@@ -238,6 +237,9 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
     if (result != 0) {
         return result < 0 ? result : 0; /* above 0: the frame was refused and answered */
     }
+    if (kind->has_scope && admin_takes(self, &view, &result)) {
+        return result < 0 ? result : 0;
+    }
     uint64_t open = self->request_count;
     result = kind->in_place != NULL ? kind->in_place(self, &view, owner)
                                     : frame_handle(self, &view, kind);
@@ -263,6 +265,7 @@ static void session_room(void *ud)
 static void session_free(struct session *self)
 {
     self->is_dead = true;
+    errands_session_closed(self);
     /* Messages that the client held count as failed, unless it leaves because this frontd is
      * draining or has sent it away. */
     channels_close_session(self, !self->frontd->is_draining && self->leaves_by_ms == 0);
@@ -367,6 +370,7 @@ static struct session *session_make(struct frontd *frontd, const struct limits_a
     /* This text is only for people. If it is too long, leave it empty. */
     (void) str_copy(self->address_text, sizeof(self->address_text), span_of(address_text));
     list_init(&self->requests);
+    list_init(&self->errands);
     list_init(&self->channels);
     list_init(&self->subscriptions);
     list_init(&self->asked);

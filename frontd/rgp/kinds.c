@@ -1,12 +1,15 @@
 /* kinds: see the header. A frame without a row is refused as unknown. */
 #include "frontd/rgp/kinds.h"
 
+#include "common/base/err.h"
+#include "common/show/filter_hint.h"
 #include "common/wire/bus.pb-c.h"
+#include "common/wire/fields.h"
 
+#include "frontd/rgp/admin.h"
 #include "frontd/rgp/timers.h"
 
-#define BODY(name) RAILGUN__FRAME__BODY_##name
-#define BUS(name)  RAILGUN__BUS_TYPE__BUS_##name
+#define BUS(name) RAILGUN__BUS_TYPE__BUS_##name
 
 static const char *purge_problem(const Railgun__Frame *frame)
 {
@@ -15,6 +18,19 @@ static const char *purge_problem(const Railgun__Frame *frame)
         return "before, or keep, not both";
     }
     return purge->has_before && purge->before == 0 ? "before: offsets begin with 1" : NULL;
+}
+
+static int wrap_remove(struct session *self, const struct frame_view *view,
+                       const Railgun__Frame *frame, const struct catalog_stream *stream,
+                       struct buf *meta)
+{
+    LOCAL_BUF(problem);
+    if (filter_hint("filter", span_of_field(frame->remove->filter), &problem)) {
+        return session_refuse_step(self, view, ERR_BAD_REQUEST, buf_text(&problem));
+    }
+    pb_append_without(meta, view->body, REMOVE__STREAM_ID);
+    pb_append_bytes(meta, REMOVE__STREAM_ID, uuid_span(&stream->id));
+    return 0;
 }
 
 /* --- the audit log leaves out requests that only ask --- */
@@ -81,25 +97,27 @@ static const struct frame_kind kinds[] = {
                        .logd = {BUS(LOG_PENDING), BODY(PENDING_OK), .is_safe = true,
                                 .wrap = wrap_pending}},
     [BODY(ENSURE)] = {ACCESS_ENSURE, ABOUT_KIND, .handle = handle_ensure,
-                      .is_logged = ensure_is_logged},
-    [BODY(DELETE)] = {ACCESS_MANAGE, ABOUT_KIND, .handle = handle_delete},
-    [BODY(UNDELETE)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_undelete},
+                      .is_logged = ensure_is_logged, .has_scope = true},
+    [BODY(DELETE)] = {ACCESS_MANAGE, ABOUT_KIND, .handle = handle_delete, .has_scope = true},
+    [BODY(UNDELETE)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_undelete, .has_scope = true},
     [BODY(LOCK)] = {ACCESS_MANAGE, ABOUT_KIND,
                     .raftd = {BUS(CATALOG_LOCK), .answer = BODY(LOCK_OK)},
-                    .is_logged = lock_is_logged},
+                    .is_logged = lock_is_logged, .has_scope = true},
     [BODY(GROUP_CONTROL)] = {ACCESS_MANAGE, ABOUT_STREAM_GROUP,
                              .logd = {BUS(LOG_GROUP_CONTROL), BODY(GROUP_CONTROL_OK),
                                       .wrap = wrap_group_control},
-                             .is_logged = group_control_is_logged},
+                             .is_logged = group_control_is_logged, .has_scope = true},
     [BODY(DEAD_LETTERS)] = {ACCESS_MANAGE, ABOUT_STREAM_GROUP,
                             .logd = {BUS(LOG_DEAD_LETTERS), BODY(DEAD_LETTERS_OK),
                                      .wrap = wrap_dead_letters},
                             .is_logged = dead_letters_is_logged},
     /* not safe to repeat, as "all" means something else a moment later */
     [BODY(PURGE)] = {ACCESS_MANAGE, ABOUT_STREAM,
-                     .logd = {BUS(LOG_PURGE), BODY(PURGE_OK), .problem = purge_problem}},
+                     .logd = {BUS(LOG_PURGE), BODY(PURGE_OK), .problem = purge_problem},
+                     .has_scope = true},
     [BODY(REMOVE)] = {ACCESS_MANAGE, ABOUT_STREAM,
-                      .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK), .level = CLUSTER_LEVEL_FOUR}},
+                      .logd = {BUS(LOG_REMOVE), BODY(REMOVE_OK), .level = CLUSTER_LEVEL_FOUR,
+                               .wrap = wrap_remove}},
     [BODY(TRANSACT)] = {ACCESS_MANAGE, ABOUT_STREAM, .handle = handle_transact},
     [BODY(RESTORE)] = {ACCESS_MANAGE, ABOUT_STREAM, .in_place = handle_restore,
                        .is_logged = restore_is_logged},
@@ -123,7 +141,8 @@ static const struct frame_kind kinds[] = {
     [BODY(TXN)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_txn, .has_quota = true,
                    .writes = true},
     [BODY(ENSURE_ALL)] = {ACCESS_FREE, ABOUT_NOTHING, .in_place = handle_ensure_all},
-    [BODY(DESCRIBE)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_describe},
+    [BODY(DESCRIBE)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_describe, .has_scope = true},
+    [BODY(PREVIEW)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_preview},
     [BODY(LIST)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_list},
     [BODY(ACCESS)] = {ACCESS_FREE, ABOUT_NOTHING, .handle = handle_access},
 };
@@ -139,7 +158,8 @@ const struct frame_kind *frame_kind(uint32_t field)
 const struct frame_kind *frame_kind_of(const struct frame_view *view)
 {
     static const struct frame_kind set_floor = {ACCESS_CONSUME, ABOUT_STREAM_GROUP,
-                                                .handle = handle_set_floor, .writes = true};
+                                                .handle = handle_set_floor, .writes = true,
+                                                .has_scope = true};
     static const struct frame_kind open = {ACCESS_PUB, ABOUT_STREAM, .handle = handle_transact};
     static const struct frame_kind list = {ACCESS_SUB, ABOUT_STREAM,
                                            .logd = {BUS(LOG_TRANSACT), BODY(TRANSACT_OK),

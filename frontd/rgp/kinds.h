@@ -27,6 +27,7 @@ struct frame_kind {
     struct pass raftd;            /* the frame is only passed to raftd */
     /* Does the frame go to the audit log? NULL: only with the verbs `ensure` and `manage`. */
     bool (*is_logged)(struct span body);
+    bool has_scope; /* it may cover a whole topic: see admin.h */
     bool has_quota; /* it counts as a publish, although its verb is not `pub` */
     bool writes;    /* a removed node refuses it, like the verbs `pub`, `ensure` and `manage` */
 };

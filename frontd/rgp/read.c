@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/show/filter_hint.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -159,6 +160,10 @@ int handle_read(struct session *self, const struct frame_view *view, struct payl
 
     if (read_view_check(view->body, &read) != 0) {
         return ERR_PROTOCOL;
+    }
+    LOCAL_BUF(problem);
+    if (read.filter.size != 0 && filter_hint("filter", read.filter, &problem)) {
+        return session_refuse(self, view, ERR_BAD_REQUEST, buf_text(&problem));
     }
     uint64_t bytes = read_bytes(frontd->settings, &read);
     int result =

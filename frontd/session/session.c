@@ -67,6 +67,17 @@ bool session_is_idle(const struct session *self)
 
 /* --- answers --- */
 
+/* Returns true if the answer is not for the client. */
+static bool is_caught(struct session *self, uint64_t corr, uint32_t field, struct span body)
+{
+    struct session_catcher *catcher =
+        self->catchers != NULL && corr != 0 ? hash64_get(self->catchers, corr) : NULL;
+    if (catcher != NULL) {
+        catcher->take(catcher, field, body);
+    }
+    return catcher != NULL;
+}
+
 void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_t field,
                   struct span body)
 {
@@ -82,7 +93,9 @@ void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_
             return;
         }
     }
-    self->outlet->send(self, channel, corr, field, body);
+    if (!is_caught(self, corr, field, body)) {
+        self->outlet->send(self, channel, corr, field, body);
+    }
 }
 
 void session_send_batch(struct session *self, uint32_t channel, uint64_t corr, uint32_t field,
@@ -92,7 +105,9 @@ void session_send_batch(struct session *self, uint32_t channel, uint64_t corr, u
         session_send(self, channel, corr, field, meta);
         return;
     }
-    self->outlet->send_batch(self, channel, corr, field, meta, batch);
+    if (!is_caught(self, corr, field, meta)) {
+        self->outlet->send_batch(self, channel, corr, field, meta, batch);
+    }
 }
 
 const char *session_frame_problem(const struct session *self, struct span meta, struct span record)

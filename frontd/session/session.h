@@ -51,6 +51,11 @@ struct session_plan {
     size_t mirrors;
 };
 
+/* Takes the answer to a frame that frontd has sent in a client's name (frontd/rgp/errand.h). */
+struct session_catcher {
+    void (*take)(struct session_catcher *self, uint32_t field, struct span body);
+};
+
 struct session {
     struct frontd *frontd;
     struct conn *conn;
@@ -92,6 +97,9 @@ struct session {
     uint64_t channel_count;
     struct hash64 *by_number;  /* channels by number; NULL until needed */
     struct session_plan *plan; /* usually NULL */
+    struct list errands;
+    struct hash64 *catchers; /* struct session_catcher by corr; NULL until needed */
+    bool is_on_errand;       /* while a frame of an errand is handled */
     /* ephemeral messages */
     struct span namespace_;    /* the namespace in the client's Hello */
     char *namespace_text;      /* owns the text of namespace_; NULL if it is the default */

@@ -32,8 +32,9 @@ bool memory_group_opened(struct buf *out, struct channel *channel, struct span m
     }
     LOCAL_BUF(diffs);
     if (attach_differs(&diffs, CONSUME_OK__DIFFERS, wanted, ok.spec) != 0 &&
-        channel->consume.strict && !channel->consume.has_comeback) {
-        answer_error_body(out, ERR_DIFFERS, NULL);
+        (channel->consume.strict || !channel->session->has_marked_corrs) &&
+        !channel->consume.has_comeback) {
+        answer_error_body(out, ERR_DIFFERS, "the group has other settings than the consumer gives");
         (void) attach_differs(out, ERROR__DIFF, wanted, ok.spec);
         return false;
     }

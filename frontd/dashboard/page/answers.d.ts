@@ -76,6 +76,7 @@ interface Replica { node: number; role: string; state: string | null; entries_be
 interface Stream {
   name: string; stream_id: string; description: string; created: string; first_record: string;
   last_record: string; first_offset: number; next_offset: number; records: number; bytes: number;
+  differing?: string;
   version: number; replicas: Replica[]; leaving?: Replica[]; copying: boolean; spec: Settings;
   corrupt: { first: number; last: number; detail: string }[];
   transactions?: { id: string; age_ms: number; first_offset: number }[];
@@ -99,7 +100,7 @@ interface Member {
 interface Group {
   floor: number; acked_above_floor: number; lag: number; in_flight: number; redelivery: number;
   delayed: number; dead: number; redelivered_total: number; is_paused: boolean; paused: string;
-  next_due: string; gap_records: number; ephemeral?: boolean;
+  next_due: string; dying: number; gap_records: number; ephemeral?: boolean;
   members: Member[]; spec?: Settings; push_state?: string; push_error?: string;
   push_lost?: number; waiting?: number; blocked_keys?: BlockedKey[];
 }
@@ -115,6 +116,10 @@ interface DeadLetter {
   dlq_offset?: number; dlq_stream?: string;
 }
 interface Difference { path: string; current: string; wanted: string; class: string }
+interface Preview {
+  records: number; needs_allow_data_loss: boolean; partitions: number;
+  effects: { effect: string }[]; differences?: Difference[];
+}
 interface StreamEvent {
   type: string; ts_us: number; stream?: string; group?: string; detail?: string; count?: number;
   range?: { first: number; last: number };
@@ -146,12 +151,13 @@ interface KafkaTopic { name: string; streams: string[] }
 
 /** What the view of a stream or group is about. */
 interface Scope {
-  names: string[];
+  names: string[]; // in the page's address
+  path: string[]; // the same for requests
   signal: AbortSignal;
   topic?: KafkaTopic; // only one with several partitions
   isWhole: boolean;
   partition?: number;
-  streams: string[]; // those that a change is for
+  streams: string[]; // as requests call each of its partitions
   lock: string; // why they take no changes; empty: they do
   may: Record<string, boolean>; // by the verbs of rules
   item: StreamItem;

@@ -1,12 +1,11 @@
 // The buttons of a group or push: pause, seek and others, in one stream or a whole Kafka topic.
-import { namespaceGuard } from "./address.js";
-import { get, post, send } from "./api.js";
+import { get, post } from "./api.js";
 import { status } from "./cluster.js";
-import { ask, plan, warnings } from "./dialog.js";
+import { ask, askByName, plan, warnings } from "./dialog.js";
 import { button, note } from "./dom.js";
 import * as format from "./format.js";
 import { opener, positionInput } from "./inputs.js";
-import { changeEach, reach } from "./partitions.js";
+import { askEach, preview, reach } from "./partitions.js";
 import { deleteGroup } from "./removal.js";
 import { change } from "./settings.js";
 
@@ -30,32 +29,24 @@ export function isOpen({ lock }, { spec, ephemeral }) {
   return Boolean(ephemeral) || lock === "" || (lock === "copy" && !spec?.copied);
 }
 
-/** @param {Scope} scope of a whole topic */
-async function partsOf(scope) {
-  const item = await groupItem(scope);
-  if (!item?.by_partition) throw new Error("The group no longer exists");
-  return item.by_partition.map((part) =>
-    ({ ...part, names: ["streams", scope.streams[part.partition], ...scope.names.slice(2)] }));
-}
-
-/** @param {GroupPart[]} parts @param {string} outcome */
-function failIfUnavailable(parts, outcome) {
-  const left = parts.filter(({ state }) => state === "unavailable").map((part) => part.partition);
-  if (left.length > 0) throw new Error(`Unavailable partitions: ${left.join(", ")}. ${outcome}`);
-}
-
 /**
  * Post to the group in each partition that has it.
  * @param {Scope} scope @param {string[]} path @param {import("./address.js").Query} query
  * @param {string} [except] the state of partitions that are left alone
  */
 export async function postEach(scope, path, query = {}, except = undefined) {
-  if (!scope.isWhole) return [await post([...scope.names, ...path], query)];
-  const parts = await partsOf(scope);
-  const answers = await changeEach(
+  if (!scope.isWhole) return [await post([...scope.path, ...path], query)];
+  const parts = (await groupItem(scope))?.by_partition;
+  if (!parts) throw new Error("The group no longer exists");
+  const answers = await askEach(
     parts.filter(({ state }) => !["no position", "unavailable", except].includes(state ?? "")),
-    ({ names }) => post([...names, ...path], query));
-  failIfUnavailable(parts, "Only the others are changed. Try again later");
+    ({ partition }) =>
+      post(["streams", scope.streams[partition], ...scope.names.slice(2), ...path], query));
+  const left = parts.filter(({ state }) => state === "unavailable").map((part) => part.partition);
+  if (left.length > 0) {
+    throw new Error(`Unavailable partitions: ${left.join(", ")}. Only the others are changed. ` +
+      "Try again later");
+  }
   return answers;
 }
 
@@ -64,52 +55,34 @@ export async function postEach(scope, path, query = {}, except = undefined) {
  * @param {Scope} scope @param {Group} info
  */
 async function pause(scope, info) {
-  const { names, topic } = scope;
   const isKafka = info.members.some((member) => member.kafka_partitions !== undefined);
   if (isKafka && (status.value?.level ?? Infinity) < KAFKA_PAUSE_LEVEL) {
     throw new Error("To stop Kafka's members, first run adminctl cluster upgrade");
   }
-  const whole = topic && await groupItem(
-    { ...scope, names: ["streams", topic.streams[0], ...names.slice(2)], partition: undefined });
-  if (whole && whole.is_of_kafka && whole.uncommitted) {
-    throw new Error(`The group has no commit in ${format.plural(whole.uncommitted, "partition")}` +
-      ", where its members could skip records. Use adminctl group pause, which prevents that");
-  }
-  await postEach(scope, ["pause"]);
+  await post([...scope.path, "pause"]);
   return `The group is paused.${isKafka ? " Its Kafka members are asked to stop." : ""}`;
 }
 
-/**
- * A Kafka group exists only where it has committed, but has a lag in the other partitions, too. It
- * is added there, or its members would start as their own settings say.
- * @param {Scope} scope @param {Group} model @param {string} to
- */
-async function seekAll(scope, model, to) {
-  const guard = namespaceGuard();
-  const body = JSON.stringify({ gateway: model.spec?.gateway });
-  const parts =
-    (await partsOf(scope)).filter(({ state, lag }) => state !== "no position" || lag !== null);
-  failIfUnavailable(parts, "Nothing is changed");
-  await changeEach(parts, async ({ state, names }) => {
-    if (state === "no position") await send("PUT", names, { mode: "create-only" }, { body });
-    guard();
-    await post([...names, "seek"], { to });
-  });
-  return `The group has a new position in ${format.plural(parts.length, "partition")}.`;
-}
-
-/** @param {Scope} scope @param {Group} info */
-function seek(scope, info) {
+/** @param {Scope} scope */
+function seek(scope) {
   const { names, isWhole } = scope;
+  const path = [...scope.path, "seek"];
   const to = isWhole ? positionInput("Go on at", "End of each partition", "", false)
     : positionInput("Go on at", "End of the stream", "offset");
   const effect = note("Messages before this position count as acknowledged, also those that " +
     "nobody has processed. All others are delivered again.");
   ask(`Seek ${names[3]}`, "Seek", [...warnings(reach(scope)), ...to.fields, effect,
     isWhole && note("To go to an offset, open its partition.")], async () => {
-    if (isWhole) return seekAll(scope, info, to.value());
-    const { floor = 0 } = await post([...names, "seek"], { to: to.value() });
-    return `The group goes on at offset ${floor + 1}.`;
+    const query = { to: to.value(), all_partitions: String(isWhole) };
+    const { effects, partitions, needs_allow_data_loss } = await preview("POST", path, query);
+    const act = async () => {
+      const { floor = 0 } =
+        await post(path, { ...query, allow_data_loss: String(needs_allow_data_loss) });
+      return isWhole ? `The group has a new position in ${format.plural(partitions, "partition")}.`
+        : `The group goes on at offset ${floor + 1}.`;
+    };
+    return needs_allow_data_loss
+      ? askByName(`Seek ${names[3]}?`, "Seek", names[3], [plan(...effects)], act) : act();
   });
 }
 
@@ -123,7 +96,7 @@ export function controls(scope, info, states) {
   const toggle = (verb, effect) => button(`${verb}…`, () =>
     ask(`${verb} ${names[3]}?`, verb, [...warnings(reach(scope)), note(effect)], async () => {
       if (verb === "Pause") return pause(scope, info);
-      await postEach(scope, ["resume"]);
+      await post([...scope.path, "resume"]);
       return "The group is resumed.";
     }));
   const retry = () => ask(`Retry ${names[3]} now?`, "Retry", [...warnings(reach(scope)),
@@ -135,16 +108,16 @@ export function controls(scope, info, states) {
   const accept = () => ask("Accept the loss?", "Accept", [...warnings(reach(scope)), plan(
     `The receiver never gets ${format.plural(info.push_lost ?? 0, "record")}.`,
     "The push goes on, and health no longer reports this loss.")], async () => {
-    await post([...names, "resume"], { accept_loss: "true" });
+    await post([...scope.path, "resume"], { accept_loss: "true" });
     return "The loss is accepted.";
   }, "danger");
   return !isOpen(scope, info) ? [] : [
     may.manage && states.some((state) => state !== "paused") && toggle("Pause",
       "Its members get no messages until it is resumed. They can still acknowledge."),
     may.manage && states.includes("paused") && toggle("Resume", "Its members get messages again."),
-    may.manage && button("Seek…", () => seek(scope, info)),
+    may.manage && button("Seek…", () => seek(scope)),
     may.ensure && !info.ephemeral && opener("Change…", () => change(scope)),
-    may.manage && !info.ephemeral && opener("Delete…", () => deleteGroup(scope)),
+    may.manage && !info.ephemeral && opener("Delete…", () => deleteGroup(scope, info)),
     may.manage && states.includes("failing") && button("Retry now…", retry, "primary"),
     may.manage && !isWhole && Boolean(info.push_lost) && button("Accept the loss…", accept),
   ];

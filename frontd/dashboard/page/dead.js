@@ -71,7 +71,7 @@ export function deadLetters(scope, isOpen) {
   return card("Dead letters", live(signal, async () => {
     /** @type {{items: DeadLetter[], more?: boolean, dlq_stream?: string}} */
     const { items, more, dlq_stream } =
-      await get([...names, "dead-letters"], { limit: ROWS_MAX }, signal);
+      await get([...scope.path, "dead-letters"], { limit: ROWS_MAX }, signal);
     table.show(items.map((letter) => ({ dlq_stream, ...letter })));
     patch(footer, more && h("span", {}, `These are the first ${ROWS_MAX}.`),
       ...(isOpen && items.length > 0 ? deadActions(scope, more ? "all" : items, " all") : []));

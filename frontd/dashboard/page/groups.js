@@ -41,7 +41,7 @@ function recordLink(names, offset, text = String(offset)) {
 }
 
 /** @param {Scope} scope */
-function pending({ names, signal }) {
+function pending({ names, path, signal }) {
   /** @type {Table<PendingRange>} */
   const table = new Table("No message is pending.", [
     { title: "Offsets", cell: (row) => recordLink(names, row.first, format.offsets(row)) },
@@ -53,7 +53,7 @@ function pending({ names, signal }) {
   ], { size: 10 });
   const cut = h("p", { class: "note" });
   return card("Pending messages", live(signal, async () => {
-    const { ranges, more } = await get([...names, "pending"], { limit: ROWS_MAX }, signal);
+    const { ranges, more } = await get([...path, "pending"], { limit: ROWS_MAX }, signal);
     table.show(ranges);
     patch(cut, more && `These are the first ${ROWS_MAX} ranges.`);
   }, table.element, cut));
@@ -116,9 +116,10 @@ function lagCharts(history) {
 
 /** @param {Scope} scope @param {HTMLElement} head */
 function inWholeTopic(scope, head) {
-  const { names, signal, streams } = scope;
+  const { names, signal } = scope;
   /** @param {number} partition */
-  const namesIn = (partition) => ["streams", streams[partition], ...names.slice(2)];
+  const namesIn = (partition, streams = scope.topic?.streams ?? []) =>
+    ["streams", streams[partition], ...names.slice(2)];
   /** @type {import("./chart.js").Sample[]} */
   const history = [];
   const charts = lagCharts(history);
@@ -139,7 +140,7 @@ function inWholeTopic(scope, head) {
       .filter(({ state }) => state !== "no position" && state !== "unavailable");
     const first = held.find(({ state }) => state === item.state) ?? held.at(0);
     /** @type {Group | undefined} */
-    const info = first && await get(namesIn(first.partition), {}, signal);
+    const info = first && await get(namesIn(first.partition, scope.streams), {}, signal);
     record(history, { lag: item.lag, lagMs: item.lag_ms, inFlight: item.in_flight });
     charts.forEach((chart) => chart.draw());
     patch(head, scopeHeading(scope, (item.push_url ? pushBadge : badge)(item.state ?? "unknown"),
@@ -187,7 +188,7 @@ function inOneStream(scope, head) {
   }, (problem) => problem && (item = undefined));
   const load = async () => {
     /** @type {Group} */
-    const info = await get(names, {}, signal).catch((error) => {
+    const info = await get(scope.path, {}, signal).catch((error) => {
       record(history, {});
       throw item?.uncommitted ? new Error(NO_COMMIT) : error;
     });
@@ -211,7 +212,10 @@ function inOneStream(scope, head) {
     if (!dead.firstChild) dead.append(deadLetters(scope, isOpen(scope, info)));
     patch(loss, Boolean(info.push_lost) && "The stream has removed " +
       `${format.plural(info.push_lost ?? 0, "record")} that the receiver never got.`);
-    patch(warning, info.is_paused && `The group is paused: ${info.paused}. `, pushProblem(info));
+    patch(warning, info.is_paused && `The group is paused: ${info.paused}. `, pushProblem(info),
+      info.dying > 0 && `The dead-letter stream ${Object(info.spec?.dlq).stream} has not taken ` +
+        `${format.plural(info.dying, "message")} yet. If it is deleted or full, the group may ` +
+        "get no new messages. ");
     patch(tiles, tile("Lag", format.count(info.lag)),
       tile("Lag in time", format.lagTime(info.lag === 0 ? 0 : lagMs || undefined)),
       tile("Done", format.rate(done), "/s"),

@@ -7,6 +7,7 @@ import { button, card, field, form, h, note, textOf } from "./dom.js";
 import { messageRow, messageTable } from "./message.js";
 import { askEach, partitionOfKey } from "./partitions.js";
 import { only } from "./scope.js";
+import { bytesOf } from "./search.js";
 
 /**
  * @param {string[]} names of the key @param {Message | undefined} record
@@ -21,12 +22,18 @@ function actions(names, record, condition, changed) {
     }).finally(changed);
   const put = () => {
     const value = h("textarea", { rows: 6, spellcheck: "false", autofocus: true }, record?.payload);
+    // A text area cannot hold all bytes, and changes the ends of lines.
+    const isBinary = record?.payload_base64 !== undefined;
+    let bytes = new Blob([isBinary ? bytesOf(record.payload_base64 ?? "") : record?.payload ?? ""]);
+    value.oninput = () => (bytes = new Blob([value.value]));
     const ttl = textInput({ name: "ttl", placeholder: "the table's default, or 30s",
       value: record?.ttl_ms === undefined ? "" : `${record.ttl_ms}ms` });
     const content = [field("Value", value), field("Expires after", ttl),
+      isBinary && note("The value is no text. It stays as it is, unless you type a new one."),
+      record?.payload?.includes("\r") && note("If you edit the value, its lines end with LF alone."),
       record?.headers && note("The new value gets none of the old value's headers.")];
     ask(`Set the key ${names[3]}`, "Set", content, async () => {
-      await change("PUT", ttl.value ? { "Railgun-TTL": ttl.value } : {}, new Blob([value.value]));
+      await change("PUT", ttl.value ? { "Railgun-TTL": ttl.value } : {}, bytes);
       return "The key is set.";
     });
   };
@@ -51,7 +58,7 @@ async function streamOf(key, streams, signal) {
 }
 
 /** @param {Scope} scope */
-export function keyCard({ streams, partition, signal, may, lock }) {
+export function keyCard({ item, streams, partition, signal, may, lock }) {
   const input = textInput({ name: "table-key", required: true });
   const result = h("div");
   /** @param {string} key */
@@ -76,5 +83,5 @@ export function keyCard({ streams, partition, signal, may, lock }) {
     h("button", { class: "primary" }, "Look up"));
   controls.className = "controls";
   return card("Keys", controls, result, h("p", {}, link("Browse all keys",
-    ["streams", streams[0], "records"], { last_per_key: "true", ...only(partition) })));
+    ["streams", item.name, "records"], { last_per_key: "true", ...only(partition) })));
 }

@@ -1,7 +1,6 @@
-// Asks and changes the streams of a scope: one, or all partitions of a Kafka topic.
+// Asks about the streams of a scope: one, or all partitions of a Kafka topic.
 import { namespaceGuard } from "./address.js";
-import { get, ignore } from "./api.js";
-import { textOf } from "./dom.js";
+import { send } from "./api.js";
 
 const AT_ONCE = 4; // a browser has six connections to a node, and the view needs some
 
@@ -20,38 +19,16 @@ export async function askEach(items, ask) {
 }
 
 /**
- * The scope's stream or group in each partition that has it. Fails if none has.
- * @param {Scope} scope @returns {Promise<(Stream & Group & {names: string[]})[]>}
+ * Ask the node what a change would do. If the node would refuse the change, this throws.
+ * @param {string} method @param {string[]} names @param {import("./address.js").Query} query
+ * @param {RequestInit} options
  */
-export async function describeEach({ names: [, , , group], streams }) {
-  const all = await askEach(streams, async (stream) => {
-    const names = ["streams", stream, ...(group ? ["groups", group] : [])];
-    const info = await get(names).catch(streams.length > 1 ? ignore(404, 410) : undefined);
-    return info ? [{ ...info, names }] : [];
-  });
-  if (all.flat().length === 0) throw new Error("It no longer exists in any partition");
-  return all.flat();
-}
-
-/**
- * Make a change in each partition, until one fails. Partition 0 has the topic's settings and its
- * number of partitions. It comes last, so that the user can try again.
- * @template {{names: string[]}} T @template A
- * @param {T[]} parts @param {(part: T) => Promise<A>} change
- */
-export async function changeEach(parts, change) {
+export async function preview(method, names, query, options = {}) {
   const guard = namespaceGuard();
-  const answers = [];
-  for (const part of [...parts].reverse()) {
-    try {
-      guard();
-      answers.push(await change(part));
-    } catch (error) {
-      throw parts.length === 1 ? error : new Error(`${answers.length} of ${parts.length} ` +
-        `partitions changed. ${part.names[1]}: ${textOf(error)}`);
-    }
-  }
-  return answers;
+  /** @type {Preview} */
+  const answer = await send(method, names, { ...query, dry_run: "true" }, options);
+  guard();
+  return { ...answer, effects: answer.effects.map(({ effect }) => effect) };
 }
 
 /**
@@ -63,19 +40,6 @@ export function reach({ topic, isWhole, partition }) {
     ? `This is for all ${topic.streams.length} partitions of the Kafka topic ${topic.name}.`
     : `This is only partition ${partition} of the Kafka topic ${topic.name}, which has ` +
       `${topic.streams.length} partitions. The others stay as they are.`);
-}
-
-/**
- * The warning for a plan that removes records.
- * @param {Scope} scope
- */
-export async function ifCompacted({ topic, names }) {
-  /** @type {Stream} */
-  const { name, spec } = await get(["streams", topic?.streams[0] ?? names[1]]);
-  const lines = String(spec.gateway ?? spec.labels); // below level 5: labels
-  return /^kafka\.config\.cleanup\.policy=.*compact/m.test(lines) &&
-    `The Kafka topic ${topic?.name ?? name} is compacted: programs expect the last record of ` +
-    "each key to stay, and may have no other copy of their state.";
 }
 
 /**

@@ -95,7 +95,7 @@ function browser(route, scope) {
   const { signal, isWhole, streams } = scope;
   const by = Object.fromEntries(["key", "filter", "last_per_key", "text"]
     .map((name) => [name, query.get(name) ?? ""]));
-  const search = { name: names[1], by, signal };
+  const search = { name: scope.path[1], by, signal };
   const isFollowing = query.has("follow");
   const from = query.get("from") ?? "latest";
   const start = positionInput("Start at", "Newest record", from, !isWhole);

@@ -20,10 +20,18 @@ const LOCKS = {
 };
 
 /** @param {string} first @returns {Promise<string[]>} the stream of each partition */
-export async function streamsOf(first) {
+async function streamsOf(first) {
   /** @type {{stream: string}[]} */
   const partitions = await get(["streams", first, "partitions"]);
-  return partitions.map(({ stream }) => stream);
+  return [first, ...partitions.slice(1).map(({ stream }) => stream)];
+}
+
+/**
+ * What a request calls one partition. The name of the first stream would mean the whole topic.
+ * @param {KafkaTopic} topic @param {number} partition
+ */
+export function alone({ streams }, partition) {
+  return partition === 0 ? `${streams[0]}._p0` : streams[partition];
 }
 
 /** @param {StreamItem} item @returns {Promise<KafkaTopic | undefined>} */
@@ -105,8 +113,10 @@ export function scoped({ names, query, signal }, build, isOne = query.has("parti
       built.abort();
       built = new AbortController();
       const isWhole = topic !== undefined && item.partition === undefined;
-      scope = { names, signal: built.signal, item, lock, may, topic, isWhole,
-        partition: item.partition, streams: isWhole ? topic.streams : [item.name] };
+      const own = topic && !isWhole ? alone(topic, item.partition ?? 0) : item.name;
+      scope = { names, path: [names[0], own, ...names.slice(2)], signal: built.signal, item, lock,
+        may, topic, isWhole, partition: item.partition,
+        streams: isWhole ? topic.streams.map((_, i) => alone(topic, i)) : [own] };
       patch(notice, LOCKS[lock]);
       body.replaceChildren(h("div", { class: "content" }, ...build(scope, head)));
     }

@@ -6,8 +6,8 @@ import { ask, askByName, plan, tell, textInput, warnings } from "./dialog.js";
 import { badge, field, h, note, select } from "./dom.js";
 import * as format from "./format.js";
 import { pairsOf } from "./inputs.js";
-import { askEach, changeEach, describeEach, ifCompacted, reach } from "./partitions.js";
-import { only, streamsOf } from "./scope.js";
+import { preview, reach } from "./partitions.js";
+import { only } from "./scope.js";
 
 /**
  * The path of a setting, its label, and its choices or an example.
@@ -126,44 +126,34 @@ function ensure(names, query, body) {
 
 /**
  * A group or push on a Kafka topic is created in each partition that lacks it.
- * @param {string} kind @param {string[]} names @param {Settings} body
- * @param {Scope} [one] the partition to which it is limited
+ * @param {string} kind @param {string[]} names @param {Settings} body @param {Scope} [scope]
  */
-async function planCreation(kind, names, body, one) {
+async function planCreation(kind, names, body, scope) {
   const name = names.at(-1);
+  const path = scope ? [...scope.path.slice(0, 2), ...names.slice(2)] : names;
   const taken = new Error(`${name} exists already. Choose another name, or open it to change it`);
-  const streams = kind === "stream" || one ? [names[1]] : await streamsOf(names[1]);
-  const parts = (await askEach(streams, async (stream) => {
-    const part = { names: ["streams", stream, ...names.slice(2)] };
-    // NOT_FOUND says that the name is free, and that the settings are valid.
-    return ensure(part.names, { mode: "check" }, body).then(() => [], (error) => {
-      if (!(error instanceof Refusal && [404, 409, 410].includes(error.status))) throw error;
-      return error.status === 409 ? [] : [part];
-    });
-  })).flat();
-  if (parts.length === 0) throw taken;
+  // NOT_FOUND says that the name is free, and that the settings are valid.
+  const isFree = await ensure(path, { mode: "check" }, body).then(() => false, (error) => {
+    if (!(error instanceof Refusal && [404, 409, 410].includes(error.status))) throw error;
+    return error.status !== 409;
+  });
+  if (!isFree) throw taken;
   const effects = plan(
     `The ${kind} ${name} is created${kind === "stream" ? "" : ` on the stream ${names[1]}`}.`,
-    streams.length > 1 &&
-      `That is a Kafka topic: this is for ${parts.length} of its ${streams.length} partitions.`,
-    one && reach(one),
+    scope && reach(scope),
     ...format.paths(body).map(([path, value]) =>
       `${path}: ${/^push\.(headers|secret)/.test(path) ? "(secret)" : value}`),
     "All other settings have their defaults.",
     Boolean(body["dlq.stream"]) && `The stream ${body["dlq.stream"]} is created if it is missing.`,
     kind === "push" && "Records are posted to the URL at once.");
   return ask(`Create the ${kind} ${name}?`, "Create", [effects], async () => {
-    /** @type {string | undefined} */
-    let secret; // the node makes the first, and all partitions share it
-    await changeEach(parts, async (part) => {
-      const answer = await ensure(part.names, { mode: "create-only" },
-        secret ? { ...body, "push.secret": secret } : body);
-      if (answer.result !== "created") throw taken;
-      secret ??= answer.secret;
-    }).finally(() => secret &&
+    const { result, secret } = await ensure(path, { mode: "create-only" }, body);
+    if (result === "unchanged") throw taken;
+    if (secret) {
       tell("The secret of the push", h("pre", { class: "secret", tabindex: 0 }, secret),
-        note("The receiver verifies requests with it. Copy it now: it is not shown again.")));
-    go(names, only(one?.partition));
+        note("The receiver verifies requests with it. Copy it now: it is not shown again."));
+    }
+    go(names, only(scope?.partition));
     return `The ${kind} is created.`;
   });
 }
@@ -178,7 +168,7 @@ export function create(kind, scope) {
   const head = h("div", { class: "fields" }, field("Name", name), !isStream && field("Stream", on));
   ask(`New ${kind}`, "Show the plan", [head, ...elements], async () => {
     const path = isStream ? [name.value.trim()] : [on.value.trim(), "groups", name.value.trim()];
-    return planCreation(kind, ["streams", ...path], wanted(), scope?.isWhole ? undefined : scope);
+    return planCreation(kind, ["streams", ...path], wanted(), scope);
   });
 }
 
@@ -192,78 +182,43 @@ function differenceItem({ path, current, wanted, class: effect }) {
 }
 
 /**
- * The change of one stream, group or push. `version` is its next one.
- * @typedef {{names: string[], version: number, body: Settings}} Change
+ * @param {Scope} scope @param {string[]} path @param {number} version the next one
+ * @param {Settings} body
  */
-
-/**
- * @param {Change} change @param {import("./address.js").Query} query
- * @returns {Promise<Difference[]>}
- */
-async function apply({ names, version, body }, query) {
-  const { result, differences = [] } = await ensure(names, { version, ...query }, body);
-  if (result === "stale_version") throw new Error("Somebody has changed it since. Begin again");
-  return differences;
-}
-
-/**
- * The same change for each partition.
- * @param {Change} own @param {Scope} scope @returns {Promise<Change[]>}
- */
-async function forPartitions(own, scope) {
-  // These belong to one stream.
-  const body = own.names.length > 2 ? own.body
-    : { ...own.body, labels: undefined, subjects: undefined, partitions: undefined };
-  return (await describeEach(scope)).map(({ names, version }) =>
-    (names[1] === own.names[1] ? own : { names, version: version + 1, body }));
-}
-
-/** @param {Change[]} changes @param {boolean} loses may they remove data? */
-async function applyAll(changes, loses) {
-  await changeEach(changes, async (one) => {
-    await get(one.names); // if it was deleted since, the change would create it
-    await apply(one, { allow_data_loss: String(loses) });
-  });
-  return "The settings are changed.";
+async function planChange(scope, path, version, body) {
+  const { topic, names } = scope;
+  const name = names[names.length - 1];
+  const isSplit = topic !== undefined && (path.length === 2 || scope.isWhole);
+  const query = { version, mode: "update-only", all_partitions: String(isSplit) };
+  const { differences = [], effects, partitions, needs_allow_data_loss: loses } =
+    await preview("PUT", path, query, { body: JSON.stringify(body) });
+  if (differences.every((one) => one.class === "locked")) {
+    throw new Error(differences.length > 0 ? "These settings are locked" : "Nothing would change");
+  }
+  const content = [...warnings(!isSplit && reach(scope)), plan(
+    isSplit && `This changes ${partitions} of the ${topic.streams.length} partitions of the ` +
+      `Kafka topic ${topic.name}.`,
+    ...differences.map(differenceItem), ...effects,
+    `The version becomes ${version}. To change the settings, a program needs a higher one.`)];
+  const act = async () => {
+    const { result } = await ensure(path, { ...query, allow_data_loss: String(loses) }, body);
+    if (result === "stale_version") throw new Error("Somebody has changed it since. Begin again");
+    return "The settings are changed.";
+  };
+  return loses ? askByName(`Change ${name}?`, "Change", name, content, act)
+    : ask(`Change ${name}?`, "Change", content, act);
 }
 
 /**
  * The partitions of a topic have the same settings. Those of a group may differ.
- * @param {Change} own @param {Scope} scope
+ * @param {Scope} scope of a stream, group or push
  */
-async function planChange(own, scope) {
-  const { topic } = scope;
-  const name = own.names[own.names.length - 1];
-  const isStream = own.names.length === 2;
-  const isSplit = topic !== undefined && (isStream || scope.isWhole);
-  const all = isSplit ? await forPartitions(own, { ...scope, streams: topic.streams }) : [own];
-  const checks = await askEach(all,
-    (one) => apply(one, { mode: "check", allow_data_loss: "true" }));
-  const changes = all.filter((_, i) => checks[i].some((one) => one.class !== "locked"));
-  const differences = [...new Map(checks.flat().map((one) => [JSON.stringify(one), one])).values()];
-  if (changes.length === 0) {
-    throw new Error(differences.length > 0 ? "These settings are locked" : "Nothing would change");
-  }
-  const loses = differences.some((one) => one.class === "shrinks_data");
-  const compacted = loses && isStream && await ifCompacted(scope);
-  const effects = [...warnings(!isSplit && reach(scope), compacted), plan(
-    isSplit && `This changes ${changes.length} of the ${topic.streams.length} partitions of the ` +
-      `Kafka topic ${topic.name}.`,
-    ...differences.map(differenceItem),
-    `${isSplit ? "Each gets its next version" : `The version becomes ${own.version}`}. ` +
-      "To change the settings, a program needs a higher one.")];
-  const act = () => applyAll(changes, loses);
-  return loses ? askByName(`Change ${name}?`, "Change", name, effects, act)
-    : ask(`Change ${name}?`, "Change", effects, act);
-}
-
-/** @param {Scope} scope of a stream, group or push */
 export async function change(scope) {
   const isStream = scope.names[3] === undefined;
-  const [{ names, version, spec = {}, push_state }] =
-    await describeEach(isStream ? { ...scope, streams: [scope.names[1]] } : scope);
+  const path = isStream && scope.topic ? ["streams", scope.topic.streams[0]] : scope.path;
+  const { version, spec = {}, push_state } = await get(path);
   const kind = isStream ? "stream" : push_state ? "push" : "group";
   const { elements, wanted } = inputsFor(SETTINGS[kind], spec);
-  ask(`Settings of ${names.at(-1)}`, "Show the plan", elements,
-    async () => planChange({ names, version: version + 1, body: wanted() }, scope));
+  ask(`Settings of ${scope.names.at(-1)}`, "Show the plan", elements,
+    async () => planChange(scope, path, version + 1, wanted()));
 }

@@ -105,7 +105,8 @@ function groupCard(scope) {
 
 /** @param {Scope} scope */
 function wholeTopic(scope) {
-  const { names, signal, streams } = scope;
+  const { names, signal } = scope;
+  const streams = scope.topic?.streams ?? [];
   /** @type {import("./chart.js").Sample[]} */
   const history = [];
   const rates = new Rates();
@@ -132,9 +133,11 @@ function wholeTopic(scope) {
     partitions.show(item.by_partition ?? []);
   };
   const loadSettings = async () => {
-    const { spec } = await get(names, {}, signal);
+    /** @type {Stream} */
+    const { spec, differing } = await get(names, {}, signal);
     keys.hidden = !spec.table || !scope.may.sub;
-    patch(settings, facts(format.settings(spec)));
+    patch(settings, facts(format.settings(spec)),
+      differing && h("p", { class: "notice" }, `The partitions differ in: ${differing}.`));
   };
   return [warning, tiles, keys, columns(...charts.map((chart) => chart.element)), groupCard(scope),
     card("Partitions", partitions.element),
@@ -173,7 +176,7 @@ function oneStream(scope) {
   const queue = queueCard(scope);
   const load = async () => {
     /** @type {Stream} */
-    const info = await get(names, {}, signal).catch((error) => {
+    const info = await get(scope.path, {}, signal).catch((error) => {
       record(history, {});
       throw error;
     });

@@ -129,6 +129,7 @@ static const struct permission {
     {BODY(TRANSACT), "operator"},
     {BODY(COPY), "operator"},
     {BODY(ENSURE_ALL), "*"}, /* each Ensure is checked: tests/system/cli/plan_test.c */
+    {BODY(PREVIEW), "*"},    /* the request in it is checked: tests/gateways/rights_native.py */
     {BODY(DESCRIBE), "*"},
     {BODY(LIST), "*"},
     {BODY(REPLY), "*"},
