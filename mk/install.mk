@@ -33,13 +33,14 @@ install: ## into $(DESTDIR)$(PREFIX): programs, library, header, pkg-config, con
 	ln -sf librailgun.so.0 $(LIB_TO)/librailgun.so
 	umask 022 && sed 's|@prefix@|$(prefix)|; s|@libdir@|$(libdir)|; s|@version@|$(VERSION)|' client/railgun.pc.in > $(LIB_TO)/pkgconfig/railgun.pc
 	for f in etc/*.conf; do \
-	    [ -e $(DESTDIR)$(sysconfdir)/railgun/$${f#etc/} ] || install -m 644 $$f $(DESTDIR)$(sysconfdir)/railgun || exit 1; done
+	    [ -e $(DESTDIR)$(sysconfdir)/railgun/$${f#etc/} ] || install -m 640 $$f $(DESTDIR)$(sysconfdir)/railgun || exit 1; done
 	umask 022 && for unit in $(UNITS); do \
 	    sed 's|/usr/local|$(prefix)|; s|/etc/railgun|$(sysconfdir)/railgun|' systemd/$$unit > $(DESTDIR)$(unitdir)/$$unit || exit 1; done
 	install -d $(dir $(GENERATOR))
 	sed 's|^units=.*|units=$(unitdir)|; s|/etc/railgun|$(sysconfdir)/railgun|' systemd/railgun-generator > $(GENERATOR)
 	chmod 755 $(GENERATOR)
 	install -m 644 systemd/railgun.sysusers $(TO)/lib/sysusers.d/railgun.conf
+	@[ -n "$(DESTDIR)" ] || sh mk/close_config.sh $(sysconfdir)/railgun $(TO)/lib/sysusers.d/railgun.conf
 	rm -rf $(TO)/share/doc/railgun
 	@for f in $(MANUAL); do install -D -m 644 $$f $(TO)/share/doc/railgun/$$f || exit 1; done
 	install -m 644 monitoring/* $(TO)/share/railgun/monitoring

@@ -9,6 +9,13 @@ groups:
         annotations:
           summary: "The daemon at {{ $labels.instance }} does not answer"
 
+      - alert: RailgunDetailsMissing
+        expr: up{job="railgun-detailed"} == 0 and on (instance) up{job="railgun"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The logd at {{ $labels.instance }} refuses the metrics of its streams"
+
       - alert: RailgunNotReady
         expr: railgun_ready == 0
         for: 5m

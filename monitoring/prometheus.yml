@@ -15,7 +15,10 @@ scrape_configs:
       - targets: ["127.0.0.1:8470", "127.0.0.1:8471", "127.0.0.1:8472", "127.0.0.1:8473", "127.0.0.1:8474", "127.0.0.1:8475"]
 
   # Has some lines for each stream and group. If there are thousands, scrape it less often.
+  # Only root and the node's account and group may read these names. For any other Prometheus, set
+  # http.token in logd.conf, save the same text in a file, and turn on `authorization`.
   - job_name: railgun-detailed
     metrics_path: /metrics/detailed
+    # authorization: {credentials_file: /etc/prometheus/railgun.token}
     static_configs:
       - targets: ["127.0.0.1:8471"]

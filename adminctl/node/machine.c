@@ -207,6 +207,7 @@ static int start_one(struct machine *self, const struct disk *disk)
     const struct disk *first = &self->disks.items[0];
     LOCAL_BUF(problem);
     int lock_fd = -1;
+    int copy_result = 0;
     fs_never_make(disk->path);
     self->ctl->server = NULL;
     if (disk->state.pid != 0) {
@@ -220,13 +221,15 @@ static int start_one(struct machine *self, const struct disk *disk)
         result = siblings_join(self->ctl, &self->disks, disk);
     } else if (result == 0 && disk != first && first->state.fault[0] == '\0' &&
                !shared_conf_copy(first, disk, &problem)) {
-        ctl_note("warning: the node in %s keeps its old configuration: %s", disk->path,
-                 buf_text(&problem));
+        /* The node starts anyway, because its logd may be needed to free the space. */
+        copy_result = ctl_refuse(ERR_IO, "the node in %s keeps its old configuration: %s",
+                                 disk->path, buf_text(&problem));
     }
     self->up.is_further = disk != first;
     self->up.join = disk == first ? self->up.join : NULL;
     self->up.machine = self->disks.machine;
-    return result != 0 ? result : start_locked(self->ctl, disk->path, &self->up, lock_fd);
+    result = result != 0 ? result : start_locked(self->ctl, disk->path, &self->up, lock_fd);
+    return result != 0 || !self->up.detach ? result : copy_result;
 }
 
 /* In the background, a starter may outlive this command, so it must not keep our output open. Its

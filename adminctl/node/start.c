@@ -229,7 +229,7 @@ static int refuse_removed(const char *dir, const char *why)
                       disk_mark_read(dir, &mark) == 0 ? "disk" : "dir", dir, removed_remedy(dir));
 }
 
-/* Report whom the node serves. Returns 0, or an exit code if it serves nobody. */
+/* Report whom the node serves. Returns 0, or an exit code if it cannot serve its clients. */
 static int tell_clients(const struct ctl *ctl, const char *dir)
 {
     LOCAL_MESSAGE(Railgun__AccessOk, answer);
@@ -244,8 +244,11 @@ static int tell_clients(const struct ctl *ctl, const char *dir)
     }
     LOCAL_BUF(problem);
     certificate_check(dir, &problem);
-    if (problem.size != 0) {
-        ctl_note("the certificate cannot be used: %s", buf_text(&problem));
+    if (result == 0 && problem.size != 0) {
+        result = ctl_refuse(ERR_IO,
+                            "the node runs, but the certificate cannot be used: %s. Correct the "
+                            "files: the node reads them again by itself",
+                            buf_text(&problem));
     }
     rg_close(&own.client);
     return result;

@@ -33,6 +33,9 @@ plaintext: ""
 tlsSecret: ""
 # A Secret whose ca.crt has the authorities of client certificates. See docs/operate/logins.md.
 clientCaSecret: ""
+# A Secret whose key "token" has at least 16 random characters. Prometheus needs this token for the
+# metrics of each stream and group. See docs/operate/monitor.md.
+metricsSecret: ""
 # With `kafka`: clients may log in with the tokens of this OpenID Connect issuer.
 oidc:
   issuer: ""

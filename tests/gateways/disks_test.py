@@ -305,7 +305,7 @@ def test_full_disks_start_and_empty_ones_begin_anew_only_if_told(_: Node) -> Non
             conf.write("# changed\n" * 20000)
         wait_for(lambda: "cannot copy the conf" in (m.a / "log/up.log").read_text())
         m.ask("down")
-        assert m.up(says="keeps its old configuration") == ["running"] * 2
+        assert m.up(code=1, says="keeps its old configuration") == ["running"] * 2
         m.ask("down")
         mount_empty_disks()
         assert m.up("--disk", m.b, code=1, says="is empty") == ["failed"] * 2

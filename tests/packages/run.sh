@@ -72,6 +72,10 @@ try "installing starts a node that needs no configuration" \
     "dpkg -i /deb/railgun_*.deb; $wait_for adminctl stream ensure orders; adminctl pub orders apple
      adminctl --version | grep -qF \"\$(dpkg-query -W -f '\${Version}' railgun)\"
      adminctl read orders | grep -qx apple"
+try "another account can read neither the configuration nor the streams, until it is in the group" \
+    "test \"\$(stat -c '%a %U:%G' /etc/railgun/*.conf | sort -u)\" = '640 root:railgun'
+     useradd ann; runuser -u ann -- adminctl read orders 2>&1 | grep 'needs a token'
+     usermod -aG railgun ann; runuser -u ann -- adminctl read orders | grep -qx apple; userdel ann"
 try "the page that the units name is installed" \
     "test -f \$(systemctl show -P Documentation railgun.target | sed s/^file://)"
 try "the node starts at boot, and its daemons do not run as root" \

@@ -43,6 +43,9 @@ refused acess --set acess=none
 refused access --set access=nobody
 refused logdd --set config.logdd.workers=8
 refused 'value access' --set config.frontd.listen.local=root
+refused metricsSecret --set config.logd.http.token=0123456789abcdef
+helm template railgun docker/chart --set metricsSecret=scrape | grep -c 'name: "scrape", key: token' | grep -qx 1
+report $? "only logd gets the token for Prometheus"
 refused 'fixed port' --set config.frontd.listen.port=0
 refused quotes --set-json config.logd.memory.keys=9007199254740993
 refused routerds --set routerds=17

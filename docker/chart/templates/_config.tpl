@@ -35,6 +35,7 @@
       "data_dir" "use the value storage"
       "listen.local" "use the value access"
       "insecure_listen" "use the value plaintext"
+      "http.token" "use the value metricsSecret"
       "nats.enabled" "use the value nats"
       "kafka.enabled" "use the value kafka"
       "amqp.enabled" "use the value amqp"

@@ -276,6 +276,10 @@ spec:
             - name: RAILGUN_RAFTD_STORE_MAX_LAG
               value: {{ . | quote }}
             {{- end }}
+          {{- else if and (eq $daemon "logd") $v.metricsSecret }}
+          env:
+            - name: RAILGUN_LOGD_HTTP_TOKEN
+              valueFrom: {secretKeyRef: {name: {{ $v.metricsSecret | quote }}, key: token}}
           {{- else if and (eq $daemon "pushd") $push.allow }}
           env:
             - name: RAILGUN_PUSHD_PUSH_ALLOW

@@ -285,6 +285,18 @@ TEST_WITHIN(a_certificate_without_its_key_is_reported, 60)
         0);
 }
 
+TEST_WITHIN(a_start_with_a_certificate_that_cannot_be_used_fails, 60)
+{
+    struct node *node CLOSED_BY(node_destroy) = node_new();
+    node_expect(
+        node,
+        "export RAILGUN_FRONTD_TLS_CERTIFICATE=$D/own.pem RAILGUN_FRONTD_TLS_KEY=$D/own.key; "
+        "${A%% *} up --detach --port 0 --dir $D/other 2> $D/said; code=$?; "
+        "${A%% *} down --dir $D/other && [ $code = 1 ] && "
+        "grep 'the node runs, but the certificate cannot be used' $D/said",
+        0);
+}
+
 static bool health_blames_certificate(const struct node *node)
 {
     struct process said CLOSED_BY(process_release) = {0};

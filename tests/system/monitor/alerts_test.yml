@@ -23,6 +23,27 @@ tests:
       - eval_time: 11m
         alertname: RailgunDown
 
+  - name: a logd that runs but refuses its details is reported, one that is down only as down
+    interval: 1m
+    input_series:
+      - series: 'up{job="railgun",instance="a:8471"}'
+        values: '1x10'
+      - series: 'up{job="railgun-detailed",instance="a:8471"}'
+        values: '0x10'
+      - series: 'up{job="railgun",instance="b:8471"}'
+        values: '0x10'
+      - series: 'up{job="railgun-detailed",instance="b:8471"}'
+        values: '0x10'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RailgunDetailsMissing
+      - eval_time: 6m
+        alertname: RailgunDetailsMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: railgun-detailed, instance: "a:8471"}
+            exp_annotations:
+              summary: "The logd at a:8471 refuses the metrics of its streams"
+
   - name: a daemon that waits for another one for five minutes is not ready
     interval: 1m
     input_series:
