@@ -42,8 +42,8 @@ def check_at_once(folder: str, arguments: Namespace) -> None:
     with Cluster(folder, KIT + '/data.tar.xz') as cluster:
         check_configuration(cluster, new)
         if not write:
-            stored.sites.restore(cluster, new)
-            stored.sites.restore_backups(cluster, new)
+            stored.restores.restore(cluster, new)
+            stored.restores.restore_backups(cluster, new)
         cluster.start_all(new)
         check_data(cluster, new, 2, write)
         check_data(cluster, OLD + '/bin', 3)

@@ -119,3 +119,4 @@ def use(number: int, other: int, name: str) -> None:
         expect(bodies(first, name, 2), ['priority 2', 'priority 0'])
         publish(second, 'later', name, 'delayed', headers={'x-delay': 1})
         expect(bodies(first, name, 1), ['delayed'])
+        first.queue_delete(name)

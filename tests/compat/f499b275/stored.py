@@ -1,4 +1,6 @@
 """stored: what the stored cluster, and each copy of its streams, must do beside its answers."""
+from functools import partial
+
 import queues
 from gateways import Cluster
 from nodes import expect, wait_for
@@ -9,17 +11,20 @@ STREAMS = (*queues.STREAMS, 'alarms', 'jobs', 'orders.dead', 'orders', 'payments
            'locks')
 
 
-def expect_state(cluster: Cluster, number: int) -> None:
+def expect_state(cluster: Cluster, number: int, is_restored: bool = False) -> None:
+    """A restored group repeats what it had acknowledged above its floor."""
     def ctl(command: str) -> str:
         return cluster.must(number, *command.split())
 
     queues.expect_stored(number)
     wait_for(lambda: ctl('read alarms -f %p;') == 'wake up;', lambda: cluster.said)
-    expect(ctl('consume jobs -g workers -n 3 --prefetch 1 -f %p;'), 'high 2;middle;low;')
+    jobs = 'high 1;' * is_restored + 'high 2;middle;low;'
+    expect(ctl(f'consume jobs -g workers -n {jobs.count(";")} --prefetch 1 -f %p;'), jobs)
     expect(ctl('consume orders -g billing -n 1 --prefetch 1 -f %p'), 'order 3')
     expect(cluster.kafka_next(number, 1), 'k2,,click 2\n')
     ctl('pub payments paid --key ann --header shop=north --id invoice-1')
     expect(ctl('read payments -f %o,%p;'), '1,paid;')
 
 
-sites = Sites(STREAMS, expect_state)
+mirrors = Sites(STREAMS, expect_state)
+restores = Sites(STREAMS, partial(expect_state, is_restored=True))
