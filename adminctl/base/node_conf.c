@@ -197,7 +197,7 @@ static void path_read(const char *dir, const char *key, struct buf *path, struct
 {
     static const char mark[] = "$NODE_DIR/";
     LOCAL_BUF(given);
-    node_conf_read(dir, "frontd", key, &given);
+    node_conf_value(STR_FORMAT(NODE_PATH_MAX, "%s/etc", dir), "frontd", key, &given);
     bool is_below = strncmp(buf_text(&given), mark, strlen(mark)) == 0;
     buf_printf(path, "%s%s", is_below ? dir : "",
                buf_text(&given) + (is_below ? strlen(mark) - 1 : 0));

@@ -280,6 +280,7 @@ TEST_WITHIN(a_certificate_without_its_key_is_reported, 60)
         node_shell(node, &said,
                    "export RAILGUN_FRONTD_TLS_CERTIFICATE=$D/own.pem; "
                    "${A%% *} up --detach --port 0 --dir $D/other 2>&1 | grep tls.key || exit 7; "
+                   "touch $D/own.pem; "
                    "mkdir -p $D/etc; echo 'tls = { key = \"$NODE_DIR/own.key\"; };' > "
                    "$D/etc/frontd.conf; ${A%% *} --dir $D doctor | grep 'tls.key: cannot read'"),
         0);
