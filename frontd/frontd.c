@@ -56,6 +56,7 @@
 #include "frontd/session/audit.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
+#include "frontd/partitions/partitions.h"
 #include "frontd/session/inboxes.h"
 #include "frontd/session/quotas.h"
 #include "frontd/session/removal.h"
@@ -171,6 +172,7 @@ static void frontd_catalog_changed(struct frontd *self)
         attach_check_pushes(self);
         rights_check_reservations(self);
     }
+    partitions_catalog_changed(self, session_take);
     rights_check_dead_letters(self);
     quotas_catalog_changed(self->quotas);
     stored_catalog_changed(self->stored);

@@ -12,6 +12,7 @@
 #include "common/base/mem.h"
 #include "common/base/name.h"
 #include "common/base/search.h"
+#include "common/gateways/gateway_state.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
@@ -302,6 +303,7 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
         .message = message,
         .deleted_us = entry.deleted_us,
         .home = has_founder ? catalog_replica_view(first).node : CLUSTER_FOUNDER,
+        .partitions = gateway_state_of(GATEWAY_STREAM, entry.spec).partitions,
         /* The founders are the first replicas. If more were added later, `report` is set. */
         .is_replicated = entry.report != 0 || entry.founders.count > 1,
         .is_mirror = stream_spec_view(entry.spec).has_mirror,

@@ -26,6 +26,7 @@ struct catalog_stream {
     struct span message; /* the whole CatalogStream */
     uint64_t deleted_us; /* 0 if not deleted */
     uint32_t home;       /* the node of its only replica, or of its first leader */
+    uint32_t partitions; /* of the Kafka topic that it may begin: see topic.h */
     bool is_replicated;  /* it has several replicas, one of which leads */
     bool is_mirror;      /* it stands for a mirror, and lists leave it out */
     size_t group_count;

@@ -1,5 +1,6 @@
 /* describe: streams, groups and what is pending in a group. The catalogue has the configuration,
  * logd the numbers. See also describe_node.c and describe_exchange.c. */
+#include "frontd/catalog/topic.h"
 #include "frontd/rgp/handle.h"
 
 #include <inttypes.h>
@@ -219,14 +220,13 @@ static int group_ref(struct session *self, const struct frame_view *view,
 
 static void partitions_append(struct buf *out, const struct catalog_stream *stream)
 {
-    struct span topic;
-    uint32_t count = kafka_partition_in(stream->name, stream->spec, &topic) == 0
-                         ? gateway_state_of(GATEWAY_STREAM, stream->spec).partitions
-                         : 1;
-    pb_append_bytes(out, STREAM_INFO__PARTITION_STREAMS, stream->name);
-    for (uint32_t i = 1; i < count; i++) {
+    struct topic topic = topic_begun_by(stream);
+    for (uint32_t i = 0; i < topic.count; i++) {
         char room[NAME_SIZE_MAX];
-        pb_append_bytes(out, STREAM_INFO__PARTITION_STREAMS, kafka_partition_name(topic, i, room));
+        size_t name = pb_begin(out, STREAM_INFO__PARTITION_STREAMS);
+        buf_append(out, topic_stream_name(&topic, i, room));
+        buf_append_text(out, i == 0 && topic.count > 1 ? TOPIC_FIRST_SUFFIX : "");
+        pb_end(out, name);
     }
 }
 

@@ -16,6 +16,7 @@
 #include "common/wire/scan.h"
 
 #include "frontd/base/answer.h"
+#include "frontd/partitions/partitions.h"
 #include "frontd/responses/responses.h"
 #include "frontd/rgp/admin.h"
 #include "frontd/rgp/effect.h"
@@ -206,6 +207,40 @@ static size_t frame_plain_bytes(const struct frame_view *view)
     return view->body.size - batch.size + batch_plain_bytes(batch);
 }
 
+int session_take(struct session *self, const struct frame_view *view, struct payload *owner)
+{
+    if (view->field == BODY(ES_PUBLISH) || view->field == BODY(REQUEST)) {
+        routers_check_pause(self->frontd->routers); /* must run after the frame was read */
+    }
+    const struct frame_kind *kind = frame_kind_of(view);
+    if (kind == NULL) {
+        /* Corr 0 gets no answer: an Error with corr 0 would close the connection. */
+        return session_refuse(self, view, ERR_UNKNOWN_FRAME, NULL);
+    }
+    int result = frame_admit(self, view, kind);
+    /* quotas limit only publishes, replies and transactions */
+    bool is_limited = self->quota != NULL && (kind->verb == ACCESS_PUB || kind->has_quota);
+    result = result == 0 && is_limited ? quotas_check_publish(self, view) : result;
+    if (result != 0) {
+        return result < 0 ? result : 0; /* above 0: the frame was refused and answered */
+    }
+    if (kind->has_scope && admin_takes(self, view, &result)) {
+        return result < 0 ? result : 0;
+    }
+    uint64_t open = self->request_count;
+    result =
+        kind->in_place != NULL ? kind->in_place(self, view, owner) : frame_handle(self, view, kind);
+    /* a frame that waits, or was refused at once, has opened no request */
+    if ((kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE || kind->is_logged != NULL) &&
+        self->request_count > open && (kind->is_logged == NULL || kind->is_logged(view->body))) {
+        frame_log(self, view, kind);
+    }
+    if (result >= 0 && is_limited) {
+        quotas_published(self, frame_plain_bytes(view));
+    }
+    return result < 0 ? result : 0;
+}
+
 int session_frame(void *ud, struct span frame, struct payload *owner)
 {
     struct session *self = ud;
@@ -222,36 +257,7 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
         conn_fail(self->conn, ERR_HELLO_REQUIRED, NULL);
         return 0;
     }
-    if (view.field == BODY(ES_PUBLISH) || view.field == BODY(REQUEST)) {
-        routers_check_pause(self->frontd->routers); /* must run after the frame was read */
-    }
-    const struct frame_kind *kind = frame_kind_of(&view);
-    if (kind == NULL) {
-        /* Corr 0 gets no answer: an Error with corr 0 would close the connection. */
-        return session_refuse(self, &view, ERR_UNKNOWN_FRAME, NULL);
-    }
-    result = frame_admit(self, &view, kind);
-    /* quotas limit only publishes, replies and transactions */
-    bool is_limited = self->quota != NULL && (kind->verb == ACCESS_PUB || kind->has_quota);
-    result = result == 0 && is_limited ? quotas_check_publish(self, &view) : result;
-    if (result != 0) {
-        return result < 0 ? result : 0; /* above 0: the frame was refused and answered */
-    }
-    if (kind->has_scope && admin_takes(self, &view, &result)) {
-        return result < 0 ? result : 0;
-    }
-    uint64_t open = self->request_count;
-    result = kind->in_place != NULL ? kind->in_place(self, &view, owner)
-                                    : frame_handle(self, &view, kind);
-    /* a frame that waits, or was refused at once, has opened no request */
-    if ((kind->verb == ACCESS_ENSURE || kind->verb == ACCESS_MANAGE || kind->is_logged != NULL) &&
-        self->request_count > open && (kind->is_logged == NULL || kind->is_logged(view.body))) {
-        frame_log(self, &view, kind);
-    }
-    if (result >= 0 && is_limited) {
-        quotas_published(self, frame_plain_bytes(&view));
-    }
-    return result < 0 ? result : 0;
+    return partitions_frame(self, &view, owner, session_take);
 }
 
 static void session_room(void *ud)
@@ -266,6 +272,7 @@ static void session_free(struct session *self)
 {
     self->is_dead = true;
     errands_session_closed(self);
+    partitions_close(self);
     /* Messages that the client held count as failed, unless it leaves because this frontd is
      * draining or has sent it away. */
     channels_close_session(self, !self->frontd->is_draining && self->leaves_by_ms == 0);

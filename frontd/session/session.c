@@ -78,6 +78,12 @@ static bool is_caught(struct session *self, uint64_t corr, uint32_t field, struc
     return catcher != NULL;
 }
 
+static bool is_tapped(struct session *self, const struct frame_view *frame,
+                      const struct slice *batch)
+{
+    return self->tap != NULL && self->tap->take(self->tap, frame, batch);
+}
+
 void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_t field,
                   struct span body)
 {
@@ -93,7 +99,8 @@ void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_
             return;
         }
     }
-    if (!is_caught(self, corr, field, body)) {
+    if (!is_caught(self, corr, field, body) &&
+        !is_tapped(self, &(struct frame_view){channel, corr, field, body}, &(struct slice){0})) {
         self->outlet->send(self, channel, corr, field, body);
     }
 }
@@ -105,7 +112,8 @@ void session_send_batch(struct session *self, uint32_t channel, uint64_t corr, u
         session_send(self, channel, corr, field, meta);
         return;
     }
-    if (!is_caught(self, corr, field, meta)) {
+    if (!is_caught(self, corr, field, meta) &&
+        !is_tapped(self, &(struct frame_view){channel, corr, field, meta}, batch)) {
         self->outlet->send_batch(self, channel, corr, field, meta, batch);
     }
 }

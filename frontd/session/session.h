@@ -56,11 +56,18 @@ struct session_catcher {
     void (*take)(struct session_catcher *self, uint32_t field, struct span body);
 };
 
+/* Sees each frame for the client first, and returns true to keep the frame from the client. */
+struct session_tap {
+    bool (*take)(struct session_tap *self, const struct frame_view *frame,
+                 const struct slice *batch);
+};
+
 struct session {
     struct frontd *frontd;
     struct conn *conn;
     const struct outlet *outlet; /* the functions of the client's protocol */
     void *outlet_ud;             /* for these functions */
+    struct session_tap *tap;     /* belongs to frontd/partitions; usually NULL */
     struct limits_address address;
     struct limits_use use;                /* of an HTTP request or a WebSocket */
     char address_text[ADDRESS_TEXT_SIZE]; /* "127.0.0.1:40312"; behind a proxy, of its client */

@@ -344,7 +344,9 @@ void catalog_decide_by_version(const struct catalog *self, const struct ensure_r
         ensure_decide_error(error, error == ERR_NOT_FOUND ? "no such stream" : NULL, ret_decision);
     } else {
         const struct catalog_group *group = catalog_group_of(self, stream, request->group);
-        spec_gateway_decide(self->mode.level, request, &stream->spec,
+        struct ensure_request copy = *request;
+        catalog_topics_accept_start(self, group, &copy.wanted);
+        spec_gateway_decide(self->mode.level, &copy, &stream->spec,
                             group != NULL ? &group->spec : NULL, group != NULL ? group->version : 0,
                             group != NULL ? group->locked : 0, ret_decision);
         const char *problem =
@@ -486,6 +488,7 @@ static void put_stream(struct catalog *self, const struct ensure_request *reques
         set_groups_copied(self, stream, false);
     }
     catalog_timers_follow(self, stream, before, fresh);
+    catalog_topics_follow(self, stream, old == NULL, before[SPEC_STREAM_PARTITIONS], fresh->now_us);
 }
 
 static void put_group(struct catalog *self, const struct ensure_request *request, uint64_t now_us,

@@ -149,6 +149,15 @@ void catalog_timers_follow_replicas(const struct catalog *self,
 void catalog_timers_undelete(struct catalog *self, struct catalog_stream *target,
                              struct catalog_stream *table);
 
+/* An Ensure has stored this stream, which had `old_count` partitions: add the groups of its topic
+ * to new partitions. */
+void catalog_topics_follow(struct catalog *self, const struct catalog_stream *stream, bool is_new,
+                           uint64_t old_count, uint64_t now_us);
+/* Such a group starts at its first record. Drop a start from `wanted` that the topic's group has.
+ * `group` may be NULL. */
+void catalog_topics_accept_start(const struct catalog *self, const struct catalog_group *group,
+                                 struct spec *wanted);
+
 /* Remove an object from the tables and free it; `drop` also calls on_change. A stream is dropped
  * together with its groups. */
 void catalog_drop_stream(struct catalog *self, struct catalog_stream *stream);

@@ -288,6 +288,16 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
     if (error == 0 && spec_uses_queues(request)) {
         error = need(self, CLUSTER_LEVEL_QUEUES, "a queue or a binding", problem);
     }
+    struct catalog_growth growth = catalog_topics_growth(raftd_catalog(self), request);
+    if (error == 0 && growth.has_push) {
+        error =
+            need(self, CLUSTER_LEVEL_SEVEN, "adding partitions to a topic with a push", problem);
+    }
+    if (error == 0 && growth.is_too_much) {
+        buf_append_text(problem, "with the topic's groups in its new partitions, there would be "
+                                 "more groups than the cluster or the quota allows");
+        error = ERR_QUOTA;
+    }
     uint32_t replicas = 0;
     if (error == 0 && may_create(self, request, decision, &replicas)) {
         error = handle_ensure_place(self, replicas, need, ret_founding, problem);
