@@ -102,27 +102,18 @@ static bool consume_differs(const struct session *self, const struct consume_vie
     return true;
 }
 
-/* If the stream was added to a Kafka topic whose partitions all had this group, return the group of
- * partition 0. Otherwise NULL. */
+/* The group of this name in partition 0 of the stream's Kafka topic, or NULL. */
 static const struct catalog_group *find_model(const struct session *self,
                                               const struct catalog_stream *stream, struct span name)
 {
     struct catalog *catalog = self->frontd->catalog;
     const struct list_topics topics = {self, catalog, .namespace_ = self->namespace_};
-    const struct listed_topic topic = list_topics_find(&topics, stream);
-    const struct catalog_group *model = catalog_find_group(catalog, topic.first, name);
-    if (model == NULL || model->created_us >= stream->created_us ||
-        !auth_may(self, &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM, model->stream, name})) {
-        return NULL;
-    }
-    for (uint32_t i = 1; i < topic.partition; i++) {
-        const struct catalog_stream *other = list_topics_partition(&topics, &topic, i);
-        if (other != NULL && other->created_us <= model->created_us &&
-            catalog_find_group(catalog, other, name) == NULL) {
-            return NULL;
-        }
-    }
-    return model;
+    const struct catalog_group *model =
+        catalog_find_group(catalog, list_topics_find(&topics, stream).first, name);
+    return model != NULL && auth_may(self, &(struct rules_wish){ACCESS_CONSUME, RULES_STREAM,
+                                                                model->stream, name})
+               ? model
+               : NULL;
 }
 
 /* `spec` is what the consumer asks for. If a native `model` agrees, take its settings, except the

@@ -22,7 +22,9 @@ bool session_open_owner(struct frontd *frontd, int fd, const struct limits_addre
 /* Handle a frame, without its length, as conn_events.on_frame says. For other protocols, which
  * must never call it from inside their outlet. */
 int session_frame(void *session, struct span frame, struct payload *owner);
-/* Two steps of session_frame, for a frame that is a part of another one. May the client send it?
+/* Its last step, for a frame in which each name means one stream (partitions.h). */
+session_handler_fn session_take;
+/* Two steps of session_take, for a frame that is a part of another one. May the client send it?
  * Returns 0 if so, 1 if it was refused and answered, or ERR_PROTOCOL. */
 int frame_admit(struct session *self, const struct frame_view *view, const struct frame_kind *kind);
 /* The session's newest request changes a stream, group or exchange: log who does this. */

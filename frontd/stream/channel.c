@@ -38,6 +38,7 @@ struct channels {
     uint64_t last_consumer;
     uint64_t detaching;
     uint64_t users_serial;
+    uint64_t streams_serial;
     struct wheel_timer retry_timer;
 };
 
@@ -80,6 +81,13 @@ bool channels_users_have_changed(struct channels *self)
     uint64_t before = self->users_serial;
     self->users_serial = catalog_users_serial(self->frontd->catalog);
     return self->users_serial != before;
+}
+
+bool channels_streams_have_changed(struct channels *self)
+{
+    uint64_t before = self->streams_serial;
+    self->streams_serial = catalog_streams_serial(self->frontd->catalog);
+    return self->streams_serial != before;
 }
 
 struct channel *session_find_channel(const struct session *session, uint32_t number)

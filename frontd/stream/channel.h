@@ -121,6 +121,8 @@ struct channel *channels_find(const struct channels *self, uint64_t consumer);
 struct channel *channels_next(const struct channels *self, size_t *cursor);
 /* Have the users changed since the last call? */
 bool channels_users_have_changed(struct channels *self);
+/* The same for the streams. */
+bool channels_streams_have_changed(struct channels *self);
 
 /* Create a channel for a Consume frame; its body is copied. The channel number must be free. */
 struct channel *channel_open(struct session *session, uint32_t number, uint64_t corr,

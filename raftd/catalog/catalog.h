@@ -251,4 +251,13 @@ int catalog_take_copy(struct catalog *self, struct span copy, struct span *ret_b
 /* The revision of a copy. */
 uint64_t catalog_copy_revision(struct span copy);
 
+/* What an Ensure that gives a Kafka topic more partitions would add to them. */
+struct catalog_growth {
+    uint64_t groups;
+    bool has_push;
+    bool is_too_much; /* for the cluster, or for the namespace's quota */
+};
+struct catalog_growth catalog_topics_growth(const struct catalog *self,
+                                            const struct ensure_request *request);
+
 #endif
