@@ -47,7 +47,7 @@ static const struct rule rules[] = {
 bool session_names_streams(const struct session *session)
 {
     const char *protocol = session->outlet->protocol;
-    return session->mirror != NULL || strcmp(protocol, "kafka") == 0 ||
+    return session->is_on_errand || session->mirror != NULL || strcmp(protocol, "kafka") == 0 ||
            strcmp(protocol, "amqp") == 0 || strcmp(session->client, "railgun-copier") == 0 ||
            (session->is_owner && strcmp(session->client, "pushd") == 0);
 }
