@@ -7,6 +7,7 @@
 #include "common/base/str.h"
 #include "common/show/fields.h"
 
+#include "adminctl/base/combinations.h"
 #include "adminctl/base/context.h"
 #include "adminctl/base/foreign.h"
 #include "adminctl/base/listing.h"
@@ -188,7 +189,7 @@ int command_run(const struct command *self, struct ctl *ctl, int argc, char **ar
                       command_options(self, specs), argc, argv, limits[0], limits[1], &args)) {
         return args.exit_code;
     }
-    if (context_check(ctl) != 0) {
+    if (context_check(ctl) != 0 || combinations_check(self, ctl, &args) != 0) {
         return CTL_USAGE;
     }
     const char *name = self->confirm != NULL ? args.arguments[args.count - 1] : NULL;

@@ -32,6 +32,11 @@ struct command {
     size_t option_count;
     size_t (*more_options)(struct option_spec *specs); /* returns how many it has added */
     const struct partitions_rule *partitions;          /* if it names a stream: partitions.h */
+    /* Combinations in which an option would have no effect are refused. In `needs`, "lines:exec"
+     * says that --lines needs --exec; in `excludes`, that they do not go together. Each side may
+     * have alternatives with commas. "$2" is the second argument, and "json" is `-o json`. */
+    const char *needs;
+    const char *excludes;
 
     const char *what;                /* for "cannot <what>"; $1 is the first argument */
     int (*connect)(struct ctl *ctl); /* may be NULL: a request connects by itself */

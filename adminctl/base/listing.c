@@ -65,6 +65,11 @@ bool listing_shows(const struct ctl *ctl, const Railgun__ListItem *item)
     return item->timers_of == NULL || given_all || ctl_is_for_person(ctl);
 }
 
+bool listing_wants_all(void)
+{
+    return given_all;
+}
+
 void listing_set_form(const struct ctl *ctl, const char *form)
 {
     short_form = form;
@@ -99,10 +104,9 @@ int listing_each_namespace(struct ctl *ctl, int (*list)(struct ctl *ctl, void *u
     }
     struct namespaces all = {0};
     int result = namespaces_list(ctl, "list the namespaces", &all);
-    if (result == 0 && all.count == 0) {
-        result = ctl_refuse(ERR_UNKNOWN_FRAME, "this node cannot list namespaces: upgrade it");
-    } else if (result == 0 && all.is_only_own) {
-        ctl_note("only your own namespace is shown: others need the role operator");
+    if (result == 0 && all.is_only_own) {
+        result = ctl_fail(ctl, ERR_DENIED, "this needs the role operator",
+                          "cannot list those of all namespaces");
     }
     struct ctl outside = *ctl;
     for (size_t i = 0; result == 0 && i < all.count; i++) {

@@ -13,6 +13,8 @@ size_t listing_namespaces_option(struct option_spec *specs);
 size_t listing_both_options(struct option_spec *specs);
 
 bool listing_is_short(const struct ctl *ctl);
+/* Is --all given? */
+bool listing_wants_all(void);
 /* A table of timers is backed up, restored and deleted only with its stream. So a script that does
  * that to each listed name gets such tables only with --all. */
 bool listing_shows(const struct ctl *ctl, const Railgun__ListItem *item);

@@ -55,15 +55,6 @@ const char *namespaces_what(const struct ctl *ctl, const char *verb, const char 
 
 /* --- the list --- */
 
-/* A node of version 0.1.0 refuses the request. Other errors are left to the request that
- * follows. */
-static bool is_too_old(struct ctl *ctl)
-{
-    Railgun__List request = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_NAMESPACE),
-                             WITH(limit, 1)};
-    return ASK_QUIETLY(ctl, &request, NULL, NULL) == ERR_BAD_REQUEST;
-}
-
 static int add_namespace(void *ud, const Railgun__ListItem *item)
 {
     struct namespaces *self = ud;
@@ -80,10 +71,7 @@ int namespaces_list(struct ctl *ctl, const char *what, struct namespaces *ret_al
         MESSAGE(list), .kind = RAILGUN__KIND__KIND_NAMESPACE,
         WITH(limit, 10000), /* the node counts everything again for each page */
     };
-    int result = ctl_connect(ctl);
-    return result != 0 || is_too_old(ctl)
-               ? result
-               : namespaces_walk(ctl, &request, what, add_namespace, ret_all);
+    return namespaces_walk(ctl, &request, what, add_namespace, ret_all);
 }
 
 void namespaces_release(struct namespaces *self)
@@ -231,16 +219,8 @@ int namespaces_each_stream(struct ctl *ctl, namespaces_stream_fn *visit, void *u
     if (result == 0 && all.is_only_own && ctl->namespace_ == NULL) {
         result = ctl_fail(ctl, ERR_DENIED, "this needs the role operator",
                           "cannot use the streams of all namespaces");
-    } else if (result == 0 && all.count != 0) {
-        visit_listed(&self, ctl, &all);
     } else if (result == 0) {
-        visit_namespace(&self, ctl, ctl->namespace_);
-        if (ctl->namespace_ == NULL) {
-            result = ctl_refuse(ERR_UNKNOWN_FRAME,
-                                "other namespaces are left out, because the version of this node "
-                                "cannot list them. Upgrade it, or run the command for each "
-                                "namespace with --namespace NAME");
-        }
+        visit_listed(&self, ctl, &all);
     }
     namespaces_release(&all);
     return self.exit_code != 0 ? self.exit_code : result;
@@ -261,14 +241,10 @@ static void put_namespace(struct output *out, const Railgun__ListItem *item)
 
 static int namespace_ls(struct ctl *ctl)
 {
-    int result = ctl_connect(ctl);
-    if (result == 0 && is_too_old(ctl)) {
-        result = ctl_refuse(ERR_UNKNOWN_FRAME, "this node cannot list namespaces: upgrade it");
-    }
     Railgun__List request = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_NAMESPACE,
                              UNLESS_0(details, ctl_is_for_person(ctl)),
                              UNLESS_0(sums, ctl_is_for_person(ctl))};
-    return result != 0 ? result : ask_list(ctl, &request, "list the namespaces", put_namespace);
+    return ask_list(ctl, &request, "list the namespaces", put_namespace);
 }
 
 const struct command namespaces_commands[] = {

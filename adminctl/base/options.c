@@ -1,19 +1,17 @@
 /* options: parses the arguments of a command by a table, which also makes its --help. Prints only
- * help, warnings and usage errors. */
+ * help and usage errors. */
 #include "adminctl/base/options.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/span.h"
 #include "common/base/str.h"
 #include "common/base/text.h"
 #include "common/show/suggest.h"
 
 #include "adminctl/base/ctl.h"
-#include "adminctl/base/doubts.h"
 
 static const struct option_spec *common_specs;
 static size_t common_count;
@@ -126,10 +124,18 @@ static int take_choice(const char *words, const char *value, unsigned *target)
     return ERR_USAGE;
 }
 
+int options_duration(struct span text, uint64_t *ret_ms)
+{
+    uint64_t number = 0;
+    return str_to_u64(text, &number) == 0 && number != 0 ? ERR_BAD_FORMAT
+                                                         : str_to_duration_ms(text, ret_ms);
+}
+
 /* The options that were given. No command has as many. */
 static struct seen_option {
     const char *name;
     const char *value;
+    bool is_default; /* it stands before the command, as in an alias of the shell */
 } seen_options[256];
 
 static struct seen_option *find_seen(struct span name)
@@ -154,7 +160,7 @@ const char *options_value(struct span name)
 /* Store the value. Returns 0 or an error. */
 static int assign(const struct option_spec *spec, const char *value)
 {
-    *find_seen(span_of(spec->name)) = (struct seen_option){spec->name, value};
+    *find_seen(span_of(spec->name)) = (struct seen_option){spec->name, value, false};
     switch (spec->type) {
     case OPTION_FLAG:
         *(bool *) spec->target = true;
@@ -167,7 +173,7 @@ static int assign(const struct option_spec *spec, const char *value)
     case OPTION_SIZE:
         return str_to_size(span_of(value), spec->target);
     case OPTION_DURATION:
-        return str_to_duration_ms(span_of(value), spec->target);
+        return options_duration(span_of(value), spec->target);
     case OPTION_CHOICE:
         return take_choice(spec->value_name, value, spec->target);
     case OPTION_TEXTS: {
@@ -185,7 +191,7 @@ static int assign(const struct option_spec *spec, const char *value)
 
 static const char *type_text(const struct option_spec *spec)
 {
-    return spec->type == OPTION_DURATION ? "a duration (250ms, 5s, 1h)"
+    return spec->type == OPTION_DURATION ? "a duration with a unit (250ms, 5s, 1h)"
            : spec->type == OPTION_SIZE   ? "a size (4096, 64k, 1.5G, 10Gi)"
            : spec->type == OPTION_TEXTS  ? "allowed: the option was given too often"
            : spec->type == OPTION_CHOICE ? spec->value_name
@@ -194,37 +200,20 @@ static const char *type_text(const struct option_spec *spec)
 
 /* --- an option that is given again --- */
 
-static struct earlier {
-    const void *target;
-    const char *value;
-} * earlier;
-static size_t earlier_count;
-static size_t earlier_capacity;
-
-static void warn_if_repeated(const struct option_spec *spec, const char *value)
+/* Returns 0, or CTL_USAGE if one of two values would be lost. */
+static int check_repeated(const struct option_spec *spec, const char *value)
 {
-    size_t at = 0;
-    while (at < earlier_count && earlier[at].target != spec->target) {
-        at++;
+    const struct seen_option *earlier = find_seen(span_of(spec->name));
+    if (earlier->value == NULL || earlier->is_default || spec->type == OPTION_TEXTS ||
+        strcmp(earlier->value, value) == 0) {
+        return 0;
     }
-    if (at == earlier_count) {
-        MEM_GROW(earlier, earlier_count, earlier_capacity, 8);
-        earlier[earlier_count++] = (struct earlier){spec->target, value};
-    }
-    struct earlier *self = &earlier[at];
-    if (spec->type == OPTION_TEXTS || strcmp(self->value, value) == 0) {
-        return;
-    }
-    self->value = value;
-    /* these two are often in an alias of the shell, as defaults */
-    if (strcmp(spec->name, "output") != 0 && strcmp(spec->name, "timeout") != 0) {
-        bool is_set =
-            strcmp(spec->value_name, "MATCHERS") == 0 || strstr(spec->value_name, "[,") != NULL;
-        ctl_note("warning: --%s is given more than once; only the last one counts%s", spec->name,
-                 strcmp(spec->name, "subjects") == 0 ? ". For several values, write 'a b'"
-                 : is_set                            ? ". For several values, write a,b"
-                                                     : "");
-    }
+    bool is_list =
+        strcmp(spec->value_name, "MATCHERS") == 0 || strstr(spec->value_name, "[,") != NULL;
+    return ctl_usage("--%s is given more than once%s", spec->name,
+                     strcmp(spec->name, "subjects") == 0 ? ". For several values, write 'a b'"
+                     : is_list                           ? ". For several values, write a,b"
+                                                         : ", but takes only one value");
 }
 
 /* --- parsing all words --- */
@@ -305,14 +294,11 @@ static int take_value(const struct option_spec *spec, const char *value, int arg
         return ctl_usage("--%s needs a value (%s)", spec->name, spec->value_name);
     }
     value = value != NULL ? value : argv[++*at];
+    if (check_repeated(spec, value) != 0) {
+        return CTL_USAGE;
+    }
     if (assign(spec, value) < 0) {
         return ctl_usage("--%s: '%s' is not %s", spec->name, value, type_text(spec));
-    }
-    warn_if_repeated(spec, value);
-    if (spec->type == OPTION_DURATION) {
-        doubts_of_times(STR_FORMAT(64, "--%s", spec->name), value);
-    } else if (strcmp(spec->name, "filter") == 0) {
-        doubts_of_filter(value);
     }
     return 0;
 }
@@ -384,6 +370,9 @@ int options_take_common(int argc, char **argv, int *ret_exit)
         *ret_exit = take_option(common_specs, common_count, argc, argv, &at);
         if (*ret_exit != 0) {
             return -1;
+        }
+        for (struct seen_option *seen = seen_options; seen->name != NULL; seen++) {
+            seen->is_default = true;
         }
         at++;
     }

@@ -1,7 +1,8 @@
 /* options: parses the arguments of a command by a table, which also makes its --help, its shell
  * completion and its part of the manual page.
  * Options may stand anywhere before "--": --name VALUE, --name=VALUE, -n VALUE, -nVALUE. Flags of
- * one letter may be joined. */
+ * one letter may be joined. An option that takes one value is refused if it gets two,
+ * unless the first stands before the command's name. */
 #ifndef ADMINCTL_BASE_OPTIONS_H
 #define ADMINCTL_BASE_OPTIONS_H
 
@@ -16,7 +17,7 @@ enum option_type {
     OPTION_TEXT,     /* const char * (borrowed from argv) */
     OPTION_NUMBER,   /* uint64_t: 5000, 10k, 1M; never UINT64_MAX, which can mean "not given" */
     OPTION_SIZE,     /* uint64_t, in bytes: 64k, 8M */
-    OPTION_DURATION, /* uint64_t, in milliseconds: 250ms, 5s */
+    OPTION_DURATION, /* uint64_t, in milliseconds: 250ms, 5s; see options_duration */
     OPTION_TEXTS,    /* struct option_texts: the option may be repeated */
     OPTION_CHOICE,   /* unsigned: index in the words of value_name, "table|json" */
 };
@@ -59,6 +60,10 @@ bool options_read(const struct command_help *help, const struct option_spec *spe
 bool options_has(struct span name);
 /* Its last value; NULL if it has none. */
 const char *options_value(struct span name);
+
+/* Parse a duration. Only 0 may lack a unit: some people mean seconds, and others milliseconds.
+ * Returns 0 or ERR_BAD_FORMAT. */
+int options_duration(struct span text, uint64_t *ret_ms);
 
 #define OPTIONS_COUNT(specs) (sizeof(specs) / sizeof((specs)[0]))
 

@@ -168,6 +168,7 @@ struct rows {
     ask_list_fn *put;
     struct output *out;
     bool lacks_counts;
+    bool is_cut;
 };
 
 static int add_rows(struct ctl *ctl, void *ud)
@@ -202,11 +203,16 @@ static int add_rows(struct ctl *ctl, void *ud)
         }
         more = answer->more && answer->n_items > 0;
         if (more && request.deleted) { /* the server has no second page of deleted streams */
-            ctl_note("not all are shown: use --prefix to see the others");
+            self->is_cut = true;
             more = false;
         }
     }
     return 0;
+}
+
+int ask_refuse_cut(void)
+{
+    return ctl_refuse(ERR_TOO_LARGE, "not all are shown: use --prefix to see the others");
 }
 
 int ask_list(struct ctl *ctl, const Railgun__List *request, const char *what, ask_list_fn *put)
@@ -217,7 +223,7 @@ int ask_list(struct ctl *ctl, const Railgun__List *request, const char *what, as
 int ask_list_if(struct ctl *ctl, const Railgun__List *request, const char *what,
                 bool (*is_wanted)(const Railgun__ListItem *item), ask_list_fn *put)
 {
-    struct rows rows = {request, what, is_wanted, put, report_list(ctl), false};
+    struct rows rows = {request, what, is_wanted, put, report_list(ctl), false, false};
     int result = listing_each_namespace(ctl, add_rows, &rows);
     if (result != 0) {
         output_discard(&rows.out);
@@ -227,5 +233,6 @@ int ask_list_if(struct ctl *ctl, const Railgun__List *request, const char *what,
         ctl_note("some numbers are unknown, because no leader of their stream answers: see "
                  "`adminctl cluster status`");
     }
-    return report_end(&rows.out);
+    result = report_end(&rows.out);
+    return result == 0 && rows.is_cut ? ask_refuse_cut() : result;
 }

@@ -54,5 +54,7 @@ int ask_list(struct ctl *ctl, const Railgun__List *request, const char *what, as
 /* The same for only some of the items. */
 int ask_list_if(struct ctl *ctl, const Railgun__List *request, const char *what,
                 bool (*is_wanted)(const Railgun__ListItem *item), ask_list_fn *put);
+/* Print that the list of deleted streams is too long for one answer. Returns an exit code. */
+int ask_refuse_cut(void);
 
 #endif

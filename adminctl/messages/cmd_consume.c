@@ -37,22 +37,27 @@ struct consuming {
     uint64_t unacked_first;
     uint64_t unacked_last;
     struct rg_consumer *unacked_by;
+    bool cannot_print;
     uint64_t failures; /* consecutive failures of the command */
 };
 
-/* Flush standard output, then acknowledge what it contained. */
+/* Flush standard output, then acknowledge what it contained. Messages that cannot be printed are
+ * not to blame, so they go back without a failure. */
 static int flush(struct consuming *self)
 {
-    if (self->out.size > 0 && output_write(buf_span(&self->out)) != 0) {
-        return RG_ERR_IO;
-    }
+    static const struct rg_nack unprinted = {.uncounted = true};
+    uint64_t first = self->unacked_first;
+    self->cannot_print |= self->out.size > 0 && output_write(buf_span(&self->out)) != 0;
     buf_reset(&self->out);
-    if (self->unacked_first != 0) {
-        int result = rg_ack(self->unacked_by, self->unacked_first, self->unacked_last);
-        self->unacked_first = 0;
-        return result;
+    self->unacked_first = 0;
+    if (first == 0) {
+        return 0;
     }
-    return 0;
+    if (!self->cannot_print) {
+        return rg_ack(self->unacked_by, first, self->unacked_last);
+    }
+    self->acked -= self->unacked_last - first + 1;
+    return rg_nack_with(self->unacked_by, first, self->unacked_last, &unprinted);
 }
 
 static int mark_done(struct consuming *self, uint64_t offset)
@@ -87,9 +92,10 @@ static int take(struct consuming *self, const struct rg_record *record)
         self->nacked++;
         return rg_nack_with(lane->consumer, record->offset, record->offset, &self->nack);
     }
+    int result = mark_done(self, record->offset);
     format_record_in(&self->out, ctl->format == OUTPUT_JSON ? NULL : self->format, record,
                      ctl->partitions->count > 1 ? &lane->partition : NULL);
-    return mark_done(self, record->offset);
+    return result;
 }
 
 static int print_all(struct consuming *self, uint64_t count, uint64_t idle_ms, uint64_t rate)
@@ -101,7 +107,7 @@ static int print_all(struct consuming *self, uint64_t count, uint64_t idle_ms, u
     progress_start(&progress, "consumed", 0, rate);
     /* the line would get between the messages */
     progress.on_terminal &= isatty(STDOUT_FILENO) == 0;
-    while (result == 0 && !message_is_stopped() &&
+    while (result == 0 && !message_is_stopped() && !self->cannot_print &&
            self->acked + (self->rejects_all ? self->nacked : 0) < count) {
         struct rg_record record;
         result = member_next(&self->member, 0, &record);
@@ -115,6 +121,7 @@ static int print_all(struct consuming *self, uint64_t count, uint64_t idle_ms, u
         if (result == RG_ERR_AGAIN) {
             result = 0;
             if (idle_ms > 0 && ctl_now_ms() - last_ms >= idle_ms) {
+                self->member.was_idle = true;
                 break;
             }
             continue;
@@ -165,6 +172,9 @@ static int settle(struct consuming *self, struct jobs *jobs, const struct job *j
     uint64_t offset = job->record.offset;
     self->received++;
     self->redelivered += job->record.attempt > 1;
+    /* --reject says what is to become of a message that fails */
+    self->member.has_failed |=
+        job->outcome == JOB_INTERRUPTED || (job->outcome == JOB_FAILED && !self->nack.reject);
     if (job->outcome == JOB_DONE) {
         self->acked++;
         self->failures = 0;
@@ -195,6 +205,7 @@ static int run_all(struct consuming *self)
         }
         result = result == RG_ERR_AGAIN ? 0 : result;
     }
+    member->was_idle = jobs_are_idle(jobs);
     jobs_destroy(&jobs);
     return result;
 }
@@ -214,9 +225,11 @@ static int run(struct consuming *self, const char *stream)
         member_describe(member, stream);
     }
     if (self->nack.reject && member->lacks_dead_letters) {
-        ctl_note("warning: group '%s' has no dead-letter stream, so a rejected message is "
-                 "delivered again. To set one: adminctl group set %s %s dlq.stream=NAME",
-                 member->group, stream, member->group);
+        member_leave(member, 0);
+        return ctl_refuse(RG_ERR_USAGE,
+                          "--reject: group '%s' has no dead-letter stream. To set one: adminctl "
+                          "group set %s %s dlq.stream=NAME",
+                          member->group, stream, member->group);
     }
     result = member->command != NULL
                  ? run_all(self)
@@ -226,9 +239,12 @@ static int run(struct consuming *self, const char *stream)
     ctl_note("received %llu, acknowledged %llu, nacked %llu, redelivered %llu",
              (unsigned long long) self->received, (unsigned long long) self->acked,
              (unsigned long long) self->nacked, (unsigned long long) self->redelivered);
-    /* if standard output has failed, main prints the error */
-    if (result == RG_ERR_IO && output_write((struct span){0}) != 0) {
-        return output_is_lost() ? CTL_FAILED : CTL_OK;
+    if (self->cannot_print && output_is_lost()) { /* main prints the error */
+        return CTL_FAILED;
+    }
+    if (self->cannot_print) {
+        return ctl_refuse(RG_ERR_IO, "standard output was closed, so its reader may have missed "
+                                     "acknowledged messages. To take only some, use --count");
     }
     return member_report(member, result);
 }
@@ -246,16 +262,14 @@ static int check(struct consuming *self, const char *nack_delay)
     if (self->concurrency == 0 || self->concurrency > JOBS_PLACES_MAX) {
         return ctl_usage("consume: --concurrency is between 1 and %d", JOBS_PLACES_MAX);
     }
-    if (self->concurrency > 1 && !has_command) {
-        return ctl_usage("consume: --concurrency needs --exec");
-    }
     self->rejects_all = self->nack.reject && !has_command && self->nack_every == 0;
     if (nack_delay == NULL) {
         self->nack.delay_ms = has_command ? RETRY_USUAL : 0;
     } else if (strcmp(nack_delay, "backoff") == 0) {
         self->nack.delay_ms = RG_BACKOFF;
-    } else if (str_to_duration_ms(span_of(nack_delay), &self->nack.delay_ms) < 0) {
-        return ctl_usage("consume: --nack-delay is a time or backoff, not '%s'", nack_delay);
+    } else if (options_duration(span_of(nack_delay), &self->nack.delay_ms) < 0) {
+        return ctl_usage("consume: --nack-delay is a time with a unit, or backoff, not '%s'",
+                         nack_delay);
     }
     return 0;
 }
@@ -308,8 +322,12 @@ const struct command consume_commands[] = {
          "A second signal kills them.\n"
          "If the command fails, the message is delivered again later. Other "
          "messages are delivered in the meantime, except in an exclusive group with strict order.\n"
-         "A command's time limit is --max-work.",
+         "A command's time limit is --max-work.\n"
+         "With --idle, exit code 0 means that no message whose command has failed is left, and "
+         "that the group was neither paused nor out of reach.",
      OPTIONS(consume_specs),
+     .needs = "concurrency:exec nack-delay:exec,nack-every reason:exec,nack-every,reject",
+     .excludes = "format:exec,json reject:nack-delay,ephemeral",
      PARTITIONS(.runs_once = true, .positions = "from"),
      .run = cmd_consume},
     {0},

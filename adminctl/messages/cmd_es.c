@@ -131,6 +131,11 @@ static int pub_run(struct pub *self, uint64_t count, uint64_t rate)
                         "standard input, line %" PRIu64 ": not published to '%s'", self->line,
                         topic);
     }
+    if (error == 0 && message_is_stopped() &&
+        (ctl->argument_count == 1 || self->published < count)) {
+        ctl_note("stopped: the rest was not published");
+        return CTL_FAILED;
+    }
     return error < 0 ? ctl_fail(ctl, error, detail, "not every message is published to '%s'", topic)
                      : result;
 }
@@ -274,7 +279,7 @@ static int es_sub(struct ctl *ctl)
     if (result < 0 && !(result == RG_ERR_CLOSED && message_output_is_closed())) {
         return ctl_fail(ctl, result, detail, "subscribing ended");
     }
-    return CTL_OK;
+    return options_has(span_of("policy")) ? CTL_OK : message_report_dropped();
 }
 
 const struct command es_commands[] = {
@@ -286,13 +291,17 @@ const struct command es_commands[] = {
      .help = "Publish PAYLOAD, or each line of standard input, to those who subscribe now. It is "
              "not stored: without a subscriber it is lost.",
      OPTIONS(es_pub_specs),
+     .needs = "count:$2",
      .run = es_pub},
     {.usage = "adminctl es sub [MATCHER...] [options]",
      .summary = "subscribe to topics",
      .help = "Print ephemeral messages whose topic matches, until Ctrl-C. A topic is words with "
              "dots between them; in a MATCHER `*` stands for one word, `#` for any number. Without "
-             "a MATCHER: all messages. With -o json: one object a line.",
+             "a MATCHER: all messages. With -o json: one object a line.\nExit code 1 if "
+             "the server has dropped messages, unless --policy allows that.",
      OPTIONS(es_sub_specs),
+     .needs = "prefer-near,sticky:group",
+     .excludes = "format:json",
      .run = es_sub},
     {0},
 };

@@ -76,16 +76,20 @@ struct showing {
     const char *group; /* NULL: all */
     struct rg_watch *watches[WATCHES_MAX];
     uint32_t watch_count;
+    bool has_lost;
     bool watches_all; /* streams, because the topic has too many partitions */
 };
 
 static bool is_wanted(const struct showing *self, const struct rg_watch_event *event)
 {
     uint32_t partition = 0;
+    if (event->type == RG_WATCH_LOST) { /* wanted events may be among the lost ones */
+        return true;
+    }
     if (self->only != NULL && strcmp(self->only, rg_watch_event_name(event->type)) != 0) {
         return false;
     }
-    return !self->watches_all || event->type == RG_WATCH_LOST ||
+    return !self->watches_all ||
            (partitions_number(self->ctl->partitions->topic, event->stream, &partition) &&
             (self->group == NULL || strcmp(self->group, event->group) == 0));
 }
@@ -135,7 +139,9 @@ static int events_show(struct showing *self)
         } else {
             event_line(&out, &event);
         }
-        self->count--;
+        bool is_loss = event.type == RG_WATCH_LOST && strcmp(or_empty(self->only), "LOST") != 0;
+        self->has_lost |= is_loss;
+        self->count -= !is_loss || self->only == NULL;
         result = message_flush(&out);
         if (result != 0) {
             result = result == RG_ERR_CLOSED ? 0 : CTL_FAILED;
@@ -169,9 +175,6 @@ static int cmd_events(struct ctl *ctl)
 {
     given_showing.ctl = ctl;
     const char *stream = ctl->argument_count > 0 ? ctl->arguments[0] : NULL;
-    if (given_showing.group != NULL && stream == NULL) {
-        return ctl_usage("events: --group needs its STREAM");
-    }
     if (given_showing.only != NULL && !is_event_name(given_showing.only)) {
         return ctl_usage("events: --event: unknown event '%s'; events are named like GAP, EPOCH, "
                          "DUPLICATE_MISMATCH",
@@ -191,6 +194,9 @@ static int cmd_events(struct ctl *ctl)
         given_showing.until_ms = given_for_ms != UINT64_MAX ? ctl_now_ms() + given_for_ms : 0;
         result = events_show(&given_showing);
     }
+    if (result == 0 && given_showing.has_lost && !message_is_stopped()) {
+        result = ctl_refuse(RG_ERR_IO, "some events are missing: see those named LOST");
+    }
     for (uint32_t i = 0; i < given_showing.watch_count; i++) {
         rg_watch_close(&given_showing.watches[i]);
     }
@@ -204,8 +210,10 @@ const struct command events_commands[] = {
          "Print events of STREAM, or of all streams of the namespace, from now on: GAP, DEADLINE, "
          "DUPLICATE_MISMATCH, BREAKER, EPOCH, PAUSED, RESUMED, DEAD_LETTER, DEDUP_FULL, TRIMMED "
          "... With -o json: one object a line.\nLOST: events are missing because this command read "
-         "too slowly, or because the server or the connection was lost.",
+         "too slowly, or because the server or the connection was lost. With --count or --for, the "
+         "exit code is then 1.",
      OPTIONS(events_specs),
+     .needs = "group:$1",
      PARTITIONS(.runs_once = true),
      .run = cmd_events},
     {0},

@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "common/base/causes.h"
+#include "common/base/clock.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
@@ -27,8 +29,11 @@ struct stage {
     const char *first_target;            /* the stream of partition 0 */
     char target_name[NAME_SIZE_MAX + 1]; /* of one of them */
     bool by_lines;
+    bool drops_ttl;
+    bool has_lifetimes;  /* some outputs need a table */
     struct buf headers;  /* struct rg_header */
     uint64_t event_ms;   /* of the current input */
+    uint64_t ttl_ms;     /* what is left of its lifetime */
     struct buf messages; /* struct rg_message */
     uint64_t begun;      /* commits */
     uint64_t failed_commands;
@@ -117,27 +122,59 @@ static const char *target_of(struct stage *self, const struct member_lane *lane,
                            self->target_name);
 }
 
-static struct rg_output outputs_of(struct stage *self, const struct member_lane *lane,
-                                   const struct rg_record *record, struct span printed)
+static void add_header(struct stage *self, struct rg_header header)
+{
+    buf_append(&self->headers, span_make(&header, sizeof(header)));
+}
+
+/* The output expires when its input does. */
+static void copy_lifetime(struct stage *self, const struct rg_record *record)
+{
+    self->has_lifetimes |= rg_record_ttl_ms(record, NULL) || rg_record_replaces(record);
+    if (rg_record_ttl_ms(record, &self->ttl_ms)) {
+        uint64_t age_ms = (max_u64(clock_real_us(), record->ts_us) - record->ts_us) / 1000;
+        self->ttl_ms -= self->ttl_ms != 0 ? min_u64(age_ms, self->ttl_ms - 1) : 0; /* 0: never */
+        add_header(self, rg_with_ttl_ms(&self->ttl_ms));
+    }
+    if (rg_record_replaces(record)) {
+        add_header(self, rg_with_replaces());
+    }
+}
+
+/* Collect the headers and the other fields that outputs take from their input. */
+static void copy_fields(struct stage *self, const struct rg_record *record)
 {
     struct rg_header header;
     buf_reset(&self->headers);
     for (size_t cursor = 0; rg_record_header(record, &cursor, &header);) {
-        buf_append(&self->headers, (struct span){(const uint8_t *) &header, sizeof(header)});
+        add_header(self, header);
     }
     if (rg_record_event_ms(record, &self->event_ms)) {
-        header = rg_with_event_ms(&self->event_ms);
-        buf_append(&self->headers, span_make(&header, sizeof(header)));
+        add_header(self, rg_with_event_ms(&self->event_ms));
     }
-    if (self->member.command == NULL && rg_record_is_null(record)) {
-        header = rg_with_null();
-        buf_append(&self->headers, span_make(&header, sizeof(header)));
+    if (rg_record_priority(record) != 0) {
+        add_header(self, rg_with_priority(rg_record_priority(record)));
+    }
+    if (!self->drops_ttl) {
+        copy_lifetime(self, record);
+    }
+}
+
+static struct rg_output outputs_of(struct stage *self, const struct member_lane *lane,
+                                   const struct rg_record *record, struct span printed)
+{
+    /* A command cannot print a tombstone. Without one, the target would keep the deleted value. */
+    bool is_copy = self->member.command == NULL ||
+                   (rg_record_is_null(record) && record->key.size != 0 && printed.size == 0);
+    copy_fields(self, record);
+    if (is_copy && rg_record_is_null(record)) {
+        add_header(self, rg_with_null());
     }
     const struct rg_message model = {.key = record->key,
                                      .headers = (const void *) self->headers.data,
-                                     .header_count = self->headers.size / sizeof(header)};
+                                     .header_count = self->headers.size / sizeof(struct rg_header)};
     buf_reset(&self->messages);
-    if (self->member.command == NULL) {
+    if (is_copy) {
         add_output(self, model, record->payload.data, record->payload.size);
     }
     for (size_t at = 0; at < printed.size;) {
@@ -169,6 +206,7 @@ static int settle(struct stage *self, const struct job *job)
 {
     const struct rg_record *record = &job->record;
     struct rg_nack nack = {.uncounted = true};
+    self->member.has_failed |= job->outcome != JOB_DONE;
     if (job->is_stale) {
         return 0;
     }
@@ -218,6 +256,7 @@ static int run_all(struct stage *self)
         }
         result = result == RG_ERR_AGAIN ? 0 : result;
     }
+    self->member.was_idle = jobs_are_idle(jobs);
     jobs_destroy(&jobs);
     return result;
 }
@@ -248,6 +287,7 @@ static int copy_all(struct stage *self)
         if (has_record || open_commits(self) > 0) {
             busy_ms = now_ms;
         } else if (member->idle_ms > 0 && now_ms - busy_ms >= member->idle_ms) {
+            member->was_idle = true;
             break;
         }
     }
@@ -317,8 +357,16 @@ static int run(struct stage *self)
     ctl_note("committed %llu, refused %llu, unknown %llu, failed commands %llu",
              (unsigned long long) self->committed, (unsigned long long) self->refused,
              (unsigned long long) self->unknown, (unsigned long long) self->failed_commands);
-    return self->error != 0 ? ctl_fail(ctl, self->error, self->detail, "the stage cannot commit")
-                            : member_report(member, result);
+    if (self->error != 0) {
+        bool may_lack_table = self->error == RG_ERR_BAD_REQUEST && self->has_lifetimes;
+        return ctl_fail_with(self->error, self->detail,
+                             may_lack_table ? "only in a table can records expire. To keep them "
+                                              "in another stream, add --drop-ttl"
+                                            : NULL,
+                             "the stage cannot commit");
+    }
+    member->has_failed |= self->refused + self->unknown != 0;
+    return member_report(member, result);
 }
 
 static struct stage stage = {.member = {.verb = "pipe", .count = UINT64_MAX}};
@@ -329,6 +377,8 @@ static const struct option_spec pipe_specs[] = {
      "no output only acknowledges the message"},
     {"lines", 0, OPTION_FLAG, &stage.by_lines, NULL,
      "with --exec: each printed line becomes a record, without its line end"},
+    {"drop-ttl", 0, OPTION_FLAG, &stage.drops_ttl, NULL,
+     "outputs do not expire with their messages; needed for these if TARGET is no table"},
     MEMBER_OPTIONS(&stage.member),
 };
 
@@ -346,9 +396,6 @@ static int cmd_pipe(struct ctl *ctl)
     if (strcmp(stage.source, stage.first_target) == 0) {
         return ctl_usage("pipe: the target must not be the source");
     }
-    if (stage.by_lines && stage.member.command == NULL) {
-        return ctl_usage("pipe: --lines needs --exec");
-    }
     int code = member_check(&stage.member) != 0 ? CTL_USAGE : run(&stage);
     buf_release(&stage.headers);
     buf_release(&stage.messages);
@@ -360,11 +407,13 @@ const struct command pipe_commands[] = {
      .summary = "consume from one stream and publish to another, exactly once",
      .help = "Copy the messages of a group to another stream, or what a command prints for each of "
              "them. A message is acknowledged together with its outputs, so they are stored "
-             "exactly once, even if this program or a server is killed. Outputs have the key and "
-             "the headers of their message. Runs until Ctrl-C.\nThe command may run more than once "
-             "for a message. If it fails or takes longer than --max-work, the message is delivered "
-             "again later.",
+             "exactly once, even if this program or a server is killed. Outputs have the key, the "
+             "headers, the priority and the expiry of their message. A tombstone stays one, unless "
+             "the command prints something for it. Runs until Ctrl-C.\nThe command may run more "
+             "than once for a message. If it fails or takes longer than --max-work, the message is "
+             "delivered again later. With --idle, the exit code is 1 if such a message is left.",
      OPTIONS(pipe_specs),
+     .needs = "lines:exec",
      PARTITIONS(.runs_once = true, .positions = "from"),
      .run = cmd_pipe},
     {0},

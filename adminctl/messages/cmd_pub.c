@@ -271,7 +271,7 @@ static int send_once_to_topic(struct pub *self, void *ud, const struct pub_lines
     return send_once(self, &expect, some);
 }
 
-static void pub_once(struct pub *self, struct lines *lines)
+static void pub_once(struct pub *self, struct lines *lines, struct rg_bytes fence)
 {
     struct rg_stream_info end = {0};
     size_t lines_max = pub_lines_at_once(self, PUB_BATCH_LINES);
@@ -280,8 +280,10 @@ static void pub_once(struct pub *self, struct lines *lines)
         pub_note_failure(self, 1, 0, result, rg_last_error(self->ctl->client));
         return;
     }
-    struct rg_expect expect = {
-        .what = RG_EXPECT_NEXT_OFFSET, .next_offset = end.next_offset, .stream_id = end.stream_id};
+    struct rg_expect expect = {.what = RG_EXPECT_NEXT_OFFSET,
+                               .next_offset = end.next_offset,
+                               .stream_id = end.stream_id,
+                               .fence = fence};
     pub_batches(self, lines, lines_max, self->topic != NULL ? send_once_to_topic : send_once,
                 &expect);
 }
@@ -371,11 +373,6 @@ static int take_expect(const struct pub_options *options, struct rg_expect *ret_
 {
     struct rg_expect expect = {.what = RG_EXPECT_NOTHING, .fence = message_bytes(options->fence)};
     bool has_offset = options->next_offset != UINT64_MAX;
-    int given = has_offset + options->no_stream + (options->last_id != NULL) + options->once;
-    if (given > 1) {
-        return ctl_usage("pub: use only one of --once, --expect-offset, --expect-no-stream and "
-                         "--expect-last-id");
-    }
     if (options->next_offset == 0) {
         return ctl_usage("pub: --expect-offset is a number from 1");
     }
@@ -395,21 +392,14 @@ static int take_expect(const struct pub_options *options, struct rg_expect *ret_
     return 0;
 }
 
-/* Read what the stream's configuration says about publishing. Errors are ignored: the server checks
- * everything again. */
-static void look_at_stream(struct pub *self, bool *ret_deduplicates, uint64_t *ret_record_max)
+/* The size limit of the stream's records; 0 if it is unknown. */
+static uint64_t find_record_max(struct pub *self)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    *ret_deduplicates = true;
-    *ret_record_max = 0;
-    if (self->ctl->client == NULL ||
-        ask_describe(self->ctl, self->stream, NULL, NULL, &answer) != 0) {
-        return;
-    }
-    const Railgun__StreamSpec *spec = answer->stream->spec;
-    const Railgun__DedupSpec *dedup = spec != NULL ? spec->dedup : NULL;
-    *ret_deduplicates = dedup != NULL && dedup->mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
-    *ret_record_max = spec != NULL ? spec->record_max_bytes : 0;
+    bool is_known = self->ctl->client != NULL &&
+                    ask_describe(self->ctl, self->stream, NULL, NULL, &answer) == 0 &&
+                    answer->stream->spec != NULL;
+    return is_known ? answer->stream->spec->record_max_bytes : 0;
 }
 
 /* The library keeps no detail of a publish in the background. If the stream is refused at once, a
@@ -441,13 +431,11 @@ static void hint_at_timers(struct pub *self)
 static int explain(struct pub *self, bool has_rest, uint64_t us)
 {
     enum { AT_ONCE_US = 3000000 }; /* a question about a stream without a leader would wait, too */
-    bool deduplicates = true;
-    uint64_t record_max = 0;
     if (self->has_turned) {
         pub_turn_to(self, self->has_failed_partition ? self->failed_partition : self->partition);
     }
     if (self->error == RG_ERR_TOO_LARGE && self->detail[0] == 0) {
-        look_at_stream(self, &deduplicates, &record_max);
+        uint64_t record_max = find_record_max(self);
         (void) snprintf(self->detail, sizeof(self->detail),
                         record_max > 0 ? "a record of this stream has at most %" PRIu64 " bytes"
                                        : "it is larger than a record may be",
@@ -485,18 +473,6 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     /* With IDs, wait for the answer to each batch: only it contains the number of duplicates. */
     bool in_order =
         expect->what != RG_EXPECT_NOTHING || expect->fence.data != NULL || self->id != NULL;
-    if (self->id != NULL && expect->what == RG_EXPECT_NOTHING && !self->once &&
-        !self->sets_timers) {
-        bool deduplicates = true;
-        uint64_t ignored = 0;
-        look_at_stream(self, &deduplicates, &ignored);
-        if (!deduplicates) {
-            ctl_note("warning: stream '%s' has no deduplication: a record with a known ID is "
-                     "stored again. To store each ID once, create the stream with: adminctl stream "
-                     "ensure NAME --dedup optional",
-                     self->stream);
-        }
-    }
     message_catch_stop();
     lines->is_stopped = message_is_stopped;
     progress_start(&self->progress, "published", 0, self->progress.rate);
@@ -504,7 +480,7 @@ int pub_run(struct pub *self, const struct rg_expect *expect, struct lines *line
     if (self->sets_timers) {
         pub_timers_set(self, lines);
     } else if (self->once) {
-        pub_once(self, lines);
+        pub_once(self, lines, expect->fence);
     } else if (in_order) {
         pub_in_order(self, lines, expect);
     } else {
@@ -575,25 +551,6 @@ static int take_delimiter(const char *option, const char *text, char out[DELIMIT
     return *text == 0 && size > 0
                ? 0
                : ctl_usage("pub: --%s has 1 to %d bytes", option, (int) DELIMITER_MAX);
-}
-
-/* Refuse options that exclude each other. Returns 0, or an exit code after printing the error. */
-static int check_options(const struct pub_options *options)
-{
-    if (options->text != NULL &&
-        (options->path != NULL || options->whole || options->delimiter != NULL)) {
-        return ctl_usage("pub: a TEXT cannot be combined with --file, --whole or --delimiter");
-    }
-    if (options->priority > UINT8_MAX) {
-        return ctl_usage("pub: --priority is a number from 0 to 255");
-    }
-    if (options->whole && options->delimiter != NULL) {
-        return ctl_usage("pub: use --whole or --delimiter, not both");
-    }
-    if (options->key != NULL && options->key_delimiter != NULL) {
-        return ctl_usage("pub: use --key or --key-delimiter, not both");
-    }
-    return 0;
 }
 
 int pub_open(const char *path, struct lines *lines)
@@ -694,8 +651,14 @@ static int cmd_pub(struct ctl *ctl)
                      .headers = headers,
                      .header_count = given_options.headers.count},
     };
-    int result = check_options(&given_options);
-    result = result == 0 ? message_headers(&given_options.headers, headers) : result;
+    if (given_options.priority > UINT8_MAX) {
+        return ctl_usage("pub: --priority is a number from 0 to 255");
+    }
+    if (given_options.text != NULL &&
+        (given_options.path != NULL || given_options.whole || given_options.delimiter != NULL)) {
+        return ctl_usage("pub: a TEXT cannot be combined with --file, --whole or --delimiter");
+    }
+    int result = message_headers(&given_options.headers, headers);
     result = result == 0 ? pub_timers_prepare(&self) : result;
     result = result == 0 ? take_expect(&given_options, &expect) : result;
     result = result == 0 ? take_delimiter("delimiter", given_options.delimiter, ends[0], &delimiter)
@@ -736,6 +699,11 @@ const struct command pub_commands[] = {
          "replaces the one that has its name. See `adminctl timer`.",
      OPTIONS(pub_specs),
      .more_options = pub_timers_options,
+     .excludes = "whole:delimiter key:key-delimiter expect-no-stream:expect-last-id "
+                 "once:expect-offset,expect-no-stream,expect-last-id "
+                 "expect-offset:expect-no-stream,expect-last-id "
+                 "after,at,every,cron,zone,timer:"
+                 "once,expect-offset,expect-no-stream,expect-last-id,fence",
      PARTITIONS(.runs_once = true, .offsets = "once expect-offset expect-no-stream expect-last-id"),
      .run = cmd_pub},
     {0},

@@ -6,7 +6,6 @@
 #include "common/base/str.h"
 
 #include "adminctl/base/command.h"
-#include "adminctl/base/doubts.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/position.h"
 #include "adminctl/base/request.h"
@@ -116,7 +115,6 @@ static int cmd_keys(struct ctl *ctl)
 {
     listed = hash_new(); /* it ends with the process */
     given_options = (struct rg_read_options){.filter = ctl->arguments[1], .last_per_key = true};
-    doubts_of_filter(or_empty(given_options.filter));
     given_format = "%K\\n";
     return cmd_read(ctl);
 }
@@ -185,6 +183,7 @@ const struct command read_commands[] = {
              "partition after the other, and -N counts in each.\nExit code 1 if not all output "
              "could be written.",
      OPTIONS(read_specs),
+     .excludes = "format:json",
      PARTITIONS(.runs_once = true, .positions = "from to"),
      .run = cmd_read},
     {.usage = "adminctl get STREAM KEY [--format TEXT]",
@@ -192,6 +191,7 @@ const struct command read_commands[] = {
      .help = "Print the newest record with this key. Exit code 3 if the stream has none, or if "
              "the key was deleted from a table.",
      OPTIONS(get_specs),
+     .excludes = "format:json",
      PARTITIONS(.runs_once = true),
      .run = cmd_get},
     {.usage = "adminctl keys STREAM [FILTER]",

@@ -1,6 +1,8 @@
 /* reply: answers requests with the output of a command, with a text, or with their own payload. */
 #include <string.h>
 
+#include "common/base/err.h"
+
 #include "adminctl/base/command.h"
 #include "adminctl/records/exec.h"
 #include "adminctl/records/message.h"
@@ -15,6 +17,7 @@ struct answering {
     uint64_t answered;
     uint64_t failed;  /* answered requests whose command failed */
     uint64_t late;    /* replies that came too late */
+    uint64_t unsure;  /* replies that the server has not confirmed */
     uint64_t ignored; /* messages that were no requests */
     struct buf out;
 };
@@ -71,6 +74,7 @@ static int take(struct answering *self, const struct rg_es_delivery *delivery)
     }
     self->answered += result == RG_OK;
     self->late += result == RG_ERR_RS_CLOSED;
+    self->unsure += result == RG_ERR_TIMEOUT;
     return result == RG_ERR_RS_CLOSED || result == RG_ERR_TIMEOUT ? 0 : result;
 }
 
@@ -156,17 +160,27 @@ static int cmd_reply(struct ctl *ctl)
     ctl_note("answered %llu (command failed %llu), too late %llu, ignored %llu",
              (unsigned long long) answering.answered, (unsigned long long) answering.failed,
              (unsigned long long) answering.late, (unsigned long long) answering.ignored);
-    return result < 0 ? ctl_fail(ctl, result, detail, "answering ended") : CTL_OK;
+    if (result < 0) {
+        return ctl_fail(ctl, result, detail, "answering ended");
+    }
+    if (message_is_stopped()) { /* a service that is asked to end has not failed */
+        return CTL_OK;
+    }
+    return answering.failed + answering.unsure != 0
+               ? ctl_refuse(ERR_RESPONDER_FAILED, "not every request has got its reply")
+               : message_report_dropped();
 }
 
 const struct command reply_commands[] = {
     {.usage = "adminctl reply MATCHER... --exec CMD | --text TEXT | --echo [options]",
      .summary = "answer requests with a command, a text, or an echo",
      .help = "Answer the requests whose topic matches, until Ctrl-C. adminctl reply --to NAME "
-             "--text TEXT answers a single one.\nIf CMD fails, the reply has its output and the "
-             "header rg-error.",
+             "--text TEXT answers a single one.\nIf CMD fails, so does the request: its reply has "
+             "the header rg-error. With --count or --idle, the exit code is then 1.",
      .arguments = {0, OPTIONS_ARGUMENTS_MAX},
      OPTIONS(reply_specs),
+     .needs = "prefer-near:group",
+     .excludes = "to:group,exchange,count,idle",
      .run = cmd_reply},
     {0},
 };

@@ -1,11 +1,15 @@
 /* req: sends one request and prints the replies. */
 #include <pthread.h>
+#include <stdio.h>
+
+#include "common/base/err.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/records/format.h"
 #include "adminctl/records/message.h"
 
 struct asking {
+    struct rg_client *client;
     const char *format;
     bool json;
     bool is_tidy; /* a reply that ends its line gets no second newline */
@@ -14,22 +18,10 @@ struct asking {
     pthread_cond_t over;
     bool is_over;
     int result;
+    char detail[512]; /* of that result */
     uint64_t replies;
     struct buf out;
 };
-
-/* Report an error of the responder's command. Otherwise it would look like an empty reply. */
-static void tell_error(const struct rg_es_delivery *reply)
-{
-    struct rg_header header;
-    size_t cursor = 0;
-    while (rg_es_header(reply, &cursor, &header)) {
-        if (span_equal(span_make(header.name.data, header.name.size), span_of("rg-error"))) {
-            ctl_note("the responder has failed: %.*s", (int) header.value.size,
-                     (const char *) header.value.data);
-        }
-    }
-}
 
 static void on_reply(void *ud, int result, bool more, const struct rg_es_delivery *reply)
 {
@@ -37,7 +29,6 @@ static void on_reply(void *ud, int result, bool more, const struct rg_es_deliver
     (void) pthread_mutex_lock(&self->lock);
     if (reply != NULL) {
         self->replies++;
-        tell_error(reply);
         format_delivery(&self->out, self->json ? NULL : self->format, reply);
         if (self->is_tidy && self->out.size >= 2 &&
             memcmp(self->out.data + self->out.size - 2, "\n\n", 2) == 0 &&
@@ -48,6 +39,8 @@ static void on_reply(void *ud, int result, bool more, const struct rg_es_deliver
     if (!more) {
         self->is_over = true;
         self->result = result;
+        (void) snprintf(self->detail, sizeof(self->detail), "%s",
+                        result == ERR_RESPONDER_FAILED ? rg_last_error(self->client) : "");
     }
     (void) pthread_cond_signal(&self->over);
     (void) pthread_mutex_unlock(&self->lock);
@@ -85,7 +78,8 @@ static void wait_over(struct ctl *ctl, struct asking *self, uint64_t id)
 static int ask_and_print(struct ctl *ctl, const struct rg_es_message *message,
                          const struct rg_request_options *options, const char *format)
 {
-    struct asking self = {.format = format,
+    struct asking self = {.client = ctl->client,
+                          .format = format,
                           .json = ctl->format == OUTPUT_JSON,
                           .is_tidy = ctl_is_for_person(ctl) && !options_has(span_of("format"))};
     uint64_t id = 0;
@@ -99,9 +93,9 @@ static int ask_and_print(struct ctl *ctl, const struct rg_es_message *message,
     } else {
         wait_over(ctl, &self, id);
         if (self.result < 0) {
-            result =
-                ctl_fail(ctl, self.result, NULL, "the request to '%s' ended after %llu replies",
-                         message->topic, (unsigned long long) self.replies);
+            result = ctl_fail(ctl, self.result, self.detail,
+                              "the request to '%s' ended after %llu replies", message->topic,
+                              (unsigned long long) self.replies);
         } else if (output_is_lost()) {
             result = CTL_FAILED;
         }
@@ -172,8 +166,10 @@ const struct command req_commands[] = {
      .summary = "send a request and print the replies",
      .help = "Send a request to those who subscribe to TOPIC, and print the reply. Without "
              "PAYLOAD, or with '-', standard input is sent.\nExit code 5 if nobody answers: "
-             "NO_RESPONDERS (at once), RS_TIMEOUT or RESPONDER_LOST.",
+             "NO_RESPONDERS (at once), RS_TIMEOUT or RESPONDER_LOST. Exit code 1 if the responder "
+             "has failed.",
      OPTIONS(req_specs),
+     .excludes = "format:json",
      .run = cmd_req},
     {0},
 };

@@ -2,6 +2,7 @@
 #include "adminctl/messages/member.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <sys/eventfd.h>
 
@@ -49,17 +50,19 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
         [RG_EVENT_RESUMED] = "RESUMED",
         [RG_EVENT_SEEK] = "SEEK: the position of the group was changed",
     };
-    const struct member_lane *lane = ud;
+    struct member_lane *lane = ud;
     struct member *self = lane->member;
     (void) consumer;
     if (event->type == RG_EVENT_CLOSED && event->code != 0) {
         atomic_store(&self->closed_code, event->code); /* printed once, when the command ends */
     }
-    if (event->type == RG_EVENT_DIFFERS) { /* another filter is refused */
-        tell(self,
-             STR_FORMAT(1024, "warning: group '%s' exists and %s, so --mode %s%s%s has no effect",
-                        self->group, event->detail, self->mode,
-                        self->order != NULL ? " --order " : "", or_empty(self->order)));
+    if (event->type == RG_EVENT_UP || event->type == RG_EVENT_DOWN) {
+        lane->is_down = event->type == RG_EVENT_DOWN;
+        lane->is_paused = false; /* a pause that lasts is announced again */
+    } else if (event->type == RG_EVENT_PAUSED || event->type == RG_EVENT_RESUMED) {
+        lane->is_paused = event->type == RG_EVENT_PAUSED;
+    } else if (event->type == RG_EVENT_CORRUPT) {
+        self->has_skipped = true;
     }
     if (event->type == RG_EVENT_UP || (size_t) event->type >= sizeof(names) / sizeof(names[0]) ||
         names[event->type] == NULL) {
@@ -129,7 +132,7 @@ int member_check(struct member *self)
     }
     options->on_gap = (enum rg_on_gap) self->on_gap;
     options->priority = (uint32_t) self->priority;
-    options->strict |= self->filter != NULL; /* a filter must never be ignored */
+    options->strict = true;
     options->prefetch_messages = (uint32_t) self->prefetch;
     if (self->command != NULL && self->max_work_ms == 0 && options_has(span_of("timeout"))) {
         ctl_note(
@@ -188,6 +191,29 @@ static void choose_prefetch(struct member *self, const char *stream)
     }
 }
 
+struct backlog {
+    bool is_known;
+    uint64_t waiting; /* messages that no member has */
+    uint64_t dead;
+};
+
+static struct backlog count_backlog(const struct member *self)
+{
+    const struct partitions *chosen = self->ctl->partitions;
+    struct backlog sum = {.is_known = self->group != NULL};
+    for (uint32_t i = 0; self->group != NULL && i < self->lane_count; i++) {
+        LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+        if (ask_describe(self->ctl, PARTITION_NAME(chosen->topic, chosen->current + i), self->group,
+                         NULL, &answer) != 0) {
+            sum.is_known = false;
+            continue;
+        }
+        sum.waiting += answer->group->lag - min_u64(answer->group->in_flight, answer->group->lag);
+        sum.dead += answer->group->dead;
+    }
+    return sum;
+}
+
 int member_join(struct member *self, const char *stream, unsigned flags)
 {
     const struct partitions *chosen = self->ctl->partitions;
@@ -205,6 +231,7 @@ int member_join(struct member *self, const char *stream, unsigned flags)
     }
     self->lane_count = chosen->is_whole ? chosen->count : 1;
     self->lanes = MEM_NEW_ARRAY(self->lane_count, struct member_lane);
+    self->dead_before = self->idle_ms != 0 ? count_backlog(self).dead : 0;
     choose_prefetch(self, stream);
     for (uint32_t i = 0; i < self->lane_count; i++) {
         self->lanes[i] = (struct member_lane){.member = self, .partition = chosen->current + i};
@@ -261,7 +288,8 @@ void member_describe(struct member *self, const char *stream)
             self->is_exclusive && spec->order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT;
         self->has_backoff = spec->n_backoff_ms > 0;
         self->lacks_dead_letters =
-            spec->dlq == NULL || spec->dlq->stream == NULL || spec->dlq->stream[0] == 0;
+            or_empty(spec->gateway)[0] == '\0' && /* a gateway may discard what is rejected */
+            (spec->dlq == NULL || or_empty(spec->dlq->stream)[0] == '\0');
     }
 }
 
@@ -274,6 +302,12 @@ uint64_t member_retry_ms(const struct member *self, const struct rg_record *reco
 
 void member_leave(struct member *self, int result)
 {
+    for (uint32_t i = 0; i < self->lane_count; i++) {
+        const struct member_lane *lane = &self->lanes[i];
+        self->obstacle = lane->is_down     ? RG_ERR_CLOSED
+                         : lane->is_paused ? RG_ERR_PAUSED
+                                           : self->obstacle;
+    }
     /* If the server has closed one partition's consumer, the others still leave in order. */
     bool drains = result == 0 || (result == RG_ERR_CLOSED && self->lane_count > 1);
     for (uint32_t i = 0; i < self->lane_count; i++) {
@@ -294,12 +328,40 @@ void member_leave(struct member *self, int result)
     self->current = NULL;
 }
 
+/* That no message has come for a while does not prove that none is left. */
+static int report_idle(const struct member *self)
+{
+    if (self->obstacle == RG_ERR_PAUSED) {
+        return ctl_fail_with(self->obstacle, "the group is paused", "see `adminctl group info`",
+                             "messages may be left");
+    }
+    if (self->obstacle != 0) {
+        return ctl_fail_with(self->obstacle, "the connection or the stream's leader is lost",
+                             "see `adminctl cluster status`", "messages may be left");
+    }
+    if (!self->has_failed) {
+        return CTL_OK;
+    }
+    struct backlog left = count_backlog(self);
+    if (!left.is_known) {
+        return ctl_refuse(RG_ERR_IO, "some messages have failed, and may be left");
+    }
+    uint64_t died = left.dead - min_u64(self->dead_before, left.dead);
+    return left.waiting + died == 0
+               ? CTL_OK
+               : ctl_refuse(RG_ERR_IO,
+                            "not done: after failures, %" PRIu64
+                            " messages still wait, and %" PRIu64 " have become dead letters",
+                            left.waiting, died);
+}
+
 int member_report(struct member *self, int result)
 {
     int closed_code = atomic_load(&self->closed_code);
     if (closed_code == RG_ERR_TIMEOUT) {
-        ctl_note(
-            "warning: the server was lost during the drain, so finished messages may come again");
+        return ctl_fail_with(closed_code, "the server was lost during the drain",
+                             "consume again: finished messages may come again",
+                             "the acknowledgements are not confirmed");
     }
     if (result == RG_ERR_CLOSED && closed_code < 0) {
         return ctl_fail(self->ctl, closed_code,
@@ -308,5 +370,11 @@ int member_report(struct member *self, int result)
                             : "the server closed the consumer: was the group or stream deleted?",
                         "consuming ended");
     }
-    return result < 0 ? CTL_FAIL_CALL(self->ctl, result, "consuming ended") : CTL_OK;
+    if (result < 0) {
+        return CTL_FAIL_CALL(self->ctl, result, "consuming ended");
+    }
+    if (self->has_skipped) {
+        return ctl_fail(self->ctl, RG_ERR_CORRUPT, NULL, "damaged records were skipped");
+    }
+    return self->was_idle ? report_idle(self) : CTL_OK;
 }

@@ -36,6 +36,9 @@ struct member {
         struct member *member;
         struct rg_consumer *consumer;
         uint32_t partition;
+        /* why no messages come; set by the library's thread */
+        _Atomic bool is_down;
+        _Atomic bool is_paused;
     } * lanes; /* one for each chosen partition */
     uint32_t lane_count;
     uint32_t lane;  /* whose turn it is */
@@ -43,7 +46,16 @@ struct member {
     int wakeup;     /* an eventfd: a message may have come. Only with a command or several lanes */
     uint64_t last_event;         /* a hash of its text; only for the library's thread */
     struct member_lane *current; /* of the last message */
-    _Atomic int closed_code; /* why the server ended the consumer; set by the library's thread */
+    _Atomic int closed_code;  /* why the server ended the consumer; set by the library's thread */
+    _Atomic bool has_skipped; /* damaged records */
+    uint64_t dead_before;     /* only with --idle: the group's dead letters */
+
+    /* set by the caller, for member_report */
+    bool was_idle;   /* it ends because of --idle */
+    bool has_failed; /* the work on some message, at least once */
+
+    /* set by member_leave */
+    int obstacle; /* an rg_err that says why no messages came; 0: none */
 
     /* set by member_describe */
     bool is_ordered; /* the group has strict order, so a message that fails holds up the others */
@@ -73,14 +85,14 @@ struct member {
      "messages to fetch ahead (default: about a second of work; in an exclusive group 4096, "      \
      "or 1 with --exec)"},                                                                         \
     {"mode", 0, OPTION_TEXT, &(self)->mode, "MODE",                                                \
-     "mode of a new group: shared (default), exclusive or keyed"},                                 \
+     "shared (default), exclusive or keyed; a group that exists must have this mode"},                               \
     {"order", 0, OPTION_TEXT, &(self)->order, "ORDER",                                             \
-     "order of a new exclusive group: strict (default) or relaxed"},                               \
+     "order of an exclusive group: strict (default) or relaxed"}    ,                               \
     {"filter", 0, OPTION_TEXT, &(self)->filter, "MATCHERS",                                        \
      "only records whose keys match, such as 'eu.*.paid,us.#'; a group that exists must have "     \
      "this filter"},                                                                               \
     {"strict", 0, OPTION_FLAG, &(self)->options.strict, NULL,                                      \
-     "with --mode: fail (DIFFERS) if the group exists with another mode"},                         \
+     "not needed: a group with another mode is always refused"}          ,                         \
     {"priority", 0, OPTION_NUMBER, &(self)->priority, "N",                                         \
      "exclusive groups: the waiting consumer with the highest priority is next (default 0)"}
 /* clang-format on */
@@ -92,7 +104,7 @@ int member_check(struct member *self);
 int member_join(struct member *self, const char *stream, unsigned flags);
 /* Like rg_consumer_next, for all partitions in turn. For commands, see jobs.h. */
 int member_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record);
-/* Read the group's configuration, and warn if it has another mode. Errors are ignored. */
+/* Read the group's configuration. Errors are ignored. */
 void member_describe(struct member *self, const char *stream);
 /* When to deliver a message again after its command has failed, unless the user says so: the
  * group's back-off, or else a delay that doubles with each attempt. */
@@ -100,7 +112,8 @@ uint64_t member_retry_ms(const struct member *self, const struct rg_record *reco
 /* Leave the group. If `result` is 0, first give back all messages that were not taken, and wait
  * until the acknowledgements are durable. */
 void member_leave(struct member *self, int result);
-/* Print why the consumer ended, if `result` is an error. Returns an exit code. */
+/* Print why the consumer ended if `result` is an error, or what work is left undone. Returns an
+ * exit code. */
 int member_report(struct member *self, int result);
 
 #endif

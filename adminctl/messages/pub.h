@@ -13,7 +13,7 @@
 #include "adminctl/records/lines.h"
 #include "adminctl/base/progress.h"
 
-enum { PUB_BATCH_LINES = 8192, PUB_BATCH_BYTES = 1 << 20, PUB_NOTES_MAX = 20, PUB_NOTE_SIZE = 100 };
+enum { PUB_BATCH_LINES = 8192, PUB_BATCH_BYTES = 1 << 20 };
 
 struct pub {
     struct ctl *ctl;
@@ -97,9 +97,9 @@ struct pub_batch {
     size_t starts[PUB_BATCH_LINES + 1];
     /* The first line after the batch is no record, and this is why. NULL: no such line. */
     const char *problem;
-    char noted[PUB_NOTES_MAX][PUB_NOTE_SIZE]; /* what was said about lines in JSON so far */
-    size_t note_count;
-    size_t dropped; /* lines that were read after that one */
+    char problem_text[200];
+    size_t dropped;        /* lines that were read after that one */
+    bool joins_partitions; /* the user was told */
 };
 
 /* Some lines of a batch. */

@@ -102,36 +102,16 @@ static struct span batch_part(const struct pub_batch *self, size_t part)
     return span_make(self->text.data + start, self->ends[part] - start);
 }
 
-struct noting {
-    struct pub_batch *batch;
-    const char *source;
-    uint64_t line;
-    bool uses_partitions;
-};
-
-/* Say each thing once, for the first line that has it. */
-static void note_once(struct noting *self, const char *text)
-{
-    struct pub_batch *batch = self->batch;
-    for (size_t i = 0; i < batch->note_count; i++) {
-        if (strcmp(batch->noted[i], text) == 0) {
-            return;
-        }
-    }
-    if (batch->note_count < PUB_NOTES_MAX) {
-        (void) snprintf(batch->noted[batch->note_count++], PUB_NOTE_SIZE, "%s", text);
-        ctl_note("warning: %s, line %" PRIu64 " and maybe later ones: %s%s", self->source,
-                 self->line, text,
-                 batch->note_count == PUB_NOTES_MAX ? "; further warnings are not shown" : "");
-    }
-}
-
+/* A field that cannot be stored makes its line no record. A stream that is no topic takes the
+ * records of all partitions. */
 static void on_unknown(void *ud, struct span field, bool is_of_header)
 {
-    const char *text = STR_FORMAT(PUB_NOTE_SIZE, "the unknown field '%s'%s is not stored",
-                                  STR_ESCAPE(48, field), is_of_header ? " of a header" : "");
-    if (!((struct noting *) ud)->uses_partitions || is_of_header || !span_is(field, "partition")) {
-        note_once(ud, text);
+    struct pub_batch *batch = ud;
+    if (batch->problem == NULL && (is_of_header || !span_is(field, "partition"))) {
+        batch->problem = str_format(batch->problem_text, sizeof(batch->problem_text),
+                                    "the unknown field '%s'%s would be lost. To store each line as "
+                                    "a payload: --format raw",
+                                    STR_ESCAPE(48, field), is_of_header ? " of a header" : "");
     }
 }
 
@@ -144,19 +124,17 @@ static uint32_t partition_of(const struct pub *pub, struct rg_bytes key)
 /* Make the records from lines in JSON. They end before the first line that is no record. */
 static void batch_read_json(struct pub_batch *self, const struct pub *pub)
 {
-    struct noting noting = {self, pub->source != NULL ? pub->source : "standard input", 0,
-                            pub->topic != NULL};
     LOCAL_BUF(room);
     struct record_json record;
     self->problem = NULL;
     for (size_t i = 0; i < self->count; i++) {
         struct span line = batch_part(self, 2 * i);
-        noting.line = self->numbers[i];
         if (!utf8_is_valid(line)) {
-            note_once(&noting, "it is not in UTF-8; its bytes are stored as they are");
+            self->problem = "it is not in UTF-8. Convert it with iconv, or use --format raw";
         }
-        self->problem = record_json_read(self->text.data + (line.data - self->text.data), line.size,
-                                         &room, &record, on_unknown, &noting);
+        const char *problem = record_json_read(self->text.data + (line.data - self->text.data),
+                                               line.size, &room, &record, on_unknown, self);
+        self->problem = problem != NULL ? problem : self->problem;
         if (self->problem != NULL) {
             self->dropped = self->count - i - 1;
             self->count = i;
@@ -168,8 +146,9 @@ static void batch_read_json(struct pub_batch *self, const struct pub *pub)
             pub->topic != NULL && record.has_partition
                 ? (uint32_t) (record.partition % pub->partitions)
                 : partition_of(pub, (struct rg_bytes){record.key.data, record.key.size});
-        if (pub->topic != NULL && record.partition >= pub->partitions) {
-            note_once(&noting, "the topic has fewer partitions, so some of the file's are joined");
+        if (pub->topic != NULL && record.partition >= pub->partitions && !self->joins_partitions) {
+            self->joins_partitions = true;
+            ctl_note("the topic has fewer partitions, so some of the file's are joined");
         }
     }
 }

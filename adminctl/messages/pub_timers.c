@@ -53,8 +53,6 @@ static struct span word_of(const char *text)
 
 int pub_timers_prepare(struct pub *pub)
 {
-    static const char *const unfit[] = {"once", "expect-offset", "expect-no-stream",
-                                        "expect-last-id", "fence"};
     const struct when_words words = {word_of(given.after), word_of(given.at), word_of(given.every),
                                      word_of(given.cron), word_of(given.zone)};
     LOCAL_BUF(why);
@@ -63,11 +61,6 @@ int pub_timers_prepare(struct pub *pub)
     }
     if (!pub->sets_timers) {
         return 0;
-    }
-    for (size_t i = 0; i < OPTIONS_COUNT(unfit); i++) {
-        if (options_has(span_of(unfit[i]))) {
-            return ctl_usage("pub: --%s does not work with timers", unfit[i]);
-        }
     }
     if (when_parse(&words, &why, &when) != 0) {
         return ctl_usage("pub: %s", buf_text(&why));

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -107,6 +108,17 @@ bool message_output_is_closed(void)
     return poll(&output, 1, 0) == 1 && (output.revents & (POLLERR | POLLHUP)) != 0;
 }
 
+static _Atomic uint64_t dropped; /* counted on the library's thread */
+
+int message_report_dropped(void)
+{
+    return dropped == 0 ? CTL_OK
+                        : ctl_refuse(ERR_IO,
+                                     "%llu messages were dropped, because this subscriber was too "
+                                     "slow",
+                                     (unsigned long long) dropped);
+}
+
 /* Print events of a subscription to standard error. For rg_subscribe_options.on_event. */
 static void on_event(void *ud, struct rg_subscription *subscription,
                      const struct rg_es_event *event)
@@ -121,6 +133,7 @@ static void on_event(void *ud, struct rg_subscription *subscription,
         ctl_note("connection lost (%s); reconnecting", rg_error_name(event->code));
         break;
     case RG_ES_DROPPED:
+        dropped += event->count;
         ctl_note(
             "too slow: %llu messages were dropped, the first with topic '%s', the last with '%s'",
             (unsigned long long) event->count, or_empty(event->first_topic),

@@ -30,5 +30,7 @@ bool message_output_is_closed(void);
 /* Connect, and subscribe to the arguments. Returns 0, or an exit code after printing the error. */
 int message_subscribe(struct ctl *ctl, struct rg_subscribe_options *options,
                       struct rg_subscription **ret_subscription);
+/* Fail if the server has dropped messages of the subscription. Returns an exit code. */
+int message_report_dropped(void);
 
 #endif

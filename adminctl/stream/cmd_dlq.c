@@ -34,14 +34,20 @@ static bool has_header(const struct rg_record *record, const char *name, const c
     return false;
 }
 
-/* The stream may have been undeleted under a new name. The ID of a copy begins with its ID. */
+/* The stream may have been undeleted or restored under a new name. The ID of a copy begins with the
+ * ID that the stream had before a restore. */
 static bool is_from(struct ctl *ctl, const struct rg_record *record, const char *stream)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
     struct uuid id;
-    return has_header(record, "rg-dlq-stream", stream) ||
-           (ask_describe(ctl, stream, NULL, NULL, &answer) == 0 &&
-            uuid_from_bytes(bytes_of(answer->stream->stream_id), &id) == 0 &&
+    if (has_header(record, "rg-dlq-stream", stream)) {
+        return true;
+    }
+    if (ask_describe(ctl, stream, NULL, NULL, &answer) != 0) {
+        return false;
+    }
+    return (answer->stream->spec != NULL && answer->stream->spec->restored_end != 0) ||
+           (uuid_from_bytes(bytes_of(answer->stream->stream_id), &id) == 0 &&
             span_begins_with(span_make(record->id.data, record->id.size), span_of(UUID_TEXT(&id))));
 }
 
@@ -195,7 +201,7 @@ static int find_unknown(struct ctl *ctl, const Railgun__DeadLetters *change, con
     return result;
 }
 
-/* Only a replay that has done nothing fails. Otherwise, returns `result`. */
+/* A drop of what is no dead letter has its aim, and returns `result`. All else fails. */
 static int tell_unknown(const struct ctl *ctl, const Railgun__DeadLettersOk *ok,
                         struct buf *unknown, int result)
 {
@@ -207,10 +213,10 @@ static int tell_unknown(const struct ctl *ctl, const Railgun__DeadLettersOk *ok,
         buf_printf(&text, "no such dead letter yet: it is still being copied to '%s'",
                    or_empty(ok->dlq_stream));
     }
-    if (ok->changed == 0 && strcmp(ctl->verb, "replay") == 0) {
+    if (unknown->size == 0 || strcmp(ctl->verb, "replay") == 0) {
         return ctl_refuse(ERR_NOT_FOUND, "%s", buf_text(&text));
     }
-    ctl_note("warning: %s", buf_text(&text));
+    ctl_note("%s", buf_text(&text));
     return result;
 }
 

@@ -11,9 +11,11 @@
 
 static int list_groups(struct ctl *ctl)
 {
+    bool sums = ctl->partitions->wants_whole && (!listing_wants_all() || ctl->argument_count != 0 ||
+                                                 options_has(span_of("all-partitions")));
     Railgun__List request = {MESSAGE(list),       .kind = RAILGUN__KIND__KIND_GROUP,
                              .counts = true,      .stream = borrowed(ctl->arguments[0]),
-                             WITH(details, true), WITH(sums, ctl->partitions->wants_whole)};
+                             WITH(details, true), WITH(sums, sums)};
     return ask_list(ctl, &request, ctl->what, foreign_show_item);
 }
 
@@ -22,14 +24,14 @@ static int group_ls(struct ctl *ctl)
     /* JSON calls the age lag_ms */
     listing_set_form(
         ctl, "stream group state lag:n oldest oldest=lag_ms in_flight:n dead:n members partition");
-    return summary_lacks_sums(ctl) ? partitions_each(ctl, list_groups) : list_groups(ctl);
+    return list_groups(ctl);
 }
 
-static struct command_page given_page = {.cursor = "last", .limit = 1000};
+static struct command_page given_page = {.cursor = "last", .limit = UINT64_MAX};
 static const struct option_spec group_pending_specs[] = {
     {"after", 0, OPTION_NUMBER, &given_page.after, "OFFSET", "start after this offset"},
     {"limit", 'n', OPTION_NUMBER, &given_page.limit, "N",
-     "at most N ranges of offsets (default 1000)"},
+     "at most N ranges of offsets (default: all)"},
 };
 
 const struct command group_commands[] = {

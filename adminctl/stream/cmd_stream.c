@@ -26,7 +26,7 @@ static bool given_sums;
 static const struct option_spec stream_ls_specs[] = {
     {"prefix", 0, OPTION_TEXT, &given_prefix, "TEXT", "only names that begin with TEXT"},
     {"all-partitions", 0, OPTION_FLAG, &given_sums, NULL,
-     "one row with sums for each Kafka topic; the default at a terminal"},
+     "one row with sums for each Kafka topic, even with --all"},
     {"deleted", 0, OPTION_FLAG, &given_deleted, NULL,
      "list streams that were deleted and can be undeleted"}};
 
@@ -37,12 +37,12 @@ static int stream_ls(struct ctl *ctl)
     if (given_deleted) {
         request.has_kind = request.has_deleted = request.deleted = request.has_limit = true;
         request.limit = UINT32_MAX;
-        return given_sums || listing_is_short(ctl)
+        return given_sums || !listing_wants_all()
                    ? deleted_list_show(ctl, &request)
                    : ask_list(ctl, &request, "list deleted streams", put_deleted);
     }
     request.has_details = request.details = request.has_sums = true;
-    request.sums = given_sums || listing_is_short(ctl);
+    request.sums = given_sums || !listing_wants_all();
     listing_set_form(ctl,
                      "name kind records:n size=bytes keeps replicas groups last_write:t state:?");
     return ask_list(ctl, &request, "list streams", foreign_show_item);
@@ -55,10 +55,11 @@ const struct command stream_commands[] = {
               "export import backup restore freeze delete undelete"},
     {.usage = "adminctl stream ls [--prefix TEXT] [--deleted]",
      .summary = "list streams",
-     .help =
-         "List the streams by name, with kind, size, limits, working replicas and last write. At a "
-         "terminal, a Kafka topic is one row, and the column STATE appears if a stream is not ok. "
-         "A script gets the tables of timers only with --all.",
+     .help = "List the streams by name, with kind, size, limits, working replicas and last write. "
+             "A Kafka "
+             "topic is one row; with --all, each of its partitions is. At a terminal, the column "
+             "STATE appears if a stream is not ok. "
+             "A script gets the tables of timers only with --all.",
      .more_options = listing_both_options,
      OPTIONS(stream_ls_specs),
      .run = stream_ls},

@@ -10,12 +10,10 @@
 #include "adminctl/base/request.h"
 #include "adminctl/base/timers.h"
 
-enum { SHORT_LIST = 1000 };
-
 static uint64_t given_limit = UINT64_MAX;
 static const struct option_spec timer_ls_specs[] = {
     {"limit", 'n', OPTION_NUMBER, &given_limit, "N",
-     "at most N timers of each partition (default: 1,000 at a terminal, else all)"},
+     "at most N timers of each partition (default: all)"},
 };
 
 struct rows {
@@ -40,8 +38,7 @@ static bool add_row(void *ud, const Railgun__TimerInfo *info)
 static int timer_ls(struct ctl *ctl)
 {
     LOCAL_BUF(columns);
-    bool is_short = given_limit == UINT64_MAX && listing_is_short(ctl);
-    struct rows rows = {report_list(ctl), is_short ? SHORT_LIST : given_limit};
+    struct rows rows = {report_list(ctl), given_limit};
     int result = timers_walk(ctl, ctl->arguments[0], ctl->what, add_row, &rows);
     if (result != 0) {
         output_discard(&rows.out);

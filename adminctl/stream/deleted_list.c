@@ -13,6 +13,7 @@
 struct rows {
     const Railgun__List *request;
     struct output *out;
+    bool is_cut;
 };
 
 /* By topic, then the newest first. Partition 0 is deleted last, so the others follow it. */
@@ -39,7 +40,7 @@ static bool belongs_to(const Railgun__ListItem *item, const Railgun__ListItem *f
 
 static int add_rows(struct ctl *ctl, void *ud)
 {
-    const struct rows *self = ud;
+    struct rows *self = ud;
     LOCAL_MESSAGE(Railgun__ListOk, page);
     int result = ASK(ctl, self->request, "list deleted streams", &page);
     if (result != 0) {
@@ -65,20 +66,19 @@ static int add_rows(struct ctl *ctl, void *ud)
         report_number_if(self->out, "partitions", row.partitions > 1, count);
         listing_end_row(ctl, self->out);
     }
-    if (page->more) {
-        ctl_note("not all are shown: use --prefix to see the others");
-    }
+    self->is_cut |= page->more;
     return 0;
 }
 
 int deleted_list_show(struct ctl *ctl, const Railgun__List *request)
 {
-    struct rows rows = {request, report_list(ctl)};
+    struct rows rows = {request, report_list(ctl), false};
     int result = listing_each_namespace(ctl, add_rows, &rows);
     if (result != 0) {
         output_discard(&rows.out);
         return result;
     }
     listing_set_form(ctl, "name stream_id partitions:? deleted:t undelete_until");
-    return report_end(&rows.out);
+    result = report_end(&rows.out);
+    return result == 0 && rows.is_cut ? ask_refuse_cut() : result;
 }

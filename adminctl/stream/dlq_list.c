@@ -16,7 +16,7 @@
 enum { PAGE_LETTERS = 1000, CELL_BYTES = 40, JSON_BYTES = 1024 };
 
 static uint64_t given_after;
-static uint64_t given_limit = 1000;
+static uint64_t given_limit = UINT64_MAX;
 
 struct letters {
     struct ctl *ctl;
@@ -24,8 +24,9 @@ struct letters {
     struct hash64 *unreadable; /* a set: hashes of the names of streams in this namespace */
     uint64_t left;
     bool has_more;
-    bool has_group; /* the one that the user has named */
-    int exit_code;  /* of the first group that was left out */
+    bool is_restored; /* the current stream, maybe under another name than its copies have */
+    bool has_group;   /* the one that the user has named */
+    int exit_code;    /* of the first group that was left out */
 };
 
 /* Returns a record in *ret_page, or NULL. */
@@ -43,9 +44,7 @@ static const Railgun__Record *read_one(struct letters *self, const char *stream,
     int error = ASK_QUIETLY(self->ctl, &request, ret_page, NULL);
     if (error != 0 && error != ERR_OUT_OF_RANGE && error != ERR_CORRUPT) {
         (void) hash64_put(self->unreadable, hash, self); /* it was not in the set */
-        if (ctl_is_for_person(self->ctl)) {
-            ctl_note("cannot read the records in stream '%s': %s", stream, err_name(error));
-        }
+        ctl_note("cannot read the records in stream '%s': %s", stream, err_name(error));
     }
     const Railgun__ReadOk *page = *ret_page;
     bool is_found = error == 0 && page->base_offset == offset && page->batch != NULL &&
@@ -82,7 +81,8 @@ static void put_record(struct letters *self, const Railgun__DeadLetters *request
     LOCAL_MESSAGE(Railgun__ReadOk, original);
     const Railgun__Record *record = read_one(self, dlq_stream, letter->dlq_offset, &copy);
     /* After a repair, the dead-letter stream has used its offsets again. */
-    bool is_copy = record != NULL && has_header(record, "rg-dlq-stream", request->stream) &&
+    bool is_copy = record != NULL &&
+                   (self->is_restored || has_header(record, "rg-dlq-stream", request->stream)) &&
                    has_header(record, "rg-dlq-group", request->group) &&
                    has_header(record, "rg-dlq-offset", STR_FORMAT(24, "%" PRIu64, letter->offset));
     record = is_copy ? record : read_one(self, request->stream, letter->offset, &original);
@@ -115,13 +115,18 @@ static int list_group(struct letters *self, const char *stream, const char *grou
 {
     const char *what = STR_FORMAT(600, "list the dead letters of group '%.255s' of stream '%.255s'",
                                   group, stream);
-    struct uuid id;
-    int result = ask_stream_id(self->ctl, stream, what, &id);
+    LOCAL_MESSAGE(Railgun__DescribeOk, described);
+    int result = ask_describe(self->ctl, stream, NULL, what, &described);
+    if (result != 0) {
+        return result;
+    }
+    const Railgun__StreamInfo *info = described->stream;
+    self->is_restored = info->spec != NULL && info->spec->restored_end != 0;
     Railgun__DeadLetters request = {MESSAGE(dead_letters),
                                     WITH(op, RAILGUN__DEAD_LETTERS__OP__LIST),
                                     .stream = borrowed(stream),
                                     .group = borrowed(group),
-                                    WITH(stream_id, binary_of(&id, sizeof(id))),
+                                    WITH(stream_id, info->stream_id),
                                     WITH(after, given_after),
                                     .has_limit = true};
     for (bool more = true; result == 0 && more && !self->has_more;) {
@@ -186,9 +191,6 @@ static int list_namespace(struct ctl *ctl, void *ud)
 
 static int dlq_ls(struct ctl *ctl)
 {
-    if (given_after != 0 && ctl->argument_count == 0) {
-        return ctl_usage("dlq ls: --after needs a stream");
-    }
     struct letters self = {.ctl = ctl, .out = report_list(ctl), .left = given_limit};
     int result = listing_each_namespace(ctl, list_namespace, &self);
     if (result != 0) {
@@ -198,15 +200,12 @@ static int dlq_ls(struct ctl *ctl)
     listing_set_form(ctl, "stream group offset state:? time:t reason attempts key:? payload "
                           "last_error:?");
     result = report_end(&self.out);
-    if (result == 0 && self.has_more && !options_has(span_of("limit"))) {
-        ctl_note("only the first %" PRIu64 " are shown: raise --limit", given_limit);
-    }
     return result != 0 ? result : self.exit_code;
 }
 
 static const struct option_spec dlq_ls_specs[] = {
     {"after", 0, OPTION_NUMBER, &given_after, "OFFSET", "start after this offset"},
-    {"limit", 'n', OPTION_NUMBER, &given_limit, "N", "at most N (default 1000)"},
+    {"limit", 'n', OPTION_NUMBER, &given_limit, "N", "at most N (default: all)"},
 };
 
 const struct command dlq_list_commands[] = {
@@ -217,6 +216,7 @@ const struct command dlq_list_commands[] = {
          "stream, or of the namespace. Each has its offset, the time when it was given up, the "
          "reason, and the beginning of its key and payload. `dlq show` prints the whole record.",
      OPTIONS(dlq_ls_specs),
+     .needs = "after:$1",
      .more_options = listing_both_options,
      PARTITIONS(.runs_once = true, .offsets = "after"),
      .run = dlq_ls},

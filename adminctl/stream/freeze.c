@@ -40,13 +40,12 @@ struct round {
     struct ctl *ctl;
     struct output *out;
     struct buf named; /* for unmatched_warn */
-    uint64_t unknown; /* other streams whose leaders do not answer */
     int error;        /* why the step is not complete; 0: it is */
     char detail[1000];
     struct buf lacking; /* a ListOk: the streams that lack the step */
 };
 
-/* A matcher stands for whole topics, also in scripts. */
+/* A matcher stands for whole topics. */
 static bool is_named(const struct round *self, struct span stream)
 {
     struct span topic;
@@ -92,7 +91,11 @@ static void look_at_named(struct round *self, const Railgun__ListItem *item)
 
 static void look_at_other(struct round *self, const Railgun__ListItem *item)
 {
-    self->unknown += !item->has_next_offset;
+    if (!item->has_next_offset && item->copy_of == NULL) {
+        self->error = ERR_NO_QUORUM;
+        (void) snprintf(self->detail, sizeof(self->detail),
+                        "stream '%s' does not answer, and may have outputs for these", item->name);
+    }
     for (size_t i = 0; i < item->n_owes; i++) {
         char room[NAME_SIZE_MAX];
         struct span owed = span_of(item->owes[i]);
@@ -152,9 +155,6 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
         buf_release(&round.named);
         if (result == 0 && round.error == 0 &&
             step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING) {
-            if (round.unknown != 0) {
-                ctl_note("some other streams do not answer: they may have outputs for these");
-            }
             return report_end(&round.out);
         }
         output_discard(&round.out);

@@ -8,6 +8,7 @@
 #include "common/gateways/amqp_show.h"
 #include "common/gateways/described.h"
 #include "common/show/info.h"
+#include "common/show/words.h"
 #include "common/wire/client.view.h"
 
 #include "adminctl/base/listing.h"
@@ -37,14 +38,6 @@ int summary_find(struct ctl *ctl, const char *group, bool with_counts, Railgun__
     return result;
 }
 
-bool summary_lacks_sums(struct ctl *ctl)
-{
-    LOCAL_MESSAGE(Railgun__ListOk, page);
-    const Railgun__ListItem *item = NULL;
-    return ctl->partitions->is_whole && summary_find(ctl, NULL, false, &page, &item) == 0 &&
-           item != NULL && !item->has_partitions;
-}
-
 void summary_put_settings(const struct ctl *ctl, struct output *out, const ProtobufCMessage *spec,
                           const char *shown)
 {
@@ -57,6 +50,25 @@ void summary_put_settings(const struct ctl *ctl, struct output *out, const Proto
         setting_show(out, spec);
         output_end(out);
     }
+}
+
+int summary_describe_topic(struct ctl *ctl, struct output *out, const char *group,
+                           Railgun__DescribeOk **ret_answer)
+{
+    LOCAL_BUF(differing);
+    Railgun__Describe request = {
+        MESSAGE(describe),
+        WITH(kind, group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM),
+        .name = borrowed(PARTITION_NAME(ctl->partitions->topic, 0)),
+        .group = borrowed(group),
+        WITH(scope, RAILGUN__SCOPE__SCOPE_TOPIC),
+        WITH(only_settings, true)};
+    int result = ASK(ctl, &request, ctl->what, ret_answer);
+    for (size_t i = 0; result == 0 && i < (*ret_answer)->n_differing; i++) {
+        words_add(&differing, (*ret_answer)->differing[i]);
+    }
+    output_text(out, "differing", buf_span(&differing));
+    return result;
 }
 
 void summary_put_amqp(struct ctl *ctl, struct output *out, const Railgun__StreamInfo *info)

@@ -14,11 +14,13 @@ int summary_of_group(struct ctl *ctl);
  * *ret_item points into *ret_page; NULL: there is no such thing. Returns errors like ask. */
 int summary_find(struct ctl *ctl, const char *group, bool with_counts, Railgun__ListOk **ret_page,
                  const Railgun__ListItem **ret_item);
-/* Is a whole topic chosen, whose partitions the server is too old to add up? */
-bool summary_lacks_sums(struct ctl *ctl);
 /* Add "settings": the changed ones for a person, except for those that are `shown`; else "spec". */
 void summary_put_settings(const struct ctl *ctl, struct output *out, const ProtobufCMessage *spec,
                           const char *shown);
+/* Ask for the settings on which all partitions of the topic, or of its `group`, agree. Adds the
+ * names of the others as "differing". Returns errors like ask. */
+int summary_describe_topic(struct ctl *ctl, struct output *out, const char *group,
+                           Railgun__DescribeOk **ret_answer);
 /* Add what AMQP clients see of the stream, if anything. */
 void summary_put_amqp(struct ctl *ctl, struct output *out, const Railgun__StreamInfo *info);
 /* Print the summary of a topic. It fails if a partition is unavailable. */

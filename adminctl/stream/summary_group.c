@@ -20,7 +20,8 @@ enum { NAMED_MEMBERS_MAX = 3 };
 static const char FORM[] =
     "stream group description:? state paused_by:? problems:? lag:n oldest:? "
     "in_flight:n waiting=held_back:? dead:n floor members consumers:? owner:? "
-    "priorities:? rate:? settings:? locked:? partitions=by_partition";
+    "priorities:? rate:? settings:? differing:? "
+    "locked:? partitions=by_partition";
 static const char SHOWN[] = " description gateway copied kept_while_delayed push.maker "
                             "push.maker_created_us priorities weights rate rate_per_ms ";
 
@@ -121,7 +122,6 @@ static void add_up(Railgun__GroupInfo *sum, const Railgun__GroupInfo *part)
     sum->dying += part->dying;
 }
 
-/* The settings are those of the first partition that has the group. */
 static int put_topic(struct ctl *ctl, struct output *out, const Railgun__ListItem *item)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, first);
@@ -141,11 +141,17 @@ static int put_topic(struct ctl *ctl, struct output *out, const Railgun__ListIte
         }
     }
     foreign_show_item(out, item);
+    LOCAL_MESSAGE(Railgun__DescribeOk, topic);
+    int result = first != NULL && item->unavailable == 0
+                     ? summary_describe_topic(ctl, out, item->group, &topic)
+                     : 0;
     if (first != NULL) {
-        put_remarks(ctl, out, first->group);
+        Railgun__GroupInfo sum = *first->group;
+        sum.spec = topic != NULL && topic->group != NULL ? topic->group->spec : NULL;
+        put_remarks(ctl, out, &sum);
     }
     show_item_parts(out, item);
-    return 0;
+    return result;
 }
 
 int summary_of_group(struct ctl *ctl)
@@ -160,7 +166,7 @@ int summary_of_group(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    if (is_whole && (item == NULL || item->n_parts == 0)) { /* in memory, or an older server */
+    if (is_whole && (item == NULL || item->n_parts == 0)) { /* in memory */
         return partitions_each(ctl, summary_in_full);
     }
     struct output *out = report_object(ctl);

@@ -17,13 +17,13 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 
-enum { PROBLEMS_SIZE_MAX = 300, DESCRIBED_MAX = 500, LATE_MS = 10000 };
+enum { PROBLEMS_SIZE_MAX = 300, LATE_MS = 10000 };
 
 #define FORM(replicas)                                                                             \
     "name description:? kind type flags:? state problems:? ready:n held:n consumers:n dying:n? "   \
     "records:n offsets keys size=bytes keeps " replicas                                            \
     " groups timers=timers_in_words last_write:t copy_lag transactions arguments:? policy:? "      \
-    "settings:? locked:? bindings"
+    "settings:? differing:? locked:? bindings"
 static const char SHOWN[] = " description replicas partitions copy_of table frozen restoring "
                             "gateway queue bindings ";
 
@@ -173,31 +173,26 @@ static int summarise_one(struct ctl *ctl)
     return report_end(&out);
 }
 
-/* Describe each partition that is available. The settings are those of the first. */
+/* Describe each partition that is available. */
 static int put_partitions(struct ctl *ctl, struct output *out, const Railgun__ListItem *item)
 {
-    LOCAL_MESSAGE(Railgun__DescribeOk, first);
+    LOCAL_MESSAGE(Railgun__DescribeOk, topic);
     LOCAL_BUF(problems);
     LOCAL_BUF(nodes);
-    size_t most = listing_is_short(ctl) ? DESCRIBED_MAX : SIZE_MAX;
-    if (item->n_parts > most) {
-        ctl_note("only %zu partitions are asked for their problems: --all asks all", most);
-    }
     for (size_t i = 0; i < item->n_parts; i++) {
-        LOCAL_MESSAGE(Railgun__DescribeOk, other);
+        LOCAL_MESSAGE(Railgun__DescribeOk, answer);
         LOCAL_BUF(own);
-        Railgun__DescribeOk **answer = first == NULL ? &first : &other;
         struct list_item_view part = list_item_view(bytes_of(item->parts[i]));
         const char *name = PARTITION_NAME(ctl->partitions->topic, part.partition);
         if (part.unavailable != 0) {
             words_add(&own, part.has_spec ? "no leader" : "its stream was deleted");
-        } else if (i < most) {
-            int result = ask_describe(ctl, name, NULL, ctl->what, answer);
+        } else {
+            int result = ask_describe(ctl, name, NULL, ctl->what, &answer);
             if (result != 0) {
                 return result;
             }
-            add_problems(&own, (*answer)->stream);
-            add_nodes(&nodes, (*answer)->stream);
+            add_problems(&own, answer->stream);
+            add_nodes(&nodes, answer->stream);
         }
         buf_append_byte(&nodes, '\n');
         if (own.size != 0) {
@@ -208,11 +203,13 @@ static int put_partitions(struct ctl *ctl, struct output *out, const Railgun__Li
     LOCAL_BUF(beginning);
     words_begin(&beginning, buf_span(&problems), PROBLEMS_SIZE_MAX);
     output_text_as(out, "problems", buf_span(&problems), buf_text(&beginning));
-    if (first != NULL) {
-        put_settings(ctl, out, first->stream);
+    int result =
+        summary_count_missing(item) == 0 ? summary_describe_topic(ctl, out, NULL, &topic) : 0;
+    if (topic != NULL && topic->stream != NULL) {
+        put_settings(ctl, out, topic->stream);
     }
     show_item_parts_on(out, item, output_is_json(out) ? span_of("") : buf_span(&nodes));
-    return 0;
+    return result;
 }
 
 static int summarise_topic(struct ctl *ctl)
@@ -221,7 +218,7 @@ static int summarise_topic(struct ctl *ctl)
     const Railgun__ListItem *item = NULL;
     int result = summary_find(ctl, NULL, true, &page, &item);
     if (result != 0 || item == NULL || item->n_parts == 0) {
-        return result != 0 ? result : partitions_each(ctl, summary_in_full); /* an older server */
+        return result != 0 ? result : partitions_each(ctl, summary_in_full);
     }
     struct output *out = report_object(ctl);
     foreign_show_item(out, item);

@@ -15,6 +15,7 @@
 #include "common/show/suggest.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/message.h"
+#include "common/wire/scan.h"
 #include "common/wire/settings.h"
 
 enum { SETTING_LIST_MAX = 64, RATE_PERIOD_MS = 1000 /* what a rate_per_ms of 0 means */ };
@@ -404,11 +405,19 @@ int setting_assign(ProtobufCMessage *message, const char *assignment, struct buf
     }
     LOCAL_BUF(path);
     buf_append(&path, span_make(assignment, (size_t) (equals - assignment)));
-    if (is_set(message, buf_text(&path))) {
+    if (!is_set(message, buf_text(&path))) {
+        return setting_put(message, buf_text(&path), equals + 1, problem);
+    }
+    LOCAL_BUF(before);
+    LOCAL_BUF(after);
+    scan_pack(&before, message);
+    int error = setting_put(message, buf_text(&path), equals + 1, problem);
+    scan_pack(&after, message);
+    if (error == 0 && !span_equal(buf_span(&before), buf_span(&after))) {
         buf_printf(problem, "%s is given more than once", buf_text(&path));
         return ERR_USAGE;
     }
-    return setting_put(message, buf_text(&path), equals + 1, problem);
+    return error;
 }
 
 /* --- printing --- */

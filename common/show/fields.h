@@ -19,7 +19,7 @@
  * 0, or ERR_USAGE with the reason in `problem`. */
 int setting_put(ProtobufCMessage *message, const char *path, const char *value,
                 struct buf *problem);
-/* Like setting_put, for "path=value". Refuses a field that has a value already. */
+/* Like setting_put, for "path=value". Fails if the field had another value. */
 int setting_assign(ProtobufCMessage *message, const char *assignment, struct buf *problem);
 
 /* Append the path as the server writes it: "max-age" becomes "max_age_ms". Unknown paths stay as

@@ -119,10 +119,15 @@ static void put_kind(struct output *out, const Railgun__ListItem *item)
     }
 }
 
-static void put_keeps(struct output *out, const Railgun__StreamSpec *spec)
+static void put_keeps(struct output *out, const Railgun__ListItem *item)
 {
+    const Railgun__StreamSpec *spec = item->spec;
     if (spec == NULL) {
         output_unknown(out, "keeps");
+        return;
+    }
+    if (item->keeps_differ) {
+        output_text(out, "keeps", span_of("differs by partition"));
         return;
     }
     LOCAL_BUF(words);
@@ -182,11 +187,12 @@ static void put_replicas(struct output *out, const Railgun__ListItem *item)
     uint64_t wanted = item->spec != NULL ? max_u64(item->spec->replicas, 1) : 0;
     uint64_t up = min_u64(item->replicas_up, wanted); /* there are more during a move */
     if (output_is_json(out)) {
-        put_number(out, "replicas", wanted != 0, wanted, "");
+        put_number(out, "replicas", wanted != 0 && !item->replicas_differ, wanted, "");
         put_number(out, "replicas_up", item->has_replicas_up, up, "");
     } else {
         put_number(out, "replicas", wanted != 0 && item->has_replicas_up, up,
-                   STR_FORMAT(48, "%" PRIu64 "/%" PRIu64, up, wanted));
+                   item->replicas_differ ? "differ by partition"
+                                         : STR_FORMAT(48, "%" PRIu64 "/%" PRIu64, up, wanted));
     }
 }
 
@@ -200,7 +206,7 @@ void show_stream_item(struct output *out, const Railgun__ListItem *item)
     put_size(out, item);
     put_kind(out, item);
     put_state(out, item, stream_state(item));
-    put_keeps(out, item->spec);
+    put_keeps(out, item);
     put_replicas(out, item);
     put_number(out, "groups", item->has_groups, item->groups, "");
     words_put_time(out, "last_write", item->last_ts_us);
@@ -323,6 +329,9 @@ void show_item_parts_on(struct output *out, const Railgun__ListItem *item, struc
         } else {
             put_state(out, part, stream_state(part));
             put_size(out, part);
+            if (item->keeps_differ) {
+                put_keeps(out, part);
+            }
             put_replicas(out, part);
             words_put_time(out, "last_write", part->last_ts_us);
         }

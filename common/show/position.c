@@ -83,7 +83,8 @@ static int time_us(const char *text, uint64_t *ret_us)
     uint64_t number = 0;
     if (text[0] == '-') {
         uint64_t now_us = timesource_real_us(timesource_system());
-        if (str_to_duration_ms(span_of(text + 1), &number) != 0) {
+        bool lacks_unit = str_to_u64(span_of(text + 1), &number) == 0 && number != 0;
+        if (lacks_unit || str_to_duration_ms(span_of(text + 1), &number) != 0) {
             return ERR_BAD_FORMAT;
         }
         *ret_us = number < now_us / 1000 ? now_us - number * 1000 : 1;

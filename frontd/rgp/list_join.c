@@ -134,6 +134,28 @@ static void timers_sum_write(struct view_list parts, struct buf *out)
     VIEW_WRITE(out, list_item, .timers_view = &sum);
 }
 
+static bool keep_the_same(const struct stream_spec_view *one, const struct stream_spec_view *other)
+{
+    return one->max_age_ms == other->max_age_ms && one->max_bytes == other->max_bytes &&
+           one->max_records == other->max_records && one->retention == other->retention &&
+           one->retention_force == other->retention_force && one->table == other->table &&
+           one->per_key == other->per_key;
+}
+
+/* The sum has the settings of partition 0, which must not be taken for those of all. */
+static void differences_write(const struct list_item_view *own, struct buf *out)
+{
+    const struct stream_spec_view first = stream_spec_view(own->spec);
+    struct list_item_view found = {0};
+    VIEW_EACH (list_item, part, own->parts) {
+        const struct stream_spec_view spec = stream_spec_view(part.spec);
+        found.keeps_differ |= part.has_spec && !keep_the_same(&first, &spec);
+        found.replicas_differ |= part.has_spec && first.replicas != spec.replicas;
+    }
+    VIEW_WRITE(out, list_item, .keeps_differ = found.keeps_differ,
+               .replicas_differ = found.replicas_differ);
+}
+
 static void join_topic(struct answers *answers, const struct list_item_view *own, bool keeps_parts,
                        struct buf *out)
 {
@@ -150,6 +172,7 @@ static void join_topic(struct answers *answers, const struct list_item_view *own
     if (!own->has_partition) {
         sum.members += own->members;
         sum_write(&sum, out);
+        differences_write(own, out);
         timers_sum_write(list_item_view(buf_span(&parts)).parts, out);
         buf_append(out, keeps_parts ? buf_span(&parts) : span_of(""));
     } else if (sum.has_lag) {

@@ -165,21 +165,57 @@ def test_the_verbs_of_other_tools_work(node: Node) -> None:
         }.items():
             expect(line, 2, hint)
         ctl("stream add conf --table")
-        expect("keys conf eu.>", 0, "write 'eu.*.#'")
+        expect("keys conf eu.>", 2, "write 'eu.*.#'")
 
 
-def test_no_repeated_option_is_lost_in_silence(node: Node) -> None:
+def test_a_repeated_option_with_one_value_is_refused(node: Node) -> None:
     with home(node, "repeats"):
-        expect("user add both --role admin --role read", 0, "write a,b")
-        assert {each["name"]: each["roles"] for each in data("user ls")}["both"] == "read"
-        ctl("stream ensure s --subjects a --subjects b --labels a=1 --labels b=2")
-        spec = data("stream info s")["spec"]
-        assert (spec["subjects"], spec["labels"].split()) == ("b", ["b=2"])
+        expect("user add both --role admin --role read", 2, "write a,b")
+        assert "both" not in ctl("user ls")
+        expect("stream ensure s --subjects a --subjects b", 2, "write 'a b'")
+        expect("stream ensure s --max-age 1h --set max_age=2h", 2, "given more than once")
+        ctl("stream ensure s --max-age 1h --max-age 1h")
         ctl("pub s -K :", stdin="a:1\nb:2\nc:3\n")
-        assert ctl("read s --filter a --filter c").startswith("3\n")
-        expect("read s -k a --key c", 0, "--key is given more than once")
-        expect("stream remove s --filter a --filter c --yes s", 0, "only the last one counts")
-        assert ctl("read s") == "1\n2\n"
+        expect("read s -k a --key c", 2, "--key is given more than once")
+        expect("stream remove s --key a --key c --yes s", 2, "--key is given more than once")
+        assert ctl("-o json read s -o table") == "1\n2\n3\n"
+
+
+def test_a_time_without_a_unit_is_refused(node: Node) -> None:
+    with home(node, "units"):
+        ctl("stream ensure s --table")
+        for line in (
+            "put s k v --ttl 3600",
+            "consume s -g g --idle 5",
+            "consume s -g g --exec true --nack-delay 5",
+            "group ensure s g --ack-wait 30",
+            "group ensure s g --backoff 1s,5",
+            "group ensure s g --set drain_timeout=30",
+        ):
+            expect(line, 2, "unit")
+        ctl("read s --from @-30", 2)
+        assert data("group ls") == [] and ctl("read s") == ""
+        ctl("put s k v --ttl 0")
+        ctl("group ensure s g --set ack_wait_ms=30000")
+        assert data("group info s g")["spec"]["ack_wait_ms"] == 30000
+
+
+def test_an_option_without_effect_is_refused(node: Node) -> None:
+    with home(node, "combinations"):
+        ctl("stream ensure s")
+        ctl("group ensure s shared")
+        for line, reason in {
+            "read s --format %k -o json": "use --format or -o json, not both",
+            "consume s -g g --exec cat --format %k": "use --format or --exec, not both",
+            "consume s -g g --reason why": "--reason needs --exec or --nack-every or --reject",
+            "consume s -g shared --reject": "has no dead-letter stream",
+            "es pub topic --count 3": "es pub: --count needs PAYLOAD",
+            "es sub --sticky": "es sub: --sticky needs --group",
+            "reply --to a --text b --idle 1s": "use --to or --idle, not both",
+            "stream remove s --filter eu.> --yes s": "write 'eu.*.#'",
+        }.items():
+            expect(line, 2, reason)
+        expect("consume s -g shared --mode keyed --idle 1s", 4, "DIFFERS")
 
 
 def test_a_setting_without_a_value_is_no_server(node: Node) -> None:

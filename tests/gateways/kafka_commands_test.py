@@ -1,4 +1,4 @@
-"""adminctl's commands treat a Kafka topic as one thing, and scripts get what they got."""
+"""adminctl's commands treat a Kafka topic as one thing, at a terminal and in scripts."""
 
 import json
 import os
@@ -34,23 +34,24 @@ def result(node: Node, line: str, code: int = 0) -> Any:
     return json.loads(script(node, f"{line} -o json", code).stdout)
 
 
-def person(node: Node, line: str, typed: str | None = "", code: int = 0) -> str:
-    done = in_terminal(node.command(*line.split()), typed)
+def person(node: Node, line: str, code: int = 0) -> str:
+    done = in_terminal(node.command(*line.split()))
     assert done.code == code, done
     return done.text
 
 
 def fill(node: Node, topic: str, count: int = 4) -> None:
     create(node, topic, count, {})
-    script(node, f"pub {topic} -K : {ALL}")
+    script(node, f"pub {topic} -K :")
 
 
-def values(node: Node, topic: str, option: str = ALL) -> list[str]:
+def values(node: Node, topic: str, option: str = "") -> list[str]:
     return sorted(script(node, f"read {topic} {option}").stdout.split())
 
 
 def streams(node: Node, prefix: str, option: str = "") -> list[str]:
-    return sorted(item["name"] for item in result(node, f"stream ls --prefix {prefix} {option}"))
+    listed = result(node, f"stream ls --all --prefix {prefix} {option}")
+    return sorted(item["name"] for item in listed)
 
 
 def check_homes(node: Node, topic: str, count: int) -> None:
@@ -60,18 +61,49 @@ def check_homes(node: Node, topic: str, count: int) -> None:
         assert record["partition"] == (murmur2(record["key"].encode()) & 0x7FFFFFFF) % count
 
 
-def test_only_an_option_or_a_yes_destroys_more_than_partition_0(node: Node) -> None:
+def test_only_an_option_destroys_something_in_several_partitions(node: Node) -> None:
     fill(node, "purged")
     purge = "stream purge purged --yes purged"
-    for typed in "", "\n", "n\n":
-        assert "all 4 partitions of 'purged' at 127.0.0.1:" in person(node, purge, typed, 1)
+    for line in purge, "stream delete purged --yes purged --now", "del purged k0":
+        assert "all 4 partitions of 'purged'? Then add --all-partitions" in person(node, line, 2)
+        assert ALL in script(node, line, 2).stderr
     assert values(node, "purged") == VALUES
-    rest = 60 - len(values(node, "purged", "--partition 0"))
-    assert ALL in person(node, purge, None) and ALL in script(node, purge).stderr
-    assert len(values(node, "purged")) == rest
+    rest = 60 - result(node, f"{purge} --partition 0")["purged"]
+    assert 0 < len(values(node, "purged")) == rest < 60
     assert result(node, f"{purge} --keep 1 {ALL}")["purged"] == rest - 3
     assert not script(node, f"{purge} --partition 2").stderr
-    assert "purged 2 " in " ".join(person(node, purge, "y\n").split())
+    assert result(node, f"{purge} {ALL}")["purged"] == 2
+
+
+def test_a_script_gets_the_whole_topic(node: Node) -> None:
+    fill(node, "whole")
+    assert sorted(person(node, "read whole").split()) == values(node, "whole") == VALUES
+    for line in LINES.splitlines()[:12]:
+        key, value = line.split(":")
+        assert script(node, f"get whole {key}").stdout == f"{value}\n"
+    assert [(s["name"], s["records"]) for s in result(node, "stream ls --prefix whole")] == [
+        ("whole", 60)
+    ]
+    assert result(node, "stream info whole")["records"] == 60
+    assert sorted(script(node, "consume whole -g g -n 60").stdout.split()) == VALUES
+
+
+def test_records_without_a_key_keep_their_order_in_partition_0(node: Node) -> None:
+    create(node, "plain.lines", 3, {})
+    lines = "".join(f"{i:0999}\n" for i in range(100))
+    node.adminctl("pub", "plain.lines", stdin=lines)
+    assert script(node, "read plain.lines --partition 0").stdout == lines
+
+
+def test_a_summary_shows_only_settings_on_which_the_partitions_agree(node: Node) -> None:
+    script(node, "stream ensure mixed --partitions 3 --max-age 7d")
+    assert result(node, "stream ls --prefix mixed")[0]["keeps"] == "7 d"
+    script(node, "stream set mixed --max-age 9d --partition 0")
+    assert result(node, "stream ls --prefix mixed")[0]["keeps"] == "differs by partition"
+    info = result(node, "stream info mixed")
+    assert [each["keeps"] for each in info["by_partition"]] == ["9 d", "7 d", "7 d"]
+    assert info["differing"] == "max_age_ms" and "max_age_ms" not in info["spec"]
+    assert "max_age 9 d" not in person(node, "stream info mixed")
 
 
 def test_an_offset_needs_one_partition(node: Node) -> None:
@@ -87,10 +119,7 @@ def test_an_offset_needs_one_partition(node: Node) -> None:
         "pub places x --expect-offset 3",
     ):
         assert "--partition N" in script(node, f"{line} {ALL}", 2).stderr
-        if line.startswith(("stream", "group")):
-            assert "--partition N" in person(node, line, "y\n", 2)
-    shown = person(node, "read places --from 2 -n 1 -f %P/%o\\n")
-    assert "only partition 0" in shown and shown.endswith("\n0/2\n") and ALL not in shown
+        assert "--partition N" in person(node, line, 2)
     assert values(node, "places") == VALUES
     assert values(node, "places", "--partition 3 --from 2 --to 4 -f %P/%o\\n") == ["3/2", "3/3"]
     assert len(values(node, "places", f"{ALL} --from -3 --to -1")) == 8
@@ -161,7 +190,7 @@ def test_names_that_only_kafka_allows(node: Node) -> None:
     script(node, f"consume {topic} -g {group} -n 1 --partition 2")
     script(node, f"group ensure {topic} app:typo {ALL}", 2)
     for verb in "info", "pause", "resume", f"seek --to first -y {group}", f"delete -y {group}":
-        text = person(node, f"group {verb} {topic} {group}", "y\n")
+        text = person(node, f"group {verb} {topic} {group} {ALL}")
         assert group in text and stored not in text, text
     script(node, f"group info {topic} {group} {ALL}", 3)
     create(node, "piped..name", 1, {})
@@ -208,7 +237,7 @@ def test_a_seek_also_moves_partitions_without_a_commit(node: Node) -> None:
     commit(node, "billing", "sought", 1)
     script(node, f"group seek sought typo --to latest --yes typo {ALL}", 3)
     for to, total in ("first", 0), ("latest", 60):
-        person(node, f"group seek sought billing --to {to} --yes billing", "yes\n")
+        person(node, f"group seek sought billing --to {to} --yes billing {ALL}")
         with administrator(node) as client:
             offsets = client.list_consumer_group_offsets("billing").values()
         assert (len(offsets), sum(each.offset for each in offsets)) == (4, total), offsets
@@ -243,16 +272,16 @@ def test_a_missing_partition_is_named_and_the_others_are_served(node: Node) -> N
 def test_a_half_deleted_topic_is_deleted_or_comes_back(node: Node) -> None:
     fill(node, "half")
     delete = "stream delete half --yes half"
-    for part in "", "--partition 2":
+    for part in "--partition 0", "--partition 2":
         script(node, f"{delete} {part}")
         person(node, "stream undelete half")
         assert values(node, "half") == VALUES
         script(node, f"{delete} {part}")
-        person(node, delete, "y\n")
+        script(node, f"{delete} {ALL}")
         assert not streams(node, "half")
         person(node, "stream undelete half")
         assert values(node, "half") == VALUES
-    script(node, f"{delete} --now")
+    script(node, f"{delete} --now --partition 0")
     assert ALL in script(node, "stream ensure half --partitions 4", 4).stderr
     assert "first without --now" in script(node, f"{delete} --now {ALL}", 3).stderr
     script(node, f"{delete} {ALL}")
@@ -282,7 +311,6 @@ def test_a_change_that_is_refused_or_not_confirmed_removes_nothing(node: Node) -
     script(node, f"stream set kept partitions=3 {cut} {ALL}", 4)
     for line in "set kept --partitions 4", "ensure kept -V 9 -s partitions=5":
         assert "may remove data" in script(node, f"stream {line} {cut}", 2).stderr
-        assert "[y/N]" in person(node, f"stream {line} {cut}", "n\n", 1)
     assert values(node, "kept") == VALUES
     script(node, f"stream set kept partitions=5 {ALL}")
     assert len(streams(node, "kept")) == 5
@@ -309,7 +337,7 @@ def test_native_groups_grow_with_their_topic(node: Node) -> None:
     assert lags == {"g": 2, "one": 0, "theirs": 2}
     script(node, "pub grows us -k us.x --partition 3")
     consume = f"consume grows -g g --from latest {ALL}"
-    assert not script(node, f"{consume} --idle 300ms").stdout
+    assert not script(node, f"{consume} --idle 300ms", 5).stdout
     for partition in 2, 3:
         group = result(node, f"group info grows g --partition {partition}")
         spec = group["spec"]
@@ -380,7 +408,7 @@ def test_a_push_posts_all_partitions_with_one_secret(node: Node) -> None:
         wait_for(lambda: result(node, f"push info pushed hook {ALL}")["lag"] == 0)
         assert sorted(got) == VALUES
         assert len(result(node, f"push ls pushed {ALL}")) == 4
-        person(node, "push delete pushed hook --yes hook", "y\n")
+        script(node, f"push delete pushed hook --yes hook {ALL}")
         assert not result(node, "push ls")
         server.shutdown()
 

@@ -143,7 +143,8 @@ def test_settings_reach_all_partitions_and_compaction_suspends_retention(node: N
         assert settings()["retention.ms"] == "5" and settings()["segment.ms"] == "604800000"
         assert [spec(node, name)["max_age_ms"] for name in ("set", "set._p1")] == [0, 0]
         client.delete_topics(["set"])
-        assert "set._p" not in node.adminctl("stream", "ls") and "set" not in client.list_topics()
+        assert "set._p" not in node.adminctl("stream", "ls", "--all")
+        assert "set" not in client.list_topics()
 
 
 def test_wrong_topics_are_refused_with_a_reason(node: Node) -> None:

@@ -78,7 +78,7 @@ def check_classic(node: Node, name: str) -> None:
         member.commit(asynchronous=False)
         wait_until_listed(node, name)
         seek = f"group seek {name} {name} --to first --yes {name} {ALL}"
-        assert "`group pause`" in person(node, seek, code=4)
+        assert "pause the group" in person(node, seek, code=4)
         pause(node, name, ALL, held)
         assert "Kafka members" not in person(node, seek)
         node.adminctl("group", "resume", name, name, ALL)
@@ -99,8 +99,7 @@ def test_the_new_protocol_also_after_a_restart(_: Node) -> None:
         member = Member(Client(node), "new", "a")
         assert member.beat(topics=["new"]) == 0 and list(member.told.values()) == [[0, 2]]
         wait_until_listed(node, "new", "0,2")
-        assert "have not stopped yet" in script(node, "group pause new new").stderr
-        script(node, "group pause new new --all-partitions --timeout 1s", 5)
+        assert "have not stopped yet" in script(node, "group pause new new --timeout 1s", 5).stderr
         pause(node, "new", "--all-partitions", member.partitions)
         assert member.partitions() == []
         node.adminctl("down")
@@ -135,13 +134,13 @@ def test_members_are_in_the_way_of_seek_and_delete(node: Node) -> None:
     member = join(node, "busy")
     seek = "group seek busy busy --to first --yes busy"
     delete = f"group delete busy busy --yes busy {ALL}"
-    assert script(node, f"{seek} {ALL}").stderr.count("Kafka members") == 1
+    assert script(node, f"{seek} {ALL}", 4).stderr.count("Kafka members") == 1
     pause(node, "busy", "--partition=1", member.partitions)
     person(node, f"{seek} --partition 1")
     person(node, f"{seek} --partition 2", code=4)
     pause(node, "busy", ALL, member.partitions)
-    assert "this one has 1" in person(node, delete, code=4)
-    assert script(node, delete).stderr.count("Kafka members") == 1
+    assert "stop the members first" in person(node, delete, code=4)
+    assert script(node, delete, 4).stderr.count("Kafka members") == 1
 
 
 def test_after_a_seek_in_a_pause_only_a_member_that_has_asked_again_commits(node: Node) -> None:

@@ -212,7 +212,7 @@ def test_the_loser_of_a_race_leaves_no_partitions(node: Node) -> None:
         return [each.receive().topic_errors[0][1] for each in clients]
 
     def streams() -> int:
-        return node.adminctl("-N", "tight", "stream", "ls").count("raced")
+        return node.adminctl("-N", "tight", "stream", "ls", "--all").count("raced")
 
     user = node.adminctl("user", "add", "tight", "--role", "admin", "--namespace", "tight")
     errors = race(("raced", 2), ("raced", 4))
@@ -357,7 +357,7 @@ def test_a_topic_is_undeleted_beside_its_successor(_: Node) -> None:
         wait_for(lambda: Client(node).ask_records(0, saved=0).records() == [(0, 1, [b"old"])])
         wait_for(lambda: Client(node).position("g", "saved")[0] == 1)
         assert node.adminctl("read", "t").split()[-1] == "new"
-        assert "t._p1" not in node.adminctl("stream", "ls", "--deleted")
+        assert "t._p1" not in node.adminctl("stream", "ls", "--deleted", "--all")
 
     with Node("--kafka-port", "0") as node:
         client = Client(node)

@@ -33,7 +33,7 @@ def ask(node: Node, line: str) -> Any:
 
 
 def streams(node: Node, prefix: str) -> list[str]:
-    return [each["name"] for each in ask(node, f"stream ls --prefix {prefix}")]
+    return [each["name"] for each in ask(node, f"stream ls --all --prefix {prefix}")]
 
 
 def kcat(node: Node, *words: str, stdin: str = "") -> str:
@@ -106,13 +106,16 @@ def test_settings_reach_the_chosen_partitions(node: Node) -> None:
         return [spec(node, name)["max_age_ms"] // 1000 for name in streams(node, "aged")]
 
     do(node, "stream ensure aged --partitions 3 --max-age 10s")
-    assert "--all-partitions" in do(node, "stream set aged max_age=20s")
+    do(node, "stream set aged max_age=15s")
+    assert ages() == [15, 15, 15]
+    do(node, "stream set aged max_age=20s --partition 0")
     do(node, "stream set aged max_age=30s --partition 2")
-    assert ages() == [20, 10, 30]
+    assert ages() == [20, 15, 30]
     assert "aged._p1" in do(node, "stream ensure aged --max-age 20s --all-partitions", CONFLICT)
-    shorten = node.command("stream", "set", "aged", "max_age=5s", "--allow-data-loss")
-    assert in_terminal(shorten, typed="n\n").code != 0 and ages() == [20, 10, 30]
-    assert in_terminal(shorten, typed="y\n").code == 0 and ages() == [5, 5, 5]
+    shorten = "stream set aged max_age=5s --allow-data-loss"
+    assert "--all-partitions" in do(node, shorten, USAGE) and ages() == [20, 15, 30]
+    do(node, f"{shorten} --all-partitions")
+    assert ages() == [5, 5, 5]
     do(node, "group ensure aged g --partition 1 --mode keyed")
     do(node, "group ensure aged g --all-partitions --mode keyed")
     do(node, "group set aged g --all-partitions --ack-wait 3s")
@@ -161,9 +164,9 @@ def test_an_interrupted_restore_continues_only_with_its_own_file(node: Node) -> 
 
 def test_a_file_with_only_partition_0_says_what_is_missing(node: Node) -> None:
     before = fill(node, "part", 4)
-    assert "--all-partitions" in do(node, "stream backup part part.tar")
+    do(node, "stream backup part part.tar --partition 0")
     do(node, "stream restore part.tar --as torso --all-partitions", NOT_FOUND)
-    said = do(node, "stream restore part.tar --as torso")
+    said = do(node, "stream restore part.tar --as torso", 1)
     assert "3 of its 4 partitions are missing" in said
     do(node, said.rpartition("adminctl ")[2])
     assert records(node, "torso") == [line for line in before if line.startswith("0 ")]
@@ -202,9 +205,10 @@ def test_the_store_gives_a_deleted_topic_back_by_one_id(_: Node) -> None:
 def test_an_exported_plan_changes_nothing_and_makes_the_same_elsewhere(node: Node) -> None:
     def everything(namespace: str) -> Any:
         at = f"-N {namespace}"
-        things = [f"stream info {each['name']}" for each in ask(node, f"{at} stream ls")]
-        things += ["group info {stream} {group}".format(**g) for g in ask(node, f"{at} group ls")]
-        return {thing: ask(node, f"{at} {thing}")["spec"] for thing in things}
+        things = [f"stream info {each['name']}" for each in ask(node, f"{at} stream ls --all")]
+        groups = ask(node, f"{at} group ls --all")
+        things += ["group info {stream} {group}".format(**each) for each in groups]
+        return {thing: ask(node, f"{at} {thing} --partition 0")["spec"] for thing in things}
 
     for line in (
         "stream ensure t --partitions 3 --max-age 1001ms -s gateway=kafka.config.segment.ms=7",
@@ -229,26 +233,26 @@ def test_an_exported_plan_changes_nothing_and_makes_the_same_elsewhere(node: Nod
     entry = 'streams = ({ name = "t"; %s groups = ({ name = "new"; }); });'
     assert "partitions = 3" in do(node, "-N there stream ensure -f -", stdin=entry % "")
     do(node, "-N there stream ensure -f -", stdin=entry % "version = 2; partitions = 4;")
-    assert sum(each["group"] == "new" for each in ask(node, "-N there group ls")) == 4
+    assert sum(each["group"] == "new" for each in ask(node, "-N there group ls --all")) == 4
 
 
-def test_settings_that_would_do_something_else_get_a_warning(node: Node) -> None:
-    for line, warning in (
+def test_settings_that_would_do_something_else_are_refused(node: Node) -> None:
+    for line, remedy in (
         ("stream ensure q --retention acked", ""),
         ("stream set q --max-records 100 --allow-data-loss", "--refuse-when-full"),
-        ("stream set q --refuse-when-full", ""),
+        ("stream set q --max-records 100 --refuse-when-full --allow-data-loss", ""),
         ("stream ensure r --retention interest --max-age 1d", "--retention-force"),
-        ("stream set q --dedup-window 1h", "with --dedup"),
+        ("group ensure q a", ""),
         ("group ensure q a --filter 'us.*,eu.>'", "write 'eu.*.#' for 'eu.>'"),
         ("group set q a filter=us.>", "write 'us.*.#'"),
         ("read q --filter '>'", "write '*.#'"),
-        ("group set q a --ack-wait 30", "30 milliseconds"),
-        ("group set q a backoff=1s,5", "5 milliseconds"),
+        ("group set q a --ack-wait 30", "has no unit"),
+        ("group set q a backoff=1s,5", "has no unit"),
         ("group set q a ack_wait_ms=30 filter=eu.#", ""),
         ("group set q a --dlq-max-failed 3", "without --dlq"),
     ):
-        said = do(node, line)
-        assert warning in said and ("adminctl:" in said) == bool(warning), (line, said)
+        said = do(node, line, USAGE if remedy else 0)
+        assert remedy in said and ("adminctl:" in said) == bool(remedy), (line, said)
     address = (node.dir / "run/frontd-0.address").read_text().strip()
     run(node.program, "stream", "ensure", "short", "-s", address, "-s", "description=a:1")
     assert spec(node, "short")["description"] == "a:1"

@@ -107,7 +107,7 @@ def test_a_topic_is_one_row_whatever_the_page(node: Node) -> None:
     for partition, count in (0, 1), (3, 10), (11, 100):
         do(node, f"pub pay --partition {partition}", "x\n" * count)
     assert seen(node, "stream ls --prefix pay")[1][:3] == ["pay", "12 partitions", "111"]
-    streams = do(node, "stream ls --prefix pay")
+    streams = do(node, "stream ls --prefix pay --all")
     assert (len(streams), streams[0]["records"], streams[0]["topic_records"]) == (15, 1, 111)
     names = [""]
     while page := get(node, f"streams?prefix=pay&sums=true&limit=1&after={names[-1]}"):
@@ -128,7 +128,7 @@ def test_a_topic_is_one_row_whatever_the_page(node: Node) -> None:
     assert rows[-1][:5] == ["11", "no position", "-", "100", "100"]
     member.commit({TopicPartition("pay", 0): OffsetAndMetadata(1, "")})
     member.close()
-    assert [(g["lag"], g["topic_lag"]) for g in do(node, "group ls pay")] == [(0, 106)]
+    assert [(g["lag"], g["topic_lag"]) for g in do(node, "group ls pay --partition 0")] == [(0, 106)]
     do(node, "group pause pay b --partition 3")
     reject(node, "pay._p3", 2)  # a native group reads only the partitions that have it
     groups = get(node, "streams/pay/groups?sums=true&limit=1")
@@ -148,7 +148,7 @@ def test_rules_hide_partitions_and_payloads(node: Node) -> None:
     for partition, count in (0, 1), (2, 10):
         do(node, f"pub t --partition {partition}", "secret\n" * count)
     do(node, "group ensure t._p2 hidden")
-    reject(node, "t", 1)
+    reject(node, "t", 1, "--partition=0")
     given = rules("allow manage stream:t", "deny manage stream:t._p2")
     user = node.adminctl("user", "add", "jo", *given)
 
@@ -156,7 +156,7 @@ def test_rules_hide_partitions_and_payloads(node: Node) -> None:
         return json.loads(run_as(node, user, *line.split(), "-o", "json").stdout)
 
     assert [(s["records"], s["groups"]) for s in ask("stream ls --all-partitions")] == [(1, 1)]
-    assert [g["group"] for g in ask("group ls -A --all-partitions")] == ["sender"]
+    assert [g["group"] for g in ask("group ls")] == ["sender"]
     assert [(each["offset"], each["payload"]) for each in ask("dlq ls")] == [(1, None)]
 
 
@@ -168,7 +168,7 @@ def test_hints_about_a_topic(node: Node) -> None:
     do(node, "stream ensure d --partitions 3")
     do(node, "pub d --partition 1", "x\n" * 76)
     assert "murmur2_random" in said(node, "pub d --key k x")
-    assert "has 77 records" in said(node, "stream purge d --yes d", 1)
+    assert "--all-partitions" in said(node, "stream purge d --yes d", 2)
 
 
 def test_a_person_counts_a_topic_once(node: Node) -> None:
@@ -184,26 +184,25 @@ def test_a_person_counts_a_topic_once(node: Node) -> None:
         assert after[name] == f"{count} ({parts[name]} if each partition counts)", after
 
 
-def test_only_a_person_is_refused_settings_without_effect(node: Node) -> None:
+def test_settings_without_effect_are_refused(node: Node) -> None:
     queue = "--retention acked --max-records 100"
     plan = node.dir / "idle.conf"
     plan.write_text('streams=({name="w3";retention="acked";max_records=100;});')
+    do(node, "stream ensure w1 --retention acked")
+    do(node, "stream ensure w2 --retention acked --partitions 2")
     for line, remedy in (
-        (f"stream ensure w1 {queue}", "--refuse-when-full"),
-        (f"stream ensure w2 {queue} --partitions 2", "--refuse-when-full"),
+        (f"stream ensure w5 {queue}", "--refuse-when-full"),
+        (f"stream ensure w6 {queue} --partitions 2", "--refuse-when-full"),
         (f"stream ensure -f {plan}", "--refuse-when-full"),
-        ("stream set w1 --max-records 200", "--refuse-when-full"),
-        ("stream set w1 --max-records 300", "--refuse-when-full"),
-        ("stream set w2 --max-records 200 --all-partitions", "--refuse-when-full"),
-        ("stream ensure w1 --max-records 400 --version 9", "--refuse-when-full"),
+        ("stream set w1 --max-records 200 --allow-data-loss", "--refuse-when-full"),
+        ("stream set w2 --max-records 2 --allow-data-loss --all-partitions", "--refuse-when-full"),
+        ("stream ensure w1 --max-records 400 --version 9 --allow-data-loss", "--refuse-when-full"),
         ("group ensure w1 f --filter eu.>", "'eu.*.#'"),
         ("consume w1 -g c --filter eu.> --idle 100ms", "'eu.*.#'"),
         ("push ensure w1 p --filter eu.> --url https://127.0.0.1:1/", "'eu.*.#'"),
     ):
-        for _ in range(2):  # the first has changed nothing
-            assert remedy in said(node, line, 2), line
-        assert remedy in fails(node, line, 0), line
-        seen(node, line)  # it is so already
+        assert remedy in said(node, line, 2), line
+        assert remedy in fails(node, line, 2), line  # so the first has changed nothing
     seen(node, f"stream ensure w4 {queue} --refuse-when-full")
 
 
@@ -281,9 +280,9 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         text = said(first, "get zoo k -N t --timeout 2s", 5)
         assert "no leader in partition 0 and 1 more" in text and "partitions 0-1" in text, text
         wait_for(lambda: do(first, "stream ls --all-partitions -N u")[0]["unavailable"] == 3)
-        text = said(first, "read split -N u", 5)
+        text = said(first, "read split -N u --timeout 2s", 5)
         assert text.startswith("readable\n") and text.count("cannot read") == 1, text
-        assert "partitions 0-2" in text and "add --timeout" in text, text
+        assert "partitions 0-2" in text, text
         assert said(first, "read split -n 1 -N u") == "readable"
 
 

@@ -163,7 +163,7 @@ def test_a_topic_whose_name_is_mapped_is_copied(old: Node) -> None:
     with Node() as new:
         source = f"kafka://{old.address('kafka')}"
         new.adminctl("mirror", "ensure", "odd", "--from", source, "--streams", "odd.#")
-        wait_for(lambda: new.adminctl("stream", "ls").count("odd._.name._t") == 2)
+        wait_for(lambda: new.adminctl("stream", "ls", "--all").count("odd._.name._t") == 2)
         wait_for(lambda: records(new.address("kafka"), name) == records(old.address("kafka"), name))
 
 
@@ -283,7 +283,7 @@ def test_no_partition_is_added_to_a_copy_or_to_a_frozen_topic(old: Node) -> None
             client = admin.AdminClient(at(node))
             answer = client.create_partitions([admin.NewPartitions("fixed", 2)])["fixed"]
             assert "POLICY_VIOLATION" in str(answer.exception())
-            assert "fixed._p1" not in node.adminctl("stream", "ls")
+            assert "fixed._p1" not in node.adminctl("stream", "ls", "--all")
 
 
 def test_a_wrong_secret_is_explained(node: Node) -> None:

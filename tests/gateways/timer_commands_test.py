@@ -256,8 +256,9 @@ def test_http_sets_gets_and_cancels_timers(node: Node) -> None:
 def test_every_way_to_publish_gives_a_priority(node: Node) -> None:
     ctl(node, "stream ensure work")
     web(node, "PUT work/groups/g", b'{"priorities": "strict"}', 201)
-    lines = '{"payload": "0", "priority": "high"}\n{"priority": 1, "payload": "1"}\n'
-    assert "'priority' is not stored" in ctl(node, "stream import work", 0, lines)
+    wrong = '{"payload": "0", "priority": "high"}\n'
+    assert "'priority' would be lost" in ctl(node, "stream import work", 2, wrong)
+    ctl(node, "stream import work", 0, '{"payload": "0"}\n{"priority": 1, "payload": "1"}\n')
     ctl(node, "pub work 2 --priority 2")
     web(node, "POST work/records", b"3", Priority="3")
     web(node, "POST work/records", b'{"payload": "4"}\n{"payload": "5", "priority": 5}',

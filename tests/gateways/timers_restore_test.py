@@ -74,7 +74,7 @@ def test_a_script_can_handle_each_listed_stream(node: Node) -> None:
     def listed(options: str = "") -> list[str]:
         return [each["name"] for each in site.ask(f"stream ls {options}")]
 
-    site, own = Site(node, "loop"), ["jobs", "jobs._p1", "plain._timers"]
+    site, own = Site(node, "loop"), ["jobs", "plain._timers"]
     site.do("stream ensure jobs --timers --partitions 2")
     site.do("stream ensure plain._timers")
     site.do("pub jobs._p1 later --after 30d --timer later")
@@ -83,9 +83,9 @@ def test_a_script_can_handle_each_listed_stream(node: Node) -> None:
         site.do(f"stream backup {name} {node.dir}/loop-{name}.tar")
     for way_back in "stream undelete {}", f"stream restore {node.dir}/loop-{{}}.tar":
         for name in own:
-            site.do(f"stream delete {name} --yes {name}")
+            site.do(f"stream delete {name} --yes {name} --all-partitions")
         assert not listed("--all") and sorted(listed("--deleted")) == own
-        assert "jobs._timers" not in listed("--deleted --all-partitions")
+        assert "jobs._timers" not in listed("--deleted")
         for name in own:
             site.do(way_back.format(name))
         assert names(site, "jobs._p1") == ["later"]

@@ -71,13 +71,13 @@ TEST_WITHIN(a_message_on_which_the_command_fails_does_not_hold_up_the_others, 60
                            "[ $RAILGUN_ATTEMPT -gt 1 ]'"),
                      OK);
     ck_assert(process_complained(&said, "acknowledged 4, nacked 1"));
-    /* without a dead-letter stream, a rejected message is delivered again */
-    ck_assert_int_eq(SHELL("$A consume s -g new --reject -n 1 --idle 100ms"), OK);
+    /* without a dead-letter stream, nothing can be rejected */
+    ck_assert_int_eq(SHELL("$A consume s -g new --reject -n 1 --idle 100ms"), USAGE);
     ck_assert(process_complained(&said, "group 'new' has no dead-letter stream"));
     /* with strict order, later messages wait, and adminctl reports this */
     ck_assert_int_eq(SHELL("$A consume s -g ordered --mode exclusive --idle 300ms --exec "
                            "'read l; [ $l != bad ] && echo $l'"),
-                     OK);
+                     FAILED);
     ck_assert_str_eq(buf_text(&said.out), "a\n");
     ck_assert(process_complained(&said, "has strict order"));
 }

@@ -135,8 +135,8 @@ TEST_WITHIN(an_error_names_its_own_cause_and_the_next_command, 60)
     ck_assert_int_eq(SHELL("set -o pipefail; $(dirname ${A%% *})/logd --print-config | head -n 1"),
                      OK);
     ck_assert_uint_eq(said.err.size, 0);
-    ck_assert_int_eq(SHELL("$A explain 404 --timeout 5"), OK);
-    ck_assert(process_complained(&said, "--timeout 5 is 5 milliseconds; for seconds write 5s"));
+    ck_assert_int_eq(SHELL("$A explain 404 --timeout 5"), USAGE);
+    ck_assert(process_complained(&said, "--timeout: '5' is not a duration with a unit"));
 }
 
 TEST_WITHIN(output_that_cannot_be_written_is_a_failure_of_every_command, 60)

@@ -72,9 +72,8 @@ TEST_WITHIN(a_filter_or_mode_on_the_command_line_is_never_ignored_in_silence, 60
           "$A pipe a -g g --to b --filter 'us.*' -n 1; [ $($A read b) = 2 ]");
     node_expect(node, "$A pipe a -g g --to b --filter 'eu.*' --idle 1s", CONFLICT);
     node_expect(node, "$A consume a -g g --filter 'eu.*' --idle 1s", CONFLICT);
-    HOLDS("for verb in consume 'pipe --to b'; do $A $verb a -g g --mode keyed --idle 1ms 2>&1 |"
-          "grep 'is shared, so --mode keyed has no effect'; done");
-    HOLDS("$A consume a -g x --mode exclusive --idle 1ms;"
-          "$A consume a -g x --mode exclusive --order relaxed --idle 1ms 2>&1 |"
-          "grep 'its order is strict, so --mode exclusive --order relaxed has no effect'");
+    node_expect(node, "$A consume a -g g --mode keyed --idle 1s", CONFLICT);
+    node_expect(node, "$A pipe a --to b -g g --mode keyed --idle 1s", CONFLICT);
+    HOLDS("$A consume a -g x --mode exclusive -n 1");
+    node_expect(node, "$A consume a -g x --mode exclusive --order relaxed --idle 1s", CONFLICT);
 }

@@ -25,7 +25,7 @@ TEST_WITHIN(records_are_made_of_texts_lines_files_and_keys, 60)
     ck_assert_str_eq(buf_text(&said.out) + strlen(buf_text(&said.out)) - 6, "input\n");
     /* message IDs */
     ck_assert_int_eq(SHELL("seq 3 | $A pub s --id '{line}'"), OK);
-    ck_assert(process_complained(&said, "has no deduplication"));
+    ck_assert(!process_complained(&said, "adminctl"));
     ck_assert_int_eq(SHELL("$A stream ensure d --dedup optional > /dev/null; "
                            "seq 3 | $A pub d --id '{line}' | grep published; "
                            "seq 3 | $A pub d --id '{line}' | grep -E 'published|duplicates'"),

@@ -33,8 +33,7 @@ TEST(a_setting_takes_durations_sizes_names_and_texts)
     assign(message, "dedup.window_ms=90");
     assign(message, "dedup.forever=true");
     assign(message, "fence=c=d");
-    check_refused(message, "fence=a=b", "fence is given more than once");
-    check_refused(message, "dedup.window=5s", "dedup.window is given more than once");
+    assign(message, "max_age=1d"); /* the same again */
     ck_assert(spec->has_max_age_ms);
     ck_assert_uint_eq(spec->max_age_ms, 86400000);
     ck_assert(spec->has_max_bytes);
@@ -45,6 +44,8 @@ TEST(a_setting_takes_durations_sizes_names_and_texts)
     ck_assert(spec->dedup->has_forever && spec->dedup->forever);
     ck_assert(!spec->has_max_records && !spec->dedup->has_max_ids);
     ck_assert_str_eq(spec->fence, "c=d");
+    check_refused(message, "fence=a=b", "fence is given more than once");
+    check_refused(message, "dedup.window=5s", "dedup.window is given more than once");
     scan_free(&message);
 }
 
