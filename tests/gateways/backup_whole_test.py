@@ -84,6 +84,17 @@ def test_dead_letters_without_any_record_are_not_replayed_in_silence(node: Node)
     wait_for(lambda: old.ask("stream info jobs")["first_offset"] == 4)
     carry(old, new, "jobs")
     assert "2 expired dead letters" in new.error("dlq replay jobs g --all")
+    new.do("stream delete failed --now --yes failed")  # the group has made it, without records
+    carry(old, new, "failed")
+    replays(new)
+
+
+def test_a_file_keeps_what_a_stream_does_with_ids(node: Node) -> None:
+    old, new = Site(node, "marked"), Site(node, "remarked")
+    for mode in "auto", "off":
+        old.do(f"stream ensure {mode} --dedup {mode}")
+        carry(old, new, mode)
+        assert new.ask(f"stream info {mode}")["spec"]["dedup.mode"] == mode
 
 
 def test_dead_letters_come_back_from_the_store(_: Node) -> None:
