@@ -478,6 +478,12 @@ static int write_topic(struct writing *self)
 static int write_archive(struct writing *self)
 {
     int result = self->ctl->partitions->is_whole ? write_topic(self) : write_stream(self);
+    if (result == 0 && self->ctl->partitions->wants_whole && !self->ctl->partitions->is_whole &&
+        stored_partitions(self->backup.spec) > 1) {
+        return ctl_refuse(ERR_DIFFERS,
+                          "stream '%s' has got partitions meanwhile: repeat the command",
+                          self->backup.name);
+    }
     return result == 0 && archive_write_end(&self->archive) != 0 ? fail_writing(ERR_IO) : result;
 }
 

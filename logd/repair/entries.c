@@ -11,6 +11,8 @@
 
 #define NO_GROUP INT64_MAX /* no group has this ID */
 
+enum { LETTERS_BYTES = 128 << 10 }; /* of dead letters in one entry */
+
 /* Returns the payload of a new entry; valid until the next call. */
 static struct buf *add(struct repair_entries *self, uint8_t kind, uint64_t ts_us)
 {
@@ -280,6 +282,44 @@ static void put_note(struct buf *out, struct span own, const struct group_state_
     }
 }
 
+/* Append the next of these Buried as fields of two OfGroups. The first takes them out of the
+ * replica's own lists. The second lets them die again, with the copies that they have. */
+static void put_letters(const struct grouping *self, struct view_list *rest, bool are_replayed,
+                        struct buf *clear, struct buf *enter)
+{
+    for (struct span item; enter->size < LETTERS_BYTES && view_next_bytes(rest, &item);) {
+        struct buried_view letters = buried_view(item);
+        letters.last = min_u64(letters.last, self->last);
+        if (letters.first > letters.last) {
+            continue;
+        }
+        struct offset_range_view range = {.first = letters.first, .last = letters.last};
+        VIEW_WRITE(clear, entry_acks__of_group, .buried_view = &letters, .dropped_view = &range);
+        VIEW_WRITE(enter, entry_acks__of_group, .resumed_view = &range, .buried_view = &letters,
+                   WITH_MESSAGE(dead, dead, .first = letters.first, .last = letters.last,
+                                .reason = letters.reason, .failed = letters.failed,
+                                .attempts = letters.attempts, .last_error = letters.last_error),
+                   .replayed_view = are_replayed ? &range : NULL);
+    }
+}
+
+static void add_letters(const struct grouping *self, uint64_t id, struct view_list rest,
+                        bool are_replayed)
+{
+    for (;;) {
+        LOCAL_BUF(clear);
+        LOCAL_BUF(enter);
+        put_letters(self, &rest, are_replayed, &clear, &enter);
+        if (enter.size == 0) {
+            return;
+        }
+        pb_append_varint(&clear, ENTRY_ACKS__OF_GROUP__GROUP_ID, id);
+        pb_append_varint(&enter, ENTRY_ACKS__OF_GROUP__GROUP_ID, id);
+        pb_append_bytes(add(self->entries, LOG_KIND_ACKS, 0), ENTRY_ACKS__GROUPS, buf_span(&clear));
+        pb_append_bytes(add(self->entries, LOG_KIND_ACKS, 0), ENTRY_ACKS__GROUPS, buf_span(&enter));
+    }
+}
+
 /* Let a group continue. `own` and `stored` are its GroupStates; one may be empty. */
 static void add_group(const struct grouping *self, uint64_t id, struct span own, struct span stored)
 {
@@ -312,6 +352,10 @@ static void add_group(const struct grouping *self, uint64_t id, struct span own,
         pb_append_varint(out, ENTRY_ACKS__OF_GROUP__PAUSED, group_state_view(stored).paused);
     }
     pb_end(out, group);
+    if (self->is_newer) {
+        add_letters(self, id, later.dead, false);
+        add_letters(self, id, later.reopened, true);
+    }
 }
 
 static int on_group(void *ud, uint64_t group_id, bool dropped, struct span state)

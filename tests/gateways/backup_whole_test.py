@@ -1,6 +1,7 @@
 """A backup, an export or a restore does all its work, or it fails. A drill reaches nobody."""
 
 import select
+import shutil
 import socket
 import subprocess
 
@@ -104,6 +105,40 @@ def test_dead_letters_come_back_from_the_store(_: Node) -> None:
         lost.do("store ship")
         with restored(lost) as (site, _said):
             replays(site)
+
+
+def repairs_dead_letters(has_copy: bool) -> None:
+    """The old copy has one dead letter. The store has another, and one that is being replayed."""
+    with with_store("5s") as site:
+        node = site.node
+        site.do("stream ensure jobs --retention acked")
+        site.do("group ensure jobs g --dlq failed")
+        for job in 1, 2, 3:
+            site.do(f"pub jobs {job}")
+            site.do("consume jobs -g g -n 1 --reject --reason broken")
+            wait_for(lambda: not site.ask("group info jobs g").get("dying"))
+            if job == 1:
+                site.do("down")
+                shutil.copytree(node.dir / "data/logd", node.dir / "old")
+                node.up()
+        site.do("dlq replay jobs g 3")
+        site.do("store ship")
+        site.do("down")
+        shutil.rmtree(node.dir / "data/logd")
+        if has_copy:
+            (node.dir / "old").rename(node.dir / "data/logd")
+            site.do(f"node restored {node.dir}/data/logd")
+        node.up()
+        wait_for(lambda: "--accept-loss" in site.error("stream repair --all"))
+        site.do("stream repair --all --accept-loss")
+        assert dead(site) == [(1, "broken"), (2, "broken")]
+        site.do("dlq replay jobs g --all")
+        assert sorted(site.do("consume jobs -g g -n 3").split()) == ["1", "2", "3"]
+
+
+def test_a_repair_takes_dead_letters_from_the_store(_: Node) -> None:
+    repairs_dead_letters(has_copy=True)
+    repairs_dead_letters(has_copy=False)
 
 
 def test_a_user_with_rules_saves_all_groups_and_dead_letters(node: Node) -> None:

@@ -61,6 +61,22 @@ def test_the_command_aborts_in_all_streams_and_fences(node: Node) -> None:
     assert words(node, "read", "right") == "1 3"
 
 
+def test_a_topic_that_grows_during_its_backup_comes_back_whole(node: Node) -> None:
+    node.adminctl("stream", "ensure", "grows", "--partitions", "2")
+    producer = begin(node, "grows")
+    producer.write(b"0")
+    node.adminctl("pub", "grows", "1", "--partition", "1")
+    file = f"{node.dir}/grows.tar"
+    backup = subprocess.Popen(
+        node.command("stream", "backup", "grows", file), stdout=subprocess.DEVNULL
+    )
+    node.adminctl("stream", "set", "grows", "--partitions", "3")
+    node.adminctl("pub", "grows", "2", "--partition", "2")
+    assert producer.end() == 0 and backup.wait() == 0
+    node.adminctl("stream", "restore", file, "--as", "grown")
+    assert sorted(words(node, "read", "grown").split()) == ["0", "1", "2"]
+
+
 def test_without_a_gateway_a_transaction_is_named_and_ended_as_decided(_: Node) -> None:
     with Node() as node:
         for name in "decided", "open":
