@@ -146,6 +146,24 @@ void session_send_error(struct session *self, uint32_t channel, uint64_t corr, i
     session_send(self, channel, corr, BODY(ERROR), buf_span(&body));
 }
 
+void session_refuse_as_is(struct session *self, const struct frame_view *view, int error,
+                          const char *detail)
+{
+    struct session_refusal *refusal = &self->unreported;
+    if (view->corr == 0 && refusal->error == 0 &&
+        (view->field == BODY(ES_PUBLISH) || view->field == BODY(REPLY))) {
+        struct span text = span_of_field(detail);
+        text.size = text.size < sizeof(refusal->detail) ? text.size : sizeof(refusal->detail) - 1;
+        while (!pb_is_text(text)) { /* do not cut a character in two */
+            text.size--;
+        }
+        refusal->error = error;
+        span_copy(refusal->detail, text);
+        refusal->detail[text.size] = '\0';
+    }
+    session_send_error(self, view->channel, view->corr, error, detail);
+}
+
 int session_refuse(struct session *self, const struct frame_view *view, int error,
                    const char *detail)
 {
@@ -155,7 +173,7 @@ int session_refuse(struct session *self, const struct frame_view *view, int erro
         error = ERR_NO_QUORUM;
         detail = NODE_IS_OUTDATED;
     }
-    session_send_error(self, view->channel, view->corr, error, detail);
+    session_refuse_as_is(self, view, error, detail);
     return 0;
 }
 

@@ -62,6 +62,12 @@ struct session_tap {
                  const struct slice *batch);
 };
 
+/* Why the first ephemeral message or reply was refused whose frame had no corr for an Error. */
+struct session_refusal {
+    int error; /* 0: none was refused */
+    char detail[188];
+};
+
 struct session {
     struct frontd *frontd;
     struct conn *conn;
@@ -108,10 +114,11 @@ struct session {
     struct hash64 *catchers; /* struct session_catcher by corr; NULL until needed */
     bool is_on_errand;       /* while a frame of an errand is handled */
     /* ephemeral messages */
-    struct span namespace_;    /* the namespace in the client's Hello */
-    char *namespace_text;      /* owns the text of namespace_; NULL if it is the default */
-    struct inlet *inlet;       /* frames that wait for routes; NULL until needed */
-    struct list subscriptions; /* struct subscription */
+    struct span namespace_;            /* the namespace in the client's Hello */
+    char *namespace_text;              /* owns the text of namespace_; NULL if it is the default */
+    struct inlet *inlet;               /* frames that wait for routes; NULL until needed */
+    struct session_refusal unreported; /* for the next Ping that flushes */
+    struct list subscriptions;         /* struct subscription */
     uint64_t subscription_count;
     struct hash64 *subscription_by_number;
     uint64_t slow_since_ms; /* these three: see switch/slow_subscriber.c */
@@ -177,11 +184,15 @@ void session_send_error(struct session *self, uint32_t channel, uint64_t corr, i
 int session_refuse(struct session *self, const struct frame_view *view, int error,
                    const char *detail);
 
+/* The same, also if an outdated catalogue may be the cause of NOT_FOUND. */
+void session_refuse_as_is(struct session *self, const struct frame_view *view, int error,
+                          const char *detail);
+
 /* The same in a step of a handler. Returns 1, so that the handler does not go on. */
 static inline int session_refuse_step(struct session *self, const struct frame_view *view,
                                       int error, const char *detail)
 {
-    session_send_error(self, view->channel, view->corr, error, detail);
+    session_refuse_as_is(self, view, error, detail);
     return 1;
 }
 
