@@ -13,6 +13,7 @@
 
 #include "client/base/client.h"
 #include "client/conn/call.h"
+#include "client/conn/confirm.h"
 #include "client/conn/conn.h"
 #include "client/conn/deadlines.h"
 #include "client/conn/outbox.h"
@@ -32,6 +33,7 @@ static void client_free(struct rg_client *self)
     buf_release(&self->committing.scratch);
     outbox_release(self);
     INVARIANT(list_is_empty(&self->asks.open));
+    call_release(&self->last_ping);
     heap_release(&self->deadlines);
     channels_release(self);
     arrivals_release(self);
@@ -262,42 +264,35 @@ int rg_connect(const char *addresses, const struct rg_options *options,
     return result;
 }
 
-/* Before closing, send a ping and wait for its answer, which shows that the server has read
- * everything before the ping. Without the ping, closing could lose data that the server has not
- * read yet. Does nothing while the queue of a subscription is full: then nothing is read, and the
- * answer could not come. */
-static void client_settle(struct rg_client *self, uint64_t deadline_us)
-{
-    struct call call = {.field = RAILGUN__FRAME__BODY_PING};
-    if (self->outbox.next_serial == 0 || outbox_flush(self, deadline_us) < 0 ||
-        self->state != CLIENT_UP || subscriptions_are_full(self)) {
-        return;
-    }
-    (void) call_wait(self, &call, deadline_us); /* an error does not stop the closing */
-    call_release(&call);
-}
-
-void rg_close(struct rg_client **client)
+int rg_close(struct rg_client **client)
 {
     if (client != NULL && *client != NULL && (*client)->is_forked) {
         *client = NULL; /* child process: fork.c has closed the descriptors */
     }
-    if (client == NULL || *client == NULL || client_is_io_thread(*client)) {
-        return;
+    if (client == NULL || *client == NULL) {
+        return 0;
+    }
+    if (client_is_io_thread(*client)) {
+        return error_note(ERR_USAGE, "rg_close: not inside a callback");
     }
     int state = cancel_disable();
     struct rg_client *self = *client;
     uint64_t deadline_us = client_request_deadline(self, client_now_us());
     *client = NULL;
     client_lock(self);
+    client_ref(self);
     subscriptions_leave_groups(self, deadline_us);
     if (!subscriptions_are_full(self)) {
         consumers_flush(self, deadline_us);
     }
-    client_settle(self, deadline_us);
+    /* Without waiting for the server, closing could lose data that the server has not read yet. */
+    int result = confirm_outbox(self, deadline_us);
     client_unlock(self);
     client_end(self, deadline_us);
+    int published = self->pub.first_error; /* the I/O thread has ended */
+    client_unref(self);
     cancel_restore(state);
+    return published != 0 ? error_note(published, "%s", rg_error_text(published)) : result;
 }
 
 const char *rg_server_address(struct rg_client *client)

@@ -109,6 +109,7 @@ enum rg_err {
     RG_ERR_RESPONDER_LOST = -502,
     RG_ERR_NO_RESPONDERS = -503,
     RG_ERR_RS_TIMEOUT = -504,
+    RG_ERR_RESPONDER_FAILED = -505, /* rg_last_error has the responder's text */
     RG_ERR_IO = -600,
     RG_ERR_AGAIN = -601,  /* nothing came in time, or a window or buffer is full */
     RG_ERR_CLOSED = -602, /* the client or consumer is closed, or no server was reached in time */
@@ -164,8 +165,9 @@ int rg_connect(const char *server, const struct rg_options *options, struct rg_c
  * before this returns. Does not wait for replies: open requests end with RG_ERR_TIMEOUT if sent,
  * else with RG_ERR_CLOSED. If a subscription in a group has messages that you have not taken, other
  * members get them. Does nothing inside a callback. No other thread may be in a function of this
- * client. Consumers and readers return RG_ERR_CLOSED from now on: close them, too. */
-void rg_close(struct rg_client **client);
+ * client. Consumers leave their groups, which is no failure. They and readers return RG_ERR_CLOSED
+ * from now on: close them, too. Returns what rg_flush or rg_es_flush would have returned. */
+int rg_close(struct rg_client **client);
 /* Why this thread's last failed call failed; valid until its next failure. `client` may be NULL. */
 const char *rg_last_error(struct rg_client *client);
 /* "127.0.0.1:7470" while connected, else "". Valid until this thread calls it again. */
@@ -388,10 +390,8 @@ enum rg_event_type {
      * code: RG_ERR_PAUSED by an operator, RG_ERR_BREAKER_OPEN by the dead-letter breaker */
     RG_EVENT_PAUSED,
     RG_EVENT_RESUMED,
-    RG_EVENT_SEEK, /* the group's position was set; your messages were taken back */
-    /* The group has another mode or filter than you gave, and keeps it; `detail` says which. A
-     * consumer without on_event prints this on standard error. See `strict`. */
-    RG_EVENT_DIFFERS,
+    RG_EVENT_SEEK,    /* the group's position was set; your messages were taken back */
+    RG_EVENT_DIFFERS, /* never comes: rg_consume returns RG_ERR_DIFFERS */
 };
 struct rg_event {
     enum rg_event_type type;
@@ -402,9 +402,10 @@ struct rg_event {
     const char *detail;
 };
 
-/* Only for a group that does not exist yet; an existing group keeps its mode. */
+/* The mode of a new group. If an existing group has another one, rg_consume fails with
+ * RG_ERR_DIFFERS. */
 enum rg_group_mode {
-    RG_MODE_DEFAULT, /* shared */
+    RG_MODE_DEFAULT, /* that of the group; a new one is shared */
     RG_MODE_SHARED,  /* messages are divided among the members */
     /* One member is active, the others stand by. Strict order: an ack includes all earlier
      * messages, a nack brings back all later ones. Delivers at most prefetch_messages ahead. */
@@ -426,7 +427,7 @@ struct rg_consume_options {
     uint32_t prefetch_messages; /* delivered ahead: about a second of work; if exclusive, 4,096 */
     uint64_t prefetch_bytes;    /* 8 MiB; with prefetch_messages, 4 MiB */
     enum rg_group_mode mode;
-    bool strict;       /* RG_ERR_DIFFERS if an existing group has another mode than the given one */
+    bool strict;       /* has no effect: `mode` is always checked */
     uint32_t priority; /* exclusive: the highest becomes active; on a tie, the longest waiting */
     /* Keep a new group only in the server's memory, until 5 s after its last member has left. If it
      * is lost, the library creates it again. Always true for groups without a name. */
@@ -452,8 +453,8 @@ int rg_consume(struct rg_client *client, const char *stream, const char *group,
 #define RG_CONSUME_TRANSACTIONAL 1U
 /* Nothing is delivered ahead: the consumer gets messages only by rg_consumer_pull. */
 #define RG_CONSUME_ON_DEMAND 2U
-/* Like rg_consume. A new group gets only records whose keys match `filter`: see rg_group_keys. With
- * options->strict, an existing group must have this filter. NULL: any filter. `flags`: 0, or those
+/* Like rg_consume. A new group gets only records whose keys match `filter`: see rg_group_keys. An
+ * existing group must have this filter. NULL: any filter. `flags`: 0, or those
  * above with `|`. RG_ERR_UNSUPPORTED: the cluster needs an upgrade (docs/operate/upgrade.md). */
 int rg_consume_with(struct rg_client *client, const char *stream, const char *group,
                     const struct rg_consume_options *options, const char *filter, unsigned flags,
@@ -474,8 +475,8 @@ int rg_consumer_pull(struct rg_consumer *consumer, uint32_t count, uint32_t wait
 int rg_ack(struct rg_consumer *consumer, uint64_t first, uint64_t last);
 int rg_ack_sync(struct rg_consumer *consumer, uint64_t first, uint64_t last);
 
-/* Give messages back, to be delivered again after delay_ms (at most 7 days; rg_nack_sync refuses
- * more). 0: at once, and if possible to another member. RG_BACKOFF: the group's back-off, which
+/* Give messages back, to be delivered again after delay_ms (at most 7 days).
+ * 0: at once, and if possible to another member. RG_BACKOFF: the group's back-off, which
  * depends on the number of failures. count = false: no failure, and RG_BACKOFF means 0. */
 #define RG_BACKOFF UINT64_MAX
 int rg_nack(struct rg_consumer *consumer, uint64_t first, uint64_t last, uint64_t delay_ms,
@@ -628,7 +629,9 @@ int rg_es_publish_batch(struct rg_client *client, const char *exchange,
 int rg_es_publish_counted(struct rg_client *client, const char *exchange,
                           const struct rg_es_message *messages, size_t count,
                           uint32_t *ret_matched);
-/* Wait until all messages, requests and replies in the send buffer are passed to the system. */
+/* Wait until the server has got all messages, requests and replies in the send buffer. Returns why
+ * it has refused the first message or reply since the last call, such as RG_ERR_DENIED; or
+ * RG_ERR_TIMEOUT. While a subscription's queue is full, it waits only until they are sent. */
 int rg_es_flush(struct rg_client *client, uint32_t timeout_ms);
 
 struct rg_subscription;
@@ -727,6 +730,7 @@ struct rg_request_options { /* zeroed: all defaults */
 /* Called on the I/O thread for each reply, with RG_OK and `more` (false for the last one that was
  * asked for). If fewer replies come, it is called a last time with the reason, more = false and
  * reply NULL:
+ *   RG_ERR_RESPONDER_FAILED  a reply was a failure (rg_reply_failure); you get only the others
  *   RG_ERR_RS_TIMEOUT      too few replies came in time
  *   RG_ERR_TIMEOUT         unknown: the connection was lost or the server was silent
  *   RG_ERR_CLOSED          not sent: no server could be reached in time
@@ -747,6 +751,9 @@ int rg_request(struct rg_client *client, const char *topic, const void *payload,
 /* Reply to a request in the background. RG_OK: queued; it may still come too late. Blocks as
  * rg_es_publish does. `reply_to` is that of the delivery; copy it to reply later. */
 int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *payload, size_t size);
+/* Like rg_reply, but the requester gets RG_ERR_RESPONDER_FAILED, with the first 400 bytes of this
+ * text. So it does for any reply with the header "rg-error". */
+int rg_reply_failure(struct rg_client *client, struct rg_bytes reply_to, const char *text);
 /* Reply and wait. RG_ERR_RS_CLOSED: too late, or there were enough replies. `message` may have
  * headers; its topic is ignored. `reply_to` may also be the name of a response stream. */
 int rg_reply_message(struct rg_client *client, struct rg_bytes reply_to,
@@ -826,7 +833,7 @@ enum rg_retention {
 };
 
 struct rg_stream_spec {
-    uint64_t version; /* 0 means 1 */
+    uint64_t version; /* 0: 1 for a new stream; an existing one must agree, in any version */
     const char *description;
     uint64_t record_max_bytes;
     enum rg_ensure_mode mode;
@@ -845,7 +852,8 @@ enum rg_ensure_result { RG_CREATED = 1, RG_UNCHANGED, RG_UPDATED, RG_STALE_VERSI
 
 /* Make sure that a stream exists as specified (`spec` NULL: in any form). A higher version than the
  * stored one changes all fields except locked ones. A lower one changes nothing: RG_STALE_VERSION.
- * Errors change nothing (see rg_last_error). RG_ERR_VERSION_CONFLICT: same version, other values.
+ * Errors change nothing (see rg_last_error). RG_ERR_VERSION_CONFLICT: other values, with the same
+ * version or none; also with a lower one, if `ret_result` is NULL.
  * RG_ERR_IMMUTABLE: a field cannot change. RG_ERR_DIFFERS: records would be lost. */
 int rg_stream_ensure(struct rg_client *client, const char *stream,
                      const struct rg_stream_spec *spec, enum rg_ensure_result *ret_result);
@@ -1141,7 +1149,7 @@ int rg_dedup_forget(struct rg_client *client, const char *stream, struct rg_byte
  * ends. Durable on RG_OK. After RG_ERR_TIMEOUT, repeat the call only if you set what->before. */
 struct rg_purge {
     uint64_t before; /* keep records from this offset on */
-    uint64_t keep;   /* if `before` is 0: keep this many of the newest records */
+    uint64_t keep;   /* instead of `before`: keep this many of the newest records */
     bool forget_ids; /* forget message IDs, too */
 };
 struct rg_purged {

@@ -1,5 +1,6 @@
 /* admin: manages streams, groups and exchanges, with one request and one answer each. */
 
+#include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/wire/batch.h"
 #include "common/wire/client.view.h"
@@ -36,6 +37,13 @@ static int ensure(struct rg_client *client, Railgun__Kind kind, const char *name
     request->kind = kind;
     request->name = borrowed(name);
     int result = ADMIN_ASK(client, ENSURE, request, true, &ok);
+    if (result == 0 && ret_result == NULL && ok->n_diff != 0 &&
+        ok->result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
+        return error_note(
+            ERR_VERSION_CONFLICT,
+            "the stored version %llu is higher, and has another %s: nothing was changed",
+            (unsigned long long) ok->version, or_empty(ok->diff[0]->path));
+    }
     if (result == 0 && ret_result != NULL) {
         /* both enums have the same numbers, but ours has no 0 */
         *ret_result = ok->result != 0 ? (enum rg_ensure_result) ok->result : RG_UNCHANGED;

@@ -11,9 +11,12 @@ int rg_stream_purge(struct rg_client *client, const char *stream, const struct r
     if (result < 0) {
         return result;
     }
-    Railgun__Purge request = {
-        MESSAGE(purge), .stream = borrowed(stream), UNLESS_0(before, what->before),
-        UNLESS_0(keep, what->before == 0 ? what->keep : 0), UNLESS_0(forget_ids, what->forget_ids)};
+    if (what->before != 0 && what->keep != 0) {
+        return error_note(ERR_USAGE, "rg_stream_purge: give `before` or `keep`, not both");
+    }
+    Railgun__Purge request = {MESSAGE(purge), .stream = borrowed(stream),
+                              UNLESS_0(before, what->before), UNLESS_0(keep, what->keep),
+                              UNLESS_0(forget_ids, what->forget_ids)};
     LOCAL_MESSAGE(Railgun__PurgeOk, ok);
     result = ADMIN_ASK(client, PURGE, &request, false, &ok);
     if (result == 0 && ret_purged != NULL) {

@@ -226,6 +226,11 @@ struct outbox {
     pthread_cond_t room;
     size_t flushers;
     pthread_cond_t flushed;
+    /* conn/confirm.c: */
+    uint64_t confirmed; /* the server has routed or refused the parcels below this serial */
+    uint64_t asked_us;  /* when that was last asked */
+    int refusal;        /* the first one that was not reported; 0: none */
+    char refusal_detail[256];
     /* The EsPublish frame at the end of the open parcel: */
     bool is_publishing;
     size_t publish_start;
@@ -351,6 +356,7 @@ struct rg_client {
     bool never_waits_for_room; /* event_loop.h */
     bool is_closing;
     uint64_t close_deadline_us;
+    struct call last_ping; /* its answer shows that the consumers have left their groups */
 
     enum client_state state;
     struct conn conn;

@@ -18,6 +18,7 @@ enum {
     ACK_PAUSE_US = 1000, /* least time between two Ack frames of a consumer */
     ACK_FRAME_BYTES = 64 << 10,
     SETTLED_RANGES_MAX = 1024,
+    DELAY_MS_MAX = 7 * 24 * 3600 * 1000,
 };
 
 void acks_init(struct ack_book *self)
@@ -444,6 +445,10 @@ static int nack_check(const struct rg_consumer *consumer, uint64_t first, uint64
     int result = ack_check(consumer, first, last, function);
     if (result == 0 && nack != NULL && nack->reason != NULL && !pb_is_text(span_of(nack->reason))) {
         result = error_note(ERR_BAD_REQUEST, "%s: the reason is not UTF-8", function);
+    }
+    if (result == 0 && nack != NULL && nack->delay_ms > DELAY_MS_MAX &&
+        nack->delay_ms != RG_BACKOFF) {
+        result = error_note(ERR_BAD_REQUEST, "%s: a delay is at most 7 days", function);
     }
     return result;
 }

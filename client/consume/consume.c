@@ -1,8 +1,6 @@
 /* consume: attaches consumers to groups, and handles their deliveries and events. Owns the
  * consumers. Must never keep more deliveries than it has granted credit for, or deliveries of an
  * earlier connection. */
-#include <stdio.h>
-
 #include "client/base/to_wire.h"
 #include "client/conn/call.h"
 #include "client/conn/conn.h"
@@ -205,24 +203,6 @@ static void consumer_ended(struct channel *channel, bool was_attached)
     }
 }
 
-/* Report the settings of the group that are not those that the program has given. */
-static void consumer_tell_differences(struct rg_consumer *self, struct view_list differs)
-{
-    LOCAL_BUF(text);
-    VIEW_EACH (diff, diff, differs) {
-        buf_append_text(&text, text.size == 0 ? "its " : ", and its ");
-        buf_append(&text, diff.path);
-        buf_append_text(&text, " is ");
-        buf_append(&text, diff.current.size != 0 ? diff.current : span_of("empty"));
-    }
-    if (text.size != 0 && self->options.on_event == NULL) {
-        (void) fprintf(stderr, "railgun: group '%s' of stream '%s' is not as given: %s\n",
-                       self->group, self->stream, buf_text(&text));
-    } else if (text.size != 0) {
-        consumer_tell(self, (struct rg_event){.type = RG_EVENT_DIFFERS}, buf_span(&text));
-    }
-}
-
 static void consumer_attached(struct channel *channel, struct span answer)
 {
     struct rg_consumer *self = consumer_of(channel);
@@ -240,7 +220,6 @@ static void consumer_attached(struct channel *channel, struct span answer)
         consumer_drain_rest(self);
     } else if (!is_unnoticed) {
         consumer_tell(self, (struct rg_event){.type = RG_EVENT_UP}, (struct span){0});
-        consumer_tell_differences(self, ok.differs);
     }
 }
 
@@ -281,7 +260,7 @@ static void consumer_encode(struct channel *channel, struct buf *out)
     if (self->options.mode != RG_MODE_DEFAULT || self->filter != NULL) {
         mode_fill(&spec, self->options.mode);
         consume.spec = &spec;
-        consume.has_strict = consume.strict = self->options.strict && !channel->was_up;
+        consume.has_strict = consume.strict = !channel->was_up;
     }
     scan_pack(out, &consume.base);
     if (channel->was_up) {

@@ -249,6 +249,9 @@ void consumer_drain_waits(struct rg_consumer *self);
 uint64_t consumer_drain_check(struct rg_consumer *self, uint64_t now_us);
 /* The client closes: wait until the groups have what the consumers have reported. Lock held. */
 void consumers_flush(struct rg_client *client, uint64_t deadline_us);
+/* The last step of closing, on the I/O thread: the consumers that are still attached leave their
+ * groups, which is no crash. Returns whether there were any. Lock held. */
+bool consumers_leave(struct rg_client *client);
 
 /* Give back all queued deliveries. Lock held. */
 void consumer_give_back_queue(struct rg_consumer *self);

@@ -217,3 +217,25 @@ void consumers_flush(struct rg_client *client, uint64_t deadline_us)
         call_release(&call);
     }
 }
+
+bool consumers_leave(struct rg_client *client)
+{
+    bool has_left = false;
+    bool has_received = false;
+    LIST_EACH (struct channel, channel, &client->channels.all, of_client) {
+        struct rg_consumer *self = consumer_of(channel);
+        if (self != NULL && channel->state == CHANNEL_UP && !channel->is_leaving) {
+            has_left = true;
+            has_received |= self->walk_last != 0 || !list_is_empty(&self->deliveries);
+            acks_send(self);
+            channel_cancel(channel);
+            channel_close(channel, ERR_CLOSED, "the client is closed");
+        }
+    }
+    if (has_received && client->state == CLIENT_UP && !client->last_ping.is_open) {
+        client->last_ping.field = RAILGUN__FRAME__BODY_PING;
+        call_start(client, &client->last_ping, client->close_deadline_us);
+    }
+    client_wake(client);
+    return has_left;
+}

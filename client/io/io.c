@@ -232,7 +232,8 @@ static bool io_is_finished(const struct rg_client *self, uint64_t now_us)
     }
     bool is_sent = !conn_has_output(self) || self->conn.fd == -1;
     return now_us >= self->close_deadline_us ||
-           (publish_is_idle(self) && outbox_is_empty(self) && is_sent);
+           (publish_is_idle(self) && outbox_is_empty(self) && is_sent &&
+            (!self->last_ping.is_open || subscriptions_are_full(self)));
 }
 
 void *io_main(void *ud)
@@ -259,7 +260,7 @@ void *io_main(void *ud)
         uint64_t publish_us = commits_turn(self, now_us);
         publish_us = min_u64(publish_us, publish_turn(self, now_us));
         io_write(self, ready);
-        if (io_is_finished(self, now_us)) {
+        if (io_is_finished(self, now_us) && !consumers_leave(self)) {
             break;
         }
         conn_update_interest(self);

@@ -14,6 +14,7 @@
 #include "client/base/client.h"
 #include "client/base/to_wire.h"
 #include "client/conn/call.h"
+#include "client/conn/confirm.h"
 #include "client/conn/conn.h"
 #include "client/consume/consume.h"
 #include "client/io/io.h"
@@ -142,9 +143,7 @@ static int session_answer(struct rg_client *client, const struct frame_view *vie
 {
     struct pending *pending = view->corr != 0 ? hash64_get(client->pending, view->corr) : NULL;
     if (pending == NULL) {
-        /* the request has ended in the meantime, or this is the answer to the ping that is sent
-         * before closing */
-        return 0;
+        return 0; /* the request has ended in the meantime */
     }
     if (pending->kind == PENDING_GHOST) {
         publish_ghost_answered(client, pending);
@@ -266,6 +265,9 @@ int session_take_frame(struct rg_client *client, const struct frame_view *view)
         return session_credit(client, view);
     case BODY(PING):
         return session_ping(client, view);
+    case BODY(PONG):
+        return view->corr == 0 ? confirm_take_pong(client, view->body)
+                               : session_answer(client, view);
     case BODY(ERROR):
         return session_error(client, view);
     case 0:

@@ -30,6 +30,11 @@ static int expect_encode(struct buf *out, const struct rg_expect *expect)
     if (expect->fence.size > ID_BYTES_MAX || expect->last_id.size > ID_BYTES_MAX) {
         return error_note(ERR_TOO_LARGE, "expect: a fence or an id is longer than 128 bytes");
     }
+    if ((expect->next_offset != 0 && expect->what != RG_EXPECT_NEXT_OFFSET) ||
+        (expect->last_id.size != 0 && expect->what != RG_EXPECT_LAST_ID)) {
+        return error_note(ERR_USAGE, "expect: `what` does not name next_offset or last_id, "
+                                     "so that condition would not be checked");
+    }
     VIEW_WRITE(out, publish, .fence = span_make(expect->fence.data, expect->fence.size),
                .stream_id =
                    span_make(expect->stream_id, expect->stream_id != NULL ? STREAM_ID_SIZE : 0));
@@ -268,7 +273,7 @@ int publish_encoded(struct rg_client *client, const char *stream, struct span ba
     if (result != 0) {
         return result;
     }
-    VIEW_WRITE(&extra, publish, .large = is_large);
+    VIEW_WRITE(&extra, publish, .large = is_large, .imported = true);
     client_lock(client);
     struct pack *pack = pack_take(client, PACK_WAITED);
     pack->is_large = is_large;

@@ -24,6 +24,7 @@ struct ask {
     struct parcel *parcel;
     bool is_sent;          /* the request was completely passed to the system */
     struct waiter *waiter; /* the waiting caller; NULL: call `done` */
+    char *failure;         /* owned; why the first responder has failed, until `done` is told */
     rg_reply_fn *done;
     void *ud;
     /* for a waiting caller: the result and the answer's body (Result, EsPublishOk, ReplyOk,

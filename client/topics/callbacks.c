@@ -4,6 +4,7 @@
 #include "common/base/err.h"
 #include "common/base/invariant.h"
 #include "common/base/mem.h"
+#include "common/wire/reply_failure.h"
 
 #include "client/topics/replies.h"
 #include "client/topics/subscription.h"
@@ -27,21 +28,30 @@ static int subscription_push(struct rg_subscription *self, struct span *messages
     return result < 0 ? ERR_PROTOCOL : 0;
 }
 
-/* Call the completion of a request. Lock not held. */
+/* Call the completion of a request. A reply that is a failure is not passed on: the first one
+ * becomes the request's last result. Lock not held. */
 static void result_call_back(const struct arrival *arrival)
 {
+    struct ask *ask = arrival->ask;
     struct es_message message;
-    if (arrival->ask->done == NULL) {
+    struct span failure;
+    if (ask->done == NULL) {
         return;
     }
-    if (!arrival->has_message) {
-        arrival->ask->done(arrival->ask->ud, arrival->result, arrival->more, NULL);
-        return;
+    if (arrival->has_message && reply_failure_find(arrival->body.bytes, &failure)) {
+        ask->failure = ask->failure != NULL ? ask->failure : mem_text(failure.data, failure.size);
+    } else if (arrival->has_message) {
+        int result = es_message_read(arrival->body.bytes, &es_limits_none, &message);
+        INVARIANT(result == 0); /* cannot fail: the message was checked when it arrived */
+        struct rg_es_delivery delivery = delivery_of(&message);
+        ask->done(ask->ud, 0, arrival->more || ask->failure != NULL, &delivery);
+    } else if (ask->failure == NULL) {
+        ask->done(ask->ud, arrival->result, arrival->more, NULL);
     }
-    int result = es_message_read(arrival->body.bytes, &es_limits_none, &message);
-    INVARIANT(result == 0); /* cannot fail: the message was checked when it arrived */
-    struct rg_es_delivery delivery = delivery_of(&message);
-    arrival->ask->done(arrival->ask->ud, 0, arrival->more, &delivery);
+    if (!arrival->more && ask->failure != NULL) {
+        ask->done(ask->ud, error_note(ERR_RESPONDER_FAILED, "%s", ask->failure), false, NULL);
+        MEM_FREE(ask->failure);
+    }
 }
 
 static void result_handle(struct rg_client *client, struct arrival *arrival)

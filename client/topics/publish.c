@@ -1,6 +1,6 @@
 /* publish: publishes ephemeral messages. rg_es_publish only appends the message to the last frame
- * of the outbox: it allocates nothing and waits for no answer. Messages that the server would
- * refuse are refused here, because nobody would get the server's error. */
+ * of the outbox: it allocates nothing and waits for no answer. Malformed messages are refused
+ * here, because only a flush would get the server's error. */
 #include "client/topics/publish.h"
 
 #include "common/base/err.h"
@@ -9,6 +9,7 @@
 
 #include "client/base/headers.h"
 #include "client/base/to_wire.h"
+#include "client/conn/confirm.h"
 #include "client/conn/outbox.h"
 #include "client/topics/replies.h"
 #include "common/wire/client.view.h"
@@ -315,7 +316,7 @@ int rg_es_flush(struct rg_client *client, uint32_t timeout_ms)
         return result;
     }
     client_lock(client);
-    result = outbox_flush(client, client_now_us() + (uint64_t) timeout_ms * 1000);
+    result = confirm_outbox(client, client_now_us() + (uint64_t) timeout_ms * 1000);
     client_unlock(client);
-    return result < 0 ? error_note(result, "not everything was sent in time") : 0;
+    return result;
 }

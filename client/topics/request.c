@@ -9,6 +9,7 @@
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
+#include "common/wire/reply_failure.h"
 
 #include "client/base/to_wire.h"
 #include "client/conn/conn.h"
@@ -139,6 +140,11 @@ static int reply_take(struct span body, void **ret_payload, size_t *ret_size)
         es_message_read(answer.message, &es_limits_none, &message) < 0) {
         return error_note(ERR_PROTOCOL, "the reply cannot be read");
     }
+    struct span failure;
+    if (reply_failure_find(answer.message, &failure)) {
+        return error_note(ERR_RESPONDER_FAILED, "%.*s", (int) failure.size,
+                          (const char *) failure.data);
+    }
     char *copy = mem_try_new(message.payload.size + 1);
     if (copy == NULL) {
         return error_note(ERR_NO_MEMORY, "no memory for the reply");
@@ -210,13 +216,13 @@ static struct span reply_head(struct rg_client *client, struct rg_bytes to)
     return VIEW_WRITE(&client->outbox.scratch, reply, .reply_to = span_make(to.data, to.size));
 }
 
-int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *payload, size_t size)
+static int reply_queue(struct rg_client *client, struct rg_bytes reply_to,
+                       const struct rg_es_message *message, const char *function)
 {
-    struct rg_es_message message = {.payload = {payload, size}};
     LOCAL_BUF(body);
-    int result = reply_check(client, reply_to, "rg_reply");
+    int result = reply_check(client, reply_to, function);
     if (result == 0) {
-        result = message_encode(client, &message, none, &body);
+        result = message_encode(client, message, none, &body);
     }
     if (result < 0) {
         return result;
@@ -236,6 +242,21 @@ int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *pay
     }
     client_unlock(client);
     return result;
+}
+
+int rg_reply(struct rg_client *client, struct rg_bytes reply_to, const void *payload, size_t size)
+{
+    const struct rg_es_message message = {.payload = {payload, size}};
+    return reply_queue(client, reply_to, &message, "rg_reply");
+}
+
+int rg_reply_failure(struct rg_client *client, struct rg_bytes reply_to, const char *text)
+{
+    struct span cut = reply_failure_cut(span_of_text(text));
+    const struct rg_header header = {{REPLY_FAILURE_HEADER, strlen(REPLY_FAILURE_HEADER)},
+                                     {cut.data, cut.size}};
+    const struct rg_es_message message = {.headers = &header, .header_count = 1};
+    return reply_queue(client, reply_to, &message, "rg_reply_failure");
 }
 
 int rg_reply_message(struct rg_client *client, struct rg_bytes reply_to,

@@ -3,15 +3,18 @@
 #include "frontd/api/messaging.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/str.h"
 #include "common/show/record_json.h"
+#include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/es.h"
 #include "common/wire/fields.h"
+#include "common/wire/reply_failure.h"
 
 #include "frontd/api/lines.h"
 #include "frontd/api/records.h"
@@ -258,42 +261,87 @@ static void subscribe(struct web_call *call)
 
 /* --- requests and replies --- */
 
+/* Add the headers of a reply as Railgun-Header-NAME. What HTTP allows in no name is
+ * percent-encoded. */
+static void add_headers(struct web_call *call, struct span message)
+{
+    struct span name;
+    struct span value;
+    while (batch_header_next(&message, &name, &value) == 1) {
+        LOCAL_BUF(field);
+        buf_append_text(&field, "Railgun-Header-");
+        for (size_t i = 0; i < name.size; i++) {
+            uint8_t byte = name.data[i];
+            bool is_token =
+                byte > ' ' && byte < 0x7f && strchr("\"(),/:;<=>?@[\\]{}", byte) == NULL;
+            buf_printf(&field, is_token ? "%c" : "%%%02X", byte);
+        }
+        web_add_header(call, buf_text(&field), value);
+    }
+}
+
+/* Pass a reply on. If it is the first failure, keep its text in `failure` instead. */
+static void request_take_reply(struct web_call *call, struct span message, struct buf *failure)
+{
+    bool is_single = web_param(call, "replies") == NULL;
+    struct span text;
+    LOCAL_BUF(line);
+    if (is_single) {
+        add_headers(call, message);
+    }
+    if (reply_failure_find(message, &text)) {
+        buf_append(failure, failure->size == 0 ? text : span_of(""));
+    } else if (is_single) {
+        web_respond(call, 200, "application/octet-stream", es_message_view(message).payload);
+    } else {
+        append_message(&line, message, true);
+        web_begin(call, WEB_JSON_LINES);
+        web_write(call, buf_span(&line));
+    }
+}
+
 static void request_answer(struct web_call *call, const struct gateway_answer *answer)
 {
+    struct buf *failure = call->ud;
     struct result_view result;
-    LOCAL_BUF(out);
+    LOCAL_BUF(detail);
     if (answer->type != BODY(RESULT) || result_view_check(answer->body, &result) != 0) {
         return;
     }
-    struct span message = answer->batch.size != 0 ? answer->batch : result.message;
     int error = -(int) result.code;
-    if (error == 0 && web_param(call, "replies") == NULL) {
-        web_respond(call, 200, "application/octet-stream", es_message_view(message).payload);
-    } else if (error == 0) {
-        append_message(&out, message, true);
-        web_begin(call, WEB_JSON_LINES);
-        web_write(call, buf_span(&out));
-    } else if (!web_has_begun(call) || (error != ERR_RS_TIMEOUT && error != ERR_RESPONDER_LOST)) {
-        buf_append(&out, result.detail);
+    if (error == 0) {
+        request_take_reply(call, answer->batch.size != 0 ? answer->batch : result.message, failure);
+    }
+    if (result.more) {
+        return;
+    }
+    if (failure->size != 0) {
+        web_fail(call, ERR_RESPONDER_FAILED, buf_text(failure));
+    } else if (error != 0 &&
+               (!web_has_begun(call) || (error != ERR_RS_TIMEOUT && error != ERR_RESPONDER_LOST))) {
+        buf_append(&detail, result.detail);
         /* Only a node that drains cancels it. The request may have been processed. */
         web_fail(call, error == ERR_RS_CANCELLED ? ERR_TIMEOUT : error,
-                 out.size != 0 ? buf_text(&out) : NULL);
+                 detail.size != 0 ? buf_text(&detail) : NULL);
     }
-    if (!result.more) {
-        web_end(call);
-    }
+    web_end(call);
+}
+
+static void request_end(struct web_call *call)
+{
+    buf_release(call->ud);
 }
 
 static void request(struct web_call *call)
 {
-    static const struct web_events events = {.on_answer = request_answer};
+    static const struct web_events events = {.on_answer = request_answer, .on_end = request_end};
     LOCAL_BUF(body);
     uint64_t timeout_ms = 0;
     uint64_t replies = 0;
     if (web_param_duration(call, "timeout", TIMEOUT_MS_MAX, &timeout_ms) &&
         web_param_number(call, "replies", REPLIES_MAX, &replies)) {
-        call->events = &events;
-        call->ends_with_client = timeout_ms != 0; /* it may be long */
+        (void) web_use_state(call, &events, sizeof(struct buf)); /* for a failure's text */
+        call->ends_with_client = timeout_ms != 0;                /* it may be long */
         VIEW_WRITE(&body, request, WITH(exchange, param(call, "exchange")),
                    WITH(timeout_ms, (uint32_t) timeout_ms), WITH(max_replies, (uint32_t) replies));
         ask_with_message(call, BODY(REQUEST), &body);

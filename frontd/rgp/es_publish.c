@@ -54,6 +54,7 @@ struct publish {
     const char *bad_reason; /* the reason for the first of them, or NULL */
     int bad_error;
     uint32_t bad_index;
+    struct span bad_topic;
     const uint8_t *waiting; /* the first message without a route, or NULL */
 };
 
@@ -66,13 +67,14 @@ static bool is_from_nats(const struct publish *self)
     return strcmp(self->session->outlet->protocol, "nats") == 0;
 }
 
-static void publish_bad(struct publish *self, int error, const char *reason)
+static void publish_bad(struct publish *self, struct span topic, int error, const char *reason)
 {
     self->bad_count++;
     if (self->bad_reason == NULL) {
         self->bad_error = error;
         self->bad_reason = reason;
         self->bad_index = self->count;
+        self->bad_topic = topic;
     }
 }
 
@@ -117,17 +119,19 @@ static int publish_other(struct publish *self, const struct es_message *message)
     struct frontd *frontd = self->session->frontd;
     const struct route *route = NULL;
     if (message->reply_to.size != 0 && topic_check_reply(message->reply_to) != NULL) {
-        publish_bad(self, ERR_BAD_REQUEST, "reply_to: clients may only set '>' and a topic");
+        publish_bad(self, message->topic, ERR_BAD_REQUEST,
+                    "reply_to: clients may only set '>' and a topic");
         return 0;
     }
     self->is_answer = inboxes_await_answer(self->session, message->topic, message->key);
     if (!self->is_answer && !session_is_marked(self->session, self->view->corr, SESSION_CORR_OWN) &&
         !auth_allows_routed(self->session, ACCESS_PUB, message->topic)) {
-        publish_bad(self, ERR_DENIED, "no rule allows this topic");
+        publish_bad(self, message->topic, ERR_DENIED, "no rule allows this topic");
         return 0;
     }
     if (message->reply_to.size != 0 && !reply_is_allowed(self->session, message->reply_to)) {
-        publish_bad(self, ERR_DENIED, "reply_to: no role or rule allows publishing there");
+        publish_bad(self, message->topic, ERR_DENIED,
+                    "reply_to: no role or rule allows publishing there");
         return 0;
     }
     switch (routes_find(frontd->routes, self->exchange, message->topic, &route)) {
@@ -135,11 +139,12 @@ static int publish_other(struct publish *self, const struct es_message *message)
         publish_wait(self, message);
         return 0;
     case ROUTES_BAD_TOPIC:
-        publish_bad(self, ERR_BAD_REQUEST, routes_topic_problem(frontd, message->topic));
+        publish_bad(self, message->topic, ERR_BAD_REQUEST,
+                    routes_topic_problem(frontd, message->topic));
         return 0;
     case ROUTES_FOUND:
         if (route->error != 0 && !is_from_nats(self)) {
-            publish_bad(self, route->error, "the message has too many receivers");
+            publish_bad(self, message->topic, route->error, "the message has too many receivers");
             return 0;
         }
         break;
@@ -195,7 +200,7 @@ static int publish_walk(struct publish *self)
             return result == ERR_PROTOCOL ? result : ERR_TOO_LARGE;
         }
         if (result < 0) {
-            publish_bad(self, result,
+            publish_bad(self, (struct span){0}, result,
                         result == ERR_TOO_LARGE ? "over a limit" : "topic: longer than 255 bytes");
         } else if (last != NULL && span_equal(message.topic, self->topic) &&
                    last->messages.data + last->messages.size == message.field.data &&
@@ -370,6 +375,12 @@ static void publish_now(const struct publish *self)
     inlet_charge(self->session, output);
     if (is_asking) {
         publish_answer(self, &matched);
+    } else if (self->bad_reason != NULL) {
+        struct span topic = topic_check(self->bad_topic) == NULL ? self->bad_topic : span_of("");
+        session_refuse_as_is(self->session, self->view, self->bad_error,
+                             STR_FORMAT(400, "%.*s%s%s", (int) topic.size,
+                                        (const char *) topic.data, topic.size != 0 ? ": " : "",
+                                        self->bad_reason));
     }
 }
 

@@ -14,6 +14,7 @@
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
 
+#include "frontd/base/answer.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/session/auth.h"
 #include "frontd/session/away.h"
@@ -22,6 +23,7 @@
 #include "frontd/stream/comeback.h"
 #include "frontd/stream/cut_off.h"
 #include "frontd/stream/to_logd.h"
+#include "frontd/switch/inlet.h"
 
 enum { PROTOCOL_VERSION = 1, HEARTBEAT_MS_MIN = 100 };
 
@@ -166,15 +168,42 @@ int handle_auth(struct session *self, const struct frame_view *view, const Railg
 
 enum { PING_BYTES_MAX = 64 };
 
+/* Answer a Ping that has waited behind the session's ephemeral messages. */
+static void flush_answer(struct session *self, const struct frame_view *view)
+{
+    LOCAL_BUF(body);
+    LOCAL_BUF(error);
+    if (self->is_dead) {
+        return;
+    }
+    VIEW_WRITE(&body, pong, .data = ping_view(view->body).data);
+    if (self->unreported.error != 0) {
+        answer_error_body(&error, self->unreported.error, self->unreported.detail);
+        pb_append_bytes(&body, PONG__REFUSED, buf_span(&error));
+        self->unreported.error = 0;
+    }
+    session_send(self, view->channel, view->corr, RAILGUN__FRAME__BODY_PONG, buf_span(&body));
+}
+
+static int flush_step(struct session *self, const struct frame_view *view, struct payload *owner)
+{
+    (void) owner;
+    flush_answer(self, view);
+    return 0;
+}
+
 int handle_ping(struct session *self, const struct frame_view *view, struct payload *owner)
 {
+    static const struct inlet_kind flush = {.step = flush_step, .late = flush_answer};
     struct ping_view ping;
-    (void) owner;
     if (ping_view_read(view->body, &ping) != 0 || ping.data.size > PING_BYTES_MAX) {
         return ERR_PROTOCOL;
     }
     if (ping.has_patience_ms) {
         conn_allow_silence(self->conn, ping.patience_ms);
+    }
+    if (ping.flushes) {
+        return inlet_take(self, view, owner, &flush);
     }
     LOCAL_BUF(body);
     VIEW_WRITE(&body, pong, .data = ping.data);

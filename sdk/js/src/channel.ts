@@ -144,6 +144,11 @@ export abstract class Channel<T> extends Source<T> {
     this.#usedMessages = this.#usedBytes = 0;
   }
 
+  /** @internal Forgets the channel without telling the server. The caller must end it there. */
+  protected letGo(): void {
+    this.#detach(new RailgunError(Code.GOING_AWAY));
+  }
+
   /** @internal Resolves when the channel is closed. */
   protected cancel(cancel: Cancel, waitMs = 0): Promise<void> {
     const { link, number: channel, session } = this;

@@ -2,7 +2,8 @@
 // The object that `connect` returns.
 import type { Data } from "./codec.js";
 import {
-  Code, RailgunError, abortable, checkHandler, checkName, checkOptions, positive, usage,
+  Code, RailgunError, abortable, checkHandler, checkName, checkOptions, onlySignal, positive,
+  usage,
 } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Platform } from "./link.js";
@@ -15,6 +16,8 @@ import {
   type PostOptions, Replies, type RequestOptions, type Responder, type SubscribeOptions,
   Subscription, type TopicMessage, send,
 } from "./topics.js";
+
+const REQUEST_OPTIONS = { exchange: 1, key: 1, headers: 1, timeoutMs: 1, signal: 1 } as const;
 
 /** One connection, which the whole program can share. It reconnects by itself. */
 export class Client implements AsyncDisposable {
@@ -68,14 +71,20 @@ export class Client implements AsyncDisposable {
     return ensure(this.#session, spec, (exchange) => ({ kind: "exchange", name, exchange }));
   }
 
-  /** Waits until all publishes so far have ended. Their own promises say how. */
-  flush({ signal }: Abortable = {}): Promise<void> {
-    return abortable(this.#publisher.flush(), signal);
+  /**
+   * Waits until all publishes so far have ended; their own promises say how. Also waits until the
+   * server has got all messages to topics and all replies, and fails if it has refused one.
+   */
+  async flush(options?: Abortable): Promise<void> {
+    const signal = onlySignal(options);
+    await abortable(this.#publisher.flush(), signal);
+    await abortable(this.#session.flushPosts(), signal);
   }
 
   /**
    * Publishes to a topic: to all who subscribe now, at most once. Resolves when the message is on
-   * its way; the data must not change until then.
+   * its way; the data must not change until then. If the server refuses the message, the client's
+   * `onError` is told, and `flush` or `close` fails.
    */
   send(topic: string, data: Data, options: PostOptions = {}): Promise<void> {
     return send(this.#session, topic, data, options);
@@ -99,8 +108,8 @@ export class Client implements AsyncDisposable {
 
   /**
    * Subscribes, and answers requests in the background with what the handler returns, up to 64 at a
-   * time. The client's `onError` gets its exceptions, and the reason if the server ends it. To
-   * stop without losing a request, await `drain` of the result.
+   * time. An exception fails its request. The client's `onError` gets it, and the reason if the
+   * server ends the subscription. To stop without losing a request, await `drain` of the result.
    */
   async respond(
     matchers: string | string[], handler: Responder, options: SubscribeOptions & RunOptions = {},
@@ -117,6 +126,7 @@ export class Client implements AsyncDisposable {
 
   /** Resolves to the first reply. Fails at once with NO_RESPONDERS if nobody subscribes. */
   async request(topic: string, data: Data, options: RequestOptions = {}): Promise<TopicMessage> {
+    checkOptions(options, REQUEST_OPTIONS);
     for await (const reply of this.requestMany(topic, data, { ...options, maxReplies: 1 })) {
       return reply;
     }
@@ -128,8 +138,7 @@ export class Client implements AsyncDisposable {
     topic: string, data: Data, options: RequestOptions & { maxReplies?: number } = {},
   ): Opening<Replies> {
     return opening(() => {
-      checkOptions(options,
-        { exchange: 1, key: 1, headers: 1, timeoutMs: 1, maxReplies: 1, signal: 1 });
+      checkOptions(options, { ...REQUEST_OPTIONS, maxReplies: 1 });
       const replies = new Replies(this.#session);
       const maxReplies = positive("maxReplies", options.maxReplies, 1000);
       return replies.start(options.signal, () => replies.open(topic, data, options, maxReplies));
@@ -138,10 +147,12 @@ export class Client implements AsyncDisposable {
 
   /**
    * Waits for open publishes and commits, sends the acknowledgements, and disconnects. Loops end.
-   * May be called more than once, and never fails.
+   * May be called more than once. Fails only if the server has refused a message to a topic or a
+   * reply, and the client is closed then, too.
    */
-  close(): Promise<void> {
-    return this.#session.close();
+  async close(): Promise<void> {
+    await this.#session.close();
+    this.#session.throwRefusal();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

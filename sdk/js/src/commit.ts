@@ -1,11 +1,13 @@
 // Sends the transactions of one consumer in order. Must never send one twice. After a failure it
 // nacks the messages, because the server lets the consumer keep them.
 import { Writer } from "./codec.js";
-import { Code, RailgunError, checkName, usage, withoutJobs } from "./errors.js";
+import { Code, RailgunError, checkName, checkOptions, usage, withoutJobs } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
 import { type Message, rangesOf } from "./message.js";
-import { type NewRecord, encodeRecord, hasPriority } from "./records.js";
+import {
+  type NewRecord, RECORD_FIELDS, checkPriority, encodeRecord, hasPriority,
+} from "./records.js";
 import type { Session } from "./session.js";
 import { type When, encodeCancel, encodeTimer, tableOf } from "./timers.js";
 
@@ -42,6 +44,7 @@ interface Commit {
   settle(error?: RailgunError): void;
 }
 
+const OUTPUT_FIELDS = { ...RECORD_FIELDS, stream: 1, timer: 1 } as const;
 const SENT_MAX = 256;
 /** The consumer gives the program no further message while so much is not answered. */
 const OPEN_BYTES_MAX = 4 << 20;
@@ -94,7 +97,10 @@ export class Committer {
     const batches = new Map<string, Writer>();
     let needsJobs = false;
     for (const record of records as Iterable<Output & CancelTimer>) {
-      const isTimer = record.timer != null || (record.cancel != null && record.payload == null);
+      const isTimer = record.timer != null || record.cancel != null;
+      if (record.cancel == null) checkOptions<Output>(record, OUTPUT_FIELDS, "output's field");
+      else checkOptions<CancelTimer>(record, { stream: 1, cancel: 1 }, "output's field");
+      checkPriority(record);
       const stream = isTimer ? tableOf(checkName("stream", record.stream)) : record.stream;
       if (!batches.has(stream)) batches.set(checkName("stream", stream), new Writer());
       const out = batches.get(stream)!;

@@ -6,8 +6,9 @@ import { TICK_MS } from "./clock.js";
 import { type CancelTimer, Committer, type Output, refuse } from "./commit.js";
 import { Deadlines } from "./deadlines.js";
 import {
-  Code, RailgunError, checkHandler, checkName, errorOf, notify, positive, usage,
+  Code, RailgunError, checkHandler, checkName, checkOptions, errorOf, notify, positive, usage,
 } from "./errors.js";
+import { farewell } from "./farewell.js";
 import type * as wire from "./generated/wire.js";
 import { type ConsumeOptions, type WorkOptions, wireMode } from "./group.js";
 import { ALL, Hand, RANGES_IN_FRAME } from "./hand.js";
@@ -31,8 +32,7 @@ const AWAY_MS = 15000;
 
 /**
  * Deadlines (`ackWaitMs`) of the messages that it holds are extended by the library. `close` gives
- * back what is not acknowledged. If you close or leave a loop with a message in hand, and have not
- * drained, the group treats that like a crash.
+ * back what is not acknowledged. That is no failure, unless the process then ends with an error.
  */
 export class Consumer extends Channel<Message> {
   /** @internal */
@@ -74,7 +74,7 @@ export class Consumer extends Channel<Message> {
   #losses = 0;
   /** When the pull began that has its turn. The server takes one at a time. */
   #pullBegan: number | undefined;
-  #differences = "";
+  #stopAwaitingEnd: (() => void) | undefined;
   #highest = 0n;
   /** The queue may have a copy of a message that the program has. */
   #hasCopies = false;
@@ -133,9 +133,7 @@ export class Consumer extends Channel<Message> {
    */
   async run(handler: (message: Message) => unknown, options: WorkOptions = {}): Promise<void> {
     checkHandler(handler);
-    if ((options as { timeout?: unknown }).timeout !== undefined) {
-      throw usage('the option "timeout" is called timeoutMs, and is in milliseconds');
-    }
+    checkOptions(options, { concurrency: 1, timeoutMs: 1 });
     const places = this.#isStrict ? 1 : positive("concurrency", options.concurrency, 1);
     const timeoutMs = positive("timeoutMs", options.timeoutMs, Infinity);
     const jobs = new Jobs({
@@ -178,7 +176,9 @@ export class Consumer extends Channel<Message> {
    * With `onDemand`: resolves to `count` messages, or to those that came within `waitMs`. Pulls
    * that wait at once are served in the order of the calls.
    */
-  async pull(count: number, { waitMs = 0 }: { waitMs?: number } = {}): Promise<Message[]> {
+  async pull(count: number, options: { waitMs?: number } = {}): Promise<Message[]> {
+    checkOptions(options, { waitMs: 1 });
+    const { waitMs = 0 } = options;
     if (!this.#options.onDemand) throw usage("pull needs the option onDemand");
     if (!(count >= 1 && count <= this.prefetch.messages)) throw usage("count is 1 to `prefetch`");
     if (!(waitMs >= 0)) throw usage("waitMs must be a number, and not negative");
@@ -417,11 +417,23 @@ export class Consumer extends Channel<Message> {
     await this.#committer.flush();
     this.hand.isRewinding = false;
     this.#flush();
-    // Older servers would count a failure for all messages.
-    const isOld = / 0\.[0-2]\./.test(this.link?.hello.server ?? "");
-    if (!isOld && this.queued > 0 && this.#spec.mode !== "exclusive") this.#recall();
-    await this.cancel({ countFailed: !isOld && !hasDrained && this.hand.held.size > 0 });
+    if (this.queued > 0 && this.#spec.mode !== "exclusive") this.#recall();
+    const { link, number: channel, session } = this, { onEnd } = session.platform;
+    if (link && onEnd && !hasDrained && this.hand.held.size > 0) {
+      this.letGo();
+      session.outlast(link, farewell(onEnd, link, channel));
+    } else {
+      await this.cancel({});
+    }
+    this.#stopAwaitingEnd?.();
     this.#busy.turn.leave();
+  }
+
+  /** The process ends without having closed this consumer. */
+  #processEnds(hasFailed: boolean): void {
+    this.#flush();
+    if (!hasFailed) this.link?.send({ channel: this.number, cancel: {} });
+    this.link?.flush();
   }
 
   // --- the channel ---
@@ -433,7 +445,7 @@ export class Consumer extends Channel<Message> {
 
   /** @internal */
   protected request(): wire.Frame {
-    const { mode, filter, strict, priority, ephemeral, transactional, ...options } = this.#options;
+    const { mode, filter, priority, ephemeral, transactional, ...options } = this.#options;
     const hasSpec = mode !== undefined || filter !== undefined;
     const comeback = { ...this.#standing.comeback, ...this.hand.claim() };
     return { consume: {
@@ -442,7 +454,7 @@ export class Consumer extends Channel<Message> {
       start: wireStart(this.hand.resume || options.start),
       onGap: this.hand.resume ? "first" : options.onGap,
       spec: hasSpec ? { ...wireMode(mode), filter } : undefined,
-      strict: hasSpec && strict && !this.wasAttached,
+      strict: hasSpec && !this.wasAttached,
       comeback: this.wasAttached ? comeback : undefined,
       identity: this.#standing.identity,
       credit: options.onDemand || this.end ? undefined : this.#window.open(),
@@ -475,12 +487,8 @@ export class Consumer extends Channel<Message> {
       if (this.#away) this.#loseAll(this.#away.detail);
       if (!this.end) notify(this.#options.onEvent, { type: "up" });
     }
-    const detail = ok.differs?.length ? errorOf({ diff: ok.differs }).cause : "";
-    if (detail && detail !== this.#differences) {
-      const warning = `railgun: the group ${this.group} of ${this.#stream} differs: ${detail}`;
-      notify(this.#options.onEvent ?? (() => console.warn(warning)), { type: "differs", detail });
-    }
-    this.#differences = detail;
+    this.#stopAwaitingEnd ??=
+      this.session.platform.onEnd?.((hasFailed) => this.#processEnds(hasFailed));
   }
 
   /** @internal */

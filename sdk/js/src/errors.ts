@@ -73,20 +73,48 @@ export function checkName(what: string, name: string): string {
     + "has up to 255 of the characters A-Z a-z 0-9 _ -, in up to 16 words between dots");
 }
 
+/** What a received message has of its own. It passes on its key and ID, also if it is spread. */
+const OF_MESSAGES = new Set([
+  "payload", "keyBytes", "rawHeaders", "offset", "partition", "position", "timeUs", "idBytes",
+  "eventMs", "isNull", "priority", "ofTable", "size", "attempt", "failed", "epoch", "state",
+  "channel", "topic",
+]);
+
 /** A misspelt option would be ignored: `groupId` would read without a group's position. */
-export function checkOptions<T>(options: T, names: Record<Exclude<keyof T, "rawHeaders">, 1>) {
+export function checkOptions<T>(
+  options: T, names: Record<Exclude<keyof T, "rawHeaders">, 1>, what = "option",
+): void {
   const isObject = typeof options === "object" && options !== null;
   if (!isObject) throw usage(`the options must be an object with: ${listOf(names)}`);
-  // A message passes on its key and ID, also if it is spread.
-  if (options.constructor !== Object || "rawHeaders" in options) return;
-  for (const name in options) {
-    if (!(name in names)) throw usage(`the option "${name}" is not one of: ${listOf(names)}`);
+  for (const name of Object.keys(options)) {
+    if (Object.hasOwn(names, name) || (OF_MESSAGES.has(name) && "rawHeaders" in options)) continue;
+    throw usage(`the ${what} "${name}" is not one of: ${listOf(names)}`);
   }
 }
+
+/** For calls whose only option is `signal`. Returns that. */
+export function onlySignal(options: { signal?: AbortSignal } = {}): AbortSignal | undefined {
+  checkOptions(options, { signal: 1 });
+  return options.signal;
+}
+
 const listOf = (names: object) => Object.keys(names).join(", ");
 
 export function checkHandler(handler: unknown): void {
   if (typeof handler !== "function") throw usage("the handler must be a function");
+}
+
+/** The text of an exception. */
+export function reasonOf(thrown: unknown): string | undefined {
+  try {
+    const { message } = Object(thrown) as { message?: unknown };
+    if (message && typeof message === "string") return message;
+    if (thrown instanceof AggregateError) return thrown.errors.map(reasonOf).join("; ");
+    const text = String(thrown);
+    return text === "[object Object]" ? JSON.stringify(thrown) : text;
+  } catch {
+    return undefined; // it has no text
+  }
 }
 
 /** A number of milliseconds, or a count. */

@@ -35,10 +35,9 @@ export function wirePriorities(priorities: Priorities | undefined): wire.GroupSp
 export interface ConsumerEvent {
   /**
    * "up": it is attached. "down": it is not, and its messages come again.
-   * "differs": the group has another mode or filter than you have asked for.
    * The others: docs/reference/protocol.md.
    */
-  type: "up" | "down" | "differs" | Exclude<wire.GroupEvent["type"], undefined>;
+  type: "up" | "down" | Exclude<wire.GroupEvent["type"], undefined>;
   range?: wire.OffsetRange;
   epoch?: bigint;
   detail?: string;
@@ -47,14 +46,13 @@ export interface ConsumerEvent {
 export interface ConsumeOptions extends Abortable {
   /** It is created if it does not exist. Without a name, the group exists only in memory. */
   group?: string;
-  /**
-   * These three are only for a new group. If the group has another mode or filter, you get the
-   * event "differs", or a warning if there is no `onEvent`. With `strict`, it is an error.
-   */
+  /** Of a new group. If an existing group has another mode or filter, the error is DIFFERS. */
   mode?: GroupMode;
   filter?: string;
+  /** Where a new group begins. */
   start?: Start;
-  strict?: boolean;
+  /** @deprecated `mode` and `filter` are always checked. */
+  strict?: true;
   /** If `start` is before the first record. Default: the error OUT_OF_RANGE. */
   onGap?: "error" | "first" | "latest";
   /** The name of this consumer, for people. */

@@ -13,6 +13,7 @@ interface Owner {
 }
 
 export const RANGES_IN_FRAME = 1024;
+const DELAY_MS_MAX = 7 * 86_400_000;
 export const ALL = 1n << 64n;
 
 export class Hand {
@@ -68,8 +69,8 @@ export class Hand {
 
   nack(message: Message, options: NackOptions): void {
     const { delayMs, reject, uncounted, reason } = options;
-    if (delayMs !== undefined && !(delayMs >= 0 && delayMs <= Number.MAX_SAFE_INTEGER)) {
-      throw usage("delayMs must be a number, and not negative");
+    if (delayMs !== undefined && !(delayMs >= 0 && delayMs <= DELAY_MS_MAX)) {
+      throw usage("delayMs must be a number, from 0 to 7 days");
     }
     if (message.state !== "held") return;
     this.nackAll([message], {

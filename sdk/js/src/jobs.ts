@@ -1,7 +1,7 @@
 // Runs the handler of one call of `Consumer.run`. Owns its places: must never take a message
 // without a free one, or let a handler that has taken too long keep one.
 import { TICK_MS } from "./clock.js";
-import { ignore } from "./errors.js";
+import { ignore, reasonOf } from "./errors.js";
 import type { Message } from "./message.js";
 
 interface Owner {
@@ -10,18 +10,6 @@ interface Owner {
   freed(): void;
   overdue(message: Message): void;
   report(error: unknown): void;
-}
-
-function reasonOf(thrown: unknown): string | undefined {
-  try {
-    const { message } = Object(thrown) as { message?: unknown };
-    if (message && typeof message === "string") return message;
-    if (thrown instanceof AggregateError) return thrown.errors.map(reasonOf).join("; ");
-    const text = String(thrown);
-    return text === "[object Object]" ? JSON.stringify(thrown) : text;
-  } catch {
-    return undefined; // it has no text
-  }
 }
 
 /** Returns the function that stops the timer. */

@@ -31,6 +31,8 @@ export interface Platform {
   soon: (task: () => void) => void;
   random(): bigint;
   drainOnSigterm?: (work: () => Promise<void>, drain: () => Promise<unknown>) => Promise<void>;
+  /** Calls the listener when the process ends. Returns the function that stops listening. */
+  onEnd?: (listener: (hasFailed: boolean) => void) => () => void;
 }
 
 /** Gets the answer, or why there is none. An Error frame comes as an error. */
@@ -100,11 +102,12 @@ export class Link {
     if (this.error) return;
     encodeFrame(this.#out, frame, this.frameMax);
     this.#sentAt = performance.now();
-    if (this.#out.size >= FLUSH_BYTES) this.#flush();
-    else this.owner.clock.later(this.#flush);
+    if (this.#out.size >= FLUSH_BYTES) this.flush();
+    else this.owner.clock.later(this.flush);
   }
 
-  readonly #flush = (): void => {
+  /** Passes the frames to the system now, as far as it takes them. */
+  readonly flush = (): void => {
     if (this.#out.size === 0 || this.error) return;
     this.#transport.write(this.#out.view().slice());
     this.#out.size = 0;
@@ -114,7 +117,7 @@ export class Link {
   /** Resolves when the system has all frames, or after 20 ms: the process may end then. */
   async written(): Promise<void> {
     const until = performance.now() + 20;
-    this.#flush();
+    this.flush();
     while (!this.error && this.#transport.backlog() > 0 && performance.now() < until) {
       await new Promise<void>(this.platform.soon);
     }
@@ -244,6 +247,10 @@ export class Link {
     this.error = error;
     this.#transport.close(error.code === Code.HEARTBEAT_LOST);
     this.owner.closed(this, error);
+    this.endRequests(error);
+  }
+
+  endRequests(error: RailgunError): void {
     const lost = new RailgunError(Code.TIMEOUT,
       `the connection to ${addressText(this.address)} has ended before the answer: ${error.cause}`);
     for (const [corr, { done }] of this.#requests) {

@@ -1,10 +1,11 @@
 // A record as a consumer gets it.
 import type { Consumer } from "./consumer.js";
+import { checkOptions } from "./errors.js";
 import type { OffsetRange } from "./generated/wire.js";
 import { StoredRecord } from "./records.js";
 
 export interface NackOptions {
-  /** Deliver it again after this time. Default: the group's back-off. */
+  /** Deliver it again after this time, of at most 7 days. Default: the group's back-off. */
   delayMs?: number;
   /** Make it a dead letter instead. */
   reject?: boolean;
@@ -70,6 +71,7 @@ export class Message extends StoredRecord {
   /** Resolves when the acknowledgement is durable. Then the message never comes again. */
   ack(options: { sync: true }): Promise<void>;
   ack(options?: { sync: true }): Promise<void> | void {
+    if (options !== undefined) checkOptions(options, { sync: 1 });
     return options?.sync ? this.#consumer.confirm(this) : this.#consumer.hand.ack(this);
   }
 
@@ -79,6 +81,7 @@ export class Message extends StoredRecord {
   nack(options?: NackOptions): void;
   nack(options: NackOptions & { sync?: true } = {}): Promise<void> | void {
     const consumer = this.#consumer;
+    checkOptions(options, { delayMs: 1, reject: 1, uncounted: 1, reason: 1, sync: 1 });
     return options.sync ? consumer.confirm(this, options) : consumer.hand.nack(this, options);
   }
 }

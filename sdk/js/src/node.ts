@@ -4,6 +4,7 @@ import { closeSync, openSync, readFileSync } from "node:fs";
 import net from "node:net";
 import tls from "node:tls";
 import { Client } from "./client.js";
+import { onEnd } from "./ending.js";
 import { Code, RailgunError, usage } from "./errors.js";
 import type { Platform } from "./link.js";
 import { type Login, parseLogin } from "./login.js";
@@ -24,6 +25,7 @@ export async function connect(server?: string, options: ConnectOptions = {}): Pr
     login: () => parseLogin(text.startsWith("file:") ? readLoginFile(text.slice(5)) : text.trim()),
     dial,
     drainOnSigterm,
+    onEnd,
     soon: (task) => void setImmediate(task),
     random: () => randomBytes(8).readBigUInt64LE(),
   }, options);

@@ -67,7 +67,7 @@ export class Reader extends Source<StoredRecord> {
     const start = wireStart(options.start);
     this.#read =
       { stream, start, filter, key: key as Uint8Array, lastPerKey, streamId, takesSkips: true };
-    this.#follows = options.follow === true;
+    this.#follows = Boolean(options.follow);
     this.#startOffset = start?.at === "offset" ? BigInt(start.offset ?? 0) : 0n;
   }
 

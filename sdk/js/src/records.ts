@@ -1,6 +1,6 @@
 // Records as programs give and get them, and their batches. These are coded by hand, for speed.
 import { type Data, EMPTY, Reader, type Writer, decode, encode, textOf } from "./codec.js";
-import { malformed, usage } from "./errors.js";
+import { checkOptions, malformed, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 
 /** An object, or pairs of name and value, in which a name may be repeated. */
@@ -40,7 +40,10 @@ export function wireStart(start: Start | undefined): wire.Start | undefined {
   if (typeof start === "bigint" || typeof start === "number") {
     return { at: "offset", offset: start as bigint };
   }
-  if (start?.last !== undefined) return { at: "last_n", offset: start.last as unknown as bigint };
+  if (start?.last !== undefined) {
+    checkOptions(start, { last: 1 });
+    return { at: "last_n", offset: start.last as unknown as bigint };
+  }
   throw usage('start must be "first", "latest", an offset, a Date or { last: n }');
 }
 
@@ -80,11 +83,18 @@ export function wireHeaders(options: RecordOptions): wire.Header[] | undefined {
   });
 }
 
-export function newRecord(item: Data | NewRecord): NewRecord {
-  return typeof item === "object" && item !== null && "payload" in item ? item : { payload: item };
+export const RECORD_FIELDS = {
+  payload: 1, key: 1, id: 1, headers: 1, eventMs: 1, isNull: 1, ttlMs: 1, replaces: 1, priority: 1,
+} as const;
+
+/** An item of a batch as a record. Refuses what is not among the `fields`, such as a condition. */
+export function newRecord(item: Data | NewRecord, fields: Record<keyof NewRecord, 1>): NewRecord {
+  if (typeof item !== "object" || item === null || !("payload" in item)) return { payload: item };
+  if (!(item instanceof Content)) checkOptions(item, fields, "record's field");
+  checkPriority(item);
+  return item;
 }
 
-/** The items of a batch may be a program's own objects, whose `priority` means something else. */
 export function hasPriority(options: RecordOptions | undefined): boolean {
   const priority = options?.priority ?? 0;
   return Number.isInteger(priority) && priority > 0 && priority <= 255;

@@ -2,8 +2,8 @@
 // its parts (publishers, consumers, subscriptions) what happens to the connection.
 import { Clock } from "./clock.js";
 import {
-  Code, RailgunError, abortable, ignore, malformed, notify, onAbort, positive, withoutJobs,
-  withoutTables,
+  Code, RailgunError, abortable, errorOf, ignore, malformed, notify, onAbort, positive,
+  withoutJobs, withoutTables,
 } from "./errors.js";
 import type { Frame, Hello } from "./generated/wire.js";
 import { Link, type Platform } from "./link.js";
@@ -31,7 +31,7 @@ export interface ConnectOptions extends Abortable {
   bufferBytes?: number;
   /** The connection is lost or made again. Also called once if the token is refused then. */
   onState?: (state: { up: boolean; error?: RailgunError }) => void;
-  /** Gets the exceptions of handlers. Default: `console.error`. */
+  /** Gets the exceptions of handlers, and the refusal of a `send`. Default: `console.error`. */
   onError?: (error: unknown) => void;
 }
 
@@ -91,6 +91,12 @@ export class Session {
   /** The address to try first. */
   preferred: Address | undefined;
   greetingMs = 0;
+  /** It has sent a message to a topic, or a reply. */
+  hasPosted = false;
+  /** The first refusal of such a frame that neither `flush` nor `close` has thrown. */
+  #refusal: RailgunError | undefined;
+  #flushes = 0;
+  readonly #outlasting = new Map<Link, Promise<void>>();
   /** The number of calls that pause before another try. */
   #pausing = 0;
   #login: Login;
@@ -326,8 +332,51 @@ export class Session {
 
   /** The connection must stay until acknowledgements and topics' messages have arrived. */
   #confirm(link: Link): void {
-    if (link.unconfirmed) link.ask({ ping: {} }, this.clock.deadline(this.timeoutMs), ignoreAnswer);
+    if (link.unconfirmed) this.#flushPing(link, ignoreAnswer);
+  }
+
+  /** The Pong shows that all before it has arrived, and has the server's first refusal. */
+  #flushPing(link: Link, done: (error?: RailgunError) => void): void {
     link.unconfirmed = false;
+    link.ask({ ping: { flushes: true } }, this.clock.deadline(this.timeoutMs), (answer) => {
+      if (answer instanceof RailgunError) return done(answer);
+      const refused = answer.pong?.refused;
+      if (refused && !this.#refusal) {
+        const { code, cause } = errorOf(refused);
+        this.#refusal = new RailgunError(code,
+          `a message to a topic, or a reply, was refused: ${cause}`, refused);
+        if (this.#flushes === 0) this.report(this.#refusal); // the program may never flush
+      }
+      done();
+    });
+  }
+
+  /** Waits for all frames so far. Resolves to the error if the server has not confirmed them. */
+  async #confirmAll(): Promise<unknown> {
+    this.#flushes++;
+    const failure = await new Promise<unknown>((resolve) => {
+      const ping = (link: Link) => this.#flushPing(link, resolve);
+      if (this.#waiters.size > 0) this.whenReady(this.clock.deadline(this.timeoutMs), ping, resolve);
+      else if (this.lastLink) ping(this.lastLink);
+      else resolve(undefined);
+      this.clock.wake();
+    });
+    this.#flushes--;
+    return failure;
+  }
+
+  /** Waits until the server has got all messages to topics and all replies. */
+  async flushPosts(): Promise<void> {
+    const failure = this.hasPosted ? await this.#confirmAll() : undefined;
+    this.throwRefusal();
+    if (failure) throw failure;
+  }
+
+  /** Throws why the server has refused a message or a reply, once. */
+  throwRefusal(): void {
+    const refusal = this.#refusal;
+    this.#refusal = undefined;
+    if (refusal) throw refusal;
   }
 
   #tick(): boolean {
@@ -430,22 +479,32 @@ export class Session {
       while (this.unanswered.size > 0 && this.clock.now < until) {
         await new Promise((resolve) => setTimeout(resolve, 10));
       }
-      const deadline = this.clock.deadline(this.timeoutMs);
-      // The Pong shows that all before it has arrived.
-      await new Promise<unknown>((resolve) => {
-        const ping = (link: Link) => link.ask({ ping: {} }, deadline, resolve);
-        if (this.#waiters.size > 0) this.whenReady(deadline, ping, resolve);
-        else if (this.lastLink) ping(this.lastLink);
-        else resolve(undefined);
-      });
+      await this.#confirmAll();
       this.#stop();
     })();
+  }
+
+  /** If the client is closed, the connection stays until `work` is done. */
+  outlast(link: Link, work: Promise<void>): void {
+    const all = Promise.all([this.#outlasting.get(link), work]).then(() => {
+      if (this.#outlasting.get(link) !== all) return;
+      this.#outlasting.delete(link);
+      if (this.#isClosed) link.close(closed());
+    });
+    this.#outlasting.set(link, all);
   }
 
   #stop(): void {
     this.#isClosed = true;
     this.clock.stop();
-    for (const link of this.#links) link.close(closed());
+    for (const link of this.#links) {
+      if (!this.#outlasting.has(link)) {
+        link.close(closed());
+      } else {
+        link.endRequests(closed());
+        this.#lost(link, closed());
+      }
+    }
     for (const waiter of this.#waiters) waiter.fail(closed());
     this.#waiters.clear();
   }

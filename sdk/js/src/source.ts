@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 // What readers, consumers and subscriptions share: a queue from which the program takes items.
-import { ignore, onAbort, positive, usage } from "./errors.js";
+import { checkOptions, ignore, onAbort, positive, usage } from "./errors.js";
 import type { Abortable, Session } from "./session.js";
 
 export interface NextOptions extends Abortable {
@@ -126,6 +126,7 @@ export abstract class Source<T> implements AsyncIterable<T>, AsyncDisposable {
 
   /** The next item; `undefined` at the end, or if none has come within `timeoutMs`. */
   async next(options?: NextOptions): Promise<T | undefined> {
+    if (options != null) checkOptions(options, { timeoutMs: 1, signal: 1 });
     const { timeoutMs = Infinity, signal } = options ?? {};
     if (!(timeoutMs >= 0)) throw usage("timeoutMs must be a number, and not negative");
     const until = timeoutMs < Infinity ? performance.now() + timeoutMs : timeoutMs;

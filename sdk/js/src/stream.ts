@@ -2,8 +2,9 @@
 import type { Data } from "./codec.js";
 import { Consumer } from "./consumer.js";
 import {
-  Code, RailgunError, abortable, checkName, checkOptions, positive, usage,
+  Code, RailgunError, abortable, checkName, checkOptions, errorOf, onlySignal, positive, usage,
 } from "./errors.js";
+import { endFarewells } from "./farewell.js";
 import type * as wire from "./generated/wire.js";
 import {
   type ConsumeOptions, type GroupMode, type Priorities, wireMode, wirePriorities,
@@ -12,8 +13,8 @@ import { Message } from "./message.js";
 import type { Conditions, Published, Publisher } from "./publisher.js";
 import { type ReadOptions, Reader, isEmpty, readPage } from "./reader.js";
 import {
-  type NewRecord, type RecordOptions, type Start, type StoredRecord, checkPriority, newRecord,
-  wireStart,
+  type NewRecord, RECORD_FIELDS, type RecordOptions, type Start, type StoredRecord, checkPriority,
+  newRecord, wireStart,
 } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import { type Opening, opening } from "./source.js";
@@ -46,7 +47,7 @@ export interface RemoveOptions extends Abortable {
 
 /** A field that is left out keeps its stored value. */
 export interface EnsureOptions extends Abortable {
-  /** Raise it to change what exists. Default: 1. */
+  /** Raise it to change what exists. Otherwise, other values give VERSION_CONFLICT. */
   version?: number;
   /** Default: "update". "check" changes nothing; "warn" only reports a forbidden change. */
   ensure?: wire.Ensure["mode"];
@@ -64,22 +65,25 @@ export interface GroupSpec
 }
 
 /** `what` makes the request from the fields that are not `EnsureOptions`. */
-export function ensure<T extends EnsureOptions>(
+export async function ensure<T extends EnsureOptions>(
   session: Session, spec: T, what: (fields: Omit<T, keyof EnsureOptions>) => wire.Ensure,
 ): Promise<wire.EnsureOk> {
   const { signal, version, ensure: mode, allowDataLoss, ...fields } = spec;
-  return session.call({ ensure: { ...what(fields), version, mode, allowDataLoss } }, "ensureOk",
-    { signal });
+  const ok = await session.call({ ensure: { ...what(fields), version, mode, allowDataLoss } },
+    "ensureOk", { signal });
+  const mustApply = mode === undefined || mode === "update" || mode === "update_only";
+  if (mustApply && ok.result === "stale_version" && ok.diff?.length) {
+    throw errorOf({ code: Code.VERSION_CONFLICT, diff: ok.diff,
+      detail: `the stored version ${ok.version} is higher, so nothing was changed` });
+  }
+  return ok;
 }
 
 /** A message that is given as the options passes on its key, ID and headers, but not its signal. */
 const signalOf = (options?: Abortable) => options instanceof Message ? undefined : options?.signal;
 
 const BATCH_OPTIONS = { expect: 1, fence: 1, streamId: 1, signal: 1 } as const;
-const PUBLISH_OPTIONS = {
-  key: 1, id: 1, headers: 1, eventMs: 1, isNull: 1, ttlMs: 1, replaces: 1, ...BATCH_OPTIONS,
-  priority: 1, payload: 1,
-} as const;
+const PUBLISH_OPTIONS = { ...RECORD_FIELDS, ...BATCH_OPTIONS } as const;
 
 export class Stream {
   readonly name: string;
@@ -120,7 +124,7 @@ export class Stream {
       const { expect, fence, streamId } = options;
       if (signal?.aborted) return Promise.reject(signal.reason);
       if (expect !== undefined || fence !== undefined || streamId !== undefined) {
-        return this.publishBatch([{ ...options, payload: data }],
+        return this.#publishBatch([{ ...options, payload: data }],
           { expect, fence, streamId, signal }).then((it) => it.offset);
       }
     }
@@ -128,13 +132,20 @@ export class Stream {
       signal);
   }
 
-  /** Stores all records, at contiguous offsets, or none. At most 65,536 records and 4 MiB. */
+  /**
+   * Stores all records, at contiguous offsets, or none. At most 65,536 records and 4 MiB. A
+   * condition belongs in the `options`, and holds for the whole batch.
+   */
   async publishBatch(
     records: Iterable<Data | NewRecord>, options: Conditions & Abortable = {},
   ): Promise<Published> {
     checkOptions(options, BATCH_OPTIONS);
     options.signal?.throwIfAborted();
-    const list = Array.from(checkList(records), newRecord);
+    const list = Array.from(checkList(records), (item) => newRecord(item, RECORD_FIELDS));
+    return this.#publishBatch(list, options);
+  }
+
+  #publishBatch(list: NewRecord[], options: Conditions & Abortable): Promise<Published> {
     return abortable(this.#publisher.publishBatch(this.name, this.ensured?.streamId, list, options),
       options.signal);
   }
@@ -146,19 +157,20 @@ export class Stream {
   async publishAll(
     records: Iterable<Data | NewRecord> | AsyncIterable<Data | NewRecord>, options: Abortable = {},
   ): Promise<number> {
+    const signal = onlySignal(options);
     let count = 0;
     let failure: { error: unknown } | undefined;
     const fail = (error: unknown) => failure ??= { error };
     for await (const item of checkList(records)) {
-      options.signal?.throwIfAborted();
+      signal?.throwIfAborted();
       if (failure) break;
-      const record = newRecord(item);
+      const record = newRecord(item, PUBLISH_OPTIONS);
       this.#publish(record.payload, record).catch(fail);
       count++;
       const room = this.#publisher.room(this.name);
-      if (room) await abortable(room, options.signal);
+      if (room) await abortable(room, signal);
     }
-    await abortable(this.#publisher.flush(this.name), options.signal);
+    await abortable(this.#publisher.flush(this.name), signal);
     if (failure) throw failure.error;
     return count;
   }
@@ -180,13 +192,13 @@ export class Stream {
    * Cancels a timer or a schedule. NOT_FOUND: it has fired, or was never set.
    * `runOnItsWay`: an earlier run is still to be stored.
    */
-  cancel(name: string, options?: Abortable): Promise<{ runOnItsWay: boolean }> {
-    return cancelTimer(this.#session, this.name, name, options?.signal);
+  async cancel(name: string, options?: Abortable): Promise<{ runOnItsWay: boolean }> {
+    return cancelTimer(this.#session, this.name, name, onlySignal(options));
   }
 
   /** A timer that waits, with its record; or the error NOT_FOUND. */
-  timer(name: string, options?: Abortable): Promise<Timer> {
-    return getTimer(this.#session, this.name, name, options?.signal);
+  async timer(name: string, options?: Abortable): Promise<Timer> {
+    return getTimer(this.#session, this.name, name, onlySignal(options));
   }
 
   /** The timers and schedules that wait: all, or at most `limit`. */
@@ -207,7 +219,8 @@ export class Stream {
   }
 
   /** The newest record with this key. In a table, a deleted key has none. */
-  async get(key: Data, { signal }: Abortable = {}): Promise<StoredRecord | undefined> {
+  async get(key: Data, options?: Abortable): Promise<StoredRecord | undefined> {
+    const signal = onlySignal(options);
     if (key === undefined) throw usage("the key must be a string or bytes");
     // One record always comes. The server reserves room for `maxBytes`.
     const read: wire.Read =
@@ -268,8 +281,11 @@ export class Stream {
    * Gets the newest record of each key, and then the changes. A deletion has `isNull`. The reader's
    * `catchUp` gives the initial state.
    */
-  watch(options: Pick<ReadOptions, "filter" | "key" | "signal"> = {}): Opening<Reader> {
-    return this.read({ ...options, lastPerKey: true, follow: true });
+  watch(options: Omit<ReadOptions, "follow" | "lastPerKey"> = {}): Opening<Reader> {
+    return opening(() => {
+      checkOptions(options, { start: 1, filter: 1, key: 1, streamId: 1, signal: 1 });
+      return this.read({ ...options, lastPerKey: true, follow: true });
+    });
   }
 
   /** Removes records, and resolves to their number. Their bytes are not erased. */
@@ -291,27 +307,30 @@ export class Stream {
 
   /** Joins a group. Messages that are not acknowledged come again. */
   consume(options: ConsumeOptions = {}): Opening<Consumer> {
-    return opening(() => {
+    return opening(async () => {
       checkOptions(options, {
         group: 1, mode: 1, filter: 1, start: 1, strict: 1, onGap: 1, name: 1, prefetch: 1,
         prefetchBytes: 1, priority: 1, ephemeral: 1, transactional: 1, onDemand: 1, onEvent: 1,
         maxWorkMs: 1, signal: 1,
       });
       const consumer = new Consumer(this.#session, this.name, options);
+      await endFarewells();
       return consumer.start(options.signal, () => consumer.open());
     });
   }
 
   async info(options: Abortable = {}): Promise<wire.StreamInfo> {
+    const signal = onlySignal(options);
     const describe = { kind: "stream", name: this.name } as const;
-    return (await this.#session.call({ describe }, "describeOk", options)).stream!;
+    return (await this.#session.call({ describe }, "describeOk", { signal })).stream!;
   }
 
   /** The names of a Kafka topic's streams, by partition. Any other stream gives its own name. */
   async partitions(options: Abortable = {}): Promise<string[]> {
     const { name } = this;
+    const signal = onlySignal(options);
     const describe = { kind: "stream", name, onlySettings: true, partitions: true } as const;
-    const info = (await this.#session.call({ describe }, "describeOk", options)).stream!;
+    const info = (await this.#session.call({ describe }, "describeOk", { signal })).stream!;
     if (info.partitionStreams?.length) {
       return [...info.partitionStreams];
     }
@@ -325,6 +344,7 @@ export class Stream {
     if (typeof options !== "object" || "byteLength" in options || "key" in options) {
       throw usage("`delete` deletes the whole stream; for a key, use `deleteKey`");
     }
+    checkOptions(options, { now: 1, signal: 1 });
     const { now, signal } = options;
     await this.#session.call({ delete: { kind: "stream", name: this.name, now } }, "deleteOk",
       { signal, once: true });
@@ -341,8 +361,9 @@ export class Stream {
   }
 
   async groupInfo(group: string, options: Abortable = {}): Promise<wire.GroupInfo> {
+    const signal = onlySignal(options);
     const describe = { kind: "group", name: this.name, group } as const;
-    return (await this.#session.call({ describe }, "describeOk", options)).group!;
+    return (await this.#session.call({ describe }, "describeOk", { signal })).group!;
   }
 
   /**
@@ -350,8 +371,10 @@ export class Stream {
    * group, and needs only the right to consume. Refused while the group has consumers.
    */
   async setFloor(
-    group: string, floor: bigint | number, { note, signal }: Abortable & { note?: Data } = {},
+    group: string, floor: bigint | number, options: Abortable & { note?: Data } = {},
   ): Promise<void> {
+    checkOptions(options, { note: 1, signal: 1 });
+    const { note, signal } = options;
     if (floor == null) throw usage("the floor must be an offset");
     await this.#session.call({ groupControl: {
       stream: this.name, group, op: "set_floor", floor: floor as bigint, note: note as Uint8Array,
@@ -359,7 +382,8 @@ export class Stream {
   }
 
   /** Deletes the group and its position, not the records. */
-  async deleteGroup(group: string, { signal }: Abortable = {}): Promise<void> {
+  async deleteGroup(group: string, options?: Abortable): Promise<void> {
+    const signal = onlySignal(options);
     await this.#session.call({ delete: { kind: "group", name: this.name, group } }, "deleteOk",
       { signal, once: true });
   }

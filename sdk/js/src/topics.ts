@@ -1,8 +1,9 @@
 // Ephemeral messages: topics, requests and replies. None is ever sent twice.
 import { Channel } from "./channel.js";
-import { type Data, EMPTY, Writer, encode, uintSize } from "./codec.js";
+import { type Data, EMPTY, Writer, encode, textOf, uintSize } from "./codec.js";
 import {
-  Code, RailgunError, checkHandler, checkName, checkOptions, ignore, notify, positive, usage,
+  Code, RailgunError, checkHandler, checkName, checkOptions, ignore, notify, positive, reasonOf,
+  usage,
 } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import type { Link } from "./link.js";
@@ -12,6 +13,9 @@ import { type RunOptions, Source } from "./source.js";
 
 /** How long SIGTERM waits for the handlers of a responder. */
 const ANSWER_MS = 600000;
+/** A reply with this header is an error: see common/wire/reply_failure.h. */
+const FAILURE_HEADER = "rg-error";
+const FAILURE_LENGTH = 400;
 
 export interface SendOptions {
   /** Default: that of the namespace. */
@@ -120,6 +124,7 @@ function wireMessage(link: Link, topic: string, payload: Data, options: PostOpti
  * client's own requests may wait for this reply.
  */
 function post(session: Session, frameFor: (link: Link) => wire.Frame, link?: Link): Promise<void> {
+  session.hasPosted = true;
   return new Promise((resolve, reject) => {
     const write = (to: Link) => {
       to.send(frameFor(to));
@@ -147,6 +152,7 @@ export class TopicMessage extends Content {
   size = 0;
   readonly #session: Session;
   readonly #message: wire.EsMessage;
+  #isAnswered = false;
 
   /** @internal */
   constructor(session: Session, message: wire.EsMessage) {
@@ -175,11 +181,24 @@ export class TopicMessage extends Content {
   /** Resolves when the reply is on its way. It may still come too late. */
   async reply(data: Data, options: { headers?: HeadersInput } = {}): Promise<void> {
     const { replyTo } = this.#message;
+    checkOptions(options, { headers: 1 });
     if (!this.isRequest) throw usage("this message is no request");
     this.#session.unanswered.delete(this);
-    await post(this.#session,
-      (link) => ({ reply: { replyTo, message: wireMessage(link, "", data, options) } }),
-      this.#session.lastLink);
+    await post(this.#session, (link) => {
+      const message = wireMessage(link, "", data, options);
+      this.#isAnswered = true;
+      return { reply: { replyTo, message } };
+    }, this.#session.lastLink);
+  }
+
+  /** Like `reply`, but the requester gets the error RESPONDER_FAILED, with this text as its cause. */
+  fail(text: string): Promise<void> {
+    return this.reply("", { headers: { [FAILURE_HEADER]: String(text).slice(0, FAILURE_LENGTH) } });
+  }
+
+  /** @internal */
+  get awaitsReply(): boolean {
+    return this.isRequest && !this.#isAnswered;
   }
 }
 
@@ -208,11 +227,12 @@ export class Subscription extends Channel<TopicMessage> {
 
   /**
    * Calls the handler for each message, until the subscription ends. What it returns for a request
-   * is the reply; `undefined`: none. The client's `onError` gets its exceptions. SIGTERM drains it,
-   * unless the program listens for that signal.
+   * is the reply; `undefined`: none. An exception fails the request, and goes to the client's
+   * `onError`. SIGTERM drains it, unless the program listens for that signal.
    */
   async run(handler: Responder, options: RunOptions = {}): Promise<void> {
     checkHandler(handler);
+    checkOptions(options, { concurrency: 1 });
     const work = () => this.#answerAll(handler, options);
     return this.session.platform.drainOnSigterm?.(work, () => this.drain(ANSWER_MS)) ?? work();
   }
@@ -226,6 +246,8 @@ export class Subscription extends Channel<TopicMessage> {
         if (reply !== undefined && message.isRequest) await message.reply(reply);
       } catch (error) {
         this.session.report(error);
+        // If that fails, too, the request times out.
+        if (message.awaitsReply) await message.fail(reasonOf(error) ?? "").catch(ignore);
       }
       this.session.unanswered.delete(message);
     }, options).finally(() => {
@@ -324,10 +346,14 @@ export class Subscription extends Channel<TopicMessage> {
 
 export type Responder = (message: TopicMessage) => Data | void | Promise<Data | void>;
 
-/** The replies to one request. They end after the last one, or when the time is over. */
+/**
+ * The replies to one request. They end after the last one, or when the time is over. If a responder
+ * has failed, the error RESPONDER_FAILED follows the replies of the others.
+ */
 export class Replies extends Source<TopicMessage> {
   /** @internal */
   awaitsReply = false;
+  #failure: RailgunError | undefined;
   #cancel = ignore;
 
   /** @internal Resolves when the request is sent. */
@@ -363,10 +389,16 @@ export class Replies extends Source<TopicMessage> {
       this.#cancel = ignore;
       this.session.parts.delete(this);
     }
-    if (answer instanceof RailgunError) return this.finish({ error: answer });
-    if (!code) this.queue.push(new TopicMessage(this.session, message));
+    if (answer instanceof RailgunError) return this.finish({ error: this.#failure ?? answer });
+    const failed = message.headers?.find(({ name }) => name === FAILURE_HEADER);
+    if (failed) {
+      this.#failure ??= new RailgunError(Code.RESPONDER_FAILED, textOf(failed.value ?? EMPTY));
+    } else if (!code) {
+      this.queue.push(new TopicMessage(this.session, message));
+    }
     const isOver = code === Code.RS_TIMEOUT || code === Code.RESPONDER_LOST;
     if (more) this.changed();
+    else if (this.#failure) this.finish({ error: this.#failure });
     else this.finish(!code || (replies && isOver) ? {} : { error: new RailgunError(code, detail) });
   }
 

@@ -103,49 +103,6 @@ function check({ text }) {
   if (text === "bad") throw new Error("bad job");
 }
 
-/** @type {Record<string, (stream: Stream, client: { close(): unknown }) => Promise<void>>} */
-const THROWING = {
-  "a loop": async (stream) => {
-    for await (const message of stream.consume({ group: "g" })) {
-      check(message);
-      message.ack();
-    }
-  },
-  "a program that closes its client": async (stream, client) => {
-    try {
-      const consumer = await stream.consume({ group: "g" });
-      for (let message; (message = await consumer.next()); message.ack()) check(message);
-    } finally {
-      await client.close();
-    }
-  },
-  "a program that pulls batches": async (stream) => {
-    const consumer = await stream.consume({ group: "g", onDemand: true });
-    try {
-      while ((await stream.groupInfo("g")).floor !== 3n) {
-        const batch = await consumer.pull(3, { waitMs: 50 });
-        batch.forEach(check);
-        for (const message of batch) message.ack();
-      }
-    } finally {
-      await consumer[Symbol.asyncDispose]();
-    }
-  },
-};
-for (const [name, work] of Object.entries(THROWING)) {
-  test(`a job whose exception ends ${name} becomes the only dead letter`, async (t) => {
-    const { stream, dead } = await queueOf(t, ["1", "bad", "3"]);
-    const done = dead();
-    for (let runs = 0; ; runs++) {
-      assert.ok(runs < 10);
-      const client = await clientFor(t, node.address);
-      const hasEnded = work(client.stream(stream.name), client).then(() => true, () => false);
-      if (await Promise.race([hasEnded, done])) break;
-    }
-    assert.deepEqual(await done, ["bad"]);
-  });
-}
-
 /**
  * Starts a worker again and again, until `done` resolves.
  * @param {Test} t
@@ -159,6 +116,64 @@ async function restartUntil(t, done, code) {
   }
   assert.fail("the worker crashes for ever");
 }
+
+for (const [name, work] of Object.entries({
+  "a loop": `for await (const message of stream.consume({ group: "g" })) {
+      check(message);
+      message.ack();
+    }`,
+  "a program that closes its client": `try {
+      const consumer = await stream.consume({ group: "g" });
+      for (let message; (message = await consumer.next()); message.ack()) check(message);
+    } finally {
+      await client.close();
+    }`,
+  "a program that pulls batches": `const consumer = await stream.consume({ group: "g", onDemand: true });
+    try {
+      for (;;) {
+        const batch = await consumer.pull(3, { waitMs: 50 });
+        batch.forEach(check);
+        for (const message of batch) message.ack();
+      }
+    } finally {
+      await consumer[Symbol.asyncDispose]();
+    }`,
+})) {
+  test(`a job whose exception ends ${name} becomes the only dead letter`, async (t) => {
+    const { stream, dead } = await queueOf(t, ["1", "bad", "3"]);
+    assert.deepEqual(await restartUntil(t, dead(), `
+      const stream = client.stream("${stream.name}");
+      ${check}
+      ${work}`), ["bad"]);
+  });
+}
+
+for (const [ending, failed] of Object.entries({
+  "break": 0, "await client.close()": 0, "process.exit(0)": 0, "process.exit(1)": 1,
+  "throw new Error()": 1, "await client.close(); process.kill(process.pid)": 0,
+  'process.kill(process.pid, "SIGINT"); await new Promise(() => setInterval(() => {}, 1000))': 0,
+})) {
+  test(`a loop that ends with ${ending} counts ${failed} failures`, async (t) => {
+    const { stream } = await queueOf(t, ["1"], { onCrash: "count", dlq: undefined });
+    await program(t, node.address, `try {
+        for await (const _ of client.stream("${stream.name}").consume({ group: "g" })) { ${ending} }
+      } finally {
+        await client.close();
+      }`).ended;
+    const { attempt, failed: counted } = await take(await stream.consume({ group: "g" }));
+    assert.deepEqual([attempt, counted], [2, failed]);
+  });
+}
+
+test("a program that goes on after break gets its message back first, uncounted", async (t) => {
+  const { stream } = await queueOf(t, ["1", "2"], { onCrash: "count", dlq: undefined });
+  for (let attempt = 1; attempt <= 3; attempt++) {
+    for await (const message of stream.consume({ group: "g" })) {
+      assert.deepEqual([message.text, message.attempt, message.failed], ["1", attempt, 0]);
+      break;
+    }
+  }
+});
 
 for (const [name, failure] of Object.entries({
   uncaughtException: "setImmediate(() => { throw new Error(); })",

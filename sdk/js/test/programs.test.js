@@ -461,16 +461,11 @@ test("a commit without an answer says that it must not be repeated", async (t) =
 test("joining a group with another mode or filter is never silent", async (t) => {
   const { stream } = await filled(t, 0);
   await stream.ensureGroup("g", { filter: "a" });
-  const warn = t.mock.method(console, "warn", () => {});
   await stream.consume({ group: "g", mode: "shared", filter: "a" });
-  await stream.consume({ group: "g", mode: "keyed" });
-  /** @type {unknown[]} */
-  const details = [];
-  await stream.consume({ group: "g", filter: "b",
-    onEvent: ({ type, detail }) => type === "differs" && details.push(detail) });
-  assert.equal(warn.mock.callCount(), 1);
-  assert.match(String(warn.mock.calls[0].arguments), /group g .*mode: is shared, wanted keyed/);
-  assert.match(String(details), /^filter: /);
+  await assert.rejects(stream.consume({ group: "g", mode: "keyed" }),
+    { codeName: "DIFFERS", message: /mode: is shared, wanted keyed/ });
+  await assert.rejects(stream.consume({ group: "g", filter: "b" }),
+    { codeName: "DIFFERS", message: /filter: / });
 });
 
 test("several pulls may wait at once, each for its own time", async (t) => {

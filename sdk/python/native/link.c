@@ -44,6 +44,15 @@ void hub_add_loss(struct hub *self, int code, const char *cause)
     self->has_losses = true;
 }
 
+void hub_note_failure(struct hub *self, int result)
+{
+    if (result < 0) {
+        hub_lock(self);
+        hub_add_loss(self, result, rg_last_error(NULL));
+        hub_unlock(self);
+    }
+}
+
 void flag_raise(struct hub *hub, struct flag *flag)
 {
     flag->is_raised = true;
@@ -198,11 +207,7 @@ static void link_dealloc(PyObject *object)
 static void link_send_all(struct link *self)
 {
     (void) rg_flush(self->client, self->timeout_ms + LATE_MS); /* the outcomes have the errors */
-    if (rg_es_flush(self->client, self->timeout_ms) < 0) {
-        hub_lock(self->hub);
-        hub_add_loss(self->hub, RG_ERR_TIMEOUT, "messages to topics could not be sent in time");
-        hub_unlock(self->hub);
-    }
+    hub_note_failure(self->hub, rg_es_flush(self->client, self->timeout_ms));
 }
 
 static PyObject *link_flush(PyObject *object, PyObject *Py_UNUSED(nothing))
@@ -215,7 +220,17 @@ static PyObject *link_flush(PyObject *object, PyObject *Py_UNUSED(nothing))
     Py_RETURN_NONE;
 }
 
-static PyObject *link_close(PyObject *object, PyObject *Py_UNUSED(nothing))
+/* Python's exit handlers do not get the exit status. This one runs after the interpreter's end. */
+static void link_close_at_exit(int status, void *ud)
+{
+    struct link *self = ud;
+    if (self->process == forks) {
+        sources_close(self, !status_is_orderly(status));
+        (void) rg_close(&self->client); /* link_send_all has noted the failures */
+    }
+}
+
+static PyObject *link_close(PyObject *object, PyObject *has_crashed)
 {
     struct link *self = (struct link *) object;
     if (self->process != forks || self->is_closed) {
@@ -230,9 +245,16 @@ static PyObject *link_close(PyObject *object, PyObject *Py_UNUSED(nothing))
         (void) pthread_cond_wait(&self->hub->changed, &self->hub->lock);
     }
     hub_unlock(self->hub);
-    sources_close(self);
-    rg_close(&self->client);
+    bool awaits_status = has_crashed == Py_None && sources_have_in_hand(self) &&
+                         on_exit(link_close_at_exit, self) == 0;
+    if (!awaits_status) {
+        sources_close(self, has_crashed == Py_True);
+        (void) rg_close(&self->client); /* link_send_all has noted the failures */
+    }
     PyEval_RestoreThread(thread);
+    if (awaits_status) {
+        Py_INCREF(object); /* for ever */
+    }
     Py_RETURN_NONE;
 }
 
@@ -289,7 +311,7 @@ PyMethodDef link_functions[] = {{"connect", link_connect, METH_VARARGS, NULL}, {
 
 static PyMethodDef methods[] = {
     {"flush", link_flush, METH_NOARGS, NULL},
-    {"close", link_close, METH_NOARGS, NULL},
+    {"close", link_close, METH_O, NULL},
     {"take_losses", link_take_losses, METH_NOARGS, NULL},
     {"take_raised", link_take_raised, METH_NOARGS, NULL},
     {"fileno", link_fileno, METH_NOARGS, NULL},

@@ -1,6 +1,7 @@
 /* module: creates the module, and raises its errors. */
 #include "sdk/python/native/native.h"
 
+#include <signal.h>
 #include <unistd.h>
 
 #include "common/base/err.h"
@@ -74,6 +75,19 @@ static PyObject *code_of(PyObject *Py_UNUSED(module), PyObject *name)
     return text != NULL ? PyLong_FromLong(info != NULL ? info->number : -RG_ERR_CLOSED) : NULL;
 }
 
+bool status_is_orderly(long status)
+{
+    return status == 0 || status == 128 + SIGHUP || status == 128 + SIGINT ||
+           status == 128 + SIGTERM;
+}
+
+static PyObject *is_orderly_status(PyObject *Py_UNUSED(module), PyObject *status)
+{
+    long number = PyLong_AsLong(status);
+    PyErr_Clear(); /* a number that is too large gives -1 */
+    return PyBool_FromLong(status_is_orderly(number));
+}
+
 static void replace_success(int status, void *Py_UNUSED(ud))
 {
     if (status == 0) {
@@ -105,6 +119,7 @@ PyMODINIT_FUNC PyInit__native(void)
     static PyMethodDef functions[] = {
         {"explain", explain, METH_VARARGS, NULL},
         {"code_of", code_of, METH_O, NULL},
+        {"is_orderly_status", is_orderly_status, METH_O, NULL},
         {"fail_at_exit", fail_at_exit, METH_NOARGS, NULL},
         {0},
     };

@@ -110,6 +110,8 @@ extern unsigned forks;
 PyObject *fail_with(int code, const char *cause, uint64_t next_offset);
 PyObject *fail(int code); /* with the cause from rg_last_error */
 PyObject *log_loss(int code, const char *cause);
+/* Is this exit status 0, or what programs return after SIGHUP, SIGINT and SIGTERM? */
+bool status_is_orderly(long status);
 PyObject *object_new(PyTypeObject *type); /* zeroed */
 void object_free(PyObject *self);
 
@@ -123,7 +125,9 @@ void hub_lock(struct hub *self);
 void hub_unlock(struct hub *self);
 void hub_count_busy(struct hub *self, int change);
 void hub_add_loss(struct hub *self, int code, const char *cause); /* lock held */
-void flag_raise(struct hub *hub, struct flag *flag);              /* lock held */
+/* Count the result of a call of librailgun as a loss, if it is an error. Lock not held. */
+void hub_note_failure(struct hub *self, int result);
+void flag_raise(struct hub *hub, struct flag *flag); /* lock held */
 /* The methods `wait` and `watch` of receipts and sources. */
 PyObject *flag_wait(const struct link *link, struct flag *flag, PyObject *seconds);
 PyObject *flag_watch(const struct link *link, struct flag *flag);
@@ -193,7 +197,9 @@ struct rg_consumer *source_consumer(const struct source_object *self);
 /* The same without an exception. */
 struct rg_consumer *source_consumer_if_open(const struct source_object *self);
 void sources_wake(struct link *link);
-void sources_close(struct link *link); /* without the GIL */
+/* Without the GIL. With `has_crashed`, messages in hand count as after a crash. */
+void sources_close(struct link *link, bool has_crashed);
+bool sources_have_in_hand(struct link *link); /* without the GIL; no source may be closing */
 void sources_free(struct link *link);
 /* Count the failures in hub->failed as losses. Lock held. */
 void outcomes_to_losses(struct hub *hub);

@@ -3,6 +3,7 @@
 #include "sdk/python/native/native.h"
 
 #include "client/base/client.h"
+#include "client/base/event_loop.h"
 
 enum { LOG_PAUSE_US = 10 * 1000 * 1000 };
 
@@ -117,7 +118,9 @@ static void on_reply(void *ud, int result, bool more, const struct rg_es_deliver
         self->replies = reply;
     }
     if (!more) {
-        outcome_end(self, result, 0, rg_error_text(result));
+        bool has_text = result == RG_ERR_RESPONDER_FAILED;
+        outcome_end(self, self->replies == NULL || has_text ? result : 0, 0,
+                    has_text ? rg_last_error(NULL) : rg_error_text(result));
     }
 }
 
@@ -222,10 +225,13 @@ static PyObject *receipt_result(PyObject *object, PyObject *Py_UNUSED(nothing))
     if (!receipt_set_seen(self)) {
         return fail_with(RG_ERR_TIMEOUT, "there is no result yet", 0);
     }
-    if (outcome->replies == NULL) {
-        return outcome->code < 0 ? fail_with(outcome->code, outcome->cause, 0)
-                                 : PyLong_FromUnsignedLongLong(outcome->offset);
-    }
+    return outcome->code < 0 ? fail_with(outcome->code, outcome->cause, 0)
+                             : PyLong_FromUnsignedLongLong(outcome->offset);
+}
+
+static PyObject *receipt_replies(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    const struct outcome *outcome = ((struct receipt *) object)->outcome;
     PyObject *list = PyList_New(0);
     for (const struct reply *at = outcome->replies; list != NULL && at != NULL; at = at->older) {
         PyObject *reply = delivery_to(&at->delivery);
@@ -250,9 +256,13 @@ static PyObject *receipt_watch(PyObject *object, PyObject *Py_UNUSED(nothing))
 }
 
 static PyMethodDef methods[] = {
-    {"result", receipt_result, METH_NOARGS, NULL}, {"claim", receipt_claim, METH_NOARGS, NULL},
-    {"cancel", receipt_cancel, METH_NOARGS, NULL}, {"wait", receipt_wait, METH_O, NULL},
-    {"watch", receipt_watch, METH_NOARGS, NULL},   {0},
+    {"result", receipt_result, METH_NOARGS, NULL},
+    {"claim", receipt_claim, METH_NOARGS, NULL},
+    {"cancel", receipt_cancel, METH_NOARGS, NULL},
+    {"wait", receipt_wait, METH_O, NULL},
+    {"watch", receipt_watch, METH_NOARGS, NULL},
+    {"replies", receipt_replies, METH_NOARGS, NULL},
+    {0},
 };
 static PyType_Slot slots[] = {{Py_tp_dealloc, receipt_dealloc}, {Py_tp_methods, methods}, {0}};
 PyType_Spec receipt_spec = {"railgun._native.Receipt", sizeof(struct receipt), 0,
@@ -414,11 +424,16 @@ static bool topic_message_from(struct keep *keep, PyObject *parts[4], struct rg_
     return true;
 }
 
-static PyObject *queued(int result)
+/* The result of queueing a message or a reply. Also looks for the refusal of an earlier one. */
+static PyObject *queued(struct link *link, int result)
 {
-    return result == 0              ? Py_NewRef(Py_True)
-           : result == RG_ERR_AGAIN ? Py_NewRef(Py_None)
-                                    : fail(result);
+    if (result != 0) {
+        return result == RG_ERR_AGAIN ? Py_NewRef(Py_None) : fail(result);
+    }
+    if (!link->is_closed) { /* another thread may have closed it during a slow call */
+        hub_note_failure(link->hub, client_poll_refusal(link->client));
+    }
+    return losses_log(link) ? Py_NewRef(Py_True) : NULL;
 }
 
 static PyObject *send_message(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -437,7 +452,7 @@ static PyObject *send_message(PyObject *Py_UNUSED(module), PyObject *arguments)
             header_add(&keep, &message.headers, &message.header_count,
                        rg_with_reply_topic(reply_topic));
         }
-        result = queued(rg_es_publish_batch(link->client, exchange, &message, 1));
+        result = queued(link, rg_es_publish_batch(link->client, exchange, &message, 1));
     }
     keep_release(&keep);
     return result;
@@ -490,10 +505,23 @@ static PyObject *reply(PyObject *Py_UNUSED(module), PyObject *arguments)
             code = rg_reply_message(link->client, reply_to, &message);
             link_leave();
         }
-        result = queued(code == RG_ERR_RS_CLOSED ? 0 : code); /* too late: as without headers */
+        /* too late: as without headers */
+        result = queued(link, code == RG_ERR_RS_CLOSED ? 0 : code);
     }
     keep_release(&keep);
     return result;
+}
+
+static PyObject *reply_failure(PyObject *Py_UNUSED(module), PyObject *arguments)
+{
+    struct link *link = NULL;
+    PyObject *to = NULL;
+    const char *text = NULL;
+    struct rg_bytes reply_to;
+    return PyArg_ParseTuple(arguments, "O!Os", link_type, &link, &to, &text) &&
+                   key_from(to, &reply_to) && link_is_open(link)
+               ? queued(link, rg_reply_failure(link->client, reply_to, text))
+               : NULL;
 }
 
 PyMethodDef publish_functions[] = {
@@ -504,5 +532,6 @@ PyMethodDef publish_functions[] = {
     {"send", send_message, METH_VARARGS, NULL},
     {"request", request, METH_VARARGS, NULL},
     {"reply", reply, METH_VARARGS, NULL},
+    {"reply_failure", reply_failure, METH_VARARGS, NULL},
     {0},
 };

@@ -134,11 +134,21 @@ void sources_wake(struct link *link)
     }
 }
 
-void sources_close(struct link *link)
+bool sources_have_in_hand(struct link *link)
+{
+    LIST_EACH (struct source, each, &link->sources, of_link) {
+        if (consumer_has_in_hand(each->consumer)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void sources_close(struct link *link, bool has_crashed)
 {
     LIST_FOREACH (&link->sources, node) {
         struct source *each = LIST_ENTRY(node, struct source, of_link);
-        each->has_failed = true;
+        each->has_failed |= has_crashed;
         source_shut(each);
     }
 }
@@ -228,7 +238,6 @@ static PyObject *open_consumer(PyObject *Py_UNUSED(module), PyObject *arguments)
         FIELD(rg_consume_options, prefetch_messages),
         FIELD(rg_consume_options, prefetch_bytes),
         FIELD(rg_consume_options, mode),
-        FIELD(rg_consume_options, strict),
         FIELD(rg_consume_options, priority),
         FIELD(rg_consume_options, ephemeral),
         {0},

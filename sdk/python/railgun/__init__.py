@@ -10,7 +10,7 @@
 from . import aio
 from ._blocking import Client, Consumer, Delivery, Reader, Receipt, Stream, Subscription, connect
 from ._errors import (ClosedError, DeniedError, Error, NoRespondersError, NotFoundError,
-                      TimeoutError, UsageError, WrongOffsetError)
+                      ResponderFailedError, TimeoutError, UsageError, WrongOffsetError)
 from ._native import VERSION, Message, Record
 from ._sources import Reply
 from ._timers import Cancelled, CancelTimer, NewTimer, Timer
@@ -20,8 +20,8 @@ __version__ = VERSION
 __all__ = ["CancelTimer", "Cancelled", "Client", "ClosedError", "Consumer", "Data", "Delivery",
            "DeniedError", "Error", "Event", "GroupInfo", "Headers", "Message", "Mode", "NewRecord",
            "NewTimer", "NoRespondersError", "NotFoundError", "Reader", "Receipt", "Record", "Reply",
-           "Start", "Stream", "StreamInfo", "Subscription", "Texts", "TimeoutError", "Timer",
-           "UsageError", "WrongOffsetError", "aio", "connect"]
+           "ResponderFailedError", "Start", "Stream", "StreamInfo", "Subscription", "Texts",
+           "TimeoutError", "Timer", "UsageError", "WrongOffsetError", "aio", "connect"]
 
 for _class in (Error, *Error.__subclasses__()):  # tracebacks show the public name
     _class.__module__ = __name__

@@ -71,6 +71,10 @@ class Delivery(_sources.Delivered):
         """Answers a request. A reply that comes too late is dropped."""
         run(aio.Delivery.reply(self, payload, headers=headers))
 
+    def fail(self, text: str) -> None:
+        """Answers a request with an error: the requester gets ResponderFailedError with the text."""
+        run(aio.Delivery.fail(self, text))
+
 
 class Source(Generic[T]):
     def __init__(self, inner: _sources.Source[Any]) -> None:
@@ -179,7 +183,7 @@ class Subscription(Source[Delivery]):
 
     def run(self, handler: Callable[[Delivery], Data | None]) -> None:
         """Calls the handler for each message. What it returns, unless None, is the reply to a
-        request. If it raises an exception, logs it and goes on; the requester gets no reply."""
+        request. If it raises an exception, logs it, fails the request with it, and goes on."""
         try:
             run(self._inner.run(plain(handler)))
         except BaseException as interrupt:

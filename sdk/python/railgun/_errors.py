@@ -3,8 +3,13 @@ import builtins
 import logging
 import sys
 import threading
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from . import _gevent, _native
+
+if TYPE_CHECKING:
+    from ._sources import Reply
 
 log = logging.getLogger("railgun")
 is_exiting = False
@@ -65,6 +70,11 @@ class NoRespondersError(Error):
     """Nobody subscribes to the topic of the request."""
 
 
+class ResponderFailedError(Error):
+    """The responder has answered with an error, whose text is `cause`."""
+    replies: "Sequence[Reply]" = ()  # from `request_many`: those of the other responders
+
+
 class UsageError(Error, ValueError):
     """An argument is not valid."""
 
@@ -78,7 +88,8 @@ class WrongOffsetError(Error):
 CLASSES: dict[int, type[Error]] = {
     400: UsageError, 401: DeniedError, 402: DeniedError, 403: DeniedError, 404: NotFoundError,
     TIMEOUT: TimeoutError, 412: WrongOffsetError, 428: NotFoundError, 447: NotFoundError,
-    503: NoRespondersError, 504: TimeoutError, CLOSED: ClosedError, USAGE: UsageError}
+    503: NoRespondersError, 504: TimeoutError, 505: ResponderFailedError, CLOSED: ClosedError,
+    USAGE: UsageError}
 
 
 def error_of(code: int, cause: str, next_offset: int = 0) -> BaseException:
@@ -94,4 +105,4 @@ def error_of(code: int, cause: str, next_offset: int = 0) -> BaseException:
 
 
 def log_loss(code: int, cause: str, _: int) -> None:
-    log.error("railgun: a publish or commit in the background has failed: %s", Error(code, cause))
+    log.error("railgun: a call in the background has failed: %s", Error(code, cause))

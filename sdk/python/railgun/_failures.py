@@ -1,15 +1,18 @@
 """What an exception means for the messages in hand. Only the one that a loop works on alone is
-nacked. Otherwise the consumer closes as if it had crashed, and the server finds the cause."""
+nacked. Otherwise the consumer closes as if it had crashed, and the server finds the cause. An
+orderly end counts for no message."""
 import asyncio
 import contextlib
 import os
+import signal
 import sys
 import threading
+import traceback
 import weakref
 from collections.abc import Callable
 from typing import Any
 
-from . import _gevent
+from . import _gevent, _native
 
 EXITS = (SystemExit, KeyboardInterrupt)
 
@@ -34,6 +37,32 @@ def carry_out(*, is_closing: bool = False) -> None:
 def is_failure(error: BaseException | None) -> bool:
     return (isinstance(error, Exception) and not isinstance(error.__context__, EXITS)
             and not is_end_of_loop(error))
+
+
+def is_crash(error: BaseException | None) -> bool:
+    """Does a program that ends with this exception end because something has failed?"""
+    if error is None or is_end_of_loop(error) or is_interrupt(error):
+        return False
+    if isinstance(error, BaseExceptionGroup):
+        return any(map(is_crash, error.exceptions))
+    if isinstance(error.__context__, EXITS):  # it has happened while the program was ending
+        return is_crash(error.__context__)
+    if not isinstance(error, SystemExit):
+        return True
+    status = 0 if error.code is None else error.code
+    is_orderly = isinstance(status, int) and _native.is_orderly_status(status)
+    return not is_from_signal(error) and (not is_orderly or is_failure(error.__context__))
+
+
+def is_interrupt(error: BaseException) -> bool:
+    return (isinstance(error, KeyboardInterrupt | asyncio.CancelledError)
+            or isinstance(error, getattr(sys.modules.get("greenlet"), "GreenletExit", ())))
+
+
+def is_from_signal(error: BaseException) -> bool:
+    handlers = [getattr(signal.getsignal(number), "__code__", None)
+                for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM)]
+    return any(frame.f_code in handlers for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
 def is_end_of_loop(error: BaseException) -> bool:

@@ -60,7 +60,7 @@ class Message(Record):
 
 class Link:
     def flush(self) -> None: ...  # slow
-    def close(self) -> None: ...  # slow
+    def close(self, has_crashed: bool | None, /) -> None: ...  # slow; None: the status decides
     def take_losses(self) -> tuple[int, int, str, int]: ...  # count, code, cause; without result
     def take_raised(self) -> bytes: ...  # an array of the numbers that `watch` has returned
     def fileno(self) -> int: ...  # readable while take_raised has something
@@ -69,7 +69,8 @@ class Link:
 class Receipt:
     def wait(self, seconds: float, /) -> bool: ...
     def watch(self) -> int: ...  # 0: there is nothing to wait for
-    def result(self) -> Any: ...  # an offset; or replies, the newest first
+    def result(self) -> int: ...  # an offset. A request that has replies fails only by a failure
+    def replies(self) -> list[Any]: ...  # the newest first; only after `result`
     def claim(self) -> None: ...  # nobody else reports its failure
     def cancel(self) -> None: ...  # only has an effect on a request
 
@@ -104,6 +105,7 @@ class Loop:
 def explain(code: int, /) -> tuple[str, str, str, bool]: ...
 def code_of(name: str, /) -> int: ...
 def fail_at_exit() -> None: ...
+def is_orderly_status(status: int, /) -> bool: ...  # of a process
 def sigterm_catch(runs: object, /) -> bool: ...  # unless empty; True: the process's first call
 def sigterm_has_come() -> bool: ...
 def sigterm_obey() -> None: ...  # ends the process
@@ -117,6 +119,7 @@ def send(link: Link, exchange: str | None, topic: str, payload: Data, key: Data 
 def request(link: Link, options: _Fields, topic: str, payload: Data, key: Data | None,
             headers: Headers | None, /) -> Receipt | None: ...
 def reply(link: Link, to: bytes, payload: Data, headers: Headers | None, /) -> bool | None: ...
+def reply_failure(link: Link, to: bytes, text: str, /) -> bool | None: ...
 
 # All others are slow.
 def sigterm_wait() -> None: ...

@@ -44,8 +44,8 @@ async def run(consumer: "Consumer", handler: Handler, concurrency: int,
     async with _sigterm.Draining(worker, consumer._session):
         try:
             await (worker.serve() if is_pool else worker.serve_singly())
-        except _failures.EXITS:
-            consumer._source.set_failed(True)
+        except _failures.EXITS as end:
+            consumer._fail(end)
             raise
         finally:
             consumer._at_work.pop(worker, None)

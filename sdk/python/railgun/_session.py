@@ -95,12 +95,13 @@ def wait_for(awaited: list[futures.Future[Any]], seconds: float | None) -> None:
 links: dict[_native.Link, futures.Future[None]] = {}  # not closed, or their losses are unreported
 
 
-def begin_closing(link: _native.Link) -> futures.Future[None]:
+def begin_closing(link: _native.Link, has_crashed: bool | None = False) -> futures.Future[None]:
+    """`has_crashed`: messages in hand count as after a crash. None: the exit status decides."""
     closed = links.get(link)
     if closed is None:
         return submit(lambda: None)
     if vars(closed).setdefault("closer", mine := object()) is mine:  # atomic
-        submit(link.close, closed)
+        submit(lambda: link.close(has_crashed), closed)
     return closed
 
 
@@ -113,7 +114,7 @@ def take_losses(link: _native.Link, *, is_last: bool) -> BaseException | None:
         count, code, cause = count + pending, code or TIMEOUT, cause or "no answer came"
     if not count:
         return None
-    return error_of(code, f"{count} of the calls in the background "
+    return error_of(code, f"at least {count} of the calls in the background "
                           f"{'got no confirmation' if code == TIMEOUT else 'failed'}: {cause}")
 
 
@@ -139,10 +140,13 @@ def discard(job: futures.Future[Any]) -> None:
 
 
 @atexit.register
-def close_all() -> None:
+def close_all(has_status: bool = True) -> None:
+    """`has_status`: the process ends by `exit`, whose status tells whether it has failed."""
     _errors.is_exiting = True
     _failures.carry_out(is_closing=True)
-    closing = {link: begin_closing(link) for link in list(links)}
+    error = _failures.current_error()
+    has_crashed = _failures.is_crash(error) if error else None if has_status else True
+    closing = {link: begin_closing(link, has_crashed) for link in list(links)}
     is_interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
     with contextlib.suppress(KeyboardInterrupt):
         wait_for(list(closing.values()), GRACE_SECONDS if is_interrupted else None)
@@ -151,7 +155,7 @@ def close_all() -> None:
 
 
 def close_with_worker(util: Any) -> None:
-    util.Finalize(None, close_all, exitpriority=-1)
+    util.Finalize(None, close_all, (False,), exitpriority=-1)
 
 
 sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()  # the blocking ones
@@ -272,7 +276,8 @@ class Session:
             self.link = self.inherited
         if self.link not in links:
             return
-        await self.finish(begin_closing(self.link), patience(reason))
+        has_crashed = _failures.is_crash(reason or _failures.current_error())
+        await self.finish(begin_closing(self.link, has_crashed), patience(reason))
         error = take_losses(self.link, is_last=True)
         if error and reason is None:
             raise error

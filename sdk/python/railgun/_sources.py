@@ -77,6 +77,7 @@ class Delivered(Reply):
     key: bytes
     _reply_to: bytes = field(repr=False)
     _session: Session = field(repr=False)
+    _is_answered: bool = field(default=False, repr=False)
 
     @property
     def is_request(self) -> bool:
@@ -95,9 +96,17 @@ class Delivery(Delivered):
         arguments = session.link, self._reply_to, payload, headers
         if not headers:
             await session.start(None, lambda: _native.reply(*arguments))
-            return
-        while not await session.call(_native.reply, *arguments):  # with headers, it is slow
+        while headers and not await session.call(_native.reply, *arguments):  # then it is slow
             await session.sleep(RETRY_SECONDS)
+        self._is_answered = True
+
+    async def fail(self: Delivered, text: str) -> None:
+        """Answers a request with an error: the requester gets ResponderFailedError with the text."""
+        if not self._reply_to:
+            raise UsageError(USAGE, "this message is not a request")
+        link, text = self._session.link, text.encode(errors="replace").decode().replace("\0", " ")
+        await self._session.start(None, lambda: _native.reply_failure(link, self._reply_to, text))
+        self._is_answered = True
 
 
 class Source(Generic[T]):
@@ -362,14 +371,15 @@ class Consumer(Source[Message]):
     def __del__(self) -> None:
         self._source.drain(False)
         if self._source.has_in_hand():
-            keeper = [self._source]  # for a moment: if the program is ending, this is a crash
+            keeper = [self._source]  # for a moment: if the program is failing, this is a crash
             _failures.verdicts[keeper.clear] = False
             submit(functools.partial(_see_off, weakref.ref(self._source), keeper))
 
     def _fail(self, error: BaseException, message: Message | None = None) -> None:
         """The exception counts against this message, or else against all that are in hand."""
         if not _failures.is_failure(error):
-            self._source.set_failed(True)
+            if _failures.is_crash(error):
+                self._source.set_failed(True)
         elif message:
             reason = ascii(error)[:200].replace("\0", "")
             _pass(functools.partial(message.nack, reason=reason), is_always_due=True)
@@ -449,8 +459,7 @@ class Consumer(Source[Message]):
 
     async def _close(self, reason: BaseException | None) -> None:
         error = reason or _failures.current_error()
-        self._source.set_failed(self._has_failed
-                                or error is not None and not _failures.is_end_of_loop(error))
+        self._source.set_failed(self._has_failed or _failures.is_crash(error))
         _failures.carry_out(is_closing=True)
         await super()._close(error if _failures.is_failure(sys.exception()) else reason)
 
@@ -590,16 +599,19 @@ class Subscription(Source[Delivery]):
     async def run(self,
                   handler: Callable[[Delivery], Data | None | Awaitable[Data | None]]) -> None:
         """Calls the handler for each message. What it returns, unless None, is the reply to a
-        request. If it raises an exception, logs it and goes on; the requester gets no reply."""
+        request. If it raises an exception, logs it, fails the request with it, and goes on."""
         async with _sigterm.Draining(_Responder(self), self._session):
             async for message in self:
                 try:
                     answer = await _run.finished(handler(message))
                     if answer is not None and message.is_request:
                         await Delivery.reply(message, answer)
-                except Exception:
+                except Exception as error:
                     log.exception("railgun: %s: a message of %s has failed", self._name,
                                   message.topic)
+                    if message.is_request and not message._is_answered:
+                        with contextlib.suppress(Error):  # the client may be closed
+                            await Delivery.fail(message, repr(error))
                 if self._is_draining:
                     break
             if self._is_draining:

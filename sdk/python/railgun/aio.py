@@ -18,7 +18,7 @@ from datetime import datetime
 from typing import Literal
 
 from . import _failures, _native
-from ._errors import USAGE, Error, UsageError, WrongOffsetError
+from ._errors import USAGE, Error, ResponderFailedError, UsageError, WrongOffsetError
 from ._native import Record
 from ._opening import opening, with_first
 from ._session import AsyncSession, Session, take_losses
@@ -250,8 +250,7 @@ class Stream:
         work_ms = timeout_of("max_work", max_work) if max_work else 0
         _failures.carry_out()
         options = {"mode": choice_of("mode", mode, MODES), **start_of(start), "consumer": name,
-                   "strict": mode is not None or filter is not None, "priority": priority,
-                   "prefetch_messages": 1 if prefetch == 0 else prefetch,
+                   "priority": priority, "prefetch_messages": 1 if prefetch == 0 else prefetch,
                    "prefetch_bytes": 1 if prefetch_bytes == 0 else prefetch_bytes}
         flags = bool(transactional) + 2 * bool(on_demand)
         try:
@@ -280,6 +279,8 @@ class Stream:
 
         `priorities`: "strict" delivers the highest first; [1, 3, 9] are the shares from 0 on.
         `rate`: at most so many deliveries in `rate_per` (a second), to all members together."""
+        if backoff is not None and not backoff:
+            raise UsageError(USAGE, "backoff needs at least one delay; [0] retries at once")
         spec = given({
             **priorities_of(priorities), "rate": limit_of(rate),
             "rate_per_ms": ms_of("rate_per", rate_per),
@@ -365,7 +366,8 @@ class Client:
             per_key: int | None = None, tombstone_age: Seconds | None = None,
             compact_after: Seconds | None = None, refuse_when_full: bool | None = None,
             remove_acked: bool | None = None, timers: bool | None = None) -> Stream:
-        """Creates the stream unless it exists. To change one, give a higher `version`.
+        """Creates the stream unless it exists. To change one, give a higher `version`; otherwise
+        other values than the stored ones raise VERSION_CONFLICT.
 
         None keeps the stored value, and a limit of 0 is no limit: see docs/reference/fields.md.
         Lower limits that would remove records need `allow_data_loss`.
@@ -405,6 +407,7 @@ class Client:
                    reply_topic: str | None = None) -> None:
         """Queues a message for those who subscribe to the topic now. It is not stored.
 
+        If the server refuses it, `flush` or `close` raises the error.
         With `reply_topic`, they can answer it like a request: their replies are sent there."""
         link = self._session.link
         await self._session.start(
@@ -442,7 +445,8 @@ class Client:
     async def request(self, topic: str, payload: Data = b"", *, timeout: Seconds = 5,
                       key: Data | None = None, headers: Headers | None = None,
                       exchange: str | None = None) -> Reply:
-        """Returns the first reply, or raises NoRespondersError or TimeoutError."""
+        """Returns the first reply, or raises NoRespondersError, ResponderFailedError or
+        TimeoutError."""
         return (await self.request_many(topic, payload, max_replies=1, timeout=timeout, key=key,
                                         headers=headers, exchange=exchange))[0]
 
@@ -454,13 +458,21 @@ class Client:
         session = self._session
         options = {"exchange": exchange, "max_replies": max_replies,
                    "timeout_ms": timeout_of("timeout", timeout)}
-        replies = await session.result(await session.start(
-            None, lambda: _native.request(session.link, options, topic, payload, key, headers)))
-        return [Reply(data, pairs) for _, data, _, _, pairs in reversed(replies)]
+        receipt = await session.start(
+            None, lambda: _native.request(session.link, options, topic, payload, key, headers))
+
+        def replies() -> list[Reply]:
+            return [Reply(data, pairs) for _, data, _, _, pairs in reversed(receipt.replies())]
+        try:
+            await session.result(receipt)
+        except ResponderFailedError as error:
+            error.replies = replies()
+            raise
+        return replies()
 
     async def flush(self) -> None:
-        """Waits until all that was published or committed so far is on stable storage. Raises
-        the first error that the program has not seen yet."""
+        """Waits until all that was published or committed so far is on stable storage, and the
+        server has got all that was sent. Raises the first error that the program has not seen."""
         link = self._session.link
         await self._session.call(link.flush)
         if error := take_losses(link, is_last=False):

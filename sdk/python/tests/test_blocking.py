@@ -148,8 +148,8 @@ def test_ctrl_c_in_a_handler_is_no_failure_of_the_message(stream: Stream) -> Non
 def test_a_responder_survives_its_handler(client: Client) -> None:
     with ThreadPoolExecutor() as pool, client.subscribe("half", group="g") as subscription:
         served = pool.submit(subscription.run, lambda request: str(int(request.text) // 2))
-        with pytest.raises(railgun.TimeoutError):
-            client.request("half", "pear", timeout=0.05)
+        with pytest.raises(railgun.ResponderFailedError, match="pear"):
+            client.request("half", "pear", timeout=WAIT)
         assert client.request("half", "8", timeout=WAIT).text == "4"
     served.result()
 

@@ -282,15 +282,28 @@ def test_the_limit_of_a_drain_holds_for_a_hung_job(stream: Stream, start: Start,
 
 
 @pytest.mark.parametrize("code, crashes", [
-    ("stream.consume('g').run(lambda _: sys.exit())", 1),
-    ("stream.consume('g').run(lambda _: sys.exit(), concurrency=2)", 1),
-    ("for message in stream.consume('g'): raise KeyboardInterrupt", 1),
-    ("railgun._sources.VERDICT_SECONDS = WAIT\nnext(stream.consume('g'))", 1),
-    ("with client: next(consumer := stream.consume('g'))", 1),
+    *((code.replace("STATUS", status), crashes) for status, crashes in (("", 0), ("1", 1))
+      for code in ("stream.consume('g').run(lambda _: sys.exit(STATUS))",
+                   "stream.consume('g').run(lambda _: sys.exit(STATUS), concurrency=2)",
+                   "railgun._sources.VERDICT_SECONDS = WAIT\nnext(stream.consume('g'))\n"
+                   "sys.exit(STATUS)",
+                   "with client: next(consumer := stream.consume('g')); sys.exit(STATUS)")),
+    ("for message in stream.consume('g'): raise KeyboardInterrupt", 0),
+    ("with client:\n for message in (consumer := stream.consume('g')): break", 0),
+    ("with client: next(consumer := stream.consume('g')); raise ValueError", 1),
+    ("next(consumer := stream.consume('g')); raise ValueError", 1),
     ("with stream.consume('g') as consumer: next(consumer)", 0),
+    ("with stream.consume('g') as consumer: next(consumer); raise KeyboardInterrupt", 0),
+    ("with client:\n try: next(consumer := stream.consume('g')); raise ValueError\n"
+     " except ValueError: sys.exit(0)", 1),
+    ("import signal\nsignal.signal(15, lambda *_: sys.exit(1))\n"
+     "with client: next(consumer := stream.consume('g')); signal.raise_signal(15)", 0),
+    ("import asyncio\nasync def main():\n async with railgun.aio.connect() as other:\n"
+     "  async for message in await other.stream(stream.name).consume('g'):\n"
+     "   asyncio.current_task().cancel(); await asyncio.sleep(WAIT)\nasyncio.run(main())", 0),
     ("next(consumer := stream.consume('g')); consumer.drain(); sys.exit(1)", 0)])
-def test_ending_with_a_message_in_hand_is_a_crash(stream: Stream, start: Start, code: str,
-                                                  crashes: int) -> None:
+def test_only_an_end_with_an_error_is_a_crash(stream: Stream, start: Start, code: str,
+                                              crashes: int) -> None:
     stream.ensure_group("g", on_crash="count", backoff=[0.001])
     stream.publish("x")
     start(code).end()

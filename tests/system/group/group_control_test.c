@@ -207,9 +207,6 @@ TEST_WITHIN(a_consumer_chooses_what_to_do_if_its_start_is_gone_and_may_insist_on
     rg_consumer_close(&consumer);
 
     options = (struct rg_consume_options){.mode = RG_MODE_EXCLUSIVE};
-    ck_assert_int_eq(rg_consume(client, stream, "a", &options, &consumer), RG_OK);
-    rg_consumer_close(&consumer);
-    options.strict = true;
     ck_assert_int_eq(rg_consume(client, stream, "a", &options, &consumer), RG_ERR_DIFFERS);
     options.mode = RG_MODE_SHARED;
     ck_assert_int_eq(rg_consume(client, stream, "a", &options, &consumer), RG_OK);

@@ -7,6 +7,8 @@
 #include <signal.h>
 #include <stdio.h>
 
+#include "common/base/str.h"
+
 #define LINES "Content-Type: application/x-ndjson"
 
 struct topics {
@@ -128,4 +130,37 @@ TEST_WITH(topics, a_request_over_http_gets_replies_or_a_fitting_status)
     caller_await(&topics->listener, "\"kiwi\"}");
     caller_release(&topics->listener);
     ck_assert_int_eq(caller_finish(sender), 502);
+}
+
+TEST_WITH(topics, a_reply_keeps_its_headers_and_a_failure_is_no_success)
+{
+    struct caller *sender = &topics->sender;
+    struct caller responder CLOSED_BY(caller_release) = caller_of(topics->node, NODE_FRONTD);
+    static const char *const paths[] = {"requests/price?timeout=1m",
+                                        "requests/price?timeout=1m&replies=1"};
+    char address[512];
+    listen_to(&topics->listener, "topics/price");
+    responder.header = "Railgun-Header-rg-error: no such article";
+    for (unsigned i = 0; i < 2; i++) {
+        caller_start(sender, paths[i], i == 0 ? "fig" : "kiwi");
+        caller_await(&topics->listener, i == 0 ? "\"fig\"}" : "\"kiwi\"}");
+        caller_text(&topics->listener, "reply_to", i, address);
+        EXPECT(&responder, STR_FORMAT(600, "replies/%s", address), "half", 204, "");
+        ck_assert_int_eq(caller_finish(sender), 502);
+        ck_assert(process_said(&sender->said, "\"detail\":\"no such article\""));
+    }
+
+    struct process curl = {0};
+    const char *script = STR_FORMAT(
+        400,
+        "curl -sSi -d pear '%s/v1/requests/price?timeout=1m' | grep 'Railgun-Header-currency: EUR'",
+        sender->address);
+    process_start(&curl, (const char *const[]){"/bin/sh", "-c", script, NULL}, NULL);
+    caller_await(&topics->listener, "\"pear\"}");
+    caller_text(&topics->listener, "reply_to", 2, address);
+    responder.header = "Railgun-Header-currency: EUR";
+    EXPECT(&responder, STR_FORMAT(600, "replies/%s", address), "199", 204, "");
+    ck_assert(process_wait(&curl, 60));
+    ck_assert_int_eq(curl.exit, 0);
+    process_release(&curl);
 }

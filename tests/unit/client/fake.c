@@ -286,6 +286,13 @@ static void handle_ack(struct fake *fake, const struct frame_view *view)
     }
 }
 
+static void send_pong(struct fake *fake, const struct frame_view *view)
+{
+    LOCAL_BUF(pong);
+    fake_send(fake, 0, view->corr, BODY(PONG),
+              VIEW_WRITE(&pong, pong, .data = ping_view(view->body).data));
+}
+
 static void handle_default(struct fake *fake, const struct frame_view *view)
 {
     struct credit_view credit;
@@ -315,7 +322,7 @@ static void handle_default(struct fake *fake, const struct frame_view *view)
         }
         break;
     case BODY(PING):
-        fake_send(fake, 0, view->corr, BODY(PONG), view->body);
+        send_pong(fake, view);
         break;
     case BODY(PONG):
         break;

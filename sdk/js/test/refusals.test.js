@@ -1,0 +1,81 @@
+// An option is obeyed or refused. What the server or a responder refuses is an error.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { clientFor, startNode, until } from "./helpers.js";
+
+const node = startNode();
+
+test("no call ignores an option, nor a field of a record", async (t) => {
+  const client = await clientFor(t, node.address);
+  const stream = await client.ensureStream("options", { timers: true });
+  await stream.publishAll(["a", "b", "c"]);
+  const consumer = await stream.consume({ group: "g", transactional: true, onDemand: true });
+  const [message, second, third] = await consumer.pull(3, { waitMs: 60000 });
+  /** @type {any} */
+  const odd = { ifOffset: 1n };
+  class Entity {
+    payload = "x";
+    ifOffset = 1n;
+  }
+  for (const call of [
+    () => stream.publishBatch([{ payload: "x", ...odd }]),
+    () => stream.publishBatch([new Entity()]),
+    () => stream.publishBatch([{ ...message, payload: "x", ...odd }]),
+    () => stream.publishAll([{ payload: "x", ...odd }]),
+    () => stream.publishAll(["x"], odd),
+    () => stream.publish("x", { ...message, ...odd }),
+    () => stream.get("key", odd),
+    () => stream.cancel("timer", odd),
+    () => stream.delete(odd),
+    () => stream.deleteGroup("g", odd),
+    () => stream.setFloor("h", 1, odd),
+    () => stream.info(odd),
+    () => stream.watch(odd),
+    () => client.flush(odd),
+    () => consumer.run(() => {}, odd),
+    () => consumer.next(odd),
+    () => consumer.pull(1, odd),
+    () => consumer.commit(second, [{ stream: "options", payload: "x", ...odd }]),
+    () => consumer.commit(third, [{ stream: "options", cancel: "timer", ...odd }]),
+    async () => message.nack(odd),
+    async () => message.ack(odd),
+  ]) {
+    await assert.rejects(call, { codeName: "USAGE", message: /"ifOffset"/ }, String(call));
+  }
+  assert.equal((await stream.info()).nextOffset, 4n);
+  assert.equal((await stream.publishBatch([message, { ...message, payload: "x" }])).count, 2);
+});
+
+test("a lower version with other values fails", async (t) => {
+  const stream = await (await clientFor(t, node.address)).ensureStream("versions");
+  await stream.ensureGroup("g", { version: 3, rate: 5 });
+  await stream.ensureGroup("g", { version: 2, rate: 5 });
+  await assert.rejects(stream.ensureGroup("g", { version: 2, rate: 10 }),
+    { codeName: "VERSION_CONFLICT", message: /rate/ });
+});
+
+test("a refused send fails the next flush or close, and does not wait for them", async (t) => {
+  /** @type {unknown[]} */
+  const told = [];
+  const login = node.adminctl("user", "add", "shop", "--rule", "allow pub topic:orders.#");
+  const client = await clientFor(t, login, { onError: (error) => told.push(error) });
+  const denied = { codeName: "DENIED", message: /live\.ann/ };
+  await client.send("live.ann", "paid");
+  await until(() => told.length === 1);
+  await assert.rejects(client.flush(), denied);
+  await client.send("orders.new", "allowed");
+  await client.flush();
+  await client.send("live.ann", "paid");
+  await assert.rejects(client.close(), denied);
+});
+
+test("the exception of a responder fails its request", async (t) => {
+  const client = await clientFor(t, node.address, { onError: () => {} });
+  const failed = { codeName: "RESPONDER_FAILED", cause: "no such article" };
+  await client.respond("price", () => Promise.reject(new Error("no such article")));
+  await assert.rejects(client.request("price", "fig", { timeoutMs: 60000 }), failed);
+  await client.respond("price", () => "199");
+  const replies = await client.requestMany("price", "fig", { maxReplies: 2, timeoutMs: 60000 });
+  assert.equal((await replies.next())?.text, "199");
+  await assert.rejects(replies.next(), failed);
+});

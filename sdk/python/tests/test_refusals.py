@@ -1,0 +1,51 @@
+"""What the server or a responder refuses is an error for the program."""
+import threading
+
+import pytest
+from conftest import WAIT, Node
+
+import railgun
+from railgun import Client, Stream
+
+
+@pytest.mark.parametrize("how", ["flush", "close"])
+def test_a_refused_send_is_raised_once(node: Node, how: str) -> None:
+    login = node.adminctl("user", "add", how, "--rule", "allow pub topic:orders.#")
+    with railgun.connect(login, timeout=WAIT) as client:
+        client.send("orders.new", "allowed")
+        client.flush()
+        client.send("live.ann", "paid")
+        with pytest.raises(railgun.DeniedError, match=r"live\.ann"):
+            getattr(client, how)()
+
+
+def test_a_program_that_never_flushes_logs_a_refusal(client: Client,
+                                                     caplog: pytest.LogCaptureFixture) -> None:
+    while "NOT_FOUND" not in caplog.text:
+        client.send("live.ann", "paid", exchange="missing")
+        client.ensure_exchange("other")  # waits for the server
+    with pytest.raises(railgun.NotFoundError):
+        client.flush()
+
+
+def test_the_exception_of_a_handler_fails_its_request(client: Client) -> None:
+    prices = {"pear": "199"}
+    with client.subscribe("price") as partial, client.subscribe("price") as complete:
+        threads = [threading.Thread(target=partial.run, args=[lambda it: prices[it.text]]),
+                   threading.Thread(target=complete.run, args=[lambda _: "1"])]
+        for thread in threads:
+            thread.start()
+        assert len(client.request_many("price", "pear", max_replies=2, timeout=WAIT)) == 2
+        with pytest.raises(railgun.ResponderFailedError) as failure:
+            client.request_many("price", "fig", max_replies=2, timeout=WAIT)
+    for thread in threads:
+        thread.join()
+    assert failure.value.cause == "KeyError('fig')"
+    assert [reply.text for reply in failure.value.replies] == ["1"]
+
+
+def test_a_lower_version_with_other_values_fails(stream: Stream) -> None:
+    stream.ensure_group("g", version=3, rate=5)
+    stream.ensure_group("g", version=2, rate=5)
+    with pytest.raises(railgun.Error, match=r"VERSION_CONFLICT.*rate"):
+        stream.ensure_group("g", version=2, rate=10)
