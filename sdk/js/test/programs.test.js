@@ -118,7 +118,7 @@ test("break and exceptions leave the group, and send the acknowledgements", asyn
   await assert.rejects(async () => {
     for await (const message of stream.consume({ group: "g" })) throw new Error(message.text);
   }, { message: "3" });
-  assert.deepEqual((await stream.groupInfo("g")).members, []);
+  await until(async () => (await stream.groupInfo("g")).members.length === 0);
   assert.deepEqual(await nextOf(stream), ["3", 0]);
 });
 
@@ -292,10 +292,10 @@ test("a responder goes on after an exception and after a lost connection", async
   const client = await clientFor(t, node.address);
   await server.respond("double", (request) => String(2 * Number(request.json())),
     { prefetch: 64, onEvent: ({ type }) => seen.push(type) });
-  const unanswered = client.request("double", "{", { timeoutMs: 60000 });
-  await until(() => seen[0] instanceof SyntaxError);
+  await assert.rejects(client.request("double", "{", { timeoutMs: 60000 }),
+    { codeName: "RESPONDER_FAILED" });
+  assert.ok(seen[0] instanceof SyntaxError);
   proxy.cut();
-  await assert.rejects(unanswered, { outcomeUnknown: true });
   await until(() => seen.includes("up"));
   for (let i = 0; i < 200; i++) {
     assert.equal((await client.request("double", `${i}`, { timeoutMs: 60000 })).json(), 2 * i);

@@ -115,9 +115,8 @@ TEST_WITHIN(requests_are_answered_by_commands_or_get_the_reason_why_not, 60)
     ck_assert(json_has_text(buf_text(&said.out), "payload", "41"));
     static const char *const failing[] = {"calc.fail", "calc.large", "calc.huge"};
     for (size_t i = 0; i < 3; i++) {
-        ck_assert_int_eq(NODE_CTL(node, &said, "req", failing[i], "x"), OK);
-        ck_assert(process_said(&said, "rg-error"));
-        ck_assert(process_complained(&said, "the responder has failed"));
+        ck_assert_int_eq(NODE_CTL(node, &said, "req", failing[i], "x"), 1);
+        ck_assert(process_complained(&said, "RESPONDER_FAILED"));
     }
     ck_assert_int_eq(node_shell(node, &said, "head -c 900000 /dev/zero | $A req calc.deaf"), OK);
     ck_assert(process_said(&said, "here"));
