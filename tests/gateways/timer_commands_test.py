@@ -174,20 +174,20 @@ def test_a_topic_has_timers_in_each_partition(node: Node) -> None:
 
 def test_a_partition_without_timers_names_the_command_for_the_whole_topic(node: Node) -> None:
     ctl(node, "stream ensure half --partitions 2")
-    web(node, "PUT half?version=2", b'{"timers": true}')
+    web(node, "PUT half._p0?version=2", b'{"timers": true}')
     refusal = web(node, "PUT half._p1/timers/t", b"", 422, After="1d")
     ctl(node, refusal["detail"].split("`")[1].removeprefix("adminctl"))
     web(node, "PUT half._p1/timers/t", After="1d")
 
 
-def test_a_stream_without_timers_takes_any_http_headers(node: Node) -> None:
+def test_a_publish_refuses_http_headers_that_it_cannot_obey(node: Node) -> None:
     ctl(node, "stream ensure old")
     for line in "POST old/records", "PUT old/keys/k", "DELETE old/keys/k":
-        web(node, line, After="1d", At="noon", Zone="west", Timer="egg", Priority="high")
-    web(node, "POST old/records", b'{"payload": "x"}', Every="1h", Priority="1000",
+        assert "timer" in web(node, line, b"", 400, After="1d")["detail"]
+        assert "0 to 255" in web(node, line, b"", 400, Priority="1000")["detail"]
+    web(node, "POST old/records", b'{"payload": "x"}', 400, Every="1h",
         Content_Type="application/jsonl")
-    web(node, "PUT old/groups/g", b"{}", 201, Zone="west")
-    assert web(node, "GET old")["records"] == 4
+    assert web(node, "GET old")["records"] == 0
 
 
 def test_an_ordinary_stream_may_have_the_name_of_a_table(node: Node) -> None:
