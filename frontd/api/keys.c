@@ -11,6 +11,8 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 
+#include "frontd/partitions/partitions.h"
+
 bool api_id_parse(struct span text, struct api_tag *ret_tag)
 {
     return uuid_parse(str_take(&text, ':'), &ret_tag->stream_id) == 0 &&
@@ -85,7 +87,8 @@ bool api_key_of_answer(struct web_call *call, const struct gateway_answer *answe
     struct read_ok_view page = read_ok_view(answer->body);
     struct span batch = answer->batch;
     bool has_value = batch_next(&batch, ret_record) == 1 && !(page.table && ret_record->is_null);
-    *ret_tag = (struct api_tag){.offset = has_value ? page.base_offset : 0};
+    *ret_tag =
+        (struct api_tag){.offset = has_value ? position_make(page.partition, page.base_offset) : 0};
     (void) uuid_from_bytes(page.stream_id, &ret_tag->stream_id); /* logd sends 16 bytes */
     if (!page.filtered) {
         web_fail(call, ERR_UNSUPPORTED, "the stream's leader cannot read by key: upgrade it");
@@ -107,13 +110,18 @@ static void get_answer(struct web_call *call, const struct gateway_answer *answe
         return;
     }
     struct read_ok_view page = read_ok_view(answer->body);
-    buf_printf(&text, "%" PRIu64, page.next_offset);
-    web_add_header(call, "Railgun-Next-Offset", buf_span(&text));
+    if (!page.has_partition) {
+        buf_printf(&text, "%" PRIu64, page.next_offset);
+        web_add_header(call, "Railgun-Next-Offset", buf_span(&text));
+    }
     api_add_etag(call, &tag);
     if (api_conditions_hold(call, &tag, true)) {
         (void) view_next_bytes(&page.times, &mark); /* a record has a time */
         buf_reset(&text);
-        record_json_write(&text, tag.offset, time_mark_view(mark).ts_us, &record);
+        record_json_write(&text, page.base_offset, time_mark_view(mark).ts_us, &record);
+        if (page.has_partition) {
+            api_add_partition(&text, page.partition);
+        }
         web_respond(call, 200, WEB_JSON, buf_span(&text));
     }
 }

@@ -20,7 +20,7 @@
 
 #include "frontd/api/lines.h"
 #include "frontd/api/timers.h"
-#include "frontd/session/auth.h"
+#include "frontd/partitions/partitions.h"
 #include "frontd/session/quotas.h"
 
 enum {
@@ -38,6 +38,7 @@ struct publish {
     uint64_t expected;  /* the offset of the next record; 0: any */
     struct buf message; /* the Publish that is being filled, without its last fields */
     struct wheel_timer timer;
+    bool is_of_topic; /* with several partitions */
 
     /* PUT and DELETE of a key */
     bool has_condition;
@@ -113,11 +114,6 @@ bool api_key_and_headers(struct web_call *call, struct span *ret_key, struct buf
     return true;
 }
 
-static const struct catalog_stream *stream_of(const struct web_call *call)
-{
-    return session_stream(call->session, span_of(web_param(call, "stream")));
-}
-
 /* Returns false after web_fail. */
 static bool read_conditions(struct publish *self)
 {
@@ -159,23 +155,28 @@ static bool read_ttl(struct publish *self)
     return true;
 }
 
-/* As in the gateways, no value is refused: programs that know no priorities may send any. */
-static void read_priority(struct publish *self)
+/* Returns false after web_fail. */
+static bool read_priority(struct publish *self)
 {
     const char *text = web_header(self->call, "Railgun-Priority");
     uint64_t number = 0;
-    if (text != NULL && str_to_u64(span_of(text), &number) == 0) {
-        struct batch_record extras = {.priority = (uint8_t) min_u64(number, UINT8_MAX)};
-        batch_extras_append(&self->headers, &extras);
+    if (text != NULL && (str_to_u64(span_of(text), &number) != 0 || number > UINT8_MAX)) {
+        web_fail(self->call, ERR_BAD_REQUEST, "Railgun-Priority must be a number from 0 to 255");
+        return false;
     }
+    batch_extras_append(&self->headers, &(struct batch_record){.priority = (uint8_t) number});
+    return true;
 }
 
-/* Only a stream with timers gives these headers a meaning. Returns false after web_fail. */
-static bool check_no_time(struct web_call *call)
+/* Refuse the headers that belong to the other kind of route. Returns false after web_fail. */
+static bool check_route(const struct publish *self)
 {
-    const struct catalog_stream *stream = api_timer_is_meant(call) ? stream_of(call) : NULL;
-    if (stream != NULL && stream_spec_view(stream->spec).timers &&
-        auth_sees(call->session, stream->name)) {
+    struct web_call *call = self->call;
+    if (self->sets_timer && self->expected != 0) {
+        web_fail(call, ERR_BAD_REQUEST, "Railgun-Expected-Offset does not work with timers");
+        return false;
+    }
+    if (!self->sets_timer && api_timer_is_meant(call)) {
         web_fail(call, ERR_BAD_REQUEST,
                  "this request cannot wait for a timer: use POST /v1/streams/STREAM/timers");
         return false;
@@ -192,7 +193,11 @@ static void send_batch(struct publish *self)
     const uint8_t *end = pb_put_varint(pb_put_tag(head, PUBLISH__BATCH, PB_BYTES), out->size);
     struct span name = span_of(web_param(call, "stream"));
     const char *fence = web_header(call, "Railgun-Fence");
-    pb_append_bytes(out, PUBLISH__STREAM, name);
+    VIEW_WRITE(out, publish, WITH(stream, name), .whole_topic = true);
+    self->is_of_topic = api_names_topic(call);
+    if (self->is_of_topic && self->is_open) { /* the lines may be for several partitions */
+        pb_append_varint(out, PUBLISH__ATOMIC, 0);
+    }
     if (self->expected != 0) {
         VIEW_WRITE(out, publish, WITH_MESSAGE(expect, expect, WITH(next_offset, self->expected)));
     } else if (self->has_condition) {
@@ -260,7 +265,7 @@ static void keep_headers(struct publish *self, struct span body)
 
 static bool message_fits(const struct publish *self)
 {
-    const struct catalog_stream *stream = stream_of(self->call);
+    const struct catalog_stream *stream = api_stream_of(self->call);
     uint64_t most = stream != NULL ? stream_spec_view(stream->spec).record_max_bytes : 0;
     struct batch_limits limits = batch_limits_default();
     struct batch_summary summary;
@@ -306,6 +311,9 @@ static void one_answer(struct web_call *call, const struct gateway_answer *answe
     record_json_begin(out, ok.base_offset, ok.ts_us);
     buf_append_text(out, ok.exceptions.count != 0 ? "\"duplicate\": true}\n"
                                                   : "\"duplicate\": false}\n");
+    if (self->is_of_topic) {
+        api_add_partition(out, ok.partition);
+    }
     web_respond(call, 200, WEB_JSON, buf_span(out));
 }
 
@@ -399,7 +407,7 @@ static void respond_lines(struct publish *self)
     self->stored_lines = self->lines.number;
     buf_append_byte(out, '{');
     add_counts(self, out);
-    if (self->records != 0) {
+    if (self->records != 0 && !self->is_of_topic) {
         buf_printf(out, ", \"first_offset\": %" PRIu64 ", \"last_offset\": %" PRIu64,
                    self->first_offset, self->last_offset);
     }
@@ -481,16 +489,40 @@ static void count_stored(struct publish *self, struct publish_ok_view ok)
 /* Later batches must not go to another stream of this name. */
 static void pin_stream(struct publish *self)
 {
-    const struct catalog_stream *stream = stream_of(self->call);
+    const struct catalog_stream *stream = api_stream_of(self->call);
     if (stream != NULL && uuid_is_nil(&self->stream_id)) {
         self->stream_id = stream->id;
     }
+}
+
+/* In a topic, some lines of a batch may be stored, and others not. Returns false after web_fail. */
+static bool check_all_stored(struct publish *self, struct publish_ok_view ok)
+{
+    VIEW_EACH (record_result, result, ok.exceptions) {
+        if (-(int) result.code != ERR_DUPLICATE) {
+            LOCAL_BUF(detail);
+            if (result.record < self->open_numbers.size / sizeof(uint64_t)) {
+                memcpy(&self->lines.bad_line,
+                       self->open_numbers.data + result.record * sizeof(uint64_t),
+                       sizeof(uint64_t));
+            }
+            buf_printf(&detail, "other lines of its batch may be stored. As to this line: %s ",
+                       err_text(-(int) result.code));
+            buf_append(&detail, result.detail);
+            web_fail(self->call, -(int) result.code, buf_text(&detail));
+            return false;
+        }
+    }
+    return true;
 }
 
 static void lines_answer(struct web_call *call, const struct gateway_answer *answer)
 {
     struct publish *self = call->ud;
     if (answer->type == BODY(PUBLISH_OK)) {
+        if (!check_all_stored(self, publish_ok_view(answer->body))) {
+            return;
+        }
         count_stored(self, publish_ok_view(answer->body));
         pin_stream(self);
     }
@@ -546,9 +578,9 @@ static struct publish *publish_new(struct web_call *call, const struct web_event
     self->call = call;
     self->sets_timer = events->on_body == timer_body;
     wheel_timer_init(&self->timer, lines_linger, self);
-    read_priority(self);
-    bool is_good = read_conditions(self) && api_key_and_headers(call, &self->key, &self->headers) &&
-                   read_ttl(self) && (self->sets_timer || check_no_time(call));
+    bool is_good = read_priority(self) && read_conditions(self) &&
+                   api_key_and_headers(call, &self->key, &self->headers) && read_ttl(self) &&
+                   check_route(self);
     return is_good ? self : NULL;
 }
 
@@ -598,7 +630,8 @@ static void key_answer(struct web_call *call, const struct gateway_answer *answe
             ok.base_offset = original.offset;
         }
         pin_stream(self);
-        api_add_etag(call, &(struct api_tag){self->stream_id, ok.base_offset});
+        api_add_etag(
+            call, &(struct api_tag){self->stream_id, position_make(ok.partition, ok.base_offset)});
         one_answer(call, answer);
     } else if (answer->type == BODY(READ_OK) && api_key_of_answer(call, answer, &tag, &record) &&
                api_conditions_hold(call, &tag, false)) {

@@ -18,6 +18,7 @@
 #include "frontd/api/commit.h"
 #include "frontd/api/receipts.h"
 #include "frontd/gateway/walk.h"
+#include "frontd/partitions/partitions.h"
 
 WEB_FILE(queue_openapi, "frontd/api/queue.json");
 
@@ -75,16 +76,27 @@ static void fetch_wait(struct web_call *call, uint64_t backlog_ms)
 
 /* Append the messages of one delivery, each with a comma after it. */
 static void append_delivery(struct buf *out, struct span meta, struct span batch,
-                            struct receipt *receipt)
+                            struct cancel_ok_view ok)
 {
     struct deliver_view deliver = deliver_view(meta);
+    struct receipt receipt;
+    for (uint32_t i = 0; i <= deliver.partition; i++) {
+        (void) view_next_bytes(&ok.leases, &ok.lease); /* a plain stream has only `lease` */
+    }
+    if (ok.lease.size != sizeof(receipt.lease)) {
+        return; /* the group has taken the messages back */
+    }
+    memcpy(receipt.lease, ok.lease.data, ok.lease.size);
     struct record_walk walk = record_walk_of_delivery(&deliver, batch);
     while (record_walk_next(&walk)) {
-        receipt->offset = walk.offset;
+        receipt.offset = walk.offset;
         buf_append_text(out, "\n{\"receipt\": ");
-        receipt_append(out, receipt);
+        receipt_append(out, &receipt);
         buf_printf(out, ", \"offset\": %" PRIu64 ", \"ts_us\": %" PRIu64 ", \"attempt\": %" PRIu32,
-                   walk.offset, walk.ts_us, walk.attempt);
+                   walk.offset - position_make(deliver.partition, 0), walk.ts_us, walk.attempt);
+        if (deliver.has_partition) {
+            buf_printf(out, ", \"partition\": %" PRIu32, deliver.partition);
+        }
         if (deliver.epoch != 0) {
             buf_printf(out, ", \"epoch\": %" PRIu64, deliver.epoch);
         }
@@ -101,25 +113,21 @@ static void append_delivery(struct buf *out, struct span meta, struct span batch
 static void fetch_respond(struct web_call *call, struct span cancel_ok)
 {
     const struct fetch *self = call->ud;
-    struct span lease = cancel_ok_view(cancel_ok).lease;
     struct span rest = buf_span(&self->deliveries);
     size_t sizes[2];
-    struct receipt receipt;
     LOCAL_BUF(out);
     if (cancel_ok.size == 0) {
         web_fail(call, ERR_NO_QUORUM, "the stream's leader has changed, or does not answer");
         return;
     }
     buf_append_text(&out, "{\"messages\": [");
-    /* without a lease, the group has taken the messages back */
-    while (lease.size == sizeof(receipt.lease) && rest.size != 0) {
+    while (rest.size != 0) {
         memcpy(sizes, rest.data, sizeof(sizes));
         struct span meta = span_make(rest.data + sizeof(sizes), sizes[0]);
         struct span batch = span_make(meta.data + meta.size, sizes[1]);
         rest =
             span_make(batch.data + batch.size, rest.size - sizeof(sizes) - meta.size - batch.size);
-        memcpy(receipt.lease, lease.data, lease.size);
-        append_delivery(&out, meta, batch, &receipt);
+        append_delivery(&out, meta, batch, cancel_ok_view(cancel_ok));
     }
     out.size -= out.data[out.size - 1] == ',';
     buf_printf(&out, "], \"lease_ms\": %" PRIu64 ", \"paused\": %s}\n",
@@ -220,6 +228,7 @@ static void fetch(struct web_call *call)
     VIEW_WRITE(&consume, consume, WITH(stream, span_of(web_param(call, "stream"))),
                WITH(group, span_of(web_param(call, "group"))),
                WITH(consumer, span_of(name != NULL ? name : "http")), .takes_skips = true,
+               .whole_topic = true,
                WITH_MESSAGE(credit, credit, WITH(messages, limit), WITH(bytes, FETCH_BYTES)));
     web_ask(call, CHANNEL, BODY(CONSUME), buf_span(&consume));
 }
@@ -305,7 +314,7 @@ static void settle(struct web_call *call, Railgun__Settle__Op op, const char *ti
     } else if (web_param_duration(call, time, ms_max, &ms)) {
         VIEW_WRITE(&body, settle, WITH(stream, span_of(web_param(call, "stream"))),
                    WITH(group, span_of(web_param(call, "group"))), WITH(op, op),
-                   WITH(reason, span_of(reason != NULL ? reason : "")));
+                   .whole_topic = true, WITH(reason, span_of(reason != NULL ? reason : "")));
         if (ms != UINT64_MAX) {
             pb_append_varint(&body, SETTLE__MS, ms);
         }
@@ -351,7 +360,7 @@ static void commit(struct web_call *call)
     LOCAL_BUF(txn);
     struct commit_counts *counts = web_use_state(call, &events, sizeof(*counts));
     VIEW_WRITE(&txn, txn, WITH(stream, span_of(web_param(call, "stream"))),
-               WITH(group, span_of(web_param(call, "group"))));
+               WITH(group, span_of(web_param(call, "group"))), .whole_topic = true);
     LOCAL_BUF(why);
     const char *problem = commit_read(call->body, &txn, &why, counts);
     if (problem != NULL) {

@@ -21,7 +21,9 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 
+#include "frontd/catalog/topic.h"
 #include "frontd/gateway/walk.h"
+#include "frontd/partitions/partitions.h"
 #include "frontd/session/auth.h"
 #include "frontd/stream/crowd.h"
 #include "frontd/stream/to_logd.h"
@@ -82,6 +84,10 @@ struct reader {
     struct buf held;          /* JSON Lines: they wait until Railgun-Next-Offset is known */
     uint64_t told;            /* events: the offset after the last ID */
     uint64_t told_ms;         /* when there was last an ID without an event */
+
+    bool has_event_id; /* `at` comes from one, or events were sent */
+    bool is_of_topic;  /* then `topic` does the rest */
+    struct api_topic_reader topic;
 };
 
 static struct read_ok_view page_of(struct span meta, struct span batch)
@@ -151,8 +157,33 @@ static struct position position_of(const struct cursor *at)
     return (struct position){RAILGUN__START__AT__AT_OFFSET, at->offset};
 }
 
+/* Events of a plain stream go on in all partitions when the stream becomes a topic. */
+static void reader_begin_topic(struct reader *self, struct position from)
+{
+    struct api_topic_reader *topic = &self->topic;
+    self->is_of_topic = true;
+    if (self->has_event_id) {
+        partitions_cursor_at(&topic->cursor, self->at.offset);
+        topic->stream_id = self->at.stream_id;
+    }
+    topic->from = from;
+    topic->left = self->left;
+    topic->has_limit = self->has_limit;
+    topic->is_events = self->is_events;
+    topic->last_per_key = self->last_per_key;
+    topic->has_caught_up = self->has_caught_up;
+    self->call->ends_with_client = true;
+}
+
 static void reader_ask(struct reader *self, struct position from)
 {
+    if (!self->is_of_topic && (self->topic.cursor.size != 0 || api_names_topic(self->call))) {
+        reader_begin_topic(self, from);
+    }
+    if (self->is_of_topic) {
+        api_topic_ask(self->call, &self->topic);
+        return;
+    }
     LOCAL_BUF(read);
     uint64_t records = min_u64(min_u64(self->left, self->end - self->at.offset), PAGE_RECORDS);
     put_read(&read, span_of(web_param(self->call, "stream")), &self->at.stream_id, from,
@@ -163,9 +194,7 @@ static void reader_ask(struct reader *self, struct position from)
     if (self->key != NULL) {
         pb_append_bytes(&read, READ__KEY, span_of(self->key));
     }
-    if (self->last_per_key) {
-        pb_append_varint(&read, READ__LAST_PER_KEY, 1);
-    }
+    VIEW_WRITE(&read, read, .last_per_key = self->last_per_key, .whole_topic = true);
     web_ask(self->call, 0, BODY(READ), buf_span(&read));
 }
 
@@ -211,7 +240,9 @@ static void tail_done(struct request *request, enum bus_outcome outcome,
     struct reader all = {.at = self->at, .left = UINT64_MAX, .end = UINT64_MAX, .is_events = true};
     page_write(&page, &all, &events);
     LIST_POP_EACH (struct reader, reader, &self->readers, of_tail) {
-        struct span stream = span_of(web_param(reader->call, "stream"));
+        struct span stream =
+            topic_real_name(request->frontd->catalog, reader->call->session->namespace_,
+                            span_of(web_param(reader->call, "stream")));
         if (!auth_still_allows(reader->call->session, ACCESS_SUB, stream, span_of(""))) {
             web_fail(reader->call, ERR_DENIED, AUTH_RIGHT_LOST);
             continue;
@@ -238,9 +269,9 @@ static bool tail_join(struct reader *reader)
     struct web_call *call = reader->call;
     struct frontd *frontd = call->frontd;
     struct readers *of = call->part;
-    const struct catalog_stream *stream =
-        session_stream(call->session, span_of(web_param(call, "stream")));
-    if (stream == NULL || !uuid_equal(&stream->id, &reader->at.stream_id)) {
+    const struct catalog_stream *stream = api_stream_of(call);
+    if (stream == NULL || !uuid_equal(&stream->id, &reader->at.stream_id) ||
+        api_names_topic(call)) {
         return false;
     }
     struct tail *self = hash_get(of->tails, span_make(&reader->at, sizeof(reader->at)));
@@ -285,6 +316,7 @@ static void reader_begin(struct reader *self, uint64_t stream_end)
     web_add_header(self->call, "Railgun-Stream-Id", span_of(id));
     if (self->is_events) {
         web_begin(self->call, WEB_EVENTS);
+        self->has_event_id = true;
         reader_tell_position(self);
         return;
     }
@@ -394,6 +426,7 @@ static void reader_take(struct reader *self, const struct read_ok_view *page, st
 static void reader_stop_waiting(struct reader *self)
 {
     self->may_wait = false;
+    self->topic.until_ms = 0;
     if (!web_has_begun(self->call) && list_is_linked(&self->of_tail)) {
         list_remove(&self->of_tail);
         reader_room(self->call); /* a silent tail does not prove that there is no record */
@@ -408,8 +441,16 @@ static void reader_on_timer(struct wheel_timer *timer, void *ud)
 
 static void reader_answer(struct web_call *call, const struct gateway_answer *answer)
 {
-    if (answer->type == BODY(READ_OK) && is_by_key(call->ud) &&
-        !read_ok_view(answer->body).filtered) {
+    struct reader *self = call->ud;
+    if (answer->type == BODY(READ_OK) && read_ok_view(answer->body).has_cursor) {
+        if (!self->is_of_topic) { /* the catalogue had not shown the topic yet */
+            reader_begin_topic(self, self->topic.from);
+        }
+        api_topic_take(call, &self->topic, answer);
+    } else if (answer->type == BODY(READ_OK) && self->is_of_topic) {
+        web_fail(call, ERR_BAD_REQUEST, "a cursor belongs to a whole topic: use the topic's name");
+    } else if (answer->type == BODY(READ_OK) && is_by_key(call->ud) &&
+               !read_ok_view(answer->body).filtered) {
         web_fail(call, ERR_UNSUPPORTED, "the stream's leader cannot read by key: upgrade it");
     } else if (answer->type == BODY(READ_OK)) {
         struct read_ok_view page = page_of(answer->body, answer->batch);
@@ -426,6 +467,7 @@ static void reader_end(struct web_call *call)
     wheel_cancel(loop_wheel(call->frontd->loop), &self->timer);
     key_filter_destroy(&self->filter);
     buf_release(&self->held);
+    api_topic_release(&self->topic);
 }
 
 /* Read an event's ID, STREAM_ID:OFFSET, as the position after it. */
@@ -451,6 +493,9 @@ static bool read_from(struct reader *self, struct position *ret_from)
     from = resumes ? last : from != NULL ? from : "first";
     if (parse_event_id(from, &self->at)) {
         *ret_from = position_of(&self->at);
+        self->has_event_id = true;
+    } else if (api_topic_cursor_parse(span_of(from), &self->topic)) {
+        *ret_from = (struct position){RAILGUN__START__AT__AT_FIRST, 0};
     } else if (resumes || position_parse(from, ret_from) != 0) {
         web_fail(self->call, ERR_BAD_REQUEST,
                  resumes ? "Last-Event-ID is not the ID of an event: STREAM_ID:OFFSET"
@@ -524,6 +569,7 @@ static void read_records(struct web_call *call)
     call->ends_with_client = self->may_wait || is_by_key(self);
     if (self->may_wait) {
         loop_timer_start(call->frontd->loop, &self->timer, wait_ms);
+        self->topic.until_ms = loop_now_ms(call->frontd->loop) + wait_ms;
     }
     reader_ask(self, from);
 }

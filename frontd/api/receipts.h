@@ -1,4 +1,5 @@
-/* receipts: a receipt as text is the message's offset, a dash, and its lease in hexadecimal. */
+/* receipts: a receipt as text is the message's offset, a dash, and its lease in hexadecimal. In a
+ * whole topic, the offset is a position (frontd/partitions/partitions.h). */
 #ifndef FRONTD_API_RECEIPTS_H
 #define FRONTD_API_RECEIPTS_H
 

@@ -3,6 +3,7 @@
 #ifndef FRONTD_API_RECORDS_H
 #define FRONTD_API_RECORDS_H
 
+#include "common/show/position.h"
 #include "common/wire/batch.h"
 
 #include "frontd/web/web.h"
@@ -40,5 +41,37 @@ bool api_key_of_answer(struct web_call *call, const struct gateway_answer *answe
                        struct api_tag *ret_tag, struct batch_record *ret_record);
 /* Do If-Match and If-None-Match hold for a key with this tag? If not, responds with 412 or 304. */
 bool api_conditions_hold(struct web_call *call, const struct api_tag *tag, bool is_get);
+
+/* --- Kafka topics (read_topic.c) --- */
+
+/* The stream in the path, where NAME._p0 is NAME. NULL: there is none. */
+const struct catalog_stream *api_stream_of(const struct web_call *call);
+/* Does the path name a topic with several partitions? */
+bool api_names_topic(const struct web_call *call);
+/* Add the member `partition` to the JSON object in the last line. */
+void api_add_partition(struct buf *line, uint32_t partition);
+
+struct api_topic_reader {
+    /* set by read.c */
+    struct position from;
+    struct uuid stream_id; /* nil: any */
+    struct buf cursor;     /* it replaces `from` */
+    uint64_t left;         /* how many records it may still get */
+    uint64_t until_ms;     /* JSON Lines: it waits so long for a first record */
+    bool has_limit;
+    bool is_events;
+    bool last_per_key;
+
+    bool has_records;
+    bool has_caught_up;
+    struct buf text; /* not written yet */
+};
+/* Set `stream_id` and `cursor` from the ID of an event, or from Railgun-Next-Cursor. */
+bool api_topic_cursor_parse(struct span text, struct api_topic_reader *self);
+/* Send a Read. Pass its ReadOk to api_topic_take, which asks again while the response has room. */
+void api_topic_ask(struct web_call *call, struct api_topic_reader *self);
+void api_topic_take(struct web_call *call, struct api_topic_reader *self,
+                    const struct gateway_answer *answer);
+void api_topic_release(struct api_topic_reader *self);
 
 #endif

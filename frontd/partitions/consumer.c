@@ -260,6 +260,7 @@ static void joining_refuse(struct job *job, int error, const char *detail)
 
 struct joining {
     struct consumer_job of;
+    uint64_t backlog;
     uint32_t modes; /* a bit for each mode and order that a member's group has */
 };
 
@@ -278,6 +279,7 @@ static void joining_answer(struct job *job, uint32_t partition, const struct fra
     struct group_spec_view spec = group_spec_view(ok.spec);
     member->state = MEMBER_OPEN;
     member->floor = ok.floor;
+    self->backlog += ok.end_offset - min_u64(ok.end_offset, ok.floor + 1);
     bool is_exclusive = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
     self->modes |= 1U << (is_exclusive ? 1 + (spec.order & 1) : 0);
     if (partition == 0) {
@@ -299,16 +301,17 @@ static void send_event(struct consumer *self, struct span event)
     }
 }
 
-static void send_consume_ok(struct consumer *self, uint64_t corr)
+static void send_consume_ok(struct consumer *self, uint64_t corr, uint64_t backlog)
 {
     struct consume_ok_view first = consume_ok_view(buf_span(&self->first_ok));
     struct span events = buf_span(&self->early_events);
     LOCAL_BUF(body);
-    VIEW_WRITE(
-        &body, consume_ok, .member = first.member, .created = first.created,
-        .start_ignored = first.start_ignored, WITH(spec, first.spec), .differs = first.differs,
-        .stream_id = first.stream_id, .active = self->role == EVENT(ACTIVE), .group = first.group,
-        .transactional = first.transactional, .paused = first.paused, .partitions = self->count);
+    VIEW_WRITE(&body, consume_ok, .member = first.member, .created = first.created,
+               .start_ignored = first.start_ignored, WITH(spec, first.spec),
+               .differs = first.differs, .stream_id = first.stream_id,
+               .active = self->role == EVENT(ACTIVE), .group = first.group,
+               .transactional = first.transactional, .paused = first.paused,
+               .partitions = self->count, .end_offset = backlog + 1); /* as if the floor were 0 */
     size_t floors = pb_begin(&body, CONSUME_OK__FLOORS);
     for (uint32_t i = 0; i < self->count; i++) {
         append_number(&body, self->members[i]->floor);
@@ -338,7 +341,7 @@ static void joining_done(struct job *job)
     }
     struct error_view error = error_view(buf_span(&job->error));
     if (job->error.size == 0 && job->corr != 0) {
-        send_consume_ok(consumer, job->corr);
+        send_consume_ok(consumer, job->corr, self->backlog);
     } else if (job->corr != 0) {
         const struct frame_view view = {.channel = job->channel, .corr = job->corr};
         struct leaving *leaving = leaving_new(consumer, &view, BODY(ERROR));

@@ -17,6 +17,9 @@ static inline uint64_t position_make(uint32_t partition, uint64_t offset)
     return ((uint64_t) partition << POSITION_OFFSET_BITS) + offset;
 }
 
+/* Append the Read.cursor for a reader that was at this offset when its stream became a topic. */
+void partitions_cursor_at(struct buf *out, uint64_t offset);
+
 /* Handle any frame of a client. `handle` gets the frames about single streams, now or later, and
  * all frames that are about no stream. Returns like `handle`. */
 int partitions_frame(struct session *session, const struct frame_view *view, struct payload *owner,

@@ -60,6 +60,12 @@ static struct span cursor_write(const struct reading *self, struct buf *out)
     return buf_span(out);
 }
 
+void partitions_cursor_at(struct buf *out, uint64_t offset)
+{
+    const struct reading reading = {.places = &(struct place){.next = offset}, .count = 1};
+    (void) cursor_write(&reading, out); /* returns `out` */
+}
+
 /* Partitions that the cursor does not know start at their first record. */
 static bool cursor_read(struct reading *self, struct span cursor)
 {
