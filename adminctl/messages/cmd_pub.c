@@ -451,6 +451,10 @@ static int explain(struct pub *self, bool has_rest, uint64_t us)
     if (self->error == RG_ERR_NO_QUORUM && self->detail[0] == 0 && us < AT_ONCE_US) {
         ask_why(self);
     }
+    if (self->error == RG_ERR_DENIED && self->detail[0] == 0) {
+        (void) snprintf(self->detail, sizeof(self->detail),
+                        "the user may not publish there, or the stream is sealed");
+    }
     if (self->error == RG_ERR_QUOTA && self->detail[0] == 0) {
         (void) snprintf(
             self->detail, sizeof(self->detail),

@@ -30,6 +30,7 @@
 #include "frontd/session/quotas.h"
 #include "frontd/session/readers.h"
 #include "frontd/session/removal.h"
+#include "frontd/session/seals.h"
 #include "frontd/stream/channel.h"
 #include "frontd/stream/to_logd.h"
 #include "frontd/stream/watchers.h"
@@ -195,9 +196,12 @@ int frame_admit(struct session *self, const struct frame_view *view, const struc
     if (kind->verb != ACCESS_FREE && !session_is_marked(self, view->corr, SESSION_CORR_OWN) &&
         (self->who.rules != NULL || (self->who.verbs & kind->verb) == 0 ||
          (kind->verb & (ACCESS_CONSUME | ACCESS_ENSURE | ACCESS_MANAGE)) != 0)) {
-        return frame_check(self, view, kind);
+        int result = frame_check(self, view, kind);
+        if (result != 0) {
+            return result;
+        }
     }
-    return 0;
+    return (kind->verb & (ACCESS_ENSURE | ACCESS_MANAGE)) != 0 && !seals_allow_frame(self, view);
 }
 
 /* What a frame counts for a quota does not depend on the form of its batch. */

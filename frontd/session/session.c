@@ -16,6 +16,7 @@
 #include "frontd/catalog/peers.h"
 #include "frontd/catalog/timer_tables.h"
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/session/urls.h"
 
 #define BODY(name) RAILGUN__FRAME__BODY_##name
 
@@ -99,6 +100,8 @@ void session_send(struct session *self, uint32_t channel, uint64_t corr, uint32_
             return;
         }
     }
+    LOCAL_BUF(room);
+    body = urls_hide(self, field, body, &room);
     if (!is_caught(self, corr, field, body) &&
         !is_tapped(self, &(struct frame_view){channel, corr, field, body}, &(struct slice){0})) {
         self->outlet->send(self, channel, corr, field, body);
