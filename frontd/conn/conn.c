@@ -22,6 +22,7 @@ enum {
     WRITE_BYTES_MAX = 1 << 20, /* most bytes written per connection and turn */
     FRAME_RATE_MIN = 1024,     /* lowest rate of an incomplete frame, in bytes per second */
     CLOSING_MS = 1000,
+    BROKEN_MS = 5000, /* later, the peer may have sent the same requests by another connection */
     STALLED_MS = 2000,
     SILENT_INTERVALS = 3,
     UNANSWERED_MAX = 3, /* packets that TCP repeats before the peer's machine counts as gone */
@@ -155,12 +156,15 @@ static void conn_watch(struct conn *self, unsigned interest)
 
 void conn_break(struct conn *self)
 {
-    if (self->protocol == NULL || !self->protocol->outlives_peer || !conn_takes_frames(self) ||
-        self->sm.state == CONN_CONNECTED) {
+    if (!conn_takes_frames(self) || self->sm.state == CONN_CONNECTED) {
         conn_abort(self);
         return;
     }
-    self->is_broken = true;
+    if (!self->is_broken) {
+        self->is_broken = true;
+        self->broken_ms = conn_now_ms(self);
+        loop_timer_start(self->set->loop, &self->timer, BROKEN_MS);
+    }
     (void) shutdown(self->fd, SHUT_RDWR); /* fails if the peer has reset the connection */
     list_remove(&self->of_dirty);
     outq_release(&self->out);
@@ -520,6 +524,14 @@ static void conn_timer_fire(struct wheel_timer *timer, void *ud)
 
     if (self->sm.state == CONN_CLOSING) {
         conn_abort(self);
+        return;
+    }
+    if (self->is_broken && (self->protocol == NULL || !self->protocol->outlives_peer)) {
+        if (self->is_end_held || now_ms < self->broken_ms + BROKEN_MS) {
+            loop_timer_start(self->set->loop, &self->timer, CLOSING_MS);
+        } else {
+            conn_abort(self);
+        }
         return;
     }
     if (self->protocol != NULL && !self->protocol->has_heartbeats) {

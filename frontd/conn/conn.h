@@ -12,7 +12,7 @@
  * CLOSING    input is discarded; queued output is sent, for at most a second.
  * CLOSED     the socket is closed; the memory is freed at the end of the turn.
  *
- * A broken socket or a lost peer leads from any state to CLOSED. */
+ * A broken socket leads from any state to CLOSED: see conn_break. */
 #ifndef FRONTD_CONN_CONN_H
 #define FRONTD_CONN_CONN_H
 
@@ -69,7 +69,7 @@ struct conn_protocol {
     /* As in conn_events, and called before them. on_room may be NULL. */
     void (*on_room)(void *ud);
     void (*on_closed)(void *ud);
-    /* A broken socket only ends the output. What has arrived is still read, and on_end follows. */
+    /* After conn_break, the protocol itself limits how long the connection stays. */
     bool outlives_peer;
 };
 
@@ -198,7 +198,8 @@ void conn_end_input(struct conn *self);
 void conn_end_means_whole(struct conn *self, bool is_whole);
 /* Fail with this error soon, unless the client begins TLS, another protocol, or a session. */
 void conn_refuse_if_silent(struct conn *self, int error);
-/* The peer is gone, or is to go. Without `outlives_peer`, this is conn_abort. */
+/* The peer is gone, or is to go. After Hello, this only ends the output: what has arrived is still
+ * read and handled, for a few seconds, or for as long as conn_hold_end says. */
 void conn_break(struct conn *self);
 bool conn_is_broken(const struct conn *self);
 /* Write queued output, then close. */

@@ -84,6 +84,7 @@ struct conn {
     uint64_t opened_ms;
     uint64_t received_ms; /* time of the last input */
     uint64_t sent_ms;     /* time of the last output */
+    uint64_t broken_ms;   /* with `is_broken`: since when */
     uint64_t heartbeat_ms;
     uint64_t patience_ms; /* see conn_allow_silence */
     struct wheel_timer timer;
