@@ -10,40 +10,110 @@
 #include "common/base/str.h"
 #include "common/base/text.h"
 
-enum { WAIT_MS_MIN = 100, WAIT_S_MAX = 7 * 24 * 3600, SECRET_PART = 6 };
+enum { WAIT_MS_MIN = 100, WAIT_S_MAX = 7 * 24 * 3600, SECRET_PART = 6, PATH_PART = 8 };
+enum { OUTLINE_TEXT_MAX = 64, OBJECT_BYTES_MAX = 64 << 20 };
 
-/* Take a whole number, also in quotes: languages without 64-bit numbers write it so. */
-static bool take_offset(struct parser *parser, uint64_t *ret_offset)
+/* --- the body --- */
+
+static void outline_add(struct answer_body *self, uint8_t byte)
 {
+    struct buf *outline = &self->outline;
+    bool is_outer = self->depth <= 1;
+    if (self->is_in_text) {
+        self->is_in_text = self->is_escaped || byte != '"';
+        self->is_escaped = !self->is_escaped && byte == '\\';
+        if (is_outer && outline->size > self->text_at + OUTLINE_TEXT_MAX) {
+            outline->size = self->is_in_text ? outline->size : self->text_at;
+            is_outer = !self->is_in_text;
+        }
+    } else if (byte == '"') {
+        self->is_in_text = true;
+        self->text_at = outline->size + 1;
+    } else if (byte == '{' || byte == '[') {
+        self->depth++;
+    } else if ((byte == '}' || byte == ']') && self->depth != 0) {
+        is_outer = --self->depth <= 1;
+    } else if (byte <= ' ') {
+        is_outer = false;
+    }
+    if (is_outer && outline->size < ANSWER_BYTES_MAX) {
+        buf_append_byte(outline, byte);
+    }
+}
+
+/* The brace may follow a byte order mark. */
+static bool begins_object(const struct answer_body *self)
+{
+    struct span outline = buf_span(&self->outline);
+    size_t brace = span_find(outline, '{');
+    return brace < outline.size && (brace == 0 || (brace <= 3 && outline.data[0] >= 0xef));
+}
+
+bool answer_body_add(struct answer_body *self, struct span bytes)
+{
+    buf_append(&self->start,
+               span_make(bytes.data, min_u64(bytes.size, ANSWER_BYTES_MAX - self->start.size)));
+    for (size_t i = 0; i < bytes.size; i++) {
+        outline_add(self, bytes.data[i]);
+    }
+    self->size += bytes.size;
+    self->is_cut = self->size > (begins_object(self) ? OBJECT_BYTES_MAX : ANSWER_BYTES_MAX);
+    return !self->is_cut;
+}
+
+void answer_body_release(struct answer_body *self)
+{
+    buf_release(&self->start);
+    buf_release(&self->outline);
+}
+
+enum member { MEMBER_ABSENT, MEMBER_TRUE, MEMBER_OFFSET, MEMBER_UNREADABLE };
+
+/* An offset may be in quotes: languages without 64-bit numbers write it so. */
+static enum member take_member(struct parser *parser, uint64_t *ret_offset)
+{
+    struct span value;
     parser_space(parser);
     if (parser->at < parser->end && *parser->at == '"') {
         struct text text = parser_text(parser);
-        return str_to_u64(span_make(text.data, text.size), ret_offset) == 0;
+        value = span_make(text.data, text.size);
+    } else {
+        const uint8_t *begin = parser->at;
+        parser_skip(parser);
+        value = text_trim(span_make(begin, (size_t) (parser->at - begin)));
     }
-    const uint8_t *begin = parser->at;
-    parser_skip(parser);
-    return str_to_u64(text_trim(span_make(begin, (size_t) (parser->at - begin))), ret_offset) == 0;
+    if (span_is(value, "true")) {
+        return MEMBER_TRUE;
+    }
+    return str_to_u64(value, ret_offset) == 0 ? MEMBER_OFFSET : MEMBER_UNREADABLE;
 }
 
-/* Is the body a JSON object whose field of this name is an offset? */
-static bool find_offset(struct span body, const char *name, uint64_t *ret_offset)
+/* Look for a member of the JSON object that is the body. */
+static enum member find_member(const struct answer_body *body, const char *name,
+                               uint64_t *ret_offset)
 {
     LOCAL_BUF(json);
     struct text field;
-    bool is_found = false;
-    text_decode(body, &json);
+    enum member found = MEMBER_ABSENT;
+    bool is_long = body->size > body->start.size;
+    text_decode(buf_span(is_long ? &body->outline : &body->start), &json);
     buf_append_byte(&json, ' '); /* an empty buffer has no memory */
+    bool may_have_it = is_long || memmem(json.data, json.size, name, strlen(name)) != NULL;
     struct parser parser = {.at = json.data, .end = json.data + json.size};
-    bool is_object = parser_take(&parser, '{');
-    for (bool first = true; is_object && parser_next_field(&parser, first, &field); first = false) {
+    if (!parser_take(&parser, '{')) {
+        return is_long && begins_object(body) ? MEMBER_UNREADABLE : MEMBER_ABSENT;
+    }
+    for (bool first = true; parser_next_field(&parser, first, &field); first = false) {
         if (span_is(span_make(field.data, field.size), name)) {
-            is_found = take_offset(&parser, ret_offset);
+            found = take_member(&parser, ret_offset);
         } else {
             parser_skip(&parser);
         }
     }
-    return is_found && parser.problem == NULL;
+    return parser.problem != NULL && may_have_it ? MEMBER_UNREADABLE : found;
 }
+
+/* --- its meaning --- */
 
 /* Retry-After has seconds or a date. Some services send a fraction, which is rounded up. */
 static bool read_wait(const struct answer_source *source, uint64_t *ret_ms)
@@ -76,10 +146,11 @@ void answer_put_text(char text[ANSWER_TEXT_SIZE], const char *from)
     }
 }
 
-/* A receiver may repeat a secret, also cut or with escapes. So hide each part of one. */
+/* A receiver may repeat a secret, also cut or with escapes. So hide each part of one. A path has
+ * longer parts, because its short words, such as "orders", are also those of the error. */
 static void hide(char *quote, size_t size, struct span body, struct span word)
 {
-    size_t part = min_u64(word.size, SECRET_PART);
+    size_t part = min_u64(word.size, span_begins_with(word, span_of("/")) ? PATH_PART : SECRET_PART);
     for (size_t at = 0; at < size && at + part <= body.size; at++) {
         if (part != 0 && memmem(word.data, word.size, body.data + at, part) != NULL) {
             memset(quote + at, '*', min_u64(part, size - at));
@@ -89,7 +160,7 @@ static void hide(char *quote, size_t size, struct span body, struct span word)
 
 static void put_quote(char quote[ANSWER_QUOTE_SIZE], const struct answer_source *source)
 {
-    struct span body = text_trim(source->body);
+    struct span body = text_trim(buf_span(&source->body->start));
     size_t size = min_u64(body.size, ANSWER_QUOTE_SIZE - 1);
     for (size_t i = 0; i < size; i++) {
         quote[i] = (char) (body.data[i] < ' ' ? ' ' : body.data[i]);
@@ -111,13 +182,19 @@ static void put_quote(char quote[ANSWER_QUOTE_SIZE], const struct answer_source 
 void answer_read(const struct answer_source *source, struct answer *ret_answer)
 {
     long status = source->status;
-    struct span body = source->is_to_batch ? source->body : (struct span){0};
     const char *more = "";
     *ret_answer = (struct answer){.kind = ANSWER_FAILED, .status = status};
-    if (status / 100 == 2) {
-        bool has_offset = find_offset(body, "accepted", &ret_answer->value);
-        ret_answer->kind = has_offset ? ANSWER_ACCEPTED : ANSWER_TAKEN;
-    } else if (status == 409 && find_offset(body, "expected", &ret_answer->value)) {
+    enum member member =
+        source->is_to_batch && (status / 100 == 2 || status == 409)
+            ? find_member(source->body, status == 409 ? "expected" : "accepted", &ret_answer->value)
+            : MEMBER_ABSENT;
+    if (status / 100 == 2 && member == MEMBER_UNREADABLE) {
+        ret_answer->kind = ANSWER_WAIT;
+        ret_answer->value = 0;
+        more = " with a body whose 'accepted' cannot be read: it must be an offset, in a JSON object";
+    } else if (status / 100 == 2) {
+        ret_answer->kind = member == MEMBER_OFFSET ? ANSWER_ACCEPTED : ANSWER_TAKEN;
+    } else if (member == MEMBER_OFFSET) {
         ret_answer->kind = ANSWER_EXPECTS;
     } else if (status == 409 && source->is_to_batch) {
         more = " without an offset in 'expected'";
@@ -136,7 +213,7 @@ void answer_read(const struct answer_source *source, struct answer *ret_answer)
     } else if (status / 100 == 3) {
         more = ", but pushd follows no redirect";
     }
-    if (status / 100 != 2) {
+    if (status / 100 != 2 || member == MEMBER_UNREADABLE) {
         put_quote(ret_answer->quote, source);
     }
     (void) snprintf(ret_answer->text, sizeof(ret_answer->text), "the receiver answered %ld%s",

@@ -12,6 +12,7 @@
 #include "common/base/search.h"
 #include "common/base/text.h"
 #include "common/show/record_json.h"
+#include "common/wire/cut_url.h"
 #include "common/wire/push_secret.h"
 
 enum {
@@ -203,6 +204,8 @@ static void append_secrets(struct batch *self, const Railgun__PushEntry *entry)
     struct span rest = span_or_empty(entry->headers);
     buf_printf(&self->secrets, "%s %s", entry->secret,
                entry->old_secret != NULL ? entry->old_secret : "");
+    buf_append_byte(&self->secrets, ' ');
+    buf_append(&self->secrets, url_after_host(span_of(entry->spec->push->url)));
     for (struct span name, value; push_headers_next(&rest, &name, &value);) {
         buf_printf(&self->headers, "%.*s: %.*s%c", (int) name.size, name.data, (int) value.size,
                    value.data, 0);

@@ -3,6 +3,7 @@
 
 #include "client/consume/wakeup.h"
 #include "common/base/clock.h"
+#include "common/base/str.h"
 #include "common/run/log.h"
 #include "pushd/private.h"
 
@@ -58,6 +59,7 @@ static void note_success(struct push *self)
     self->must_report = self->must_report || self->is_failing || self->has_lost_report;
     self->is_failing = false;
     self->failures = 0;
+    self->suspect = 0;
     self->wait_until_ms = 0;
     if (++self->successes % GROWS_AFTER == 0) {
         self->records_max = min_u64(2 * self->records_max, MEMBER_BATCH_RECORDS_MAX);
@@ -237,14 +239,27 @@ void push_limit_bytes(struct push *self, uint64_t bytes_max)
     memory_save(self->context->memory);
 }
 
-/* Only a record that has failed alone counts as failed, on its way to being a dead letter. */
-static void failed(struct push *self, bool is_too_large)
+/* The failure brings the record closer to being a dead letter, unless it may be an outage. The
+ * format `single` has no empty request that could tell; its dead letters can be replayed. */
+static void failed_alone(struct push *self, bool was_probed)
+{
+    const Railgun__DlqSpec *dlq = self->target.entry->spec->dlq;
+    bool needs_probe = !self->batch.is_single && dlq != NULL && or_empty(dlq->stream)[0] != '\0';
+    self->suspect = needs_probe ? self->batch.first : 0;
+    if (needs_probe && !was_probed) {
+        push_try_again(self, target_backoff_ms(&self->target, self->failures));
+        return;
+    }
+    give_back(self, self->batch.first,
+              (struct rg_nack){.delay_ms = RG_BACKOFF, .reason = self->problem});
+}
+
+static void failed(struct push *self, bool is_too_large, bool was_probed)
 {
     uint64_t count = self->batch.is_question ? 0 : batch_count(&self->batch);
     self->refuses_questions = self->refuses_questions || self->batch.is_question;
     if (count == 1) {
-        give_back(self, self->batch.first,
-                  (struct rg_nack){.delay_ms = RG_BACKOFF, .reason = self->problem});
+        failed_alone(self, was_probed);
         return;
     }
     if (count > 1 && is_too_large) {
@@ -269,8 +284,16 @@ void push_take_answer(struct push *self, const struct answer *answer)
     if (batch->is_sent && batch->from != batch->next && answer->kind != ANSWER_EXPECTS) {
         self->asked_from = 0;
     }
-    memcpy(self->quote, answer->quote, sizeof(self->quote));
     probe_later(self);
+    bool is_taken = answer->kind == ANSWER_TAKEN || answer->kind == ANSWER_ACCEPTED;
+    if (self->probe == PROBE_SENT && (is_taken || answer->kind == ANSWER_FAILED)) {
+        self->probe = is_taken ? PROBE_TAKEN : PROBE_FAILED;
+        push_try_again(self, 0); /* the record decides about the state and the back-off */
+        return;
+    }
+    bool was_probed = self->probe == PROBE_TAKEN && batch->first == self->suspect;
+    self->probe = PROBE_DUE;
+    memcpy(self->quote, answer->quote, sizeof(self->quote));
     if (self->member.epoch != self->batch.epoch &&
         (answer->kind == ANSWER_EXPECTS || answer->kind == ANSWER_GONE)) {
         push_try_again(self,
@@ -305,7 +328,7 @@ void push_take_answer(struct push *self, const struct answer *answer)
         break;
     case ANSWER_FAILED:
         note_failure(self, answer->text);
-        failed(self, answer->status == 413);
+        failed(self, answer->status == 413, was_probed);
         break;
     }
 }

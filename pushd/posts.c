@@ -10,7 +10,6 @@
 #include "pushd/allow.h"
 
 enum {
-    ANSWER_BYTES_MAX = 64 << 10, /* of the headers, and of the body */
     IDLE_CONNECTIONS_MAX = 1024,
     CA_KEPT_S = 60,
     CONNECTION_KEPT_S = 20, /* a name's new address counts after the sum of these two */
@@ -36,9 +35,8 @@ struct post {
     void *ud;
     const struct batch *batch;
     bool is_sent;
-    bool is_cut; /* the rest of a long body was not read */
     size_t header_bytes;
-    struct buf body;
+    struct answer_body body;
     char refused[ADDRESS_TEXT_SIZE]; /* an address that is not allowed */
     bool has_allowed;
     char problem[CURL_ERROR_SIZE];
@@ -106,12 +104,7 @@ static size_t on_body(const char *data, size_t one, size_t size, void *ud)
 {
     struct post *self = ud;
     (void) one;
-    self->is_cut = self->body.size + size > ANSWER_BYTES_MAX;
-    if (self->is_cut) {
-        return 0;
-    }
-    buf_append(&self->body, span_make(data, size));
-    return size;
+    return answer_body_add(&self->body, span_make(data, size)) ? size : 0;
 }
 
 /* The options are constants, or strings that libcurl copies: setting them cannot fail. */
@@ -193,7 +186,7 @@ void post_cancel(struct post **self)
     (void) curl_multi_remove_handle(post->posts->multi, post->curl); /* it was added */
     curl_easy_cleanup(post->curl);
     curl_slist_free_all(post->headers);
-    buf_release(&post->body);
+    answer_body_release(&post->body);
     MEM_FREE(*self);
 }
 
@@ -220,10 +213,10 @@ static void post_explain(const struct post *self, CURLcode code, struct answer *
 static void post_end(struct post *self, CURLcode code)
 {
     struct answer answer;
-    if (code == CURLE_OK || self->is_cut) {
+    if (code == CURLE_OK || self->body.is_cut) {
         struct curl_header *header = NULL;
         struct answer_source source = {
-            .body = buf_span(&self->body),
+            .body = &self->body,
             .now_s = timesource_real_us(timesource_system()) / 1000000,
             .is_to_batch = !self->batch->is_single,
             .secrets = buf_span(&self->batch->secrets),

@@ -31,8 +31,14 @@ static void post(struct push *self)
 {
     /* If the answer to records were lost, the new position would look like one of the earlier
      * stream. An empty batch moves nothing. */
-    self->batch.is_question = !self->batch.is_single && batch_count(&self->batch) != 0 &&
-                              !self->refuses_questions && push_limit(self) != POSITION_ANY;
+    bool has_records = !self->batch.is_single && batch_count(&self->batch) != 0;
+    self->batch.is_question =
+        has_records && !self->refuses_questions && push_limit(self) != POSITION_ANY;
+    if (has_records && !self->batch.is_question && self->batch.first == self->suspect &&
+        self->probe == PROBE_DUE) {
+        self->batch.is_question = true;
+        self->probe = PROBE_SENT;
+    }
     batch_finish(&self->batch, &self->target, timesource_real_us(timesource_system()) / 1000000);
     ++*self->context->requests_total;
     self->post = post_start(self->context->posts, self->target.entry->spec->push->url, &self->batch,

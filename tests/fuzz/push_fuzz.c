@@ -16,9 +16,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char *text = mem_text(data, size);
     struct answer answer;
     struct buf key = {0};
+    struct answer_body body = {0};
+    (void) answer_body_add(&body, span_make(data, size));
+    body.size += size % 2; /* half of the inputs are read by their outline */
     for (size_t i = 0; i < sizeof(statuses) / sizeof(statuses[0]); i++) {
-        answer_read(&(struct answer_source){statuses[i], span_make(data, size), text, 1, true,
-                                            span_of("a secret")},
+        answer_read(&(struct answer_source){statuses[i], &body, text, 1, true, span_of("a secret")},
                     &answer);
         INVARIANT(pb_is_text(span_of(answer.quote)));
         INVARIANT(answer.kind != ANSWER_WAIT || answer.value <= UINT64_C(7) * 24 * 3600 * 1000);
@@ -30,6 +32,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (networks_are_valid(text)) {
         (void) allow_address(text, false, &(union address){.in.sin_family = AF_INET});
     }
+    answer_body_release(&body);
     buf_release(&key);
     mem_free(text);
     return 0;

@@ -134,7 +134,7 @@ static void refuse_record(struct site *site, uint64_t bad, uint64_t end)
     while (position < end) {
         site_take(site);
         ck_assert_uint_eq(site->from, position);
-        bool has_bad = site->next - site->count <= bad && bad < site->next;
+        bool has_bad = site->count != 0 && site->next - site->count <= bad && bad < site->next;
         position = has_bad ? position : site->next;
         taken += has_bad ? 0 : site->count;
         site_answer(site, has_bad ? "500" : "200", "");
@@ -157,7 +157,11 @@ TEST_WITH(site, a_push_halves_a_failing_batch_until_one_record_is_a_dead_letter)
 
     /* a new pushd does not know that the receiver stands before a dead letter */
     RUN("$A pub orders bad");
+    TAKE(41, 42, 1);
+    site_answer(site, "400", "");
     for (int i = 0; i < 2; i++) {
+        TAKE(41, 41, 0);
+        site_answer(site, "200", "");
         TAKE(41, 42, 1);
         site_answer(site, "400", "");
     }
@@ -167,6 +171,21 @@ TEST_WITH(site, a_push_halves_a_failing_batch_until_one_record_is_a_dead_letter)
     TAKE(42, 43, 1);
     site_answer(site, "409", "{\"expected\": 41}");
     TAKE(41, 43, 1);
+}
+
+TEST_WITH(site, a_record_does_not_fail_while_the_receiver_refuses_empty_batches_too)
+{
+    RUN("$A pub orders one; push --dlq dead --dlq-max-failed 1");
+    for (int i = 0; i < 4; i++) {
+        TAKE(1, 2, 1);
+        site_answer(site, "500", "no database");
+        TAKE(1, 1, 0);
+        site_answer(site, "500", "no database");
+    }
+    TAKE(1, 2, 1);
+    site_answer(site, "200", "");
+    WAIT_INFO("\"floor\": 1");
+    ck_assert(process_said(&site->said, "\"dead\": 0"));
 }
 
 TEST_WITH(site, outages_of_a_push_and_its_receiver_make_no_dead_letters)

@@ -1,4 +1,5 @@
 /* The pure parts of pushd: allowed addresses, and the meaning of answers. Connects nowhere. */
+#include "common/base/minmax.h"
 #include "common/run/networks.h"
 #include "common/wire/push_secret.h"
 #include "pushd/allow.h"
@@ -51,6 +52,50 @@ TEST(a_list_allows_exactly_its_networks)
     }
 }
 
+/* Read an answer whose body arrives in small pieces. */
+static struct answer answer_of(struct answer_source source, struct span text)
+{
+    struct answer answer;
+    struct answer_body body = {0};
+    for (size_t at = 0; at < text.size && !body.is_cut; at += 7) {
+        (void) answer_body_add(&body, span_make(text.data + at, min_u64(7, text.size - at)));
+    }
+    source.body = &body;
+    answer_read(&source, &answer);
+    answer_body_release(&body);
+    return answer;
+}
+
+TEST(accepted_is_found_anywhere_in_a_long_answer)
+{
+    static const struct {
+        const char *before;
+        const char *repeated;
+        const char *after;
+        enum answer_kind kind;
+    } rows[] = {
+        {"{\"accepted\": 701, \"results\": [", "{\"accepted\": 1}, ", "0]}", ANSWER_ACCEPTED},
+        {"{\"results\": [", "{\"a\": \"]}\\\"\"}, ", "0], \"accepted\": 701}", ANSWER_ACCEPTED},
+        {"\xef\xbb\xbf {\"log\": \"", "\\\\ \\\" {", "\", \"accepted\": \"701\"}", ANSWER_ACCEPTED},
+        {"{\"results\": [", "{\"accepted\": 1}, ", "0]}", ANSWER_TAKEN},
+        {"<html>", "accepted ", "</html>", ANSWER_TAKEN},
+        {"{", "\"name\": 1, ", "\"accepted\": 701}", ANSWER_WAIT},
+        {"{\"accepted\": 701, \"results\": [", "1234, ", "", ANSWER_WAIT},
+    };
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        LOCAL_BUF(text);
+        buf_append_text(&text, rows[i].before);
+        while (text.size < (size_t) 2 * ANSWER_BYTES_MAX) {
+            buf_append_text(&text, rows[i].repeated);
+        }
+        buf_append_text(&text, rows[i].after);
+        struct answer answer =
+            answer_of((struct answer_source){.status = 200, .is_to_batch = true}, buf_span(&text));
+        ck_assert_msg(answer.kind == rows[i].kind, "row %zu: %d", i, answer.kind);
+        ck_assert_uint_eq(answer.value, answer.kind == ANSWER_ACCEPTED ? 701 : 0);
+    }
+}
+
 TEST(each_answer_has_its_meaning)
 {
     static const struct {
@@ -62,6 +107,11 @@ TEST(each_answer_has_its_meaning)
     } rows[] = {
         {200, "", NULL, ANSWER_TAKEN, 0},
         {202, "{\"accepted\": true}", NULL, ANSWER_TAKEN, 0},
+        {200, "{\"accepted\": false}", NULL, ANSWER_WAIT, 0},
+        {200, "{\"accepted\": null}", NULL, ANSWER_WAIT, 0},
+        {200, "{\"accepted\": 4.5}", NULL, ANSWER_WAIT, 0},
+        {200, "{\"accepted\": 4, \"a\": ", NULL, ANSWER_WAIT, 0},
+        {200, "{ok}", NULL, ANSWER_TAKEN, 0},
         {200, "{\"a\": {\"accepted\": 4}}", NULL, ANSWER_TAKEN, 0},
         {200, "\xef\xbb\xbf{\"a\": [1],\r\n\"accepted\":4\r\n}\r\n", NULL, ANSWER_ACCEPTED, 4},
         {409, "{\"expected\": \"9007199254740993\"}", NULL, ANSWER_EXPECTS, 9007199254740993},
@@ -79,11 +129,9 @@ TEST(each_answer_has_its_meaning)
         {410, "", NULL, ANSWER_GONE, 0},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        struct answer answer;
-        answer_read(
-            &(struct answer_source){
-                rows[i].status, span_of(rows[i].body), rows[i].retry_after, 100, true, {0}},
-            &answer);
+        struct answer answer = answer_of(
+            (struct answer_source){rows[i].status, NULL, rows[i].retry_after, 100, true, {0}},
+            span_of(rows[i].body));
         ck_assert_msg(answer.kind == rows[i].kind, "row %zu: %d", i, answer.kind);
         ck_assert_msg(rows[i].value == 0 || answer.value == rows[i].value, "row %zu", i);
     }
@@ -93,17 +141,16 @@ TEST(the_quote_of_an_answer_is_short_printable_and_without_secrets)
 {
     char body[400];
     struct answer answer;
-    struct answer_source source = {.status = 401, .secrets = span_of("pin 0123456789")};
-    source.body = span_of(" no\r\n\x1b\xff pin, 234567\n");
-    answer_read(&source, &answer);
+    struct answer_source source = {.status = 401, .secrets = span_of("pin 0123456789 /orders/T4a9x-Qz7")};
+    answer = answer_of(source, span_of("no orders: cannot POST /orders/T4a9x-Qz7"));
+    ck_assert_str_eq(answer.quote, "no orders: cannot POST *****************");
+    answer = answer_of(source, span_of(" no\r\n\x1b\xff pin, 234567\n"));
     ck_assert_str_eq(answer.quote, "no   ? ***, ******");
-    source.body = span_of("Gr\xc3\xbcn \xc2\x9b \xe2\x82\xac \xe2\x82");
-    answer_read(&source, &answer);
+    answer = answer_of(source, span_of("Gr\xc3\xbcn \xc2\x9b \xe2\x82\xac \xe2\x82"));
     ck_assert_str_eq(answer.quote, "Gr\xc3\xbcn ?? \xe2\x82\xac ??");
     memset(body, '.', sizeof(body));
     memcpy(body + ANSWER_QUOTE_SIZE - 4, "0123456789", sizeof("0123456789"));
-    source.body = span_make(body, sizeof(body));
-    answer_read(&source, &answer);
+    answer = answer_of(source, span_make(body, sizeof(body)));
     ck_assert_str_eq(answer.quote + ANSWER_QUOTE_SIZE - 5, ".***");
 }
 
