@@ -15,12 +15,15 @@
 enum { FILE_BYTES_MAX = 32768 };
 
 static const char *given_secret_file;
+static const char *given_account_file;
 static bool given_hashed;
 static const struct option_spec bind_specs[] = {
     {"secret-file", 0, OPTION_TEXT, &given_secret_file, "FILE",
      "for password:NAME, the file with the password; - is standard input"},
     {"hashed", 0, OPTION_FLAG, &given_hashed, NULL,
      "the file has a hash from NATS or RabbitMQ, or SCRAM credentials from Kafka"},
+    {"account-file", 0, OPTION_TEXT, &given_account_file, "FILE",
+     "for nkey:KEY of an account, its JWT from `nsc describe account --raw`"},
 };
 
 static bool given_bar;
@@ -70,6 +73,21 @@ static int read_secret(struct password_room *room, Railgun__UserBinding *binding
     return problem == NULL ? 0 : ctl_usage("user bind: --secret-file: %s", problem);
 }
 
+/* nsc may put lines of dashes around the JWT. */
+static int read_account(struct buf *jwt)
+{
+    LOCAL_BUF(file);
+    int error = node_conf_load(given_account_file, BINDING_ACCOUNT_MAX, &file);
+    if (error != 0) {
+        return ctl_refuse(ERR_IO, "cannot read the file of --account-file: %s", strerror(error));
+    }
+    for (struct span rest = buf_span(&file); rest.size != 0 && jwt->size == 0;) {
+        struct span line = text_trim(str_take(&rest, '\n'));
+        buf_append(jwt, span_begins_with(line, span_of("eyJ")) ? line : span_of(""));
+    }
+    return jwt->size != 0 ? 0 : ctl_usage("user bind: --account-file: the file has no JWT");
+}
+
 /* Tell of a binding that is valid, but may not do what was meant. */
 static void warn_of(const char *user, const Railgun__UserBinding *binding)
 {
@@ -112,7 +130,12 @@ static int user_bind(struct ctl *ctl)
     Railgun__UserBinding binding = {MESSAGE(user_binding), .name = borrowed(buf_text(&name))};
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__BIND),
                                .user = borrowed(ctl->arguments[0]), .binding = &binding};
+    LOCAL_BUF(account);
     int result = is_password ? read_secret(&room, &binding) : 0;
+    if (result == 0 && given_account_file != NULL) {
+        result = read_account(&account);
+        binding.account = borrowed(buf_text(&account));
+    }
     result = result != 0 ? result : access_change_and_say(ctl, &request, ctl->what, "bound");
     if (result == 0) {
         warn_of(request.user, &binding);
@@ -203,7 +226,8 @@ static int user_acls(struct ctl *ctl)
 }
 
 const struct command user_bind_commands[] = {
-    {.usage = "adminctl user bind USER KIND:NAME [--secret-file FILE [--hashed]]",
+    {.usage =
+         "adminctl user bind USER KIND:NAME [--secret-file FILE [--hashed]] [--account-file FILE]",
      .summary = "let an outside identity log in as a user",
      .help = "Let Kafka, NATS and AMQP clients with this identity log in as the user.\n"
              "password:NAME: a login name; binding it again changes the password.\n"
@@ -211,7 +235,8 @@ const struct command user_bind_commands[] = {
              "alternative names (dns:, uri:, email:).\n"
              "oidc:SUBJECT: the subject of tokens from oidc.issuer.\n"
              "nkey:KEY: the public key of a NATS user, or the key that signs an account's .creds "
-             "files.",
+             "files. With --account-file, the account's scopes, default permissions and "
+             "revocations apply.",
      OPTIONS(bind_specs),
      .what = "bind an identity to user '$1'",
      .run = user_bind},

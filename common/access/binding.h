@@ -6,6 +6,8 @@
 #include "common/base/span.h"
 
 enum { BINDING_NAME_MAX = 1024 }; /* bytes, with the kind */
+enum { BINDING_ACCOUNT_MAX = 256 << 10 };
+#define BINDING_OF_LEVEL_7 "a key with its account's JWT"
 
 enum binding_kind { BINDING_NONE, BINDING_PASSWORD, BINDING_CERT, BINDING_OIDC, BINDING_NKEY };
 

@@ -86,6 +86,15 @@ static int binding_fill(struct draft *self, const Railgun__UserBinding *given,
     if (given->barred && nkey_kind_of(binding) != 'U') {
         return draft_refuse(self, ERR_BAD_REQUEST, "only the key of a NATS user can be barred");
     }
+    if (given->account != NULL && self->level < CLUSTER_LEVEL_SEVEN) {
+        return draft_refuse(self, ERR_UNSUPPORTED, BINDING_OF_LEVEL_7);
+    }
+    if (given->account != NULL &&
+        (nkey_kind_of(binding) != 'A' || strlen(given->account) > BINDING_ACCOUNT_MAX)) {
+        return draft_refuse(self, ERR_BAD_REQUEST,
+                            "account: a JWT of up to 256 KiB, only for the key of a NATS account");
+    }
+    binding->account = given->account;
     if (kind == BINDING_PASSWORD) {
         return take_password(self, given, binding);
     }
@@ -160,6 +169,7 @@ int draft_bind(struct draft *self, const Railgun__UserBinding *given)
     }
     bool is_same = before != NULL && before->barred == binding->barred &&
                    binding_kind_of(span_of(binding->name), NULL) != BINDING_PASSWORD &&
+                   strcmp(or_empty(before->account), or_empty(binding->account)) == 0 &&
                    strcmp(or_empty(before->issuer), or_empty(binding->issuer)) == 0;
     return is_same ? 0 : replace(self, before, binding);
 }

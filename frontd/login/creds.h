@@ -25,6 +25,8 @@ struct creds {
     bool is_bearer;          /* it needs no signed nonce */
     uint64_t expires_us;     /* 0: never */
     uint64_t payload_max;    /* UINT64_MAX: no limit */
+    bool is_scoped;          /* its limits and permissions are those of its signing key */
+    struct span account;     /* the JWT of its account; empty: not known */
     struct span claims;      /* these three are parts of the JWT */
     struct span signed_part;
     struct span signature;
@@ -33,6 +35,12 @@ struct creds {
 /* Does not check the signature. After false, `why` has the reason; the keys may be known. */
 bool creds_read(struct span jwt, const struct creds_use *use, struct creds *ret_creds,
                 struct buf *why);
+/* Apply the JWT of the file's account: its scopes, revocations, limits and expiry. Check the file's
+ * signature first. The JWT is borrowed. After false, `why` has the reason. */
+bool creds_apply_account(struct creds *self, struct span account, const struct creds_use *use,
+                         struct buf *why);
+/* Why this JWT cannot be stored with the binding "nkey:KEY"; NULL: it can. */
+const char *creds_account_problem(struct span account, struct span binding);
 /* Takes longer, so check the signature first. The caller owns the rules; NULL: all subjects are
  * allowed. Returns false if the permissions are malformed or too many. */
 bool creds_read_permissions(const struct creds *self, struct rules **ret_rules,

@@ -248,6 +248,9 @@ static const char *claims_problem(const struct jwt_question *question, const jso
     if (begin != NULL && (!json_is_number(begin) || json_number_value(begin) > now_s + SKEW_S)) {
         return "the token is not valid yet (nbf)";
     }
+    if (json_object_get(claims, "cnf") != NULL) {
+        return "the token is bound to a key or certificate (cnf), which cannot be checked";
+    }
     if (jwt_text(claims, settings->subject_claim).size == 0) {
         return "the token has no subject (oidc.subject_claim)";
     }

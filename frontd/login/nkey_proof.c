@@ -63,6 +63,29 @@ static int check_key(struct proof *proof, struct session *session, struct proved
                                      : refuse(proved, "it is not bound to a user");
 }
 
+/* Only the account's JWT has the scope of a signing key. Below level 7 it cannot be stored, and the
+ * user's `subject:` rules stand for the scope. */
+static int check_account(const struct nkey_proof *self, const struct session *session,
+                         struct creds *creds, struct proved *proved)
+{
+    const struct catalog *catalog = session->frontd->catalog;
+    const Railgun__UserBinding *binding = NULL;
+    const Railgun__User *user =
+        users_find_binding(catalog_users(catalog), buf_span(&proved->binding), &binding);
+    if (binding->account != NULL) {
+        bool is_good =
+            creds_apply_account(creds, span_of(binding->account), &self->use, &proved->why);
+        proved->expires_us = creds->expires_us;
+        return is_good ? 0 : ERR_AUTH_FAILED;
+    }
+    if (!creds->is_scoped ||
+        (catalog_mode(catalog)->level < CLUSTER_LEVEL_SEVEN &&
+         rules_have(users_rules(catalog_users(catalog), user), RULES_SUBJECT))) {
+        return 0;
+    }
+    return refuse(proved, "the file's signing key has a scope: bind the key with --account-file");
+}
+
 static int check_file(struct proof *proof, struct session *session, struct proved *proved)
 {
     const struct nkey_proof *self = (const struct nkey_proof *) proof;
@@ -82,7 +105,10 @@ static int check_file(struct proof *proof, struct session *session, struct prove
     if (!nkey_has_signed(span_of(creds.issuer), creds.signed_part, creds.signature)) {
         return refuse(proved, "the signature of the file is wrong");
     }
-    int result = creds.is_bearer ? 0 : check_nonce(self, span_of(creds.key), proved);
+    int result = check_account(self, session, &creds, proved);
+    if (result == 0 && !creds.is_bearer) {
+        result = check_nonce(self, span_of(creds.key), proved);
+    }
     if (result == 0 && !creds_read_permissions(&creds, &proved->narrowing, self->responses)) {
         return refuse(proved, "the file's permissions are malformed, or more than 1,000");
     }

@@ -23,6 +23,7 @@
 #include "frontd/catalog/certificates.h"
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/conn/listener.h"
+#include "frontd/login/creds.h"
 #include "frontd/rgp/effect.h"
 #include "frontd/catalog/peers.h"
 #include "frontd/session/audit.h"
@@ -45,6 +46,7 @@ static void put_binding(struct buf *out, const Railgun__UserBinding *binding)
                                   WITH(created_us, binding->created_us),
                                   .bcrypt = binding->bcrypt != NULL ? borrowed("") : NULL,
                                   .has_salted = binding->has_salted,
+                                  .account = binding->account != NULL ? borrowed("") : NULL,
                                   .issuer = binding->issuer,
                                   WITH(barred, binding->barred)};
     scan_pack(out, &shown.base);
@@ -289,6 +291,9 @@ static void describe_change(const Railgun__Access *change, struct buf *out)
         buf_printf(out, "%s %s", i == 0 ? ":" : ";",
                    i < change->n_roles ? change->roles[i] : change->rules[i - change->n_roles]);
     }
+    for (size_t i = 0; i < change->n_lifted; i++) {
+        buf_printf(out, "; lifts %s", change->lifted[i]);
+    }
 }
 
 /* Encode the request for raftd. A binding gets this node's issuer, which only `oidc:` keeps. */
@@ -373,6 +378,16 @@ int handle_access(struct session *self, const struct frame_view *view, const Rai
     if (self->frontd->peers->node_count > 1 && has_new_rules(access)) {
         result = session_need_level_of(self, view, CLUSTER_LEVEL_FIVE,
                                        "a user with over 16 rules, a prefix, txn: or subject:");
+        if (result != 0) {
+            return result > 0 ? 0 : result;
+        }
+    }
+    if (access->binding != NULL && access->binding->account != NULL) {
+        const char *problem = creds_account_problem(span_of(access->binding->account),
+                                                    span_or_empty(access->binding->name));
+        result = problem != NULL
+                     ? session_refuse_step(self, view, ERR_BAD_REQUEST, problem)
+                     : session_need_level_of(self, view, CLUSTER_LEVEL_SEVEN, BINDING_OF_LEVEL_7);
         if (result != 0) {
             return result > 0 ? 0 : result;
         }

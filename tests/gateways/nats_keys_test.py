@@ -70,7 +70,6 @@ def test_a_file_must_be_genuine_and_valid_now(node: Node) -> None:
     for jwt in [
         account.issue(body | {"nbf": now - 600, "exp": 2**62}),
         account.issue(body | {"type": "user", "nats": {}}, "ed25519"),
-        account.jwt(HOLDER.name, type="user", issuer_account=other.name),  # of a scoped key
     ]:
         assert with_jwt(node, jwt).ask() == "", jwt
     for jwt in [
@@ -83,6 +82,7 @@ def test_a_file_must_be_genuine_and_valid_now(node: Node) -> None:
         account.issue(body | {"exp": "never"}),
         account.issue(body | {"nbf": now + 600}),
         account.jwt(HOLDER.name, type="user"),  # all limits are 0
+        account.jwt(HOLDER.name, type="user", issuer_account=other.name),  # of a scoped key
         "A===.A===.",
     ]:
         assert with_jwt(node, jwt).ask() == REFUSED, jwt
@@ -223,9 +223,58 @@ def test_no_bar_ends_in_silence(node: Node) -> None:
     assert user("unbind", old, key, "--forget") == user("delete", old, "--yes", old) == ""
     assert user("bind", "heir", key) == user("unbind", "heir", key, "--forget") == ""
     assert with_file(node, account, lost).ask() == ""
-    for command in ("bind", "heir", key), ("delete", "heir", "--yes", "heir"):
-        assert user("unbind", "heir", key) == ""
-        assert f"{key} is no longer barred" in user(*command)
+    assert user("unbind", "heir", key) == ""
+    assert "first lift the bar" in user("bind", "heir", key)
+    assert f"{key} is no longer barred" in user("delete", "heir", "--yes", "heir")
+
+
+def bind_account(node: Node, user: str, key: NKey, account: NKey, **claims: object) -> str:
+    """Bind a key with the JWT of its account. Return what adminctl complains of."""
+    path = node.dir / "account.jwt"
+    jwt = NKey("O").jwt(account.name, type="account", **claims)
+    path.write_text(f"-----BEGIN NATS ACCOUNT JWT-----\n{jwt}\n------END NATS ACCOUNT JWT------\n")
+    command = node.command("user", "bind", user, f"nkey:{key.name}", "--account-file", str(path))
+    return subprocess.run(command, capture_output=True, text=True, check=False).stderr
+
+
+def test_the_scope_of_a_signing_key_is_obeyed_or_refused(node: Node) -> None:
+    account, key = NKey("A", 13), bound(node, NKey("A", 14))
+    jwt = key.jwt(HOLDER.name, type="user", pub={}, sub={}, issuer_account=account.name)
+
+    def set_scope(**template: object) -> str:
+        scope = {"kind": "user_scope", "key": key.name, "role": "till", "template": template}
+        return bind_account(node, key.name, key, account, signing_keys=[scope])
+
+    assert with_jwt(node, jwt).ask() == REFUSED
+    assert "neither that of the account" in bind_account(node, key.name, key, account)
+    assert "placeholder" in set_scope(pub={"allow": ["{{name()}}.>"]})
+    assert set_scope(pub={"allow": ["till.>"]}, subs=-1, payload=4) == ""
+    client = with_jwt(node, jwt)
+    assert client.ask("PUB till.a 4\r\npaid\r\n") == ""
+    assert "Permissions Violation" in client.ask("PUB bank 0\r\n\r\n")
+    assert "Maximum Payload" in with_jwt(node, jwt).ask("PUB till.a 5\r\nlarge\r\n")
+    assert with_file(node, key).ask() == REFUSED  # limits of its own would replace the scope
+    assert Raw(node, jwt=jwt).ask() == REFUSED
+    command = node.command("user", "bind", key.name, f"nkey:{key.name}")
+    assert b"--account-file" in subprocess.run(command, capture_output=True, check=False).stderr
+    assert set_scope(src=["10.0.0.0/8"]) == ""
+    assert client.line() == REVOKED
+    assert with_jwt(node, jwt).ask() == REFUSED
+
+
+def test_the_restrictions_of_an_account_apply_to_its_files(node: Node) -> None:
+    account, lost = bound(node, NKey("A", 15)), NKey("U", 15)
+    assert "conn" in bind_account(node, account.name, account, account, limits={"conn": 5})
+    claims: dict[str, object] = {
+        "default_permissions": {"pub": {"deny": ["bank"]}},
+        "revocations": {lost.name: int(time.time())},
+        "limits": {"conn": -1, "disallow_bearer": True},
+    }
+    assert bind_account(node, account.name, account, account, **claims) == ""
+    assert "Permissions Violation" in with_file(node, account).ask("PUB bank 0\r\n\r\n")
+    assert with_file(node, account, pub={"allow": ["bank"]}).ask("PUB bank 0\r\n\r\n") == ""
+    assert with_file(node, account, lost).ask() == REFUSED
+    assert with_file(node, account, bearer_token=True).ask() == REFUSED
 
 
 if __name__ == "__main__":
