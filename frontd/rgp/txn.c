@@ -4,6 +4,7 @@
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
+#include "common/gateways/jet_seal.h"
 #include "common/wire/batch.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/catalog.view.h"
@@ -62,6 +63,9 @@ static int check_target(struct session *self, const struct frame_view *view,
     if (spec.fence.size != 0) {
         return session_refuse_step(self, view, ERR_FENCED,
                                    "a stream with a fence takes no outputs");
+    }
+    if (jet_is_sealed(stream->spec)) {
+        return session_refuse_step(self, view, ERR_DENIED, JET_STREAM_IS_SEALED);
     }
     if (spec.restoring) {
         return session_refuse_step(self, view, ERR_READ_ONLY, "the stream is being restored");

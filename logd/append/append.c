@@ -4,6 +4,7 @@
  * behind it. Never answers before the entry is committed, and never gives two batches the same
  * offsets. A publish that expects a certain offset is checked as if all batches in flight were
  * stored. */
+#include "common/gateways/jet_seal.h"
 #include "logd/append/append.h"
 
 #include "common/base/bytes.h"
@@ -338,6 +339,8 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
         error = ERR_STREAM_DELETED;
     } else if (stream_why_read_only(stream) != NULL) {
         error = ERR_READ_ONLY;
+    } else if (stream_settings(stream)->is_sealed && !is_forwarded) {
+        error = ERR_DENIED; /* outputs still come: they were committed before the seal */
     } else if (is_forwarded
                    ? stream->fence.size != 0
                    : publish->own == NULL && publish->fence_version != stream->fence_version) {
@@ -346,7 +349,9 @@ static enum publish_step publish_propose(struct append *self, struct publish *pu
         error = publish_choose_form(publish);
     }
     if (error != 0) {
-        const char *detail = error == ERR_READ_ONLY ? stream_why_read_only(stream) : NULL;
+        const char *detail = error == ERR_READ_ONLY ? stream_why_read_only(stream)
+                             : error == ERR_DENIED  ? JET_STREAM_IS_SEALED
+                                                    : NULL;
         publish_refuse(self, publish, &(struct answer_error){.error = error, .detail = detail});
         return PUBLISH_GONE;
     }

@@ -2,6 +2,7 @@
  * keeps a new one until it is in the log. */
 #include "common/base/name.h"
 #include "common/daemon/freshness.h"
+#include "common/gateways/jet_seal.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/mirror.h"
 #include "logd/ids/cold.h"
@@ -223,6 +224,7 @@ int stream_take_config(struct stream *self, struct span packed)
         .queue = spec.queue,
         .transient = spec.transient,
         .is_timers = spec.timers_of.size != 0,
+        .is_sealed = jet_is_sealed(entry_config_view(buf_span(&self->config)).spec),
     };
     stream_take_fields(self, &fields);
     if (fields.config.deleted && !stream_is_deleted(self)) {

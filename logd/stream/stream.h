@@ -46,6 +46,7 @@ struct stream_settings {
     uint8_t retention, frozen;
     bool table, refuse_when_full, remove_acked, recompress, restoring, has_mirror, queue, transient;
     bool is_timers; /* it has `timers_of` */
+    bool is_sealed; /* by a client of JetStream */
 };
 /* The settings that were applied last. */
 const struct stream_settings *stream_settings(const struct stream *self);
