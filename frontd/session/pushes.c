@@ -8,6 +8,7 @@
 #include "common/daemon/freshness.h"
 #include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
+#include "common/wire/cut_url.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/push_secret.h"
@@ -116,6 +117,11 @@ bool pushes_allow_ensure(struct session *session, const struct frame_view *view,
     if (span_of_field(push->url).size == 0) {
         return session_refuse(session, view, ERR_BAD_CONFIG,
                               "push.url: needed with each other field of a push") != 0;
+    }
+    if (url_is_cut(span_of(push->url))) {
+        return session_refuse(session, view, session->mirror != NULL ? ERR_BAD_CONFIG : ERR_DENIED,
+                              "push.url: it is cut after the host, because the user who read it "
+                              "lacks the right manage for the push") != 0;
     }
     const struct catalog_stream *stream = session_stream(session, wish.name);
     const struct catalog_group *group =
