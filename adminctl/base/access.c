@@ -172,6 +172,12 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
                              "upgrade all nodes, then run `adminctl cluster upgrade`", "cannot %s",
                              what);
     }
+    if (error == ERR_BAD_CONFIG && refusal != NULL) {
+        return ctl_fail_with(error, refusal->detail,
+                             "correct the rule, or add --force if you mean it. To end a deny rule "
+                             "that the user has, add --lift RULE",
+                             "cannot %s", what);
+    }
     if ((error == ERR_DIFFERS || error == ERR_QUOTA ||
          (error == ERR_NOT_FOUND && request->op == RAILGUN__ACCESS__OP__UNBIND)) &&
         refusal != NULL) {
@@ -186,19 +192,11 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
     return ask_explain(ctl, error, refusal, what);
 }
 
-static bool may_lift_bars(const Railgun__Access *request)
-{
-    return request->op == RAILGUN__ACCESS__OP__DELETE_USER ||
-           (request->op == RAILGUN__ACCESS__OP__BIND &&
-            span_begins_with(span_of(request->binding->name), span_of("nkey:U")));
-}
-
-static void warn_of_lifted_bars(const Railgun__User *before, const Railgun__Access *request)
+static void warn_of_lifted_bars(const Railgun__User *before)
 {
     for (size_t i = 0; i < before->n_bindings; i++) {
         const Railgun__UserBinding *each = before->bindings[i];
-        if (each->barred &&
-            (request->binding == NULL || strcmp(request->binding->name, each->name) == 0)) {
+        if (each->barred) {
             ctl_note("warning: %s is no longer barred: its .creds files can log in whenever their "
                      "account is bound",
                      each->name);
@@ -213,12 +211,12 @@ int access_change_and_say(struct ctl *ctl, const Railgun__Access *request, const
     Railgun__Access list = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS),
                             .user = request->user};
     int result = access_connect_root(ctl, NULL);
-    if (result == 0 && may_lift_bars(request)) {
+    if (result == 0 && request->op == RAILGUN__ACCESS__OP__DELETE_USER) {
         (void) ASK_QUIETLY(ctl, &list, &before, NULL); /* the change says what is wrong */
     }
     result = result != 0 ? result : access_change(ctl, request, what);
     if (result == 0 && before != NULL && before->n_users == 1) {
-        warn_of_lifted_bars(before->users[0], request);
+        warn_of_lifted_bars(before->users[0]);
     }
     return result != 0 ? result : report_result(ctl, "user", request->user, done);
 }

@@ -10,7 +10,6 @@
 #include "common/access/rules_upgrade.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
-#include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/str.h"
@@ -30,6 +29,7 @@ enum { ROLES_MAX = 8 };
     "ensure "                                                                                      \
     "and manage"
 #define RULES_FILE_HELP "more rules, one in each line; - is standard input"
+#define FORCE_HELP      "accept a rule that seems to miss its aim"
 
 /* --- new tokens --- */
 
@@ -123,91 +123,56 @@ static char *roles_take(const char *text, char *roles[ROLES_MAX], Railgun__Acces
     return copy;
 }
 
-/* Warn if a `topic:` rule names this stream, but the right for the stream is the opposite. */
-static bool warn_of_stream(const struct rules *rules, uint32_t verbs, enum access_verb verb,
-                           const char *stream)
+static int describe_user(struct ctl *ctl, char *name, Railgun__AccessOk **ret_answer)
 {
-    struct rules_wish wish = {.verb = verb, .kind = RULES_TOPIC, .name = span_of(stream)};
-    const char *rule = NULL;
-    bool is_allowed = rules_allow(rules, verbs, &wish, &rule);
-    wish.kind = RULES_STREAM;
-    if (rule == NULL || str_ends_with(rule, ":#") ||
-        rules_allow(rules, verbs, &wish, NULL) == is_allowed) {
-        return false;
-    }
-    ctl_note("warning: rule '%s': it does not apply to the stream '%s': for streams and Kafka's "
-             "topics, write stream:",
-             rule, stream);
-    return true;
-}
-
-/* Kafka's users take `topic:` for their topics. One warning is enough. */
-static void warn_of_topics(struct ctl *ctl, char *name, const struct rules *rules, uint32_t verbs)
-{
-    LOCAL_BUF(after);
-    LOCAL_MESSAGE(Railgun__AccessOk, answer);
     Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS), .user = name};
-    bool has_more = ASK_QUIETLY(ctl, &request, &answer, NULL) == 0 && answer->n_users == 1;
-    while (has_more) {
-        LOCAL_MESSAGE(Railgun__ListOk, page);
-        Railgun__List list = {MESSAGE(list), WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                              .namespace_ = answer->users[0]->namespace_,
-                              .after = borrowed(buf_text(&after))};
-        has_more = ASK_QUIETLY(ctl, &list, &page, NULL) == 0 && page->n_items != 0;
-        for (size_t i = 0; has_more && i < page->n_items; i++) {
-            buf_set(&after, span_or_empty(page->items[i]->name));
-            has_more = !warn_of_stream(rules, verbs, ACCESS_PUB, buf_text(&after)) &&
-                       !warn_of_stream(rules, verbs, ACCESS_SUB, buf_text(&after));
-        }
-        has_more = has_more && page->more;
-    }
+    int error = ASK_QUIETLY(ctl, &request, ret_answer, NULL);
+    return error == 0 && (*ret_answer)->n_users != 1 ? ERR_PROTOCOL : error;
 }
 
-static void warn_of_rules(struct ctl *ctl, const Railgun__Access *request)
+static bool is_among(const char *rule, char *const *rules, size_t count)
 {
-    struct rules *rules = rules_new(request->rules, request->n_rules);
-    Railgun__User user = {MESSAGE(user), .roles = request->roles, .n_roles = request->n_roles};
-    for (size_t i = 0; i < request->n_rules; i++) {
-        const char *warning = rules_warning(rules, user_verbs(&user), i);
-        if (warning != NULL) {
-            ctl_note("warning: rule '%s': %s", request->rules[i], warning);
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(rule, rules[i]) == 0) {
+            return true;
         }
     }
-    if (rules_have(rules, RULES_TOPIC)) {
-        warn_of_topics(ctl, request->user, rules, user_verbs(&user));
-    }
-    rules_destroy(&rules);
+    return false;
 }
 
-/* Has the user rules that were saved below level 5? If unknown, returns `fallback`. */
-static bool has_earlier_rules(struct ctl *ctl, char *name, bool fallback)
+static void tell_gains(const char *rule)
 {
-    LOCAL_MESSAGE(Railgun__AccessOk, answer);
-    Railgun__Access request = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS), .user = name};
-    if (ASK_QUIETLY(ctl, &request, &answer, NULL) != 0 || answer->n_users != 1) {
-        return fallback;
+    const char *gain = rule_gain(span_of(rule));
+    struct span lost = rule_lost_partitions(span_of(rule));
+    if (gain != NULL) {
+        ctl_note("saved at level 5, rule '%s' gains %s", rule, gain);
     }
-    return answer->users[0]->n_rules != 0 && !answer->users[0]->current_rules;
+    if (lost.size != 0) {
+        ctl_note("saved at level 5, rule '%s' no longer covers partitions such as %.*s._p1", rule,
+                 (int) lost.size, lost.data);
+    }
 }
 
-static int set_and_tell_gains(struct ctl *ctl, const Railgun__Access *request, const char *what)
+/* Make the change, and tell of its effects that the command does not show. */
+static int set_and_tell(struct ctl *ctl, const Railgun__Access *request, const char *what)
 {
+    LOCAL_MESSAGE(Railgun__AccessOk, before);
+    LOCAL_MESSAGE(Railgun__AccessOk, after);
     int result = access_connect_root(ctl, NULL);
-    bool had_earlier =
-        result == 0 && request->n_rules != 0 && has_earlier_rules(ctl, request->user, true);
+    bool had_earlier = result == 0 && describe_user(ctl, request->user, &before) == 0 &&
+                       before->users[0]->n_rules != 0 && !before->users[0]->current_rules;
     result = result != 0 ? result : access_change_and_say(ctl, request, what, "changed");
-    if (result != 0 || !had_earlier || has_earlier_rules(ctl, request->user, false)) {
+    if (result != 0 || request->n_roles + request->n_rules == 0 ||
+        describe_user(ctl, request->user, &after) != 0) {
         return result;
     }
-    for (size_t i = 0; i < request->n_rules; i++) {
-        const char *gain = rule_gain(span_of(request->rules[i]));
-        if (gain != NULL) {
-            ctl_note("saved at level 5, rule '%s' gains %s", request->rules[i], gain);
+    const Railgun__User *user = after->users[0];
+    for (size_t i = 0; i < user->n_rules; i++) {
+        if (!is_among(user->rules[i], request->rules, request->n_rules)) {
+            ctl_note("rule '%s' stays: only --lift ends a deny rule", user->rules[i]);
         }
-        struct span lost = rule_lost_partitions(span_of(request->rules[i]));
-        if (lost.size != 0) {
-            ctl_note("saved at level 5, rule '%s' no longer covers partitions such as %.*s._p1",
-                     request->rules[i], (int) lost.size, lost.data);
+        if (had_earlier && user->current_rules) {
+            tell_gains(user->rules[i]);
         }
     }
     return 0;
@@ -260,6 +225,9 @@ static int rules_file_read(const char *path, struct buf *text, struct option_tex
     return 0;
 }
 
+static struct option_texts given_lifted;
+static bool given_force;
+
 /* Change the user `name` to these roles and rules, or add it. */
 static int change_roles(struct ctl *ctl, const char *name, const char *roles_text,
                         const struct option_texts *rules, bool is_new, uint64_t ttl_ms)
@@ -279,6 +247,9 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
     }
     request.n_rules = rules->count;
     request.rules = (char **) (uintptr_t) rules->values; /* casts away const */
+    request.n_lifted = given_lifted.count;
+    request.lifted = (char **) (uintptr_t) given_lifted.values;
+    request.has_force = request.force = given_force;
     const char *what = STR_FORMAT(320, "%s user '%s'", is_new ? "add" : "change", name);
     const char *namespace_ =
         STR_FORMAT(256, "%s", context_namespace(ctl) != NULL ? context_namespace(ctl) : "default");
@@ -287,10 +258,7 @@ static int change_roles(struct ctl *ctl, const char *name, const char *roles_tex
         request.namespace_ = borrowed(namespace_);
         result = add_and_print(ctl, &request, ttl_ms, what);
     } else {
-        result = set_and_tell_gains(ctl, &request, what);
-    }
-    if (result == 0) {
-        warn_of_rules(ctl, &request);
+        result = set_and_tell(ctl, &request, what);
     }
     mem_free(copy);
     return result;
@@ -304,6 +272,7 @@ static const struct option_spec user_add_specs[] = {
     {"role", 0, OPTION_TEXT, &given_role, "ROLE[,ROLE]", "what it may do: " ROLES_TEXT},
     {"rule", 0, OPTION_TEXTS, &given_rules, "RULE", RULE_HELP},
     {"rules-file", 0, OPTION_TEXT, &given_rules_file, "FILE", RULES_FILE_HELP},
+    {"force", 0, OPTION_FLAG, &given_force, NULL, FORCE_HELP},
     {"ttl", 0, OPTION_DURATION, &given_ttl_ms, "TIME",
      "how long its token is valid (default: until it is revoked)"},
 };
@@ -323,6 +292,8 @@ static const struct option_spec user_set_specs[] = {
     {"role", 0, OPTION_TEXT, &given_role, "ROLE[,ROLE]", "instead of the roles that it has"},
     {"rule", 0, OPTION_TEXTS, &given_rules, "RULE", RULE_HELP},
     {"rules-file", 0, OPTION_TEXT, &given_rules_file, "FILE", RULES_FILE_HELP},
+    {"lift", 0, OPTION_TEXTS, &given_lifted, "RULE", "a deny rule of the user that is to end"},
+    {"force", 0, OPTION_FLAG, &given_force, NULL, FORCE_HELP},
 };
 
 static int user_set(struct ctl *ctl)
@@ -331,8 +302,8 @@ static int user_set(struct ctl *ctl)
     if (given_rules_file != NULL && rules_file_read(given_rules_file, &text, &given_rules) != 0) {
         return CTL_USAGE;
     }
-    return given_role == NULL && given_rules.count == 0
-               ? ctl_usage("user set: give --role with " ROLES_TEXT ", or --rule")
+    return given_role == NULL && given_rules.count + given_lifted.count == 0
+               ? ctl_usage("user set: give --role with " ROLES_TEXT ", or --rule, or --lift")
                : change_roles(ctl, ctl->arguments[0], given_role, &given_rules, false, 0);
 }
 
@@ -428,10 +399,11 @@ const struct command user_commands[] = {
      .summary = "list the users",
      .help = "List the users.",
      .run = user_ls},
-    {.usage = "adminctl user set NAME [--role ROLE[,ROLE]] [--rule RULE]...",
+    {.usage = "adminctl user set NAME [--role ROLE[,ROLE]] [--rule RULE]... [--lift RULE]...",
      .summary = "change the roles of a user",
-     .help = "Give a user other roles and rules, instead of all that it has. They count at once. "
-             "Its connections stay open, and only what is no longer allowed ends.",
+     .help = "Give a user other roles and allow rules, instead of all that it has. Its deny rules "
+             "stay, unless --lift names them; --lift alone changes nothing else. The change counts "
+             "at once. The user's connections stay open, and only what is no longer allowed ends.",
      OPTIONS(user_set_specs),
      .run = user_set},
     {.usage = "adminctl user delete NAME --yes NAME",

@@ -8,7 +8,6 @@
 #include "common/access/rule.h"
 #include "common/access/rule_names.h"
 #include "common/access/rules_groups.h"
-#include "common/access/rules_upgrade.h"
 #include "common/base/mem.h"
 #include "common/base/topic.h"
 #include "common/gateways/kafka_topic.h"
@@ -184,7 +183,7 @@ static bool group_fits(const struct search *self, const struct rule *rule)
     if (!pattern->is_prefix && pattern_matches(pattern, group->stored)) {
         return true;
     }
-    if (!self->rules->is_current) {
+    if (!self->rules->is_current && !rule->is_deny) {
         return false;
     }
     if (!group->is_cut) {
@@ -542,8 +541,8 @@ const char *rules_denial(const struct rules *self, const struct rules_wish *wish
         .denial;
 }
 
-const char *rules_current_denial(const struct rules *self, enum access_verb verb,
-                                 struct span stream, struct span spec)
+const char *rules_stream_denial(const struct rules *self, enum access_verb verb, struct span stream,
+                                struct span spec)
 {
     const struct rules *base = base_of(self);
     const struct rules_wish wish = {.verb = verb, .kind = RULES_STREAM, .name = stream};
@@ -552,7 +551,7 @@ const char *rules_current_denial(const struct rules *self, enum access_verb verb
         return reason;
     }
     const struct question question = {.wish = &wish, .spec = spec};
-    return base->is_current ? judge_by(base, 0, &question).denial : NULL;
+    return judge_by(base, 0, &question).denial;
 }
 
 void rules_each_denial(const struct rules *self, const struct rules_wish *wish,

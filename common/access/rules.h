@@ -84,6 +84,9 @@ bool rules_allow_written(const struct rules *self, uint32_t verbs, const struct 
                          struct span written, const char **ret_reason);
 /* The text of a rule that denies any part of the wish, or NULL. */
 const char *rules_denial(const struct rules *self, const struct rules_wish *wish);
+/* The same for a whole stream, with its spec as in rules_allow_stream. */
+const char *rules_stream_denial(const struct rules *self, enum access_verb verb, struct span stream,
+                                struct span spec);
 /* Visit the patterns of all such rules, for topics or subjects. A prefix comes without its `*`. */
 typedef void rules_denial_fn(void *ud, struct span pattern, bool is_prefix);
 void rules_each_denial(const struct rules *self, const struct rules_wish *wish,
@@ -119,9 +122,6 @@ const struct reserved *rules_reserved(const struct rules *self);
 
 /* --- for people --- */
 
-/* Why rule number `index` may not do what its author means; NULL: it looks right. All rules must be
- * valid. */
-const char *rules_warning(const struct rules *self, uint32_t verbs, size_t index);
 /* "pub"; "describe" for ACCESS_FREE. */
 const char *rules_verb_name(enum access_verb verb);
 /* "stream" */

@@ -1,8 +1,11 @@
-/* rules_advice: warnings about rules, for people. The function is declared in rules.h. */
-#include "common/access/rule.h"
-#include "common/base/str.h"
+/* rules_advice: see the header. Owns nothing. */
+#include "common/access/rules_advice.h"
 
-/* --- rules that do not do what they seem to --- */
+#include "common/access/rule.h"
+#include "common/access/rule_names.h"
+#include "common/base/str.h"
+#include "common/gateways/amqp_names.h"
+#include "common/wire/client.view.h"
 
 /* Does the deny rule refuse all that the allow rule allows with this verb? */
 static bool rule_overrides(const struct rule *deny, const struct rule *allow, uint32_t verb)
@@ -44,10 +47,10 @@ static bool allows_nothing(const struct rules *self, uint32_t verbs)
     for (size_t i = 0; i < self->count; i++) {
         verbs |= self->items[i].is_deny ? 0 : self->items[i].verbs;
     }
-    return verbs == 0;
+    return verbs == 0 && self->acls == NULL;
 }
 
-static const char *deny_warning(const struct rules *self, uint32_t verbs, const struct rule *rule)
+static const char *deny_flaw(const struct rules *self, uint32_t verbs, const struct rule *rule)
 {
     if ((verbs & ACCESS_OPERATE) != 0) {
         return (verbs & ACCESS_ROOT) != 0
@@ -64,7 +67,7 @@ static const char *deny_warning(const struct rules *self, uint32_t verbs, const 
     return NULL;
 }
 
-static const char *subject_warning(const struct rules *self, const struct rule *rule)
+static const char *subject_flaw(const struct rules *self, const struct rule *rule)
 {
     for (struct span rest = rule->name.text; rest.size != 0;) {
         struct span word = str_take(&rest, '.');
@@ -80,17 +83,27 @@ static const char *subject_warning(const struct rules *self, const struct rule *
                : NULL;
 }
 
-const char *rules_warning(const struct rules *self, uint32_t verbs, size_t index)
+/* Beside a role, an allow rule may still reserve an inbox, or open the stream of AMQP's relay. A
+ * rule for all names was not meant to limit anything. */
+static bool is_undone_by_role(const struct rule *allow, uint32_t verbs)
+{
+    struct pattern reserved;
+    return (allow->verbs & verbs) != 0 && !rule_reserves(allow, &reserved) &&
+           !span_is(allow->name.text, AMQP_RELAY_STREAM) &&
+           (allow->has_group || !span_is(allow->name.text, "#"));
+}
+
+const char *rules_flaw(const struct rules *self, uint32_t verbs, size_t index)
 {
     const struct rule *rule = &self->items[index];
     if (strstr(rule->text, " #") != NULL) {
         return "# begins no comment here: it is a part of the queue or the ID";
     }
     if (rule->kind == RULES_TXN) {
-        return rule->is_deny ? deny_warning(self, verbs, rule) : NULL;
+        return rule->is_deny ? deny_flaw(self, verbs, rule) : NULL;
     }
     if (rule->kind == RULES_SUBJECT) {
-        return subject_warning(self, rule);
+        return subject_flaw(self, rule);
     }
     if (rule->kind == RULES_TOPIC && (rule->verbs & ~(uint32_t) (ACCESS_PUB | ACCESS_SUB)) != 0) {
         return "only pub and sub apply to topics; a subscriber in a group needs sub";
@@ -104,13 +117,62 @@ const char *rules_warning(const struct rules *self, uint32_t verbs, size_t index
                              : "with a group, sub allows only its events: a member needs consume";
     }
     if (rule->is_deny) {
-        return deny_warning(self, verbs, rule);
+        return deny_flaw(self, verbs, rule);
     }
     if (is_overridden(self, rule)) {
         return "it allows nothing, because a deny rule covers it and always wins; `deny sub` also "
                "denies consume";
     }
-    return (rule->verbs & verbs) != 0 ? "it limits nothing, because a role allows the same for all "
-                                        "streams and topics: leave out the role"
-                                      : NULL;
+    return is_undone_by_role(rule, verbs)
+               ? "it limits nothing, because a role allows the same for all streams and topics: "
+                 "leave out the role"
+               : NULL;
+}
+
+/* --- `topic:` for a stream --- */
+
+/* The rule that denies reading a subject that the stream stores, or NULL. */
+static const char *subjects_denial(const struct rules *self, struct span subjects)
+{
+    const char *rule = NULL;
+    while (rule == NULL && subjects.size != 0) {
+        const struct pattern stored = {str_take(&subjects, ' '), PATTERN_MATCHER, false};
+        for (size_t i = 0; rule == NULL && i < self->count; i++) {
+            const struct rule *each = &self->items[i];
+            bool denies = each->is_deny && each->kind == RULES_TOPIC &&
+                          (each->verbs & ACCESS_SUB) != 0 && !span_is(each->name.text, "#");
+            rule = denies && pattern_meets(&each->name, &stored) ? each->text : NULL;
+        }
+    }
+    return rule;
+}
+
+const char *rules_mistaken_for(const struct rules *self, uint32_t verbs, struct span stream,
+                               struct span spec)
+{
+    LOCAL_BUF(room);
+    struct span name = stream_names_of(stream, spec, &room).written;
+    struct span subjects = stream_spec_view(spec).subjects;
+    /* Other users may have reason to use only the topics of that name. */
+    bool judges_allows = subjects.size == 0 && rules_stream_verbs(self) == 0;
+    for (uint32_t verb = ACCESS_PUB; verb <= ACCESS_SUB; verb <<= 1) {
+        const struct rules_wish of_topic = {verb, RULES_TOPIC, name, {0}};
+        const struct rules_wish of_stream = {verb, RULES_STREAM, stream, {0}};
+        const char *rule = NULL;
+        bool allows_topic = rules_allow(self, verbs, &of_topic, &rule);
+        if (rule == NULL && verb == ACCESS_SUB) {
+            rule = subjects_denial(self, subjects);
+            allows_topic = false;
+        }
+        if (rule == NULL || str_ends_with(rule, ":#")) {
+            continue;
+        }
+        uint32_t reading = verb == ACCESS_SUB ? ACCESS_CONSUME : 0;
+        bool allows_stream = (rules_verbs(self, verbs, stream, spec) & (verb | reading)) != 0;
+        if (allows_topic ? judges_allows && !allows_stream && rules_denial(self, &of_stream) == NULL
+                         : allows_stream) {
+            return rule;
+        }
+    }
+    return NULL;
 }

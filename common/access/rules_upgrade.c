@@ -19,13 +19,8 @@ static bool ends_with_hash(const struct rule *rule)
 const char *rule_gain(struct span text)
 {
     struct rule rule;
-    if (rule_read(text, &rule) != NULL || rule.kind != RULES_STREAM) {
+    if (rule_read(text, &rule) != NULL || rule.kind != RULES_STREAM || rule.is_deny) {
         return NULL;
-    }
-    if (rule.is_deny) {
-        return !rule.has_group && (rule.verbs & (ACCESS_SUB | ACCESS_CONSUME)) != 0
-                   ? "a ban on reading any stream that takes dead letters from these streams"
-                   : NULL;
     }
     if (rule.has_group && pattern_has_wildcard(&rule.group) && rule.group.text.size > 1) {
         return "all partitions of these streams, and matching groups with special characters";

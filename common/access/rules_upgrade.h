@@ -6,9 +6,6 @@
 
 /* Has the user only roles, or rules that were saved below level 5? */
 bool rules_are_earlier(const struct rules *self);
-/* Like rules_denial for a stream, but only ACLs and rules that were saved at level 5 count. */
-const char *rules_current_denial(const struct rules *self, enum access_verb verb,
-                                 struct span stream, struct span spec);
 
 /* What this rule also covers once it is saved at level 5, for people; NULL: nothing. */
 const char *rule_gain(struct span text);

@@ -301,6 +301,7 @@ static int stream_read(struct span message, struct catalog_stream *ret_view)
         .created_us = entry.created_us,
         .spec = entry.spec,
         .message = message,
+        .origins = entry.origins,
         .deleted_us = entry.deleted_us,
         .home = has_founder ? catalog_replica_view(first).node : CLUSTER_FOUNDER,
         .partitions = gateway_state_of(GATEWAY_STREAM, entry.spec).partitions,

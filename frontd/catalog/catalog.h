@@ -24,6 +24,7 @@ struct catalog_stream {
     uint64_t created_us;
     struct span spec;    /* StreamSpec message bytes */
     struct span message; /* the whole CatalogStream */
+    struct span origins; /* as in CatalogStream */
     uint64_t deleted_us; /* 0 if not deleted */
     uint32_t home;       /* the node of its only replica, or of its first leader */
     uint32_t partitions; /* of the Kafka topic that it may begin: see topic.h */

@@ -2,10 +2,10 @@
  * its last verdicts. Must allow for circles, which share groups can form. */
 #include "frontd/catalog/dead_sources.h"
 
-#include "common/access/rules_upgrade.h"
 #include "common/base/list.h"
 #include "common/base/mem.h"
 #include "common/base/name.h"
+#include "common/base/str.h"
 #include "common/wire/client.view.h"
 
 struct source {
@@ -121,6 +121,16 @@ static struct target *target_find(const struct dead_sources *self, struct span n
     return hash_get(self->targets, name_path(namespace_, name, room));
 }
 
+const char *dead_sources_former_denial(const struct catalog_stream *stream,
+                                       const struct rules *rules, enum access_verb verb)
+{
+    const char *denial = NULL;
+    for (struct span rest = stream->origins; denial == NULL && rest.size != 0;) {
+        denial = rules_stream_denial(rules, verb, str_take(&rest, ' '), span_of(""));
+    }
+    return denial;
+}
+
 static const char *search(struct dead_sources *self, const struct rules *rules,
                           enum access_verb verb, struct target *first)
 {
@@ -135,7 +145,8 @@ static const char *search(struct dead_sources *self, const struct rules *rules,
             if (denial != NULL) {
                 break;
             }
-            denial = rules_current_denial(rules, verb, stream->name, stream->spec);
+            denial = rules_stream_denial(rules, verb, stream->name, stream->spec);
+            denial = denial != NULL ? denial : dead_sources_former_denial(stream, rules, verb);
             struct target *next = target_find(self, stream->namespace_, stream->name);
             if (next != NULL && next->search != self->search) {
                 next->search = self->search;

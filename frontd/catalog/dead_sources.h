@@ -26,5 +26,8 @@ bool dead_sources_have_grown(struct dead_sources *self);
  * named one, directly or through others. NULL: they do not. */
 const char *dead_sources_denial(struct dead_sources *self, struct rules *rules,
                                 enum access_verb verb, struct span namespace_, struct span name);
+/* The same for the names under which the stream's records were published earlier: its origins. */
+const char *dead_sources_former_denial(const struct catalog_stream *stream,
+                                       const struct rules *rules, enum access_verb verb);
 
 #endif

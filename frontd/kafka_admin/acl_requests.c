@@ -394,6 +394,20 @@ static void delete_reply(struct kafka_call *call)
     kafka_reply(call);
 }
 
+/* A filter that names neither a resource nor DENY clears a user's ACLs, to take rights away. With
+ * its denies gone, a user with roles or rules would gain rights instead. */
+static bool lifts_unnamed_denial(const struct search *found, const struct given *filter)
+{
+    for (size_t i = 0;
+         filter->permission == ACL_ANY && filter->resource.data == NULL && i < found->count; i++) {
+        const struct match *it = &found->matches[i];
+        if (it->acl->permission == ACL_DENY && it->user->n_roles + it->user->n_rules != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void delete_matches(struct kafka_call *call)
 {
     struct user_edits *edits = user_edits_new(call, RAILGUN__ACCESS__OP__DELETE_ACLS);
@@ -408,6 +422,12 @@ static void delete_matches(struct kafka_call *call)
     for (int64_t i = 0; i < edits->item_count && !call->in.is_bad; i++) {
         const struct given filter = given_read(&call->in);
         all[i].outcome = refusal.error != 0 ? refusal : search_run(&found, &filter);
+        if (lifts_unnamed_denial(&found, &filter)) {
+            found.count = 0;
+            all[i].outcome = edit_failure(KAFKA_POLICY_VIOLATION,
+                                          "the filter would lift a deny of a user with roles or "
+                                          "rules: name the resource, or the permission");
+        }
         all[i].count = (int64_t) found.count;
         all[i].acls = KAFKA_NEW(call, all[i].count, struct removed *);
         for (size_t k = 0; k < found.count; k++) {

@@ -3,7 +3,6 @@
 #include "frontd/session/named_rules.h"
 
 #include "common/access/reserved.h"
-#include "common/access/rules_upgrade.h"
 #include "common/access/users.h"
 #include "common/base/str.h"
 #include "common/base/topic.h"
@@ -107,14 +106,17 @@ const char *named_rules_given_up_denial(struct named_rules self, struct span mat
     LOCAL_BUF(stream);
     jet_stream_name(&stream, word);
     struct span name = topic_word_is_wildcard(word) ? span_of("#") : buf_span(&stream);
-    return rules_current_denial(self.rules, ACCESS_SUB, name, spec_of(self, name));
+    return rules_stream_denial(self.rules, ACCESS_SUB, name, spec_of(self, name));
 }
 
-static const char *advisories_denial(struct named_rules self, struct span name)
+static const char *contents_denial(struct named_rules self, enum access_verb verb, struct span name)
 {
     const struct catalog_stream *stream = catalog_find_stream(self.catalog, self.namespace_, name);
-    struct span matchers = stream != NULL ? stream_spec_view(stream->spec).subjects : span_of("");
-    const char *denial = NULL;
+    if (stream == NULL) {
+        return NULL;
+    }
+    struct span matchers = stream_spec_view(stream->spec).subjects;
+    const char *denial = dead_sources_former_denial(stream, self.rules, verb);
     while (denial == NULL && matchers.size != 0) {
         denial = named_rules_given_up_denial(self, str_take(&matchers, ' '));
     }
@@ -131,7 +133,7 @@ static bool allow_sources(struct named_rules self, const struct rules_wish *wish
     }
     const char *denial = dead_sources_denial(catalog_dead_sources(self.catalog), self.rules, verb,
                                              self.namespace_, wish->name);
-    denial = denial != NULL ? denial : advisories_denial(self, wish->name);
+    denial = denial != NULL ? denial : contents_denial(self, verb, wish->name);
     if (denial != NULL && ret_reason != NULL) {
         *ret_reason = denial;
     }

@@ -497,6 +497,10 @@ static void put_group(struct catalog *self, const struct ensure_request *request
     struct catalog_stream *stream = catalog_stream_of(self, request->namespace_, request->name);
     struct catalog_group *old = catalog_group_of(self, stream, request->group);
     struct catalog_group *group = old != NULL ? old : catalog_group_new(stream, request->group);
+    if (old != NULL &&
+        spec_field_differs(&old->spec, &decision->effective, SPEC_GROUP_DLQ_STREAM)) {
+        catalog_origins_leave(self, old);
+    }
     take_decision(self, decision, &group->version, &group->spec);
     if (old == NULL) {
         group->id = self->next_group_id++;

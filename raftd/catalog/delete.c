@@ -185,6 +185,7 @@ static void catalog_delete_found(struct catalog *self, struct catalog_stream *st
         if (table != NULL) {
             catalog_drop_stream(self, table);
         }
+        catalog_origins_leave_all(self, stream);
         catalog_drop_stream(self, stream);
     }
 }
@@ -293,6 +294,7 @@ int catalog_apply_delete(struct catalog *self, const Railgun__CatalogDelete *mes
     } else if (group != NULL && ends_with_group(stream, group)) {
         catalog_delete_found(self, stream, !what->now, time, outcome); /* it keeps the group */
     } else if (group != NULL) {
+        catalog_origins_leave(self, group);
         catalog_drop_group(self, group);
     } else if (stream != NULL) {
         outcome->error = ERR_NOT_FOUND;
@@ -306,6 +308,7 @@ void catalog_give_name(struct catalog *self, struct catalog_stream *stream, stru
 {
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_RENAMING, .stream = stream});
     buf_set(&stream->former_name, span_of(stream->name));
+    catalog_origins_keep_name(self, stream);
     catalog_stream_rename(stream, name);
     stream->version++; /* the name is a part of the configuration in its log */
 }
@@ -402,6 +405,7 @@ void catalog_apply_reap(struct catalog *self, const Railgun__CatalogReap *messag
         struct catalog_stream *stream = hash64_get(self->streams_by_group, message->log_groups[i]);
         if (stream != NULL && stream->deleted_us != 0 &&
             catalog_grace_end_us(stream, stream->deleted_steady_us) <= steady_us) {
+            catalog_origins_leave_all(self, stream);
             catalog_drop_stream(self, stream);
         }
     }

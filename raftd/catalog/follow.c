@@ -42,6 +42,7 @@ static int follow_known_stream(struct catalog *self, struct catalog_stream *stre
         message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
     buf_set(&stream->former_name,
             span_of(message->former_name != NULL ? message->former_name : ""));
+    buf_set(&stream->origins, span_or_empty(message->origins));
     spec_from_stream(message->spec, &spec);
     spec_set_text(&spec, SPEC_STREAM_MIRROR_SECRET, message->mirror_secret);
     catalog_restore_spec(&stream->spec, &spec);

@@ -96,6 +96,7 @@ void catalog_stream_destroy(struct catalog_stream **self)
     INVARIANT(list_is_empty(&(*self)->groups));
     spec_release(&(*self)->spec);
     buf_release(&(*self)->former_name);
+    buf_release(&(*self)->origins);
     mem_free((*self)->placement);
     mem_free((*self)->key);
     MEM_FREE(*self);
@@ -255,7 +256,7 @@ void catalog_stream_pack(const struct catalog_stream *self, struct buf *out)
     pack_replicas(out, CATALOG_STREAM__FOUNDERS, self->founders.items, self->founders.count);
     VIEW_WRITE(out, catalog_stream, .grows = self->grows, .mirror_secret = secret,
                .former_name = buf_span(&self->former_name), .lowered = self->is_lowered,
-               .changed_at = self->changed_at);
+               .origins = buf_span(&self->origins), .changed_at = self->changed_at);
     catalog_placement_pack(self->placement, out);
 }
 

@@ -119,6 +119,12 @@ struct catalog_new {
 };
 void catalog_stream_set_founders(struct catalog_stream *stream, const struct catalog_new *fresh);
 
+/* In origins.c. Call them when a command makes a group stop naming its dead-letter stream, drops
+ * a stream with its groups, or is about to rename a stream. */
+void catalog_origins_leave(struct catalog *self, const struct catalog_group *group);
+void catalog_origins_leave_all(struct catalog *self, const struct catalog_stream *stream);
+void catalog_origins_keep_name(const struct catalog *self, struct catalog_stream *stream);
+
 /* Create the dead-letter stream for this decision's group, if it does not exist. Call it before
  * storing the group. */
 void catalog_dead_create(struct catalog *self, const struct ensure_request *request,

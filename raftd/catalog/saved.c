@@ -54,6 +54,7 @@ int catalog_restore_stream(struct catalog *self, struct span bytes)
         message->has_deleted_steady_us ? message->deleted_steady_us : message->deleted_us;
     buf_set(&stream->former_name,
             span_of(message->former_name != NULL ? message->former_name : ""));
+    buf_set(&stream->origins, span_or_empty(message->origins));
     stream->locked = locked;
     stream->founders = founders;
     stream->grows = message->grows;

@@ -2,13 +2,18 @@
  * that the client may make them. */
 #include "raftd/requests/handle.h"
 
-#include "common/access/users.h"
+#include "common/access/binding.h"
+#include "common/access/denials.h"
+#include "common/access/rules_advice.h"
 #include "common/base/clock.h"
+#include "common/base/err.h"
+#include "common/gateways/kafka_topic.h"
 #include "common/wire/client.view.h"
+#include "common/wire/message.h"
 #include "raftd/requests/level.h"
 #include "raftd/base/raftd.h"
 
-static const char KEY[] = "users"; /* changes of users wait for each other */
+static const char KEY[] = "users"; /* of the changes that leave all rules as they are */
 
 /* Does a restore bring what the levels below 5 would leave out? */
 static bool restores_level_5(const Railgun__Access *request)
@@ -46,16 +51,97 @@ static int access_try(struct raftd *self, const Railgun__Access *request, struct
     }
 }
 
+/* The first `topic:` rule that was evidently meant for a stream, or NULL. */
+static const char *find_mistaken(const struct catalog *catalog, const Railgun__User *user,
+                                 const struct rules *rules, struct buf *flaw)
+{
+    const struct catalog_stream *stream;
+    LOCAL_BUF(spec);
+    for (size_t cursor = 0; (stream = catalog_next_stream(catalog, &cursor)) != NULL;) {
+        if (!span_is(catalog_stream_namespace(stream), or_empty(user->namespace_))) {
+            continue;
+        }
+        buf_reset(&spec);
+        VIEW_WRITE(&spec, stream_spec,
+                   .subjects = span_of(spec_text(&stream->spec, SPEC_STREAM_SUBJECTS)),
+                   .gateway = span_of(spec_text(&stream->spec, SPEC_STREAM_GATEWAY)));
+        const char *rule =
+            rules_mistaken_for(rules, user_verbs(user), span_of(stream->name), buf_span(&spec));
+        if (rule != NULL) {
+            struct span topic;
+            (void) kafka_partition_of(span_of(stream->name), &topic); /* any partition */
+            buf_printf(flaw,
+                       "it does not apply to the stream '%.*s': for streams, Kafka's topics and "
+                       "AMQP's queues, write stream:",
+                       (int) topic.size, topic.data);
+            return rule;
+        }
+    }
+    return NULL;
+}
+
+/* Refuse a rule that evidently misses its aim. Applying the request must not do that, because the
+ * log has requests with such rules. */
+static int check_aims(const struct catalog *catalog, const Railgun__Access *request,
+                      struct buf *problem)
+{
+    const Railgun__User *before = users_find(catalog_users(catalog), span_or_empty(request->user));
+    Railgun__User user = {MESSAGE(user), .namespace_ = request->namespace_};
+    user = before != NULL ? *before : user;
+    user.roles = request->roles;
+    user.n_roles = request->n_roles;
+    user.rules = request->rules;
+    user.n_rules = request->n_rules;
+    user.current_rules = true;
+    if (user.n_rules == 0 || rules_problem(&user) != NULL) {
+        return 0;
+    }
+    LOCAL_BUF(flaw);
+    struct rules *rules = rules_of_user(&user);
+    const char *rule = NULL;
+    for (size_t i = 0; flaw.size == 0 && i < user.n_rules; i++) {
+        buf_append_text(&flaw, or_empty(rules_flaw(rules, user_verbs(&user), i)));
+        rule = user.rules[i];
+    }
+    if (flaw.size == 0) {
+        rule = rules_have(rules, RULES_TOPIC) ? find_mistaken(catalog, &user, rules, &flaw) : NULL;
+    }
+    if (rule != NULL) {
+        buf_printf(problem, "rule '%s': %s", rule, buf_text(&flaw));
+    }
+    rules_destroy(&rules);
+    return rule != NULL ? ERR_BAD_CONFIG : 0;
+}
+
 int handle_access(struct raftd *self, struct call *call)
 {
-    int error = 0;
-    if (!raftd_is_pending(self, span_of(KEY))) {
-        error = access_try(self, call->access, &call->detail);
-    } else if (users_need_level_6(call->access)) {
+    const struct catalog *catalog = raftd_catalog(self);
+    Railgun__Access request = *call->access;
+    Railgun__Access__Op op = request.op;
+    bool sets_rules = op == RAILGUN__ACCESS__OP__SET_ROLES || op == RAILGUN__ACCESS__OP__ADD_USER;
+    LOCAL_BUF(own_key);
+    LOCAL_BUF(rules);
+    buf_printf(&own_key, "rules of %s", or_empty(request.user));
+    bool rules_are_changing = raftd_is_pending(self, buf_span(&own_key));
+    if (op == RAILGUN__ACCESS__OP__SET_ROLES && rules_are_changing) {
+        return call_refuse(call, ERR_OVERLOADED, "another change of the user's rules is under way");
+    }
+    int error = denials_keep(catalog_users(catalog), &request, &rules, &call->detail);
+    if (error == 0 && !rules_are_changing && !raftd_is_pending(self, span_of(KEY))) {
+        error = access_try(self, &request, &call->detail);
+    } else if (error == 0 && users_need_level_6(&request)) {
         error = level_need(self, CLUSTER_LEVEL_QUEUES, USERS_OF_LEVEL_6, &call->detail);
     }
+    if (error == 0 && request.binding != NULL && request.binding->account != NULL) {
+        error = level_need(self, CLUSTER_LEVEL_SEVEN, BINDING_OF_LEVEL_7, &call->detail);
+    }
+    /* A restore brings what was saved, and lifting alone adds no rule. */
+    if (error == 0 && sets_rules && !request.force && !request.has_earlier_rules) {
+        error = check_aims(catalog, &request, &call->detail);
+    }
     if (error == 0) {
-        raftd_propose(self, RAFTD_COMMAND(.access = call->access), call->ticket, span_of(KEY));
+        raftd_propose(self, RAFTD_COMMAND(.access = &request), call->ticket,
+                      sets_rules ? buf_span(&own_key) : span_of(KEY));
     }
     return error;
 }

@@ -2,6 +2,7 @@
  * of SCRAM. No change may leave a table that cannot be read again. Input: a byte that selects what
  * is tested, then its bytes. */
 #include "common/access/reserved.h"
+#include "common/access/rules_advice.h"
 #include "common/access/rules_upgrade.h"
 #include "common/access/scram.h"
 #include "common/access/token.h"
@@ -90,7 +91,7 @@ static void fuzz_rule(struct span text)
     INVARIANT(!reserved_has_inboxes(reserved, span_of("")));
     for (size_t i = 0; i < user.n_rules; i++) {
         if (is_valid) {
-            (void) rules_warning(rules, 0, i);
+            (void) rules_flaw(rules, 0, i);
         }
         mem_free(texts[i]);
     }

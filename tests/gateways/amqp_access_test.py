@@ -22,6 +22,7 @@ from pika.spec import Connection, Queue  # type: ignore[import]
 from rights_amqp import Link, dead_letters
 from rights_native import BATCH, RECEIPT
 from topic_rights_test import http, user
+from user_rights import replace_rights
 
 RELAY = "_amqp.relay"
 ALL = "allow pub,consume,ensure stream:#", "allow pub,consume,ensure exchange:#"
@@ -230,7 +231,7 @@ def test_reading_the_relay_needs_all_streams_or_its_name(node: Node) -> None:
         (False, "--role=read", "--rule=deny sub stream:long-gone"),
         (False, "--role=read", "--rule=deny consume exchange:later"),
     ):
-        node.adminctl("user", "set", "curious", *map(str, rights))
+        replace_rights(node, "curious", *map(str, rights))
         assert link.may("read", {"stream": RELAY}) == may, rights
         assert not link.may("consume", {"stream": RELAY, "group": "relay"}, 1)
         assert not link.may("purge", {"stream": RELAY})

@@ -222,7 +222,7 @@ def test_a_user_without_an_allow_sees_nothing(node: Node) -> None:
         assert b"bills" not in ask(client, 16, 3, b"")  # ListGroups
         assert ask(client, 15, 5, b"\2\6bills\0")[6] == NOT_GROUP  # DescribeGroups
         assert ask(client, 43, 2, b"\0\1" + bytes(4))[5] == NOT_CLUSTER  # ElectLeaders
-        node.adminctl("user", "set", "ned", "--rule", "deny sub stream:secret")
+        node.adminctl("user", "set", "ned", "--force", "--rule", "deny sub stream:secret")
 
 
 def test_a_transactional_id_needs_an_acl_which_reserves_it(node: Node) -> None:

@@ -54,7 +54,8 @@ def test_members_may_join_before_their_topic_exists(node: Node) -> None:
 def test_a_deny_for_another_stream_leaves_the_groups_of_acls(node: Node) -> None:
     create(node, granted=1)
     root = Client(node).log_in(node.adminctl("user", "add", "chief", "--role=root"))
-    client = Client(node).log_in(node.adminctl("user", "add", "mixed", "--rule=deny sub stream:x"))
+    only_denies = "--force", "--rule=deny sub stream:x"
+    client = Client(node).log_in(node.adminctl("user", "add", "mixed", *only_denies))
     reading = [(kind, "granted", b"\3", "User:mixed", "*", b"\3\3") for kind in (b"\2", b"\3")]
     ask(root, 30, 2, reading)
     errors = [Member(client, name, "a").beat(topics=["granted"]) for name in ("granted", "g")]

@@ -182,7 +182,7 @@ def watch_with_denies(node: Node, inbox: str) -> list[Watcher]:
     subjects = "allow sub subject:>", "deny sub subject:blue.orders.>", "deny sub subject:blue.jobs"
     writer = user(node, "writer", "allow pub stream:blue-*", "allow sub topic:red.end")
     return [
-        *watch(node, token_of(node, "by-topic", "--role=read", *topics), ">", "_INBOX.>"),
+        *watch(node, token_of(node, "by-topic", "--force", "--role=read", *topics), ">", "_INBOX.>"),
         *watch_nats(node, user(node, "by-subject", *subjects), ">", "_INBOX.>"),
         *watch(node, writer, "red.end", inbox),  # it can look up the consumer's inbox
     ]
@@ -375,7 +375,7 @@ def test_sub_opens_only_a_users_own_readers(node: Node) -> None:
     node.adminctl("user", "set", "ann", "--role=read,write")
     succeed(free.request("r", "second"))
     assert ann.next().endswith("second")
-    node.adminctl("user", "set", "ann", "--role=read", "--rule=deny consume stream:R")
+    node.adminctl("user", "set", "ann", "--force", "--role=read", "--rule=deny consume stream:R")
     assert is_refusal(ann.next())
 
 

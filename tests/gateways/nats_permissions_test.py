@@ -8,6 +8,7 @@ from gateway_node import Node, main, run, wait_for
 from jetstream_peer import SECOND, nats_server, recent_server
 from nats_link import Link, is_refusal, is_success
 from nats_test import token_of
+from user_rights import replace_rights
 
 INBOXES = "allow sub _INBOX.>"
 ANSWERS = "allow pub $REPLY"
@@ -172,7 +173,7 @@ def test_a_rollup_of_all_spares_the_keys_of_others(node: Node) -> None:
         (True, ["allow pub $KV.r.>"]),
         (True, ["allow pub $KV.r.red", "allow pub $JS.API.STREAM.PURGE.KV_r"]),
     ):
-        node.adminctl("user", "set", "roller", *options_of(INBOXES, *rules))
+        replace_rights(node, "roller", *options_of(INBOXES, *rules))
         assert is_success(user.request("$KV.r.red", "", "Nats-Rollup: all")) == is_allowed, rules
 
 

@@ -17,6 +17,7 @@ from nats_link import Link, is_success
 from nats_test import token_of
 from operate_test import with_old_data
 from rights_kafka import FIRST, NO, NULL, WAIT, WHOLE, ask, errors
+from user_rights import replace_rights
 
 UNKNOWN_MEMBER = 25
 
@@ -108,7 +109,7 @@ def test_a_deny_follows_share_groups_round_a_circle(node: Node) -> None:
         spec = {"gateway": "kafka.group.type=share", "dlq": {"stream": target}}
         fields = {"kind": "GROUP", "name": source, "group": "round", "group_spec": spec}
         assert "ensure_ok" in owner.ask("ensure", fields)
-    node.adminctl("user", "add", "cy", "--role=read", *rules("deny consume stream:c1"))
+    node.adminctl("user", "add", "cy", "--force", "--role=read", *rules("deny consume stream:c1"))
     assert reads(node, "cy", "c3")
     node.adminctl("user", "set", "cy", "--role=read", *rules("deny sub stream:c1"))
     assert not reads(node, "cy", "c3")
@@ -128,7 +129,7 @@ def test_a_rule_on_a_stream_lists_and_replays_its_dead_letters(node: Node) -> No
 
 def test_a_deny_rule_takes_only_its_streams_from_an_acl(node: Node) -> None:
     node.adminctl("stream", "ensure", "t")
-    client = kafka_user(node, "dan", *rules("deny sub stream:secret"))
+    client = kafka_user(node, "dan", "--force", *rules("deny sub stream:secret"))
     create(root_of(node, "default"), acl("dan", READ, "t"), acl("dan", READ, "g", GROUP))
     assert (beat(client, "g"), beat(client, "h")) == (UNKNOWN_MEMBER, NOT_GROUP)
     node.adminctl("user", "set", "dan", *rules("deny sub stream:t"))
@@ -148,7 +149,7 @@ def test_a_deny_rule_wins_over_alter_on_the_cluster(node: Node) -> None:
         ("deny pub txn:pay", 0, NOT_CLUSTER),
         ("deny ensure,manage stream:other", 0, 0),
     ):
-        node.adminctl("user", "set", "al", "--role=read", *rules(rule))
+        replace_rights(node, "al", "--role=read", *rules(rule))
         assert errors(ask(client, 45, 0, WAIT, [("pay", [(0, [1])])]), "6 s [ s [ 4 e") == {moves}
         reply = ask(client, 27, 1, [(*marker, [("pay", [0])], 0)])
         assert errors(reply, "[ 8 [ s [ 4 e") == {aborts}
@@ -205,11 +206,9 @@ def test_earlier_users_get_the_earlier_answers(_: Node) -> None:
             assert ask(client, 9, 6, "g", NULL)[4:] == b"\1\0\0\0"  # no offsets, and no error
             assert beat(client, "g") == NOT_GROUP and describe(client) == SECURITY_DISABLED
         node.adminctl("group", "ensure", "pay", "work", "--dlq", "t.dead")
-        assert reads(node, "ed", "t._p1") and reads(node, "dee", "t.dead")
+        assert reads(node, "ed", "t._p1") and not reads(node, "dee", "t.dead")
         save = node.command("user", "set", "ed", *given)
         assert b"such as t._p1" in subprocess.run(save, capture_output=True, check=True).stderr
-        save = node.command("user", "set", *denied)
-        assert b"takes dead letters" in subprocess.run(save, capture_output=True, check=True).stderr
         assert describe(ruled) == NOT_CLUSTER and not reads(node, "dee", "t.dead")
         assert beat(ruled, "g") == UNKNOWN_MEMBER and not reads(node, "ed", "t._p1")
 

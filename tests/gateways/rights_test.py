@@ -17,6 +17,7 @@ from gateway_node import SEED, Node, main
 from kafka_consumer_test import create
 from rights_model import GROUPS, NAMES, RESERVED, ROLES, Rights, Table, Target
 from rights_model import draw_rights, draw_target
+from user_rights import replace_rights
 
 ROUNDS = int(os.environ.get("ROUNDS") or 20)
 PORTS = "--kafka-port", "0", "--nats-port", "0", "--nats-monitor-port", "0", "--amqp-port", "0"
@@ -44,7 +45,7 @@ def try_table(table: Table, draw: Callable[[Random], Rights] = draw_rights) -> N
         assert listed == known, f"no row: {listed - known}; no request: {known - listed}"
         link = table.connect(node, furnish(node))
         for rights in users:
-            node.adminctl("user", "set", "drawn", *rights.options())
+            replace_rights(node, "drawn", *rights.options())
             for key, row in table.rows.items():
                 targets = [draw_target(random) for _ in range(8)]
                 for may, target in {row.need(rights, each): each for each in targets}.items():

@@ -10,6 +10,7 @@ from http.client import HTTPConnection, HTTPResponse
 
 from gateway_node import PATIENCE, Node, main, wait_for
 from nats_test import Raw, token_of
+from user_rights import replace_rights
 
 LONG = "w" * 300
 
@@ -226,12 +227,12 @@ def test_a_deny_rule_comes_and_goes_under_a_subscription(node: Node) -> None:
     token = user(node, "changing", allow)
     clients = [listen(node, token, "c.*"), listen(node, token, "c.* group")]
     for denied, allowed in ("c.a", "c.b"), ("c.b", "c.a"):
-        node.adminctl("user", "set", "changing", *options_for(allow, f"deny sub topic:{denied}"))
+        replace_rights(node, "changing", *options_for(allow, f"deny sub topic:{denied}"))
         listen(node, "", "later")  # routes know of the change before they know of this
         for topic in denied, allowed:
             node.adminctl("es", "pub", topic, "x")
         assert collect(clients, 2) == [[allowed], [allowed]]
-    node.adminctl("user", "set", "changing", "--rule", "allow sub topic:d")
+    replace_rights(node, "changing", "--rule", "allow sub topic:d")
     assert all("Subscription to" in client.line() for client in clients)
     assert publish(Raw(node), "c.a") == ""
     assert [client.ask("SUB d 2\r\n") for client in clients] == ["", ""]

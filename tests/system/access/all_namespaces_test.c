@@ -39,7 +39,7 @@ TEST_WITHIN(ship_and_verify_and_top_cover_all_namespaces, 180)
     node_expect(
         node,
         "$A user add ops --role operator --rule 'deny pub,sub,consume,ensure,manage stream:s' "
-        "> $D/user",
+        "--force > $D/user",
         OK);
     node_expect(node, AS_USER "$A store ship --wait 2> $D/err", DENIED);
     node_expect(node, "grep \"hide streams of namespace 'games'\" $D/err", OK);

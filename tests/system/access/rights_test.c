@@ -69,7 +69,7 @@ TEST_WITHIN(users_have_a_thousand_rules_of_the_greatest_size, 180)
                 OK);
 }
 
-TEST_WITHIN(slips_in_rules_are_refused_or_get_a_warning, 180)
+TEST_WITHIN(slips_in_rules_are_refused, 180)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     node_expect(node,
@@ -84,7 +84,7 @@ TEST_WITHIN(slips_in_rules_are_refused_or_get_a_warning, 180)
                        "save --rule \"$r\" | grep 'no comment'; done; "
                        "save --rule 'allow pub, sub stream:a' | grep 'none between'; "
                        "save --role read --rule 'deny sub topic:sales' | grep 'write stream:'; "
-                       "! save --role read --rule 'deny sub topic:news' | grep warning",
+                       "save --role read --rule 'deny sub topic:news' | grep changed",
                 OK);
 }
 
@@ -169,8 +169,9 @@ TEST_WITHIN(hidden_streams_look_like_missing_ones_and_give_no_records, 180)
                 "user ann --role consume --rule 'deny sub stream:*'; "
                 "for s in pay gone never; do denied as ann group ls $s; "
                 "denied as ann stream info $s; denied as ann consume $s --ephemeral -n 1; done; "
-                "$A user set ann --role consume --rule 'deny consume stream:pay' 2>&1 | "
-                "grep 'warning.*can still read'",
+                "$A user set ann --role consume --rule 'deny consume stream:pay' "
+                "--lift 'deny sub stream:*' 2>&1 | "
+                "grep 'BAD_CONFIG.*can still read'",
                 OK);
 }
 

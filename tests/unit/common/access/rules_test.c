@@ -1,4 +1,5 @@
 #include "common/access/rules.h"
+#include "common/access/rules_advice.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -180,7 +181,7 @@ TEST(denying_sub_for_a_stream_denies_consume_too)
     ck_assert(rules_allow(rules, ACCESS_SUB | ACCESS_CONSUME, &wish, NULL));
 }
 
-TEST(rules_that_do_not_do_what_they_seem_to_get_a_warning)
+TEST(rules_that_do_not_do_what_they_seem_to_have_a_flaw)
 {
     static const uint32_t consume = ACCESS_SUB | ACCESS_CONSUME;
     struct {
@@ -203,12 +204,15 @@ TEST(rules_that_do_not_do_what_they_seem_to_get_a_warning)
         {consume, "deny consume stream:a@g", "", NULL},
         {0, "allow pub stream:a.#", "deny pub stream:a.b", NULL},
         {0, "allow consume stream:a@g", "", NULL},
+        {ACCESS_SUB, "allow sub topic:_INBOX.payroll", "", NULL},
+        {ACCESS_SUB, "allow sub stream:_amqp.relay", "deny sub stream:a", NULL},
+        {ACCESS_SUB, "allow sub,ensure stream:#", "", NULL},
         {ACCESS_PUB, "allow ensure stream:a", "deny manage stream:#", NULL},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         char *texts[] = {cases[i].rule, cases[i].other};
         struct rules *rules = rules_new(texts, cases[i].other[0] != '\0' ? 2 : 1);
-        const char *warning = rules_warning(rules, cases[i].verbs, 0);
+        const char *warning = rules_flaw(rules, cases[i].verbs, 0);
         bool is_right = cases[i].warning == NULL
                             ? warning == NULL
                             : warning != NULL && strstr(warning, cases[i].warning) != NULL;

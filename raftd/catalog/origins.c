@@ -1,0 +1,66 @@
+/* origins: a stream remembers the names under which its records were first published, so that a
+ * rule which denies reading them goes on to count (CatalogStream.origins). While a group names a
+ * dead-letter stream, frontd sees that in the group. Must change nothing below level 7. */
+#include "raftd/catalog/private.h"
+
+#include "common/base/str.h"
+#include "common/gateways/amqp_names.h"
+#include "common/gateways/kafka_topic.h"
+
+enum { ORIGINS_BYTES_MAX = 16 << 10 };
+#define ALL_NAMES "# " /* stands for more names than fit */
+
+/* A partition counts as its topic. */
+static void add_name(struct buf *origins, struct span name)
+{
+    struct span topic;
+    (void) kafka_partition_of(name, &topic); /* any partition */
+    for (struct span rest = buf_span(origins); rest.size != 0;) {
+        struct span known = str_take(&rest, ' ');
+        if (span_equal(known, topic) || span_is(known, "#")) {
+            return;
+        }
+    }
+    buf_append(origins, topic);
+    buf_append_byte(origins, ' ');
+    if (origins->size > ORIGINS_BYTES_MAX) {
+        buf_set(origins, span_of(ALL_NAMES));
+    }
+}
+
+void catalog_origins_leave(struct catalog *self, const struct catalog_group *group)
+{
+    const struct catalog_stream *source = group->stream;
+    struct span name = span_of(spec_text(&group->spec, SPEC_GROUP_DLQ_STREAM));
+    /* A trial is undone, and AMQP's relay passes its records on. */
+    if (self->mode.level < CLUSTER_LEVEL_SEVEN || self->undo != NULL || name.size == 0 ||
+        span_is(name, AMQP_RELAY_STREAM)) {
+        return;
+    }
+    struct catalog_stream *target = catalog_stream_of(self, catalog_stream_namespace(source), name);
+    if (target == NULL || target == source) {
+        return;
+    }
+    size_t size_before = target->origins.size;
+    add_name(&target->origins, span_of(source->name));
+    for (struct span rest = buf_span(&source->origins); rest.size != 0;) {
+        add_name(&target->origins, str_take(&rest, ' '));
+    }
+    if (target->origins.size != size_before) {
+        catalog_tell(self, &(struct catalog_change){.kind = CATALOG_STREAM_PUT, .stream = target});
+    }
+}
+
+void catalog_origins_leave_all(struct catalog *self, const struct catalog_stream *stream)
+{
+    LIST_EACH (const struct catalog_group, group, &stream->groups, link) {
+        catalog_origins_leave(self, group);
+    }
+}
+
+void catalog_origins_keep_name(const struct catalog *self, struct catalog_stream *stream)
+{
+    if (self->mode.level >= CLUSTER_LEVEL_SEVEN) {
+        add_name(&stream->origins, span_of(stream->name));
+    }
+}
