@@ -461,7 +461,7 @@ static int run_with_topics(struct ctl *ctl, const struct planfile *file, struct 
     result = result == 0 ? run_all(&run, dry_run) : result;
     for (size_t i = 0; result == 0 && !dry_run && i < file->count; i++) {
         if (old_counts[i] != 0 && old_counts[i] < file->objects[i].partitions) {
-            result = spread_after_growth(ctl, file, &file->objects[i], old_counts[i]);
+            result = spread_pauses(ctl, file->objects[i].name, old_counts[i]);
         }
     }
     mem_free(old_counts);

@@ -216,7 +216,7 @@ static const char *delete_question(const struct ctl *ctl)
 static int check_gone(struct ctl *ctl)
 {
     struct rg_stream_info info;
-    int error = rg_stream_describe(ctl->client, ctl->arguments[0], &info);
+    int error = rg_stream_describe(ctl->client, CURRENT_ADDRESS(ctl), &info);
     return error == ERR_DENIED ? CTL_FAIL_CALL(ctl, error, "cannot %s", ctl->what) : 0;
 }
 

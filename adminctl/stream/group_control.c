@@ -172,7 +172,7 @@ static int group_set_floor(struct ctl *ctl)
         return result;
     }
     result =
-        rg_group_set_floor(ctl->client, ctl->arguments[0], ctl->arguments[1], floor, given_note);
+        rg_group_set_floor(ctl->client, CURRENT_ADDRESS(ctl), ctl->arguments[1], floor, given_note);
     if (result < 0) {
         return CTL_FAIL_CALL(ctl, result, "cannot set the floor of group '%s' of stream '%s'",
                              ctl->arguments[1], ctl->arguments[0]);

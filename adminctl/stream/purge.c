@@ -136,7 +136,7 @@ static int stream_remove(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    result = rg_stream_remove(ctl->client, ctl->arguments[0], &what, &removed);
+    result = rg_stream_remove(ctl->client, CURRENT_ADDRESS(ctl), &what, &removed);
     if (result < 0) {
         if (removed != 0) {
             ctl_note("%" PRIu64 " records were removed before the error", removed);
