@@ -7,6 +7,7 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/gateways/kafka_partitioner.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/show/words.h"
 
@@ -28,6 +29,18 @@ const char *partitions_name(const char *topic, uint32_t partition, char room[NAM
         name = kafka_partition_name(name, partition, mapped);
     }
     return str_format(room, NAME_SIZE_MAX + 1, "%.*s", (int) name.size, (const char *) name.data);
+}
+
+const char *partitions_address(const char *topic, uint32_t count, uint32_t partition,
+                               char room[PARTITIONS_ADDRESS_SIZE])
+{
+    return str_format(room, PARTITIONS_ADDRESS_SIZE, "%s%s", PARTITION_NAME(topic, partition),
+                      partition == 0 && count > 1 ? "._p0" : "");
+}
+
+uint32_t partition_of_key(struct rg_bytes key, uint32_t count)
+{
+    return key.size != 0 ? kafka_partition_of_key(span_make(key.data, key.size), count) : 0;
 }
 
 bool partitions_number(const char *topic, const char *stream, uint32_t *ret_partition)

@@ -68,6 +68,22 @@ const char *partitions_name(const char *topic, uint32_t partition, char room[NAM
 #define PARTITION_NAME(topic, partition)                                                           \
     partitions_name((topic), (partition), (char[NAME_SIZE_MAX + 1]){0})
 
+/* To the library, a topic's name means all partitions. So call it with the address of a partition:
+ * the name of its stream, or NAME._p0 for the first of several. Returns `room`. */
+enum { PARTITIONS_ADDRESS_SIZE = NAME_SIZE_MAX + sizeof("._p0") };
+const char *partitions_address(const char *topic, uint32_t count, uint32_t partition,
+                               char room[PARTITIONS_ADDRESS_SIZE]);
+#define PARTITION_ADDRESS(topic, count, partition)                                                 \
+    partitions_address((topic), (count), (partition), (char[PARTITIONS_ADDRESS_SIZE]){0})
+/* The address of the partition whose stream is in ctl->arguments[0]. */
+#define CURRENT_ADDRESS(ctl)                                                                       \
+    ((ctl)->partitions->count > 1 && (ctl)->partitions->current == 0                               \
+         ? PARTITION_ADDRESS((ctl)->partitions->topic, (ctl)->partitions->count, 0)                \
+         : (ctl)->arguments[0])
+
+/* The partition of a key. Records without a key stay in partition 0, so they keep their order. */
+uint32_t partition_of_key(struct rg_bytes key, uint32_t count);
+
 /* Is the stream named like a partition of the topic? */
 bool partitions_number(const char *topic, const char *stream, uint32_t *ret_partition);
 

@@ -12,7 +12,6 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
-#include "adminctl/base/partitioner.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/progress.h"
 #include "adminctl/base/request.h"
@@ -25,9 +24,9 @@ struct stage {
     struct member member;
     const char *source;
     const char *target;
-    uint32_t target_count;               /* of the partitions that get outputs */
-    const char *first_target;            /* the stream of partition 0 */
-    char target_name[NAME_SIZE_MAX + 1]; /* of one of them */
+    uint32_t target_count;                     /* of the partitions that get outputs */
+    const char *first_target;                  /* the stream of partition 0 */
+    char target_name[PARTITIONS_ADDRESS_SIZE]; /* of one of them */
     bool by_lines;
     bool drops_ttl;
     bool has_lifetimes;  /* some outputs need a table */
@@ -116,10 +115,10 @@ static const char *target_of(struct stage *self, const struct member_lane *lane,
     if (count <= 1) {
         return self->first_target;
     }
-    return partitions_name(self->target,
-                           record->key.size != 0 ? partition_of_key(record->key, count)
-                                                 : lane->partition % count,
-                           self->target_name);
+    return partitions_address(self->target, count,
+                              record->key.size != 0 ? partition_of_key(record->key, count)
+                                                    : lane->partition % count,
+                              self->target_name);
 }
 
 static void add_header(struct stage *self, struct rg_header header)

@@ -22,7 +22,6 @@
 #include "common/wire/scan.h"
 
 #include "adminctl/base/command.h"
-#include "adminctl/base/partitioner.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/messages/pub.h"
@@ -85,6 +84,15 @@ void pub_turn_to(struct pub *self, uint32_t partition)
     self->stream = partitions_name(self->topic, partition, self->partition_name);
 }
 
+const char *pub_address(struct pub *self)
+{
+    const struct partitions *chosen = self->ctl->partitions;
+    bool is_first = (self->topic != NULL ? self->partition : chosen->current) == 0;
+    return is_first && chosen->count > 1
+               ? partitions_address(chosen->topic, chosen->count, 0, self->address)
+               : self->stream;
+}
+
 /* --- in the background --- */
 
 /* Called once for each line, in the order of publishing. So self->answered is the line's number. */
@@ -120,14 +128,13 @@ static void done_in_topic(void *ud, int result, uint64_t offset)
     mem_free(line);
 }
 
-/* Records without a key stay in partition 0, so that they keep their order. */
 static int send_to_topic(struct pub *self, const struct rg_message *message)
 {
     struct sent_line *line = MEM_NEW(struct sent_line);
-    pub_turn_to(self,
-                message->key.size != 0 ? partition_of_key(message->key, self->partitions) : 0);
+    pub_turn_to(self, partition_of_key(message->key, self->partitions));
     *line = (struct sent_line){self, self->lines, self->partition};
-    int error = rg_publish_async(self->ctl->client, self->stream, message, done_in_topic, line);
+    int error =
+        rg_publish_async(self->ctl->client, pub_address(self), message, done_in_topic, line);
     if (error != 0) {
         mem_free(line);
     }
@@ -146,7 +153,7 @@ static void pub_in_background(struct pub *self, struct lines *lines)
         self->lines++;
         error = self->topic != NULL
                     ? send_to_topic(self, &message)
-                    : rg_publish_async(self->ctl->client, self->stream, &message, done, self);
+                    : rg_publish_async(self->ctl->client, pub_address(self), &message, done, self);
         progress_step(&self->progress, 1);
     }
     if (error < 0) {
@@ -171,23 +178,25 @@ static int find_end(struct pub *self, struct rg_stream_info *ret_info)
     uint64_t until = ctl_now_ms() + PUB_RETRY_MS;
     int result = 0;
     do {
-        result = rg_stream_describe(self->ctl->client, self->stream, ret_info);
+        result = rg_stream_describe(self->ctl->client, pub_address(self), ret_info);
     } while (result < 0 && rg_error_is_retryable(result) && ctl_now_ms() < until);
     return result;
 }
 
 /* The large limits need a further right, so only a record that needs them asks for them. */
-static int try_once(const struct pub *self, const struct pub_lines *some,
-                    const struct rg_expect *expect, struct rg_published *ret_published)
+static int try_once(struct pub *self, const struct pub_lines *some, const struct rg_expect *expect,
+                    struct rg_published *ret_published)
 {
     struct rg_client *client = self->ctl->client;
     if (!self->is_import) {
-        return rg_publish_batch(client, self->stream, some->messages, some->count, expect,
+        return rg_publish_batch(client, pub_address(self), some->messages, some->count, expect,
                                 ret_published);
     }
-    int result = publish_encoded(client, self->stream, some->records, false, expect, ret_published);
+    int result =
+        publish_encoded(client, pub_address(self), some->records, false, expect, ret_published);
     return result == RG_ERR_TOO_LARGE && some->count == 1
-               ? publish_encoded(client, self->stream, some->records, true, expect, ret_published)
+               ? publish_encoded(client, pub_address(self), some->records, true, expect,
+                                 ret_published)
                : result;
 }
 

@@ -2,7 +2,6 @@
 #include "common/base/err.h"
 
 #include "adminctl/base/command.h"
-#include "adminctl/base/partitioner.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/records/message.h"
 
@@ -30,7 +29,7 @@ static int write_key(struct ctl *ctl)
 {
     const struct rg_put_options options = {library_value(given_offset),
                                            library_value(given_ttl_ms)};
-    const char *stream = ctl->arguments[0];
+    const char *stream = CURRENT_ADDRESS(ctl);
     struct rg_message message = {.key = message_bytes(ctl->arguments[1])};
     bool is_put = strcmp(ctl->noun, "put") == 0;
     uint64_t offset = 0;
@@ -93,7 +92,8 @@ static int cmd_del(struct ctl *ctl)
     if (!ctl->partitions->is_whole || ctl->partitions->current == home_of_key(ctl)) {
         return write_key(ctl);
     }
-    int error = rg_get(ctl->client, ctl->arguments[0], message_bytes(ctl->arguments[1]), &record);
+    int error =
+        rg_get(ctl->client, CURRENT_ADDRESS(ctl), message_bytes(ctl->arguments[1]), &record);
     bool has_value = record != NULL && !rg_record_is_null(record);
     rg_record_free(&record);
     if (error < 0) {

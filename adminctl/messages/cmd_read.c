@@ -130,7 +130,7 @@ static int get_newer(struct ctl *ctl)
     struct rg_record *record = NULL;
     const char *key = ctl->arguments[1];
     int error =
-        rg_get(ctl->client, ctl->arguments[0], (struct rg_bytes){key, strlen(key)}, &record);
+        rg_get(ctl->client, CURRENT_ADDRESS(ctl), (struct rg_bytes){key, strlen(key)}, &record);
     const char *what = STR_FORMAT(512, "get key '%.200s' of stream '%s'", key, ctl->arguments[0]);
     if (error == RG_ERR_QUOTA) {
         return ctl_fail_with(error, rg_last_error(ctl->client), "raise memory.keys in logd.conf",

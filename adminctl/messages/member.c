@@ -19,7 +19,6 @@
 #include "adminctl/base/partitions.h"
 #include "adminctl/base/request.h"
 #include "adminctl/records/message.h"
-#include "adminctl/spec/spread.h"
 
 enum { RETRY_FIRST_MS = 100, RETRY_MAX_MS = 60000 };
 enum { TURN_MESSAGES = 256, TOPIC_PREFETCH_BYTES = 16 << 20 };
@@ -159,7 +158,7 @@ static int join_lane(struct member_lane *lane, const char *stream, unsigned flag
         result = rg_consumer_limit_work(lane->consumer, (uint32_t) self->max_work_ms);
     }
     if (result == RG_ERR_DIFFERS && self->group != NULL) {
-        return ctl_fail_with(result, "it exists with another filter or mode",
+        return ctl_fail_with(result, rg_last_error(client),
                              "compare with `adminctl group info`; leave the option out, or use "
                              "another group",
                              "cannot join group '%s' of stream '%s'", self->group, stream);
@@ -217,14 +216,6 @@ static struct backlog count_backlog(const struct member *self)
 int member_join(struct member *self, const char *stream, unsigned flags)
 {
     const struct partitions *chosen = self->ctl->partitions;
-    const struct rg_consume_options *options = &self->options;
-    if (self->group != NULL && !options->ephemeral && (chosen->is_whole || chosen->current != 0)) {
-        /* for the topic, the group is not new: --from must not skip records of added partitions */
-        int result = spread_group(self->ctl, self->group, chosen->is_whole ? NULL : self->from);
-        if (result != 0) {
-            return result;
-        }
-    }
     self->wakeup = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (self->wakeup < 0) {
         return ctl_refuse(RG_ERR_IO, "cannot wait for messages: %s", strerror(errno));
@@ -235,8 +226,11 @@ int member_join(struct member *self, const char *stream, unsigned flags)
     choose_prefetch(self, stream);
     for (uint32_t i = 0; i < self->lane_count; i++) {
         self->lanes[i] = (struct member_lane){.member = self, .partition = chosen->current + i};
-        int result =
-            join_lane(&self->lanes[i], i != 0 ? PARTITION_NAME(chosen->topic, i) : stream, flags);
+        int result = join_lane(
+            &self->lanes[i],
+            chosen->count > 1 ? PARTITION_ADDRESS(chosen->topic, chosen->count, chosen->current + i)
+                              : stream,
+            flags);
         if (result != 0) {
             member_leave(self, result);
             return result;

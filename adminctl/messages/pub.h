@@ -10,6 +10,7 @@
 #include "common/base/span.h"
 
 #include "adminctl/base/ctl.h"
+#include "adminctl/base/partitions.h"
 #include "adminctl/records/lines.h"
 #include "adminctl/base/progress.h"
 
@@ -27,6 +28,7 @@ struct pub {
     bool has_turned;
     bool is_spread; /* over more than one partition so far */
     char partition_name[NAME_SIZE_MAX + 1];
+    char address[PARTITIONS_ADDRESS_SIZE];
     bool is_brief;              /* say in one line that all is stored */
     struct rg_message template; /* key and headers of every record */
     const char *id;             /* pattern of IDs: see pub_id_append; NULL: no IDs */
@@ -75,6 +77,9 @@ struct rg_message pub_message(const struct pub *self, struct span line);
 
 /* Publish to this partition of self->topic from now on. */
 void pub_turn_to(struct pub *self, uint32_t partition);
+
+/* What the library calls the stream or partition that is published to. Valid until the next call. */
+const char *pub_address(struct pub *self);
 
 /* Append the ID for a line. In the pattern, {n} stands for the line's number from 1 on, {hash} for
  * 32 hex digits of its content, {line} for the line itself. */

@@ -13,7 +13,6 @@
 #include "common/base/mem.h"
 #include "common/base/str.h"
 
-#include "adminctl/base/partitioner.h"
 #include "adminctl/records/message.h"
 #include "adminctl/messages/pub.h"
 #include "adminctl/records/record_json.h"
@@ -118,7 +117,7 @@ static void on_unknown(void *ud, struct span field, bool is_of_header)
 /* Without a key, it must be the same in each run: only there is its ID known. */
 static uint32_t partition_of(const struct pub *pub, struct rg_bytes key)
 {
-    return pub->topic != NULL && key.size != 0 ? partition_of_key(key, pub->partitions) : 0;
+    return pub->topic != NULL ? partition_of_key(key, pub->partitions) : 0;
 }
 
 /* Make the records from lines in JSON. They end before the first line that is no record. */
@@ -288,8 +287,8 @@ static int send_in_order(struct pub *self, void *ud, const struct pub_lines *som
     struct rg_expect *expect = ud;
     struct rg_published published = {0};
     struct rg_record_result results[PUB_BATCH_LINES];
-    int result = rg_publish_each(self->ctl->client, self->stream, some->messages, count, expect,
-                                 results, &published);
+    int result = rg_publish_each(self->ctl->client, pub_address(self), some->messages, count,
+                                 expect, results, &published);
     const char *detail = rg_last_error(self->ctl->client);
     if (result == RG_ERR_TIMEOUT) {
         pub_note_failure(self, line, count, result, detail);
@@ -330,7 +329,7 @@ void pub_in_order(struct pub *self, struct lines *lines, const struct rg_expect 
     if (next.what != RG_EXPECT_NOTHING) {
         /* send the stream's ID with all batches: the name may be given to another stream
          * meanwhile */
-        int result = rg_stream_describe(self->ctl->client, self->stream, &info);
+        int result = rg_stream_describe(self->ctl->client, pub_address(self), &info);
         if (result == RG_OK) {
             next.stream_id = info.stream_id;
         } else if (result != RG_ERR_NOT_FOUND && result != RG_ERR_STREAM_DELETED) {

@@ -108,7 +108,7 @@ static int ask_to_set(struct pub *pub, struct span batch)
     uint32_t field = 0;
     void *body = NULL;
     size_t size = 0;
-    VIEW_WRITE(&request, timers, WITH(stream, span_of(pub->stream)),
+    VIEW_WRITE(&request, timers, WITH(stream, span_of(pub_address(pub))),
                WITH(op, RAILGUN__TIMERS__OP__SET), WITH(batch, batch));
     int error = rg_raw_request(pub->ctl->client, FRAME__TIMERS, request.data, request.size, &field,
                                &body, &size);

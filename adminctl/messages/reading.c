@@ -38,8 +38,9 @@ static bool is_done(void)
 static int find_offset(struct ctl *ctl, struct rg_start at, uint64_t *ret_offset)
 {
     struct rg_reader *reader = NULL;
-    int error =
-        at.at != RG_START_OFFSET ? rg_reader_open(ctl->client, ctl->arguments[0], at, &reader) : 0;
+    int error = at.at != RG_START_OFFSET
+                    ? rg_reader_open(ctl->client, CURRENT_ADDRESS(ctl), at, &reader)
+                    : 0;
     *ret_offset = max_u64(reader != NULL ? rg_reader_offset(reader) : at.value, 1);
     rg_reader_close(&reader);
     return error;
@@ -61,7 +62,8 @@ static int read_partition(struct ctl *ctl)
     printing->to = place->end; /* a busy partition must not hold up the others */
     int error = self->to.at != RG_START_DEFAULT ? find_offset(ctl, self->to, &printing->to) : 0;
     if (error == 0) {
-        error = rg_reader_open_with(ctl->client, ctl->arguments[0], from, &self->options, &reader);
+        error =
+            rg_reader_open_with(ctl->client, CURRENT_ADDRESS(ctl), from, &self->options, &reader);
     }
     if (error < 0) {
         return CTL_FAIL_CALL(ctl, error, "cannot read stream '%s'", ctl->arguments[0]);

@@ -47,9 +47,9 @@ static int dedup_show(struct ctl *ctl)
 
     const char *stream = ctl->arguments[0];
     int error = given_id != NULL
-                    ? rg_dedup_find(ctl->client, stream,
+                    ? rg_dedup_find(ctl->client, CURRENT_ADDRESS(ctl),
                                     (struct rg_bytes){given_id, strlen(given_id)}, &info)
-                    : rg_dedup_describe(ctl->client, stream, &info);
+                    : rg_dedup_describe(ctl->client, CURRENT_ADDRESS(ctl), &info);
     if (error < 0) {
         return CTL_FAIL_CALL(ctl, error, "cannot show the IDs of '%s'", stream);
     }
@@ -78,8 +78,8 @@ static int dedup_forget(struct ctl *ctl)
         return result;
     }
     int error = rg_dedup_forget(
-        ctl->client, stream, (struct rg_bytes){given_id, given_id != NULL ? strlen(given_id) : 0},
-        &info);
+        ctl->client, CURRENT_ADDRESS(ctl),
+        (struct rg_bytes){given_id, given_id != NULL ? strlen(given_id) : 0}, &info);
     if (error < 0) {
         return CTL_FAIL_CALL(ctl, error, "cannot forget IDs of '%s'", stream);
     }

@@ -129,8 +129,8 @@ static int dlq_show(struct ctl *ctl)
         return result;
     }
     struct rg_dead_letters letters;
-    result = rg_dead_letters_list(ctl->client, ctl->arguments[0], ctl->arguments[1], offset - 1, 1,
-                                  &letters);
+    result = rg_dead_letters_list(ctl->client, CURRENT_ADDRESS(ctl), ctl->arguments[1], offset - 1,
+                                  1, &letters);
     if (result < 0) {
         return dlq_fail(ctl, result);
     }
@@ -228,7 +228,7 @@ static int replay_or_drop(struct ctl *ctl)
     LOCAL_BUF(unknown);
     LOCAL_MESSAGE(Railgun__DeadLettersOk, ok);
     Railgun__DeadLetters request = {MESSAGE(dead_letters),
-                                    .stream = STR_FORMAT(512, "%s", stream),
+                                    .stream = STR_FORMAT(512, "%s", CURRENT_ADDRESS(ctl)),
                                     .group = STR_FORMAT(512, "%s", group),
                                     .ranges = range_list,
                                     .n_ranges = (size_t) ranges,

@@ -442,13 +442,15 @@ static int pause_or_resume(struct ctl *ctl)
         return result != 0 ? result : accept_loss(ctl);
     }
     struct rg_group_info info = {0};
-    int error = is_pause ? rg_group_pause(ctl->client, ctl->arguments[0], ctl->arguments[1], NULL)
-                         : rg_group_info(ctl->client, ctl->arguments[0], ctl->arguments[1], &info);
+    int error = is_pause
+                    ? rg_group_pause(ctl->client, CURRENT_ADDRESS(ctl), ctl->arguments[1], NULL)
+                    : rg_group_info(ctl->client, CURRENT_ADDRESS(ctl), ctl->arguments[1], &info);
     if (error == 0 && info.delayed != 0) { /* not otherwise: an open request would be repeated */
-        error = rg_group_release(ctl->client, ctl->arguments[0], ctl->arguments[1], 0, 0, 0, NULL);
+        error =
+            rg_group_release(ctl->client, CURRENT_ADDRESS(ctl), ctl->arguments[1], 0, 0, 0, NULL);
     }
     if (error == 0 && !is_pause) {
-        error = rg_group_resume(ctl->client, ctl->arguments[0], ctl->arguments[1], NULL);
+        error = rg_group_resume(ctl->client, CURRENT_ADDRESS(ctl), ctl->arguments[1], NULL);
     }
     rg_group_info_free(&info);
     return error != 0 ? CTL_FAIL_CALL(ctl, error, "cannot %s", ctl->what)

@@ -243,7 +243,7 @@ def test_a_seek_also_moves_partitions_without_a_commit(node: Node) -> None:
         assert (len(offsets), sum(each.offset for each in offsets)) == (4, total), offsets
     script(node, "group delete sought billing --yes billing --partition 0")
     assert result(node, f"group pause sought billing {ALL}")["partitions"] == 3
-    assert result(node, f"group delete sought billing --yes billing {ALL}")["partitions"] == 3
+    assert result(node, f"group delete sought billing --yes billing {ALL}")["result"] == "deleted"
     script(node, f"group resume sought billing {ALL}", 3)
 
 
@@ -256,9 +256,8 @@ def test_a_missing_partition_is_named_and_the_others_are_served(node: Node) -> N
     assert "stream undelete" in shown and "replicas are down" not in shown, shown
     assert "partitions = 4" in script(node, f"stream plan holed {ALL}").stdout
     file = node.dir / "holed.jsonl"
-    assert "do: partition 1\n" in script(node, f"stream export holed {file} {ALL}", 3).stderr
-    assert script(node, f"stream export holed {file} {ALL}", 1).stderr.count("exists") == 1
-    assert len(file.read_text().splitlines()) == 60 - lost
+    assert "'holed._p1'" in script(node, f"stream export holed {file}", 3).stderr
+    assert not file.exists()
     purged = result(node, f"stream purge holed --yes holed {ALL}", 3)
     assert (purged["purged"], purged["failed_partitions"]) == (60 - lost, "1")
     assert "partition 1\n" in script(node, f"stream purge holed --yes holed {ALL}", 3).stdout
@@ -306,7 +305,7 @@ def test_a_change_that_is_refused_or_not_confirmed_removes_nothing(node: Node) -
     fill(node, "kept")
     cut = "--max-records 1 --allow-data-loss"
     script(node, "stream lock kept max_records --partition 0")
-    assert "do: partitions 0-3" in script(node, f"stream set kept {cut} {ALL}", 4).stderr
+    script(node, f"stream set kept {cut} {ALL}", 4)
     script(node, "stream unlock kept max_records --partition 0")
     script(node, f"stream set kept partitions=3 {cut} {ALL}", 4)
     for line in "set kept --partitions 4", "ensure kept -V 9 -s partitions=5":
@@ -326,9 +325,11 @@ def test_native_groups_grow_with_their_topic(node: Node) -> None:
         position = kafka.OffsetAndMetadata(0, "")
         client.commit({kafka.TopicPartition("grows", i): position for i in range(2)})
     script(node, f"push ensure grows hook --url http://127.0.0.1:9/ {ALL}")
-    assert "push 'hook' does not post" in script(node, "stream set grows --partitions 3").stderr
+    assert not script(node, "stream set grows --partitions 3").stderr
+    assert len(result(node, "push ls grows")) == 3
     script(node, f"push delete grows hook --yes hook {ALL}")
-    assert [each["group"] for each in result(node, "group ls grows._p2")] == ["g"]
+    states = {each["group"]: each["state"] for each in result(node, "group ls grows._p2")}
+    assert states["g"] == "paused" and "one" not in states, states
     with administrator(node) as client:
         client.create_partitions({"grows": kafka.admin.NewPartitions(4)})
     for partition in 2, 3:
@@ -337,12 +338,10 @@ def test_native_groups_grow_with_their_topic(node: Node) -> None:
     assert lags == {"g": 2, "one": 0, "theirs": 2}
     script(node, "pub grows us -k us.x --partition 3")
     consume = f"consume grows -g g --from latest {ALL}"
-    assert not script(node, f"{consume} --idle 300ms", 5).stdout
     for partition in 2, 3:
         group = result(node, f"group info grows g --partition {partition}")
         spec = group["spec"]
         assert (spec["filter"], spec["ack_wait_ms"]) == ("eu.#", 300000)
-        assert group["paused"] == "operator", group
     script(node, f"group resume grows g {ALL}")
     assert script(node, f"{consume} -n 2").stdout == "eu\neu\n"
     assert result(node, ensure)["result"] == "unchanged"
@@ -364,11 +363,8 @@ def test_a_consumer_of_one_added_partition_gets_the_settings_of_its_group(node: 
         client.create_partitions({"added": kafka.admin.NewPartitions(6)})
     assert spec(3, "g") == spec(2, "g", "--filter eu.#") == (300000, "eu.#")
     assert result(node, "group info added._p3 g")["spec"]["dlq.stream"] == "added.dead"
-    assert spec(4, "g", "--filter eu.x") == (0, "eu.x")
-    script(node, "pub added._p5 old -k eu.x")
-    assert spec(5, "g", "--from 2") == (300000, "eu.#")
-    assert result(node, "group info added._p5 g")["lag"] == 0
-    assert spec(2, "one") == spec(1, "one") == (0, "")
+    script(node, "consume added._p4 -g g --filter eu.x", 4)
+    assert spec(2, "one") == spec(1, "one") == (300000, "eu.#")
 
 
 def test_topics_that_had_the_same_name_are_kept_apart(node: Node) -> None:

@@ -103,7 +103,10 @@ def test_a_topic_grows_as_a_whole_and_never_shrinks(node: Node) -> None:
 
 def test_settings_reach_the_chosen_partitions(node: Node) -> None:
     def ages() -> list[int]:
-        return [spec(node, name)["max_age_ms"] // 1000 for name in streams(node, "aged")]
+        return [
+            ask(node, f"stream info aged --partition {i}")["spec"]["max_age_ms"] // 1000
+            for i in range(3)
+        ]
 
     do(node, "stream ensure aged --partitions 3 --max-age 10s")
     do(node, "stream set aged max_age=15s")
@@ -153,7 +156,7 @@ def test_an_interrupted_restore_continues_only_with_its_own_file(node: Node) -> 
         do(node, f"quota set small {quota}")
         said = do(node, "-N small stream restore cut.tar", 1)
         assert "QUOTA" in said and "stays closed" in said and "--yes cut -N small" in said, said
-        assert ask(node, "-N small stream info cut")["spec"]["restoring"] == "true"
+        assert ask(node, "-N small stream info cut --partition 0")["spec"]["restoring"] == "true"
     do(node, "quota set small --groups 2")
     do(node, "-N small stream set cut._p3 restoring=false")  # as the last steps do
     assert "not from this backup" in do(node, "-N small stream restore later.tar", CONFLICT)
@@ -231,7 +234,8 @@ def test_an_exported_plan_changes_nothing_and_makes_the_same_elsewhere(node: Nod
     assert node.adminctl("-N", "there", "stream", "plan") == plan
     do(node, "-N here stream plan missing", NOT_FOUND)
     entry = 'streams = ({ name = "t"; %s groups = ({ name = "new"; }); });'
-    assert "partitions = 3" in do(node, "-N there stream ensure -f -", stdin=entry % "")
+    do(node, "-N there stream ensure -f -", stdin=entry % "")
+    assert sum(each["group"] == "new" for each in ask(node, "-N there group ls --all")) == 3
     do(node, "-N there stream ensure -f -", stdin=entry % "version = 2; partitions = 4;")
     assert sum(each["group"] == "new" for each in ask(node, "-N there group ls --all")) == 4
 
@@ -239,9 +243,9 @@ def test_an_exported_plan_changes_nothing_and_makes_the_same_elsewhere(node: Nod
 def test_settings_that_would_do_something_else_are_refused(node: Node) -> None:
     for line, remedy in (
         ("stream ensure q --retention acked", ""),
-        ("stream set q --max-records 100 --allow-data-loss", "--refuse-when-full"),
+        ("stream set q --max-records 100 --allow-data-loss", "refuse_when_full"),
         ("stream set q --max-records 100 --refuse-when-full --allow-data-loss", ""),
-        ("stream ensure r --retention interest --max-age 1d", "--retention-force"),
+        ("stream ensure r --retention interest --max-age 1d", "retention_force"),
         ("group ensure q a", ""),
         ("group ensure q a --filter 'us.*,eu.>'", "write 'eu.*.#' for 'eu.>'"),
         ("group set q a filter=us.>", "write 'us.*.#'"),
@@ -249,7 +253,7 @@ def test_settings_that_would_do_something_else_are_refused(node: Node) -> None:
         ("group set q a --ack-wait 30", "has no unit"),
         ("group set q a backoff=1s,5", "has no unit"),
         ("group set q a ack_wait_ms=30 filter=eu.#", ""),
-        ("group set q a --dlq-max-failed 3", "without --dlq"),
+        ("group set q a --dlq-max-failed 3", "dlq.stream"),
     ):
         said = do(node, line, USAGE if remedy else 0)
         assert remedy in said and ("adminctl:" in said) == bool(remedy), (line, said)

@@ -191,12 +191,12 @@ def test_settings_without_effect_are_refused(node: Node) -> None:
     do(node, "stream ensure w1 --retention acked")
     do(node, "stream ensure w2 --retention acked --partitions 2")
     for line, remedy in (
-        (f"stream ensure w5 {queue}", "--refuse-when-full"),
-        (f"stream ensure w6 {queue} --partitions 2", "--refuse-when-full"),
-        (f"stream ensure -f {plan}", "--refuse-when-full"),
-        ("stream set w1 --max-records 200 --allow-data-loss", "--refuse-when-full"),
-        ("stream set w2 --max-records 2 --allow-data-loss --all-partitions", "--refuse-when-full"),
-        ("stream ensure w1 --max-records 400 --version 9 --allow-data-loss", "--refuse-when-full"),
+        (f"stream ensure w5 {queue}", "refuse_when_full"),
+        (f"stream ensure w6 {queue} --partitions 2", "refuse_when_full"),
+        (f"stream ensure -f {plan}", "refuse_when_full"),
+        ("stream set w1 --max-records 200 --allow-data-loss", "refuse_when_full"),
+        ("stream set w2 --max-records 2 --allow-data-loss --all-partitions", "refuse_when_full"),
+        ("stream ensure w1 --max-records 400 --version 9 --allow-data-loss", "refuse_when_full"),
         ("group ensure w1 f --filter eu.>", "'eu.*.#'"),
         ("consume w1 -g c --filter eu.> --idle 100ms", "'eu.*.#'"),
         ("push ensure w1 p --filter eu.> --url https://127.0.0.1:1/", "'eu.*.#'"),
