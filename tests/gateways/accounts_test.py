@@ -90,6 +90,7 @@ def ways_in(node: Node, account: str, host: str = "127.0.0.1") -> dict[str, bool
         "native": adminctl(node, account, at("frontd-0.port"), "read", "payroll") == "salary\n",
         "http": serves("frontd-0.port", "/v1/streams/payroll/records"),
         "kafka": as_account(account, *kcat) == "salary\n",
+        "kafka names": "payroll" in as_account(account, *kcat[:3], "-L"),
         "nats": nats_answer(account, host, port(node, "frontd-15.nats.port")) == "PONG",
         "nats monitor": serves("frontd-15.nats_monitor.port", "/jsz"),
         "amqp": as_account(account, *amqp) == "True\n",
