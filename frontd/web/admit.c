@@ -224,11 +224,17 @@ void web_admit(struct web_client *self)
     const char *header = web_header(call, "Authorization");
     const char *ticket = web_param(call, "ticket");
     const char *problem = web_condition_problem(self);
+    const char *unused = web_unused_header(self);
     if (!count(self)) {
         return;
     }
     if (problem != NULL) {
         web_refuse(self, HTTP_STATUS_PRECONDITION_FAILED, ERR_UNSUPPORTED, problem);
+    } else if (unused != NULL) {
+        web_refuse(self, HTTP_STATUS_BAD_REQUEST, ERR_BAD_REQUEST,
+                   STR_FORMAT(200,
+                              "%.64s: this route does not take the header, or takes it only once",
+                              unused));
     } else if ((self->now.route->flags & WEB_PUBLIC) != 0) {
         self->now.is_admitted = true;
     } else if ((self->now.route->flags & WEB_LATE_TOKEN) != 0 ||

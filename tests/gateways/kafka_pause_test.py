@@ -18,8 +18,8 @@ from kafka_wire_test import Client
 def prepare(node: Node, name: str) -> None:
     """The group has no offset in the last of three partitions."""
     create(node, **{name: 3})
-    for stream in name, f"{name}._p1":
-        node.adminctl("group", "floor", stream, name, "0")
+    for partition in "0", "1":
+        node.adminctl("group", "floor", name, name, "0", "--partition", partition)
 
 
 def wait_until_listed(node: Node, name: str, partitions: str = "0,1,2") -> None:

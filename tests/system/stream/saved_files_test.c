@@ -74,7 +74,8 @@ TEST_WITHIN(an_old_backup_does_not_expire_in_silence, 180)
 TEST(a_restored_stream_keeps_a_max_age_that_removes_nothing)
 {
     struct node *node CLOSED_BY(node_down) = NODE_UP();
-    expect(node, "$A stream ensure s --retention acked --max-age 1ms; seq 3 | $A pub s; "
+    expect(node, "$A stream ensure s --retention acked --max-age 1ms --set restoring=true; "
+                 "$A stream ensure s --set restoring=false; seq 3 | $A pub s; "
                  "$A stream backup s s.tar; $A stream restore s.tar --as kept 2> err; "
                  "grep 'expire at once' err && false; has kept '1 2 3'; "
                  "$A stream info kept -o json | grep -E '\"max_age_ms\": ?1\\b'");
