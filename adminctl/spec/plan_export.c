@@ -10,6 +10,7 @@
 #include "common/gateways/amqp_queue.h"
 #include "common/gateways/kafka_topic.h"
 #include "common/gateways/kafka_txn.h"
+#include "common/wire/cut_url.h"
 #include "common/wire/mirror.h"
 
 #include "adminctl/base/namespaces.h"
@@ -102,6 +103,13 @@ static int take_group(void *ud, const Railgun__ListItem *item)
     int result = stored_find(self->ctl, item->name, item->group, &answer);
     if (answer == NULL || answer->group->ephemeral) {
         return result;
+    }
+    const Railgun__PushSpec *push = answer->group->spec->push;
+    if (push != NULL && url_is_cut(span_or_empty(push->url))) {
+        return ctl_refuse(ERR_DENIED,
+                          "the plan would lack the URL of push '%s'. That needs the role admin, or "
+                          "the rule 'allow manage stream:%s@%s'",
+                          item->group, item->name, item->group);
     }
     buf_printf(&text, "        name = \"%s\";\n", item->group);
     plan_text_of_group(&text, answer->group->spec);

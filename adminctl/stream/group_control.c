@@ -151,6 +151,9 @@ static int group_delete(struct ctl *ctl)
     output_text(out, "stream", span_of(ctl->arguments[0]));
     output_text(out, "group", span_of(ctl->arguments[1]));
     output_text(out, "result", span_of("deleted"));
+    if (ctl->partitions->is_whole) {
+        output_number(out, "partitions", ctl->partitions->count);
+    }
     context_report(out, ctl);
     return report_end(&out);
 }

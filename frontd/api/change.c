@@ -2,6 +2,7 @@
 #include "frontd/api/change.h"
 
 #include "common/base/err.h"
+#include "common/base/text.h"
 #include "common/show/info.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
@@ -34,6 +35,11 @@ void api_ask_change(struct web_call *call, uint32_t type, struct span body)
     if (!web_param_flag(call, "all_partitions", &is_all) ||
         !web_param_flag(call, "allow_data_loss", &allows_loss) ||
         !web_param_flag(call, "dry_run", &is_dry_run)) {
+        return;
+    }
+    struct span content = text_trim(call->body);
+    if (type != BODY(ENSURE) && content.size != 0 && !span_is(content, "{}")) {
+        web_fail(call, ERR_BAD_REQUEST, "this route takes no body: give its options in the query");
         return;
     }
     LOCAL_SECRET(request);

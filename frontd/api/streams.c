@@ -18,6 +18,7 @@
 
 #include "frontd/api/change.h"
 #include "frontd/api/spec.h"
+#include "frontd/catalog/topic.h"
 
 WEB_FILE(streams_json, "frontd/api/streams.json");
 
@@ -157,7 +158,8 @@ static void make_secret(struct web_call *call, Railgun__GroupSpec *spec, struct 
 {
     const struct catalog *catalog = call->frontd->catalog;
     const struct catalog_stream *stream =
-        session_stream(call->session, span_of(web_param(call, "stream")));
+        session_stream(call->session, topic_real_name(catalog, call->session->namespace_,
+                                                      span_of(web_param(call, "stream"))));
     bool is_dry_run = false;
     if (!web_param_flag(call, "dry_run", &is_dry_run) || is_dry_run) {
         return;

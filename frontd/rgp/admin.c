@@ -13,12 +13,12 @@
 #include "common/wire/scan.h"
 
 #include "frontd/base/answer.h"
+#include "frontd/catalog/topic.h"
 #include "frontd/rgp/frames.h"
 #include "frontd/rgp/kinds.h"
 #include "frontd/rgp/list_topics.h"
 
-#define OP(name)        RAILGUN__GROUP_CONTROL__OP__##name
-#define FIRST_PARTITION "._p0"
+#define OP(name) RAILGUN__GROUP_CONTROL__OP__##name
 
 enum { FIELD_SCOPE = ENSURE__SCOPE };
 _Static_assert(FIELD_SCOPE == DESCRIBE__SCOPE && FIELD_SCOPE == DELETE__SCOPE &&
@@ -579,9 +579,9 @@ int handle_preview(struct session *self, const struct frame_view *view, const Ra
         return session_refuse(self, view, ERR_BAD_REQUEST,
                               "give one Ensure, Delete, Purge or seek of a stream or a group");
     }
-    size_t size = head.name.size - min_u64(head.name.size, strlen(FIRST_PARTITION));
-    if (span_is(span_after(head.name, size), FIRST_PARTITION)) {
-        head.name.size = size;
+    struct span real = topic_real_name(self->frontd->catalog, self->namespace_, head.name);
+    if (real.size != head.name.size) {
+        head.name = real;
         head.scope = RAILGUN__SCOPE__SCOPE_STREAM;
     }
     LOCAL_SECRET(named);

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
+#include "common/wire/catalog.view.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 
@@ -35,16 +36,92 @@ static uint64_t version_in(const struct admin *self, const struct admin_part *pa
     return group != NULL ? group->version : 0;
 }
 
-/* An EnsureAll, and the index of the partition for each of its Ensures. */
+/* --- locks: a setting that is locked in one partition stays as it is in all --- */
+
+static struct view_list locks_in(const struct admin *self, size_t index)
+{
+    const struct catalog_stream *stream = admin_stream(self, &self->parts[index]);
+    if (stream == NULL || self->group[0] == '\0') {
+        return catalog_stream_view(stream != NULL ? stream->message : span_of("")).locked;
+    }
+    const struct catalog_group *group =
+        catalog_find_group(self->errand.session->frontd->catalog, stream, span_of(self->group));
+    return catalog_group_view(group != NULL ? group->message : span_of("")).locked;
+}
+
+static bool has_path(struct view_list paths, struct span wanted)
+{
+    bool has = false;
+    for (struct span path; !has && view_next_bytes(&paths, &path);) {
+        has = span_equal(path, wanted);
+    }
+    return has;
+}
+
+/* Append the paths that any partition has locked, as the field of a LockOk. */
+static void find_locks(const struct admin *self, struct buf *all)
+{
+    for (size_t i = 0; i < self->count; i++) {
+        struct view_list paths = locks_in(self, i);
+        for (struct span path; view_next_bytes(&paths, &path);) {
+            if (!has_path(lock_ok_view(buf_span(all)).locked, path)) {
+                pb_append_bytes(all, LOCK_OK__LOCKED, path);
+            }
+        }
+    }
+}
+
+/* Append a message without the field that has this path, such as "dedup.window_ms". */
+static void put_without(struct buf *out, struct span message,
+                        const ProtobufCMessageDescriptor *type, struct span path)
+{
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field_by_name(type, STR_ESCAPE(64, str_take(&path, '.')));
+    pb_append_without(out, message, field != NULL ? field->id : 0);
+    struct pb_field each;
+    while (field != NULL && path.size != 0 && pb_next(&message, &each) == 1) {
+        if (each.number == field->id) {
+            size_t begin = pb_begin(out, field->id);
+            put_without(out, each.bytes, field->descriptor, path);
+            pb_end(out, begin);
+        }
+    }
+}
+
+/* --- the request --- */
+
 struct batch {
-    struct buf all;
-    struct buf *indexes;
+    const struct admin *admin;
+    struct buf all;      /* an EnsureAll */
+    struct buf *indexes; /* of the partition, for each of its Ensures */
+    struct buf locks;    /* see find_locks */
 };
 
 static void batch_add(struct batch *self, size_t index, struct span ensure)
 {
     pb_append_bytes(&self->all, ENSURE_ALL__ENSURES, ensure);
     buf_append(self->indexes, span_make(&index, sizeof(index)));
+}
+
+/* Add a change, without the settings that other partitions have locked. They report those. */
+static void batch_add_change(struct batch *self, size_t index, struct ensure_view wanted)
+{
+    LOCAL_SECRET(spec);
+    LOCAL_SECRET(ensure);
+    struct span *field = wanted.has_stream ? &wanted.stream : &wanted.group_spec;
+    struct view_list paths = lock_ok_view(buf_span(&self->locks)).locked;
+    for (struct span path; field->size != 0 && view_next_bytes(&paths, &path);) {
+        if (!has_path(locks_in(self->admin, index), path)) {
+            LOCAL_SECRET(fewer);
+            put_without(&fewer, *field,
+                        wanted.has_stream ? &railgun__stream_spec__descriptor
+                                          : &railgun__group_spec__descriptor,
+                        path);
+            buf_set(&spec, buf_span(&fewer));
+            *field = buf_span(&spec);
+        }
+    }
+    batch_add(self, index, ensure_view_write(&ensure, &wanted));
 }
 
 /* Append the settings that the other partitions share with the first. */
@@ -76,7 +153,6 @@ static void add_follower(const struct admin *self, size_t index, struct ensure_v
         group_spec_view(model->spec).push.size == 0) {
         admin_put_copy(&ensure, wanted.name, model);
         batch_add(batch, index, buf_span(&ensure));
-        buf_reset(&ensure);
         version = model->version;
     }
     if (wanted.has_stream) {
@@ -87,7 +163,7 @@ static void add_follower(const struct admin *self, size_t index, struct ensure_v
     }
     /* A partition that lags behind the decider's version catches up. */
     wanted.version = max_u64(wanted.version, version + raises);
-    batch_add(batch, index, ensure_view_write(&ensure, &wanted));
+    batch_add_change(batch, index, wanted);
 }
 
 /* The secret of a push cannot be read back, so the push cannot be copied. */
@@ -193,10 +269,10 @@ void admin_ensure(struct errand *errand)
     wanted.name = span_of(self->parts[decider].name);
     wanted.allow_data_loss |= self->is_preview;
 
-    LOCAL_SECRET(first);
-    struct batch batch = {.indexes = &self->answer};
+    struct batch batch = {self, .indexes = &self->answer};
     const struct catalog_group *model = admin_model(self);
-    batch_add(&batch, decider, ensure_view_write(&first, &wanted));
+    find_locks(self, &batch.locks);
+    batch_add_change(&batch, decider, wanted);
     for (size_t i = 0; !is_stale && i < self->count; i++) {
         if (i != decider) {
             add_follower(self, i, wanted, raises, model, &batch);
@@ -206,5 +282,6 @@ void admin_ensure(struct errand *errand)
                VIEW_WRITE(&batch.all, ensure_all,
                           .dry_run = self->is_preview || wanted.mode == MODE(CHECK)));
     buf_erase(&batch.all);
+    buf_release(&batch.locks);
     errand_then(errand, ensured);
 }

@@ -531,9 +531,8 @@ static bool locate(struct admin *self, size_t index, struct start_view to, uint3
     bool is_gone = to.at == AT(OFFSET) && to.offset < info.first_offset;
     if (to.at == AT(LAST_N) || to.at == AT(TIMESTAMP)) {
         LOCAL_BUF(body);
-        bool is_first = self->is_in_topic && spec_of(part).partitions > 1;
-        VIEW_WRITE(&body, read, .start_view = &to, .max_records = 1, .max_bytes = 1,
-                   .stream = span_of(STR_FORMAT(300, "%s%s", part->name, is_first ? "._p0" : "")));
+        VIEW_WRITE(&body, read, .stream = span_of(part->name), .start_view = &to, .max_records = 1,
+                   .max_bytes = 1);
         errand_ask(&self->errand, index, BODY(READ), buf_span(&body));
     } else if (to.at == AT(LATEST) || (is_gone && on_gap == RAILGUN__CONSUME__ON_GAP__GAP_LATEST)) {
         part->target = end;

@@ -225,6 +225,45 @@ const char *web_condition_problem(const struct web_client *self)
     return NULL;
 }
 
+/* Is it in a list of names that each have a space before and after? */
+static bool is_listed(const char *list, const char *name)
+{
+    return strlen(name) < 32 && strcasestr(list, STR_FORMAT(40, " %s ", name)) != NULL;
+}
+
+const char *web_unused_header(const struct web_client *self)
+{
+    static const char prefix[] = "Railgun-";
+    const struct web_route *route = self->now.route;
+    const char *path = route->path;
+    bool is_of_stream = span_begins_with(span_of(path), span_of("/v1/streams/"));
+    bool is_post = self->parser.method == HTTP_POST;
+    bool stores = is_of_stream &&
+                  ((route->flags & WEB_BODY_IN_PIECES) != 0 || strstr(path, "/keys/") != NULL);
+    bool sends = is_post && (strstr(path, "{topic}") != NULL || strstr(path, "{address}") != NULL);
+    const char *known =
+        !stores ? (sends ? " Key " : "")
+        : strstr(path, "/timers") != NULL
+            ? " Key TTL Priority Fence Expected-Offset After At Every Cron Zone Timer "
+            : " Key TTL Priority Fence Expected-Offset After At Every Cron ";
+    const char *name = NULL;
+    const char *value = NULL;
+    for (size_t at = 0;
+         strcmp(route->method, "GET") != 0 && web_next_header(&self->call, &at, &name, &value);) {
+        if (strncasecmp(name, prefix, strlen(prefix)) != 0) {
+            continue;
+        }
+        const char *rest = name + strlen(prefix);
+        bool is_used = strncasecmp(rest, "Header-", strlen("Header-")) == 0
+                           ? stores || sends
+                           : is_listed(known, rest) && !is_repeated(&self->call, name);
+        if (!is_used) {
+            return name;
+        }
+    }
+    return NULL;
+}
+
 bool web_decode(struct buf *out, struct span text, bool is_query)
 {
     for (size_t i = 0; i < text.size; i++) {

@@ -9,7 +9,6 @@
 struct change {
     const struct spec *next;
     uint64_t fields; /* that differ from the stored values, or from the defaults; one bit each */
-    bool is_new;
 };
 
 static bool changes(const struct change *self, unsigned field)
@@ -80,12 +79,12 @@ static bool stream_lacks_effect(const struct change *self, const struct spec *wa
 {
     const uint64_t *values = self->next->numbers;
     bool has_no_size = values[SPEC_STREAM_MAX_RECORDS] == 0 && values[SPEC_STREAM_MAX_BYTES] == 0;
-    bool has_no_ids = values[SPEC_STREAM_DEDUP_MODE] == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF &&
-                      (!self->is_new || spec_is_given(wanted, SPEC_STREAM_DEDUP_MODE));
+    bool has_no_ids = values[SPEC_STREAM_DEDUP_MODE] == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
+    const struct change tuning = {self->next, self->fields & ~SPEC_BIT(SPEC_STREAM_DEDUP_MODE)};
     return limits_lack_effect(self, problem) ||
            blame(has_no_size ? first_tuned(self, "refuse_when_full") : NULL,
                  "without max_records or max_bytes", problem) ||
-           blame(has_no_ids ? first_tuned(self, "dedup.") : NULL, "while dedup.mode is off",
+           blame(has_no_ids ? first_tuned(&tuning, "dedup.") : NULL, "while dedup.mode is off",
                  problem) ||
            (changes(self, SPEC_STREAM_MIRROR_STREAMS) &&
             filter_hint("mirror.streams", span_of(spec_text(wanted, SPEC_STREAM_MIRROR_STREAMS)),
@@ -127,7 +126,7 @@ int spec_check_effect(const struct spec *stored, const struct spec *wanted, stru
         spec_init(&next, wanted->kind);
         spec_fill(&next);
     }
-    const struct change change = {&next, spec_differences(&next, wanted), stored == NULL};
+    const struct change change = {&next, spec_differences(&next, wanted)};
     spec_merge(&next, wanted, UINT64_MAX);
     bool is_refused = wanted->kind == SPEC_STREAM  ? stream_lacks_effect(&change, wanted, problem)
                       : wanted->kind == SPEC_GROUP ? group_lacks_effect(&change, problem)

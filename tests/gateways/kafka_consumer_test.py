@@ -134,14 +134,14 @@ def test_a_partition_moves_only_after_its_owner_has_given_it_up(node: Node) -> N
     assert [a.beat(2), a.commit("moved", 1, 2), a.fetch(2)] == [25, 25, 25]
 
 
-def test_after_a_seek_a_member_keeps_its_partitions_until_it_joins_again(node: Node) -> None:
+def test_after_a_native_consumer_a_member_keeps_its_partitions_until_it_rejoins(node: Node) -> None:
     create(node, sought=2)
     assert Client(node).produce("sought", batch(b"1", b"2")) == (0, 0)
     a, b = (Member(Client(node), "seek", id_) for id_ in "ab")
     assert a.beat(topics=["sought"]) == b.beat(topics=["sought"]) == 0
     assert (a.partitions(), a.partitions(), b.partitions()) == ([1], [1], [0])
     assert b.client.position("seek", "sought")[0] == -1 and b.commit("sought", 0) == 0
-    node.adminctl("group", "seek", "sought", "seek", "--to", "latest", "--yes", "seek")
+    node.adminctl("consume", "sought", "-g", "seek", "-n", "2", "--partition", "0")
     before = b.epoch
     assert b.commit("sought", 0) == 25 and b.beat() != 0
     assert b.beat(0, topics=["sought"]) == 0 and b.partitions() == [0]  # a still reads the other

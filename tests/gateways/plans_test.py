@@ -13,12 +13,14 @@ from queue_client import Queue, error_of
 from rights_native import Fields, Link, client_address, decode
 
 
-def http(node: Node, line: str, status: int = 200, **body: Any) -> Any:
+def http(node: Node, line: str, status: int = 200, header: str = "", **body: Any) -> Any:
     """`line` has the method, and the path after /v1/streams/."""
     method, path = line.split()
     host, port = client_address(node)
     data = json.dumps(body).encode() if body else None
     request = urllib.request.Request(f"http://{host}:{port}/v1/streams/{path}", data, method=method)
+    if header:
+        request.add_header(header, "1s")
     try:
         with urllib.request.urlopen(request, timeout=PATIENCE) as answer:
             got, text = answer.status, answer.read()
@@ -54,7 +56,7 @@ def partitions(node: Node, name: str, *counts: int) -> list[str]:
 
 
 def test_settings_without_effect_are_refused_with_the_remedy(node: Node) -> None:
-    ctl(node, "stream ensure plain")
+    ctl(node, "stream ensure plain --dedup off")
     cases: list[tuple[str, Fields, str]] = [
         ("new", {"retention": "acked", "max_records": 5}, "refuse_when_full"),
         ("new", {"retention": "acked", "max_age": "1d"}, "retention_force"),
@@ -75,6 +77,15 @@ def test_settings_without_effect_are_refused_with_the_remedy(node: Node) -> None
     assert "write '*.#'" in refusal(node, "remove", stream="plain", filter=">")
     assert "BAD_CONFIG" in refusal(node, "consume", 1, stream="plain", group="new",
                                    spec={"filter": "eu.>"})
+
+
+def test_http_refuses_headers_and_bodies_that_it_would_ignore(node: Node) -> None:
+    ctl(node, "stream ensure strict")
+    for header in "Railgun-After", "Railgun-Delay", "Railgun-Zone":
+        http(node, "POST strict/records", 400, header, text="x")
+    assert "Railgun-Fence" in http(node, "POST strict/purge?keep=0", 400, "Railgun-Fence")["detail"]
+    assert "no body" in http(node, "DELETE strict", 400, dry_run=True)["detail"]
+    assert http(node, "GET strict")["records"] == 0
 
 
 def test_only_what_a_request_introduces_is_refused(node: Node) -> None:
@@ -172,7 +183,8 @@ def test_a_setting_reaches_all_partitions_or_none(node: Node) -> None:
     def kafka_sees() -> dict[str, str]:
         with administrator(node) as client:
             resource = admin.ConfigResource(admin.ConfigResourceType.TOPIC, "paid")
-            return {each[0]: each[1] for each in client.describe_configs([resource])[0].resources[0][4]}
+            entries = client.describe_configs([resource])[0].resources[0][4]
+        return {each[0]: each[1] for each in entries}
 
     names = partitions(node, "paid", 1, 2, 3)
     http(node, "PUT paid?version=2", 409, max_age="7d")
@@ -190,6 +202,11 @@ def test_a_setting_reaches_all_partitions_or_none(node: Node) -> None:
     assert http(node, "PUT paid", max_age="7d")["result"] == "unchanged"
     assert [http(node, f"GET {name}")["spec"]["max_age_ms"] for name in names] == [604800000] * 3
     assert kafka_sees()["retention.ms"] == "604800000"
+
+    ctl(node, "stream lock paid max_records --partition 1")
+    ctl(node, "stream set paid --max-records 1 --allow-data-loss --all-partitions", 4)
+    whole = http(node, "GET paid")
+    assert (whole["records"], whole["spec"]["max_records"], whole["version"]) == (6, 0, 2)
 
 
 def test_a_group_is_made_and_controlled_in_all_partitions(node: Node) -> None:

@@ -159,7 +159,7 @@ export function mirror({ names: [, name], query, signal }) {
       .flatMap(({ streams }) => streams.filter(({ copy }) => copy?.has_remarks));
     /** @type {Stream[]} */
     const infos = await askEach(remarked.slice(0, REMARKED_MAX),
-      (item) => get(["streams", item.name], {}, signal));
+      ({ name, partition }) => get(["streams", partition === 0 ? `${name}._p0` : name], {}, signal));
     remarks.show([...found.remarks, ...infos.flatMap((info) =>
       (info.copy?.remarks ?? []).map((remark) => ({ stream: info.name, ...remark })))]);
     patch(cut, remarked.length > REMARKED_MAX &&

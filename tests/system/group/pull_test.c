@@ -194,8 +194,9 @@ TEST(acked_retention_keeps_the_jobs_of_a_group_that_comes_later)
     ck_assert_int_eq(NODE_CTL(node, &said, "stream", "ensure", "jobs", "--retention", "acked"), 0);
     ck_assert_int_eq(NODE_CTL(node, &said, "group", "ensure", "jobs", "a", "--filter", "a"), 0);
     publish_keys(node, "aaba");
-    ck_assert_int_eq(
-        NODE_CTL(node, &said, "group", "seek", "jobs", "a", "--to", "latest", "--yes", "a"), 0);
+    ck_assert_int_eq(NODE_CTL(node, &said, "group", "seek", "jobs", "a", "--to", "latest", "--yes",
+                              "a", "--allow-data-loss"),
+                     0);
     ck_assert_uint_eq(first_offset_after(raw, 1), 3);
     ck_assert_int_eq(NODE_CTL(node, &said, "group", "ensure", "jobs", "b", "--filter", "b"), 0);
     ck_assert_int_eq(NODE_CTL(node, &said, "consume", "jobs", "-g", "b", "-n", "1"), 0);

@@ -144,7 +144,8 @@ def a_change_reaches_all_partitions_of_a_kafka_topic(page: Browser, cluster: Clu
         cluster.ctl("stream", "ensure", name, "--labels", labels if name == "state" else "")
 
     def stored(path: str) -> list[object]:
-        return [info(cluster, "stream", name)["spec"].get(path) or None for name in PARTITIONS]
+        return [info(cluster, "stream", name, "--partition", "0")["spec"].get(path) or None
+                for name in PARTITIONS]
 
     page.open(f"{cluster.url}/#/streams/state")
     page.shows("kafka.config.cleanup.policy")
@@ -154,20 +155,14 @@ def a_change_reaches_all_partitions_of_a_kafka_topic(page: Browser, cluster: Clu
     page.shows("is compacted", within=TOP)
     cluster.ctl("stream", "ensure", "state._p1", "--version", "9", "--description", "newer")
     fill(page, confirm="state")
-    page.shows("1 of 3 partitions changed. state._p1: Somebody", within=TOP)
-    assert stored("max_age_ms") == [None, None, 3600000, None]
-    page.click("Back")
-    page.click("Show the plan")
-    plan_has(page, "2 of the 4 partitions")
-    fill(page, confirm="state")
     done(page, "The settings are changed")
     assert stored("max_age_ms") == [3600000, 3600000, 3600000, None]
-    command = cluster.command(0, "stream", "set", "state", "max_age=2h")
-    assert b"only partition 0" in subprocess.run(command, capture_output=True, check=True).stderr
+    cluster.ctl("stream", "set", "state", "--partition", "0", "max_age=2h")
+    page.shows("The partitions differ in: max_age_ms")
     page.open(f"{cluster.url}/#/streams/state._p1")
     page.shows("newer")
     page.click("Change…")
-    fill(page, max_age_ms=" ")
+    fill(page, max_age_ms="0")
     plan_has(page, "1h → for ever", "2h → for ever")
     page.click("Change")
     done(page, "The settings are changed")
@@ -177,13 +172,15 @@ def a_change_reaches_all_partitions_of_a_kafka_topic(page: Browser, cluster: Clu
 def a_missing_partition_stops_a_seek_but_no_pause(page: Browser, cluster: Cluster) -> None:
     cluster.ctl("group", "ensure", "state._p3", "g")
     page.open(f"{cluster.url}/#/streams/state/groups/g")
-    for verb, outcome in ("Seek", "Nothing is changed"), ("Pause", "Only the others"):
-        page.click(f"{verb}…")
-        page.run("all('dialog select').forEach((one) => one.value = 'latest')")
-        page.click(verb)
-        page.shows(f"Unavailable partitions: 2. {outcome}", within=TOP)
-        page.click("Cancel")
-        page.wait("!$('dialog')")
+    page.click("Seek…")
+    page.run("$('dialog select').value = 'latest'")
+    page.click("Seek")
+    page.shows("A partition is deleted", within=TOP)
+    page.click("Cancel")
+    page.wait("!$('dialog')")
+    page.click("Pause…")
+    page.click("Pause")
+    done(page, "The group is paused")
     assert info(cluster, "group", "state._p3", "g")["is_paused"]
 
 

@@ -15,6 +15,7 @@ from urllib.request import urlopen
 
 import page_actions
 import page_kinds
+import page_losses
 from browser import Browser
 from page_tools import MARKUP, Cluster, fits, log_in, offsets_shown, other_site, tile_shows
 
@@ -362,6 +363,7 @@ CHECKS = [
     every_view_fits_a_phone_and_keeps_the_focus,
     *page_actions.CHECKS,
     *page_kinds.CHECKS,
+    *page_losses.CHECKS,
     a_page_of_another_origin_gets_nothing,
     a_token_logs_in_until_it_is_revoked,
     a_page_follows_a_stream_through_the_death_of_frontd,

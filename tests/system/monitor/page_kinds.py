@@ -8,7 +8,7 @@ from browser import Browser
 from page_actions import TOP, done, fill, offers, plan_has
 from page_tools import MARKUP, Cluster, fits, tile_shows
 
-STREAMS = ["pay", *(f"pay._p{i}" for i in range(1, 11))]
+STREAMS = [f"pay._p{i}" for i in range(11)]
 WHOLE = "all 11 partitions of the Kafka topic pay"
 KEYS = ["a", "ab", "abc", "abcd", "user-7", "größe €"]
 
@@ -38,7 +38,8 @@ def a_kafka_topic_is_one_thing(page: Browser, cluster: Cluster) -> None:
     page.click("pay")
     tile_shows(page, "Records", "17")
     page.click("Partition")
-    assert page.run("all('[data-title=Stream]').map((one) => one.innerText)") == STREAMS[::-1]
+    shown = page.run("all('[data-title=Stream]').map((one) => one.innerText)")
+    assert shown == [*STREAMS[:0:-1], "pay"]
     fits(page)
     for key in KEYS:  # the page chooses the same partitions as adminctl
         page.click("Publish…")
@@ -54,7 +55,7 @@ def a_group_is_controlled_in_all_partitions_or_in_one(page: Browser, cluster: Cl
     page.click("Summary")
     page.click("New group…")
     fill(page, name="bill")
-    plan_has(page, "11 of its 11 partitions")
+    plan_has(page, WHOLE)
     page.click("Create")
     done(page, "The group is created")
     tile_shows(page, "Lag", "23")

@@ -159,6 +159,13 @@ TEST_WITHIN(only_records_acknowledged_by_every_group_are_removed, 60)
     spec.retention = RAILGUN__STREAM_SPEC__RETENTION__ACKED;
     spec.has_max_records = true;
     spec.max_records = 5; /* ignored without retention_force */
+    struct process said CLOSED_BY(process_release) = {0};
+    /* only a restore can still make a stream with such a limit */
+    ck_assert_int_eq(NODE_CTL(node, &said, "stream", "ensure", stream, "--retention", "acked",
+                              "--max-records", "5", "--set", "restoring=true"),
+                     0);
+    ck_assert_int_eq(NODE_CTL(node, &said, "stream", "ensure", stream, "--set", "restoring=false"),
+                     0);
     raw_ensure_specs(raw, stream, &spec, group, &group_spec);
     raw_ensure_specs(raw, stream, NULL, "slow", &group_spec); /* a group that never consumes */
     publish(raw, 1, 30, 10);
@@ -170,9 +177,7 @@ TEST_WITHIN(only_records_acknowledged_by_every_group_are_removed, 60)
     /* The group without a position has kept all records. When it is deleted, logd removes the
      * records that no other group needs. It does not wait for another publish or
      * acknowledgement. */
-    struct process said = {0};
     ck_assert_int_eq(NODE_CTL(node, &said, "group", "delete", stream, "slow", "--yes", "slow"), 0);
-    process_release(&said);
     ck_assert(WAIT_FOR(begins_at(node, 21), LONG));
     ck_assert_int_eq(raw_ack(member, CHANNEL, 22, 22, true), 0);
     ck_assert_int_eq(raw_ack(member, CHANNEL, 21, 21, true), 0);

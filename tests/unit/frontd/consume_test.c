@@ -176,7 +176,7 @@ TEST_WITH(client, a_group_that_a_consumer_at_another_frontd_has_just_created_is_
     SCAN_FREE(&frame);
 }
 
-TEST_WITH(client, consume_reports_or_refuses_a_different_configuration)
+TEST_WITH(client, consume_refuses_a_different_configuration)
 {
     Railgun__Consume consume = RAILGUN__CONSUME__INIT;
     Railgun__GroupSpec spec = RAILGUN__GROUP_SPEC__INIT;
@@ -189,18 +189,12 @@ TEST_WITH(client, consume_reports_or_refuses_a_different_configuration)
     spec.max_in_flight = 7;
     spec.has_mode = true; /* the same mode as the stored group */
     client_send(client, 1, 2, BODY(CONSUME), &consume);
-    Railgun__Frame *frame = client_expect(client, BODY(CONSUME_OK), 2);
-    ck_assert_uint_eq(frame->consume_ok->n_differs, 1);
-    ck_assert_str_eq(frame->consume_ok->differs[0]->path, "max_in_flight");
-    ck_assert_str_eq(frame->consume_ok->differs[0]->current, "100");
-    ck_assert_str_eq(frame->consume_ok->differs[0]->wanted, "7");
-    SCAN_FREE(&frame);
-    consume.has_strict = true;
-    consume.strict = true;
-    client_send(client, 2, 3, BODY(CONSUME), &consume);
-    frame = client_expect(client, BODY(ERROR), 3);
+    Railgun__Frame *frame = client_expect(client, BODY(ERROR), 2);
     ck_assert_uint_eq(frame->error->code, 444);
     ck_assert_uint_eq(frame->error->n_diff, 1);
+    ck_assert_str_eq(frame->error->diff[0]->path, "max_in_flight");
+    ck_assert_str_eq(frame->error->diff[0]->current, "100");
+    ck_assert_str_eq(frame->error->diff[0]->wanted, "7");
     SCAN_FREE(&frame);
     spec.max_in_flight = 100;
     client_send(client, 2, 4, BODY(CONSUME), &consume);
