@@ -23,9 +23,10 @@ check_install() {
         tail -n 20 "$prefix.log"
     [ -x "$prefix/bin/adminctl" ] && [ -f "$prefix/etc/railgun/logd.conf" ]
     report $? "make install PREFIX=..."
-    closed=$(find "$prefix"/* ! -perm -o=r)
-    [ -z "$closed" ]
-    report $? "everybody may read what is installed, but not: $closed"
+    wrong=$(find "$prefix"/* -path "$prefix/etc/railgun/*.conf" \( -perm /o=rwx -print -o -true \) \
+        -o ! -perm -o=r -print)
+    [ -z "$wrong" ]
+    report $? "everybody may read all installed files but the configuration; wrong are: $wrong"
     (cd "$prefix/share" && [ -s man/man1/adminctl.1 ] && [ -s man/man8/logd.8 ] &&
         [ -s bash-completion/completions/adminctl ] && [ -s zsh/site-functions/_adminctl ])
     report $? "manual pages and completion are installed"

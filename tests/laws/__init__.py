@@ -1,7 +1,7 @@
-"""laws: checks five laws on real daemons. See docs/internals/testing.md, and `__main__`."""
+"""laws: checks six laws on real daemons. See docs/internals/testing.md, and `__main__`."""
 
 import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path += [str(ROOT / "tests/lib"), str(ROOT / "tests/gateways")]
+sys.path += [str(ROOT / "tests" / folder) for folder in ("lib", "gateways", "sdk")]

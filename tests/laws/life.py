@@ -3,7 +3,7 @@
 import os
 from functools import partial
 
-from . import costs, later, maintenance, queues, users, uses
+from . import costs, later, maintenance, queues, topics, users, uses
 from .compare import EXCEPTIONS
 from .rows import LIFETIMES_MS, Settings
 from .uses import use_all
@@ -83,6 +83,7 @@ def live(world: World, draws: dict[str, Settings]) -> None:
     use_all(world, 1, uses.wait_for_the_push)
     due = begin_jobs(world)
     sent = queues.begin(world)
+    spread = topics.begin(world)
     events = [k for k in kinds_of(world) if not ONLY or k in ONLY.split(",")] + ["day"] * DAYS
     world.dice.shuffle(events)
     for event in events:
@@ -97,6 +98,7 @@ def live(world: World, draws: dict[str, Settings]) -> None:
             maintenance.visit_earlier_release(world, partial(users.judge_after, kind="restart"))
         later.judge(world, due, event)
         queues.judge(world, sent, event)
+        topics.judge(world, spread, event)
     if world.machine.earlier:
         raise_the_level(world)
         later.judge(world, due, "cluster upgrade")

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from random import Random
 
-from . import traffic, uses
+from . import topics, traffic, uses
 from .compare import EXCEPTIONS, is_older, size_of
 from .nodes import DAEMONS, Node
 from .queues import RELAY
@@ -48,7 +48,7 @@ def verify(world: World) -> None:
 
 def delete(world: World, name: str) -> None:
     with tolerating("NOT_FOUND"):  # an attempt without an answer may have deleted it
-        eventually(partial(world.node.http, "DELETE", f"streams/{name}?now=true"))
+        eventually(partial(world.node.http, "DELETE", f"streams/{name}?now=true&all_partitions=true"))
 
 
 def noise(size: int) -> str:
@@ -235,7 +235,8 @@ def repair_all(world: World) -> None:
 
 
 def restore_from_file(world: World) -> None:
-    every = sorted(own_names(world), reverse=True)  # dead letters and partitions come first
+    whole = [name for name in own_names(world) if not name.startswith(f"{topics.NAME}._p")]
+    every = sorted(whole, reverse=True)  # dead letters come first
     every.sort(key=lambda name: name != RELAY)
     with world.clients_rest():
         for name in every:
@@ -269,7 +270,8 @@ def restore_in_new_cluster(world: World) -> None:
 
 
 def copy_all(source: Node, target: Node) -> None:
-    token = eventually(lambda: source.run("user", "add", f"to-{target.port}", "--role", "read"))
+    rights = "--role", "read", "--rule", "allow manage stream:#@push"  # for the addresses of pushes
+    token = eventually(lambda: source.run("user", "add", f"to-{target.port}", *rights))
     (source.machine.folder / "token").write_text(token)
     options = f"--from railgun://127.0.0.1:{source.port} --secret-file token --max-lag 1h"
     target.insist("mirror", "ensure", "other", "--streams", "#", *options.split())

@@ -50,6 +50,7 @@ class Machine:
 
     def __init__(self, folder: Path, programs: Path, library: Path) -> None:
         self.folder, self.programs = folder, programs
+        self.build = library.parents[1]  # has the client libraries and their drivers
         self.earlier: Path | None = None  # the programs of the release that founds all clusters
         self.nodes: list[Node] = []
         self.commands: list[tuple[str, str]] = []

@@ -20,6 +20,7 @@ ALIASES = {
 NO_MESSAGE, NOT_DELETED = "JetStream's error 10037", "JetStream's error 10057"
 RIVALS_IN_A_QUEUE = "JetStream's error 10099", "JetStream's error 10100"
 FIELDS_OF_GATEWAYS = "gateway", "partitions", "belongs_to_queue", "kept_while_delayed"
+SIZES = {"max_records", "max_bytes"}
 FRAMING_BYTES = 150  # at most, of a record in any protocol
 
 
@@ -62,11 +63,30 @@ def contradicts_itself(spec: Spec) -> bool:
     )
 
 
+def without_effect(spec: Spec) -> set[str]:
+    """Return the settings that would do nothing. A request must not introduce them."""
+    idle = set()
+    if spec.get("retention", "limits") != "limits" and "retention_force" not in spec:
+        idle |= {"max_age_ms"} if "refuse_when_full" in spec else {"max_age_ms", *SIZES}
+    if not spec.keys() & SIZES:
+        idle.add("refuse_when_full")
+    if not spec.keys() & {"dlq.stream", "gateway"}:
+        idle |= {path for path in spec if path.startswith("dlq.")}
+    if spec.get("mode") != "exclusive":
+        idle.add("order")
+    if spec.get("mode") != "keyed" and not spec.keys() & {"priorities", "push.url"}:
+        idle.add("max_waiting")
+    if "rate" not in spec:
+        idle.add("rate_per_ms")
+    return idle & spec.keys()
+
+
 def of_change(kind: str, old: Spec, change: Settings) -> Iterator[str]:
     """The request allows the loss of data."""
     new = Spec(old).put(change)
     lacks_offset = change.get("start.at") in ("offset", "last_n") and "start.offset" not in change
-    if lacks_offset or contradicts_itself(new):
+    idle = without_effect(new)
+    if lacks_offset or contradicts_itself(new) or idle - without_effect(old) or idle & {*change}:
         yield "BAD_CONFIG"
     if "start.at" in change:  # a position is given as a whole
         new.put({path: change.get(path, 0) for path in old if path.startswith("start.")})

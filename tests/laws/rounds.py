@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from . import archive, costs, disasters, life, maintenance, rows, work
+from . import archive, costs, disasters, interfaces, life, maintenance, rows, work
 from .world import Setup, World
 
 STREAMS = 20  # of a seed, at least
@@ -61,4 +61,5 @@ def rounds_of(seed: int, only: str = "") -> list[Round]:
         setup = Setup(*dice.choice(clusters), dice.random() < 0.5)
         rounds.append(Round(f"back-{way}", setup, partial(disasters.survive, way, share)))
     rounds.append(Round("archive", any_setup(True), archive.outgrow_the_disks))
+    rounds.append(Round("interfaces", Setup(3 if odd else 1, False, False), interfaces.compare))
     return [*rounds, Round("wide", Setup(1, False, odd), work.read_a_wide_topic)]

@@ -30,7 +30,7 @@ VALUES: dict[str, list[Any]] = {
     "stream per_key": [1, 2],
     "stream fence": ["first", "second"],
     "stream subjects": ["NAME.#"],
-    "stream partitions": [2],
+    "stream dedup.mode": ["optional", "required"],
     "stream gateway": ["kafka.config.segment.bytes=2000000"],
     "group gateway": ['nats.config={"durable_name":"drawn","ack_policy":"explicit"}'],
     "group filter": ["*.eu.*", "*.us.#,*.*.a"],
@@ -48,6 +48,7 @@ SET_BY = {
     "restore from a file": r"stream (restoring|restored_end|epochs_above)",
     "planned switch": r"stream (copy_of|frozen|mirror\.(from|streams|exclude|max_lag_ms|secret))"
     "|group copied",
+    "a topic of its own, in topics.py": r"stream partitions",
     "turning timers on": r"stream timers_of",
     "an AMQP client, in queues.py": r"stream (queue|bindings|transient)|exchange (gateway|bindings)"
     r"|group (queue|dlq\.note|dlq\.ready_below)",
@@ -55,6 +56,7 @@ SET_BY = {
 }
 # With all of these rows, that one is needed, too.
 NEEDS = [
+    (["stream refuse_when_full"], "stream max_records"),
     (["stream remove_acked"], "stream retention"),
     (["stream compact_after_ms"], "stream per_key"),
     (["stream tombstone_ms"], "stream per_key"),
@@ -66,7 +68,11 @@ NEEDS = [
     (["group start.at"], "group start.offset"),
     (["group gateway"], "group kept_while_delayed"),
     (["group kept_while_delayed"], "group gateway"),
+    (["group rate_per_ms"], "group rate"),
     (["group weights"], "group priorities"),
+    (["group dlq.max_failed"], "group dlq.stream"),
+    (["group dlq.max_distance"], "group dlq.stream"),
+    (["group dlq.max_age_ms"], "group dlq.stream"),
     (["group priorities", "group mode"], "group order"),
     (["group push.format"], "group push.url"),
     (["group push.headers"], "group push.url"),
@@ -80,7 +86,7 @@ APART = [
     {"group priorities", "group dlq.max_distance"},
     {"group weights", "group dlq.max_distance"},
 ]
-# These need a higher level than the last release has.
+# These have dice of their own: see uses.JOB_USES.
 JOBS = "stream timers", "group priorities", "group weights", "group rate", "group rate_per_ms"
 # A request that gives only the first resets the second.
 RESETS = {"priorities": "weights", "rate": "rate_per_ms"}

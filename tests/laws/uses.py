@@ -114,6 +114,8 @@ def create(world: World, name: str, settings: Settings) -> None:
     """Make a stream with a drawn and a plain group, perhaps a push, and an exchange."""
 
     def put(path: str, given: Settings) -> None:
+        idle = refusals.without_effect(Spec().put(given))
+        given = {setting: value for setting, value in given.items() if setting not in idle}
         try:
             world.node.ensure(path, rows.nested(given))
         except Refused as refusal:
@@ -126,8 +128,6 @@ def create(world: World, name: str, settings: Settings) -> None:
 
     settings = filled(world, name, settings)
     stream, group = rows.of_kind("stream", settings), rows.of_kind("group", settings)
-    for partition in range(1, stream.get("partitions", 1)):
-        put(f"streams/{name}._p{partition}", {})
     put(f"streams/{name}", stream)
     put(f"streams/{name}/groups/drawn", {p: v for p, v in group.items() if "push." not in p})
     if group.get("start.at") == "offset":  # a first consumer is refused once that record is gone
@@ -537,7 +537,7 @@ def pause_or_resume(turn: Turn) -> None:
 def seek(turn: Turn) -> None:
     _, group, url = turn.group()
     to = turn.dice.choice([*turn.lasting(), turn.view.next_offset])
-    turn.node.http("POST", f"{url}/seek?to={to}")
+    turn.node.http("POST", f"{url}/seek?to={to}&allow_data_loss=true")
     group.jobs = {
         at: Job(None) for at, r in turn.view.records.items() if at >= to and group.wants(r)
     }

@@ -17,6 +17,7 @@ class Law(Enum):
     GONE = "3, what is gone costs nothing"
     SMALL = "4, a small request does little work"
     SUCCESS = "5, success is true"
+    ALIKE = "6, all interfaces agree"
 
 
 class Broken(Exception):

@@ -85,7 +85,7 @@ def tests() -> dict[str, list[Job]]:
             for name in ["install", *releases]
         ],
         "judges, simulators": [
-            make("laws", "laws ROUND=life1 TURNS=2 MAINTENANCE=move,new-leader,crash"),
+            make("laws", "laws ROUND=life1,interfaces TURNS=2 MAINTENANCE=move,new-leader,crash"),
             make("beside-kafka", "beside-kafka NODES=3 ROUND=1 PERCENT=20"),
             make("beside-nats", f"beside-nats NODES=3 STORY={NATS_STORIES}"),
             make("beside-rabbit", "beside-rabbit NODES=3"),
