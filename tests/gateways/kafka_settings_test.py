@@ -45,7 +45,7 @@ def test_a_topic_that_creates_itself_has_the_configured_partitions(node: Node) -
 def test_a_topic_without_its_first_stream_does_not_create_itself(_: Node) -> None:
     with Node("--kafka-port", "0", env={"RAILGUN_FRONTD_KAFKA_PARTITIONS": "1"}) as node:
         create(node, "wide", 2, {})
-        node.adminctl("stream", "delete", "wide", "--yes", "wide")
+        node.adminctl("stream", "delete", "wide", "--yes", "wide", "--partition=0")
         wait_for(lambda: partitions(node, "wide") != (0, 2))  # until the gateway knows
         assert partitions(node, "wide") == (errors.UnknownTopicOrPartitionError.errno, 0)
         node.adminctl("stream", "undelete", "wide")

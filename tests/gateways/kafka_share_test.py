@@ -34,7 +34,7 @@ def start(node: Node, name: str, count: int, partitions: int = 1, **settings: ob
 
 
 def info(node: Node, name: str) -> Any:
-    return json.loads(node.adminctl("group", "info", name, name, "-o", "json"))
+    return json.loads(node.adminctl("group", "info", name, name, "--partition=0", "-o", "json"))
 
 
 def offsets(node: Node, group: str) -> list[tuple[int, int]]:

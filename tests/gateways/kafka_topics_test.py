@@ -319,7 +319,7 @@ def test_a_producer_is_told_the_first_offset(node: Node) -> None:
         return int(Client(node).send(request).receive().topics[0][1][0][-1])
 
     assert create(node, "begins") == first() == 0
-    node.adminctl("stream", "purge", "begins", "--yes", "begins")
+    node.adminctl("stream", "purge", "begins", "--yes", "begins", "--partition=0")
     assert first() == 2
 
 
@@ -368,12 +368,13 @@ def test_a_topic_is_undeleted_beside_its_successor(_: Node) -> None:
         assert client.produce("t", batch(b"new")) == (0, 0)
         assert "--as" in fails(node, "stream", "undelete", "t")
         node.adminctl("stream", "undelete", "t._p1", "--as", "saved._p1")
-        assert "in use" in fails(node, "stream", "undelete", "t", "--as", "saved._p1")
-        node.adminctl("stream", "undelete", "t", "--as", "saved")
+        first = "stream", "undelete", "t", "--partition=0", "--as"
+        assert "in use" in fails(node, *first, "saved._p1")
+        node.adminctl(*first, "saved")
         check()
         node.adminctl("down")
         node.up()
-        node.adminctl("stream", "undelete", "t", "--as", "saved")  # as after a lost answer
+        node.adminctl(*first, "saved")  # as after a lost answer
         assert "no deleted" in fails(node, "stream", "undelete", "other", "--as", "saved")
         check()
         assert "saved" in node.adminctl("stream", "info", "saved")

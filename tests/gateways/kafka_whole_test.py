@@ -79,7 +79,10 @@ def test_a_new_topic_is_as_kafka_makes_it(node: Node) -> None:
         do(node, f"stream ensure {words}", USAGE)
     address = (node.dir / "run/frontd-0.address").read_text().strip()
     listed = run("curl", "-sf", "--noproxy", "*", f"{address}/v1/streams/ours/partitions")
-    assert [tuple(each.values()) for each in json.loads(listed)] == [(0, "ours"), (1, "ours._p1")]
+    assert [tuple(each.values()) for each in json.loads(listed)] == [
+        (0, "ours._p0"),
+        (1, "ours._p1"),
+    ]
     put = "-X", "PUT", "-d", '{"partitions": 2}', f"{address}/v1/streams/torn"
     assert "BAD_CONFIG" in run("curl", "-s", "--noproxy", "*", *put)
 
@@ -247,7 +250,7 @@ def test_settings_that_would_do_something_else_are_refused(node: Node) -> None:
         ("stream set q --max-records 100 --refuse-when-full --allow-data-loss", ""),
         ("stream ensure r --retention interest --max-age 1d", "retention_force"),
         ("group ensure q a", ""),
-        ("group ensure q a --filter 'us.*,eu.>'", "write 'eu.*.#' for 'eu.>'"),
+        ("group ensure q b --filter 'us.*,eu.>'", "write 'eu.*.#' for 'eu.>'"),
         ("group set q a filter=us.>", "write 'us.*.#'"),
         ("read q --filter '>'", "write '*.#'"),
         ("group set q a --ack-wait 30", "has no unit"),

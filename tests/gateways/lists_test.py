@@ -193,7 +193,6 @@ def test_settings_without_effect_are_refused(node: Node) -> None:
     for line, remedy in (
         (f"stream ensure w5 {queue}", "refuse_when_full"),
         (f"stream ensure w6 {queue} --partitions 2", "refuse_when_full"),
-        (f"stream ensure -f {plan}", "refuse_when_full"),
         ("stream set w1 --max-records 200 --allow-data-loss", "refuse_when_full"),
         ("stream set w2 --max-records 2 --allow-data-loss --all-partitions", "refuse_when_full"),
         ("stream ensure w1 --max-records 400 --version 9 --allow-data-loss", "refuse_when_full"),
@@ -203,6 +202,7 @@ def test_settings_without_effect_are_refused(node: Node) -> None:
     ):
         assert remedy in said(node, line, 2), line
         assert remedy in fails(node, line, 2), line  # so the first has changed nothing
+    assert "refuse_when_full" in said(node, f"stream ensure -f {plan}", 4)
     seen(node, f"stream ensure w4 {queue} --refuse-when-full")
 
 
