@@ -6,6 +6,7 @@
 #include "logd/consumers/groups.h"
 #include "logd/ids/import.h"
 #include "logd/stream/body.h"
+#include "logd/stream/dedup.h"
 #include "logd/stream/restore.h"
 #include "logd/stream/trim.h"
 
@@ -104,10 +105,14 @@ static int propose_ids(struct stream *stream, struct span ids)
 {
     LOCAL_BUF(entry);
     uint64_t index;
-    if (stream->ids == NULL || ids_pool_is_behind(stream->logd->ids)) {
-        return stream->ids == NULL ? ERR_BAD_REQUEST : ERR_AGAIN;
+    if (ids_pool_is_behind(stream->logd->ids)) {
+        return ERR_AGAIN;
     }
-    int error = ids_import_prepare(stream->ids, ids, &entry);
+    int error = stream->ids != NULL ? ids_import_prepare(stream->ids, ids, &entry)
+                                    : dedup_propose_begin(stream, 1);
+    if (error == 0 && stream->ids == NULL && copy_latest(stream).ids.size != 0) {
+        return ERR_AGAIN; /* only the source's first answer has nothing but a cursor */
+    }
     if (error == 0 && entry.size != 0) {
         error = journal_is_full(stream->logd->journal)
                     ? ERR_STORAGE_FULL

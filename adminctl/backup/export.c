@@ -216,7 +216,12 @@ static int check_stream(struct ctl *ctl, const char *stream)
         return result;
     }
     uint64_t records = answer->stream->records;
-    if (records > answer->stream->dedup_ids) {
+    const Railgun__DedupSpec *dedup =
+        answer->stream->spec != NULL ? answer->stream->spec->dedup : NULL;
+    bool leaves_out_duplicates =
+        dedup != NULL && (dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL ||
+                          dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED);
+    if (records > (leaves_out_duplicates ? answer->stream->dedup_ids : 0)) {
         result = ctl_refuse(RG_ERR_DIFFERS,
                             "stream '%s' has %" PRIu64 " records and does not know the IDs of all: "
                             "it could store records twice. If none of them is from this file, add "
@@ -295,7 +300,7 @@ const struct command export_commands[] = {
      .help =
          "Publish the records of a file, or of standard input, that `stream export` has written. "
          "They get new offsets and times. Each is stored exactly once, even if servers fail.\nIf "
-         "the import is interrupted, repeat the command: a stream with deduplication leaves out "
+         "the import is interrupted, repeat the command: a stream with --dedup optional leaves out "
          "what it has. For other streams, the error says how to continue.\nIn a whole Kafka "
          "topic, a record goes to the partition that its line names, or else to that of its key.",
      OPTIONS(stream_import_specs),

@@ -706,7 +706,7 @@ const struct command pub_commands[] = {
          "Publish TEXT as one record. Without TEXT, or with '-', publish each line of a file or of "
          "standard input. Exit code 0 means that all records are on stable storage.\nPublishing "
          "ends at the first record that cannot be stored: the error names its line, and the output "
-         "says how many were stored, failed and were not tried.\nIn a stream with deduplication, a "
+         "says how many were stored, failed and were not tried.\nA repeated "
          "record with a known ID is not stored again; this is no error.\nWith --after, --at, "
          "--every or --cron, each record waits in a timer. The stream needs `--timers`. A timer "
          "replaces the one that has its name. See `adminctl timer`.",

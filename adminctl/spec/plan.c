@@ -243,13 +243,6 @@ static const char *dead_letters_of(const struct planfile_object *object)
     return name != NULL && name[0] != '\0' ? name : NULL;
 }
 
-static bool has_ids(const struct planfile_object *object)
-{
-    const Railgun__StreamSpec *spec = (const Railgun__StreamSpec *) object->spec;
-    return spec->dedup != NULL && spec->dedup->has_mode &&
-           spec->dedup->mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
-}
-
 static bool removes_by_key(const struct planfile_object *object)
 {
     const Railgun__StreamSpec *spec = (const Railgun__StreamSpec *) object->spec;
@@ -267,10 +260,6 @@ static const char *dead_letters_problem(const struct planfile *file, const struc
     for (size_t i = 0; target != NULL && i < file->count; i++) {
         const struct planfile_object *other = &file->objects[i];
         const char *others = strcmp(steps[i].action, "stale") != 0 ? dead_letters_of(other) : NULL;
-        if (other->kind == RAILGUN__KIND__KIND_STREAM && strcmp(other->name, target) == 0 &&
-            strcmp(steps[i].action, "create") == 0 && !has_ids(other)) {
-            return "dlq.stream: the file gives that stream no deduplication";
-        }
         if (other->kind == RAILGUN__KIND__KIND_STREAM && strcmp(other->name, target) == 0 &&
             strcmp(steps[i].action, "stale") != 0 && removes_by_key(other)) {
             return "dlq.stream: the file gives that stream table or per_key";

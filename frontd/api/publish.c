@@ -206,9 +206,6 @@ static void send_batch(struct publish *self)
     if (fence != NULL) {
         pb_append_bytes(out, PUBLISH__FENCE, span_of(fence));
     }
-    if (self->id.size != 0) {
-        pb_append_varint(out, PUBLISH__NEEDS_DEDUP, 1);
-    }
     if (!uuid_is_nil(&self->stream_id)) {
         pb_append_bytes(out, PUBLISH__STREAM_ID, uuid_span(&self->stream_id));
     }

@@ -692,12 +692,6 @@ uint64_t catalog_undelete_until_us(const struct catalog_stream *stream)
     return stream->deleted_us + grace_ms * 1000;
 }
 
-bool catalog_stream_has_dedup(const struct catalog_stream *stream)
-{
-    struct span dedup = stream_spec_view(stream->spec).dedup;
-    return dedup_spec_view(dedup).mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
-}
-
 size_t catalog_exchange_count(const struct catalog *self)
 {
     return catalog_exchanges_count(self->exchanges);

@@ -113,8 +113,6 @@ const struct catalog_stream *catalog_find_deleted(const struct catalog *self,
                                                   struct span namespace_, struct span name);
 /* The time until which a deleted stream can be restored. */
 uint64_t catalog_undelete_until_us(const struct catalog_stream *stream);
-/* Does the stream remember message IDs? This never changes. */
-bool catalog_stream_has_dedup(const struct catalog_stream *stream);
 /* Iterate over deleted streams in no order: start with *cursor = 0; NULL at the end. */
 const struct catalog_stream *catalog_next_deleted(const struct catalog *self, size_t *cursor);
 /* Iterate in the same way over the streams that are not deleted. */

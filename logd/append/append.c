@@ -640,6 +640,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->stream = stream;
     publish->atomic = meta.ask.atomic;
     publish->is_large = meta.ask.large;
+    publish->is_imported = meta.ask.imported;
     publish->is_transactional = meta.ask.transactional;
     buf_append(&publish->transaction_id, meta.ask.transaction_id);
     publish->origin = meta.origin;

@@ -35,11 +35,6 @@ static bool dlq_exists(const struct forward_target *dlq)
     return dlq->here != NULL || dlq->away != NULL;
 }
 
-static bool dlq_has_ids(const struct forward_target *dlq)
-{
-    return dlq->here != NULL ? dlq->here->ids != NULL : dlq->away != NULL && dlq->away->has_ids;
-}
-
 static uint64_t dlq_log_group(const struct forward_target *dlq)
 {
     return dlq->here != NULL ? dlq->here->log_group : dlq->away->log_group;
@@ -212,7 +207,7 @@ static int load_find(struct loading *self, const struct dead_letters *letters, u
     struct ids_entry known;
     int error = 0;
     deadletter_id(&self->origin, offset, letters->round, &id);
-    if (!dlq_has_ids(&self->dlq)) {
+    if (here != NULL ? here->ids == NULL : self->dlq.away == NULL) {
         *ret_offset = 0;
     } else if (here == NULL) {
         error = dead_find(logd->dead_answers, self->dlq.away, buf_span(&id), self->groups->stream,
@@ -479,8 +474,7 @@ uint64_t deadletter_move(struct groups *groups, struct hosted *hosted, uint64_t 
         return now_ms + RETRY_MS_MIN; /* the dead-letter stream may be deleted by now */
     }
     struct forward_target dlq = dlq_find(groups, hosted);
-    bool needs_no_ids = group_has_rule(hosted->group, NULL, RULE_DLQ_NEEDS_NO_IDS);
-    if (needs_no_ids ? !dlq_exists(&dlq) || dlq.here == groups->stream : !dlq_has_ids(&dlq)) {
+    if (!dlq_exists(&dlq) || dlq.here == groups->stream) {
         move_failed(groups, hosted, dlq_exists(&dlq) ? ERR_BAD_CONFIG : ERR_NOT_FOUND);
     } else if (!move_begin(groups, hosted, dlq)) {
         return UINT64_MAX;

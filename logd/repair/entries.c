@@ -332,6 +332,7 @@ static void add_group(const struct grouping *self, uint64_t id, struct span own,
     pb_append_varint(out, ENTRY_ACKS__OF_GROUP__GROUP_ID, id);
     if (self->is_newer && own.size != 0 && position_of(self, stored) > floor) {
         range_append(out, ENTRY_ACKS__OF_GROUP__ACKED, floor + 1, position_of(self, stored));
+        pb_append_bytes(out, ENTRY_ACKS__OF_GROUP__BYPASSED, group_state_view(stored).bypassed);
     }
     struct group_state_view later = group_state_view(stored);
     if (self->knows_more && later.has_floor && later.floor < floor) { /* it was set back */
@@ -387,7 +388,8 @@ static void add_groups(struct grouping *self, const struct stream *stream)
         }
         struct buf *out = add(self->entries, LOG_KIND_GROUP, 0);
         VIEW_WRITE(out, entry_group, WITH(group_id, id), WITH(name, group_state_view(state).name),
-                   WITH(floor, position_of(self, state)), WITH(spec, group_state_view(state).spec));
+                   WITH(floor, position_of(self, state)), WITH(spec, group_state_view(state).spec),
+                   .bypassed = group_state_view(state).bypassed);
         add_group(self, id, (struct span){0}, state);
     }
     ranges_destroy(&self->own);
@@ -406,6 +408,9 @@ int repair_entries_make(struct repair_entries *self, struct stream *stream,
                                 is_old_copy, NULL};
     add_config(self, stream, is_newer ? stored_state(stored).config : (struct span){0},
                &placed->repair);
+    if (stored != NULL && stream->ids == NULL && stored_state(stored).has_ids_forgotten) {
+        VIEW_WRITE(add(self, LOG_KIND_IDS, 0), entry_ids, WITH(begins_at, 1));
+    }
     if (stored != NULL) {
         error = add_records(self, stream, stored, &ts_us);
         add_removed(self, stream, &stored->removed, &placed->repair, knows_more);

@@ -30,7 +30,7 @@ static int config_read(struct span packed, struct config_fields *fields)
         (!config->has_stream_id || uuid_from_bytes(config->stream_id, &fields->id) == 0) &&
         (!config->has_sender_id || uuid_from_bytes(config->sender_id, &fields->sender_id) == 0) &&
         stream_spec_view_read(config->spec, &fields->spec) == 0 &&
-        (!fields->spec.has_dedup || ids_spec_read(fields->spec.dedup, &fields->ids) == 0);
+        ids_spec_read(fields->spec.dedup, &fields->ids) == 0;
     return is_good ? 0 : ERR_BAD_FORMAT;
 }
 
@@ -80,7 +80,7 @@ static void stream_mark_ids_unsaved(struct stream *self)
     stream_mark_unsaved(self, STREAM_UNSAVED_OFFSETS);
 }
 
-static struct ids *stream_make_ids(struct stream *self)
+static void stream_make_ids(struct stream *self, const struct ids_spec *spec)
 {
     struct ids_stream of = {
         .stream = self,
@@ -93,7 +93,19 @@ static struct ids *stream_make_ids(struct stream *self)
         .timeline = &self->timeline,
         .extents = &self->extents,
     };
-    return ids_new(self->logd->ids, &of);
+    self->ids = ids_new(self->logd->ids, &of);
+    ids_import_salt(self->ids, copy_info_view(buf_span(&self->copy.applied)).ids, false);
+    ids_configure(self->ids, spec);
+}
+
+void stream_begin_ids(struct stream *self, uint64_t offset)
+{
+    struct config_fields fields;
+    if (self->ids == NULL && !stream_is_deleted(self) &&
+        config_read(buf_span(&self->config), &fields) == 0) {
+        stream_make_ids(self, &fields.ids);
+        ids_forget_below(self->ids, offset);
+    }
 }
 
 /* The IDs of the stream's dead letters begin with its sender ID, so it is found by that, too. */
@@ -156,12 +168,10 @@ static void stream_take_fields(struct stream *self, const struct config_fields *
         logd_flush_at(self->logd, self, loop_now_ms(self->logd->loop));
     }
     stream_take_fence(self, fields->spec.fence);
-    if (fields->ids.mode != IDS_OFF && self->ids == NULL && !stream_is_deleted(self)) {
-        self->ids = stream_make_ids(self);
-        ids_import_salt(self->ids, copy_info_view(buf_span(&self->copy.applied)).ids, false);
-    }
     if (self->ids != NULL) {
         ids_configure(self->ids, &fields->ids);
+    } else if (ids_spec_is_strict(&fields->ids) && !stream_is_deleted(self)) {
+        stream_make_ids(self, &fields->ids);
     }
 }
 

@@ -9,6 +9,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
+#include "logd/stream/dedup.h"
 #include "logd/stream/ends.h"
 #include "logd/stream/trim.h"
 #include "logd/stream/table.h"
@@ -20,6 +21,7 @@ struct restoring {
     struct stream *stream;
     struct restore_view ask; /* `batch` and `times` have what is not proposed yet */
     uint32_t records;        /* number of records that were proposed */
+    bool has_ids;            /* some of the records have message IDs */
     bool has_mark;
     struct time_mark_view mark; /* the next time */
     uint64_t ts_us;
@@ -68,6 +70,7 @@ static int restore_read(struct span request, struct restoring *ret_restoring,
         limits.batch_bytes_max = UINT32_MAX; /* a larger one is split */
         limits.records_max = UINT32_MAX;
         error = batch_check(self->ask.batch, &limits, &summary, &wrong);
+        self->has_ids = error == 0 && summary.with_id != 0;
         ret_refusal->has_record = error != 0;
         ret_refusal->record = wrong;
     }
@@ -154,7 +157,10 @@ static int propose_records(struct restoring *self)
     struct stream *stream = self->stream;
     struct span run;
     uint32_t count;
-    int result;
+    int result = self->has_ids && stream->ids == NULL ? dedup_propose_begin(stream, 1) : 0;
+    if (result != 0) {
+        return result;
+    }
     while ((result = propose_blank(self)) == 0 && (result = next_run(self, &run, &count)) == 1) {
         struct payload *copy = payload_copy(run);
         if (copy == NULL) {

@@ -319,6 +319,7 @@ void catalog_decide_by_version(const struct catalog *self, const struct ensure_r
     if (request->kind == SPEC_STREAM) {
         struct ensure_request copy = *request;
         copy.may_change_replicas = self->mode.level >= CLUSTER_LEVEL_PLAN;
+        copy.may_change_dedup = self->mode.level >= CLUSTER_LEVEL_SEVEN;
         const struct spec *current = stream != NULL ? &stream->spec : NULL;
         spec_gateway_decide(self->mode.level, &copy, current, current,
                             stream != NULL ? stream->version : 0,

@@ -82,8 +82,10 @@ static const char *dead_problem(const struct catalog *self, const struct ensure_
         return "dlq.stream: that stream has table or per_key, so it would remove dead letters";
     }
     if (target != NULL && target->spec.numbers[SPEC_STREAM_DEDUP_MODE] == 0 &&
+        self->mode.level < CLUSTER_LEVEL_SEVEN &&
         !kafka_is_share_group(span_of(spec_text(group, SPEC_GROUP_GATEWAY)))) {
-        return "dlq.stream: that stream has no deduplication: give another one, or a new name";
+        return "dlq.stream: below level 7, that stream needs the deduplication optional or "
+               "required";
     }
     return NULL;
 }

@@ -298,6 +298,10 @@ int handle_ensure_prepare(struct raftd *self, const struct ensure_request *reque
                                  "more groups than the cluster or the quota allows");
         error = ERR_QUOTA;
     }
+    if (error == 0 && request->kind == SPEC_STREAM &&
+        request->wanted.numbers[SPEC_STREAM_DEDUP_MODE] == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF) {
+        error = need(self, CLUSTER_LEVEL_SEVEN, "a stream that refuses message IDs", problem);
+    }
     uint32_t replicas = 0;
     if (error == 0 && may_create(self, request, decision, &replicas)) {
         error = handle_ensure_place(self, replicas, need, ret_founding, problem);

@@ -184,7 +184,10 @@ static bool ensure_compare(const struct spec *current, const struct ensure_reque
         diff->path = fields[i].path;
         bool is_locked = (locked >> i & 1) != 0;
         differs = differs || !is_locked;
-        diff->class_ = is_locked ? ENSURE_CLASS_LOCKED : spec_class_of(current, wanted, i);
+        bool is_free = request->may_change_dedup && i == SPEC_STREAM_DEDUP_MODE;
+        diff->class_ = is_locked ? ENSURE_CLASS_LOCKED
+                       : is_free ? "dynamic"
+                                 : spec_class_of(current, wanted, i);
         diff->current = ensure_value(current, i);
         diff->wanted = ensure_value(wanted, i);
     }

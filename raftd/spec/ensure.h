@@ -32,6 +32,7 @@ struct ensure_request {
     bool one_replica;         /* `replicas: 1` takes the others away */
     uint64_t of_site;         /* level 5: see spec_push_of_site */
     bool may_change_replicas; /* to 3 or 5; set by the catalogue, by its level */
+    bool may_change_dedup;    /* to any mode; set in the same way */
     bool has_origin;          /* it is restored from the object store: quotas do not apply */
     bool has_condition;
     uint64_t unchanged_since; /* with has_condition */

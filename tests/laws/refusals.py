@@ -96,5 +96,5 @@ def of_change(kind: str, old: Spec, change: Settings) -> Iterator[str]:
             continue
         if path in FIELDS_OF_GATEWAYS:
             yield from ("IMMUTABLE", "BAD_CONFIG")
-        elif rule == "immutable" or (rule == "on_off" and "off" in values):
-            yield "IMMUTABLE"
+        elif rule == "immutable" or (rule == "on_off" and values & {"off", "auto"}):
+            yield "IMMUTABLE"  # for dedup.mode, only below level 7

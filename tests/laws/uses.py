@@ -277,7 +277,7 @@ def stored(turn: Turn, record: Record, offset: int) -> None:
 def publish(turn: Turn) -> None:
     spec, tag = turn.view.spec, f"{turn.dice.getrandbits(32):x}"
     record: Record = {"key": turn.key(), "payload": tag + "x" * turn.dice.choice([0, 0, 90, 400])}
-    if spec["dedup.mode"] != "off":
+    if spec["dedup.mode"] != "auto" or not turn.world.machine.earlier:  # that ignores its IDs
         record["id"] = tag
     if turn.dice.random() < 0.3 and "table" in spec:
         record |= {"ttl_ms": turn.dice.choice(LIFETIMES_MS), "replaces": True}
@@ -361,9 +361,8 @@ def urgent_record(turn: Turn) -> Record:
 
 @job_use
 def publish_with_a_priority(turn: Turn) -> None:
-    record, spec = urgent_record(turn), turn.view.spec
-    if spec["dedup.mode"] != "off":
-        record["id"] = record["payload"]
+    record = urgent_record(turn)
+    record["id"] = record["payload"]
     turn.allowed = {*refusals.of_publish(turn.view, [record], has_fence=True)}
     stored(turn, record, with_room(turn, lambda: post(turn, record)))
 
