@@ -32,8 +32,7 @@ int inherit(struct copy *self)
         return 0;
     }
     int result = inherit_ancestors(self);
-    bool has_more = attempt->state.mark.session != 0 && /* version 0.3.0 cannot tell its IDs */
-                    dedup_spec_view(stream_spec_view(buf_span(&attempt->info.spec)).dedup).mode;
+    bool has_more = attempt->state.mark.session != 0; /* version 0.3.0 cannot tell its IDs */
     while (result == 0 && has_more) {
         LOCAL_BUF(bytes);
         result = type->ids(attempt->reader, self->info.ids, self->next, &bytes, &self->why);

@@ -3,6 +3,7 @@
 
 #include "logd/append/append.h"
 #include "logd/catalog/client.h"
+#include "logd/consumers/bypassed.h"
 #include "logd/consumers/finished.h"
 #include "logd/consumers/groups.h"
 #include "logd/consumers/queue.h"
@@ -54,6 +55,7 @@ static const struct stream_listeners LISTENERS = {
     .groups_cut = groups_cut,
     .groups_settled_upto = groups_settled_upto,
     .groups_matched_upto = groups_matched_upto,
+    .groups_processed_upto = groups_processed_upto,
     .groups_apply_filters = groups_apply_filters,
     .finished_remove = finished_remove,
     .groups_make_room = groups_make_room,

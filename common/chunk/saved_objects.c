@@ -61,8 +61,7 @@ int saved_uploads_read(struct saved_uploads *self, struct span content, const ch
         .saved_us =
             whole.has_saved_us ? whole.saved_us : strtoull(strrchr(head, '/') + 1, NULL, 16),
         .is_repaired = config.repairs != 0,
-        .has_ids = dedup_spec_view(stream_spec_view(config.spec).dedup).mode !=
-                   RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF,
+        .has_ids = state.has_ids_forgotten,
         .marks = MEM_NEW_ARRAY((size_t) shipped.marks.count + 1, struct saved_mark)};
     (void) uuid_from_bytes(config.stream_id, &self->stream); /* else it stays nil */
     for (struct span item; view_next_bytes(&shipped.marks, &item);) {

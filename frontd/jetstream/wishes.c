@@ -139,12 +139,6 @@ void jet_wishes_read(struct jet_wishes *self, struct jet *jet, struct span strea
     if (jet->traits.is_sealed) {
         jet_wish_refuse(self, JET_SEALED, "");
     }
-    const struct catalog_stream *found =
-        self->id.size != 0 && !self->is_schedule ? jet_find_stream(jet, stream) : NULL;
-    if (found != NULL && !catalog_stream_has_dedup(found)) {
-        jet_wish_refuse(self, JET_REFUSED,
-                        "Nats-Msg-Id needs a stream that was created with deduplication");
-    }
     denial_check(self, jet, message->subject);
     if (self->is_schedule && self->refusal == JET_ACCEPTED) {
         target_check(self, jet, stream);

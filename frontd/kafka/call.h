@@ -11,6 +11,7 @@
 #ifndef FRONTD_KAFKA_CALL_H
 #define FRONTD_KAFKA_CALL_H
 
+#include "common/base/hash.h"
 #include "frontd/kafka/codec.h"
 #include "frontd/kafka/errors.h"
 #include "frontd/gateway/gateway.h"
@@ -73,6 +74,12 @@ struct kafka_call {
      * the connection has closed. Whoever keeps a pointer to the call forgets it here. */
     kafka_step_fn *on_end;
 };
+
+/* Returns the client's number for Read.fetcher and GroupControl.fetcher. */
+static inline uint64_t kafka_fetcher(const struct kafka_call *call)
+{
+    return hash_bytes(call->client_id, 0) | 2; /* 0 and 1 have other meanings */
+}
 
 /* An Error always has a detail here. */
 typedef void kafka_answer_fn(struct kafka_call *call, void *ud,

@@ -189,7 +189,8 @@ static void ask_page(struct kafka_call *call, struct kafka_partition *partition,
 {
     const struct fetch *self = call->state;
     if (fetch_ahead_offer(call, partition, ask_page_again)) {
-        VIEW_WRITE(&call->kafka->scratch, read, .packed_codecs = self->codecs);
+        VIEW_WRITE(&call->kafka->scratch, read, .packed_codecs = self->codecs,
+                   .fetcher = kafka_fetcher(call));
         kafka_partition_ask(call, partition, AT(OFFSET), (uint64_t) partition->offset + 1, most,
                             on_page);
     }

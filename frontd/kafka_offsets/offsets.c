@@ -188,7 +188,9 @@ static void commit_ask(struct kafka_call *call, struct partition *partition, str
     VIEW_WRITE(&body, group_control, WITH(stream, partition->stream), WITH(group, partition->group),
                WITH(op, RAILGUN__GROUP_CONTROL__OP__SET_FLOOR));
     if (floor != KEEP_FLOOR) {
-        pb_append_varint(&body, GROUP_CONTROL__FLOOR, (uint64_t) partition->offset);
+        /* In a transaction, a producer commits what another client has fetched. */
+        VIEW_WRITE(&body, group_control, WITH(floor, (uint64_t) partition->offset),
+                   .fetcher = is_in_txn(call) ? 1 : kafka_fetcher(call));
     }
     if (is_in_txn(call)) {
         struct transaction_view transaction = txn_for_stream(call->state);

@@ -141,6 +141,15 @@ static int publish_admit_large(struct session *self, const struct frame_view *vi
            !auth_allows_wish(self, view, &wish);
 }
 
+/* Would the stream know the IDs of an earlier publish? A logd of version 0.5.0 compares them only
+ * if the settings ask for it. */
+static bool has_compared_ids(const struct frontd *frontd, const struct catalog_stream *stream)
+{
+    return catalog_mode(frontd->catalog)->level >= CLUSTER_LEVEL_SEVEN ||
+           dedup_spec_view(stream_spec_view(stream->spec).dedup).mode !=
+               RAILGUN__DEDUP_SPEC__MODE__DEDUP_AUTO;
+}
+
 int handle_publish(struct session *self, const struct frame_view *view, struct payload *owner)
 {
     struct frontd *frontd = self->frontd;
@@ -184,13 +193,8 @@ int handle_publish(struct session *self, const struct frame_view *view, struct p
     if (result == 0) {
         result = stored_admit(self, view, stream, publish.batch, publish.again);
     }
-    if (result == 0 && publish.needs_dedup && !catalog_stream_has_dedup(stream)) {
-        return session_refuse(self, view, ERR_BAD_REQUEST,
-                              "the stream has no deduplication; only a new stream can get it, "
-                              "with the field dedup.mode");
-    }
-    if (result == 0 && publish.again && !publish.needs_dedup && !publish.has_after &&
-        !stream->is_replicated) {
+    if (result == 0 && publish.again && !publish.has_after && !stream->is_replicated &&
+        !(publish.needs_dedup && has_compared_ids(frontd, stream))) {
         return session_refuse(self, view, ERR_TIMEOUT, "it was sent before, and may be stored");
     }
     if (result == 0) {

@@ -444,7 +444,7 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     }
     VIEW_WRITE(meta, log_publish, WITH(revision, catalog_revision(self->frontd->catalog)),
                WITH(stream_id, uuid_span(&stream->id)), .transactional = publish->transactional,
-               .transaction_id = publish->transaction_id,
+               .transaction_id = publish->transaction_id, .imported = publish->imported,
                .tells_timers = request->answer == FRAME__TIMERS_OK);
     if (has_shares(self, stream)) {
         shares_take(self->frontd->shares, request, stream, SHARE_PUBLISHES, batch->bytes.size);

@@ -29,18 +29,19 @@ void append_link_down(struct append *self, const struct bus_link *link);
 
 /* Append a batch made by the daemon itself. The batch waits for room. Fences and record limits do
  * not apply. `done` is called once: with 0 and the offset of each record, or with an error if
- * nothing was stored. A record with a known ID is not stored again. Its offset is that of the
- * original record, even if the stream rejects duplicates. `done` may be called before this function
- * returns, and is not called when the process ends first. Takes its own reference to the batch. */
+ * nothing was stored. A repeat of the record with its ID is not stored again. Its offset is that of
+ * the original, even if the stream rejects duplicates. Another record with a known ID is stored.
+ * `done` may be called before this function returns, and is not called when the process ends first.
+ * Takes its own reference to the batch. */
 typedef void append_own_fn(void *ud, int error, const uint64_t *offsets, uint32_t count);
 void append_own(struct append *self, struct stream *stream, const struct slice *batch,
                 append_own_fn *done, void *ud);
 
 /* Like append_own, for the outputs of the sender's transactions from `first` to forwarded->index.
  * They are stored, in one entry with that index, only if the stream has none of them yet. `done`
- * gets no offsets: stream->received says what is stored. A record with a known ID is left out, even
- * if its payload differs, and one without an ID is accepted. A fence refuses them. So does a
- * stream that is already full, with `heeds_limits` or if it is a table of timers. */
+ * gets no offsets: stream->received says what is stored. A record without an ID is accepted. A
+ * fence refuses them. So does a stream that is already full, with `heeds_limits` or if it is a table
+ * of timers. */
 void append_outputs(struct append *self, struct stream *stream, const struct forwarded *forwarded,
                     uint64_t first, bool heeds_limits, const struct slice *batch,
                     append_own_fn *done, void *ud);

@@ -52,6 +52,8 @@ struct publish {
     bool atomic;
     bool is_transactional;
     struct buf transaction_id;
+    bool is_imported;   /* as in Publish */
+    bool has_begun_ids; /* it has proposed EntryIds.begins_at */
     bool is_urgent;
     bool deletes;         /* as in LogPublish */
     bool is_needed;       /* publishers wait for the space that it frees */
@@ -147,6 +149,7 @@ struct screening {
     struct slice batch; /* the records to be stored; owned */
     uint32_t count;
     bool is_screened;
+    bool reuses_ids; /* a record to be stored has a known ID */
 };
 /* Remove duplicates from the batch. Returns true to continue; then call screening_keep or
  * screening_undo at the end. Otherwise *ret_step says what happened. */

@@ -1,6 +1,7 @@
 /* append_screen: checks the message IDs of a batch and removes duplicates before it is proposed, so
  * that the log never holds a record twice. New IDs are remembered with the offsets their records
- * will get; if the batch is not proposed, they are removed again. */
+ * will get; if the batch is not proposed, they are removed again. Must never leave out a record
+ * without an error, unless an equal one is stored. */
 #include "common/base/causes.h"
 #include "common/base/search.h"
 #include "logd/append/private.h"
@@ -8,6 +9,7 @@
 #include "common/base/bytes.h"
 #include "logd/ids/ids.h"
 #include "logd/stream/body.h"
+#include "logd/stream/dedup.h"
 
 enum {
     AHEAD_HEADS = 24, /* how many records ahead to prefetch */
@@ -21,7 +23,10 @@ struct screen {
     uint64_t ts_us;
     uint64_t base;
     uint32_t kept;
-    struct span rest; /* the batch from the record `rest_at` on */
+    bool hashes_records; /* see ids_hashes_records */
+    bool keeps_repeats;  /* even a record that equals the one with its ID is stored */
+    bool reuses_ids;     /* a kept record has a known ID */
+    struct span rest;    /* the batch from the record `rest_at` on */
     uint32_t rest_at;
     size_t exceptions_before;
     struct buf dropped;   /* uint32_t: records of publish->batch that are not stored */
@@ -38,8 +43,7 @@ struct screen {
 static bool screen_drop(struct screen *self, uint32_t at, int error, const struct ids_entry *known)
 {
     struct publish *publish = self->publish;
-    bool is_remark = error == ERR_DUPLICATE ||
-                     (error == ERR_DUPLICATE_MISMATCH && publish->forwarded.index != 0);
+    bool is_remark = error == ERR_DUPLICATE;
     uint64_t offset = known != NULL ? known->offset : 0;
     uint64_t ts_us = known != NULL ? known->ts_us : 0;
     if (publish->atomic && !is_remark) {
@@ -71,16 +75,30 @@ static void screen_refresh(struct screen *self, const struct ids_entry *known)
                             WITH(payload, known->payload), WITH(offset, known->offset)));
 }
 
+static bool screen_keep(struct screen *self, const struct ids_mark *mark)
+{
+    struct ids_entry entry = {mark->key, self->hashes_records ? mark->record : mark->payload,
+                              self->base + self->kept++, self->ts_us};
+    ids_hot_put(ids_hot(self->ids), &entry);
+    return true;
+}
+
 static bool screen_known(struct screen *self, uint32_t at, const struct ids_mark *mark,
                          const struct ids_entry *known)
 {
     const struct ids_spec *spec = ids_spec(self->ids);
+    bool is_repeat = ids_mark_repeats(mark, known->payload);
+    /* The sender of an output or a dead letter has committed, and can no longer be refused. */
+    if (self->keeps_repeats || (!is_repeat && self->publish->own != NULL)) {
+        self->reuses_ids = true;
+        return screen_keep(self, mark);
+    }
     if (known->offset >= self->publish->stream->next_offset && known->offset < self->base) {
         /* the first record with this ID is still in flight: wait for it */
         self->held_for = known->offset;
         return false;
     }
-    if (known->payload != mark->payload) {
+    if (!is_repeat) {
         ids_note_mismatch(self->ids, known->offset);
         return screen_drop(self, at, ERR_DUPLICATE_MISMATCH, known);
     }
@@ -129,6 +147,11 @@ static bool screen_record(struct screen *self, uint32_t at, const struct ids_mar
         self->kept++;
         return true;
     }
+    if (ids_spec(self->ids)->mode == IDS_OFF && self->publish->own == NULL &&
+        !self->publish->is_imported) {
+        self->error.detail = "the stream has no deduplication: set dedup.mode, or send no ID";
+        return screen_drop(self, at, ERR_BAD_REQUEST, NULL);
+    }
     int known = ids_find(self->ids, &mark->key, &entry);
     if (known < 0) {
         self->error = (struct answer_error){.error = known};
@@ -140,10 +163,7 @@ static bool screen_record(struct screen *self, uint32_t at, const struct ids_mar
     if (!ids_has_room(self->ids, self->ts_us, &retry_us)) {
         return screen_full(self, at, retry_us);
     }
-    entry = (struct ids_entry){mark->key, mark->payload, self->base + self->kept, self->ts_us};
-    ids_hot_put(ids_hot(self->ids), &entry);
-    self->kept++;
-    return true;
+    return screen_keep(self, mark);
 }
 
 /* --- the batch --- */
@@ -181,7 +201,8 @@ static const struct ids_mark *screen_read_marks(struct append *append,
     }
     (void) ids_marks_read(ids_salt(publish->stream->ids), publish->batch.bytes, append->marks,
                           publish->count, &suspects);
-    if (suspects > 0 && publish->own == NULL) {
+    if (suspects > 0 && publish->own == NULL &&
+        ids_spec_is_strict(ids_spec(publish->stream->ids))) {
         screen_mark_reserved(append, publish);
     }
     return append->marks;
@@ -294,7 +315,37 @@ static enum publish_step screen_stop(struct screen *self, int error, uint64_t ho
 static bool publish_needs_screening(const struct publish *publish)
 {
     const struct ids *ids = publish->stream->ids;
-    return ids != NULL && (publish->with_id != 0 || ids_spec(ids)->mode == IDS_REQUIRED);
+    return publish->with_id != 0 || (ids != NULL && ids_spec(ids)->mode == IDS_REQUIRED);
+}
+
+/* The stream gets its first ID: the publish waits until the log says that IDs are remembered. */
+static enum publish_step screen_begin_ids(struct append *self, struct publish *publish)
+{
+    struct stream *stream = publish->stream;
+    int error = publish->has_begun_ids ? 0 : dedup_propose_begin(stream, stream->next_proposed);
+    publish->has_begun_ids = error == 0;
+    publish->held_for = 0;
+    if (error == 0 || stream_waits_alone(stream, error)) {
+        return PUBLISH_HELD;
+    }
+    if (error == ERR_AGAIN) {
+        return PUBLISH_NO_ROOM;
+    }
+    publish_refuse(self, publish, &(struct answer_error){.error = error});
+    return PUBLISH_GONE;
+}
+
+/* Nobody has asked such a stream to compare IDs that only travel with their records: those of an
+ * import, or of a message that a transaction puts back into its own stream. */
+static bool publish_keeps_repeats(const struct publish *publish)
+{
+    const struct stream *stream = publish->stream;
+    const struct ids_spec *spec = ids_spec(stream->ids);
+    bool is_output = publish->forwarded.index != 0;
+    return !ids_spec_is_strict(spec) &&
+           (publish->is_imported ||
+            (is_output &&
+             (spec->mode == IDS_OFF || uuid_equal(&publish->forwarded.sender, stream_id(stream)))));
 }
 
 bool publish_screen(struct append *self, struct publish *publish, uint64_t ts_us,
@@ -307,6 +358,10 @@ bool publish_screen(struct append *self, struct publish *publish, uint64_t ts_us
         result.batch = slice_ref(&publish->batch);
         *ret_screening = result;
         return true;
+    }
+    if (stream->ids == NULL) {
+        *ret_step = screen_begin_ids(self, publish);
+        return false;
     }
     if (ids_pool_is_behind(self->logd->ids)) {
         publish->held_for = 0; /* it waits for the database, not for a record in flight */
@@ -321,6 +376,8 @@ bool publish_screen(struct append *self, struct publish *publish, uint64_t ts_us
         .rest = publish->batch.bytes,
         .ts_us = ts_us,
         .base = stream->next_proposed,
+        .hashes_records = ids_hashes_records(stream->ids),
+        .keeps_repeats = publish_keeps_repeats(publish),
         .exceptions_before = publish->exceptions.size,
     };
     ids_expire(stream->ids, ts_us);
@@ -342,6 +399,7 @@ bool publish_screen(struct append *self, struct publish *publish, uint64_t ts_us
         return false;
     }
     result.count = screen.kept;
+    result.reuses_ids = screen.reuses_ids;
     screen_release(&screen);
     *ret_screening = result;
     return true;
@@ -375,11 +433,22 @@ void screen_find_duplicates(struct append *self, struct publish *publish,
 
 void screening_keep(struct publish *publish, struct screening *screening)
 {
+    struct stream *stream = publish->stream;
+    if (screening->reuses_ids) { /* as on other replicas, each ID stands for its newest record */
+        struct journal_entry entry = {.type = JOURNAL_ENTRY,
+                                      .kind = LOG_KIND_BATCH,
+                                      .base = stream->next_proposed,
+                                      .count = screening->count,
+                                      .ts_us = screening->ts_us,
+                                      .payload = screening->batch};
+        ids_hot_cut(ids_hot(stream->ids), screening->hot_end);
+        ids_replay(stream->ids, &entry, entry.base);
+    }
     slice_release(&screening->batch);
     publish->count = screening->count;
     screen_sort(publish);
     if (screening->is_screened) {
-        ids_settle(publish->stream->ids);
+        ids_settle(stream->ids);
     }
 }
 

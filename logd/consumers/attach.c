@@ -5,6 +5,7 @@
 
 #include "common/wire/mode.h"
 #include "logd/consumers/body.h"
+#include "logd/consumers/bypassed.h"
 #include "logd/group/counts.h"
 #include "logd/base/kinds.h"
 #include "logd/stream/removal.h"
@@ -218,6 +219,8 @@ static int group_propose(struct groups *self, const struct wish *wish, uint64_t 
     buf_reset(meta);
     VIEW_WRITE(meta, entry_group, WITH(group_id, wish->ask.group_id), WITH(name, wish->ask.group),
                WITH(floor, floor), WITH(spec, wish->ask.spec));
+    group_bypassed_append(meta, ENTRY_GROUP__BYPASSED,
+                          bypassed_after_move(self, NULL, wish->control, floor));
     return stream_propose_control(self->stream, LOG_KIND_GROUP, buf_span(meta), ret_index);
 }
 

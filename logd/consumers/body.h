@@ -81,6 +81,7 @@ struct hosted {
     unsigned configs;       /* configurations proposed and not applied */
     unsigned away_count;    /* members that are away */
     unsigned awaited_count; /* those for which all deliveries wait */
+    bool has_member_commit; /* the last commit at this leader came from a member of a Kafka group */
     uint64_t check_errors;
     uint64_t acked_total;  /* see ConsumeOk */
     uint64_t delivered_us; /* these two: see GroupCounts */
@@ -431,6 +432,7 @@ struct wish {
     struct log_attach_view ask;
     struct start start; /* where the group begins; START_DEFAULT: as in its `spec` */
     bool finishes_work; /* so a closed group takes it */
+    const struct group_control_view *control; /* the request that has chosen `start`, or NULL */
 };
 /* Create the group, then carry out the LogGroupControl. If it returns 0, an answer will follow. */
 int groups_open(struct groups *self, const struct bus_message *message, const struct wish *wish,

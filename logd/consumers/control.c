@@ -5,6 +5,7 @@
 #include "common/wire/log.pb-c.h"
 #include "common/wire/mode.h"
 #include "logd/consumers/body.h"
+#include "logd/consumers/bypassed.h"
 #include "logd/consumers/push_report.h"
 #include "logd/stream/producer_txns.h"
 
@@ -62,7 +63,10 @@ static int control_seek(struct groups *self, struct hosted *hosted, const struct
     if (error != 0) {
         return error;
     }
+    struct range bypassed = bypassed_after_move(self, hosted, &control->ask, floor);
     group_seek(hosted->group, floor);
+    group_bypass(hosted->group, bypassed);
+    hosted->has_member_commit = control->ask.fetcher != 0 && !control->ask.reads_alone;
     hosted->delivered_us = hosted->acked_us = hosted->acked_total = 0;
     aways_tell_seek(self, hosted);
     return 0;
@@ -280,6 +284,7 @@ static int control_unopened(struct groups *self, const struct control *control,
     case RAILGUN__GROUP_CONTROL__OP__SET_FLOOR:
         opening.finishes_work = groups_freeze_takes_commits(self, NULL);
         opening.start = control->to;
+        opening.control = control->to.at != START_DEFAULT ? &control->ask : NULL;
         opening.ask.on_gap = control->ask.on_gap;
         return groups_open(self, message, &opening, ret_detail);
     case RAILGUN__GROUP_CONTROL__OP__END:
@@ -368,7 +373,8 @@ static int position_read(struct span position, struct control *control, struct w
     int error = outer.group_id != 0 ? control_read(outer.control, control) : ERR_BAD_REQUEST;
     *wish = (struct wish){
         .ask = {.group_id = outer.group_id, .group = control->ask.group, .spec = outer.spec},
-        .start = control->to};
+        .start = control->to,
+        .control = &control->ask};
     return error;
 }
 

@@ -192,6 +192,10 @@ static void info_append(struct groups *self, struct hosted *hosted)
         VIEW_WRITE(meta, group_info, WITH(waiting, numbers.fresh + numbers.passed));
     }
     info_append_note(meta, group_note(hosted->group), numbers.floor - state->gap_records);
+    struct range bypassed = group_bypassed(hosted->group);
+    if (bypassed.last >= stream_first_offset(self->stream)) {
+        group_bypassed_append(meta, GROUP_INFO__BYPASSED, bypassed);
+    }
     groups_append_delivery_counts(self, hosted);
     push_report_append_info(hosted->group, meta);
 }

@@ -2,7 +2,9 @@
  * a filter has left out for an acknowledged one. */
 #include "logd/consumers/finished.h"
 
+#include "common/wire/mode.h"
 #include "logd/consumers/body.h"
+#include "logd/consumers/bypassed.h"
 #include "logd/stream/body.h"
 #include "logd/stream/retention.h"
 #include "logd/stream/visit.h"
@@ -22,19 +24,22 @@ struct judge {
     size_t count;
     uint64_t end; /* no record from here on is finished */
     bool needs_keys;
+    bool keeps_bypassed;
     const struct key_filter *only; /* other records have no news */
     struct visit visit;
 };
 
-static bool is_on(const struct stream *stream)
+static bool is_on(const struct groups *self)
 {
-    return stream->spec.remove_acked && stream->spec.retention != 0 && stream_leads(stream) &&
-           stream->replica != NULL;
+    const struct stream *stream = self->stream;
+    return stream->spec.retention != 0 && stream_leads(stream) && stream->replica != NULL &&
+           (stream->spec.remove_acked ||
+            (bypassed_blocks_retention(self) && logd_has_level(stream->logd, CLUSTER_LEVEL_FOUR)));
 }
 
 void finished_note_acks(struct groups *self, struct hosted *hosted, struct span of_group)
 {
-    if (!is_on(self->stream)) {
+    if (!is_on(self)) {
         return;
     }
     struct entry_acks__of_group_view acks = entry_acks__of_group_view(of_group);
@@ -55,7 +60,7 @@ void finished_note_acks(struct groups *self, struct hosted *hosted, struct span 
 
 void finished_before_change(struct groups *self)
 {
-    if (is_on(self->stream)) { /* if the log takes nothing now, the change fails, too */
+    if (is_on(self)) { /* if the log takes nothing now, the change fails, too */
         (void) groups_propose_changes(self);
         (void) removal_log_due(self->stream);
     }
@@ -104,10 +109,10 @@ static bool is_owed(const struct keeper *keeper, uint64_t offset)
 static bool is_finished(struct judge *self, const struct page_walk *record, bool is_wanted)
 {
     for (const struct keeper *each = self->keepers; each < self->keepers + self->count; each++) {
-        uint64_t end = UINT64_MAX;
+        uint64_t until = UINT64_MAX;
         self->visit.work += MATCH_WORK;
         if (key_filter_matches(each->filter, record->key)) {
-            if (!is_done(each, record->offset, &end) || is_put_off(each->hosted, record)) {
+            if (!is_done(each, record->offset, &until) || is_put_off(each->hosted, record)) {
                 return false;
             }
             is_wanted = true;
@@ -119,7 +124,10 @@ static bool is_finished(struct judge *self, const struct page_walk *record, bool
             return false;
         }
     }
-    return is_wanted || retention_is_interest(self->groups->stream);
+    uint64_t end = UINT64_MAX;
+    return (is_wanted || retention_is_interest(self->groups->stream)) &&
+           !(self->keeps_bypassed &&
+             bypassed_is_unprocessed(self->groups, record->offset, &record->key, &end));
 }
 
 static bool judge_record(void *ud, const struct page_walk *record)
@@ -141,6 +149,9 @@ static bool judge_range(struct judge *self, uint64_t *at, uint64_t end)
         bool may_go = true;
         for (size_t i = 0; i < self->count && may_go; i++) {
             may_go = self->keepers[i].filter != NULL || is_done(&self->keepers[i], *at, &until);
+        }
+        if (may_go && !self->needs_keys && self->keeps_bypassed) {
+            may_go = !bypassed_is_unprocessed(self->groups, *at, NULL, &until);
         }
         if (may_go && !self->needs_keys) {
             removal_hide(self->groups->stream, *at, until - 1);
@@ -178,6 +189,7 @@ static bool judge_begin(struct judge *self)
     bool is_interest = retention_is_interest(stream);
     bool may_hold = false;
     size_t known = 0;
+    self->keeps_bypassed = bypassed_are_kept(groups);
     HASH64_EACH (struct hosted, hosted, groups->hosted) {
         const struct group_state *state = group_replicated(hosted->group);
         if (is_interest || !hosted->is_in_memory) {
@@ -229,7 +241,7 @@ bool finished_remove(struct groups *self)
 {
     struct stream *stream = self->stream;
     struct finished *state = &self->finished;
-    if (!is_on(stream) || stream_is_gone(stream) || stream_why_read_only(stream) != NULL) {
+    if (!is_on(self) || stream_is_gone(stream) || stream_why_read_only(stream) != NULL) {
         offset_set_release(&state->handled);
         *state = (struct finished){0};
         return true;

@@ -162,10 +162,9 @@ static void explain_dying(const struct hosted *hosted, struct buf *reason)
     buf_printf(reason, "dead letters of group '%s' to reach stream '%s'", state->name,
                buf_text(&target));
     if (hosted->progress.retry.at_ms != 0) {
-        buf_append_text(reason,
-                        hosted->progress.dlq_log_group == 0
-                            ? ", which is missing: undelete it, or create it with --dedup optional"
-                            : ", which refuses them: `adminctl events` says why");
+        buf_append_text(reason, hosted->progress.dlq_log_group == 0
+                                    ? ", which is missing: undelete it, or create it"
+                                    : ", which refuses them: `adminctl events` says why");
     }
 }
 

@@ -388,6 +388,7 @@ static int groups_apply_group(struct groups *self, uint64_t index, struct span p
         struct group_state state;
         group_state_init(&state, entry.group_id);
         group_state_seek(&state, entry.floor);
+        group_state_bypass(&state, entry.bypassed);
         /* Records may have been trimmed since the floor was chosen. */
         (void) group_state_trim(&state, stream_first_offset(self->stream));
         if (group_state_configure(&state, entry.name, entry.spec) < 0) {

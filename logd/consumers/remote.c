@@ -66,7 +66,6 @@ void remote_put(struct remote_streams *table, uint64_t log_group, struct span pa
     }
     buf_set(&self->path, path);
     (void) uuid_from_bytes(stream.stream_id, &self->id); /* checked */
-    self->has_ids = dedup_spec_view(stream_spec_view(stream.spec).dedup).mode != 0;
     self->is_deleted = stream.deleted_us != 0;
     self->deleted_us = stream.deleted_us;
     self->node_count = 0;

@@ -17,7 +17,6 @@ struct remote_stream {
     uint64_t log_group;
     struct uuid id;
     struct buf path; /* its path in the catalogue (common/base/name.h) */
-    bool has_ids;    /* it has deduplication */
     bool is_deleted; /* but it can be undeleted */
     uint64_t deleted_us;
     uint32_t nodes[REMOTE_NODES_MAX]; /* others with replicas; the first one is asked first */

@@ -32,6 +32,7 @@ static void pack_floor(const struct hosted *hosted, const struct ranges *owed, s
     floor = ranges_lowest(owed, &input) ? min_u64(floor, input.first - 1) : floor;
     VIEW_WRITE(out, group_state, WITH(floor, floor), .paused = state->paused,
                .gap_records = state->gap_records, .note = buf_span(&state->note));
+    group_bypassed_append(out, GROUP_STATE__BYPASSED, state->bypassed);
     if (state->epoch.epoch != 0) {
         group_epoch_append(out, GROUP_STATE__EPOCH, state->epoch.epoch, span_of(""));
     }

@@ -122,6 +122,7 @@ void group_changes_encode(const struct group *self, struct buf *out, size_t byte
     pb_append_varint(out, ENTRY_ACKS__OF_GROUP__GROUP_ID, self->state.id);
     if (self->seek_new != 0) {
         pb_append_varint(out, ENTRY_ACKS__OF_GROUP__SEEK_FLOOR, self->seek_new);
+        group_bypassed_append(out, ENTRY_ACKS__OF_GROUP__BYPASSED, self->bypassed);
         changes.is_empty = false;
     }
     if (self->paused_new) {

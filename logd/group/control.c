@@ -63,6 +63,7 @@ void group_seek(struct group *self, uint64_t floor)
     self->cursor = floor + 1;
     self->delivered_proposed = floor;
     self->seek_new = floor + 1;
+    self->bypassed = group_bypassed_upto(self->bypassed, floor);
     self->is_full = false;
     self->exclusive.order_next = 0;
     deaths_seek(self);
@@ -78,6 +79,17 @@ void group_seek(struct group *self, uint64_t floor)
         lanes_new(self);
     }
     group_members_changed(self);
+}
+
+void group_bypass(struct group *self, struct range range)
+{
+    INVARIANT(self->seek_new != 0);
+    self->bypassed = range;
+}
+
+struct range group_bypassed(const struct group *self)
+{
+    return self->is_started ? self->bypassed : self->state.bypassed;
 }
 
 void group_set_note(struct group *self, struct span note)

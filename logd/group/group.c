@@ -153,6 +153,7 @@ void group_start(struct group *self)
     self->held = 0;
     self->delivered_proposed = self->state.delivered;
     self->seek_new = 0;
+    self->bypassed = self->state.bypassed;
     self->paused = self->state.paused;
     self->paused_new = false;
     self->proposed = 0;

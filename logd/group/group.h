@@ -269,6 +269,10 @@ uint32_t group_pause_reason(const struct group *self); /* a GroupPause */
 /* Continue after `floor`: everything up to it counts as acknowledged, and everything above it as
  * never delivered. Members no longer hold any messages. */
 void group_seek(struct group *self, uint64_t floor);
+/* Right after group_seek: replace the range of bypassed offsets (consumers/bypassed.h). */
+void group_bypass(struct group *self, struct range range);
+/* The range that belongs to group_floor. Both may not be replicated yet. */
+struct range group_bypassed(const struct group *self);
 /* Deliver these offsets even if they count as acknowledged, and remove them from `offsets`. LATER:
  * propose the changes, and call it again. A push repeats all from the first one on. A keyed group
  * whose window is too small for them seeks back, unless it would forget a job or a dead letter. */

@@ -86,6 +86,7 @@ static void take_rest(struct group_state *self, const struct group_state *other)
     self->epoch.epoch = other->epoch.epoch;
     buf_set(&self->epoch.owner, buf_span(&other->epoch.owner));
     self->gap_records = other->gap_records;
+    self->bypassed = other->bypassed;
     buf_set(&self->note, buf_span(&other->note));
     self->key_seed = other->key_seed;
     group_behind_release(&self->behind);

@@ -52,12 +52,13 @@ struct group {
     uint64_t held_removed;    /* those of them whose records are removed */
     /* counters of messages below this offset are proposed or applied */
     uint64_t delivered_proposed;
-    uint64_t seek_new; /* position of a seek that was not proposed yet, plus 1; 0: none */
-    uint32_t paused;   /* a GroupPause */
-    bool paused_new;   /* a pause or resume was not proposed yet */
-    unsigned proposed; /* entries proposed but not applied */
-    struct buf note;   /* the last GroupNote that this leader has set; empty: none */
-    bool is_note_new;  /* it was not proposed yet */
+    uint64_t seek_new;     /* position of a seek that was not proposed yet, plus 1; 0: none */
+    struct range bypassed; /* it is proposed with each seek */
+    uint32_t paused;       /* a GroupPause */
+    bool paused_new;       /* a pause or resume was not proposed yet */
+    unsigned proposed;     /* entries proposed but not applied */
+    struct buf note;       /* the last GroupNote that this leader has set; empty: none */
+    bool is_note_new;      /* it was not proposed yet */
 
     uint64_t clock_ms; /* the time of the last group_tick */
     uint64_t now_ms;

@@ -17,11 +17,10 @@ static const unsigned rows[] = {
                       RULE_SHORTENS_DELAYS | RULE_MAY_GUESS_HELD | RULE_TAKES_SPENT,
     /* A client may renew its locks for ever, so a large record cannot wait until it holds none. */
     [ROW_SHARE] = RULE_MAY_EXCEED_CREDIT | RULE_DEADLINE_IS_FAILURE | RULE_LOSS_IS_FAILURE |
-                  RULE_DISCARDS_WITHOUT_DLQ | RULE_DLQ_NEEDS_NO_IDS,
+                  RULE_DISCARDS_WITHOUT_DLQ,
     /* A client may hold messages for long, and retries are a loop of dead letters. */
     [ROW_QUEUE] = RULE_MAY_EXCEED_CREDIT | RULE_LOSS_IS_FAILURE | RULE_DISCARDS_WITHOUT_DLQ |
-                  RULE_DLQ_NEEDS_NO_IDS | RULE_KEEPS_PLACES | RULE_ABSENCE_IS_LOSS |
-                  RULE_FORGETS_DEAD,
+                  RULE_KEEPS_PLACES | RULE_ABSENCE_IS_LOSS | RULE_FORGETS_DEAD,
 };
 
 unsigned group_rules(const struct group_limits *limits, const struct group_member *member)

@@ -49,8 +49,6 @@ enum group_rule {
     RULE_TAKES_SPENT = 1 << 12,
     /* Without a dead-letter stream, what would be a dead letter is discarded. */
     RULE_DISCARDS_WITHOUT_DLQ = 1 << 13,
-    /* Any other stream can take the dead letters. After a crash, it may get a copy twice. */
-    RULE_DLQ_NEEDS_NO_IDS = 1 << 14,
 
     /* --- the group's note --- */
 

@@ -156,8 +156,16 @@ void group_state_seek(struct group_state *self, uint64_t floor)
     group_tally_seek(&self->tally, floor);
     group_dead_seek(&self->dead, floor);
     group_behind_release(&self->behind);
+    self->bypassed = group_bypassed_upto(self->bypassed, floor);
     self->floor = floor;
     self->delivered = floor;
+}
+
+void group_state_bypass(struct group_state *self, struct span range)
+{
+    struct offset_range_view view = offset_range_view(range);
+    self->bypassed = group_bypassed_upto((struct range){.first = view.first, .last = view.last},
+                                         self->delivered);
 }
 
 /* Acknowledge everything up to `last`, except replayed messages. Returns how many were pending. */

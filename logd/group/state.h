@@ -47,6 +47,7 @@ struct group_state {
     uint64_t gap_records;       /* records removed from the stream before they were settled */
     struct group_dead dead;     /* dying and dead messages count as acknowledged */
     struct group_behind behind; /* so do messages that were passed over */
+    struct range bypassed;      /* see consumers/bypassed.h; zeroed: none */
     struct buf note;            /* encoded GroupNote; empty: none */
     uint64_t key_seed;          /* these three as in GroupState */
     uint64_t copied_sum;
@@ -75,6 +76,8 @@ void group_state_number(struct group_state *self, uint64_t first, uint64_t last,
 /* Continue after `floor`: everything up to it counts as acknowledged, and everything above it as
  * never delivered. */
 void group_state_seek(struct group_state *self, uint64_t floor);
+/* Set `bypassed` from an encoded OffsetRange, as far as that is not above `delivered`. */
+void group_state_bypass(struct group_state *self, struct span range);
 /* The records below `first_offset` are gone. Returns how many were not settled (also added to
  * gap_records). Replayed dead letters stay pending, because their copies still exist. */
 uint64_t group_state_trim(struct group_state *self, uint64_t first_offset);
@@ -101,6 +104,15 @@ static inline struct group_tries group_tries_unpack(uint64_t value)
 {
     return (struct group_tries){(uint32_t) (value >> 32), (uint32_t) value};
 }
+
+/* Returns the part of a group's bypassed range that is not above `floor`. */
+static inline struct range group_bypassed_upto(struct range range, uint64_t floor)
+{
+    range.last = range.last < floor ? range.last : floor;
+    return range.first != 0 && range.first <= range.last ? range : (struct range){0};
+}
+/* Append that range as field `number`, unless it is zeroed. */
+void group_bypassed_append(struct buf *out, uint32_t number, struct range range);
 
 /* Append an Attempt or a Delayed as field `number`. */
 void group_attempt_append(struct buf *out, uint32_t number, uint64_t first, uint64_t last,

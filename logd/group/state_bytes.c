@@ -38,6 +38,13 @@ void group_delayed_append(struct buf *out, uint32_t number, uint64_t first, uint
     append_numbers(out, number, (uint64_t[]){first, last, due_ms}, 3);
 }
 
+void group_bypassed_append(struct buf *out, uint32_t number, struct range range)
+{
+    if (range.last != 0) {
+        range_append(out, number, range.first, range.last);
+    }
+}
+
 void group_state_encode(const struct group_state *self, struct buf *out)
 {
     uint64_t floor = group_state_floor(self); /* restore and repair read only this */
@@ -68,6 +75,7 @@ void group_state_encode(const struct group_state *self, struct buf *out)
                .copied_sum = self->copied_sum, .incoming = buf_span(&self->incoming));
     group_holders_append(&self->holders, out, GROUP_STATE__HOLDERS);
     (void) group_tally_append(&self->tally, out, GROUP_STATE__TALLY, 0, SIZE_MAX); /* all */
+    group_bypassed_append(out, GROUP_STATE__BYPASSED, self->bypassed);
 }
 
 /* --- reading --- */
@@ -201,6 +209,9 @@ void group_state_apply_acks(struct group_state *self, struct span of_group)
     }
     bool is_valid = apply_changes(self, &acks);
     INVARIANT(is_valid); /* checked by group_state_check_acks */
+    if (acks.has_bypassed) {
+        group_state_bypass(self, acks.bypassed);
+    }
     self->paused = acks.has_paused ? acks.paused : self->paused;
     if (acks.has_note) {
         buf_set(&self->note, acks.note);
@@ -238,5 +249,6 @@ int group_state_decode(struct group_state *self, struct span bytes)
         return ERR_BAD_FORMAT;
     }
     group_behind_raise(&self->behind, 0);
+    group_state_bypass(self, state.bypassed);
     return 0;
 }

@@ -8,7 +8,7 @@
 
 struct ids_entry {
     struct ids_key key;
-    uint64_t payload; /* hash of the payload */
+    uint64_t payload; /* one of the hashes of its record: see ids_mark_repeats */
     uint64_t offset;  /* offset of the record; 0: the ID was forgotten */
     uint64_t ts_us;   /* when the window of this ID began */
 };

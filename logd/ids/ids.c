@@ -4,6 +4,7 @@
 #include "logd/ids/ids.h"
 
 #include "common/wire/client.view.h"
+#include "common/wire/mode.h"
 #include "common/wire/settings.h"
 #include "logd/base/core.h"
 #include "logd/base/events.h"
@@ -46,7 +47,7 @@ struct ids_pool *ids_pool_new(struct logd *logd, uint64_t bytes_max)
         metrics_counter(metrics, "railgun_dedup_duplicates_total",
                         "Records that were not stored again, because their message ID was known.");
     self->mismatches = metrics_counter(metrics, "railgun_dedup_mismatches_total",
-                                       "Message IDs that were used again with another payload.");
+                                       "Message IDs that were used again for another record.");
     metrics_source(metrics, put_metrics, self);
     owner_on_end(logd->owner, ids_pool_on_end, self);
     return self;
@@ -94,11 +95,11 @@ int ids_spec_read(struct span packed, struct ids_spec *ret_spec)
     uint64_t window_ms = spec.has_window_ms ? spec.window_ms : SPEC_STREAM_DEDUP_WINDOW_DEFAULT;
     bool for_ever = spec.forever || window_ms == 0 || window_ms > UINT64_MAX / 1000;
     *ret_spec = (struct ids_spec){
-        .mode = spec.mode > IDS_REQUIRED ? IDS_OPTIONAL : (enum ids_mode) spec.mode,
+        .mode = spec.mode > IDS_OFF ? IDS_OPTIONAL : (enum ids_mode) spec.mode,
         .window_us = for_ever ? UINT64_MAX : window_ms * 1000,
         .max_ids = spec.max_ids != 0 ? spec.max_ids : (uint64_t) SPEC_STREAM_DEDUP_MAX_IDS_DEFAULT,
         .reject = spec.reject_duplicates,
-        .shrink = spec.shrink_when_full,
+        .shrink = spec.shrink_when_full || spec.mode == IDS_AUTO || spec.mode == IDS_OFF,
         .refresh = spec.refresh,
     };
     return 0;
@@ -153,6 +154,13 @@ const struct ids_spec *ids_spec(const struct ids *self)
 const struct uuid *ids_salt(const struct ids *self)
 {
     return self->has_salt ? &self->salt : self->of.id;
+}
+
+bool ids_hashes_records(const struct ids *self)
+{
+    /* Version 0.5.0 keeps no IDs for IDS_AUTO. Recovery knows the level only from the journal. */
+    return self->spec.mode == IDS_AUTO || journal_version(self->pool->logd->journal) >=
+                                              cluster_journal_version(CLUSTER_LEVEL_SEVEN);
 }
 
 struct ids_hot *ids_hot(struct ids *self)

@@ -33,7 +33,7 @@ uint64_t ids_pool_count(struct ids_pool *self);
 
 /* --- of a stream --- */
 
-enum ids_mode { IDS_OFF, IDS_OPTIONAL, IDS_REQUIRED };
+enum ids_mode { IDS_AUTO, IDS_OPTIONAL, IDS_REQUIRED, IDS_OFF }; /* as in DedupSpec */
 
 struct ids_spec {
     enum ids_mode mode;
@@ -43,6 +43,11 @@ struct ids_spec {
     bool shrink;  /* when the limit is reached, the oldest are forgotten */
     bool refresh; /* a duplicate restarts the window of its ID */
 };
+/* Has the user asked for deduplication? Then the stream has its IDs from its first record on. */
+static inline bool ids_spec_is_strict(const struct ids_spec *spec)
+{
+    return spec->mode == IDS_OPTIONAL || spec->mode == IDS_REQUIRED;
+}
 /* Read an encoded DedupSpec; absent fields have their defaults. Returns 0 or ERR_BAD_FORMAT. */
 int ids_spec_read(struct span packed, struct ids_spec *ret_spec);
 
@@ -66,6 +71,10 @@ void ids_configure(struct ids *self, const struct ids_spec *spec);
 const struct ids_spec *ids_spec(const struct ids *self);
 /* The stream ID for the hashes (key.h). A mirror's copy has that of its source. */
 const struct uuid *ids_salt(const struct ids *self);
+
+/* Are whole records remembered (ids_mark.record), or only their payloads? Below level 7, a replica
+ * with version 0.5.0 may get the hashes, and would refuse every repeat of a whole record. */
+bool ids_hashes_records(const struct ids *self);
 
 /* Update the pool's count of memory. */
 void ids_account(struct ids *self);
@@ -95,7 +104,7 @@ bool ids_has_room(struct ids *self, uint64_t ts_us, uint64_t *ret_retry_us);
 void ids_settle(struct ids *self);
 
 /* For metrics and watchers. ids_note_duplicate reports a duplicate, ids_note_mismatch a duplicate
- * whose payload differs from the record at `offset`, and ids_note_full that there is no space for
+ * that differs from the record at `offset`, and ids_note_full that there is no space for
  * another ID. */
 void ids_note_duplicate(struct ids *self);
 void ids_note_mismatch(struct ids *self, uint64_t offset);

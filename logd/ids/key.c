@@ -2,6 +2,8 @@
  * is faster than a function call. */
 #include "logd/ids/key.h"
 
+#include <strings.h>
+
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
@@ -33,6 +35,45 @@ uint64_t ids_payload_hash(struct span payload)
     return XXH3_64bits(payload.data, payload.size);
 }
 
+/* A retry may have other values in these headers. The list is part of the stored hashes. */
+static bool header_may_differ(struct span name)
+{
+    static const char *const names[] = {
+        "traceparent",   "tracestate",   "baggage",         "b3",
+        "uber-trace-id", "sentry-trace", "x-amzn-trace-id", "x-cloud-trace-context"};
+    static const char *const prefixes[] = {"x-b3-", "x-datadog-", "rg-dlq-"};
+    const char *text = (const char *) name.data;
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+        if (name.size == strlen(names[i]) && strncasecmp(text, names[i], name.size) == 0) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < sizeof(prefixes) / sizeof(*prefixes); i++) {
+        size_t size = strlen(prefixes[i]);
+        if (name.size >= size && strncasecmp(text, prefixes[i], size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Never equals the payload's hash, not even without a key and headers. The order of headers does
+ * not count, because many programs keep them in a map. */
+static uint64_t record_hash(const struct batch_record *record, uint64_t payload_hash)
+{
+    uint64_t hash =
+        XXH3_64bits_withSeed(record->key.data, record->key.size, payload_hash + record->is_null);
+    struct span rest = record->raw;
+    struct span name;
+    struct span value;
+    while (record->headers != 0 && batch_header_next(&rest, &name, &value) == 1) {
+        if (!header_may_differ(name)) {
+            hash += XXH3_64bits_withSeed(value.data, value.size, XXH3_64bits(name.data, name.size));
+        }
+    }
+    return hash;
+}
+
 uint32_t ids_marks_read(const struct uuid *stream_id, struct span batch, struct ids_mark *marks,
                         uint32_t count, uint32_t *ret_suspects)
 {
@@ -48,6 +89,7 @@ uint32_t ids_marks_read(const struct uuid *stream_id, struct span batch, struct 
         }
         marks[i].key = key_hash(seed, record.id);
         marks[i].payload = ids_payload_hash(record.payload);
+        marks[i].record = record_hash(&record, marks[i].payload);
         with_id++;
         suspects += record.id.size >= UUID_TEXT_SIZE && record.id.data[UUID_TEXT_SIZE - 1] == '/';
     }

@@ -1,5 +1,5 @@
 /* ids_key: what is remembered of a message ID: a 128-bit hash of stream id and ID, and a 64-bit
- * hash of the record's payload. They are stored in the database, so the hash functions (XXH3 of
+ * hash of the record's content. They are stored in the database, so the hash functions (XXH3 of
  * libxxhash, whose output is stable) never change. */
 #ifndef LOGD_IDS_KEY_H
 #define LOGD_IDS_KEY_H
@@ -14,8 +14,15 @@ struct ids_key {
 /* The hashes of a record. `key.high` is 0 if the record has no ID, or if its ID is reserved. */
 struct ids_mark {
     struct ids_key key;
-    uint64_t payload;
+    uint64_t payload; /* all that version 0.5.0 compares */
+    uint64_t record;  /* of the payload, the key and the headers, except those of tracing */
 };
+
+/* Is this a repeat of the record whose hash, of either kind, was remembered? */
+static inline bool ids_mark_repeats(const struct ids_mark *mark, uint64_t remembered)
+{
+    return remembered == mark->record || remembered == mark->payload;
+}
 
 static inline bool ids_key_is_none(const struct ids_key *key)
 {

@@ -17,14 +17,6 @@ enum { KEY_SIZE = 16, FORGOTTEN_BYTES_MAX = 4096 * IDS_BLOCK_ENTRY_SIZE };
 
 /* --- batches --- */
 
-static void ids_replay_mark(struct ids *self, const struct ids_mark *mark, uint64_t offset,
-                            uint64_t ts_us)
-{
-    struct ids_entry entry = {mark->key, mark->payload, offset, ts_us};
-    (void) ids_hot_remove(self->hot, &mark->key); /* the ID may be missing */
-    ids_hot_put(self->hot, &entry);
-}
-
 void ids_replay(struct ids *self, const struct journal_entry *entry, uint64_t from)
 {
     if (entry->payload.bytes.size == 0 || batch_is_packed(entry_batch(entry).bytes)) {
@@ -33,13 +25,16 @@ void ids_replay(struct ids *self, const struct journal_entry *entry, uint64_t fr
     struct ids_mark *marks = mem_new_array(entry->count, sizeof(*marks));
     uint32_t count =
         ids_marks_read(ids_salt(self), entry_batch(entry).bytes, marks, entry->count, NULL);
+    bool hashes_records = ids_hashes_records(self);
     if (count != 0) {
         ids_expire(self, entry->ts_us);
     }
     for (uint32_t i = 0; count != 0 && i < entry->count; i++) {
         uint64_t offset = entry->base + i;
         if (offset >= from && offset >= self->forgotten_below && !ids_key_is_none(&marks[i].key)) {
-            ids_replay_mark(self, &marks[i], offset, entry->ts_us);
+            uint64_t hash = hashes_records ? marks[i].record : marks[i].payload;
+            (void) ids_hot_remove(self->hot, &marks[i].key); /* the ID may be missing */
+            ids_hot_put(self->hot, &(struct ids_entry){marks[i].key, hash, offset, entry->ts_us});
         }
     }
     mem_free(marks);

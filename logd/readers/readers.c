@@ -6,6 +6,7 @@
 #include "logd/chunk/chunks.h"
 #include "logd/stream/body.h"
 #include "logd/stream/ends.h"
+#include "logd/stream/fetches.h"
 #include "logd/stream/read_index.h"
 #include "logd/keys/key_search.h"
 #include "logd/stream/read_rate.h"
@@ -37,6 +38,8 @@ struct reader {
     uint64_t offset;
     uint64_t bytes_max;
     uint64_t forgotten_below; /* as in ReadOk */
+    uint64_t fetcher;         /* as in Read */
+    uint64_t asked_offset;
     uint32_t records_max;
     uint32_t packed_codecs; /* as in Read */
     uint32_t wait_ms;
@@ -121,6 +124,9 @@ static void read_answer_page(const struct reader *reader, const struct stream_pa
     pick_append_skips(&logd->readers->pick, meta, READ_OK__SKIPS);
     if (search_is_set(&reader->search)) {
         pb_append_varint(meta, READ_OK__FILTERED, 1);
+    }
+    if (reader->fetcher != 0 && stream->spec.retention != 0) {
+        fetches_note(&stream->fetches, reader->fetcher, reader->asked_offset, reader->offset);
     }
     /* Records never change. But a page that reaches the end also says that there are no more,
      * unless the reader has waited for it: then a majority has just committed them. The last
@@ -571,6 +577,8 @@ void readers_handle(const struct request *request)
     reader.bytes_max = read_bounded(read->max_bytes, READ_BYTES_DEFAULT, READ_BYTES_MAX);
     reader.wait_ms = (uint32_t) read_bounded(read->wait_ms, 0, READ_WAIT_MS_MAX);
     reader.packed_codecs = read->packed_codecs;
+    reader.fetcher = start.at == RAILGUN__START__AT__AT_OFFSET ? read->fetcher : 0;
+    reader.asked_offset = reader.offset;
     reader.takes_skips = read->takes_skips;
     reader.may_wait = reader.wait_ms != 0 && !logd->draining && !read->count_matches;
     reader.account = (unsigned) (bus_link_id(request->link) % UNSENT_ACCOUNTS);

@@ -243,6 +243,9 @@ int database_decode_stream(struct stream *stream, struct span value)
     peaks_read(stream, value);
     size_load(stream, state.sizes);
     groups_load_idle(stream->groups, state.idle);
+    if (error == 0 && state.has_ids_forgotten) {
+        stream_begin_ids(stream, 0);
+    }
     if (error == 0 && stream->ids != NULL) {
         ids_import_salt(stream->ids, copy_info_view(state.copy).ids, false);
         ids_load(stream->ids, state.ids_from, state.ids_forgotten, state.ids_forgotten_rows);

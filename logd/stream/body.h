@@ -83,7 +83,8 @@ struct stream {
     uint32_t repairs; /* how often it was repaired */
     uint64_t version;
     uint64_t record_bytes_max; /* 0: the daemon's limit */
-    struct ids *ids;           /* NULL: no deduplication */
+    struct ids *ids;           /* NULL: it has not got a message ID yet; see dedup.h */
+    struct fetches *fetches;   /* see fetches.h */
     struct origins *origins;   /* NULL: no publish had an origin */
     struct buf fence;          /* empty: none */
     uint64_t fence_version;    /* changes with the fence */
@@ -213,6 +214,8 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
 void stream_apply_origin(struct stream *self, const struct journal_entry *entry);
 /* Apply an encoded EntryConfig. Returns 0, or ERR_BAD_FORMAT with nothing changed. */
 int stream_take_config(struct stream *self, struct span packed);
+/* Remember the message IDs of records from this offset on, unless the stream does already. */
+void stream_begin_ids(struct stream *self, uint64_t offset);
 
 /* Returns the stream's path in the catalogue (common/base/name.h); empty: no configuration yet.
  * Borrowed. */

@@ -63,8 +63,10 @@ static int dedup_forget(struct stream *stream, struct bus_message *message,
                         const struct dedup_view *dedup)
 {
     struct ids *ids = stream->ids;
-    if (ids == NULL) {
-        return ERR_BAD_REQUEST;
+    if (ids == NULL) { /* there is nothing to forget */
+        read_index_answer(stream, message->ticket, RAILGUN__BUS_TYPE__BUS_LOG_DEDUP, span_of(""),
+                          NULL);
+        return 0;
     }
     if (!ids_can_wait(ids)) {
         return ERR_OVERLOADED;
@@ -85,6 +87,14 @@ static int dedup_forget(struct stream *stream, struct bus_message *message,
     return 0;
 }
 
+int dedup_propose_begin(struct stream *stream, uint64_t offset)
+{
+    LOCAL_BUF(entry);
+    uint64_t index;
+    VIEW_WRITE(&entry, entry_ids, WITH(begins_at, offset));
+    return stream_propose_control(stream, LOG_KIND_IDS, buf_span(&entry), &index);
+}
+
 void dedup_handle(const struct request *request)
 {
     const struct dedup_view *dedup = request->fields;
@@ -97,8 +107,6 @@ void dedup_handle(const struct request *request)
         refusal.error = ERR_BAD_REQUEST;
     } else if (dedup->forget) {
         refusal.error = dedup_forget(request->stream, request->message, dedup);
-        refusal.detail =
-            refusal.error == ERR_BAD_REQUEST ? "the stream has no deduplication" : NULL;
     } else {
         dedup_show(request->stream, request->message, dedup);
     }

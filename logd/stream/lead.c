@@ -67,6 +67,7 @@ void stream_follow(struct stream *self)
     self->logd->listeners->append_follow(self);
     producer_txns_refuse(self, ERR_NOT_LEADER);
     removal_follow(self);
+    MEM_FREE(self->fetches);
     stream_follow_clock(self);
     stream_follow_config(self);
     if (self->groups != NULL) {

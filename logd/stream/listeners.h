@@ -58,6 +58,7 @@ struct stream_listeners {
     void (*groups_cut)(struct groups *self, uint64_t from);
     size_t (*groups_settled_upto)(const struct groups *self, uint64_t *ret_offset);
     bool (*groups_matched_upto)(const struct groups *self, uint64_t *offset);
+    bool (*groups_processed_upto)(const struct groups *self, uint64_t *offset);
     bool (*groups_apply_filters)(struct groups *self, bool is_to_end);
     bool (*finished_remove)(struct groups *self);
     bool (*groups_make_room)(struct groups *self);

@@ -45,7 +45,7 @@ struct retained {
     uint64_t fetch_after_ms; /* it does not ask the store again before this time */
     bool is_behind;          /* the age rule reached its limit in this minute */
     bool has_more; /* the last check compared only a part of the settled records with filters */
-    uint64_t unmatched; /* the record at which it stopped, because no filter matches; 0: none */
+    uint64_t unmatched; /* the record at which it stopped, because no group has got it; 0: none */
 };
 
 struct retention {
@@ -232,14 +232,22 @@ static bool acked_facts(struct stream *stream, struct retention_facts *facts)
     }
     bool is_interest = stream->retained->limits.interest;
     bool are_applied = logd->listeners->groups_apply_filters(stream->groups, is_interest);
-    if (is_interest) {
-        return are_applied;
-    }
     uint64_t settled = min_u64(facts->settled_upto, stream_stable_offset(stream) - 1);
-    bool is_complete = logd->listeners->groups_matched_upto(stream->groups, &facts->settled_upto);
+    bool is_complete =
+        is_interest || logd->listeners->groups_matched_upto(stream->groups, &facts->settled_upto);
+    uint64_t matched = min_u64(facts->settled_upto, stream->next_offset - 1);
+    facts->settled_upto = matched;
+    if (!logd->listeners->groups_processed_upto(stream->groups, &facts->settled_upto)) {
+        is_complete = false;
+    } else if (facts->settled_upto < matched) {
+        is_complete = true;
+    }
     stream->retained->has_more = !is_complete && facts->settled_upto >= stream->first_offset;
     stream->retained->unmatched =
         is_complete && facts->settled_upto < settled ? facts->settled_upto + 1 : 0;
+    if (stream->retained->unmatched != 0) { /* later records may be removed one by one */
+        logd_mark_dirty(stream->logd, stream);
+    }
     return is_complete && are_applied;
 }
 

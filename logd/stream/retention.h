@@ -10,8 +10,9 @@
  *   max_age_ms   by stored times, exact to the batch. Removal may be late by 1 % of max_age_ms, or
  *                by 1 s if that is longer, but never by more than 60 s. See also segments.h
  *   ACKED        removes what every durable group has settled, and nothing else unless the stream
- *                forces its other limits. It stops at a record that no group's filter matches
- *   INTEREST     the same, but it does not stop there, and also waits for in-memory groups.
+ *                forces its other limits. It stops at a record that no group's filter matches, or
+ *                that the groups have only bypassed (consumers/bypassed.h)
+ *   INTEREST     the same, but it removes what no filter matches, and waits for in-memory groups.
  *                For a group that expires and has no deadline, it waits a few seconds longer
  *
  * Nothing is removed before the catalogue was read once since the start: limits may have been
@@ -64,7 +65,7 @@ void retention_lead(struct stream *stream);
 /* More of the catalogue is known: do the checks that waited for it. */
 void retention_resume(struct retention *self);
 
-/* The offset of the record at which ACKED has stopped because no filter matches it; 0: none. */
+/* The offset of the record at which removal has stopped because no group has got it; 0: none. */
 uint64_t retention_unmatched(const struct stream *stream);
 
 /* Check now. */

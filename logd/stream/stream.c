@@ -65,6 +65,7 @@ static void stream_release(struct stream *stream)
     waits_refuse(&stream->restores, stream->logd, 0, 0);
     retention_forget(stream->logd->retention, stream);
     ids_destroy(&stream->ids);
+    MEM_FREE(stream->fetches);
     producer_txns_release(stream);
     origins_destroy(&stream->origins);
     outbox_clear(&stream->outbox);
@@ -369,6 +370,9 @@ int stream_apply_control(struct stream *self, const struct journal_entry *entry)
         error = stream_apply_snapshot(self, entry);
         break;
     case LOG_KIND_IDS:
+        if (entry_ids_view(entry->payload.bytes).has_begins_at) {
+            stream_begin_ids(self, entry_ids_view(entry->payload.bytes).begins_at);
+        }
         /* During recovery, change only the IDs in the database. Those in memory are loaded later,
          * by ids_recover. */
         if (self->ids != NULL && self->replica == NULL) {

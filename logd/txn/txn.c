@@ -179,13 +179,14 @@ static int check_output(struct attempt *self, uint32_t i)
     struct batch_limits limits = stream->logd->options.limits;
     struct batch_summary summary = {0};
     bool are_required = target->dedup == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED;
+    bool are_optional = target->dedup == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL;
     if (target->record_max_bytes != 0) {
         limits.record_bytes_max = min_u64(limits.record_bytes_max, target->record_max_bytes);
     }
     int error = batch_check(batch, &limits, &summary, &self->error.record);
     if (error == ERR_PROTOCOL) {
         error = refuse(self, ERR_BAD_REQUEST, "the record is malformed");
-    } else if (error == 0 && target->dedup != 0 && (summary.with_id != 0 || are_required)) {
+    } else if (error == 0 && (are_required || (are_optional && summary.with_id != 0))) {
         error = check_ids(self, batch, are_required);
     }
     if (error == 0 && (target->is_timers || summary.has_timers)) {

@@ -681,7 +681,10 @@ const tests = {
     const [message] = await take(await js.consumers.get("plain", "g"), 1);
     assert.deepEqual([message.subject, message.string()], ["plain", "hello"]);
     await jsm.streams.update("plain", { subjects: ["plain"] });
-    await assert.rejects(js.publish("plain", "", { msgID: "1" }), /deduplication/);
+    assert.equal((await js.publish("plain", "first", { msgID: "1" })).duplicate, false);
+    assert.equal((await js.publish("plain", "other", { msgID: "1" })).duplicate, true);
+    adminctl("stream", "set", "plain", "--dedup", "off");
+    await assert.rejects(js.publish("plain", "", { msgID: "2" }), /deduplication/);
   },
 
   async dead() {

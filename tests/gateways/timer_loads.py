@@ -19,7 +19,7 @@ class Watched(Load):
     """Notes when each record is first seen, by the true time."""
 
     def __init__(self, client: railgun.Client, name: str) -> None:
-        client.ensure_stream(name, timers=True)  # without dedup, which would hide a second run
+        client.ensure_stream(name, timers=True, dedup="off")  # dedup would hide a second run
         self.name = name
         self.seen: list[tuple[railgun.Record, float]] = []
         self.followers = [self.watch]

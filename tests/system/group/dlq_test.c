@@ -702,8 +702,8 @@ TEST_WITHIN(dead_letters_go_to_a_stream_created_for_them_and_never_in_a_circle, 
     ck_assert_int_eq(rg_stream_ensure(client, "other", NULL, NULL), RG_OK);
     ck_assert_int_eq(rg_group_ensure(client, "other", "g", &spec, NULL), RG_ERR_BAD_CONFIG);
     ck_assert_int_eq(rg_stream_ensure(client, "plain", NULL, NULL), RG_OK);
-    spec.dlq_stream = "plain"; /* this stream has no deduplication */
-    ck_assert_int_eq(rg_group_ensure(client, "other", "g", &spec, NULL), RG_ERR_BAD_CONFIG);
+    spec.dlq_stream = "plain"; /* a stream with the default settings will do */
+    ck_assert_int_eq(rg_group_ensure(client, "other", "h", &spec, NULL), RG_OK);
     spec.dlq_stream = dlq; /* several groups may share a dead-letter stream */
     ck_assert_int_eq(rg_group_ensure(client, "other", "g", &spec, NULL), RG_OK);
 }

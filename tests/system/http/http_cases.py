@@ -113,8 +113,9 @@ def records() -> None:
 def repeats() -> None:
     """Batches have at most 10 records here."""
     once = {"Idempotency-Key": '"one"'}
-    ask("POST", RECORDS, once, b"x").problem(400, "BAD_REQUEST")  # it could not keep the promise
-    ctl("stream", "ensure", "d", "--dedup", "optional", "--record-max", "1k")
+    ctl("stream", "ensure", "no-ids", "--dedup", "off")
+    ask("POST", "/v1/streams/no-ids/records", once, b"x").problem(400, "BAD_REQUEST")
+    ctl("stream", "ensure", "d", "--record-max", "1k")
     path = "/v1/streams/d/records"
     assert [ask("POST", path, once, b"x").json()["duplicate"] for _ in "12"] == [False, True]
     ask("POST", path, once, b"y").problem(422, "DUPLICATE_MISMATCH")

@@ -138,7 +138,7 @@ static void count_stored(struct rg_client *client, const char *name, unsigned *c
     }
 }
 
-TEST_WITHIN(a_stream_without_deduplication_stores_nothing_twice_when_a_server_is_lost, 120)
+TEST_WITHIN(a_default_stream_stores_nothing_twice_when_a_server_is_lost, 120)
 {
     struct node *node CLOSED_BY(node_destroy) = node_with_dedup("100000");
     struct rg_client *client CLOSED_BY(rg_close) = client_of(node);

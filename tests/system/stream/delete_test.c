@@ -237,16 +237,10 @@ static int plan(struct node *node, struct process *said, const char *text, bool 
 TEST_WITHIN(a_plan_with_dead_letters_is_applied_completely_or_not_at_all, LONG)
 {
     enum { CONFLICT = 4, MISSING = 3 };
-    /* Invalid dead-letter streams: the stream itself, one without deduplication (existing or new),
-     * and one that has dead letters of its own. */
+    /* Invalid dead-letter streams: the stream itself, and one with dead letters of its own. */
     static const char *const bad[] = {
         "streams = ( { name = \"new\"; groups = ( { name = \"g\"; dlq = { stream = \"new\"; }; } "
         "); } );",
-        "streams = ( { name = \"new\"; groups = ( { name = \"g\"; dlq = { stream = \"plain\"; }; } "
-        "); } );",
-        "streams = ( { name = \"new\"; groups = ( { name = \"g\"; dlq = { stream = \"late\"; }; } "
-        "); },\n"
-        "            { name = \"late\"; max_age = \"30d\"; } );",
         "streams = ( { name = \"new\"; groups = ( { name = \"g\"; dlq = { stream = \"late\"; }; } "
         "); },\n"
         "            { name = \"late\"; dedup = { mode = \"optional\"; };\n"
@@ -259,7 +253,6 @@ TEST_WITHIN(a_plan_with_dead_letters_is_applied_completely_or_not_at_all, LONG)
         "            { name = \"late\"; max_age = \"30d\"; dedup = { mode = \"optional\"; }; } );";
     struct node *node CLOSED_BY(node_down) = NODE_UP();
     struct process said CLOSED_BY(process_release) = {0};
-    ck_assert_int_eq(NODE_CTL(node, &said, "stream", "ensure", "plain"), 0);
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         ck_assert_int_eq(plan(node, &said, bad[i], true), CONFLICT);
         ck_assert(json_has_text(buf_text(&said.out), "error", "BAD_CONFIG"));
@@ -290,9 +283,8 @@ TEST_WITHIN(a_plan_shows_its_changes_and_a_refused_plan_changes_nothing, LONG)
     ck_assert_ptr_null(strstr(buf_text(&said.out), "created"));
     ck_assert(json_has_text(buf_text(&said.out), "action", "unchanged"));
 
-    static const char bad[] =
-        "streams = ( { name = \"fresh\"; },\n"
-        "  { name = \"orders\"; version = 3; dedup = { mode = \"off\"; }; } );\n";
+    static const char bad[] = "streams = ( { name = \"fresh\"; },\n"
+                              "  { name = \"orders\"; version = 3; restoring = true; } );\n";
     ck_assert_int_eq(plan(node, &said, bad, true), CONFLICT);
     ck_assert(json_has_text(buf_text(&said.out), "class", "immutable"));
     ck_assert_int_eq(plan(node, &said, bad, false), CONFLICT);

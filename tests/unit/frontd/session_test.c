@@ -142,7 +142,7 @@ TEST_WITH(client, publish_reaches_logd_with_the_same_bytes_and_is_answered)
     SCAN_FREE(&meta);
 }
 
-TEST(publish_that_needs_dedup_is_refused_by_a_stream_without_it)
+TEST(publish_that_is_repeated_with_ids_is_refused_if_an_older_logd_may_have_ignored_them)
 {
     struct front front CLOSED_BY(front_close);
     struct client client CLOSED_BY(client_close);
@@ -162,9 +162,11 @@ TEST(publish_that_needs_dedup_is_refused_by_a_stream_without_it)
     publish.batch = &batch;
     publish.has_needs_dedup = true;
     publish.needs_dedup = true;
+    publish.has_again = true;
+    publish.again = true;
     publish.stream = names[0];
     client_send(&client, 0, 2, BODY(PUBLISH), &publish);
-    client_expect_error(&client, 2, 400);
+    client_expect_error(&client, 2, -ERR_TIMEOUT);
     publish.stream = names[1];
     client_send(&client, 0, 3, BODY(PUBLISH), &publish);
     expect_publish_ok(&client, 3, 1);

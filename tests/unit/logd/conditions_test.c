@@ -175,5 +175,5 @@ TEST(a_fence_for_a_stream_that_has_none_is_refused)
     struct buf meta = fenced("A");
     SAYS(wished_publish_meta(&node, "a=1", &meta), "FENCED");
     SAYS(wished_publish(&node, "a=1"), "+1@1");
-    SAYS(wished_publish(&node, "a=1"), "+1@2"); /* without deduplication, IDs have no effect */
+    SAYS(wished_publish(&node, "a=1"), "+0@0 0=DUPLICATE@1");
 }

@@ -57,6 +57,85 @@ TEST(an_id_with_another_payload_is_an_error_and_never_stored)
     SAYS(wished_stored(&node), "1 2 3 4");
 }
 
+/* Publish a record with the ID "a" and the payload "1". `headers` has names and values, then NULL. */
+static const char *publish_with(struct node *node, const char *key, const char *const *headers)
+{
+    LOCAL_BUF(fields);
+    LOCAL_BUF(batch);
+    struct answer answer CLOSED_BY(answer_clear);
+    for (; *headers != NULL; headers += 2) {
+        batch_header_append(&fields, span_of(headers[0]), span_of(headers[1]));
+    }
+    batch_append(&batch, span_of("1"), span_of("a"), span_of(key), buf_span(&fields));
+    struct payload *payload CLOSED_BY(payload_unref) = payload_copy(buf_span(&batch));
+    node_ask(node, PUBLISH, NODE_STREAM, span_of(""),
+             &(struct slice){payload, payload_span(payload)}, &answer);
+    return wished_answer(&answer);
+}
+#define PUBLISH_WITH(key, ...) publish_with(&node, key, (const char *const[]){__VA_ARGS__, NULL})
+
+TEST(a_duplicate_has_the_same_key_and_headers_except_those_of_tracing)
+{
+    struct node node CLOSED_BY(node_end);
+    wished_start(&node, &(struct wish){.mode = IDS_AUTO});
+    SAYS(PUBLISH_WITH("ann", "x", "1", "y", "2", "traceparent", "first"), "+1@1");
+    for (unsigned i = 0; i < 2; i++) {
+        SAYS(PUBLISH_WITH("ann", "y", "2", "x", "1", "TraceParent", "next"), "+0@0 0=DUPLICATE@1");
+        SAYS(PUBLISH_WITH("bob", "x", "1", "y", "2"), "DUPLICATE_MISMATCH @1");
+        SAYS(PUBLISH_WITH("ann", "x", "2", "y", "1"), "DUPLICATE_MISMATCH @1");
+        SAYS(wished_publish(&node, "a=1"), "DUPLICATE_MISMATCH @1");
+        wished_restart(&node, true);
+    }
+}
+
+TEST(a_hash_of_the_payload_alone_still_recognises_a_repeat)
+{
+    struct node node CLOSED_BY(node_end);
+    wished_start(&node, &(struct wish){.mode = OPTIONAL});
+    struct ids *ids = node_stream(&node, NODE_STREAM)->ids;
+    struct ids_key key = ids_key_make(ids_salt(ids), span_of("a"));
+    struct ids_entry entry;
+    SAYS(PUBLISH_WITH("ann", "x", "1"), "+1@1");
+    ck_assert_int_eq(ids_find(ids, &key, &entry), 1);
+    ck_assert_uint_eq(entry.payload, ids_payload_hash(span_of("1"))); /* below level 7 */
+    SAYS(PUBLISH_WITH("ann", "x", "1"), "+0@0 0=DUPLICATE@1");
+}
+
+TEST(a_default_stream_remembers_ids_from_the_first_on_and_is_never_full)
+{
+    struct node node CLOSED_BY(node_end);
+    wished_start(&node, &(struct wish){.mode = IDS_AUTO, .max_ids = 2});
+    SAYS(wished_publish(&node, "=0"), "+1@1");
+    ck_assert_ptr_null(node_stream(&node, NODE_STREAM)->ids);
+    SAYS(wished_publish(&node, "a=1 a=1"), "+1@2 1=DUPLICATE@2");
+    SAYS(wished_publish(&node, "b=2 c=3"), "+2@3");
+    SAYS(wished_publish(&node, "c=3 a=1"), "+1@5 0=DUPLICATE@4");
+}
+
+static const char *import(struct node *node, const char *text)
+{
+    struct buf meta = {0};
+    VIEW_WRITE(&meta, log_publish, .imported = true);
+    return wished_publish_meta(node, text, &meta);
+}
+
+TEST(an_import_into_a_default_stream_keeps_records_with_the_same_id)
+{
+    struct node node CLOSED_BY(node_end);
+    wished_start(&node, &(struct wish){.mode = IDS_AUTO});
+    SAYS(import(&node, "a=1 a=1 a=2"), "+3@1");
+    SAYS(wished_publish(&node, "a=2"), "+0@0 0=DUPLICATE@3");
+}
+
+TEST(a_stream_without_deduplication_refuses_ids)
+{
+    struct node node CLOSED_BY(node_end);
+    wished_start(&node, &(struct wish){.mode = IDS_OFF});
+    SAYS(wished_publish(&node, "=1 a=2"), "BAD_REQUEST");
+    SAYS(wished_publish_each(&node, "=1 a=2"), "+1@1 1=BAD_REQUEST");
+    SAYS(import(&node, "a=2 a=2"), "+2@2");
+}
+
 TEST(a_stream_may_require_ids)
 {
     struct node node CLOSED_BY(node_end);
@@ -724,7 +803,7 @@ static bool files_are_written(void *ud)
     return !list_is_linked(&node_ids(ud)->files_link);
 }
 
-TEST(ids_outlive_the_journal_files_of_their_records_and_the_database)
+static void check_ids_outlive_files(unsigned mode)
 {
     struct node node CLOSED_BY(node_end);
     node_init(&node);
@@ -732,7 +811,7 @@ TEST(ids_outlive_the_journal_files_of_their_records_and_the_database)
     node.options.limits.batch_bytes_max = 256 << 10;
     node.options.release_ms = 1;
     snapshot_begin(&node.changes, 7, false);
-    wish_encode(&(struct wish){.mode = OPTIONAL}, 1, &node.changes);
+    wish_encode(&(struct wish){.mode = mode}, 1, &node.changes);
     node_start(&node);
     publish_numbers(&node, 0, 1000, "+100@");
     char *large = mem_new(100001);
@@ -764,6 +843,16 @@ TEST(ids_outlive_the_journal_files_of_their_records_and_the_database)
     ck_assert_int_eq(unlinkat(node.logd->dir_fd, "ids", AT_REMOVEDIR), 0); /* it is empty */
     buf_release(&text);
     mem_free(large);
+}
+
+TEST(ids_outlive_the_journal_files_of_their_records_and_the_database)
+{
+    check_ids_outlive_files(OPTIONAL);
+}
+
+TEST(ids_of_a_default_stream_outlive_journal_files_and_the_database)
+{
+    check_ids_outlive_files(IDS_AUTO);
 }
 
 /* --- random batches, compared with a model --- */
@@ -799,14 +888,14 @@ static void model_batch(struct model *model, struct prng *prng, char text[1024],
                     model->next != base ? base : 0, remarks);
 }
 
-static void model_run(uint64_t ids_bytes)
+static void model_run(unsigned mode, uint64_t ids_bytes)
 {
     uint64_t seed = test_seed();
     struct prng prng;
     prng_init(&prng, seed);
     struct node node CLOSED_BY(node_end);
     struct model model = {.next = 1};
-    wished_small_start(&node, &(struct wish){.mode = REQUIRED, .window_ms = MODEL_WINDOW_US / 1000},
+    wished_small_start(&node, &(struct wish){.mode = mode, .window_ms = MODEL_WINDOW_US / 1000},
                        ids_bytes);
     unsigned steps = test_slowness() > 1 ? 150 : 600;
     for (unsigned i = 0; i < steps; i++) {
@@ -823,12 +912,17 @@ static void model_run(uint64_t ids_bytes)
 
 TEST_WITHIN(a_stream_with_ids_agrees_with_a_model_over_restarts, 60)
 {
-    model_run(1 << 20);
+    model_run(REQUIRED, 1 << 20);
 }
 
 TEST_WITHIN(a_stream_with_ids_in_the_database_agrees_with_a_model_over_restarts, 60)
 {
-    model_run(5000);
+    model_run(REQUIRED, 5000);
+}
+
+TEST_WITHIN(a_default_stream_agrees_with_a_model_over_restarts, 60)
+{
+    model_run(IDS_AUTO, 5000);
 }
 
 TEST(a_window_that_was_restarted_outlives_the_record_and_the_database)

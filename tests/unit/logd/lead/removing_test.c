@@ -11,6 +11,7 @@
 #include "common/wire/fields.h"
 #include "logd/consumers/body.h"
 #include "logd/keys/compaction.h"
+#include "logd/stream/fetches.h"
 #include "logd/stream/group_index.h"
 #include "logd/stream/retention.h"
 #include "tests/lib/test.h"
@@ -279,6 +280,171 @@ TEST(an_interest_stream_removes_what_no_group_wants)
     KEEPS("2");
     drop(ONE);
     KEEPS("");
+}
+
+/* --- jobs that a start or a seek has bypassed --- */
+
+#define ACKED .retention = RAILGUN__STREAM_SPEC__RETENTION__ACKED
+#define MOVE(n, how, ...)                                                                          \
+    move(n, (struct group_control_view){.op = RAILGUN__GROUP_CONTROL__OP__##how, __VA_ARGS__})
+#define AT(number) (&(struct start_view){.at = RAILGUN__START__AT__AT_OFFSET, .offset = (number)})
+
+static void move(uint64_t group, struct group_control_view control)
+{
+    LOCAL_BUF(meta);
+    control.group = span_of("g");
+    VIEW_WRITE(&meta, log_group_control, .group_id = group, .control_view = &control,
+               WITH(spec, span_of("")));
+    uint64_t ticket = rig_ask(leader(), RAILGUN__BUS_TYPE__BUS_LOG_GROUP_CONTROL, RIG_STREAM,
+                              buf_span(&meta), NULL);
+    rig_settle();
+    talk_expect(ticket, 0);
+}
+
+static const char *kept_after_retention(void)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        retention_look(stream());
+        rig_settle();
+    }
+    return kept();
+}
+#define RETAINS(text) ck_assert_str_eq(kept_after_retention(), text)
+
+TEST(bypassed_jobs_wait_for_a_group_that_does_them_and_hold_back_no_others)
+{
+    STREAM(ACKED);
+    put("a a a");
+    JOIN(ONE, .start_view = AT(3));
+    ack(ONE, 3, 3);
+    RETAINS("1 2");
+    put("a a");
+    ack(ONE, 4, 5);
+    RETAINS("1 2");
+    rig_restart(1, true, 0);
+    elect(1);
+    RETAINS("1 2");
+    JOIN(TWO, .mode = 0);
+    ack(TWO, 1, 2);
+    RETAINS("");
+}
+
+TEST(a_group_does_not_acknowledge_the_bypassed_jobs_that_its_filter_leaves_out)
+{
+    STREAM(.retention = RAILGUN__STREAM_SPEC__RETENTION__INTEREST);
+    put("a b c a");
+    JOIN(ONE, .start_view = AT(5), .filter = span_of("a,b"));
+    JOIN(TWO, .filter = span_of("a"));
+    ack(TWO, 1, 4);
+    RETAINS("2");
+}
+
+TEST(an_interest_stream_of_jetstream_keeps_no_bypassed_records)
+{
+    STREAM(.retention = RAILGUN__STREAM_SPEC__RETENTION__INTEREST,
+           .gateway = span_of("nats.config={}"));
+    put("a a a");
+    JOIN(ONE, .start_view = AT(3));
+    RETAINS("3");
+}
+
+TEST(a_seek_removes_jobs_only_if_it_says_so)
+{
+    STREAM(ACKED);
+    put("a a a a");
+    MOVE(ONE, SEEK, .to_view = AT(2), .allow_data_loss = true);
+    RETAINS("2 3 4");
+    MOVE(ONE, SEEK, .to_view = AT(4));
+    RETAINS("2 3 4");
+    MOVE(ONE, SEEK, .to_view = AT(2));
+    MOVE(ONE, SET_FLOOR, WITH(floor, 3));
+    RETAINS("4");
+}
+
+TEST(a_kafka_commit_acknowledges_only_what_its_client_has_fetched)
+{
+    enum { CLIENT = 6, BROWSER = 10 };
+    STREAM(ACKED);
+    put("a a a a a a a a");
+    fetches_note(&stream()->fetches, BROWSER, 1, 9);
+    fetches_note(&stream()->fetches, CLIENT, 3, 4);
+    fetches_note(&stream()->fetches, CLIENT, 4, 9);
+    MOVE(ONE, SET_FLOOR, WITH(floor, 4), .fetcher = CLIENT);
+    RETAINS("1 2 5 6 7 8");
+    elect(1); /* it knows nothing of the member's fetches */
+    MOVE(ONE, SET_FLOOR, WITH(floor, 6), .fetcher = CLIENT);
+    RETAINS("1 2 7 8");
+    fetches_note(&stream()->fetches, CLIENT, 7, 9);
+    MOVE(ONE, SET_FLOOR, WITH(floor, 8), .fetcher = CLIENT, .reads_alone = true); /* a reset */
+    RETAINS("1 2 7 8");
+}
+
+enum { MODEL_JOBS = 400, MODEL_GROUPS = 3, MODEL_STEPS = 300 };
+
+struct queue_model {
+    struct prng prng;
+    bool is_done[MODEL_JOBS];
+    uint64_t last_id;
+    struct model_group {
+        uint64_t id;   /* 0: the group does not exist */
+        uint64_t from; /* the first offset that its member has got */
+    } groups[MODEL_GROUPS];
+};
+
+static void model_step(struct queue_model *self)
+{
+    uint64_t first = stream()->first_offset;
+    uint64_t offset = first + prng_below(&self->prng, stream()->next_offset - first + 1);
+    struct model_group *group = &self->groups[prng_below(&self->prng, MODEL_GROUPS)];
+    uint64_t choice = prng_below(&self->prng, 20);
+    if (choice < 4) {
+        put(choice == 0 ? "b" : "a");
+    } else if (choice == 4) {
+        unsigned next = leader() == 1 ? 2 : 1; /* node 0 leads the dead letters */
+        rig_restart(next, prng_below(&self->prng, 2) == 0, 0);
+        elect(next);
+        rig_settle();
+    } else if (group->id == 0) {
+        group->id = ++self->last_id;
+        group->from = offset;
+        JOIN(group->id, .start_view = AT(offset), .filter = span_of(choice % 3 == 0 ? "a" : ""));
+    } else if (choice < 7) {
+        drop(group->id);
+        group->id = 0;
+    } else if (choice < 9) {
+        MOVE(group->id, SEEK, .to_view = AT(offset));
+        group->from = offset;
+    } else if (group->from < offset) {
+        ack(group->id, group->from, offset - 1);
+        for (; group->from < offset; group->from++) {
+            self->is_done[group->from] = true;
+        }
+    }
+}
+
+TEST_WITHIN(a_queue_removes_only_acknowledged_jobs_and_in_the_end_all, 60)
+{
+    struct queue_model model = {0};
+    prng_init(&model.prng, test_seed());
+    for (unsigned step = 0; step < MODEL_STEPS; step++) {
+        if (step % 50 == 0) {
+            STREAM(ACKED, .remove_acked = step % 100 != 0);
+        }
+        model_step(&model);
+        (void) kept_after_retention();
+        for (uint64_t at = 1; at < stream()->next_offset; at++) {
+            ck_assert_msg(model.is_done[at] || removal_kept(stream(), at, at + 1) == 1,
+                          "step %u has removed job %" PRIu64, step, at);
+        }
+    }
+    for (size_t i = 0; i < MODEL_GROUPS; i++) {
+        if (model.groups[i].id != 0) {
+            MOVE(model.groups[i].id, SEEK, .to_view = AT(stream()->next_offset));
+        }
+    }
+    JOIN(model.last_id + 1, .mode = 0);
+    ack(model.last_id + 1, 1, stream()->next_offset - 1);
+    RETAINS("");
 }
 
 TEST(finished_jobs_never_count_for_a_limit_after_an_election)

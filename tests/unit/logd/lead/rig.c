@@ -673,6 +673,8 @@ void rig_begin(struct span spec)
     pb_append_varint(&dedup, DEDUP_SPEC__MODE, 1);
     pb_append_varint(&dedup, DEDUP_SPEC__WINDOW_MS, UINT64_C(2592000000)); /* 30 days */
     pb_append_bytes(&dead, STREAM_SPEC__DEDUP, buf_span(&dedup));
+    static unsigned folders; /* a test may begin again, with empty disks */
+    memset(&rig, 0, sizeof(rig));
     rig.answers = mem_new_array(RIG_TICKETS, sizeof(*rig.answers));
     log_setup("logd-test", getenv("RIG_LOG") != NULL ? LOG_LEVEL_DEBUG : LOG_LEVEL_ERROR + 1);
     for (unsigned i = 0; i < RIG_STREAMS; i++) {
@@ -684,7 +686,7 @@ void rig_begin(struct span spec)
         node->hands = (struct timesource_manual){.monotonic_us = (i + 1) * UINT64_C(1000000000),
                                                  .real_us = RIG_REAL_US + i * RIG_CLOCK_STEP_US};
         node->time = timesource_manual_make(&node->hands);
-        (void) snprintf(node->dir, sizeof(node->dir), "%s/%u", test_folder(), i);
+        (void) snprintf(node->dir, sizeof(node->dir), "%s/%u", test_folder(), folders++);
         rig.link[i].id = i + 1;
         node_start(node);
         for (uint64_t group = RIG_STREAM; group < RIG_STREAM + RIG_STREAMS; group++) {

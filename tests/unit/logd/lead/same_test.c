@@ -44,6 +44,7 @@ struct published {
 };
 
 struct world {
+    uint64_t dedup_mode;
     struct prng prng;
     struct published published[PUBLISHES_MAX];
     unsigned published_count;
@@ -61,8 +62,9 @@ static uint64_t below(struct world *self, uint64_t bound)
 
 static void stream_spec(struct world *self, struct buf *spec)
 {
+    uint64_t mode = self->dedup_mode;
     size_t dedup = pb_begin(spec, STREAM_SPEC__DEDUP);
-    pb_append_varint(spec, DEDUP_SPEC__MODE, 1);
+    pb_append_varint(spec, DEDUP_SPEC__MODE, mode);
     pb_append_varint(spec, DEDUP_SPEC__REFRESH, below(self, 2));
     pb_append_varint(spec, DEDUP_SPEC__WINDOW_MS, WINDOW_MS);
     pb_end(spec, dedup);
@@ -297,6 +299,10 @@ static void check_ids(unsigned node)
 {
     struct stream *streams[2] = {rig_stream(0, RIG_STREAM), rig_stream(node, RIG_STREAM)};
     uint64_t now_us = streams[0]->ts_us > streams[1]->ts_us ? streams[0]->ts_us : streams[1]->ts_us;
+    ck_assert((streams[0]->ids == NULL) == (streams[1]->ids == NULL));
+    if (streams[0]->ids == NULL) {
+        return;
+    }
     ids_expire(streams[0]->ids, now_us);
     ids_expire(streams[1]->ids, now_us);
     for (uint64_t id = 1; id < IDS + 5; id++) {
@@ -425,7 +431,7 @@ static void check_all(const struct world *self)
     check_dead_letters();
 }
 
-TEST_WITHIN(replicas_have_the_same_state_whatever_happens, 60)
+static void check_random_steps(uint64_t dedup_mode)
 {
     struct world *world = MEM_NEW(struct world);
     struct buf spec CLOSED_BY(buf_release) = {0};
@@ -433,6 +439,7 @@ TEST_WITHIN(replicas_have_the_same_state_whatever_happens, 60)
     prng_init(&world->prng, seed);
     world->next_payload = 1000;
     world->version = 1;
+    world->dedup_mode = dedup_mode;
     stream_spec(world, &spec);
     rig_configure(RIG_STREAM, ++world->version, buf_span(&spec));
     for (unsigned round = 0; round < ROUNDS; round++) {
@@ -443,4 +450,16 @@ TEST_WITHIN(replicas_have_the_same_state_whatever_happens, 60)
         check_all(world);
     }
     mem_free(world);
+}
+
+TEST_WITHIN(replicas_have_the_same_state_whatever_happens, 60)
+{
+    check_random_steps(RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
+}
+
+TEST_WITHIN(replicas_begin_to_remember_ids_at_the_same_record_whatever_happens, 60)
+{
+    rig_end(); /* that stream has had its IDs from the beginning */
+    rig_begin(span_of(""));
+    check_random_steps(RAILGUN__DEDUP_SPEC__MODE__DEDUP_AUTO);
 }

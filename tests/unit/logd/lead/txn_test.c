@@ -12,6 +12,7 @@
 #include "logd/txn/outputs.h"
 #include "logd/recovery/snapshot.h"
 #include "tests/lib/pb_find.h"
+#include "logd/ids/ids.h"
 #include "tests/lib/test.h"
 #include "tests/unit/logd/lead/talk.h"
 
@@ -314,7 +315,7 @@ TEST(a_forward_that_waits_in_a_queue_is_checked_when_it_is_proposed)
     expect_received(ticket, 2, 2);
 }
 
-TEST(a_forward_leaves_out_known_ids_and_needs_none)
+TEST(a_forward_leaves_out_only_equal_records_and_needs_no_ids)
 {
     struct buf spec CLOSED_BY(buf_release) = {0};
     size_t dedup = pb_begin(&spec, STREAM_SPEC__DEDUP);
@@ -323,9 +324,19 @@ TEST(a_forward_leaves_out_known_ids_and_needs_none)
     pb_append_varint(&spec, STREAM_SPEC__RECORD_MAX_BYTES, 1);
     rig_configure(RIG_STREAM, 2, buf_span(&spec));
     rig_settle();
-    expect_received(forward(0, 1, 2, "same"), 2, 1);
-    expect_received(forward(0, 3, 3, "same"), 3, 1);
-    expect_received(forward(0, 4, 4, ""), 4, 2);
+    (void) talk_publish(0, 1, 1, 7); /* the first output has this ID and this payload */
+    rig_settle();
+    expect_received(forward(0, 1, 3, "id-7"), 3, 3);
+    expect_received(forward(0, 4, 4, "id-7"), 4, 4);
+    expect_received(forward(0, 5, 5, ""), 5, 5);
+    for (unsigned node = 0; node < RIG_NODES; node++) {
+        struct ids *ids = rig_stream(node, RIG_STREAM)->ids;
+        struct ids_key key = ids_key_make(ids_salt(ids), span_of("id-7"));
+        struct ids_entry entry;
+        ck_assert_int_eq(ids_find(ids, &key, &entry), 1);
+        ck_assert_uint_eq(entry.offset, 4);
+        ck_assert_uint_eq(ids_count(ids), 1);
+    }
 }
 
 /* --- restarts and copies --- */

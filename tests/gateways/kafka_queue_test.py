@@ -1,0 +1,66 @@
+"""On a stream with the retention `acked`, a Kafka commit removes only what its client has got."""
+
+from contextlib import closing
+
+from confluent_kafka import Consumer, TopicPartition  # type: ignore[import]
+from gateway_node import Node, main, wait_for
+
+
+def fill(node: Node, name: str) -> None:
+    node.adminctl("stream", "ensure", name, "--retention", "acked")
+    node.adminctl("pub", name, stdin="1\n2\n3\n")
+
+
+def consumer(node: Node, start: str) -> "closing[Consumer]":
+    settings = {
+        "bootstrap.servers": node.address("kafka"),
+        "group.id": "kafka",
+        "auto.offset.reset": start,
+        "enable.auto.commit": False,
+        "enable.partition.eof": True,
+        "fetch.wait.max.ms": 20,
+    }
+    return closing(Consumer(settings))
+
+
+def read_to_end(member: Consumer) -> list[bytes]:
+    values: list[bytes] = []
+    while (message := member.poll(30)).error() is None:
+        values.append(message.value())
+    return values
+
+
+def wait_until_kept(node: Node, name: str, payloads: str) -> None:
+    wait_for(lambda: node.adminctl("read", name).split() == payloads.split())
+
+
+def test_a_consumer_that_starts_at_the_end_leaves_the_older_jobs(node: Node) -> None:
+    fill(node, "late")
+    with consumer(node, "latest") as member:
+        member.subscribe(["late"])
+        assert read_to_end(member) == []
+        node.adminctl("pub", "late", "4")
+        assert read_to_end(member) == [b"4"]
+        member.commit(asynchronous=False)
+    wait_until_kept(node, "late", "1 2 3")
+    assert node.adminctl("consume", "late", "-g", "workers", "-n", "3").split() == ["1", "2", "3"]
+    wait_until_kept(node, "late", "")
+
+
+def test_a_reset_leaves_the_jobs_that_a_consumer_had_only_fetched(node: Node) -> None:
+    fill(node, "reset")
+    with consumer(node, "earliest") as member:
+        member.subscribe(["reset"])
+        assert read_to_end(member) == [b"1", b"2", b"3"]
+        member.commit(offsets=[TopicPartition("reset", 0, 1)], asynchronous=False)
+    with consumer(node, "earliest") as tool:
+        tool.commit(offsets=[TopicPartition("reset", 0, 3)], asynchronous=False)
+        node.adminctl("pub", "reset", "4")
+        tool.subscribe(["reset"])
+        assert read_to_end(tool) == [b"4"]
+        tool.commit(asynchronous=False)
+    wait_until_kept(node, "reset", "2 3")
+
+
+if __name__ == "__main__":
+    main(globals())
