@@ -645,12 +645,11 @@ def look_up_keys(turn: Turn) -> None:
 @use(Law.LOOKING)
 def ask_for_the_impossible(turn: Turn) -> None:
     name = turn.view.name
-    conflict = "VERSION_CONFLICT" if turn.node.get(turn.subject.path)["version"] == 1 else "DIFFERS"
     commands = {
         f"pub {name} x --key {turn.key()} --expect-offset 99999": "WRONG_OFFSET",
         f"pub {name} x --fence wrong": "FENCED",
         f"put {name} {turn.key()} x --if-offset 99999": "WRONG_OFFSET",
-        f"stream ensure {name} --description other --max-records 1": conflict,
+        f"stream ensure {name} --description other --max-records 1": "VERSION_CONFLICT",
         f"stream set {name} description=other max_records=1": "DIFFERS",
         f"group set {name} plain description=other mode=keyed": "IMMUTABLE",
         f"group set {name} plain start.offset=2": "BAD_CONFIG",
