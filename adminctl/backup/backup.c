@@ -14,6 +14,7 @@
 #include "common/chunk/writer.h"
 #include "common/gateways/timer_table.h"
 #include "common/wire/batch.h"
+#include "common/wire/cut_url.h"
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
@@ -83,6 +84,11 @@ static int describe(struct writing *self)
         result =
             ctl_refuse(ERR_READ_ONLY, "stream '%s' is being restored: wait until it is complete",
                        backup->name);
+    }
+    if (result == 0 && stream->spec->mirror != NULL &&
+        url_is_cut(span_or_empty(stream->spec->mirror->from))) {
+        result =
+            ctl_refuse(ERR_DENIED, "cannot %s: this user may not see the mirror's address", what);
     }
     (void) uuid_from_bytes(bytes_of(stream->stream_id),
                            &backup->stream_id); /* the server sends it */

@@ -6,6 +6,7 @@
 #include "common/base/err.h"
 #include "common/base/mem.h"
 #include "common/base/minmax.h"
+#include "common/wire/cut_url.h"
 #include "common/wire/log.view.h"
 
 #include "adminctl/backup/dead_list.h"
@@ -31,6 +32,13 @@ static int describe_group(struct reading *self, const char *name)
     int result = ask_describe(self->ctl, self->backup->name, name, what, &answer);
     if (result != 0) {
         return result;
+    }
+    const Railgun__GroupSpec *spec = answer->group->spec;
+    if (spec != NULL && spec->push != NULL && url_is_cut(span_or_empty(spec->push->url))) {
+        return ctl_refuse(ERR_DENIED,
+                          "cannot %s: it is a push, whose URL only a user with the right `manage` "
+                          "for it may see",
+                          what);
     }
     struct backup_group *group = backup_add_group(self->backup);
     group->name = mem_strdup(name);

@@ -141,20 +141,27 @@ def test_a_repair_takes_dead_letters_from_the_store(_: Node) -> None:
     repairs_dead_letters(has_copy=False)
 
 
-def test_a_user_with_rules_saves_all_groups_and_dead_letters(node: Node) -> None:
-    site, file = Site(node, "hiding"), node.dir / "hiding.tar"
+def test_a_user_with_rules_saves_all_groups_or_nothing(node: Node) -> None:
+    site = Site(node, "hiding")
     bury(site)
     rules = "--rule=allow sub stream:jobs", "--rule=deny consume stream:jobs@g"
     server = node.adminctl("-N", "hiding", "user", "add", "saver", *rules)
-    subprocess.run(
-        [node.program, "stream", "backup", "jobs", file],
-        env={"RAILGUN_SERVER": server.strip()},
-        stdout=subprocess.DEVNULL,
-        timeout=PATIENCE,
-        check=True,
-    )
-    site.do(f"stream restore {file} --as saved")
+
+    def back_up(name: str) -> int:
+        return subprocess.call(
+            [node.program, "stream", "backup", "jobs", node.dir / name],
+            env={"RAILGUN_SERVER": server.strip()},
+            stdout=subprocess.DEVNULL,
+            timeout=PATIENCE,
+        )
+
+    assert back_up("hiding.tar") == 0
+    site.do(f"stream restore {node.dir}/hiding.tar --as saved")
     replays(site, "saved")
+    with socket.create_server(("127.0.0.1", 0)) as receiver:
+        site.do(f"push ensure jobs hook --url http://127.0.0.1:{receiver.getsockname()[1]}/secret")
+        assert back_up("cut.tar") == 6 and not list(node.dir.glob("cut.tar*"))
+        site.do("push pause jobs hook")
 
 
 def test_only_the_owner_can_read_the_files(_: Node) -> None:

@@ -105,7 +105,7 @@ TEST_WITHIN(a_drill_with_a_copy_of_the_disk_does_not_change_what_is_restored, 30
     play("", "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
              "up $B; C=$B take; $B pub s drill; C=$B ship; $B down; rm -rf $S/r; "
              "newest() { ls $S/h/*/*.rgh | tail -1; }; theirs=$(newest); up $A; "
-             "ends 0 take; said 'warning: the store has records'; "
+             "ends 4 $A store take-over --yes; said 'it has records'; take --accept-loss; "
              "for i in $(seq 300); do [ $(newest) = $theirs ] || break; sleep 0.2; done; "
              "lose; restore; is real $A read s");
 }
@@ -116,7 +116,7 @@ TEST_WITHIN(a_restore_names_recent_changes_that_may_be_of_a_copy_of_the_disk, 30
 {
     play(SHORT_LAG, "$A stream ensure s; $A pub s real; ship; $A down; cp -a $a/data $b; "
                     "up $B; C=$B take; $B pub s drill; uploaded $b; $B down; "
-                    "up $A; take; ship; lose; "
+                    "up $A; take --accept-loss; ship; lose; "
                     "if restore 2> $a/out; then is real $A read s; "
                     "else said 'of a copy of the cluster'; fi");
 }
