@@ -4,7 +4,6 @@ An operation is a command of the libraries' drivers (tests/sdk/README.md). `purg
 `delete_group` are the dashboard's buttons. A refusal raises Refused, with the error's native name.
 """
 
-import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -21,6 +20,14 @@ LIBRARIES = "c", "python", "asyncio", "node"
 OF_DASHBOARD = "purge", "seek", "delete_group"
 SETTINGS = {"dedup": "dedup.mode", "dlq_stream": "dlq.stream", "dlq_max_failed": "dlq.max_failed"}
 NOT_SETTINGS = "stream", "group", "version"
+
+
+def only(fields: Fields, *names: str) -> Fields:
+    return {name: fields[name] for name in names if name in fields}
+
+
+def options_of(fields: Fields, *names: str) -> list[str]:
+    return [f"--{name.replace('_', '-')}={value}" for name, value in only(fields, *names).items()]
 
 
 def settings_of(fields: Fields) -> rows.Settings:
@@ -48,27 +55,27 @@ class Adminctl(Caller):
     def call(self, op: str, fields: Fields) -> list[str]:
         stream, group, ask = fields["stream"], fields.get("group"), self.node.adminctl
         if op.startswith("ensure_"):
-            words = [f"--set={k}={json.dumps(v).strip(chr(34))}" for k, v in settings_of(fields).items()]
-            words += [f"--version={fields['version']}"] if "version" in fields else []
+            words = [f"--set={path}={value}" for path, value in settings_of(fields).items()]
+            words += options_of(fields, "version")
             ask(op.removeprefix("ensure_"), "ensure", stream, *filter(None, [group]), *words)
         elif op in ("publish", "schedule"):
             message = fields["message"]
-            words = [f"--{name}={message[name]}" for name in ("key", "id") if name in message]
-            words += [f"--expect-offset={fields['expect_offset']}"] if "expect_offset" in fields else []
+            words = options_of(message | fields, "key", "id", "expect_offset")
             words += [f"--after={fields['when']['after_ms']}ms"] if "when" in fields else []
             ask("pub", stream, message["payload"], *words)
         elif op == "get":
             return [ask("get", stream, fields["key"])["payload"]]
         elif op in ("read", "consume"):
-            words = [f"--{name}={fields[name]}" for name in ("group", "filter", "mode") if name in fields]
+            words = options_of(fields, "group", "filter", "mode")
             words += [f"--from={start_of(fields)}"] if "start" in fields else []
             return [each["payload"] for each in ask(op, stream, "-n", fields["count"], *words)]
         else:
+            yes = "--yes", group or stream
             ask(*{
-                "delete_stream": ("stream", "delete", stream, "--yes", stream),
-                "purge": ("stream", "purge", stream, "--yes", stream),
-                "seek": ("group", "seek", stream, group, fields.get("to")),
-                "delete_group": ("group", "delete", stream, group),
+                "delete_stream": ("stream", "delete", stream, *yes),
+                "purge": ("stream", "purge", stream, *yes),
+                "seek": ("group", "seek", stream, group, f"--to={fields.get('to')}", *yes),
+                "delete_group": ("group", "delete", stream, group, *yes),
             }[op])
         return []
 
@@ -91,23 +98,25 @@ class Http(Caller):
         path = f"streams/{fields['stream']}"
         path += f"/groups/{fields['group']}" if "group" in fields else ""
         if op.startswith("ensure_"):
-            query = urlencode({name: fields[name] for name in fields.keys() & {"version"}})
-            self.node.http("PUT", f"{path}?{query}", rows.nested(settings_of(fields)))
+            self.change("PUT", path, only(fields, "version"), rows.nested(settings_of(fields)))
         elif op in ("publish", "schedule"):
             self.publish(path + ("/timers" if "when" in fields else "/records"), fields)
         elif op == "get":
             return [eventually(lambda: self.node.request("GET", f"{path}/keys/{fields['key']}"))]
         elif op == "read":
-            query = urlencode({name: fields[name] for name in fields.keys() & {"filter"}})
+            query = urlencode(only(fields, "filter"))
             found = self.node.get(f"{path}/records?from={start_of(fields)}&{query}")
             return [record["payload"] for record in found if "payload" in record]
         elif op == "consume":
             return self.consume(path, fields)
         elif op in ("purge", "seek"):
-            self.node.http("POST", f"{path}/{op}" + (f"?to={fields['to']}" if op == "seek" else ""))
+            self.change("POST", f"{path}/{op}", only(fields, "to"))
         else:
-            self.node.http("DELETE", path)
+            self.change("DELETE", path, {})
         return []
+
+    def change(self, method: str, path: str, query: Fields, body: object = "") -> None:
+        self.node.http(method, f"{path}?{urlencode(query)}", body)
 
     def publish(self, path: str, fields: Fields) -> None:
         message = fields["message"]
@@ -123,7 +132,7 @@ class Http(Caller):
 
     def consume(self, path: str, fields: Fields) -> list[str]:
         """A fetch has no settings, so an ensure of the group comes first."""
-        settings: rows.Settings = {name: fields[name] for name in fields.keys() & {"mode"}}
+        settings = only(fields, "mode")
         if "start" in fields:
             settings |= {"start.at": "last_n", "start.offset": fields["start"]["last"]}
         if settings:
@@ -139,12 +148,16 @@ class Http(Caller):
 
 
 class Dashboard(Http):
-    """The page asks for the plan of a change, and then makes it. The plan must refuse first."""
+    """The page asks for the plan of a change, and then makes the change."""
 
     name = "dashboard"
 
     def offers(self, op: str) -> bool:
         return op in OF_DASHBOARD or op == "delete_stream" or op.startswith("ensure_")
+
+    def change(self, method: str, path: str, query: Fields, body: object = "") -> None:
+        super().change(method, path, query | {"dry_run": "true"}, body)
+        super().change(method, path, query, body)
 
 
 class Library(Caller):
@@ -179,7 +192,8 @@ def all_callers(node: Node) -> Iterator[list[Caller]]:
     try:
         for driver in drivers.values():
             driver("connect", server=f"127.0.0.1:{node.port}", timeout_ms=60_000)
-        yield [Adminctl(node), Http(node), Dashboard(node), *map(Library, drivers, drivers.values())]
+        libraries = map(Library, drivers, drivers.values())
+        yield [Adminctl(node), Http(node), Dashboard(node), *libraries]
     finally:
         for driver in drivers.values():
             driver.kill()

@@ -28,41 +28,47 @@ class Trial:
     gets: list[str] = field(default_factory=list)
 
 
+def group(name: str, **more: object) -> Fields:
+    return {"group": name} | more
+
+
 def record(payload: str, key: str, identifier: str = "") -> Fields:
-    return {"message": {"payload": payload, "key": key} | ({"id": identifier} if identifier else {})}
+    message = {"payload": payload, "key": key} | ({"id": identifier} if identifier else {})
+    return {"message": message}
 
 
+LATER = record("d", "d") | {"when": {"after_ms": 1}}
 TRIALS = {
     # Settings take effect, or are refused.
     "raise": Trial("stream", "ensure_stream", {"version": 2, "record_max_bytes": 9000}),
     "limit": Trial("stream", "ensure_stream", {"version": 2, "max_records": 1}, "DIFFERS"),
     "idle-limit": Trial("queue", "ensure_stream", {"version": 2, "max_records": 9}, "BAD_CONFIG"),
-    "no-version": Trial("stream", "ensure_group", {"group": "work", "ack_wait_ms": 7000}, "VERSION_CONFLICT"),
-    "no-target": Trial("stream", "ensure_group", {"group": "new", "dlq_max_failed": 3}, "BAD_CONFIG"),
-    "nats-filter": Trial("stream", "ensure_group", {"group": "new", "filter": "eu.>"}, "BAD_CONFIG"),
+    "stale": Trial("stream", "ensure_group", group("work", ack_wait_ms=7000), "VERSION_CONFLICT"),
+    "no-target": Trial("stream", "ensure_group", group("new", dlq_max_failed=3), "BAD_CONFIG"),
+    "nats-filter": Trial("stream", "ensure_group", group("new", filter="eu.>"), "BAD_CONFIG"),
     "nats-read": Trial("stream", "read", {"filter": "eu.>", "count": 1}, "BAD_REQUEST"),
-    "no-timers": Trial("stream", "schedule", record("d", "d") | {"when": {"after_ms": 1}}, "BAD_REQUEST"),
+    "no-timers": Trial("stream", "schedule", LATER, "BAD_REQUEST"),
     # Message IDs count by default.
     "repeat": Trial("stream", "publish", record("a", "a", "a")),
     "other-payload": Trial("stream", "publish", record("d", "a", "a"), "DUPLICATE_MISMATCH"),
     "other-key": Trial("stream", "publish", record("a", "d", "a"), "DUPLICATE_MISMATCH"),
     # A queue loses no job unasked.
-    "look": Trial("queue", "consume", {"group": "look", "start": {"last": 1}, "count": 1}, gets=["c"]),
-    "skip": Trial("queue", "seek", {"group": "work", "to": "latest"}, "DIFFERS"),
-    "seek": Trial("stream", "seek", {"group": "work", "to": "latest"}),
+    "look": Trial("queue", "consume", group("look", start={"last": 1}, count=1), gets=["c"]),
+    "skip": Trial("queue", "seek", group("work", to="latest"), "DIFFERS"),
+    "seek": Trial("stream", "seek", group("work", to="latest")),
     "purge": Trial("stream", "purge", {}),
     # A topic's name means the whole topic.
     "all-settings": Trial("topic", "ensure_stream", {"version": 2, "record_max_bytes": 9000}),
-    "all-groups": Trial("topic", "ensure_group", {"group": "new", "ack_wait_ms": 7000}),
+    "all-groups": Trial("topic", "ensure_group", group("new", ack_wait_ms=7000)),
     "by-key": Trial("topic", "publish", record("d", "customer-1")),
     "get": Trial("topic", "get", {"key": "c"}, gets=["c"]),
     "read": Trial("topic", "read", {"count": 3}, gets=PAYLOADS),
-    "work": Trial("topic", "consume", {"group": "work", "count": 3}, gets=PAYLOADS),
+    "work": Trial("topic", "consume", group("work", count=3), gets=PAYLOADS),
     "from-offset": Trial("topic", "read", {"start": {"offset": 1}, "count": 1}, "BAD_REQUEST"),
     "at-offset": Trial("topic", "publish", record("d", "a") | {"expect_offset": 2}, "BAD_REQUEST"),
-    "to-offset": Trial("topic", "seek", {"group": "work", "to": 2}, "BAD_REQUEST"),
+    "to-offset": Trial("topic", "seek", group("work", to=2), "BAD_REQUEST"),
     "purge-all": Trial("topic", "purge", {}, "BAD_REQUEST"),
-    "delete-groups": Trial("topic", "delete_group", {"group": "work"}, "BAD_REQUEST"),
+    "delete-groups": Trial("topic", "delete_group", group("work"), "BAD_REQUEST"),
     "delete-all": Trial("topic", "delete_stream", {}, "BAD_REQUEST"),
 }
 # adminctl refuses some commands before it asks the server.
@@ -86,9 +92,9 @@ def state_of(node: Node, partitions: list[str]) -> list[Any]:
     for partition in partitions:
         path = f"streams/{partition}"
         records = [(each["offset"], each["payload"]) for each in node.get(f"{path}/records")]
-        names = [each["group"] for each in node.get(f"{path}/groups")["groups"]]
+        names = [each["group"] for each in node.get(f"{path}/groups")]
         groups = {name: node.get(f"{path}/groups/{name}") for name in names}
-        positions = {name: (group["spec"], group["floor"]) for name, group in groups.items()}
+        positions = {name: (each["spec"], each["floor"]) for name, each in groups.items()}
         state.append((node.get(path)["spec"], records, positions))
     return state
 

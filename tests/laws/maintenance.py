@@ -48,7 +48,8 @@ def verify(world: World) -> None:
 
 def delete(world: World, name: str) -> None:
     with tolerating("NOT_FOUND"):  # an attempt without an answer may have deleted it
-        eventually(partial(world.node.http, "DELETE", f"streams/{name}?now=true&all_partitions=true"))
+        path = f"streams/{name}?now=true&all_partitions=true"
+        eventually(partial(world.node.http, "DELETE", path))
 
 
 def noise(size: int) -> str:

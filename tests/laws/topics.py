@@ -25,8 +25,8 @@ def judge(world: World, sent: list[str], step: str) -> None:
 
     def work() -> None:
         messages = node.http("POST", f"{PATH}/groups/all/fetch?limit=100&wait=100ms")["messages"]
-        if messages:
-            node.http("POST", f"{PATH}/groups/all/ack", {"receipts": [m["receipt"] for m in messages]})
+        if receipts := [message["receipt"] for message in messages]:
+            node.http("POST", f"{PATH}/groups/all/ack", {"receipts": receipts})
         worked.update(message["payload"] for message in messages)
         expect(worked >= {*new}, f"the group does not get {sorted({*new} - worked)}")
 
