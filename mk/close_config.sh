@@ -7,7 +7,9 @@ if [ "$(id -u)" -eq 0 ]; then
         systemd-sysusers "$2"
     fi
     if getent group railgun > /dev/null; then
-        find "$1" -maxdepth 1 -name '*.conf' -type f -group 0 -exec chgrp railgun {} +
+        # The daemons may have read an open file only as "others", whichever group it has.
+        find "$1" -maxdepth 1 -name '*.conf' -type f \( -group 0 -o -perm /o=r \) \
+            -exec chgrp railgun {} + -exec chmod g=r {} +
     else
         echo "Only root can read $1/*.conf. Give these files the group that runs the node."
     fi
