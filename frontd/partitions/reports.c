@@ -106,20 +106,31 @@ static void split_ack(struct splitting *self, const struct ack_view *ack)
     }
 }
 
-/* What an Extend says about the program concerns all members, but only if it is news to them. */
-static void split_extend(struct splitting *self, struct extend_view extend)
+static uint32_t flags_of(const struct extend_view *extend)
 {
-    const bool flags[] = {extend.has_busy,     extend.busy,           extend.has_among_others,
-                          extend.among_others, extend.has_in_handler, extend.in_handler};
+    const bool flags[] = {extend->has_busy,     extend->busy,           extend->has_among_others,
+                          extend->among_others, extend->has_in_handler, extend->in_handler};
     uint32_t bits = 0;
     for (size_t i = 0; i < sizeof(flags) / sizeof(flags[0]); i++) {
         bits |= (uint32_t) flags[i] << i;
     }
+    return bits;
+}
+
+/* What an Extend says about the program concerns all members, but only if it is news to them. */
+static void split_extend(struct splitting *self, struct extend_view extend)
+{
+    /* An active member that is busy without a message at work is replaced. So work in one
+     * partition must not make the other members busy. */
+    bool are_all_busy = extend.busy && !(self->consumer->is_exclusive && extend.ranges.count != 0);
+    bool is_busy = extend.busy;
     split_ranges(self, extend.ranges);
     extend.ranges = (struct view_list){0};
     for (uint32_t i = 0; i < self->consumer->count; i++) {
         struct member *member = self->consumer->members[i];
         bool has_ranges = self->bodies[i].size != 0;
+        extend.busy = has_ranges ? is_busy : are_all_busy;
+        uint32_t bits = flags_of(&extend);
         bool has_news = bits != 0 && member->state == MEMBER_OPEN &&
                         (bits != member->extend_flags || member->has_busy_ranges);
         if (has_ranges || has_news) {

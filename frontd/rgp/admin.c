@@ -499,20 +499,17 @@ static bool ensure_destroys(const struct head *head, struct span body)
     return head->allows_loss && ensure_view(body).mode != RAILGUN__ENSURE__MODE__MODE_CHECK;
 }
 
-/* pushd seeks to where a receiver says that it has got to, and a restore to a saved position.
- * Both always mean one stream. */
-static bool is_exempt(const struct session *session, const struct catalog_stream *stream)
+static bool is_pushd(const struct session *session)
 {
-    return (session->is_owner && span_begins_with(span_of(session->client), span_of("pushd"))) ||
-           stream_spec_view(stream->spec).restoring;
+    return session->is_owner && span_begins_with(span_of(session->client), span_of("pushd"));
 }
 
 static bool needs_errand(const struct session *session, uint32_t type, const struct head *head,
                          const struct catalog_stream *stream)
 {
     struct listed_topic topic = topic_of(session, stream);
-    if (type == BODY(GROUP_CONTROL) && is_exempt(session, stream)) {
-        return false;
+    if (type == BODY(GROUP_CONTROL) && stream_spec_view(stream->spec).restoring) {
+        return false; /* a restore seeks to a saved position in one stream */
     }
     if (topic.count > 1 && head->scope != 0 && topic.partition == 0) {
         return true;
@@ -528,7 +525,9 @@ static bool needs_errand(const struct session *session, uint32_t type, const str
 bool admin_takes(struct session *session, const struct frame_view *view, int *ret_result)
 {
     const struct frontd *frontd = session->frontd;
-    if (session->is_on_errand || session->has_marked_corrs || session->mirror != NULL) {
+    /* pushd always means one stream, and seeks to where a receiver says that it has got to. */
+    if (session->is_on_errand || session->has_marked_corrs || session->mirror != NULL ||
+        is_pushd(session)) {
         return false;
     }
     struct head head = head_of(view->field, view->body);
