@@ -12,6 +12,7 @@
 #include "common/wire/pb.h"
 
 #include "client/base/client.h"
+#include "client/base/place.h"
 #include "client/conn/call.h"
 #include "client/conn/confirm.h"
 #include "client/conn/conn.h"
@@ -30,6 +31,7 @@ static void client_free(struct rg_client *self)
     fork_unwatch(self);
     publish_release(self);
     publish_pins_release(self);
+    places_release(self);
     buf_release(&self->committing.scratch);
     outbox_release(self);
     INVARIANT(list_is_empty(&self->asks.open));

@@ -175,6 +175,23 @@ const char *rg_server_address(struct rg_client *client);
 /* Measure one round trip. */
 int rg_ping(struct rg_client *client, uint64_t *ret_us);
 
+/* --- partitions --- */
+
+/* The name of a Kafka topic means all its partitions, and "NAME._p2" means partition 2 alone. A
+ * record goes to the partition of its key, or without a key to partition 0. Order holds within a
+ * partition. So an atomic batch, a range of offsets and the messages of a commit must stay in one.
+ * A call that needs one partition, such as a start at an offset, returns RG_ERR_BAD_REQUEST for the
+ * topic. Descriptions of a topic and its groups have sums, and their offsets are 0.
+ *
+ * Each offset of a record that you get for a topic is a *position*, which includes the partition.
+ * Use it as it is for rg_ack, rg_nack and rg_commit. rg_place_of takes it apart; for any other
+ * stream, it gives partition 0 and the same offset. */
+struct rg_place {
+    uint32_t partition;
+    uint64_t offset;
+};
+struct rg_place rg_place_of(struct rg_client *client, const char *stream, uint64_t position);
+
 /* --- publishing --- */
 struct rg_bytes {
     const void *data;
@@ -338,12 +355,13 @@ struct rg_read_options {
 int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_start start,
                         const struct rg_read_options *options, struct rg_reader **ret_reader);
 /* RG_ERR_CORRUPT: stored data is damaged; rg_last_error names the range, and the next call
- * continues after it. RG_ERR_STREAM_CHANGED: the stream is deleted and another has got its name.
+ * continues after it, unless it reads a whole topic. RG_ERR_STREAM_CHANGED: the stream is deleted and another has got its name.
  * RG_ERR_OUT_OF_RANGE: a watcher has missed a deletion; read all keys again. After other errors the
  * next call tries again, even after RG_ERR_STREAM_DELETED. RG_ERR_USAGE inside a callback. */
 int rg_reader_next(struct rg_reader *reader, uint32_t timeout_ms, struct rg_record *ret_record);
 /* The offset of the next record, and the end of the stream as far as the reader knows. The offset
- * also rises over removed and filtered records: all is read when it has reached the end. */
+ * also rises over removed and filtered records: all is read when it has reached the end. Of a whole
+ * topic, these two numbers tell only that. */
 uint64_t rg_reader_offset(const struct rg_reader *reader);
 uint64_t rg_reader_end(const struct rg_reader *reader);
 /* Has the reader been at the end once? With last_per_key, it has then returned every key. */
@@ -816,6 +834,12 @@ void rg_watch_close(struct rg_watch **watch);
 #define RG_ZERO UINT64_MAX
 enum rg_choice { RG_CHOICE_UNSET, RG_NO, RG_YES };
 
+/* Flags for calls that destroy something. Without the first, they refuse a whole topic. To allow an
+ * ensure with allow_data_loss for a whole topic, add that flag to its `mode` with `|`. */
+#define RG_ALL_PARTITIONS  0x100U
+#define RG_ALLOW_DATA_LOSS 0x200U /* a queue may drop records that nobody has processed */
+#define RG_NOW             0x400U /* delete for good, without a grace period */
+
 enum rg_ensure_mode {
     RG_ENSURE_UPDATE,      /* create the object, or change it if the version is higher */
     RG_ENSURE_CHECK,       /* change nothing, only tell what would happen */
@@ -954,6 +978,10 @@ int rg_group_resume(struct rg_client *client, const char *stream, const char *gr
  * NULL): the last offset that counts as acknowledged. */
 int rg_group_seek(struct rg_client *client, const char *stream, const char *group,
                   struct rg_start to, enum rg_on_gap on_gap, uint64_t *ret_floor);
+/* `flags`: RG_ALL_PARTITIONS, RG_ALLOW_DATA_LOSS. */
+int rg_group_seek_with(struct rg_client *client, const char *stream, const char *group,
+                       struct rg_start to, enum rg_on_gap on_gap, unsigned flags,
+                       uint64_t *ret_floor);
 /* For programs that read a stream and keep their position in a group: everything up to `floor`
  * counts as acknowledged, and nothing after it. `note` (may be NULL, at most 8 KiB) is kept with
  * it. Creates the group, and needs only the right to consume. RG_ERR_FENCED: it has consumers. */
@@ -965,6 +993,9 @@ int rg_group_release(struct rg_client *client, const char *stream, const char *g
                      uint64_t first, uint64_t last, uint64_t member, uint64_t *ret_released);
 /* Delete the group and its position, not the records. Its members get RG_ERR_NOT_FOUND. */
 int rg_group_delete(struct rg_client *client, const char *stream, const char *group);
+/* `flags`: RG_ALL_PARTITIONS, RG_ALLOW_DATA_LOSS. */
+int rg_group_delete_with(struct rg_client *client, const char *stream, const char *group,
+                         unsigned flags);
 
 /* The state of a group. Texts are never NULL. */
 struct rg_group_member {
@@ -1107,6 +1138,8 @@ void rg_partitions_free(struct rg_partitions *partitions);
  * NULL unless several streams, deleted ones included, have this name. */
 int rg_stream_delete(struct rg_client *client, const char *stream);
 int rg_stream_delete_now(struct rg_client *client, const char *stream, const uint8_t *stream_id);
+/* `flags`: RG_ALL_PARTITIONS, RG_NOW. */
+int rg_stream_delete_with(struct rg_client *client, const char *stream, unsigned flags);
 int rg_stream_undelete(struct rg_client *client, const char *stream, const uint8_t *stream_id);
 
 /* A locked field of a specification keeps its value: rg_stream_ensure and rg_group_ensure report it
@@ -1158,6 +1191,9 @@ struct rg_purged {
 };
 int rg_stream_purge(struct rg_client *client, const char *stream, const struct rg_purge *what,
                     struct rg_purged *ret_purged); /* ret_purged may be NULL */
+/* `flags`: RG_ALL_PARTITIONS. */
+int rg_stream_purge_with(struct rg_client *client, const char *stream, const struct rg_purge *what,
+                         unsigned flags, struct rg_purged *ret_purged);
 /* Remove the offsets first..last, the records of a key, or those whose keys match a filter. Their
  * bytes are not erased. *ret_removed (may be NULL) is also set after an error. */
 struct rg_remove {

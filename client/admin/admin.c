@@ -29,6 +29,19 @@ int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *
     return result;
 }
 
+Railgun__Scope admin_scope(unsigned flags)
+{
+    return (flags & RG_ALL_PARTITIONS) != 0 ? RAILGUN__SCOPE__SCOPE_ALL
+                                            : RAILGUN__SCOPE__SCOPE_TOPIC;
+}
+
+int admin_check_flags(unsigned flags, unsigned allowed)
+{
+    return (flags & ~allowed) != 0
+               ? error_note(ERR_USAGE, "this call does not take the flags %#x", flags & ~allowed)
+               : 0;
+}
+
 static int ensure(struct rg_client *client, Railgun__Kind kind, const char *name,
                   Railgun__Ensure *request, enum rg_ensure_result *ret_result)
 {
@@ -36,6 +49,9 @@ static int ensure(struct rg_client *client, Railgun__Kind kind, const char *name
     request->has_kind = true;
     request->kind = kind;
     request->name = borrowed(name);
+    request->has_scope = kind != RAILGUN__KIND__KIND_EXCHANGE;
+    request->scope = admin_scope((unsigned) request->mode);
+    request->mode = (Railgun__Ensure__Mode) ((unsigned) request->mode & ~RG_ALL_PARTITIONS);
     int result = ADMIN_ASK(client, ENSURE, request, true, &ok);
     if (result == 0 && ret_result == NULL && ok->n_diff != 0 &&
         ok->result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
@@ -172,7 +188,7 @@ int admin_describe(struct rg_client *client, const char *stream, const char *gro
 {
     Railgun__Kind kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
     Railgun__Describe request = {MESSAGE(describe), WITH(kind, kind), .name = borrowed(stream),
-                                 .group = borrowed(group)};
+                                 .group = borrowed(group), WITH(scope, admin_scope(0))};
     return ADMIN_ASK(client, DESCRIBE, &request, true, ret_ok);
 }
 
@@ -244,46 +260,63 @@ void rg_texts_free(struct rg_texts *texts)
 }
 
 static int admin_delete(struct rg_client *client, const char *function, const char *name,
-                        Railgun__Delete *request)
+                        unsigned flags, Railgun__Delete *request)
 {
     LOCAL_MESSAGE(Railgun__DeleteOk, ok);
     bool lacks_group = request->kind == RAILGUN__KIND__KIND_GROUP && request->group == NULL;
     int result = admin_check(client, function, name != NULL && !lacks_group);
     request->name = borrowed(name);
+    request->has_scope = request->kind != RAILGUN__KIND__KIND_EXCHANGE;
+    request->scope = admin_scope(flags);
+    request->has_now = request->now = (flags & RG_NOW) != 0;
+    request->has_allow_data_loss = request->allow_data_loss = (flags & RG_ALLOW_DATA_LOSS) != 0;
     return result < 0 ? result : ADMIN_ASK(client, DELETE, request, false, &ok);
+}
+
+int rg_stream_delete_with(struct rg_client *client, const char *stream, unsigned flags)
+{
+    Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
+    int result = admin_check_flags(flags, RG_ALL_PARTITIONS | RG_NOW);
+    return result < 0 ? result : admin_delete(client, "rg_stream_delete", stream, flags, &request);
 }
 
 int rg_stream_delete(struct rg_client *client, const char *stream)
 {
-    Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM)};
-    return admin_delete(client, "rg_stream_delete", stream, &request);
+    return rg_stream_delete_with(client, stream, 0);
+}
+
+int rg_group_delete_with(struct rg_client *client, const char *stream, const char *group,
+                         unsigned flags)
+{
+    Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                               .group = borrowed(group)};
+    int result = admin_check_flags(flags, RG_ALL_PARTITIONS | RG_ALLOW_DATA_LOSS);
+    return result < 0 ? result : admin_delete(client, "rg_group_delete", stream, flags, &request);
 }
 
 int rg_group_delete(struct rg_client *client, const char *stream, const char *group)
 {
-    Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_GROUP),
-                               .group = borrowed(group)};
-    return admin_delete(client, "rg_group_delete", stream, &request);
+    return rg_group_delete_with(client, stream, group, 0);
 }
 
 int rg_stream_delete_now(struct rg_client *client, const char *stream, const uint8_t *stream_id)
 {
     Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                               WITH(now, true), .has_stream_id = stream_id != NULL,
+                               .has_stream_id = stream_id != NULL,
                                .stream_id = binary_of(stream_id, sizeof(struct uuid))};
-    return admin_delete(client, "rg_stream_delete_now", stream, &request);
+    return admin_delete(client, "rg_stream_delete_now", stream, RG_NOW, &request);
 }
 
 int rg_exchange_delete(struct rg_client *client, const char *exchange)
 {
     Railgun__Delete request = {MESSAGE(delete), WITH(kind, RAILGUN__KIND__KIND_EXCHANGE)};
-    return admin_delete(client, "rg_exchange_delete", exchange, &request);
+    return admin_delete(client, "rg_exchange_delete", exchange, 0, &request);
 }
 
 int rg_stream_undelete(struct rg_client *client, const char *stream, const uint8_t *stream_id)
 {
     Railgun__Undelete request = {MESSAGE(undelete), .name = borrowed(stream),
-                                 .has_stream_id = stream_id != NULL,
+                                 WITH(scope, admin_scope(0)), .has_stream_id = stream_id != NULL,
                                  .stream_id = binary_of(stream_id, sizeof(struct uuid))};
     LOCAL_MESSAGE(Railgun__UndeleteOk, ok);
     int result = admin_check(client, "rg_stream_undelete", stream != NULL);

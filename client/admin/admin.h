@@ -36,6 +36,10 @@ int admin_ask(struct rg_client *client, uint32_t field, const ProtobufCMessage *
 /* Like call_ask, for a Timers request. It is sent again if it only reads, or has message IDs. */
 int admin_ask_timers(struct rg_client *client, struct call *call);
 
+/* The scope of a request with these flags of railgun.h. */
+Railgun__Scope admin_scope(unsigned flags);
+/* Returns 0, or ERR_USAGE, noted for rg_last_error. */
+int admin_check_flags(unsigned flags, unsigned allowed);
 /* `group` is NULL for the stream itself. */
 int admin_describe(struct rg_client *client, const char *stream, const char *group,
                    Railgun__DescribeOk **ret_ok);

@@ -19,6 +19,8 @@ static int control(struct rg_client *client, const char *stream, const char *gro
         op == RAILGUN__GROUP_CONTROL__OP__PAUSE || op == RAILGUN__GROUP_CONTROL__OP__RESUME;
     request->stream = borrowed(stream);
     request->group = borrowed(group);
+    request->scope = request->has_scope ? request->scope : admin_scope(0);
+    request->has_scope = true;
     request->has_op = true;
     request->op = op;
     return ADMIN_ASK(client, GROUP_CONTROL, request, may_repeat, ret_ok);
@@ -51,15 +53,27 @@ int rg_group_resume(struct rg_client *client, const char *stream, const char *gr
 int rg_group_seek(struct rg_client *client, const char *stream, const char *group,
                   struct rg_start to, enum rg_on_gap on_gap, uint64_t *ret_floor)
 {
+    return rg_group_seek_with(client, stream, group, to, on_gap, 0, ret_floor);
+}
+
+int rg_group_seek_with(struct rg_client *client, const char *stream, const char *group,
+                       struct rg_start to, enum rg_on_gap on_gap, unsigned flags,
+                       uint64_t *ret_floor)
+{
     LOCAL_MESSAGE(Railgun__GroupControlOk, ok);
     Railgun__Start start = start_of(to);
     /* both enums have the same numbers */
     Railgun__GroupControl request = {MESSAGE(group_control), .to = &start,
-                                     WITH(on_gap, (Railgun__Consume__OnGap) on_gap)};
+                                     WITH(on_gap, (Railgun__Consume__OnGap) on_gap),
+                                     WITH(scope, admin_scope(flags)),
+                                     UNLESS_0(allow_data_loss, (flags & RG_ALLOW_DATA_LOSS) != 0)};
     if (to.at == RG_START_DEFAULT) {
         return error_note(ERR_USAGE, "rg_group_seek: `to` is not set");
     }
-    int result = control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__SEEK, &ok);
+    int result = admin_check_flags(flags, RG_ALL_PARTITIONS | RG_ALLOW_DATA_LOSS);
+    result = result < 0
+                 ? result
+                 : control(client, stream, group, &request, RAILGUN__GROUP_CONTROL__OP__SEEK, &ok);
     if (result == 0 && ret_floor != NULL) {
         *ret_floor = ok->floor;
     }

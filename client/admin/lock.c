@@ -30,6 +30,7 @@ static int lock_change(struct rg_client *client, const char *stream, const char 
     }
     Railgun__Kind kind = group != NULL ? RAILGUN__KIND__KIND_GROUP : RAILGUN__KIND__KIND_STREAM;
     Railgun__Lock request = {MESSAGE(lock),
+                             WITH(scope, admin_scope(0)),
                              WITH(kind, kind),
                              .name = borrowed(stream),
                              .group = borrowed(group),

@@ -7,15 +7,25 @@
 int rg_stream_purge(struct rg_client *client, const char *stream, const struct rg_purge *what,
                     struct rg_purged *ret_purged)
 {
+    return rg_stream_purge_with(client, stream, what, 0, ret_purged);
+}
+
+int rg_stream_purge_with(struct rg_client *client, const char *stream, const struct rg_purge *what,
+                         unsigned flags, struct rg_purged *ret_purged)
+{
     int result = admin_check(client, "rg_stream_purge", stream != NULL && what != NULL);
+    result = result < 0 ? result : admin_check_flags(flags, RG_ALL_PARTITIONS);
     if (result < 0) {
         return result;
     }
     if (what->before != 0 && what->keep != 0) {
         return error_note(ERR_USAGE, "rg_stream_purge: give `before` or `keep`, not both");
     }
-    Railgun__Purge request = {MESSAGE(purge), .stream = borrowed(stream),
-                              UNLESS_0(before, what->before), UNLESS_0(keep, what->keep),
+    Railgun__Purge request = {MESSAGE(purge),
+                              .stream = borrowed(stream),
+                              WITH(scope, admin_scope(flags)),
+                              UNLESS_0(before, what->before),
+                              UNLESS_0(keep, what->keep),
                               UNLESS_0(forget_ids, what->forget_ids)};
     LOCAL_MESSAGE(Railgun__PurgeOk, ok);
     result = ADMIN_ASK(client, PURGE, &request, false, &ok);

@@ -398,6 +398,7 @@ struct rg_client {
     struct heap deadlines;
     uint64_t deadlines_check_us; /* UINT64_MAX: never */
 
+    struct hash *topics; /* the names of whole topics (place.h); NULL: none */
     struct publishing pub;
     struct committing committing;
     struct outbox outbox;

@@ -46,6 +46,7 @@ void acks_release(struct ack_book *self)
     ranges_destroy(&self->done);
     nacks_forget(self);
     mem_free(self->nacks);
+    mem_free(self->resumes);
     (void) pthread_mutex_destroy(&self->lock); /* no thread holds the lock */
 }
 
@@ -59,30 +60,46 @@ void acks_untaken(struct ack_book *self, struct hot_runs runs)
     lock_give(&self->lock);
 }
 
-void acks_void_from(struct ack_book *self, uint64_t first)
+static void tail_merge(struct ack_book *self)
 {
-    lock_take(&self->lock);
-    if (self->has_tail && self->tail.last >= first) {
-        self->tail.last = first - 1;
-        self->has_tail = self->tail.first < first;
+    if (self->has_tail) {
+        ranges_set(self->acked, self->tail.first, self->tail.last, 0);
+        self->has_tail = false;
     }
-    (void) ranges_clear_range(self->acked, first, UINT64_MAX);
-    (void) ranges_clear_range(self->done, first, UINT64_MAX);
-    (void) ranges_clear_range(self->delivered, first, UINT64_MAX);
+}
+
+void acks_void(struct ack_book *self, uint64_t first, uint64_t last)
+{
+    lock_take(&self->lock);
+    tail_merge(self);
+    (void) ranges_clear_range(self->acked, first, last);
+    (void) ranges_clear_range(self->done, first, last);
+    (void) ranges_clear_range(self->delivered, first, last);
     lock_give(&self->lock);
 }
 
-void acks_resume_at(struct ack_book *self, uint64_t offset)
+/* Book's lock held. */
+static uint64_t *resume_of(struct ack_book *self, uint32_t partition)
+{
+    while (self->resume_count <= partition) {
+        MEM_GROW(self->resumes, self->resume_count, self->resume_capacity, 1);
+        self->resumes[self->resume_count++] = 1;
+    }
+    return &self->resumes[partition];
+}
+
+void acks_resume_at(struct ack_book *self, uint32_t partition, uint64_t offset)
 {
     lock_take(&self->lock);
-    self->resume = offset > self->resume ? offset : self->resume;
+    uint64_t *resume = resume_of(self, partition);
+    *resume = max_u64(*resume, offset);
     lock_give(&self->lock);
 }
 
-uint64_t acks_resume(struct ack_book *self)
+uint64_t acks_resume(struct ack_book *self, uint32_t partition)
 {
     lock_take(&self->lock);
-    uint64_t resume = self->resume;
+    uint64_t resume = partition < self->resume_count ? self->resumes[partition] : 0;
     lock_give(&self->lock);
     return resume;
 }
@@ -116,6 +133,7 @@ void acks_queue_frame(struct rg_consumer *consumer, struct buf *body)
         if (consumer->epoch != 0) {
             pb_append_varint(body, ACK__EPOCH, consumer->epoch);
         }
+        consumer_expect_rewinds(consumer, buf_span(body));
         channel_send(&consumer->channel, RAILGUN__FRAME__BODY_ACK, buf_span(body));
         buf_reset(body);
     }
@@ -128,16 +146,20 @@ void acks_queue_if_long(struct rg_consumer *consumer, struct buf *body)
     }
 }
 
-static void settle(struct ack_book *self, uint64_t first, uint64_t last)
+static void settle(struct rg_consumer *consumer, uint64_t first, uint64_t last)
 {
+    struct ack_book *self = &consumer->acks;
     struct range lowest;
     ranges_set(self->settled, first, last, 0);
     if (ranges_count(self->done) >= SETTLED_RANGES_MAX && ranges_lowest(self->done, &lowest)) {
         ranges_clear_range(self->done, lowest.first, lowest.last);
     }
     ranges_set(self->done, first, last, 0);
-    if (self->resume != 0 && ranges_find(self->settled, self->resume, &lowest)) {
-        self->resume = lowest.last + 1;
+    uint64_t base = consumer_partition(consumer, first).first - 1;
+    if (self->resume_count != 0 && base < PLACE_END) {
+        uint64_t *resume = resume_of(self, (uint32_t) (base >> PLACE_SHIFT));
+        *resume =
+            ranges_find(self->settled, base + *resume, &lowest) ? lowest.last + 1 - base : *resume;
     }
     if (ranges_count(self->settled) > SETTLED_RANGES_MAX && ranges_lowest(self->settled, &lowest)) {
         /* cannot fail: the range is in the set */
@@ -235,14 +257,6 @@ bool acks_take_older(struct ack_book *self, uint64_t *at, uint64_t time_us,
     return is_found;
 }
 
-static void tail_merge(struct ack_book *self)
-{
-    if (self->has_tail) {
-        ranges_set(self->acked, self->tail.first, self->tail.last, 0);
-        self->has_tail = false;
-    }
-}
-
 /* Encode all acknowledgements into `body`; long frames are sent at once. Book's lock held. */
 static void acks_encode(struct rg_consumer *consumer, struct buf *body)
 {
@@ -250,7 +264,7 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
     struct range range;
     uint64_t first = 0;
     uint64_t last = 0;
-    uint64_t highest = 0;
+    LOCAL_BUF(covering); /* uint64_t: each also acknowledges the earlier ones of its partition */
 
     tail_merge(self);
     while (ranges_lowest(self->acked, &range)) {
@@ -258,8 +272,10 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
         (void) ranges_clear_range(self->acked, range.first, range.last);
         while (delivered_take(self, &range.first, range.last, &first, &last)) {
             acks_append_range(body, ACK__RANGES, first, last);
-            settle(self, first, last);
-            highest = last;
+            settle(consumer, first, last);
+            if (consumer_is_cumulative(consumer)) {
+                buf_append(&covering, span_make(&last, sizeof(last)));
+            }
             acks_queue_if_long(consumer, body);
         }
     }
@@ -272,9 +288,11 @@ static void acks_encode(struct rg_consumer *consumer, struct buf *body)
             acks_queue_if_long(consumer, body);
         }
     }
-    if (consumer_is_cumulative(consumer)) { /* the Ack covers the earlier messages */
-        for (uint64_t at = 1; delivered_take(self, &at, highest, &first, &last);) {
-            settle(self, first, last);
+    for (size_t i = 0; i < covering.size / sizeof(uint64_t); i++) {
+        uint64_t highest = ((const uint64_t *) (const void *) covering.data)[i];
+        for (uint64_t at = consumer_partition(consumer, highest).first;
+             delivered_take(self, &at, highest, &first, &last);) {
+            settle(consumer, first, last);
         }
     }
     nacks_forget(self);
@@ -425,6 +443,9 @@ static int ack_check(const struct rg_consumer *consumer, uint64_t first, uint64_
     if (first == 0 || first > last || last == UINT64_MAX) {
         return error_note(ERR_USAGE, "%s: %llu..%llu is not a range of offsets", function,
                           (unsigned long long) first, (unsigned long long) last);
+    }
+    if (last > PLACE_OFFSET_MASK && !consumer_orders_together(consumer, first, last)) {
+        return error_note(ERR_USAGE, "%s: a range must stay in one partition", function);
     }
     return client_check(consumer->client, function);
 }
@@ -634,7 +655,7 @@ static void sync_answered(struct call *call)
     const struct sync *sync = call->ud;
     if (call->ret_field == RAILGUN__FRAME__BODY_ACK_OK && sync->seeks == sync->consumer->seeks) {
         consumer_skip_settled(sync->consumer, buf_span(&call->body), call->ret_body.bytes,
-                              acks_resume(&sync->consumer->acks));
+                              acks_resume(&sync->consumer->acks, 0));
     }
 }
 
@@ -656,6 +677,7 @@ static int settle_sync(struct rg_consumer *consumer, uint64_t first, uint64_t la
     result = ack_sync_encode(consumer, first, last, nack, &call.body);
     if (result == 0) {
         consumer_skip_returned(consumer, buf_span(&call.body));
+        consumer_expect_rewinds(consumer, buf_span(&call.body));
         result = settle_ask(consumer, &call, RAILGUN__FRAME__BODY_ACK_OK, first, last);
     }
     client_unlock(client);

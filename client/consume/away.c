@@ -82,6 +82,7 @@ void away_lose_all(struct rg_consumer *self)
     ranges_destroy(&self->away.doubtful);
     atomic_fetch_add(&self->generation, 1);
     atomic_store(&self->is_rewinding, false);
+    ranges_destroy(&self->rewinding);
     self->is_active = false;
     acks_reset(&self->acks);
     consumer_note_stale(self, 0, UINT64_MAX);

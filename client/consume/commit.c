@@ -11,6 +11,7 @@
 #include "client/base/headers.h"
 #include "client/conn/call.h"
 #include "client/consume/consume.h"
+#include "client/consume/wakeup.h"
 #include "client/publish/publish.h"
 
 enum {
@@ -84,7 +85,9 @@ static bool frame_takes(const struct commit_frame *frame, const struct rg_txn *t
          i++) {
         streams += output_find(frame, txn->outputs[i].stream) == frame->output_count;
     }
-    return !frame->is_sealed && frame->generation == atomic_load(&frame->consumer->generation) &&
+    uint64_t first = COMMIT_ITEMS(frame->ranges, const struct hot_range)->first;
+    return !frame->is_sealed && consumer_orders_together(frame->consumer, first, txn->offsets[0]) &&
+           frame->generation == atomic_load(&frame->consumer->generation) &&
            frame->epoch == frame->consumer->epoch && frame->bytes + size.bytes <= bytes_max &&
            streams <= TXN_OUTPUTS_MAX &&
            frame->records + size.records <= client->limits.batch_records_max;
@@ -260,7 +263,13 @@ static int commit_check(const struct rg_consumer *consumer, const struct rg_txn 
         return error_note(ERR_USAGE, "rg_commit: the consumer needs RG_CONSUME_TRANSACTIONAL");
     }
     int error = client_check(consumer->client, "rg_commit");
-    return error == 0 ? txn_measure(txn, ret_size) : error;
+    error = error == 0 ? txn_measure(txn, ret_size) : error;
+    for (size_t i = 1; error == 0 && i < txn->offset_count; i++) {
+        if (!consumer_orders_together(consumer, txn->offsets[0], txn->offsets[i])) {
+            error = error_note(ERR_USAGE, "the messages of a commit must be of one partition");
+        }
+    }
+    return error;
 }
 
 int rg_commit(struct rg_consumer *consumer, const struct rg_txn *txn)

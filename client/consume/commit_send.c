@@ -381,7 +381,7 @@ static void frame_send(struct commit_frame *frame)
         frame_end(frame);
         return;
     }
-    pb_append_varint(acks, TXN__EPOCH, frame->epoch);
+    VIEW_WRITE(acks, txn, WITH(epoch, frame->epoch), .whole_topic = true);
     size_t size = acks->size;
     for (uint32_t i = 0; i < frame->output_count; i++) {
         size += field_size(output_size(&frame->outputs[i]));

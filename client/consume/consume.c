@@ -8,6 +8,7 @@
 
 #include "common/base/err.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/base/rand.h"
 #include "common/wire/batch.h"
 #include "common/wire/fields.h"
@@ -69,6 +70,10 @@ int consumer_deliver(struct rg_client *client, uint32_t channel, struct span bod
     if (head.count > self->window.granted) {
         return ERR_CREDIT_VIOLATION;
     }
+    if (head.base_offset > PLACE_OFFSET_MASK && !atomic_load(&self->is_topic) &&
+        deliver_view(body).partition != 0) {
+        consumer_note_topic(self);
+    }
     self->window.granted -= head.count;
     self->window.expects_until_us = 0;
     self->has_gaps = self->has_gaps || head.skips.size != 0;
@@ -104,6 +109,16 @@ int consumer_deliver(struct rg_client *client, uint32_t channel, struct span bod
 
 #define EVENT(name) RAILGUN__GROUP_EVENT__TYPE__EVENT_##name
 
+/* The positions that the event may concern. */
+static struct hot_range event_scope(struct rg_consumer *self, const Railgun__GroupEvent *event)
+{
+    if (!event->has_partition) {
+        return (struct hot_range){0, UINT64_MAX};
+    }
+    consumer_note_topic(self);
+    return consumer_partition(self, position_of(event->partition % PLACE_PARTITIONS, 0));
+}
+
 void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *event)
 {
     /* 0: this event is not reported to the caller */
@@ -116,6 +131,7 @@ void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *event)
     };
     unsigned type = event->type;
     uint64_t first = event->range != NULL ? event->range->first : 0;
+    struct hot_range scope = event_scope(self, event);
     self->away.token = event->has_token ? event->token : self->away.token;
     if (type == EVENT(ACTIVE)) {
         self->is_active = true;
@@ -135,11 +151,13 @@ void consumer_event(struct rg_consumer *self, const Railgun__GroupEvent *event)
         ranges_destroy(&self->remembered);
     }
     if (type == EVENT(REWOUND)) {
-        consumer_void_from(self, first);
-    } else if (type == EVENT(STANDBY) || type == EVENT(SEEK) ||
+        consumer_void(self, max_u64(first, scope.first), scope.last);
+    } else if (type == EVENT(SEEK)) {
+        consumer_void(self, scope.first, scope.last);
+    } else if (type == EVENT(STANDBY) ||
                (type == EVENT(ACTIVE) && atomic_load(&self->is_rewinding))) {
         /* ACTIVE: logd was lost before it answered a nack, so everything comes again */
-        consumer_void_from(self, 0);
+        consumer_void(self, 0, UINT64_MAX);
     } else if (type == EVENT(DEADLINE) && event->range != NULL) {
         consumer_expired(self, first, event->range->last);
     } else if (type == EVENT(PAUSED) || type == EVENT(BREAKER) || event->is_withdrawn) {
@@ -191,7 +209,7 @@ static void consumer_ended(struct channel *channel, bool was_attached)
                     : is_lost ? RG_EVENT_LOST
                               : RG_EVENT_DOWN,
             .code = channel->code,
-            .first = is_lost ? acks_resume(&self->acks) : 0,
+            .first = is_lost ? acks_resume(&self->acks, 0) : 0,
         };
         consumer_tell(self, event, span_of(channel->detail));
     }
@@ -243,12 +261,20 @@ static void consumer_encode(struct channel *channel, struct buf *out)
         WITH(takes_skips, true),
         WITH(tells_busy, true),
         WITH(returns, true),
+        WITH(whole_topic, true),
     };
     consume.has_stream_id = stream_pin_get(&self->pin, &consume.stream_id);
-    uint64_t resume = acks_resume(&self->acks);
+    LOCAL_BUF(resumes);
+    uint64_t resume = acks_resume(&self->acks, 0);
     if (resume != 0) { /* a lost in-memory group continues at its old position */
         start = start_of((struct rg_start){.at = RG_START_OFFSET, .value = resume});
-        consume.start = &start;
+        for (uint32_t i = 0; atomic_load(&self->is_topic) && resume != 0;
+             resume = acks_resume(&self->acks, ++i)) {
+            buf_append(&resumes, span_make(&resume, sizeof(resume)));
+        }
+        consume.resume = (uint64_t *) (void *) resumes.data;
+        consume.n_resume = resumes.size / sizeof(resume);
+        consume.start = resumes.size == 0 ? &start : NULL;
         consume.has_on_gap = true;
         consume.on_gap = RAILGUN__CONSUME__ON_GAP__GAP_FIRST;
     } else if (self->options.start.at != RG_START_DEFAULT) {
@@ -292,7 +318,7 @@ void consumer_lost_group(struct rg_client *client, uint32_t channel, uint64_t la
 {
     struct rg_consumer *self = consumer_of(channel_find(client, channel));
     if (self != NULL) {
-        acks_resume_at(&self->acks, last_offset + 1);
+        acks_resume_at(&self->acks, 0, last_offset + 1);
         channel_cancelled(client, channel, ERR_EPHEMERAL_LOST, (struct span){0});
     }
 }
@@ -311,6 +337,7 @@ static void consumer_free(struct rg_consumer *self)
     walk_close(&self->walk);
     ranges_destroy(&self->walk_skipped);
     ranges_destroy(&self->stale);
+    ranges_destroy(&self->rewinding);
     ranges_destroy(&self->remembered);
     call_release(&self->drain);
     call_release(&self->window.revoke);

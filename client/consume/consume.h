@@ -7,6 +7,7 @@
 #include "common/base/ranges.h"
 
 #include "client/base/batch_reader.h"
+#include "client/base/place.h"
 #include "client/base/stream_pin.h"
 #include "client/conn/channel.h"
 #include "client/consume/away.h"
@@ -62,10 +63,11 @@ struct ack_book {
     /* acknowledgements that were sent on this connection; old ones are dropped */
     struct ranges *settled;
     struct ranges *done; /* the latest of them, unless they were taken back: for Comeback */
-    uint64_t
-        /* in-memory groups: all offsets before this one are acknowledged, as far as we know; 0:
-         * unknown */
-        resume;
+    /* In-memory groups, for each partition: all offsets before this one are acknowledged, as far
+     * as we know. */
+    uint64_t *resumes;
+    size_t resume_count;
+    size_t resume_capacity;
     struct nack_item *nacks;
     size_t nack_count;
     size_t nack_capacity;
@@ -108,7 +110,8 @@ struct rg_consumer {
     uint64_t identity; /* Consume.identity */
     struct turn turn;
 
-    bool has_gaps; /* its group is keyed or filtered, or has priorities */
+    atomic_bool is_topic; /* it has all partitions of a topic, so its offsets are positions */
+    bool has_gaps;        /* its group is keyed or filtered, or has priorities */
     bool is_keyed;
     /* keyed or sparing: the program has taken all messages; the next may wait for its Acks */
     bool is_starved;
@@ -120,6 +123,7 @@ struct rg_consumer {
     uint64_t epoch;
     /* strict order: waits for the answer to a nack, and delivers nothing until then */
     atomic_bool is_rewinding;
+    struct ranges *rewinding; /* of a topic: the partitions that owe such an answer; may be NULL */
     _Atomic uint64_t walk_limit;        /* records from this offset on are invalid */
     uint64_t walk_first;                /* the first offset of the current delivery */
     _Atomic uint64_t walk_last;         /* and its last one */
@@ -158,6 +162,14 @@ static inline bool consumer_is_away(const struct rg_consumer *self)
     return self->away.until_us != 0;
 }
 
+/* The positions that are in one order with this one: those of its partition. */
+static inline struct hot_range consumer_partition(const struct rg_consumer *self, uint64_t position)
+{
+    return atomic_load(&self->is_topic) ? (struct hot_range){(position & ~PLACE_OFFSET_MASK) + 1,
+                                                             position | PLACE_OFFSET_MASK}
+                                        : (struct hot_range){1, UINT64_MAX};
+}
+
 /* --- for the I/O thread; lock held --- */
 
 int consumer_deliver(struct rg_client *client, uint32_t channel, struct span body);
@@ -178,6 +190,11 @@ struct rg_consumer *consumer_of(struct channel *channel);
 /* In strict order, the caller gets no records while a nack waits for its answer. This function ends
  * the wait. */
 void consumer_rewound(struct rg_consumer *self);
+/* This Ack is about to be sent. In a topic, that wait then lasts until each partition has answered
+ * its nacks. */
+void consumer_expect_rewinds(struct rg_consumer *self, struct span ack);
+/* The server has shown that the stream is a topic. */
+void consumer_note_topic(struct rg_consumer *self);
 /* Set the group's ack_wait, and begin the regular checks again. Lock held. */
 void consumer_set_ack_wait(struct rg_consumer *consumer, uint64_t ack_wait_ms);
 /* Append first..last to the body of a frame: as a field with a range, or as a nack. */
@@ -201,8 +218,8 @@ void delivery_free(struct delivery *delivery);
 
 /* Handle a ConsumeOk. */
 void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok);
-/* The server has taken back everything from this offset on: drop it. */
-void consumer_void_from(struct rg_consumer *self, uint64_t first);
+/* The server has taken back everything from `first` to the end of a partition, or to UINT64_MAX. */
+void consumer_void(struct rg_consumer *self, uint64_t first, uint64_t last);
 /* These messages were taken back because their deadline has passed: do not show them any more. */
 void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last);
 
@@ -282,12 +299,12 @@ void acks_hurry(struct rg_consumer *consumer);
 bool acks_are_waiting(struct ack_book *self);
 /* The connection is lost: forget everything. */
 void acks_reset(struct ack_book *self);
-/* Deliveries from this offset on were taken back: drop them, and acknowledgements for them. */
-void acks_void_from(struct ack_book *self, uint64_t first);
-/* In-memory groups: set and get the offset before which everything is acknowledged. It never
- * decreases. */
-void acks_resume_at(struct ack_book *self, uint64_t offset);
-uint64_t acks_resume(struct ack_book *self);
+/* These deliveries were taken back: drop them, and acknowledgements for them. */
+void acks_void(struct ack_book *self, uint64_t first, uint64_t last);
+/* In-memory groups: set and get the offset before which everything of a partition is acknowledged.
+ * It never decreases. 0: unknown. */
+void acks_resume_at(struct ack_book *self, uint32_t partition, uint64_t offset);
+uint64_t acks_resume(struct ack_book *self, uint32_t partition);
 /* Queue Ack frames for all acknowledgements. Client's lock held. */
 void acks_send(struct rg_consumer *consumer);
 /* Like acks_send, for all consumers that are due. */

@@ -83,8 +83,35 @@ void consumer_set_wakeup(struct rg_consumer *consumer, void (*wake)(void *ud), v
     }
 }
 
+void consumer_note_topic(struct rg_consumer *self)
+{
+    if (!atomic_exchange(&self->is_topic, true)) {
+        places_note_topic(self->client, span_of(self->stream));
+    }
+}
+
+bool consumer_orders_together(const struct rg_consumer *consumer, uint64_t one, uint64_t other)
+{
+    return consumer_partition(consumer, one).last == consumer_partition(consumer, other).last;
+}
+
+void consumer_expect_rewinds(struct rg_consumer *self, struct span ack)
+{
+    if (!atomic_load(&self->is_topic) || !atomic_load(&self->is_strict)) {
+        return;
+    }
+    VIEW_EACH (nack, nack, ack_view(ack).nacks) {
+        struct hot_range partition = consumer_partition(self, offset_range_view(nack.range).first);
+        self->rewinding = self->rewinding != NULL ? self->rewinding : ranges_new();
+        ranges_set(self->rewinding, partition.last, partition.last, 0);
+    }
+}
+
 void consumer_rewound(struct rg_consumer *self)
 {
+    if (self->rewinding != NULL && ranges_count(self->rewinding) != 0) {
+        return;
+    }
     if (atomic_exchange(&self->is_rewinding, false) && self->options.on_message != NULL) {
         consumer_schedule(self); /* continue to push messages */
         client_wake(self->client);

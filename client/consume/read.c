@@ -1,7 +1,8 @@
 /* read: reads a stream page by page, and requests pages ahead. Every Read asks for the same number
  * of records, N. The next Read begins N records later. If an answer has fewer than N records (large
  * or damaged ones), all later Reads are dropped and sent again. A reader that leaves out records
- * has one Read at a time. A reader belongs to its caller; only the pages are added by the I/O
+ * has one Read at a time. So has that of a whole topic, which goes on with the server's cursor; its
+ * end is PLACE_END. A reader belongs to its caller; only the pages are added by the I/O
  * thread. Must never keep more pages than its limit. */
 #include <string.h>
 
@@ -16,6 +17,7 @@
 #include "client/base/batch_reader.h"
 #include "client/base/client.h"
 #include "client/base/event_loop.h"
+#include "client/base/place.h"
 #include "client/base/stream_pin.h"
 #include "client/base/to_wire.h"
 #include "client/conn/call.h"
@@ -61,6 +63,7 @@ struct rg_reader {
     struct stream_pin pin;
     _Atomic uint64_t end;
     _Atomic uint64_t first_end; /* the end that a page has reached first; 0: none has */
+    bool was_caught_up;         /* the positions of a topic's pages rise and fall */
     struct walk walk;
     /* guarded by the client's lock: */
     struct rg_start from;       /* start of the next page to use */
@@ -84,6 +87,9 @@ struct rg_reader {
     bool is_watcher;       /* with last_per_key */
     uint64_t watches_from; /* deletions below it do not concern the reader; 0: no page has come */
     bool has_missed;       /* a later deletion */
+    /* only for a whole topic: */
+    struct buf cursor;
+    struct buf watches; /* for each partition, a uint64_t like `watches_from` */
 };
 
 static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wait_ms);
@@ -193,13 +199,52 @@ static void reader_check_deletions(struct rg_reader *self, const struct hot_deli
     self->has_missed |= self->is_watcher && head->forgotten_below > self->watches_from;
 }
 
+static void reader_check_partition(struct rg_reader *self, const struct read_ok_view *page)
+{
+    const uint64_t unknown = 0;
+    while (self->watches.size <= page->partition * sizeof(unknown)) {
+        buf_append(&self->watches, span_make(&unknown, sizeof(unknown)));
+    }
+    uint64_t *watches_from = (uint64_t *) (void *) self->watches.data + page->partition;
+    *watches_from = *watches_from != 0 ? *watches_from : page->end_offset;
+    self->has_missed |= page->forgotten_below > *watches_from;
+}
+
+/* If the page is of a whole topic, turn the offsets of its `head` into positions. */
+static int reader_place_page(struct rg_reader *self, struct span body, struct hot_delivery *head)
+{
+    struct read_ok_view page = read_ok_view(body);
+    if (page.partition >= PLACE_PARTITIONS) {
+        return ERR_PROTOCOL;
+    }
+    if (page.partition != 0) {
+        places_note_topic(self->client, span_of(self->stream));
+        head->base_offset = position_of(page.partition, head->base_offset);
+        head->last_offset = position_of(page.partition, head->last_offset);
+        head->next_offset = position_of(page.partition, head->next_offset);
+        head->end_offset = position_of(page.partition, head->end_offset);
+        head->stream_id = (struct span){0}; /* a topic has the ID of its partition 0 */
+    }
+    if (page.has_cursor) {
+        buf_set(&self->cursor, page.cursor);
+        head->next_offset = page.at_end ? PLACE_END : max_u64(head->next_offset, 1);
+        head->end_offset = PLACE_END;
+        head->is_filtered |= head->count == 0;
+    }
+    if (page.has_cursor && self->is_watcher) {
+        reader_check_partition(self, &page);
+    }
+    return 0;
+}
+
 /* Store the page that answers the first Read, which ends that Read. Returns 0, ERR_PROTOCOL, or
  * ERR_UNSUPPORTED if the server has ignored the selection. */
 static int reader_put_page(struct rg_reader *self, struct call *call)
 {
     struct hot_delivery head;
     if (call->ret_field != RAILGUN__FRAME__BODY_READ_OK ||
-        hot_read_ok_read(call->ret_body.bytes, &head) < 0 || head.next_offset == 0 ||
+        hot_read_ok_read(call->ret_body.bytes, &head) < 0 ||
+        reader_place_page(self, call->ret_body.bytes, &head) < 0 || head.next_offset == 0 ||
         (head.count != 0 && head.next_offset <= head.base_offset)) {
         return ERR_PROTOCOL;
     }
@@ -208,7 +253,8 @@ static int reader_put_page(struct rg_reader *self, struct call *call)
     }
     stream_pin_set(&self->pin, head.stream_id);
     uint64_t asked = self->from.at == RG_START_OFFSET ? self->from.value : head.base_offset;
-    self->has_gaps = asked != 0 && head.next_offset - asked != head.count;
+    self->has_gaps =
+        self->cursor.size != 0 || (asked != 0 && head.next_offset - asked != head.count);
     self->is_table = head.is_table;
     reader_check_deletions(self, &head);
     if (self->first_end == 0 && head.next_offset >= head.end_offset) {
@@ -282,12 +328,15 @@ static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wa
     Railgun__Start start = start_of(from);
     Railgun__Read read = {MESSAGE(read),
                           .stream = self->stream,
-                          .start = &start,
+                          .start = self->cursor.size == 0 ? &start : NULL,
+                          .has_cursor = self->cursor.size != 0,
+                          .cursor = binary_of(self->cursor.data, self->cursor.size),
+                          WITH(whole_topic, true),
                           WITH(max_records, self->page_records),
                           WITH(max_bytes, self->page_bytes_max),
                           WITH(wait_ms, wait_ms),
                           WITH(takes_skips, true)};
-    read.has_stream_id = stream_pin_get(&self->pin, &read.stream_id);
+    read.has_stream_id = self->cursor.size == 0 && stream_pin_get(&self->pin, &read.stream_id);
     ask->reader = self;
     ask->from = from;
     ask->is_answered = false;
@@ -324,8 +373,8 @@ static int reader_refused(struct rg_reader *self, const struct call *call)
         return error_note(code, "%s", rg_error_text(code));
     }
     struct offset_range_view range = offset_range_view(answer.range);
-    if (code == ERR_CORRUPT && answer.has_range && range.first <= range.last &&
-        range.last >= self->offset && range.last != UINT64_MAX) {
+    if (code == ERR_CORRUPT && self->cursor.size == 0 && answer.has_range &&
+        range.first <= range.last && range.last >= self->offset && range.last != UINT64_MAX) {
         stream_pin_set(&self->pin, answer.stream_id);
         self->from = (struct rg_start){RG_START_OFFSET, range.last + 1};
         self->offset = range.last + 1;
@@ -345,6 +394,7 @@ static bool reader_take_page(struct rg_reader *self)
     if (page == NULL) {
         return false;
     }
+    self->was_caught_up = rg_reader_caught_up(self);
     self->page_count--;
     self->page_bytes -= page->body.bytes.size;
     self->offset = page->head.base_offset;
@@ -503,6 +553,7 @@ static int reader_fill(struct rg_reader *self, uint64_t until_us)
         if (self->is_at_end) {
             bool was_behind = !rg_reader_caught_up(self);
             self->is_at_end = false;
+            self->was_caught_up = !was_behind;
             self->offset = self->from.value;
             /* The caller may only be waiting for the end, before which all was removed. */
             if (was_behind && rg_reader_caught_up(self) &&
@@ -578,7 +629,8 @@ uint64_t rg_reader_end(const struct rg_reader *reader)
 
 bool rg_reader_caught_up(const struct rg_reader *reader)
 {
-    return reader != NULL && reader->first_end != 0 && reader->offset >= reader->first_end;
+    return reader != NULL && (reader->was_caught_up ||
+                              (reader->first_end != 0 && reader->offset >= reader->first_end));
 }
 
 const uint8_t *rg_reader_stream_id(const struct rg_reader *reader)
@@ -607,6 +659,8 @@ void rg_reader_close(struct rg_reader **reader)
     walk_close(&self->walk);
     waiter_release(&self->waiter);
     buf_release(&self->selection);
+    buf_release(&self->cursor);
+    buf_release(&self->watches);
     mem_free(self->stream);
     mem_free(self);
     client_unref(client);

@@ -27,6 +27,9 @@ void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok
     self->epoch = self->is_active ? self->epoch : 0;
     self->away.token = ok->token;
     stream_pin_set(&self->pin, ok->stream_id);
+    if (ok->partitions > 1) {
+        consumer_note_topic(self);
+    }
     if (!self->options.ephemeral) {
         return;
     }
@@ -34,7 +37,12 @@ void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok
         mem_free(self->group);
         self->group = mem_text(ok->group.data, ok->group.size);
     }
-    acks_resume_at(&self->acks, ok->floor + 1);
+    struct view_list floors = ok->floors;
+    uint64_t floor = 0;
+    acks_resume_at(&self->acks, 0, ok->floor + 1);
+    for (uint32_t i = 0; i < PLACE_PARTITIONS && view_next_number(&floors, &floor); i++) {
+        acks_resume_at(&self->acks, i, floor + 1);
+    }
 }
 
 void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last)
@@ -53,11 +61,17 @@ void consumer_expired(struct rg_consumer *self, uint64_t first, uint64_t last)
     }
 }
 
-void consumer_void_from(struct rg_consumer *self, uint64_t first)
+void consumer_void(struct rg_consumer *self, uint64_t first, uint64_t last)
 {
-    consumer_expired(self, first, UINT64_MAX);
-    consumer_note_stale(self, first, UINT64_MAX);
-    acks_void_from(&self->acks, first);
+    consumer_expired(self, first, last);
+    consumer_note_stale(self, first, last);
+    acks_void(&self->acks, first, last);
+    if (self->rewinding != NULL) {
+        (void) ranges_clear_range(self->rewinding, first, last); /* the count is not needed */
+    }
+    if (last != UINT64_MAX) {
+        acks_send(self); /* a nack for another partition may wait */
+    }
     consumer_rewound(self);
 }
 

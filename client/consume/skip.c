@@ -127,7 +127,8 @@ bool consumer_is_stale(struct rg_consumer *consumer, uint64_t offset, uint64_t s
 static void remember(struct rg_consumer *self, struct range done, uint64_t resume)
 {
     struct range lowest;
-    done.first = atomic_load(&self->is_strict) ? 1 : done.first;
+    done.first =
+        atomic_load(&self->is_strict) ? consumer_partition(self, done.first).first : done.first;
     (void) skipped_add(&self->remembered, done, 1, UINT64_MAX); /* all of it is added */
     while (ranges_lowest(self->remembered, &lowest) &&
            (lowest.last < resume || ranges_count(self->remembered) > REMEMBERED_RANGES_MAX)) {

@@ -39,6 +39,8 @@ bool consumer_has_in_hand(struct rg_consumer *consumer);
 
 /* Is the group's order strict? */
 bool consumer_is_strict(const struct rg_consumer *consumer);
+/* Are these two offsets of the same partition? */
+bool consumer_orders_together(const struct rg_consumer *consumer, uint64_t one, uint64_t other);
 /* Does an acknowledgement include all earlier messages? */
 bool consumer_is_cumulative(const struct rg_consumer *consumer);
 

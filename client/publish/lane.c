@@ -111,7 +111,7 @@ static void pack_queue(struct rg_client *client, struct pack *pack, struct span 
                        struct span head_extra)
 {
     pack->pending.corr = client->next_corr++;
-    pb_append_bytes(&pack->fields, PUBLISH__STREAM, stream);
+    VIEW_WRITE(&pack->fields, publish, WITH(stream, stream), .whole_topic = true);
     buf_append(&pack->fields, head_extra);
     if (client->limits.takes_numbers) {
         pack_number(client, pack);

@@ -8,6 +8,7 @@
 #include "common/wire/batch.h"
 #include "common/wire/client.pb-c.h"
 
+#include "client/base/place.h"
 #include "client/conn/conn.h"
 #include "client/publish/publish.h"
 #include "common/wire/client.view.h"
@@ -33,11 +34,24 @@ static int publish_ok(struct rg_client *client, struct pack *pack, struct span b
     if (ok.has_publish_window) {
         client->limits.publish_window = ok.publish_window;
     }
-    if (ok.exceptions.count != 0) {
+    if (ok.offsets.count != ok.partitions.count ||
+        (ok.offsets.count != 0 && ok.offsets.count != ok.count)) {
+        return ERR_PROTOCOL;
+    }
+    bool is_of_topic = ok.partition != 0 || ok.offsets.count != 0;
+    if (ok.exceptions.count != 0 || ok.offsets.count != 0) {
         pack->answer = session_keep(client, body);
+        VIEW_EACH (record_result, one, ok.exceptions) {
+            is_of_topic |= one.partition != 0;
+        }
+    }
+    if (is_of_topic) {
+        places_note_topic(client, pack->share->name);
     }
     pack->published =
-        (struct rg_published){.base_offset = ok.base_offset, .count = ok.count, .ts_us = ok.ts_us};
+        (struct rg_published){.base_offset = position_of(ok.partition, ok.base_offset),
+                              .count = ok.count,
+                              .ts_us = ok.ts_us};
     share_uncount(client, pack->share, pack->frame_bytes);
     pack_finish(client, pack, 0);
     return 0;
@@ -229,17 +243,26 @@ void pack_results(const struct pack *pack, struct rg_record_result *results)
     for (uint32_t i = 0; i < pack->count; i++) {
         results[i] = (struct rg_record_result){.code = 1};
     }
-    VIEW_EACH (record_result, one, exceptions_of(pack)) {
+    struct publish_ok_view ok = publish_ok_view(pack->answer.bytes);
+    VIEW_EACH (record_result, one, ok.exceptions) {
         if (one.record < pack->count) {
             int code = one.code != 0 ? error_of_wire(one.code) : ERR_INTERNAL;
-            results[one.record] = (struct rg_record_result){code, one.offset, one.ts_us};
+            uint64_t partition = one.has_partition ? one.partition : ok.partition;
+            results[one.record] = (struct rg_record_result){
+                code, one.offset != 0 ? position_of(partition, one.offset) : 0, one.ts_us};
         }
     }
     uint64_t offset = pack->published.base_offset;
     for (uint32_t i = 0; i < pack->count; i++) {
-        if (results[i].code == 1) {
-            results[i] = (struct rg_record_result){0, offset++, pack->published.ts_us};
+        uint64_t partition = 0;
+        if (results[i].code != 1) {
+            continue;
         }
+        if (view_next_number(&ok.partitions, &partition) &&
+            view_next_number(&ok.offsets, &offset)) {
+            offset = position_of(partition, offset);
+        }
+        results[i] = (struct rg_record_result){0, offset++, pack->published.ts_us};
     }
 }
 

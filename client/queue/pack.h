@@ -68,7 +68,7 @@ struct pack {
     /* the result */
     int result;
     struct rg_published published;
-    struct slice answer; /* PublishOk with exceptions, or Error; otherwise empty */
+    struct slice answer; /* PublishOk with lists, or Error; otherwise empty */
 };
 
 enum lane_state {

@@ -164,7 +164,7 @@ export class Committer {
   #send(commit: Commit, { link, channel, epoch }: NonNullable<ReturnType<Owner["route"]>>): void {
     const { messages, outputs, deadline, size } = commit;
     this.#sent++;
-    const txn = { ranges: rangesOf(messages), epoch, outputs };
+    const txn = { ranges: rangesOf(messages), epoch, outputs, wholeTopic: true };
     link.ask({ channel, txn }, deadline, (answer) => {
       this.#sent--;
       if (!(answer instanceof RailgunError)) {

@@ -10,12 +10,12 @@ import {
 } from "./errors.js";
 import { farewell } from "./farewell.js";
 import type * as wire from "./generated/wire.js";
-import { type ConsumeOptions, type WorkOptions, wireMode } from "./group.js";
+import { type ConsumeOptions, type ConsumerEvent, type WorkOptions, wireMode } from "./group.js";
 import { ALL, Hand, RANGES_IN_FRAME } from "./hand.js";
 import { Activity, awaiters } from "./idle.js";
 import { Jobs } from "./jobs.js";
 import type { Link } from "./link.js";
-import { Message, type NackOptions, byOffset } from "./message.js";
+import { Message, type NackOptions, byOffset, positionOf } from "./message.js";
 import { Patience, drainLimitMs } from "./patience.js";
 import { decodeBatch, wireStart } from "./records.js";
 import type { Session } from "./session.js";
@@ -75,7 +75,8 @@ export class Consumer extends Channel<Message> {
   /** When the pull began that has its turn. The server takes one at a time. */
   #pullBegan: number | undefined;
   #stopAwaitingEnd: (() => void) | undefined;
-  #highest = 0n;
+  /** The highest offset that each partition has delivered. */
+  readonly #highest: (bigint | undefined)[] = [];
   /** The queue may have a copy of a message that the program has. */
   #hasCopies = false;
 
@@ -97,7 +98,7 @@ export class Consumer extends Channel<Message> {
     this.#deadlines = new Deadlines(session.clock, this.hand, {
       queued: () => this.queue.slice(this.queue.length - this.queued),
       send: (extend) => this.#extend(extend),
-      tell: (event) => notify(options.onEvent, event),
+      tell: (event) => this.#tell(event),
     }, positive("maxWorkMs", options.maxWorkMs, Infinity));
     this.#committer = new Committer(session, {
       route: () => {
@@ -415,7 +416,7 @@ export class Consumer extends Channel<Message> {
     const hasDrained = this.#isLeaving || this.#isDraining;
     this.#checkAway();
     await this.#committer.flush();
-    this.hand.isRewinding = false;
+    this.hand.rewinding.clear();
     this.#flush();
     if (this.queued > 0 && this.#spec.mode !== "exclusive") this.#recall();
     const { link, number: channel, session } = this, { onEnd } = session.platform;
@@ -448,11 +449,13 @@ export class Consumer extends Channel<Message> {
     const { mode, filter, priority, ephemeral, transactional, ...options } = this.#options;
     const hasSpec = mode !== undefined || filter !== undefined;
     const comeback = { ...this.#standing.comeback, ...this.hand.claim() };
+    const { resumes, isTopic } = this.hand;
+    const resume = isTopic && resumes.length > 0 ? resumes.map(Number) : undefined;
     return { consume: {
       stream: this.#stream, streamId: this.#streamId, group: this.#group,
       consumer: options.name ?? this.session.options.name,
-      start: wireStart(this.hand.resume || options.start),
-      onGap: this.hand.resume ? "first" : options.onGap,
+      start: resume ? undefined : wireStart(resumes.at(0) ?? options.start), resume,
+      onGap: resumes.length > 0 ? "first" : options.onGap, wholeTopic: true,
       spec: hasSpec ? { ...wireMode(mode), filter } : undefined,
       strict: hasSpec && !this.wasAttached,
       comeback: this.wasAttached ? comeback : undefined,
@@ -475,7 +478,9 @@ export class Consumer extends Channel<Message> {
     this.#busy.attached();
     this.#streamId ??= ok.streamId?.slice();
     this.#group ??= ok.group;
-    this.#resumeAfter(ok.floor ?? 0n);
+    this.hand.isTopic ||= (ok.partitions ?? 1) > 1;
+    this.#resumeAfter(0, ok.floor ?? 0n);
+    ok.floors?.forEach((floor, partition) => this.#resumeAfter(partition, BigInt(floor)));
     this.#standing.token = ok.token;
     if (!ok.kept) this.hand.forgetDone();
     if (this.#away && ok.kept) {
@@ -493,7 +498,7 @@ export class Consumer extends Channel<Message> {
 
   /** @internal */
   protected detached(error: RailgunError, cancel?: wire.Cancel): void {
-    if (cancel?.code === Code.EPHEMERAL_LOST) this.#resumeAfter(cancel.lastOffset ?? 0n);
+    if (cancel?.code === Code.EPHEMERAL_LOST) this.#resumeAfter(0, cancel.lastOffset ?? 0n);
     this.#standing.detached(this.#isMoving);
     if (cancel?.drain && !this.#isMoving) this.outlastsEnd = false; // its own drain is over
     // A node that was stopped may take long to start. But a standby elsewhere does not wait.
@@ -557,32 +562,41 @@ export class Consumer extends Channel<Message> {
     }
     const again = (deliver.redelivered ?? []).sort((a, b) => Number(b.first! - a.first!));
     this.#hasCopies &&= this.queued > 0;
-    if (messages[0]?.offset <= this.#highest) { // a new leader delivers again, without an event
+    const { partition = 0 } = deliver, base = positionOf(partition, 0n);
+    this.hand.isTopic ||= partition > 0;
+    for (const message of messages) {
+      message.position = message.offset;
+      if (partition > 0) message.offset -= base;
+    }
+    let highest = this.#highest[partition] ?? 0n;
+    if (messages[0]?.offset <= highest) { // a new leader delivers again, without an event
       const offsets = new Set(messages.map(({ offset }) => offset));
-      const isLost = ({ offset }: Message) =>
-        this.#isStrict ? offset >= messages[0].offset : offsets.has(offset);
+      const isLost = (it: Message) => it.partition === partition
+        && (this.#isStrict ? it.offset >= messages[0].offset : offsets.has(it.offset));
       this.#dropQueued(isLost);
       this.hand.forget(isLost);
     }
     for (const message of messages) {
-      while (again.length > 0 && again[again.length - 1].last! < message.offset) again.pop();
+      while (again.length > 0 && again[again.length - 1].last! < message.position) again.pop();
       const range = again.at(-1);
-      if (range && range.first! <= message.offset) {
+      if (range && range.first! <= message.position) {
         message.attempt = range.attempt ?? 1;
         message.failed = range.failed ?? 0;
       }
       if (deliver.announce) this.#busy.watch(message, deliver.isolateMs ?? 0);
-      if (message.offset > this.#highest) this.#highest = message.offset;
+      if (message.offset > highest) highest = message.offset;
       else this.#hasCopies = true;
       this.queue.push(message);
     }
+    this.#highest[partition] = highest;
     this.#window.delivered(this.queued);
     if (this.#isDraining || this.#isRevoking) this.#returnQueue();
     this.changed();
   }
 
   #event(event: wire.GroupEvent): void {
-    const { type, range, epoch, count, detail, isWithdrawn } = event;
+    const { type, range, epoch, count, detail, isWithdrawn, partition } = event;
+    this.hand.isTopic ||= partition !== undefined;
     this.#standing.note(event);
     if (type === "active" || type === "standby") {
       this.#window.becomeExclusive(); // the mode may have been changed
@@ -598,16 +612,29 @@ export class Consumer extends Channel<Message> {
       this.#takenBack(range.first ?? 0n, range.last ?? 0n);
     } else if (type === "rewound" || type === "standby" || type === "seek"
       || (type === "active" && this.hand.isRewinding)) { // the leader was lost before it answered
-      this.#takenBack(type === "rewound" ? range?.first ?? 0n : 0n, ALL);
-      this.hand.isRewinding = false;
+      const isOfOne = partition !== undefined && (type === "rewound" || type === "seek");
+      const first = type === "rewound" ? range?.first : undefined;
+      this.#takenBack(first ?? (isOfOne ? positionOf(partition, 0n) : 0n),
+        isOfOne ? positionOf(partition + 1, -1n) : ALL);
+      if (isOfOne) this.hand.rewinding.delete(partition);
+      else this.hand.rewinding.clear();
       this.#flush();
       this.changed();
     }
-    if (type) notify(this.#options.onEvent, { type, range, epoch, detail });
+    if (type) this.#tell({ type, range, epoch, detail }, partition);
+  }
+
+  /** Shows the positions of a topic as a partition and its offsets. */
+  #tell(event: ConsumerEvent, partition = Number((event.range?.first ?? 0n) >> 40n)): void {
+    if (!this.hand.isTopic) return notify(this.#options.onEvent, event);
+    const offsetOf = (position?: bigint) => position && BigInt.asUintN(40, position);
+    const { first, last } = event.range ?? {};
+    const range = event.range && { first: offsetOf(first), last: offsetOf(last) };
+    notify(this.#options.onEvent, { ...event, range, partition });
   }
 
   #takenBack(first: bigint, last: bigint): void {
-    this.#dropQueued(({ offset }) => offset >= first && offset <= last);
+    this.#dropQueued(({ position }) => position >= first && position <= last);
     this.hand.takenBack(first, last);
   }
 
@@ -615,7 +642,8 @@ export class Consumer extends Channel<Message> {
 
   /**
    * Acknowledges messages and publishes outputs in one step: both happen exactly once, or neither.
-   * Never repeat it: if it has not happened, the messages come again.
+   * Never repeat it: if it has not happened, the messages come again. In a Kafka topic, they
+   * must be of one partition.
    */
   async commit(
     messages: Message | Iterable<Message>, outputs: Iterable<Output | CancelTimer> = [],
@@ -648,46 +676,46 @@ export class Consumer extends Channel<Message> {
     this.link?.send({ channel: this.number, extend });
   }
 
-  #resumeAfter(offset: bigint): void {
-    if (this.#options.ephemeral && offset >= this.hand.resume) this.hand.resume = offset + 1n;
+  #resumeAfter(partition: number, offset: bigint): void {
+    if (this.#options.ephemeral) this.hand.resumeAfter(partition, offset);
   }
 
   /** @internal Acknowledges, or nacks if there are options, and waits until that is durable. */
   async confirm(message: Message, options?: NackOptions): Promise<void> {
     if (this.#away) await this.#awaitReturn();
     const { link, number: channel, session } = this;
-    const { offset, state } = message;
+    const { position, state } = message;
     const seeks = this.#seeks, losses = this.#losses;
     const isAckedHere = state === "acked" && message.channel === channel
-      && ![...this.hand.held.list(), ...this.queue].some((newer) => newer?.offset === offset);
+      && ![...this.hand.held.list(), ...this.queue].some((newer) => newer?.position === position);
     if (!link || (state !== "held" && (options || !isAckedHere))) {
       const isFenced = link && this.#spec.mode === "exclusive" && !this.#standing.isActive;
       throw new RailgunError(isFenced ? Code.FENCED : Code.NOT_DELIVERED,
-        `offset ${offset} was given back or taken back, and is delivered again`);
+        `offset ${message.offset} was given back or taken back, and is delivered again`);
     }
     const ack: wire.Ack = { sync: true, epoch: this.#standing.epoch };
     if (options) {
       ack.nacks = this.hand.takeNack(message, options);
     } else {
       this.hand.ack(message);
-      ack.ranges = [{ first: offset, last: offset }];
+      ack.ranges = [{ first: position, last: position }];
     }
     this.#flush();
-    this.hand.isRewinding ||= this.#isStrict && options !== undefined;
+    if (this.#isStrict && options) this.hand.rewinding.add(message.partition);
     await new Promise<void>((resolve, reject) => {
       link.ask({ channel, ack }, session.clock.deadline(session.timeoutMs), (answer) => {
         if (answer instanceof RailgunError) return reject(answer);
         const code = answer.ackOk?.results?.find(
-          (it) => it.code !== Code.ALREADY && it.first! <= offset && it.last! >= offset)?.code;
+          (it) => it.code !== Code.ALREADY && it.first! <= position && it.last! >= position)?.code;
         const isSame = this.number === channel && this.#seeks === seeks;
         if (isSame && options && code && code !== Code.STALE_DELIVERY) { // it was not given back
           if (this.#losses === losses) { // else it may have come again since
             this.hand.held.add(message, session.clock.now);
           }
-          this.hand.isRewinding = false;
+          this.hand.rewinding.delete(message.partition);
           this.changed();
         } else if (isSame && !code && (!options || options.reject) && this.#hasCopies) {
-          this.#dropQueued((copy) => copy.offset === offset);
+          this.#dropQueued((copy) => copy.position === position);
         }
         return code ? reject(errorOf({ code })) : resolve();
       });

@@ -39,6 +39,8 @@ export interface ConsumerEvent {
    */
   type: "up" | "down" | Exclude<wire.GroupEvent["type"], undefined>;
   range?: wire.OffsetRange;
+  /** Of `range`, if the consumer has a whole Kafka topic. */
+  partition?: number;
   epoch?: bigint;
   detail?: string;
 }

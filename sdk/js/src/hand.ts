@@ -4,7 +4,9 @@ import type { Clock } from "./clock.js";
 import { usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import { Held } from "./held.js";
-import { type Message, type NackOptions, addOffset, outside, rangesOf } from "./message.js";
+import {
+  type Message, type NackOptions, addOffset, outside, positionOf, rangesOf,
+} from "./message.js";
 
 interface Owner {
   isStrict(): boolean;
@@ -18,11 +20,13 @@ export const ALL = 1n << 64n;
 
 export class Hand {
   readonly held = new Held();
-  /** Strict order: a nack is sent, and its "rewound" has not come yet. */
-  isRewinding = false;
-  /** Where a lost in-memory group continues; 0 in other groups. */
-  resume = 0n;
-  /** The acknowledged ranges above that, by their first offset. */
+  /** Its consumer has all partitions of a topic. */
+  isTopic = false;
+  /** Strict order: the partitions for which a nack is sent, and "rewound" has not come yet. */
+  readonly rewinding = new Set<number>();
+  /** The offset in each partition where a lost in-memory group continues; none in other groups. */
+  readonly resumes: bigint[] = [];
+  /** The acknowledged ranges above these, by their first position. */
   readonly #above = new Map<bigint, bigint>();
   /** The latest acknowledgements that were sent. They may be lost with the server. */
   #done: Required<wire.OffsetRange>[] = [];
@@ -34,6 +38,14 @@ export class Hand {
     private readonly clock: Clock, private readonly owner: Owner,
     private readonly isTransactional: boolean,
   ) {}
+
+  get isRewinding(): boolean {
+    return this.rewinding.size > 0;
+  }
+
+  #partitionOf(position: bigint): number {
+    return this.isTopic ? Number(position >> 40n) : 0;
+  }
 
   get hasReports(): boolean {
     return this.#acks.length + this.#nacks.length > 0;
@@ -56,15 +68,17 @@ export class Hand {
 
   ack(message: Message): void {
     if (message.state !== "held") return;
-    if (this.owner.isStrict() && !this.isTransactional) {
-      for (let earlier; (earlier = this.held.first) && earlier !== message;) {
+    if (this.owner.isStrict() && !this.isTransactional && this.held.first !== message) {
+      for (const earlier of this.held.list()) {
+        if (earlier === message) break;
+        if (earlier.partition !== message.partition) continue;
         this.settle(earlier, "acked");
-        addOffset(this.#acks, earlier.offset);
+        addOffset(this.#acks, earlier.position);
       }
     }
     if (this.#acks.length === 0 || this.owner.isStrict()) this.clock.later(this.owner.flush);
     this.settle(message, "acked");
-    addOffset(this.#acks, message.offset);
+    addOffset(this.#acks, message.position);
   }
 
   nack(message: Message, options: NackOptions): void {
@@ -90,12 +104,13 @@ export class Hand {
   nackAll(messages: Message[], nack: wire.Nack): void {
     const own = messages.filter(({ state }) => state === "held" || state === "committing");
     if (own.length === 0) return;
-    const { offset } = own[0];
     for (const message of own) this.settle(message, "nacked");
     for (const range of rangesOf(own)) this.#nacks.push({ ...nack, range });
     if (this.owner.isStrict()) {
       // To acknowledge a later one would include this one. Name them, in case this nack is refused.
-      const later = this.held.list().filter((it) => it.offset > offset && it.state === "held");
+      const lowest = new Map([...own].reverse().map((it) => [it.partition, it.offset]));
+      const later = this.held.list()
+        .filter((it) => it.offset > (lowest.get(it.partition) ?? ALL) && it.state === "held");
       for (const each of later) this.settle(each, "lost");
       this.giveBack(later);
     }
@@ -110,11 +125,13 @@ export class Hand {
 
   takeReports(): wire.Ack[] {
     const reports: wire.Ack[] = [];
-    if (this.resume) for (const { first, last } of this.#acks) this.#noteAcked(first, last);
+    if (this.resumes.length > 0) for (const range of this.#acks) this.#noteAcked(range);
     for (const range of this.#acks) this.#done.push(range);
     if (this.#done.length > RANGES_IN_FRAME) this.#done = this.#done.slice(-RANGES_IN_FRAME / 2);
     while (this.#acks.length > 0) reports.push({ ranges: this.#acks.splice(0, RANGES_IN_FRAME) });
-    this.isRewinding ||= this.owner.isStrict() && this.#nacks.length > 0;
+    for (const { range } of this.owner.isStrict() ? this.#nacks : []) {
+      this.rewinding.add(this.#partitionOf(range.first));
+    }
     while (this.#nacks.length > 0) reports.push({ nacks: this.#nacks.splice(0, RANGES_IN_FRAME) });
     return reports;
   }
@@ -125,7 +142,7 @@ export class Hand {
 
   /** What is not sent yet would now settle the next delivery. */
   takenBack(first: bigint, last: bigint): void {
-    this.forget(({ offset }) => offset >= first && offset <= last);
+    this.forget(({ position }) => position >= first && position <= last);
     this.#done = this.#done.flatMap((range) => outside(range, first, last));
     this.#acks = this.#acks.flatMap((range) => outside(range, first, last));
     this.#nacks = this.#nacks.flatMap((nack) =>
@@ -137,7 +154,7 @@ export class Hand {
     const done = this.#done;
     this.takenBack(0n, ALL);
     this.#done = done;
-    this.isRewinding = false;
+    this.rewinding.clear();
   }
 
   /** What the consumer says when it returns to its member: see logd/consumers/away.h. */
@@ -150,11 +167,19 @@ export class Hand {
     this.#done = [];
   }
 
-  #noteAcked(first: bigint, last: bigint): void {
+  /** In an in-memory group, all of the partition up to this offset is acknowledged. */
+  resumeAfter(partition: number, offset: bigint): void {
+    while (this.resumes.length <= partition) this.resumes.push(1n);
+    if (offset >= this.resumes[partition]) this.resumes[partition] = offset + 1n;
+  }
+
+  #noteAcked({ first, last }: Required<wire.OffsetRange>): void {
+    const partition = this.#partitionOf(first), base = positionOf(partition, 0n);
     this.#above.set(first, last);
-    for (let end; (end = this.#above.get(this.resume));) {
-      this.#above.delete(this.resume);
-      this.resume = end + 1n;
+    this.resumeAfter(partition, 0n);
+    for (let end; (end = this.#above.get(base + this.resumes[partition]));) {
+      this.#above.delete(base + this.resumes[partition]);
+      this.resumeAfter(partition, end - base);
     }
     if (this.#above.size > RANGES_IN_FRAME) this.#above.delete(this.#above.keys().next().value!);
   }

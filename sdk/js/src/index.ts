@@ -13,7 +13,8 @@ export type { HeadersInput, NewRecord, RecordOptions, Start, StoredRecord } from
 export type { Abortable, ConnectOptions } from "./session.js";
 export type { NextOptions, Opening, RunOptions } from "./source.js";
 export type {
-  EnsureOptions, GroupSpec, PublishOptions, PutOptions, RemoveOptions, Stream, StreamSpec,
+  DeleteOptions, EnsureOptions, GroupSpec, PublishOptions, PutOptions, RemoveOptions, Stream,
+  StreamSpec,
 } from "./stream.js";
 export type { ScheduleOptions, Timer, When } from "./timers.js";
 export type {

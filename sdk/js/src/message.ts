@@ -23,6 +23,8 @@ export class Message extends StoredRecord {
   readonly epoch: bigint | undefined;
   /** @internal "lost": the server has taken it back. */
   state: "held" | "committing" | "acked" | "nacked" | "lost" = "held";
+  /** @internal What its channel calls its offset. In a topic, that includes the partition. */
+  position = 0n;
   /** @internal */
   readonly channel: number;
   readonly #consumer: Consumer;
@@ -86,7 +88,10 @@ export class Message extends StoredRecord {
   }
 }
 
-export const byOffset = (a: Message, b: Message) => Number(a.offset - b.offset);
+export const byOffset = (a: Message, b: Message) => Number(a.position - b.position);
+
+export const positionOf = (partition: number, offset: bigint) =>
+  (BigInt(partition) << 40n) + offset;
 
 export function addOffset(ranges: Required<OffsetRange>[], offset: bigint): void {
   const range = ranges.at(-1);
@@ -104,6 +109,6 @@ export function outside(range: Required<OffsetRange>, first: bigint, last: bigin
 
 export function rangesOf(messages: Message[]): Required<OffsetRange>[] {
   const ranges: Required<OffsetRange>[] = [];
-  for (const message of messages) addOffset(ranges, message.offset);
+  for (const message of messages) addOffset(ranges, message.position);
   return ranges;
 }

@@ -25,6 +25,8 @@ export interface Conditions {
 export interface Published {
   /** Of the first record, or of its original if it is a duplicate. */
   offset: bigint;
+  /** In a Kafka topic, that of the records' keys; otherwise 0. */
+  partition: number;
   /** How many records were stored now. The others are duplicates. */
   count: number;
   timeUs: number;
@@ -254,7 +256,7 @@ export class Publisher implements Part {
   }
 
   #send(lane: Lane, batch: Batch, link: Link, size: number, deadline: number): void {
-    const publish: wire.Publish = { stream: lane.stream, ...batch.head };
+    const publish: wire.Publish = { stream: lane.stream, wholeTopic: true, ...batch.head };
     batch.isFull = true;
     lane.sent.add(batch);
     lane.sentBytes += size;
@@ -300,11 +302,13 @@ export class Publisher implements Part {
     if (batch.head.atomic !== false) {
       const first = exceptions.get(0);
       const timeUs = first?.tsUs ?? ok.tsUs ?? 0;
-      return settlers[0]({ offset: first?.offset ?? offset, count: ok.count ?? 0, timeUs });
+      const { count = 0, partition = 0 } = ok;
+      return settlers[0]({ offset: first?.offset ?? offset, partition, count, timeUs });
     }
-    for (let i = 0; i < batch.count; i++) {
+    const { offsets } = ok; // if the records have gone to several partitions
+    for (let i = 0, stored = 0; i < batch.count; i++) {
       const exception = exceptions.get(i);
-      if (!exception) settlers[2 * i](offset++);
+      if (!exception) settlers[2 * i](offsets ? BigInt(offsets[stored++]) : offset++);
       else if (exception.code === Code.DUPLICATE) settlers[2 * i](exception.offset);
       else settlers[2 * i + 1](batch.failure(errorOf({ ...exception, record: undefined })));
     }

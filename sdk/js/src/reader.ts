@@ -2,7 +2,7 @@
 import type { Data } from "./codec.js";
 import { Code, RailgunError, usage } from "./errors.js";
 import type * as wire from "./generated/wire.js";
-import { type Start, StoredRecord, decodeBatch, wireStart } from "./records.js";
+import { type Start, StoredRecord, decodeBatch, supersedes, wireStart } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import { Source } from "./source.js";
 
@@ -33,8 +33,9 @@ export function isEmpty(data: Data | null): boolean {
 export async function readPage(session: Session, read: wire.Read, signal?: AbortSignal) {
   // The server would take it for any key.
   if (read.key !== undefined && isEmpty(read.key)) throw usage("the key is empty");
-  const page = await session.call({ read }, "readOk", { signal, waitMs: read.waitMs });
-  if ((read.filter || read.key !== undefined || read.lastPerKey) && !page.filtered) {
+  const page = await session.call({ read: { ...read, wholeTopic: true } }, "readOk",
+    { signal, waitMs: read.waitMs });
+  if ((read.filter || read.key !== undefined || read.lastPerKey) && !page.filtered && !page.cursor) {
     throw new RailgunError(Code.UNSUPPORTED, "the server is too old to read by key");
   }
   return { ...page, records: decodeBatch(page, () => new StoredRecord()) };
@@ -42,7 +43,8 @@ export async function readPage(session: Session, read: wire.Read, signal?: Abort
 
 /**
  * If the stream is replaced by another with its name, the reader fails with STREAM_CHANGED. After
- * CORRUPT, `next` continues behind the damaged records; after other errors it tries again.
+ * CORRUPT, `next` continues behind the damaged records, unless it reads a whole Kafka topic; after
+ * other errors it tries again.
  * A watcher that may have missed a deletion fails with OUT_OF_RANGE: read all keys again.
  */
 export class Reader extends Source<StoredRecord> {
@@ -55,8 +57,8 @@ export class Reader extends Source<StoredRecord> {
   #isAtEnd = false;
   #wasAtEnd = false;
   #isFetching = false;
-  /** Deletions below this offset do not concern the reader. */
-  #watchesFrom: bigint | undefined;
+  /** For each partition: deletions below this offset do not concern the reader. */
+  readonly #watchesFrom: (bigint | undefined)[] = [];
   #hasMissed = false;
   #failure: { error: unknown } | undefined;
 
@@ -84,9 +86,10 @@ export class Reader extends Source<StoredRecord> {
     const newest = new Map<string | undefined, StoredRecord>();
     while (!this.#wasAtEnd || this.queued > 0) {
       const record = this.poll();
-      if (record) newest.set(record.keyBytes?.join(), record);
-      else if (this.end) break;
-      else await this.change(Infinity);
+      const key = record?.keyBytes?.join();
+      if (!record && this.end) break;
+      if (!record) await this.change(Infinity);
+      else if (supersedes(record, newest.get(key))) newest.set(key, record);
     }
     this.#closed.signal.throwIfAborted(); // a part of the keys must not look like all
     return [...newest.values()].filter((record) => !record.isNull);
@@ -102,16 +105,17 @@ export class Reader extends Source<StoredRecord> {
 
   #passDamage(error: unknown): boolean {
     const details = error instanceof RailgunError && error.code === Code.CORRUPT && error.details;
-    if (!details || !details.range?.last) return false;
+    if (!details || !details.range?.last || this.#read.cursor) return false;
     this.#read.start = { at: "offset", offset: details.range.last + 1n };
     this.#read.streamId ??= details.streamId;
     return true;
   }
 
   /** A reader that begins at an offset continues the work of an earlier one. */
-  #noteDeletions({ endOffset = 0n, forgottenBelow = 0n }: wire.ReadOk): void {
-    this.#watchesFrom ??= this.#startOffset > 1n ? this.#startOffset : endOffset;
-    this.#hasMissed ||= this.#read.lastPerKey === true && forgottenBelow > this.#watchesFrom;
+  #noteDeletions({ endOffset = 0n, forgottenBelow = 0n, partition = 0 }: wire.ReadOk): void {
+    const from = this.#watchesFrom[partition] ||= this.#startOffset > 1n ? this.#startOffset
+      : endOffset;
+    this.#hasMissed ||= this.#read.lastPerKey === true && forgottenBelow > from;
   }
 
   /** A reader that only lists the keys ends before it fails. */
@@ -137,6 +141,7 @@ export class Reader extends Source<StoredRecord> {
       });
     this.#noteDeletions(page);
     this.#checkDeletions();
+    if (page.cursor) return this.#takeOfTopic(page.records, page);
     const { nextOffset = 0n, endOffset = 0n } = page;
     this.#read.start = { at: "offset", offset: nextOffset };
     this.#read.streamId ??= page.streamId?.slice();
@@ -152,6 +157,16 @@ export class Reader extends Source<StoredRecord> {
       if (stopAt === undefined || record.offset < stopAt) this.queue.push(record);
     }
     if (stopAt !== undefined && nextOffset >= stopAt) this.finish({});
+  }
+
+  /** The server's cursor has the offsets of all partitions. */
+  #takeOfTopic(records: StoredRecord[], { cursor, atEnd = false }: wire.ReadOk): void {
+    Object.assign(this.#read, { cursor: cursor?.slice(), start: undefined });
+    this.#isAtEnd = atEnd;
+    this.#wasAtEnd ||= atEnd;
+    if (this.end) return;
+    for (const record of records) this.queue.push(record);
+    if (atEnd && !this.#follows) this.finish({});
   }
 
   async #fetchMore(): Promise<void> {

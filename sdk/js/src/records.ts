@@ -179,7 +179,10 @@ export const headerPair = ({ name = "", value = EMPTY }: wire.Header) => [name, 
 
 /** A record of a stream. */
 export class StoredRecord extends Content {
+  /** In its stream or partition. */
   offset = 0n;
+  /** If it was read by the name of a Kafka topic; otherwise 0. */
+  partition = 0;
   /** When the server stored it, in microseconds since 1970. */
   timeUs = 0;
   idBytes: Uint8Array | undefined;
@@ -211,8 +214,16 @@ export class StoredRecord extends Content {
   }
 
   override toJSON(): Record<string, unknown> {
-    return { offset: Number(this.offset), time: this.time, id: this.id, ...super.toJSON() };
+    const place = { offset: Number(this.offset), ...this.partition && { partition: this.partition } };
+    return { ...place, time: this.time, id: this.id, ...super.toJSON() };
   }
+}
+
+/** If a topic has got more partitions, a key may have records in two of them. */
+export function supersedes(
+  record: StoredRecord, known: Pick<StoredRecord, "partition" | "timeUs"> | undefined,
+): boolean {
+  return !known || known.partition === record.partition || known.timeUs <= record.timeUs;
 }
 
 function decodeRecord(from: Reader, record: StoredRecord): void {
@@ -236,7 +247,7 @@ function decodeRecord(from: Reader, record: StoredRecord): void {
 export function decodeBatch<T extends StoredRecord>(
   page: wire.Deliver | wire.ReadOk, create: () => T,
 ): T[] {
-  const { times = [], skips } = page;
+  const { times = [], skips, partition = 0 } = page;
   const from = new Reader(page.batch ?? EMPTY);
   const records: T[] = [];
   let offset = page.baseOffset ?? 0n;
@@ -251,6 +262,7 @@ export function decodeBatch<T extends StoredRecord>(
     }
     if (skips) offset += skips[index] ?? 0n;
     record.offset = offset++;
+    record.partition = partition;
     record.timeUs = timeUs;
     record.size = from.at - start;
     records.push(record);

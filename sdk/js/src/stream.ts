@@ -14,7 +14,7 @@ import type { Conditions, Published, Publisher } from "./publisher.js";
 import { type ReadOptions, Reader, isEmpty, readPage } from "./reader.js";
 import {
   type NewRecord, RECORD_FIELDS, type RecordOptions, type Start, type StoredRecord, checkPriority,
-  newRecord, wireStart,
+  newRecord, supersedes, wireStart,
 } from "./records.js";
 import type { Abortable, Session } from "./session.js";
 import { type Opening, opening } from "./source.js";
@@ -47,6 +47,8 @@ export interface RemoveOptions extends Abortable {
 
 /** A field that is left out keeps its stored value. */
 export interface EnsureOptions extends Abortable {
+  /** With `allowDataLoss`, a whole Kafka topic needs this, too. */
+  allPartitions?: boolean;
   /** Raise it to change what exists. Otherwise, other values give VERSION_CONFLICT. */
   version?: number;
   /** Default: "update". "check" changes nothing; "warn" only reports a forbidden change. */
@@ -64,13 +66,22 @@ export interface GroupSpec
   start?: Start;
 }
 
+/** For calls that destroy something. */
+export interface DeleteOptions extends Abortable {
+  /** Without it, a whole Kafka topic is refused. */
+  allPartitions?: boolean;
+}
+
+const scopeOf = (allPartitions?: boolean) => allPartitions ? "scope_all" : "scope_topic";
+
 /** `what` makes the request from the fields that are not `EnsureOptions`. */
 export async function ensure<T extends EnsureOptions>(
   session: Session, spec: T, what: (fields: Omit<T, keyof EnsureOptions>) => wire.Ensure,
 ): Promise<wire.EnsureOk> {
-  const { signal, version, ensure: mode, allowDataLoss, ...fields } = spec;
-  const ok = await session.call({ ensure: { ...what(fields), version, mode, allowDataLoss } },
-    "ensureOk", { signal });
+  const { signal, version, ensure: mode, allowDataLoss, allPartitions, ...fields } = spec;
+  const request = { ...what(fields), version, mode, allowDataLoss };
+  if (request.kind !== "exchange") request.scope = scopeOf(allPartitions);
+  const ok = await session.call({ ensure: request }, "ensureOk", { signal });
   const mustApply = mode === undefined || mode === "update" || mode === "update_only";
   if (mustApply && ok.result === "stale_version" && ok.diff?.length) {
     throw errorOf({ code: Code.VERSION_CONFLICT, diff: ok.diff,
@@ -85,6 +96,7 @@ const signalOf = (options?: Abortable) => options instanceof Message ? undefined
 const BATCH_OPTIONS = { expect: 1, fence: 1, streamId: 1, signal: 1 } as const;
 const PUBLISH_OPTIONS = { ...RECORD_FIELDS, ...BATCH_OPTIONS } as const;
 
+/** The name of a Kafka topic means all its partitions. */
 export class Stream {
   readonly name: string;
   /** What `ensureStream` has found or done. */
@@ -98,6 +110,12 @@ export class Stream {
     this.ensured = ensured;
     this.#session = session;
     this.#publisher = publisher;
+  }
+
+  /** One partition of a Kafka topic, for calls that need offsets. */
+  partition(number: number): Stream {
+    if (!Number.isInteger(number) || number < 0) throw usage("a partition is a number from 0");
+    return new Stream(this.#session, this.#publisher, `${this.name}._p${number}`);
   }
 
   /**
@@ -269,12 +287,12 @@ export class Stream {
   /** The keys that have a value. */
   async keys(options: Pick<ReadOptions, "filter" | "signal"> = {}): Promise<string[]> {
     checkOptions(options, { filter: 1, signal: 1 });
-    const keys = new Set<string>();
-    for await (const { key = "", isNull } of this.read({ ...options, lastPerKey: true })) {
-      if (isNull) keys.delete(key);
-      else keys.add(key);
+    const newest = new Map<string, Pick<StoredRecord, "partition" | "timeUs" | "isNull">>();
+    for await (const record of this.read({ ...options, lastPerKey: true })) {
+      const { key = "", partition, timeUs, isNull } = record;
+      if (supersedes(record, newest.get(key))) newest.set(key, { partition, timeUs, isNull });
     }
-    return [...keys];
+    return [...newest].filter(([, { isNull }]) => !isNull).map(([key]) => key);
   }
 
   /**
@@ -319,9 +337,10 @@ export class Stream {
     });
   }
 
+  /** Of a whole Kafka topic, it has sums, and the offsets are 0. So has `groupInfo`. */
   async info(options: Abortable = {}): Promise<wire.StreamInfo> {
     const signal = onlySignal(options);
-    const describe = { kind: "stream", name: this.name } as const;
+    const describe = { kind: "stream", name: this.name, scope: scopeOf() } as const;
     return (await this.#session.call({ describe }, "describeOk", { signal })).stream!;
   }
 
@@ -331,22 +350,17 @@ export class Stream {
     const signal = onlySignal(options);
     const describe = { kind: "stream", name, onlySettings: true, partitions: true } as const;
     const info = (await this.#session.call({ describe }, "describeOk", { signal })).stream!;
-    if (info.partitionStreams?.length) {
-      return [...info.partitionStreams];
-    }
-    // Version 0.3.0 tells only their number, in a label.
-    const label = /^kafka\.partitions=([1-9]\d{0,2}|1000)$/m.exec(info.spec?.labels ?? "");
-    return Array.from({ length: Number(label?.[1] ?? 1) }, (_, i) => i ? `${name}._p${i}` : name);
+    return info.partitionStreams;
   }
 
   /** The stream can be undeleted for a while, unless `now` is set. */
-  async delete(options: Abortable & { now?: boolean } = {}): Promise<void> {
+  async delete(options: DeleteOptions & { now?: boolean } = {}): Promise<void> {
     if (typeof options !== "object" || "byteLength" in options || "key" in options) {
       throw usage("`delete` deletes the whole stream; for a key, use `deleteKey`");
     }
-    checkOptions(options, { now: 1, signal: 1 });
-    const { now, signal } = options;
-    await this.#session.call({ delete: { kind: "stream", name: this.name, now } }, "deleteOk",
+    checkOptions(options, { now: 1, allPartitions: 1, signal: 1 });
+    const { now, signal } = options, scope = scopeOf(options.allPartitions);
+    await this.#session.call({ delete: { kind: "stream", name: this.name, now, scope } }, "deleteOk",
       { signal, once: true });
   }
 
@@ -362,7 +376,7 @@ export class Stream {
 
   async groupInfo(group: string, options: Abortable = {}): Promise<wire.GroupInfo> {
     const signal = onlySignal(options);
-    const describe = { kind: "group", name: this.name, group } as const;
+    const describe = { kind: "group", name: this.name, group, scope: scopeOf() } as const;
     return (await this.#session.call({ describe }, "describeOk", { signal })).group!;
   }
 
@@ -378,14 +392,22 @@ export class Stream {
     if (floor == null) throw usage("the floor must be an offset");
     await this.#session.call({ groupControl: {
       stream: this.name, group, op: "set_floor", floor: floor as bigint, note: note as Uint8Array,
+      scope: scopeOf(),
     } }, "groupControlOk", { signal, once: true });
   }
 
-  /** Deletes the group and its position, not the records. */
-  async deleteGroup(group: string, options?: Abortable): Promise<void> {
-    const signal = onlySignal(options);
-    await this.#session.call({ delete: { kind: "group", name: this.name, group } }, "deleteOk",
-      { signal, once: true });
+  /**
+   * Deletes the group and its position. A queue that would drop records that nobody has processed
+   * needs `allowDataLoss`.
+   */
+  async deleteGroup(
+    group: string, options: DeleteOptions & { allowDataLoss?: boolean } = {},
+  ): Promise<void> {
+    checkOptions(options, { allPartitions: 1, allowDataLoss: 1, signal: 1 });
+    const { allPartitions, allowDataLoss, signal } = options;
+    await this.#session.call({ delete: {
+      kind: "group", name: this.name, group, scope: scopeOf(allPartitions), allowDataLoss,
+    } }, "deleteOk", { signal, once: true });
   }
 }
 

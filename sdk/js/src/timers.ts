@@ -45,7 +45,7 @@ const WHEN = { name: 1, afterMs: 1, at: 1, everyMs: 1, cron: 1, zone: 1 } as con
 const PAGE_TIMERS = 1000;
 
 /** The name of the table with a stream's timers: see common/gateways/timer_table.h. */
-export const tableOf = (stream: string) => stream.replace(/(\._p[1-9]\d{0,3})?$/, "._timers$&");
+export const tableOf = (stream: string) => stream.replace(/(\._p\d{1,4})?$/, "._timers$&");
 
 const randomId = ({ platform }: Session) =>
   new Uint8Array(BigUint64Array.of(platform.random(), platform.random()).buffer);

@@ -34,6 +34,7 @@ static PyObject *ensure_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
         STREAM(description),
         STREAM(record_max_bytes),
         STREAM(allow_data_loss),
+        STREAM(mode),
         STREAM(max_age_ms),
         STREAM(max_bytes),
         STREAM(max_records),
@@ -155,19 +156,28 @@ static PyObject *delete_exchange(PyObject *Py_UNUSED(module), PyObject *argument
                : NULL;
 }
 
+/* Like target_from, for a link, a name, a group or None, and a dict with "flags". */
+static bool flagged_from(PyObject *arguments, struct target *ret, unsigned *ret_flags)
+{
+    static const struct field fields[] = {{"flags", 0, sizeof(unsigned), FIELD_NUMBER}, {0}};
+    return target_from(arguments, "O!szO!", ret) && fields_from(ret->given, fields, ret_flags);
+}
+
 static PyObject *delete_stream(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct target to;
-    return target_from(arguments, "O!s", &to) && link_enter(to.link)
-               ? leave(rg_stream_delete(to.link->client, to.name))
+    unsigned flags = 0;
+    return flagged_from(arguments, &to, &flags) && link_enter(to.link)
+               ? leave(rg_stream_delete_with(to.link->client, to.name, flags))
                : NULL;
 }
 
 static PyObject *delete_group(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct target to;
-    return target_from(arguments, "O!ss", &to) && link_enter(to.link)
-               ? leave(rg_group_delete(to.link->client, to.name, to.group))
+    unsigned flags = 0;
+    return flagged_from(arguments, &to, &flags) && link_enter(to.link)
+               ? leave(rg_group_delete_with(to.link->client, to.name, to.group, flags))
                : NULL;
 }
 
@@ -176,11 +186,13 @@ static PyObject *seek_group(PyObject *Py_UNUSED(module), PyObject *arguments)
     static const struct field fields[] = {GROUP(start.at), GROUP(start.value), {0}};
     struct rg_group_spec spec = {0};
     struct target to;
-    if (!target_from(arguments, "O!ssO!", &to) || !fields_from(to.given, fields, &spec) ||
+    unsigned flags = 0;
+    if (!flagged_from(arguments, &to, &flags) || !fields_from(to.given, fields, &spec) ||
         !link_enter(to.link)) {
         return NULL;
     }
-    return leave(rg_group_seek(to.link->client, to.name, to.group, spec.start, RG_GAP_ERROR, NULL));
+    return leave(rg_group_seek_with(to.link->client, to.name, to.group, spec.start, RG_GAP_ERROR,
+                                    flags, NULL));
 }
 
 static PyObject *set_floor(PyObject *Py_UNUSED(module), PyObject *arguments)
@@ -298,8 +310,9 @@ static PyObject *get(PyObject *Py_UNUSED(module), PyObject *arguments)
     if (record == NULL) {
         return leave(result);
     }
+    struct rg_place place = rg_place_of(link->client, stream, record->offset);
     link_leave();
-    PyObject *copy = record_new(record, NULL);
+    PyObject *copy = record_new(record, place, NULL);
     rg_record_free(&record);
     return copy;
 }
@@ -322,6 +335,7 @@ static PyObject *put(PyObject *Py_UNUSED(module), PyObject *arguments)
         (message = messages_from(&keep, records, &count)) != NULL && link_enter(to.link)) {
         int result =
             rg_put(to.link->client, to.name, count == 1 ? message : NULL, &options, &offset);
+        offset = result == 0 ? rg_place_of(to.link->client, to.name, offset).offset : offset;
         link_leave();
         answer = result == 0
                      ? PyLong_FromUnsignedLongLong(offset)

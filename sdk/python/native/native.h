@@ -76,17 +76,18 @@ struct source_object {
     PyObject *owner; /* keeps the client open */
     PyObject *weak_references;
     struct source *source;
-    struct list taken; /* struct record, by offset; only if an ack includes earlier messages */
+    struct list taken; /* struct record, in order; only if an ack includes earlier messages */
     struct list jobs;  /* struct record, between rg_job_begin and rg_job_end */
 };
 
 struct record {
     PyObject ob_base;
     unsigned long long offset, ts_us, epoch;
+    unsigned long long position; /* what librailgun calls its offset */
     uint64_t event_ms, ttl_ms;
     uint64_t stamp; /* of a Message: see consumer_stamp */
     bool has_event_ms, has_ttl_ms, is_null, replaces;
-    unsigned attempt, failed, priority;
+    unsigned attempt, failed, priority, partition;
     PyObject *payload, *key, *id;
     PyObject *raw;                /* NULL: it has no headers */
     struct source_object *source; /* only in a Message */
@@ -185,7 +186,8 @@ PyObject *fields_to(const struct field *fields, const void *data);
 /* --- record.c, source.c and publish.c --- */
 
 /* Returns a Message of this consumer, or a Record if `consumer` is NULL. */
-PyObject *record_new(const struct rg_record *record, struct source_object *consumer);
+PyObject *record_new(const struct rg_record *record, struct rg_place place,
+                     struct source_object *consumer);
 /* Is it given back, taken back or delivered again? Its consumer must be open. */
 bool message_is_stale(const struct record *self);
 /* End the jobs of this thread or task. Returns whether one of them is not settled. */

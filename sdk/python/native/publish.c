@@ -21,7 +21,9 @@ struct outcome {
     bool is_seen; /* a failure need not be reported otherwise */
     bool is_dropped;
     int code;
+    struct rg_client *client; /* only for its callback */
     uint64_t offset, request;
+    uint32_t partition;
     char stream[NAME_SIZE_MAX + 1]; /* of a publish */
     char *cause;
     struct reply *replies;
@@ -88,7 +90,9 @@ static void on_published(void *ud, int result, uint64_t offset)
     if (result < 0) {
         (void) snprintf(cause, sizeof(cause), "stream '%s': %s", self->stream, rg_last_error(NULL));
     }
-    outcome_end(self, result, offset, cause);
+    struct rg_place place = rg_place_of(self->client, self->stream, offset);
+    self->partition = place.partition; /* nobody reads it before the flag is raised */
+    outcome_end(self, result, place.offset, cause);
 }
 
 static void on_batch_published(void *ud, int result, const struct rg_published *published)
@@ -151,6 +155,7 @@ static struct receipt *receipt_new(struct link *link, const char *stream)
         self->link = (struct link *) Py_NewRef((PyObject *) link);
         self->outcome = MEM_NEW(struct outcome);
         self->outcome->hub = link->hub;
+        self->outcome->client = link->client;
         memcpy(self->outcome->stream, stream, strnlen(stream, NAME_SIZE_MAX));
         list_init(&self->outcome->of_failed);
         hub_lock(link->hub);
@@ -229,6 +234,11 @@ static PyObject *receipt_result(PyObject *object, PyObject *Py_UNUSED(nothing))
                              : PyLong_FromUnsignedLongLong(outcome->offset);
 }
 
+static PyObject *receipt_partition(PyObject *object, PyObject *Py_UNUSED(nothing))
+{
+    return PyLong_FromUnsignedLong(((struct receipt *) object)->outcome->partition);
+}
+
 static PyObject *receipt_replies(PyObject *object, PyObject *Py_UNUSED(nothing))
 {
     const struct outcome *outcome = ((struct receipt *) object)->outcome;
@@ -262,6 +272,7 @@ static PyMethodDef methods[] = {
     {"wait", receipt_wait, METH_O, NULL},
     {"watch", receipt_watch, METH_NOARGS, NULL},
     {"replies", receipt_replies, METH_NOARGS, NULL},
+    {"partition", receipt_partition, METH_NOARGS, NULL},
     {0},
 };
 static PyType_Slot slots[] = {{Py_tp_dealloc, receipt_dealloc}, {Py_tp_methods, methods}, {0}};
@@ -330,8 +341,9 @@ static PyObject *publish_expecting(PyObject *Py_UNUSED(module), PyObject *argume
         bytes_from(&keep, fence, "fence", &expect.fence) &&
         (messages = messages_from(&keep, records, &count)) != NULL && link_enter(link)) {
         int result = rg_publish_batch(link->client, stream, messages, count, &expect, &published);
+        struct rg_place place = rg_place_of(link->client, stream, published.base_offset);
         link_leave();
-        offset = result == 0 ? PyLong_FromUnsignedLongLong(published.base_offset)
+        offset = result == 0 ? PyLong_FromUnsignedLongLong(place.offset)
                              : fail_with(result, rg_last_error(NULL), published.next_offset);
     }
     keep_release(&keep);
@@ -376,7 +388,7 @@ static bool txn_from(struct keep *keep, const struct source_object *source, PyOb
         if (message->ob_base.ob_type != message_type || message->source != source) {
             return fail_with(RG_ERR_USAGE, "commit: not a message of this consumer", 0);
         }
-        offsets[i] = message->offset;
+        offsets[i] = message->position;
     }
     return source_consumer(source) != NULL && messages_are_held(messages);
 }

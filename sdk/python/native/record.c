@@ -8,34 +8,40 @@
 
 enum { DELAY_SECONDS_MAX = 7 * 24 * 3600 };
 
-/* Strict order: the messages from `offset` on come again. librailgun knows only offsets, so an ack
- * of an old one would cover new deliveries. */
-static void messages_return(struct source_object *consumer, uint64_t offset)
+/* Strict order: the messages of a partition from `first` on come again. librailgun knows only
+ * offsets, so an ack of an old one would cover new deliveries. */
+static void messages_return(const struct record *first)
 {
-    while (!list_is_empty(&consumer->taken)) {
-        struct record *last = LIST_ENTRY(consumer->taken.previous, struct record, of_taken);
-        if (last->offset < offset) {
+    struct list *taken = &first->source->taken;
+    for (struct list *node = taken->previous; node != taken;) {
+        struct record *each = LIST_ENTRY(node, struct record, of_taken);
+        node = node->previous;
+        if (each->partition != first->partition) {
+            continue;
+        }
+        if (each->offset < first->offset) {
             break;
         }
-        last->is_settled = last->is_returned = true;
-        list_remove(&last->of_taken);
+        each->is_settled = each->is_returned = true;
+        list_remove(&each->of_taken);
     }
 }
 
-/* The highest offset that was taken in strict order and is not settled; 0: none. */
-static uint64_t messages_last_open(struct source_object *consumer)
+/* The highest position of its partition that was taken in strict order and is not settled; 0: none. */
+static uint64_t messages_last_open(const struct record *message)
 {
-    for (struct list *node = consumer->taken.previous; node != &consumer->taken;
-         node = node->previous) {
+    const struct list *taken = &message->source->taken;
+    for (struct list *node = taken->previous; node != taken; node = node->previous) {
         const struct record *each = LIST_ENTRY(node, struct record, of_taken);
-        if (!each->is_settled) {
-            return each->offset;
+        if (!each->is_settled && each->partition == message->partition) {
+            return each->position;
         }
     }
     return 0;
 }
 
-PyObject *record_new(const struct rg_record *record, struct source_object *consumer)
+PyObject *record_new(const struct rg_record *record, struct rg_place place,
+                     struct source_object *consumer)
 {
     struct rg_header header;
     size_t cursor = 0;
@@ -44,7 +50,9 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     if (self == NULL) {
         return NULL;
     }
-    self->offset = record->offset;
+    self->position = record->offset;
+    self->partition = place.partition;
+    self->offset = place.offset;
     self->ts_us = record->ts_us;
     self->epoch = record->epoch;
     struct batch_record extras = batch_extras(span_make(record->raw.data, record->raw.size));
@@ -63,7 +71,7 @@ PyObject *record_new(const struct rg_record *record, struct source_object *consu
     struct rg_consumer *member = consumer != NULL ? source_consumer(consumer) : NULL;
     self->stamp = member != NULL ? consumer_stamp(member) : 0;
     if (member != NULL && consumer_is_cumulative(member)) {
-        messages_return(consumer, self->offset); /* the server has taken them back */
+        messages_return(self); /* the server has taken them back */
         list_push_back(&consumer->taken, &self->of_taken);
     }
     if ((self->payload = bytes_to(record->payload)) == NULL ||
@@ -146,7 +154,7 @@ static PyObject *record_ttl_ms(PyObject *object, void *Py_UNUSED(closure))
 bool message_is_stale(const struct record *self)
 {
     return self->is_returned ||
-           consumer_is_stale(source_consumer(self->source), self->offset, self->stamp);
+           consumer_is_stale(source_consumer(self->source), self->position, self->stamp);
 }
 
 PyObject *message_settle(PyObject *object, const struct rg_nack *nack)
@@ -156,19 +164,19 @@ PyObject *message_settle(PyObject *object, const struct rg_nack *nack)
         Py_RETURN_NONE;
     }
     struct rg_consumer *consumer = source_consumer(self->source);
-    if (consumer == NULL || consumer_is_stale(consumer, self->offset, self->stamp)) {
+    if (consumer == NULL || consumer_is_stale(consumer, self->position, self->stamp)) {
         return consumer == NULL ? NULL : Py_NewRef(Py_None);
     }
     const struct rg_nack uncounted = {.uncounted = true};
     nack = self->is_returned ? &uncounted : nack; /* see keep_for_exit */
     /* name the later ones, in case the server ignores the first nack */
-    int result = nack != NULL ? consumer_nack_and_return(consumer, self->offset, self->offset, nack,
-                                                         messages_last_open(self->source))
-                              : rg_ack(consumer, self->offset, self->offset);
+    int result = nack != NULL ? consumer_nack_and_return(consumer, self->position, self->position,
+                                                         nack, messages_last_open(self))
+                              : rg_ack(consumer, self->position, self->position);
     self->is_settled = result == 0;
     self->is_returned = result == 0 && nack != NULL;
     if (self->is_returned) {
-        messages_return(self->source, self->offset);
+        messages_return(self);
     }
     return result == 0 ? Py_NewRef(Py_None) : fail(result);
 }
@@ -285,7 +293,8 @@ static PyObject *message_exit(PyObject *object, PyObject *arguments)
     }
 
 static PyMemberDef record_members[] = {
-    MEMBER(offset, T_ULONGLONG, "Its position in the stream, from 1."),
+    MEMBER(offset, T_ULONGLONG, "Its position in the stream or partition, from 1."),
+    MEMBER(partition, T_UINT, "If it was read by the name of a Kafka topic; otherwise 0."),
     MEMBER(payload, T_OBJECT_EX, "The data, as bytes."),
     MEMBER(key, T_OBJECT_EX, "Bytes; empty if it has none."),
     MEMBER(id, T_OBJECT_EX, "The message ID, as bytes; empty if it has none."),

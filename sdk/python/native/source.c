@@ -31,6 +31,7 @@ struct event {
 struct source {
     struct hub *hub;
     struct list of_link;
+    char *stream;         /* of a consumer or a reader */
     pthread_rwlock_t use; /* slow calls read, closing writes */
     struct rg_consumer *consumer;
     struct rg_reader *reader;
@@ -115,6 +116,7 @@ static void source_free(struct source *self)
     while (self->event_count != 0) {
         mem_free(event_pop(self));
     }
+    mem_free(self->stream);
     mem_free(self);
 }
 
@@ -255,6 +257,7 @@ static PyObject *open_consumer(PyObject *Py_UNUSED(module), PyObject *arguments)
         return NULL;
     }
     options.ud = self->source;
+    self->source->stream = mem_strdup(stream);
     int result = rg_consume_with(link->client, stream, group, &options, filter, flags,
                                  &self->source->consumer);
     if (result == 0 && work_ms != 0) {
@@ -285,6 +288,7 @@ static PyObject *open_reader(PyObject *Py_UNUSED(module), PyObject *arguments)
         return NULL;
     }
     options.last_per_key = last_per_key;
+    self->source->stream = mem_strdup(stream);
     int result = rg_reader_open_with(link->client, stream, start, &options, &self->source->reader);
     if (result == 0) {
         reader_set_wakeup(self->source->reader, source_wake, self->source);
@@ -390,7 +394,8 @@ static PyObject *source_next(struct source_object *self)
         return result == RG_ERR_AGAIN ? Py_NewRef(Py_None) : fail(result);
     }
     if (source->consumer != NULL || source->reader != NULL) {
-        return record_new(&record, source->consumer != NULL ? self : NULL);
+        return record_new(&record, rg_place_of(self->link->client, source->stream, record.offset),
+                          source->consumer != NULL ? self : NULL);
     }
     if (source->has_credit) {
         credit_renew(source, delivery.raw.size);
@@ -546,7 +551,7 @@ static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
         return fail_with(RG_ERR_STALE_DELIVERY, "it was given back or taken back", 0);
     }
     /* librailgun says why a stale one is refused, if it gets an offset that it never had */
-    uint64_t offset = message_is_stale(message) ? UINT64_MAX - 1 : message->offset;
+    uint64_t offset = message_is_stale(message) ? UINT64_MAX - 1 : message->position;
     message->is_syncing = true;
     (void) link_enter(message->source->link); /* cannot fail: it is open */
     struct source *source = message->source->source;

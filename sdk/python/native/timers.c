@@ -10,7 +10,8 @@ static PyObject *timer_to(const struct rg_timer *timer)
         (unsigned long long) timer->due_us[1], (unsigned long long) timer->due_us[2],
         (unsigned long long) timer->every_ms, text_to(timer->cron), text_to(timer->zone),
         (int) timer->change,
-        timer->record != NULL ? record_new(timer->record, NULL) : Py_NewRef(Py_None));
+        timer->record != NULL ? record_new(timer->record, (struct rg_place){0}, NULL)
+                              : Py_NewRef(Py_None));
 }
 
 /* Frees the timer. */

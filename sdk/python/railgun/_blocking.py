@@ -123,7 +123,7 @@ class Reader(Source[Record]):
 
     @property
     def offset(self) -> int:
-        """Where a new reader would go on."""
+        """Where a new reader would go on. That of a whole Kafka topic cannot."""
         return self._inner.offset
 
     catch_up = blocking(aio.Reader.catch_up)
@@ -193,7 +193,7 @@ class Subscription(Source[Delivery]):
 
 
 class Stream:
-    """A stream, by its name."""
+    """A stream, by its name. That of a Kafka topic means all its partitions."""
 
     def __init__(self, inner: aio.Stream) -> None:
         self._inner = inner
@@ -202,6 +202,10 @@ class Stream:
 
     def __repr__(self) -> str:
         return repr(self._inner)
+
+    def partition(self, number: int) -> "Stream":
+        """Returns one partition of a Kafka topic, for calls that need offsets."""
+        return Stream(self._inner.partition(number))
 
     publish = blocking(aio.Stream.publish)
 

@@ -42,6 +42,12 @@ class Pending:
         """Whether the result has come."""
         return self._receipt.wait(0)
 
+    @property
+    def partition(self) -> int:
+        """Of a Kafka topic, to which the record has gone. Ask for the result first."""
+        self._receipt.result()
+        return self._receipt.partition()
+
 
 class Receipt(Pending):
     """The result of a publish or a commit in the background. Await it, or its `result`."""
@@ -238,6 +244,13 @@ class Source(Generic[T]):
         await self._close(error)
 
 
+def note_newest(newest: dict[bytes, Record], record: Record) -> None:
+    """If a topic has got more partitions, a key may have records in two of them."""
+    known = newest.get(record.key, record)
+    if known.partition == record.partition or known.timestamp <= record.timestamp:
+        newest[record.key] = record
+
+
 class Reader(Source[Record]):
     """The records of a stream, in order. After a CORRUPT error, it goes on behind the damage."""
     _longest_wait = 0.25  # a reader does not wake us while a new leader collects the keys
@@ -253,7 +266,7 @@ class Reader(Source[Record]):
 
     @property
     def offset(self) -> int:
-        """Where a new reader would go on."""
+        """Where a new reader would go on. That of a whole Kafka topic cannot."""
         return min(self._source.position()[0], self._end.overrun)
 
     async def catch_up(self) -> list[Record]:
@@ -262,7 +275,7 @@ class Reader(Source[Record]):
         newest: dict[bytes, Record] = {}
         while not self._source.caught_up() and not self._has_ended:
             if (record := await self.receive(CATCH_UP_SECONDS)) is not None:
-                newest[record.key] = record
+                note_newest(newest, record)
         return [record for record in newest.values() if not record.is_null]
 
     async def _recover(self, error: Error) -> None:

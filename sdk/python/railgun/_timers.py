@@ -110,7 +110,7 @@ def timer_of(values: "_native._Timer") -> Timer:
 
 def table_of(stream: str) -> str:
     """The name of the table with a stream's timers: see common/gateways/timer_table.h."""
-    return re.sub(r"(\._p[1-9]\d{0,3})?$", r"._timers\g<0>", stream, count=1)
+    return re.sub(r"(\._p\d{1,4})?$", r"._timers\g<0>", stream, count=1)
 
 
 def outputs_of(outputs: Mapping[str, Any]) -> tuple[tuple[str, Iterable[Any]], ...]:

@@ -14,6 +14,7 @@ Seconds = float | timedelta
 Start = Literal["first", "latest"] | int | datetime
 Mode = Literal["shared", "exclusive", "relaxed", "keyed"]
 MODES = (None, "shared", "exclusive", "relaxed", "keyed")
+ALL_PARTITIONS = 0x100
 ZERO = 2**64 - 1  # in a specification, 0 would keep the stored value
 
 
@@ -63,6 +64,7 @@ Records = Data | NewRecord | Iterable[Data | NewRecord]
 
 @dataclass(frozen=True)
 class StreamInfo:
+    """Of a whole Kafka topic, it has sums, and the offsets are 0."""
     first_offset: int
     next_offset: int
     size: int  # in bytes
@@ -76,6 +78,7 @@ class StreamInfo:
 
 @dataclass(frozen=True)
 class GroupInfo:
+    """Of a whole Kafka topic, it has sums, and the offsets are 0."""
     version: int
     floor: int  # all offsets up to this one are acknowledged
     next_offset: int  # the first that was never delivered
@@ -102,7 +105,7 @@ class Event:
     """Something that has happened to a consumer or a subscription."""
     type: str  # one of EVENTS; railgun.h explains them
     code: int  # of an error, or 0
-    first: int  # the offsets that it is about, or 0
+    first: int  # the offsets that it is about, or 0. In a topic: partition * 2**40 + offset
     last: int
     count: int
     detail: str
@@ -159,6 +162,10 @@ def start_of(start: Start | None) -> dict[str, int | None]:
         raise UsageError(USAGE, "start is 'first', 'latest', an offset, a datetime, or -n for the "
                                 f"last n records, not {start!r}")
     return {"start.at": choice_of("start", start, (None, "first", "latest"))}
+
+
+def flags_of(all_partitions: bool, allow_data_loss: bool = False) -> dict[str, int]:
+    return {"flags": ALL_PARTITIONS * bool(all_partitions) + 0x200 * bool(allow_data_loss)}
 
 
 def priorities_of(priorities: str | Sequence[int] | None) -> dict[str, object]:

@@ -24,16 +24,17 @@ from ._opening import opening, with_first
 from ._session import AsyncSession, Session, take_losses
 from ._sources import Consumer, Delivery, OnEvent, Reader, Receipt, Reply, Subscription
 from ._timers import Cancelled, NewTimer, Timer, parts_of, timer_of
-from ._values import (MODES, Data, GroupInfo, Headers, Mode, NewRecord, Records, Seconds, Start,
-                      StreamInfo, Texts, check_not_empty, choice_of, given, labels_of, limit_of,
-                      ms_of, priorities_of, records_of, seconds_of, start_of, switch_of, timeout_of)
+from ._values import (ALL_PARTITIONS, MODES, Data, GroupInfo, Headers, Mode, NewRecord, Records,
+                      Seconds, Start, StreamInfo, Texts, check_not_empty, choice_of, flags_of, given,
+                      labels_of, limit_of, ms_of, priorities_of, records_of, seconds_of, start_of,
+                      switch_of, timeout_of)
 
 __all__ = ["Client", "Consumer", "Delivery", "Reader", "Receipt", "Stream", "Subscription",
            "connect"]
 
 
 class Stream:
-    """A stream, by its name."""
+    """A stream, by its name. That of a Kafka topic means all its partitions."""
 
     def __init__(self, session: Session, name: str) -> None:
         self._session = session
@@ -41,6 +42,10 @@ class Stream:
 
     def __repr__(self) -> str:
         return f"<railgun.Stream {self.name}>"
+
+    def partition(self, number: int) -> "Stream":
+        """Returns one partition of a Kafka topic, for calls that need offsets."""
+        return Stream(self._session, f"{self.name}._p{operator.index(number)}")
 
     async def publish(self, payload: Data, *, key: Data | None = None, id: Data | None = None,
                       headers: Headers | None = None, expect_offset: int | None = None,
@@ -181,8 +186,12 @@ class Stream:
     async def keys(self, filter: str | None = None) -> list[bytes]:
         """Returns the keys that have a value. `filter` is as in `read`."""
         async with self.read(filter=filter, last_per_key=True) as reader:
-            is_deleted = {record.key: record.is_null async for record in reader}
-        return [key for key in is_deleted if not is_deleted[key]]
+            newest: dict[bytes, tuple[int, float, bool]] = {}  # without the values
+            async for record in reader:
+                partition, time, _ = newest.get(record.key, (record.partition, 0, False))
+                if partition == record.partition or time <= record.timestamp:
+                    newest[record.key] = record.partition, record.timestamp, record.is_null
+        return [key for key, (_, _, is_deleted) in newest.items() if not is_deleted]
 
     @opening
     async def watch(self, filter: str | None = None, *, key: str | bytes | None = None,
@@ -301,10 +310,15 @@ class Stream:
         session = self._session
         return GroupInfo(**await session.call(_native.group_info, session.link, self.name, group))
 
-    async def seek_group(self, group: str, to: Start) -> None:
-        """All before `to` counts as acknowledged, and all else is delivered (again)."""
+    async def seek_group(self, group: str, to: Start, *, all_partitions: bool = False,
+                         allow_data_loss: bool = False) -> None:
+        """All before `to` counts as acknowledged, and all else is delivered (again).
+
+        A whole Kafka topic needs `all_partitions`. A queue that would drop records that nobody has
+        processed needs `allow_data_loss`."""
         session = self._session
-        await session.call(_native.seek_group, session.link, self.name, group, start_of(to))
+        await session.call(_native.seek_group, session.link, self.name, group,
+                           {**start_of(to), **flags_of(all_partitions, allow_data_loss)})
 
     async def set_floor(self, group: str, floor: int, *, note: str | None = None) -> None:
         """Keeps a reader's position in a group: all up to `floor` counts as acknowledged. Creates
@@ -319,9 +333,11 @@ class Stream:
         labels = dict(line.partition("=")[::2] for line in found["labels"].split("\n") if line)
         return Texts(labels, found["subjects"].split(), found["note"])
 
-    async def delete_group(self, group: str) -> None:
-        """Deletes the group and its position, not the records."""
-        await self._session.call(_native.delete_group, self._session.link, self.name, group)
+    async def delete_group(self, group: str, *, all_partitions: bool = False,
+                           allow_data_loss: bool = False) -> None:
+        """Deletes the group and its position. The options are as in `seek_group`."""
+        await self._session.call(_native.delete_group, self._session.link, self.name, group,
+                                 flags_of(all_partitions, allow_data_loss))
 
     async def info(self) -> StreamInfo:
         """Returns the offsets and the size of the stream."""
@@ -332,9 +348,11 @@ class Stream:
         """Returns the names of a Kafka topic's streams, by partition. Others return their own."""
         return await self._session.call(_native.partitions, self._session.link, self.name)
 
-    async def delete(self) -> None:
-        """Deletes the stream. `adminctl stream undelete` restores it during its `delete_grace`."""
-        await self._session.call(_native.delete_stream, self._session.link, self.name)
+    async def delete(self, *, all_partitions: bool = False) -> None:
+        """Deletes the stream. `adminctl stream undelete` restores it during its `delete_grace`.
+        A whole Kafka topic needs `all_partitions`."""
+        await self._session.call(_native.delete_stream, self._session.link, self.name, None,
+                                 flags_of(all_partitions))
 
 
 class Client:
@@ -365,12 +383,14 @@ class Client:
             labels: Mapping[str, str] | None = None, table: bool | None = None,
             per_key: int | None = None, tombstone_age: Seconds | None = None,
             compact_after: Seconds | None = None, refuse_when_full: bool | None = None,
-            remove_acked: bool | None = None, timers: bool | None = None) -> Stream:
+            remove_acked: bool | None = None, timers: bool | None = None,
+            all_partitions: bool = False) -> Stream:
         """Creates the stream unless it exists. To change one, give a higher `version`; otherwise
         other values than the stored ones raise VERSION_CONFLICT.
 
         None keeps the stored value, and a limit of 0 is no limit: see docs/reference/fields.md.
-        Lower limits that would remove records need `allow_data_loss`.
+        Lower limits that would remove records need `allow_data_loss`, and in a whole Kafka topic
+        also `all_partitions`.
         `table`: a key-value store. Then `per_key` defaults to 1, and `tombstone_age` to a day.
         `timers`: allows `Stream.schedule`.
         `subjects`: matchers; the stream stores what NATS clients publish there."""
@@ -390,7 +410,7 @@ class Client:
             "remove_acked": switch_of(remove_acked), "timers": switch_of(timers),
             "delete_grace_ms": limit_of(ms_of("delete_grace", delete_grace)), "fence": fence,
             "allow_data_loss": allow_data_loss or None, "subjects": subjects,
-            "labels": labels_of(labels)})
+            "labels": labels_of(labels), "mode": ALL_PARTITIONS if all_partitions else None})
         await self._session.call(_native.ensure_stream, self._session.link, name, None, spec)
         return self.stream(name)
 

@@ -1,0 +1,110 @@
+"""The name of a Kafka topic means all its partitions."""
+import asyncio
+import os
+
+import pytest
+from conftest import WAIT, Node
+from test_blocking import take
+
+import railgun
+from railgun import Client, Message, Mode, Stream, aio
+
+KEYS = [f"k{number}" for number in range(30)]
+
+
+@pytest.fixture
+def topic(node: Node, client: Client) -> Stream:
+    name = "t" + os.urandom(6).hex()
+    node.adminctl("stream", "ensure", name, "--partitions", "3")
+    stream = client.stream(name)
+    receipts = [stream.publish_async(key, key=key) for key in KEYS]
+    client.flush()
+    stored = {record.text: (number, record.offset)
+              for number in range(3) for record in stream.partition(number).read()}
+    assert stored == {key: (it.partition, it.result()) for key, it in zip(KEYS, receipts)}
+    assert {number for number, _ in stored.values()} == {0, 1, 2}
+    return stream
+
+
+def test_reads_cover_all_partitions(topic: Stream) -> None:
+    records = list(topic.read())
+    assert sorted(record.text for record in records) == sorted(KEYS)
+    for record in records:
+        found = topic.get(record.key)
+        assert found and (found.partition, found.offset) == (record.partition, record.offset)
+    assert sorted(topic.keys()) == sorted(key.encode() for key in KEYS)
+    assert topic.info().records == len(KEYS) and not list(topic.read("latest"))
+    with topic.watch() as watcher:
+        assert len(watcher.catch_up()) == len(KEYS)
+        for key in KEYS[:6]:
+            offset = topic.put(key, "new")
+            change = take(watcher)
+            assert (change.key.decode(), change.offset) == (key, offset)
+
+
+@pytest.mark.parametrize("mode", ["shared", "keyed", "exclusive", "relaxed"])
+def test_a_worker_does_the_jobs_of_all_partitions(topic: Stream, mode: Mode) -> None:
+    async def main() -> None:
+        async def handle(message: Message) -> None:
+            if message.offset == 2 and not message.failed:
+                raise ValueError
+            done.setdefault(message.partition, []).append(message.offset)
+            if sum(map(len, done.values())) == len(KEYS):
+                consumer.drain()
+        async with aio.connect(timeout=WAIT) as client:
+            consumer = await client.stream(topic.name).consume("g", timeout=WAIT)
+            await consumer.run(handle, concurrency=4)
+    done: dict[int, list[int]] = {}
+    topic.ensure_group("g", mode=mode, backoff=[0.001])
+    asyncio.run(main())
+    for offsets in done.values():
+        assert (offsets if mode == "exclusive" else sorted(offsets)) == [*range(1, len(offsets) + 1)]
+    assert len(done) == 3 and topic.group_info("g").lag == 0
+
+
+def test_strict_order_holds_within_each_partition(topic: Stream) -> None:
+    with topic.consume("g", mode="exclusive") as consumer:
+        held = [take(consumer) for _ in KEYS]
+        first, second, third = ([it for it in held if it.partition == n] for n in range(3))
+        third[-1].ack()
+        first[0].nack(0)
+        second[1].nack(0)
+        again = [take(consumer) for _ in first + second[1:]]
+        assert topic.partition(0).group_info("g").floor == 0
+        for before in first, second[1:]:
+            after = [it for it in again if it.partition == before[0].partition]
+            assert [it.offset for it in after] == [it.offset for it in before]
+            consumer.ack_sync(after[-1])
+    assert topic.group_info("g").lag == 0
+
+
+def test_a_commit_takes_messages_of_one_partition(topic: Stream, stream: Stream) -> None:
+    with topic.consume("g", transactional=True) as consumer:
+        held = [take(consumer) for _ in KEYS]
+        with pytest.raises(railgun.UsageError, match="one partition"):
+            consumer.commit(held)
+        receipts = [consumer.commit_async(it, {stream.name: it.payload}) for it in held]
+        assert [receipt.result(WAIT) for receipt in receipts] == [0] * len(KEYS)
+    assert sorted(record.text for record in stream.read()) == sorted(KEYS)
+
+
+def test_a_worker_follows_into_new_partitions(node: Node, stream: Stream) -> None:
+    with stream.consume("g") as consumer:
+        node.adminctl("stream", "set", stream.name, "--partitions", "2")
+        stream.partition(1).publish("new")
+        message = take(consumer)
+        assert (message.partition, message.offset) == (1, 1)
+        consumer.ack_sync(message)
+
+
+def test_offsets_need_a_partition_and_deleting_needs_them_all(topic: Stream) -> None:
+    with pytest.raises(railgun.UsageError, match="partitions"):
+        topic.read(2)
+    with pytest.raises(railgun.UsageError, match="partitions"):
+        topic.delete()
+    topic.ensure_group("g")
+    topic.seek_group("g", "latest", all_partitions=True)
+    assert topic.group_info("g").lag == 0
+    topic.delete(all_partitions=True)
+    with pytest.raises(railgun.NotFoundError):
+        topic.partition(2).info()
