@@ -86,7 +86,8 @@ static bool frame_takes(const struct commit_frame *frame, const struct rg_txn *t
         streams += output_find(frame, txn->outputs[i].stream) == frame->output_count;
     }
     uint64_t first = COMMIT_ITEMS(frame->ranges, const struct hot_range)->first;
-    return !frame->is_sealed && consumer_orders_together(frame->consumer, first, txn->offsets[0]) &&
+    return !frame->is_sealed && !frame->consumer->commits.is_single &&
+           consumer_orders_together(frame->consumer, first, txn->offsets[0]) &&
            frame->generation == atomic_load(&frame->consumer->generation) &&
            frame->epoch == frame->consumer->epoch && frame->bytes + size.bytes <= bytes_max &&
            streams <= TXN_OUTPUTS_MAX &&

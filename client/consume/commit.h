@@ -15,6 +15,7 @@ struct commits {
     size_t sent;           /* frames without an answer */
     size_t live;           /* frames that are not reported yet */
     uint64_t bytes;        /* of those in `queue` and of those sent */
+    bool is_single;        /* joined calls have reached too many partitions: none is joined again */
     /* Nacks that wait for the other frames: those of calls at fault, and all others. */
     struct buf blamed;
     struct buf returned;

@@ -189,9 +189,12 @@ static void frame_give_back(const struct commit_frame *frame)
     const struct hot_range *ranges = COMMIT_ITEMS(frame->ranges, const struct hot_range);
     struct fault fault = fault_of(frame);
     int error = frame->call.result;
+    bool has_joined_too_much = error == ERR_TOO_LARGE && fault.record == ABSENT &&
+                               COMMIT_COUNT(frame->calls, struct commit_call) > 1;
+    frame->consumer->commits.is_single |= has_joined_too_much;
     for (uint32_t i = 0, from = 0; i < COMMIT_COUNT(frame->calls, struct commit_call); i++) {
         struct nack_item nack = nack_for(error, fault.output != ABSENT);
-        if (nack.count && !call_is_at_fault(frame, i, fault)) {
+        if (nack.count && (has_joined_too_much || !call_is_at_fault(frame, i, fault))) {
             nack = nack_for(ERR_STALE_DELIVERY, false);
         }
         nacks_add(frame->consumer, ranges + from, calls[i].ranges_end - from, nack, error);

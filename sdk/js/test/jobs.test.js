@@ -561,6 +561,6 @@ test("a worker finds the partitions of a Kafka topic", async (t) => {
   const client = await clientFor(t, node.address);
   const second = await client.ensureStream("wide._p1");
   const topic = await client.ensureStream("wide", { partitions: 2 });
-  assert.deepEqual(await topic.partitions(), ["wide", "wide._p1"]);
+  assert.deepEqual(await topic.partitions(), ["wide._p0", "wide._p1"]);
   assert.deepEqual(await second.partitions(), ["wide._p1"]);
 });

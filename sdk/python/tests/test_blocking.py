@@ -88,7 +88,7 @@ def test_a_reader_ends_where_the_stream_ended(stream: Stream) -> None:
 
 def test_a_topic_lists_its_partitions(node: Node, client: Client, stream: Stream) -> None:
     node.adminctl("stream", "ensure", "wide", "--partitions", "3")
-    assert client.stream("wide").partitions() == ["wide", "wide._p1", "wide._p2"]
+    assert client.stream("wide").partitions() == ["wide._p0", "wide._p1", "wide._p2"]
     assert stream.partitions() == [stream.name]
     with pytest.raises(railgun.NotFoundError):
         client.stream("missing").partitions()

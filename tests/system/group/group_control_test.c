@@ -61,7 +61,7 @@ TEST_WITHIN(a_group_that_nobody_consumed_from_is_paused_and_stays_so_over_kill_9
         node_restart_logd(node, loses_database == 1);
         ck_assert(info_says(node, "\"paused\": \"operator\""));
         ck_assert_int_eq(NODE_CTL(node, &ctl, "consume", stream, "-g", group, "--idle", "300ms"),
-                         OK);
+                         UNAVAILABLE);
         ck_assert_str_eq(buf_text(&ctl.out), "");
     }
     ck_assert_int_eq(NODE_CTL(node, &ctl, "group", "resume", stream, group), OK);
