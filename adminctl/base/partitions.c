@@ -15,7 +15,8 @@
 #include "adminctl/base/namespaces.h"
 #include "adminctl/base/request.h"
 
-#define NOT_GIVEN UINT64_MAX
+#define NOT_GIVEN    UINT64_MAX
+#define FIRST_SUFFIX "._p0"
 
 static const char finding[] = "look for the partitions";
 
@@ -35,7 +36,7 @@ const char *partitions_address(const char *topic, uint32_t count, uint32_t parti
                                char room[PARTITIONS_ADDRESS_SIZE])
 {
     return str_format(room, PARTITIONS_ADDRESS_SIZE, "%s%s", PARTITION_NAME(topic, partition),
-                      partition == 0 && count > 1 ? "._p0" : "");
+                      partition == 0 && count > 1 ? FIRST_SUFFIX : "");
 }
 
 uint32_t partition_of_key(struct rg_bytes key, uint32_t count)
@@ -214,13 +215,30 @@ static int refuse_unconfirmed(const struct partitions *self, const struct ctl *c
                      buf_text(&text), self->count, self->topic);
 }
 
+/* NAME._p0 is partition 0 of NAME, unless a stream has that name. */
+static int choose_first(struct ctl *ctl, struct partitions *self)
+{
+    static char topic[NAME_SIZE_MAX + 1];
+    struct span name = span_make(self->topic, strlen(self->topic) - strlen(FIRST_SUFFIX));
+    bool fits = str_copy(topic, sizeof(topic), name) == 0;
+    int result = fits && self->wants_whole ? look_up(ctl, topic, &self->count) : 0;
+    if (self->count != 0) {
+        self->topic = topic;
+        self->wants_whole = false;
+    }
+    return result;
+}
+
 static int count_partitions(struct ctl *ctl, struct partitions *self)
 {
     const struct partitions_rule *rule = self->row->partitions;
     LOCAL_BUF(ignored); /* for one stream, the command does not depend on the count */
     ctl_hold_errors(self->wants_whole ? NULL : &ignored);
     int result = look_up(ctl, self->topic, &self->count);
-    if (result == 0 && rule->recount != NULL && given_partition == NOT_GIVEN) {
+    if (result == 0 && self->count == 0 && str_ends_with(self->topic, FIRST_SUFFIX)) {
+        result = choose_first(ctl, self);
+    }
+    if (result == 0 && rule->recount != NULL && self->wants_whole) {
         result = rule->recount(ctl, self);
     }
     ctl_hold_errors(NULL);

@@ -5,7 +5,7 @@
  *
  * It then has --all-partitions and --partition N. A topic's name means all of its partitions, and
  * --partition N names one. A plain stream is like a topic with one partition, and so is a partition
- * that is called by its own name: "a._p3". */
+ * that is called by its own name: "a._p3", or "a._p0". */
 #ifndef ADMINCTL_BASE_PARTITIONS_H
 #define ADMINCTL_BASE_PARTITIONS_H
 

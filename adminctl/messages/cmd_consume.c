@@ -24,7 +24,6 @@ enum {
 struct consuming {
     struct member member;
     const char *format;
-    uint64_t concurrency;
     uint64_t nack_every;
     bool rejects_all;
     struct rg_nack nack;
@@ -36,7 +35,6 @@ struct consuming {
     /* offsets printed, but not yet flushed to standard output; 0: none */
     uint64_t unacked_first;
     uint64_t unacked_last;
-    struct rg_consumer *unacked_by;
     bool cannot_print;
     uint64_t failures; /* consecutive failures of the command */
 };
@@ -54,22 +52,20 @@ static int flush(struct consuming *self)
         return 0;
     }
     if (!self->cannot_print) {
-        return rg_ack(self->unacked_by, first, self->unacked_last);
+        return rg_ack(self->member.consumer, first, self->unacked_last);
     }
     self->acked -= self->unacked_last - first + 1;
-    return rg_nack_with(self->unacked_by, first, self->unacked_last, &unprinted);
+    return rg_nack_with(self->member.consumer, first, self->unacked_last, &unprinted);
 }
 
 static int mark_done(struct consuming *self, uint64_t offset)
 {
     int result = 0;
-    if (self->unacked_first != 0 &&
-        (offset != self->unacked_last + 1 || self->unacked_by != self->member.current->consumer)) {
+    if (self->unacked_first != 0 && offset != self->unacked_last + 1) {
         result = flush(self);
     }
     self->unacked_first = self->unacked_first == 0 ? offset : self->unacked_first;
     self->unacked_last = offset;
-    self->unacked_by = self->member.current->consumer;
     self->acked++;
     return result;
 }
@@ -79,22 +75,25 @@ static bool is_refused(const void *ud, const struct rg_record *record)
 {
     const struct consuming *self = ud;
     return self->rejects_all ||
-           (self->nack_every > 0 && record->attempt <= 1 && record->offset % self->nack_every == 0);
+           (self->nack_every > 0 && record->attempt <= 1 &&
+            member_place(&self->member, record->offset).offset % self->nack_every == 0);
 }
 
 static int take(struct consuming *self, const struct rg_record *record)
 {
     const struct ctl *ctl = self->member.ctl;
-    const struct member_lane *lane = self->member.current;
     self->received++;
     self->redelivered += record->attempt > 1;
     if (is_refused(self, record)) {
         self->nacked++;
-        return rg_nack_with(lane->consumer, record->offset, record->offset, &self->nack);
+        return rg_nack_with(self->member.consumer, record->offset, record->offset, &self->nack);
     }
     int result = mark_done(self, record->offset);
-    format_record_in(&self->out, ctl->format == OUTPUT_JSON ? NULL : self->format, record,
-                     ctl->partitions->count > 1 ? &lane->partition : NULL);
+    const struct rg_place at = member_place(&self->member, record->offset);
+    struct rg_record shown = *record;
+    shown.offset = at.offset;
+    format_record_in(&self->out, ctl->format == OUTPUT_JSON ? NULL : self->format, &shown,
+                     ctl->partitions->count > 1 || at.partition != 0 ? &at.partition : NULL);
     return result;
 }
 
@@ -110,12 +109,12 @@ static int print_all(struct consuming *self, uint64_t count, uint64_t idle_ms, u
     while (result == 0 && !message_is_stopped() && !self->cannot_print &&
            self->acked + (self->rejects_all ? self->nacked : 0) < count) {
         struct rg_record record;
-        result = member_next(&self->member, 0, &record);
+        result = rg_consumer_next(self->member.consumer, 0, &record);
         if (result == RG_ERR_AGAIN) {
             /* no message is waiting: flush, and acknowledge the messages printed so far */
             result = flush(self);
             if (result == 0) {
-                result = member_next(&self->member, 100, &record);
+                result = rg_consumer_next(self->member.consumer, 100, &record);
             }
         }
         if (result == RG_ERR_AGAIN) {
@@ -158,7 +157,7 @@ static struct rg_nack nack_of(struct consuming *self, struct jobs *jobs, const s
         ctl_note("the command failed on offset %llu. This group has strict order, so later "
                  "messages wait until it succeeds. To get past it, use --reject or configure a "
                  "dead-letter stream",
-                 (unsigned long long) job->record.offset);
+                 (unsigned long long) member_place(&self->member, job->record.offset).offset);
     }
     if (nack.delay_ms == 0) {
         /* the message is delivered again at once: avoid a busy loop if the command always fails */
@@ -172,29 +171,27 @@ static int settle(struct consuming *self, struct jobs *jobs, const struct job *j
     uint64_t offset = job->record.offset;
     self->received++;
     self->redelivered += job->record.attempt > 1;
-    /* --reject says what is to become of a message that fails */
-    self->member.has_failed |=
-        job->outcome == JOB_INTERRUPTED || (job->outcome == JOB_FAILED && !self->nack.reject);
+    self->member.has_failed |= job->outcome == JOB_INTERRUPTED || job->outcome == JOB_FAILED;
     if (job->outcome == JOB_DONE) {
         self->acked++;
         self->failures = 0;
-        return job->is_stale ? 0 : rg_ack(job->lane->consumer, offset, offset);
+        return job->is_stale ? 0 : rg_ack(self->member.consumer, offset, offset);
     }
     const struct rg_nack nack = nack_of(self, jobs, job);
     self->nacked++;
-    return job->is_stale ? 0 : rg_nack_with(job->lane->consumer, offset, offset, &nack);
+    return job->is_stale ? 0 : rg_nack_with(self->member.consumer, offset, offset, &nack);
 }
 
 static int run_all(struct consuming *self)
 {
     struct member *member = &self->member;
-    const struct jobs_options options = {
-        .places = self->concurrency, .skips = is_refused, .ud = self};
+    const struct jobs_options options = {.skips = is_refused, .ud = self};
     struct jobs *jobs = jobs_new(member, options);
     int result = 0;
-    if (member->is_ordered && self->concurrency > member->lane_count) {
+    const struct partitions *chosen = member->ctl->partitions;
+    if (member->is_ordered && member->concurrency > (chosen->is_whole ? chosen->count : 1)) {
         ctl_note("this group has strict order, so its commands run one at a time%s",
-                 member->lane_count > 1 ? " in each partition" : "");
+                 chosen->is_whole ? " in each partition" : "");
     }
     while (result == 0 && self->acked < member->count && !jobs_are_idle(jobs) &&
            (!message_is_stopped() || jobs_are_running(jobs))) {
@@ -216,13 +213,13 @@ static int run(struct consuming *self, const char *stream)
     struct member *member = &self->member;
     int result = ctl_connect(member->ctl);
     if (result == 0) {
-        result = member_join(member, stream, 0);
+        result = member_join(member, 0);
     }
     if (result != 0) {
         return result;
     }
     if (member->command != NULL || self->nack.reject) {
-        member_describe(member, stream);
+        member_describe(member);
     }
     if (self->nack.reject && member->lacks_dead_letters) {
         member_leave(member, 0);
@@ -259,7 +256,7 @@ static int check(struct consuming *self, const char *nack_delay)
         return ctl_usage("consume: --format: %s", format_check(self->format));
     }
     bool has_command = self->member.command != NULL;
-    if (self->concurrency == 0 || self->concurrency > JOBS_PLACES_MAX) {
+    if (self->member.concurrency == 0 || self->member.concurrency > JOBS_PLACES_MAX) {
         return ctl_usage("consume: --concurrency is between 1 and %d", JOBS_PLACES_MAX);
     }
     self->rejects_all = self->nack.reject && !has_command && self->nack_every == 0;
@@ -275,14 +272,14 @@ static int check(struct consuming *self, const char *nack_delay)
 }
 
 static struct consuming consuming = {
-    .member = {.verb = "consume", .count = UINT64_MAX}, .concurrency = 1, .format = "%p\\n"};
+    .member = {.verb = "consume", .count = UINT64_MAX, .concurrency = 1}, .format = "%p\\n"};
 static const char *given_nack_delay;
 static const struct option_spec consume_specs[] = {
     MEMBER_OPTIONS(&consuming.member),
     {"exec", 'e', OPTION_TEXT, &consuming.member.command, "CMD",
      "run CMD for each message (payload on its input): exit code 0 acknowledges it, any other "
      "returns it to the group"},
-    {"concurrency", 0, OPTION_NUMBER, &consuming.concurrency, "N",
+    {"concurrency", 0, OPTION_NUMBER, &consuming.member.concurrency, "N",
      "with --exec: run up to N commands at once (default 1)"},
     {"ephemeral", 0, OPTION_FLAG, &consuming.member.options.ephemeral, NULL,
      "join an in-memory group, deleted 5 s after its last consumer left; -g is optional"},
@@ -323,7 +320,7 @@ const struct command consume_commands[] = {
          "If the command fails, the message is delivered again later. Other "
          "messages are delivered in the meantime, except in an exclusive group with strict order.\n"
          "A command's time limit is --max-work.\n"
-         "With --idle, exit code 0 means that no message whose command has failed is left, and "
+         "With --idle, exit code 0 means that no message waits after a failure, and "
          "that the group was neither paused nor out of reach.",
      OPTIONS(consume_specs),
      .needs = "concurrency:exec nack-delay:exec,nack-every reason:exec,nack-every,reject",

@@ -4,10 +4,11 @@
 #include "common/base/json.h"
 
 #include "adminctl/base/command.h"
+#include "adminctl/base/held_errors.h"
 #include "adminctl/base/partitions.h"
 #include "adminctl/records/message.h"
 
-enum { LOOK_MS = 200 };
+enum { LOOK_MS = 200, COUNT_MS = 1000 };
 enum { WATCHES_MAX = 16 }; /* of a connection */
 
 static void json_text(struct buf *out, const char *name, const char *text)
@@ -76,6 +77,7 @@ struct showing {
     const char *group; /* NULL: all */
     struct rg_watch *watches[WATCHES_MAX];
     uint32_t watch_count;
+    uint64_t counted_ms; /* when the partitions were last counted */
     bool has_lost;
     bool watches_all; /* streams, because the topic has too many partitions */
 };
@@ -94,21 +96,42 @@ static bool is_wanted(const struct showing *self, const struct rg_watch_event *e
             (self->group == NULL || strcmp(self->group, event->group) == 0));
 }
 
-/* Returns 0 or an rg_err. */
-static int events_open(struct showing *self, const char *stream)
+/* Watch the first `count` partitions, or the one that is chosen. Returns 0 or an rg_err. */
+static int events_open(struct showing *self, uint32_t count)
 {
-    const struct partitions *chosen = self->ctl->partitions;
-    self->watches_all = chosen->is_whole && chosen->count > WATCHES_MAX;
-    self->watch_count = chosen->is_whole && !self->watches_all ? chosen->count : 1;
-    if (self->watches_all) {
-        return rg_watch_open(self->ctl->client, NULL, NULL, &self->watches[0]);
+    const struct ctl *ctl = self->ctl;
+    if (count > WATCHES_MAX) {
+        while (self->watch_count != 0) {
+            rg_watch_close(&self->watches[--self->watch_count]);
+        }
+        self->watches_all = true;
+        return rg_watch_open(ctl->client, NULL, NULL, &self->watches[self->watch_count++]);
     }
     int error = 0;
-    for (uint32_t i = 0; i < self->watch_count && error == 0; i++) {
-        error = rg_watch_open(self->ctl->client, i != 0 ? PARTITION_NAME(chosen->topic, i) : stream,
-                              self->group, &self->watches[i]);
+    while (error == 0 && self->watch_count < count) {
+        uint32_t i = self->watch_count++;
+        error = rg_watch_open(
+            ctl->client, i != 0 ? PARTITION_NAME(ctl->partitions->topic, i) : ctl->arguments[0],
+            self->group, &self->watches[i]);
     }
     return error;
+}
+
+/* Watch the partitions that were added. Returns 0 or an rg_err. */
+static int events_follow(struct showing *self)
+{
+    const struct partitions *chosen = self->ctl->partitions;
+    LOCAL_BUF(ignored); /* the next look tries again */
+    uint32_t count = 0;
+    if (chosen->topic == NULL || !chosen->wants_whole || self->watches_all ||
+        ctl_now_ms() < self->counted_ms + COUNT_MS) {
+        return 0;
+    }
+    ctl_hold_errors(&ignored);
+    int result = partitions_count(self->ctl, chosen->topic, &count);
+    ctl_hold_errors(NULL);
+    self->counted_ms = ctl_now_ms();
+    return result == 0 ? events_open(self, count) : 0;
 }
 
 static int events_show(struct showing *self)
@@ -121,9 +144,13 @@ static int events_show(struct showing *self)
         if (self->until_ms != 0 && ctl_now_ms() >= self->until_ms) {
             break;
         }
-        result = rg_watch_next(self->watches[turn], LOOK_MS / self->watch_count, &event);
+        result = events_follow(self);
+        turn %= self->watch_count;
+        if (result == 0) {
+            result = rg_watch_next(self->watches[turn], LOOK_MS / self->watch_count, &event);
+        }
         if (result == RG_ERR_AGAIN) {
-            turn = (turn + 1) % self->watch_count;
+            turn++;
             result = 0;
             continue;
         }
@@ -185,7 +212,8 @@ static int cmd_events(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    result = events_open(&given_showing, stream);
+    given_showing.counted_ms = ctl_now_ms();
+    result = events_open(&given_showing, ctl->partitions->is_whole ? ctl->partitions->count : 1);
     if (result < 0) {
         result =
             CTL_FAIL_CALL(ctl, result, "cannot watch %s", stream != NULL ? stream : "the streams");

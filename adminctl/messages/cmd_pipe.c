@@ -24,9 +24,7 @@ struct stage {
     struct member member;
     const char *source;
     const char *target;
-    uint32_t target_count;                     /* of the partitions that get outputs */
-    const char *first_target;                  /* the stream of partition 0 */
-    char target_name[PARTITIONS_ADDRESS_SIZE]; /* of one of them */
+    const char *first_target; /* the stream of partition 0, by whose name frontd knows the topic */
     bool by_lines;
     bool drops_ttl;
     bool has_lifetimes;  /* some outputs need a table */
@@ -107,20 +105,6 @@ static void add_output(struct stage *self, struct rg_message message, const void
     buf_append(&self->messages, (struct span){(const uint8_t *) &message, sizeof(message)});
 }
 
-/* Records without a key keep the order that they have in their partition. */
-static const char *target_of(struct stage *self, const struct member_lane *lane,
-                             const struct rg_record *record)
-{
-    uint32_t count = self->target_count;
-    if (count <= 1) {
-        return self->first_target;
-    }
-    return partitions_address(self->target, count,
-                              record->key.size != 0 ? partition_of_key(record->key, count)
-                                                    : lane->partition % count,
-                              self->target_name);
-}
-
 static void add_header(struct stage *self, struct rg_header header)
 {
     buf_append(&self->headers, span_make(&header, sizeof(header)));
@@ -159,8 +143,8 @@ static void copy_fields(struct stage *self, const struct rg_record *record)
     }
 }
 
-static struct rg_output outputs_of(struct stage *self, const struct member_lane *lane,
-                                   const struct rg_record *record, struct span printed)
+static struct rg_output outputs_of(struct stage *self, const struct rg_record *record,
+                                   struct span printed)
 {
     /* A command cannot print a tombstone. Without one, the target would keep the deleted value. */
     bool is_copy = self->member.command == NULL ||
@@ -184,18 +168,17 @@ static struct rg_output outputs_of(struct stage *self, const struct member_lane 
         add_output(self, model, begin, size);
         at += size + 1;
     }
-    return (struct rg_output){target_of(self, lane, record), (const void *) self->messages.data,
+    return (struct rg_output){self->first_target, (const void *) self->messages.data,
                               self->messages.size / sizeof(model)};
 }
 
 /* `printed`: the output of the record's command. */
-static void commit(struct stage *self, const struct member_lane *lane,
-                   const struct rg_record *record, struct span printed)
+static void commit(struct stage *self, const struct rg_record *record, struct span printed)
 {
-    const struct rg_output output = outputs_of(self, lane, record, printed);
+    const struct rg_output output = outputs_of(self, record, printed);
     const struct rg_txn txn = {&record->offset, 1, &output, output.count > 0 ? 1 : 0};
     self->begun++;
-    int result = rg_commit_async(lane->consumer, &txn, on_committed, self);
+    int result = rg_commit_async(self->member.consumer, &txn, on_committed, self);
     if (result != 0) {
         on_committed(self, result);
     }
@@ -210,7 +193,7 @@ static int settle(struct stage *self, const struct job *job)
         return 0;
     }
     if (job->outcome == JOB_DONE) {
-        commit(self, job->lane, record, buf_span(&job->output));
+        commit(self, record, buf_span(&job->output));
         return 0;
     }
     if (job->outcome == JOB_FAILED) {
@@ -219,11 +202,11 @@ static int settle(struct stage *self, const struct job *job)
         self->failed_commands++;
         if (record->attempt <= 1 || self->failed_commands == 1) {
             ctl_note("offset %llu: %s; the message comes again%s",
-                     (unsigned long long) record->offset, nack.reason,
-                     self->member.is_ordered ? ", and later ones wait for it" : "");
+                     (unsigned long long) member_place(&self->member, record->offset).offset,
+                     nack.reason, self->member.is_ordered ? ", and later ones wait for it" : "");
         }
     }
-    return rg_nack_with(job->lane->consumer, record->offset, record->offset, &nack);
+    return rg_nack_with(self->member.consumer, record->offset, record->offset, &nack);
 }
 
 static bool is_over(const struct stage *self)
@@ -241,7 +224,7 @@ static bool wants_more(const struct stage *self)
 /* One command runs at a time, so that the outputs keep the order of their messages. */
 static int run_all(struct stage *self)
 {
-    const struct jobs_options options = {.places = 1, .output_max = OUTPUT_BYTES_MAX};
+    const struct jobs_options options = {.output_max = OUTPUT_BYTES_MAX};
     struct jobs *jobs = jobs_new(&self->member, options);
     int result = 0;
     while (result == 0 && !jobs_are_idle(jobs) && (!is_over(self) || jobs_are_running(jobs))) {
@@ -272,13 +255,13 @@ static int copy_all(struct stage *self)
         struct rg_record record;
         result = RG_ERR_AGAIN;
         if (wants_more(self)) {
-            result = member_next(member, WAIT_MS, &record);
+            result = rg_consumer_next(member->consumer, WAIT_MS, &record);
         } else {
             (void) poll(NULL, 0, 1);
         }
         bool has_record = result == 0;
         if (has_record) {
-            commit(self, member->current, &record, (struct span){0});
+            commit(self, &record, (struct span){0});
             progress_step(&progress, 1);
         }
         now_ms = ctl_now_ms();
@@ -319,15 +302,16 @@ static int check_target(struct stage *self)
 }
 
 /* --partition is about the source. Outputs go to the whole target. */
-static int choose_targets(struct stage *self)
+static int check_loop(struct stage *self)
 {
     struct ctl *ctl = self->member.ctl;
     const struct partitions *source = ctl->partitions;
     uint32_t at = 0;
-    int result = partitions_count(ctl, self->target, &self->target_count);
+    uint32_t count = 0;
+    int result = partitions_count(ctl, self->target, &count);
     if ((source->is_whole && partitions_number(source->topic, self->target, &at) &&
          at < source->count) ||
-        (partitions_number(self->target, self->source, &at) && at < self->target_count)) {
+        (partitions_number(self->target, self->source, &at) && at < count)) {
         return ctl_usage("pipe: the target must not be the source");
     }
     return result;
@@ -339,14 +323,14 @@ static int run(struct stage *self)
     struct member *member = &self->member;
     struct ctl *ctl = member->ctl;
     int result = ctl_connect(ctl);
-    result = result != 0 ? result : choose_targets(self);
+    result = result != 0 ? result : check_loop(self);
     result = result != 0 ? result : check_target(self);
-    result = result != 0 ? result : member_join(member, self->source, RG_CONSUME_TRANSACTIONAL);
+    result = result != 0 ? result : member_join(member, RG_CONSUME_TRANSACTIONAL);
     if (result != 0) {
         return result;
     }
     if (member->command != NULL) {
-        member_describe(member, self->source);
+        member_describe(member);
     }
     result = member->command != NULL ? run_all(self) : copy_all(self);
     while (open_commits(self) > 0) { /* each has a deadline */
@@ -368,7 +352,7 @@ static int run(struct stage *self)
     return member_report(member, result);
 }
 
-static struct stage stage = {.member = {.verb = "pipe", .count = UINT64_MAX}};
+static struct stage stage = {.member = {.verb = "pipe", .count = UINT64_MAX, .needs_all = true}};
 static const struct option_spec pipe_specs[] = {
     {"to", 0, OPTION_TEXT, &stage.target, "TARGET", "the stream for the outputs; it must exist"},
     {"exec", 'e', OPTION_TEXT, &stage.member.command, "CMD",
@@ -410,7 +394,8 @@ const struct command pipe_commands[] = {
              "headers, the priority and the expiry of their message. A tombstone stays one, unless "
              "the command prints something for it. Runs until Ctrl-C.\nThe command may run more "
              "than once for a message. If it fails or takes longer than --max-work, the message is "
-             "delivered again later. With --idle, the exit code is 1 if such a message is left.",
+             "delivered again later. With --idle, the exit code is 1 if such a message is left, or "
+             "has become a dead letter.",
      OPTIONS(pipe_specs),
      .needs = "lines:exec",
      PARTITIONS(.runs_once = true, .positions = "from"),

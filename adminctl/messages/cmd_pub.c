@@ -15,7 +15,6 @@
 
 #include "client/publish/encoded.h"
 #include "common/base/err.h"
-#include "common/base/mem.h"
 #include "common/base/str.h"
 #include "common/gateways/timer_table.h"
 #include "common/wire/client.pb-c.h"
@@ -100,6 +99,13 @@ static void done(void *ud, int result, uint64_t offset)
 {
     struct pub *self = ud;
     self->answered++;
+    if (result == RG_OK && self->topic != NULL) {
+        const struct rg_place at = rg_place_of(self->ctl->client, self->address, offset);
+        self->is_spread |= self->has_turned && at.partition != self->partition;
+        self->has_turned = true;
+        self->partition = at.partition;
+        offset = at.offset;
+    }
     if (result == RG_OK) {
         self->published++;
         self->first_offset = self->first_offset == 0 ? offset : self->first_offset;
@@ -109,40 +115,11 @@ static void done(void *ud, int result, uint64_t offset)
     }
 }
 
-/* The answers of several partitions come in any order. */
-struct sent_line {
-    struct pub *pub;
-    uint64_t number;
-    uint32_t partition;
-};
-
-static void done_in_topic(void *ud, int result, uint64_t offset)
-{
-    struct sent_line *line = ud;
-    line->pub->answered = line->number - 1;
-    done(line->pub, result, offset);
-    if (line->pub->failed_line == line->number) {
-        line->pub->has_failed_partition = true;
-        line->pub->failed_partition = line->partition;
-    }
-    mem_free(line);
-}
-
-static int send_to_topic(struct pub *self, const struct rg_message *message)
-{
-    struct sent_line *line = MEM_NEW(struct sent_line);
-    pub_turn_to(self, partition_of_key(message->key, self->partitions));
-    *line = (struct sent_line){self, self->lines, self->partition};
-    int error =
-        rg_publish_async(self->ctl->client, pub_address(self), message, done_in_topic, line);
-    if (error != 0) {
-        mem_free(line);
-    }
-    return error;
-}
-
 static void pub_in_background(struct pub *self, struct lines *lines)
 {
+    /* In a topic, frontd chooses the partition of each record. */
+    const char *name =
+        self->topic != NULL ? partitions_name(self->topic, 0, self->address) : pub_address(self);
     struct span line;
     int error = 0;
     int got = 0;
@@ -151,9 +128,7 @@ static void pub_in_background(struct pub *self, struct lines *lines)
            (got = lines_next(lines, &line)) == 1) {
         struct rg_message message = pub_message(self, line);
         self->lines++;
-        error = self->topic != NULL
-                    ? send_to_topic(self, &message)
-                    : rg_publish_async(self->ctl->client, pub_address(self), &message, done, self);
+        error = rg_publish_async(self->ctl->client, name, &message, done, self);
         progress_step(&self->progress, 1);
     }
     if (error < 0) {
@@ -440,9 +415,6 @@ static void hint_at_timers(struct pub *self)
 static int explain(struct pub *self, bool has_rest, uint64_t us)
 {
     enum { AT_ONCE_US = 3000000 }; /* a question about a stream without a leader would wait, too */
-    if (self->has_turned) {
-        pub_turn_to(self, self->has_failed_partition ? self->failed_partition : self->partition);
-    }
     if (self->error == RG_ERR_TOO_LARGE && self->detail[0] == 0) {
         uint64_t record_max = find_record_max(self);
         (void) snprintf(self->detail, sizeof(self->detail),

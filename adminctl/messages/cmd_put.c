@@ -29,9 +29,11 @@ static int write_key(struct ctl *ctl)
 {
     const struct rg_put_options options = {library_value(given_offset),
                                            library_value(given_ttl_ms)};
-    const char *stream = CURRENT_ADDRESS(ctl);
-    struct rg_message message = {.key = message_bytes(ctl->arguments[1])};
+    const struct partitions *chosen = ctl->partitions;
     bool is_put = strcmp(ctl->noun, "put") == 0;
+    bool is_by_key = is_put && chosen->is_whole; /* frontd chooses the partition */
+    const char *stream = is_by_key ? PARTITION_NAME(chosen->topic, 0) : CURRENT_ADDRESS(ctl);
+    struct rg_message message = {.key = message_bytes(ctl->arguments[1])};
     uint64_t offset = 0;
     LOCAL_BUF(input);
     int result = is_put ? message_payload(ctl->arguments[2], &input, &message.payload) : 0;
@@ -57,19 +59,21 @@ static int write_key(struct ctl *ctl)
                              must_look ? "get the key, then decide again" : NULL, "cannot %s",
                              ctl->what);
     }
+    const struct rg_place at = is_by_key ? rg_place_of(ctl->client, stream, offset)
+                                         : (struct rg_place){chosen->current, offset};
     if (ctl_is_for_person(ctl)) {
         LOCAL_BUF(text);
         buf_printf(&text, "%s in %s", is_put ? "stored" : "deleted", ctl->partitions->topic);
         if (ctl->partitions->count > 1) {
-            buf_printf(&text, ", partition %u,", (unsigned) ctl->partitions->current);
+            buf_printf(&text, ", partition %u,", (unsigned) at.partition);
         }
-        buf_printf(&text, " at offset %llu\n", (unsigned long long) offset);
+        buf_printf(&text, " at offset %llu\n", (unsigned long long) at.offset);
         return output_write(buf_span(&text)) == ERR_IO ? CTL_FAILED : CTL_OK;
     }
     struct output *out = report_object(ctl);
-    output_number(out, "offset", offset);
-    if (ctl->partitions->is_whole && is_put) {
-        output_number(out, "partition", ctl->partitions->current);
+    output_number(out, "offset", at.offset);
+    if (is_by_key) {
+        output_number(out, "partition", at.partition);
     }
     return report_end(&out);
 }
@@ -77,12 +81,6 @@ static int write_key(struct ctl *ctl)
 static uint32_t home_of_key(const struct ctl *ctl)
 {
     return partition_of_key(message_bytes(ctl->arguments[1]), ctl->partitions->count);
-}
-
-static int cmd_put(struct ctl *ctl)
-{
-    return ctl->partitions->is_whole ? partitions_call(ctl, home_of_key(ctl), write_key)
-                                     : write_key(ctl);
 }
 
 /* Some of Kafka's clients put a key into another partition than we do. */
@@ -111,7 +109,7 @@ const struct command put_commands[] = {
      OPTIONS(put_specs),
      PARTITIONS(.runs_once = true, .offsets = "if-offset", .check = check_key),
      .what = "put key '$2' into stream '$1'",
-     .run = cmd_put},
+     .run = write_key},
     {.usage = "adminctl del STREAM KEY [--if-offset OFFSET] [--ttl TIME]",
      .summary = "delete a key",
      .help = "Delete a key by publishing a tombstone, which readers and consumers get.\nExit code "

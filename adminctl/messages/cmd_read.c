@@ -121,31 +121,6 @@ static int cmd_keys(struct ctl *ctl)
 
 static const struct option_spec get_specs[] = {FORMAT_OPTION(&given_format)};
 
-static struct rg_record *newest;
-static uint32_t newest_partition;
-
-/* Kafka's clients do not agree on the partition of a key, so all are asked. */
-static int get_newer(struct ctl *ctl)
-{
-    struct rg_record *record = NULL;
-    const char *key = ctl->arguments[1];
-    int error =
-        rg_get(ctl->client, CURRENT_ADDRESS(ctl), (struct rg_bytes){key, strlen(key)}, &record);
-    const char *what = STR_FORMAT(512, "get key '%.200s' of stream '%s'", key, ctl->arguments[0]);
-    if (error == RG_ERR_QUOTA) {
-        return ctl_fail_with(error, rg_last_error(ctl->client), "raise memory.keys in logd.conf",
-                             "cannot %s", what);
-    }
-    if (record != NULL && (newest == NULL || record->ts_us > newest->ts_us)) {
-        rg_record_free(&newest);
-        newest = record;
-        newest_partition = ctl->partitions->current;
-    } else {
-        rg_record_free(&record);
-    }
-    return error < 0 ? CTL_FAIL_CALL(ctl, error, "cannot %s", what) : 0;
-}
-
 static int cmd_get(struct ctl *ctl)
 {
     LOCAL_BUF(out);
@@ -162,17 +137,29 @@ static int cmd_get(struct ctl *ctl)
     if (result != 0) {
         return result;
     }
-    result = partitions_each(ctl, get_newer);
-    if (newest == NULL) {
-        return result != 0
-                   ? result
-                   : ctl_refuse(ERR_NOT_FOUND, "stream '%s' has no record with the key '%.200s'",
-                                stream, key);
+    const struct partitions *chosen = ctl->partitions;
+    const char *name = chosen->is_whole ? PARTITION_NAME(chosen->topic, 0) : CURRENT_ADDRESS(ctl);
+    struct rg_record *record = NULL;
+    int error = rg_get(ctl->client, name, (struct rg_bytes){key, strlen(key)}, &record);
+    const char *what = STR_FORMAT(512, "get key '%.200s' of stream '%s'", key, stream);
+    if (error == RG_ERR_QUOTA) {
+        return ctl_fail_with(error, rg_last_error(ctl->client), "raise memory.keys in logd.conf",
+                             "cannot %s", what);
     }
-    format_record_in(&out, ctl->format == OUTPUT_JSON ? NULL : given_format, newest,
-                     ctl->partitions->count > 1 ? &newest_partition : NULL);
-    rg_record_free(&newest);
-    return output_write(buf_span(&out)) != 0 ? CTL_FAILED : result;
+    if (error < 0) {
+        return CTL_FAIL_CALL(ctl, error, "cannot %s", what);
+    }
+    if (record == NULL) {
+        return ctl_refuse(ERR_NOT_FOUND, "stream '%s' has no record with the key '%.200s'", stream,
+                          key);
+    }
+    struct rg_place at = chosen->is_whole ? rg_place_of(ctl->client, name, record->offset)
+                                          : (struct rg_place){chosen->current, record->offset};
+    record->offset = at.offset;
+    format_record_in(&out, ctl->format == OUTPUT_JSON ? NULL : given_format, record,
+                     chosen->count > 1 ? &at.partition : NULL);
+    rg_record_free(&record);
+    return output_write(buf_span(&out)) != 0 ? CTL_FAILED : CTL_OK;
 }
 
 const struct command read_commands[] = {

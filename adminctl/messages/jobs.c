@@ -20,19 +20,12 @@
 #include "adminctl/records/guard.h"
 #include "adminctl/records/message.h"
 
-enum { LOOK_MS = 100, START_AGAIN_MS = 1000, AHEAD_MS = 1000 };
-
-/* One for each lane of the member. */
-struct supply {
-    uint64_t asked_ms;
-    bool is_held;        /* strict order, and a job runs */
-    bool has_given_back; /* since its last turn */
-};
+enum { LOOK_MS = 100, START_AGAIN_MS = 1000 };
 
 struct place {
     struct job job;
     struct list of_jobs;
-    struct supply *supply;
+    bool is_queued;   /* strict order: it waits for an earlier job of its partition */
     struct exec exec; /* pid 0: it is reaped */
     int status;       /* from waitpid */
     uint64_t stamp;
@@ -48,10 +41,9 @@ struct jobs {
     struct jobs_options options;
     struct list places; /* those in use, oldest first */
     uint64_t place_count;
+    uint64_t places_max;
     struct place *returned; /* the caller has its job; not in the list */
     struct pollfd *waits;
-    struct supply *supplies;
-    uint32_t turn; /* the lane that is asked first */
     uint64_t begun;
     uint64_t started_ms;
     uint64_t paused_until_ms;
@@ -76,8 +68,8 @@ struct jobs *jobs_new(struct member *member, struct jobs_options options)
     struct jobs *self = MEM_NEW(struct jobs);
     self->member = member;
     self->options = options;
-    self->waits = MEM_NEW_ARRAY(1 + options.places * EXEC_PIPES, struct pollfd);
-    self->supplies = MEM_NEW_ARRAY(member->lane_count, struct supply);
+    self->places_max = max_u64(member->concurrency, 1);
+    self->waits = MEM_NEW_ARRAY(1 + self->places_max * EXEC_PIPES, struct pollfd);
     list_init(&self->places);
     wakeup_of_signal = member->wakeup;
     (void) sigaction(SIGCHLD, &action, NULL); /* cannot fail */
@@ -85,9 +77,6 @@ struct jobs *jobs_new(struct member *member, struct jobs_options options)
         ctl_note("warning: cannot start " GUARD_NAME ", so commands run on if adminctl is killed");
     }
     self->started_ms = self->busy_ms = ctl_now_ms();
-    for (uint32_t i = 0; i < member->lane_count; i++) {
-        self->supplies[i].asked_ms = self->started_ms;
-    }
     return self;
 }
 
@@ -103,7 +92,9 @@ static void end(struct place *place, enum job_outcome outcome, const char *reaso
         guard_kill(place->exec.pid);
         place->exec.pid = 0;
     }
-    exec_close(&place->exec);
+    if (!place->is_queued) {
+        exec_close(&place->exec);
+    }
     buf_append_text(&place->reason, reason);
     place->job.outcome = outcome;
 }
@@ -151,15 +142,19 @@ static struct place *find_ended(struct jobs *self)
     uint64_t now_ms = ctl_now_ms();
     reap(self);
     LIST_EACH (struct place, place, &self->places, of_jobs) {
+        if (place->job.outcome == JOB_RUNNING && place->is_queued) {
+            continue;
+        }
         if (place->job.outcome == JOB_RUNNING && !exec_pump(&place->exec) && place->exec.pid == 0) {
             judge(place);
         }
         if (place->job.outcome == JOB_RUNNING && limit_ms != 0 &&
             now_ms - place->begun_ms >= limit_ms) {
             end(place, JOB_FAILED, "the handler took too long");
-            ctl_note("DEADLINE: the command for offset %llu took longer than --max-work, and was "
-                     "killed",
-                     (unsigned long long) place->job.record.offset);
+            ctl_note(
+                "DEADLINE: the command for offset %llu took longer than --max-work, and was "
+                "killed",
+                (unsigned long long) member_place(self->member, place->job.record.offset).offset);
         }
         if (place->job.outcome != JOB_RUNNING) {
             return place;
@@ -169,17 +164,19 @@ static struct place *find_ended(struct jobs *self)
 }
 
 /* These messages are delivered again, so their commands must not run on. */
-static void interrupt(struct jobs *self, const struct member_lane *lane, uint64_t first,
-                      uint64_t last, const char *why)
+static void interrupt(struct jobs *self, uint64_t first, uint64_t last, const char *why)
 {
     LIST_EACH (struct place, place, &self->places, of_jobs) {
         struct job *job = &place->job;
-        if (job->lane == lane && job->record.offset >= first && job->record.offset <= last &&
+        if (job->record.offset >= first && job->record.offset <= last &&
             job->outcome == JOB_RUNNING) {
             end(place, JOB_INTERRUPTED, "");
             job->is_stale = true;
-            ctl_note("the command for offset %llu was killed: %s",
-                     (unsigned long long) job->record.offset, why);
+            if (!place->is_queued) {
+                ctl_note("the command for offset %llu was killed: %s",
+                         (unsigned long long) member_place(self->member, job->record.offset).offset,
+                         why);
+            }
         }
     }
 }
@@ -187,23 +184,18 @@ static void interrupt(struct jobs *self, const struct member_lane *lane, uint64_
 /* If we are killed before the commands end, the group then knows that this was no crash. */
 static void drain(struct jobs *self)
 {
-    for (uint32_t i = 0; i < self->member->lane_count; i++) {
-        const struct member_lane *lane = &self->member->lanes[i];
-        struct rg_record none;
-        if (rg_consumer_drain(lane->consumer, 0) == 0 &&
-            rg_consumer_next(lane->consumer, 0, &none) == RG_ERR_CLOSED) {
-            interrupt(self, lane, 0, UINT64_MAX,
-                      "the drain is over (see the group's drain_timeout)");
-        }
+    struct rg_record none;
+    if (rg_consumer_drain(self->member->consumer, 0) == 0 &&
+        rg_consumer_next(self->member->consumer, 0, &none) == RG_ERR_CLOSED) {
+        interrupt(self, 0, UINT64_MAX, "the drain is over (see the group's drain_timeout)");
     }
 }
 
-static void place_free(struct place *place)
+static void place_free(struct jobs *self, struct place *place)
 {
     if (place != NULL) {
         end(place, JOB_INTERRUPTED, "");
-        rg_job_end(place->job.lane->consumer);
-        place->supply->is_held = false;
+        rg_job_end(self->member->consumer);
         buf_release(&place->job.output);
         buf_release(&place->payload);
         buf_release(&place->key);
@@ -216,14 +208,13 @@ static void place_free(struct place *place)
 void jobs_destroy(struct jobs **self)
 {
     if (*self != NULL) {
-        place_free((*self)->returned);
+        place_free(*self, (*self)->returned);
         LIST_POP_EACH (struct place, place, &(*self)->places, of_jobs) {
-            place_free(place);
+            place_free(*self, place);
         }
         (void) signal(SIGCHLD, SIG_DFL); /* cannot fail */
         guard_stop();
         mem_free((*self)->waits);
-        mem_free((*self)->supplies);
         MEM_FREE(*self);
     }
 }
@@ -240,9 +231,10 @@ static void keep(struct buf *copy, struct rg_bytes *bytes)
 static void start_command(struct jobs *self, struct place *place)
 {
     const struct rg_record *record = &place->job.record;
+    const struct rg_place at = member_place(self->member, record->offset);
     const struct exec_variable variables[] = {
-        {"RAILGUN_OFFSET", STR_FORMAT(32, "%llu", (unsigned long long) record->offset)},
-        {"RAILGUN_PARTITION", STR_FORMAT(32, "%u", (unsigned) place->job.lane->partition)},
+        {"RAILGUN_OFFSET", STR_FORMAT(32, "%llu", (unsigned long long) at.offset)},
+        {"RAILGUN_PARTITION", STR_FORMAT(32, "%u", (unsigned) at.partition)},
         {"RAILGUN_ATTEMPT", STR_FORMAT(32, "%u", record->attempt)},
         {"RAILGUN_EPOCH", STR_FORMAT(32, "%llu", (unsigned long long) record->epoch)},
         {"RAILGUN_NULL", rg_record_is_null(record) ? "true" : ""},
@@ -262,77 +254,83 @@ static void start_command(struct jobs *self, struct place *place)
     }
 }
 
-/* Each lane fetches ahead, although the places may be filled from others. */
-static void give_back_unasked(struct jobs *self, uint64_t now_ms)
+static void start(struct jobs *self, struct place *place)
 {
-    for (uint32_t i = 0; i < self->member->lane_count; i++) {
-        if (now_ms >= self->supplies[i].asked_ms + AHEAD_MS) {
-            consumer_give_back_ahead(self->member->lanes[i].consumer);
-            self->supplies[i].has_given_back = true;
-        }
+    if (self->options.skips != NULL && self->options.skips(self->options.ud, &place->job.record)) {
+        place->job.outcome = JOB_SKIPPED;
+    } else {
+        place->is_queued = false;
+        start_command(self, place);
     }
 }
 
-/* Ask the lanes in turn. Returns the one that has a message, or NULL. */
-static const struct member_lane *take(struct jobs *self, uint64_t now_ms,
-                                      struct rg_record *ret_record)
+/* The oldest job that is ordered with this message, and not void; or NULL. */
+static struct place *find_in_order(struct jobs *self, uint64_t offset)
 {
-    uint32_t count = self->member->lane_count;
-    bool has_waited = false;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct member_lane *lane = &self->member->lanes[self->turn];
-        struct supply *supply = &self->supplies[self->turn];
-        int result =
-            supply->is_held ? RG_ERR_AGAIN : rg_consumer_next(lane->consumer, 0, ret_record);
-        /* It keeps its turn until the answer is due, or the nearest leader would always win. */
-        bool keeps_turn = result == RG_ERR_AGAIN && supply->has_given_back && !has_waited &&
-                          consumer_expects_us(lane->consumer) != 0;
-        has_waited |= supply->has_given_back && now_ms < supply->asked_ms + AHEAD_MS;
-        supply->asked_ms = now_ms;
-        if (keeps_turn) {
-            self->busy_ms = now_ms;
-            return NULL;
-        }
-        supply->has_given_back = false;
-        self->turn = (self->turn + 1) % count;
-        if (result != RG_ERR_AGAIN) {
-            self->error = result;
-            return result == 0 ? lane : NULL;
+    struct rg_consumer *consumer = self->member->consumer;
+    LIST_EACH (struct place, place, &self->places, of_jobs) {
+        if (consumer_is_cumulative(consumer) && !place->job.is_stale &&
+            consumer_orders_together(consumer, place->job.record.offset, offset)) {
+            return place;
         }
     }
     return NULL;
 }
 
+/* The caller has settled this job. Start the next one that waits for it. After a nack, those come
+ * again anyway. */
+static void start_successor(struct jobs *self, const struct job *settled)
+{
+    struct place *next = NULL;
+    while ((next = find_in_order(self, settled->record.offset)) != NULL && next->is_queued &&
+           next->job.outcome == JOB_RUNNING) {
+        bool was_nacked = settled->outcome != JOB_DONE && !settled->is_stale;
+        next->job.is_stale = was_nacked || consumer_is_stale(self->member->consumer,
+                                                             next->job.record.offset, next->stamp);
+        if (next->job.is_stale || message_is_stopped()) {
+            end(next, JOB_INTERRUPTED, "");
+        } else {
+            start(self, next);
+        }
+    }
+}
+
 /* Returns whether a job has begun. */
-static bool begin(struct jobs *self, uint64_t now_ms)
+static bool begin(struct jobs *self)
 {
     const struct member *member = self->member;
     struct rg_record record;
-    const struct member_lane *lane = take(self, now_ms, &record);
-    if (lane == NULL) {
+    int result = rg_consumer_next(member->consumer, 0, &record);
+    if (result != 0) {
+        self->error = result != RG_ERR_AGAIN ? result : 0;
         return false;
     }
     struct place *place = MEM_NEW(struct place);
-    rg_job_begin(lane->consumer);
-    interrupt(self, lane, record.offset, record.offset, "its message has come again");
+    rg_job_begin(member->consumer);
+    /* in strict order, all later messages come again, too */
+    for (struct place *old; (old = find_in_order(self, record.offset)) != NULL &&
+                            old->job.record.offset >= record.offset;) {
+        interrupt(self, old->job.record.offset, old->job.record.offset,
+                  "its message has come again");
+        old->job.is_stale = true;
+    }
+    interrupt(self, record.offset, record.offset, "its message has come again");
     keep(&place->payload, &record.payload);
     keep(&place->key, &record.key);
     keep(&place->raw, &record.raw);
     record.id = (struct rg_bytes){0};
-    place->job = (struct job){.record = record, .lane = lane};
-    place->stamp = consumer_stamp(lane->consumer);
-    place->supply = &self->supplies[lane - member->lanes];
-    place->supply->is_held = consumer_is_cumulative(lane->consumer);
+    place->job = (struct job){.record = record};
+    place->stamp = consumer_stamp(member->consumer);
+    place->is_queued = true;
+    bool must_wait = find_in_order(self, record.offset) != NULL;
     list_push_back(&self->places, &place->of_jobs);
     self->place_count++;
-    INVARIANT(self->place_count <= self->options.places);
+    INVARIANT(self->place_count <= self->places_max);
     if (member->rate != 0) {
         self->paused_until_ms = self->started_ms + ++self->begun * 1000 / member->rate;
     }
-    if (self->options.skips != NULL && self->options.skips(self->options.ud, &record)) {
-        place->job.outcome = JOB_SKIPPED;
-    } else {
-        start_command(self, place);
+    if (!must_wait) {
+        start(self, place);
     }
     return true;
 }
@@ -346,7 +344,7 @@ static void wait_for_news(struct jobs *self, uint64_t now_ms)
     eventfd_t wakeups = 0;
     self->waits[0] = (struct pollfd){.fd = self->member->wakeup, .events = POLLIN};
     LIST_EACH (struct place, place, &self->places, of_jobs) {
-        count += exec_waits(&place->exec, self->waits + count);
+        count += place->is_queued ? 0 : exec_waits(&place->exec, self->waits + count);
     }
     /* whatever the results, the next turn looks at everything */
     (void) poll(self->waits, count, (int) min_u64(wait_ms, LOOK_MS));
@@ -355,7 +353,10 @@ static void wait_for_news(struct jobs *self, uint64_t now_ms)
 
 int jobs_next(struct jobs *self, uint64_t wanted, const struct job **ret_job)
 {
-    place_free(self->returned);
+    if (self->returned != NULL) {
+        start_successor(self, &self->returned->job);
+    }
+    place_free(self, self->returned);
     if (message_is_stopped()) {
         drain(self);
         wanted = 0;
@@ -363,9 +364,8 @@ int jobs_next(struct jobs *self, uint64_t wanted, const struct job **ret_job)
     struct place *place = self->returned = find_ended(self);
     uint64_t now_ms = ctl_now_ms();
     bool may_begin = self->error == 0 && now_ms >= self->paused_until_ms &&
-                     self->place_count < min_u64(wanted, self->options.places);
-    bool has_begun = place == NULL && may_begin && begin(self, now_ms);
-    give_back_unasked(self, now_ms);
+                     self->place_count < min_u64(wanted, self->places_max);
+    bool has_begun = place == NULL && may_begin && begin(self);
     self->asked_ms = now_ms;
     if (!may_begin || self->place_count != 0) {
         self->busy_ms = now_ms;
@@ -374,7 +374,8 @@ int jobs_next(struct jobs *self, uint64_t wanted, const struct job **ret_job)
         struct job *job = &place->job;
         list_remove(&place->of_jobs);
         self->place_count--;
-        job->is_stale |= consumer_is_stale(job->lane->consumer, job->record.offset, place->stamp);
+        job->is_stale |=
+            consumer_is_stale(self->member->consumer, job->record.offset, place->stamp);
         job->reason = buf_text(&place->reason);
         *ret_job = job;
         return 0;

@@ -9,7 +9,6 @@
 enum { JOBS_PLACES_MAX = 1000 };
 
 struct jobs_options {
-    uint64_t places;
     size_t output_max; /* 0: commands print to our standard output */
     bool (*skips)(const void *ud, const struct rg_record *record); /* may be NULL */
     const void *ud;
@@ -25,7 +24,6 @@ enum job_outcome {
 
 struct job {
     struct rg_record record; /* without its id */
-    const struct member_lane *lane;
     enum job_outcome outcome;
     bool is_stale;      /* the message was taken back: settling it could hit its next delivery */
     const char *reason; /* of JOB_FAILED */

@@ -3,13 +3,11 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <sys/eventfd.h>
 
 #include "client/consume/wakeup.h"
 #include "common/base/backoff.h"
 #include "common/base/hash.h"
-#include "common/base/mem.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
 #include "common/store/fs.h"
@@ -21,13 +19,19 @@
 #include "adminctl/records/message.h"
 
 enum { RETRY_FIRST_MS = 100, RETRY_MAX_MS = 60000 };
-enum { TURN_MESSAGES = 256, TOPIC_PREFETCH_BYTES = 16 << 20 };
+
+struct rg_place member_place(const struct member *self, uint64_t position)
+{
+    const struct partitions *chosen = self->ctl->partitions;
+    return chosen->wants_whole ? rg_place_of(self->ctl->client, self->stream, position)
+                               : (struct rg_place){chosen->current, position};
+}
 
 /* What happens to all partitions is said once. */
 static void tell(struct member *self, const char *text)
 {
     uint64_t hash = hash_bytes(span_of(text), 0);
-    if (self->lane_count == 1 || hash != self->last_event) {
+    if (!self->ctl->partitions->is_whole || hash != self->last_event) {
         ctl_note("%s", text);
     }
     self->last_event = hash;
@@ -49,17 +53,16 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
         [RG_EVENT_RESUMED] = "RESUMED",
         [RG_EVENT_SEEK] = "SEEK: the position of the group was changed",
     };
-    struct member_lane *lane = ud;
-    struct member *self = lane->member;
+    struct member *self = ud;
     (void) consumer;
     if (event->type == RG_EVENT_CLOSED && event->code != 0) {
         atomic_store(&self->closed_code, event->code); /* printed once, when the command ends */
     }
     if (event->type == RG_EVENT_UP || event->type == RG_EVENT_DOWN) {
-        lane->is_down = event->type == RG_EVENT_DOWN;
-        lane->is_paused = false; /* a pause that lasts is announced again */
+        self->is_down = event->type == RG_EVENT_DOWN;
+        self->is_paused = false; /* a pause that lasts is announced again */
     } else if (event->type == RG_EVENT_PAUSED || event->type == RG_EVENT_RESUMED) {
-        lane->is_paused = event->type == RG_EVENT_PAUSED;
+        self->is_paused = event->type == RG_EVENT_PAUSED;
     } else if (event->type == RG_EVENT_CORRUPT) {
         self->has_skipped = true;
     }
@@ -73,12 +76,13 @@ static void on_event(void *ud, struct rg_consumer *consumer, const struct rg_eve
     }
     LOCAL_BUF(text);
     buf_append_text(&text, names[event->type]);
+    struct rg_place first = member_place(self, event->first);
     if (event->first != 0) {
-        buf_printf(&text, " [%llu, %llu]", (unsigned long long) event->first,
-                   (unsigned long long) event->last);
+        buf_printf(&text, " [%" PRIu64 ", %" PRIu64 "]", first.offset,
+                   member_place(self, event->last).offset);
     }
-    if (event->first != 0 && self->lane_count > 1) {
-        buf_printf(&text, " of partition %u", (unsigned) lane->partition);
+    if (event->first != 0 && self->ctl->partitions->is_whole) {
+        buf_printf(&text, " of partition %" PRIu32, first.partition);
     }
     if (event->epoch != 0) {
         buf_printf(&text, " (epoch %llu)", (unsigned long long) event->epoch);
@@ -131,7 +135,6 @@ int member_check(struct member *self)
     }
     options->on_gap = (enum rg_on_gap) self->on_gap;
     options->priority = (uint32_t) self->priority;
-    options->strict = true;
     options->prefetch_messages = (uint32_t) self->prefetch;
     if (self->command != NULL && self->max_work_ms == 0 && options_has(span_of("timeout"))) {
         ctl_note(
@@ -146,133 +149,111 @@ static void on_arrival(void *ud)
     (void) eventfd_write(self->wakeup, 1); /* it fails only far above 0 */
 }
 
-static int join_lane(struct member_lane *lane, const char *stream, unsigned flags)
+/* The library's default suits all but commands in an exclusive group, where each nack or takeover
+ * would cost thousands of messages an attempt. */
+static void choose_prefetch(struct member *self)
 {
-    struct member *self = lane->member;
+    const struct partitions *chosen = self->ctl->partitions;
+    if (self->prefetch == 0 && self->command != NULL) {
+        self->is_exclusive = strcmp(or_empty(self->mode), "exclusive") == 0; /* if it is new */
+        member_describe(self);
+        uint64_t partitions = chosen->is_whole ? chosen->count : 1;
+        self->options.prefetch_messages =
+            self->is_exclusive ? (uint32_t) min_u64(partitions, max_u64(self->concurrency, 1)) : 0;
+    }
+}
+
+/* For a topic, the answer has sums. Returns NULL after any error. */
+static Railgun__DescribeOk *describe(const struct member *self, bool only_settings)
+{
+    Railgun__DescribeOk *answer = NULL;
+    Railgun__Describe request = {MESSAGE(describe),
+                                 WITH(kind, RAILGUN__KIND__KIND_GROUP),
+                                 .name = borrowed(self->stream),
+                                 .group = borrowed(self->group),
+                                 WITH(scope, RAILGUN__SCOPE__SCOPE_TOPIC),
+                                 UNLESS_0(only_settings, only_settings)};
+    if (self->group != NULL && ASK_QUIETLY(self->ctl, &request, &answer, NULL) == 0 &&
+        answer->group == NULL) {
+        SCAN_FREE(&answer);
+    }
+    return answer;
+}
+
+static int open_consumer(struct member *self, unsigned flags)
+{
     struct rg_client *client = self->ctl->client;
+    const char *name = self->ctl->arguments[0];
     self->options.on_event = on_event;
-    self->options.ud = lane;
-    int result = rg_consume_with(client, stream, self->group, &self->options, self->filter, flags,
-                                 &lane->consumer);
+    self->options.ud = self;
+    int result = rg_consume_with(client, self->stream, self->group, &self->options, self->filter,
+                                 flags, &self->consumer);
     if (result == RG_OK && self->command == NULL) { /* jobs.c limits commands */
-        result = rg_consumer_limit_work(lane->consumer, (uint32_t) self->max_work_ms);
+        result = rg_consumer_limit_work(self->consumer, (uint32_t) self->max_work_ms);
     }
     if (result == RG_ERR_DIFFERS && self->group != NULL) {
         return ctl_fail_with(result, rg_last_error(client),
                              "compare with `adminctl group info`; leave the option out, or use "
                              "another group",
-                             "cannot join group '%s' of stream '%s'", self->group, stream);
+                             "cannot join group '%s' of stream '%s'", self->group, name);
     }
     if (result < 0) {
-        return ctl_fail(self->ctl, result, rg_last_error(client),
-                        "cannot join group '%s' of stream '%s'", or_empty(self->group), stream);
+        return CTL_FAIL_CALL(self->ctl, result, "cannot join group '%s' of stream '%s'",
+                             or_empty(self->group), name);
     }
-    if (self->lane_count > 1 || self->command != NULL) {
-        consumer_set_wakeup(lane->consumer, on_arrival, self);
+    if (self->command != NULL) {
+        consumer_set_wakeup(self->consumer, on_arrival, self);
     }
     return 0;
 }
 
-/* The library's default suits all but commands in an exclusive group, where each nack or takeover
- * would cost thousands of messages an attempt. Partitions share what is fetched ahead. */
-static void choose_prefetch(struct member *self, const char *stream)
+/* Only in an exclusive group do members wait for their turn. Returns 0 or an exit code. */
+static int check_priority(const struct member *self)
 {
-    struct rg_consume_options *options = &self->options;
-    if (options->prefetch_messages != 0) {
-        options->prefetch_messages = (uint32_t) max_u64(self->prefetch / self->lane_count, 1);
-    } else if (self->command != NULL) {
-        self->is_exclusive = strcmp(or_empty(self->mode), "exclusive") == 0; /* if it is new */
-        member_describe(self, stream);
-        options->prefetch_messages = self->is_exclusive ? 1 : 0;
-    }
-    if (self->lane_count > 1) {
-        options->prefetch_bytes = TOPIC_PREFETCH_BYTES / max_u64(self->lane_count, 4);
-    }
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    answer = self->priority != 0 ? describe(self, true) : NULL;
+    const Railgun__GroupSpec *spec = answer != NULL ? answer->group->spec : NULL;
+    return spec != NULL && spec->mode != RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE
+               ? ctl_usage("%s: --priority needs an exclusive group", self->verb)
+               : 0;
 }
 
-struct backlog {
-    bool is_known;
-    uint64_t waiting; /* messages that no member has */
-    uint64_t dead;
-};
-
-static struct backlog count_backlog(const struct member *self)
+int member_join(struct member *self, unsigned flags)
 {
+    LOCAL_MESSAGE(Railgun__DescribeOk, before);
+    static char address[PARTITIONS_ADDRESS_SIZE];
     const struct partitions *chosen = self->ctl->partitions;
-    struct backlog sum = {.is_known = self->group != NULL};
-    for (uint32_t i = 0; self->group != NULL && i < self->lane_count; i++) {
-        LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-        if (ask_describe(self->ctl, PARTITION_NAME(chosen->topic, chosen->current + i), self->group,
-                         NULL, &answer) != 0) {
-            sum.is_known = false;
-            continue;
-        }
-        sum.waiting += answer->group->lag - min_u64(answer->group->in_flight, answer->group->lag);
-        sum.dead += answer->group->dead;
-    }
-    return sum;
-}
-
-int member_join(struct member *self, const char *stream, unsigned flags)
-{
-    const struct partitions *chosen = self->ctl->partitions;
+    /* A plain stream may get more partitions, of which --partition 0 wants none. */
+    self->stream = chosen->exists || !chosen->wants_whole
+                       ? partitions_address(chosen->topic, chosen->wants_whole ? 1 : UINT32_MAX,
+                                            chosen->current, address)
+                       : chosen->topic;
     self->wakeup = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (self->wakeup < 0) {
         return ctl_refuse(RG_ERR_IO, "cannot wait for messages: %s", strerror(errno));
     }
-    self->lane_count = chosen->is_whole ? chosen->count : 1;
-    self->lanes = MEM_NEW_ARRAY(self->lane_count, struct member_lane);
-    self->dead_before = self->idle_ms != 0 ? count_backlog(self).dead : 0;
-    choose_prefetch(self, stream);
-    for (uint32_t i = 0; i < self->lane_count; i++) {
-        self->lanes[i] = (struct member_lane){.member = self, .partition = chosen->current + i};
-        int result = join_lane(
-            &self->lanes[i],
-            chosen->count > 1 ? PARTITION_ADDRESS(chosen->topic, chosen->count, chosen->current + i)
-                              : stream,
-            flags);
-        if (result != 0) {
-            member_leave(self, result);
-            return result;
-        }
+    before = self->needs_all && self->idle_ms != 0 ? describe(self, false) : NULL;
+    self->dead_before = before != NULL ? before->group->dead : 0;
+    choose_prefetch(self);
+    int result = open_consumer(self, flags);
+    if (result != 0) {
+        member_leave(self, result);
+        return result;
+    }
+    result = check_priority(self);
+    if (result != 0) {
+        member_leave(self, 0);
+        return result;
     }
     message_catch_stop();
     return 0;
 }
 
-static int take_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record)
-{
-    int result = RG_ERR_AGAIN;
-    for (uint32_t i = 0; i < self->lane_count && result == RG_ERR_AGAIN; i++) {
-        self->current = &self->lanes[self->lane];
-        result = rg_consumer_next(self->current->consumer, timeout_ms, ret_record);
-        if (result != 0 || ++self->taken == TURN_MESSAGES) {
-            self->lane = (self->lane + 1) % self->lane_count;
-            self->taken = 0;
-        }
-    }
-    return result;
-}
-
-int member_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record)
-{
-    struct pollfd arrival = {.fd = self->wakeup, .events = POLLIN};
-    eventfd_t wakeups = 0;
-    if (self->lane_count == 1 || timeout_ms == 0) {
-        return take_next(self, timeout_ms, ret_record);
-    }
-    (void) eventfd_read(self->wakeup, &wakeups); /* there may be none */
-    int result = take_next(self, 0, ret_record);
-    return result == RG_ERR_AGAIN && poll(&arrival, 1, (int) timeout_ms) > 0
-               ? take_next(self, 0, ret_record)
-               : result;
-}
-
-void member_describe(struct member *self, const char *stream)
+void member_describe(struct member *self)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    if (self->group == NULL || self->options.ephemeral ||
-        ask_describe(self->ctl, stream, self->group, NULL, &answer) != 0) {
+    answer = !self->options.ephemeral ? describe(self, true) : NULL;
+    if (answer == NULL) {
         return;
     }
     const Railgun__GroupSpec *spec = answer->group->spec;
@@ -296,57 +277,46 @@ uint64_t member_retry_ms(const struct member *self, const struct rg_record *reco
 
 void member_leave(struct member *self, int result)
 {
-    for (uint32_t i = 0; i < self->lane_count; i++) {
-        const struct member_lane *lane = &self->lanes[i];
-        self->obstacle = lane->is_down     ? RG_ERR_CLOSED
-                         : lane->is_paused ? RG_ERR_PAUSED
-                                           : self->obstacle;
+    struct rg_record record;
+    self->obstacle = self->is_down ? RG_ERR_CLOSED : self->is_paused ? RG_ERR_PAUSED : 0;
+    int error = result == 0 ? rg_consumer_drain(self->consumer, 0) : result;
+    while (error == 0 || error == RG_ERR_AGAIN) {
+        error = rg_consumer_next(self->consumer, 100, &record);
     }
-    /* If the server has closed one partition's consumer, the others still leave in order. */
-    bool drains = result == 0 || (result == RG_ERR_CLOSED && self->lane_count > 1);
-    for (uint32_t i = 0; i < self->lane_count; i++) {
-        if (!drains || rg_consumer_drain(self->lanes[i].consumer, 0) != 0) {
-            rg_consumer_close(&self->lanes[i].consumer);
-        }
-    }
-    for (uint32_t i = 0; i < self->lane_count; i++) {
-        struct rg_record record;
-        int error = self->lanes[i].consumer != NULL ? 0 : RG_ERR_CLOSED;
-        while (error == 0 || error == RG_ERR_AGAIN) {
-            error = rg_consumer_next(self->lanes[i].consumer, 100, &record);
-        }
-        rg_consumer_close(&self->lanes[i].consumer);
-    }
+    rg_consumer_close(&self->consumer);
     fs_close(self->wakeup);
-    MEM_FREE(self->lanes);
-    self->current = NULL;
 }
 
 /* That no message has come for a while does not prove that none is left. */
 static int report_idle(const struct member *self)
 {
-    if (self->obstacle == RG_ERR_PAUSED) {
-        return ctl_fail_with(self->obstacle, "the group is paused", "see `adminctl group info`",
-                             "messages may be left");
-    }
-    if (self->obstacle != 0) {
+    LOCAL_MESSAGE(Railgun__DescribeOk, answer);
+    if (self->obstacle == RG_ERR_CLOSED) {
         return ctl_fail_with(self->obstacle, "the connection or the stream's leader is lost",
                              "see `adminctl cluster status`", "messages may be left");
     }
-    if (!self->has_failed) {
+    if (self->obstacle == 0 && !self->has_failed) {
         return CTL_OK;
     }
-    struct backlog left = count_backlog(self);
-    if (!left.is_known) {
+    answer = describe(self, false);
+    const Railgun__GroupInfo *info = answer != NULL ? answer->group : NULL;
+    if (self->obstacle == RG_ERR_PAUSED && (info == NULL || info->lag != 0)) {
+        return ctl_fail_with(self->obstacle, "the group is paused", "see `adminctl group info`",
+                             "messages are left");
+    }
+    if (info == NULL) {
         return ctl_refuse(RG_ERR_IO, "some messages have failed, and may be left");
     }
-    uint64_t died = left.dead - min_u64(self->dead_before, left.dead);
-    return left.waiting + died == 0
-               ? CTL_OK
-               : ctl_refuse(RG_ERR_IO,
-                            "not done: after failures, %" PRIu64
-                            " messages still wait, and %" PRIu64 " have become dead letters",
-                            left.waiting, died);
+    uint64_t waiting = info->lag - min_u64(info->in_flight, info->lag);
+    if (waiting != 0) {
+        return ctl_refuse(RG_ERR_IO, "not done: after failures, %" PRIu64 " messages still wait",
+                          waiting);
+    }
+    if (self->needs_all && info->dead > self->dead_before) {
+        return ctl_refuse(RG_ERR_IO, "not done: %" PRIu64 " messages have become dead letters",
+                          info->dead - self->dead_before);
+    }
+    return CTL_OK;
 }
 
 int member_report(struct member *self, int result)

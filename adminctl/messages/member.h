@@ -29,30 +29,26 @@ struct member {
     uint64_t prefetch;
     uint64_t priority;
     struct rg_consume_options options;
-    const char *command; /* NULL: none */
+    const char *command;  /* NULL: none */
+    uint64_t concurrency; /* of commands; 0: one at a time */
 
     /* set by member_join */
-    struct member_lane {
-        struct member *member;
-        struct rg_consumer *consumer;
-        uint32_t partition;
-        /* why no messages come; set by the library's thread */
-        _Atomic bool is_down;
-        _Atomic bool is_paused;
-    } * lanes; /* one for each chosen partition */
-    uint32_t lane_count;
-    uint32_t lane;  /* whose turn it is */
-    uint32_t taken; /* in this turn */
-    int wakeup;     /* an eventfd: a message may have come. Only with a command or several lanes */
-    uint64_t last_event;         /* a hash of its text; only for the library's thread */
-    struct member_lane *current; /* of the last message */
-    _Atomic int closed_code;  /* why the server ended the consumer; set by the library's thread */
+    const char *stream; /* as the library calls it: a whole topic, a partition, or a plain stream */
+    struct rg_consumer *consumer;
+    int wakeup;           /* an eventfd: a message may have come. Only with a command */
+    uint64_t dead_before; /* only with --idle: the group's dead letters */
+
+    /* set by the library's thread */
+    uint64_t last_event; /* a hash of its text */
+    _Atomic bool is_down;
+    _Atomic bool is_paused;
+    _Atomic int closed_code;  /* why the server ended the consumer */
     _Atomic bool has_skipped; /* damaged records */
-    uint64_t dead_before;     /* only with --idle: the group's dead letters */
 
     /* set by the caller, for member_report */
     bool was_idle;   /* it ends because of --idle */
     bool has_failed; /* the work on some message, at least once */
+    bool needs_all;  /* a dead letter is work that is left undone, too */
 
     /* set by member_leave */
     int obstacle; /* an rg_err that says why no messages came; 0: none */
@@ -99,13 +95,13 @@ struct member {
 
 /* Check the options. Returns 0, or another exit code after printing the error. */
 int member_check(struct member *self);
-/* Join the group; the client must be connected. `flags`: as for rg_consume_with. Returns 0, or
+/* Join the group in the chosen partitions; the client must be connected. `flags`: as for rg_consume_with. Returns 0, or
  * another exit code after printing the error. */
-int member_join(struct member *self, const char *stream, unsigned flags);
-/* Like rg_consumer_next, for all partitions in turn. For commands, see jobs.h. */
-int member_next(struct member *self, uint32_t timeout_ms, struct rg_record *ret_record);
+int member_join(struct member *self, unsigned flags);
+/* The partition and the offset that people know for the offset of a message. */
+struct rg_place member_place(const struct member *self, uint64_t position);
 /* Read the group's configuration. Errors are ignored. */
-void member_describe(struct member *self, const char *stream);
+void member_describe(struct member *self);
 /* When to deliver a message again after its command has failed, unless the user says so: the
  * group's back-off, or else a delay that doubles with each attempt. */
 uint64_t member_retry_ms(const struct member *self, const struct rg_record *record);

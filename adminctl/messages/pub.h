@@ -23,8 +23,6 @@ struct pub {
     const char *topic;
     uint32_t partitions;
     uint32_t partition;
-    uint32_t failed_partition; /* of failed_line, if that was answered in the background */
-    bool has_failed_partition;
     bool has_turned;
     bool is_spread; /* over more than one partition so far */
     char partition_name[NAME_SIZE_MAX + 1];

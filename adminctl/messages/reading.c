@@ -27,6 +27,7 @@ static struct {
     struct reading *wish;
     struct place places[KAFKA_PARTITIONS_MAX];
     uint32_t count;
+    uint32_t count_at_start;
 } topic;
 
 static bool is_done(void)
@@ -54,7 +55,7 @@ static int read_partition(struct ctl *ctl)
     struct rg_reader *reader = NULL;
     struct rg_start from =
         place->next != 0 ? (struct rg_start){RG_START_OFFSET, place->next}
-        : ctl->partitions->is_whole && ctl->partitions->current >= ctl->partitions->count
+        : ctl->partitions->is_whole && ctl->partitions->current >= topic.count_at_start
             ? (struct rg_start){RG_START_FIRST, 0} /* it was added meanwhile */
             : self->from;
     printing->partition = ctl->partitions->current;
@@ -145,13 +146,42 @@ static int follow(struct ctl *ctl)
     }
 }
 
+/* Its reader fails when a plain stream gets more partitions. Then follow all of them. */
+static int follow_plain(struct ctl *ctl)
+{
+    LOCAL_BUF(errors);
+    uint32_t count = 0;
+    ctl_hold_errors(&errors);
+    int result = read_partition(ctl);
+    ctl_hold_errors(NULL);
+    if (result != CTL_USAGE || partitions_count(ctl, ctl->partitions->topic, &count) != 0 ||
+        count == 1) {
+        ctl_print_held(&errors);
+        return result;
+    }
+    const struct partitions *plain = ctl->partitions;
+    struct partitions grown = *plain;
+    grown.count = topic.count = count;
+    grown.is_whole = true;
+    topic.places[0].next = topic.wish->printing.next;
+    topic.wish->printing.follow = false;
+    ctl->partitions = &grown;
+    result = follow(ctl);
+    ctl->partitions = plain;
+    return result;
+}
+
 int reading_run(struct reading *self, struct ctl *ctl)
 {
-    bool follows_all = self->printing.follow && ctl->partitions->is_whole;
+    const struct partitions *chosen = ctl->partitions;
+    bool follows_all = self->printing.follow && chosen->is_whole;
+    bool may_grow = self->printing.follow && chosen->wants_whole && self->to.at == RG_START_DEFAULT;
     topic.wish = self;
-    topic.count = ctl->partitions->count;
+    topic.count = topic.count_at_start = chosen->count;
     self->printing.follow &= !follows_all;
-    int result = follows_all ? follow(ctl) : partitions_read_each(ctl, read_partition, is_done);
+    int result = follows_all ? follow(ctl)
+                 : may_grow  ? follow_plain(ctl)
+                             : partitions_read_each(ctl, read_partition, is_done);
     topic.wish = NULL;
     return result;
 }

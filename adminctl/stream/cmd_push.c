@@ -18,6 +18,7 @@
 #include "adminctl/base/request.h"
 #include "adminctl/spec/configure.h"
 #include "adminctl/spec/ensure.h"
+#include "adminctl/stream/summary.h"
 
 enum { FORMAT_NOT_GIVEN = 99 };
 
@@ -61,7 +62,7 @@ static int check_server(struct ctl *ctl, const char *what)
     return result;
 }
 
-static uint32_t secrets_shown; /* one for each partition */
+static bool has_shown_secret;
 
 /* `secret` may be NULL. */
 static int show_result(const struct ctl *ctl, const char *result, const char *secret)
@@ -76,7 +77,7 @@ static int show_result(const struct ctl *ctl, const char *result, const char *se
     if (secret != NULL) {
         output_text(out, "secret", span_of(secret));
     }
-    secrets_shown += secret != NULL;
+    has_shown_secret |= secret != NULL;
     return report_end(&out);
 }
 
@@ -205,13 +206,8 @@ static int run_with_secrets(struct ctl *ctl, int (*run)(struct ctl *ctl))
     new_secret = buf_text(&secret);
     result = result == 0 ? partitions_each(ctl, run) : result;
     new_secret = new_headers = NULL;
-    if (secrets_shown != 0) {
+    if (has_shown_secret) {
         ctl_note("give the secret to the receiver: it is not shown again");
-    }
-    if (secrets_shown != 0 && ctl->partitions->is_whole && secrets_shown < ctl->partitions->count) {
-        ctl_note("warning: not all partitions have this secret. To give them the same one: "
-                 "adminctl push rotate %s %s --all-partitions",
-                 ctl->partitions->topic, ctl->arguments[1]);
     }
     return result;
 }
@@ -242,10 +238,29 @@ static int ensure_one(struct ctl *ctl)
     return result;
 }
 
+/* A secret that is made here must not go to only some partitions: they have one receiver. */
+static int check_one_secret(struct ctl *ctl)
+{
+    LOCAL_MESSAGE(Railgun__ListOk, page);
+    const Railgun__ListItem *push = NULL;
+    if (!ctl->partitions->is_whole || given_secret_file != NULL) {
+        return 0;
+    }
+    int result = summary_find(ctl, ctl->arguments[1], true, &page, &push);
+    if (result != 0 || push == NULL || push->uncommitted == 0) {
+        return result;
+    }
+    return ctl_refuse(ERR_DIFFERS,
+                      "cannot %s: only some partitions have it, and the others would get another "
+                      "secret. Give its secret with --secret-file, or choose one --partition",
+                      ctl->what);
+}
+
 static int push_ensure(struct ctl *ctl)
 {
-    return given_url != NULL ? run_with_secrets(ctl, ensure_one)
-                             : ctl_usage("push ensure: --url is needed");
+    int result =
+        given_url != NULL ? check_one_secret(ctl) : ctl_usage("push ensure: --url is needed");
+    return result != 0 ? result : run_with_secrets(ctl, ensure_one);
 }
 
 /* Give the push the secrets of `change`. Returns 0 or an exit code. */

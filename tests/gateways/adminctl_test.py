@@ -209,6 +209,7 @@ def test_an_option_without_effect_is_refused(node: Node) -> None:
             "consume s -g g --exec cat --format %k": "use --format or --exec, not both",
             "consume s -g g --reason why": "--reason needs --exec or --nack-every or --reject",
             "consume s -g shared --reject": "has no dead-letter stream",
+            "consume s -g shared --priority 2": "--priority needs an exclusive group",
             "es pub topic --count 3": "es pub: --count needs PAYLOAD",
             "es sub --sticky": "es sub: --sticky needs --group",
             "reply --to a --text b --idle 1s": "use --to or --idle, not both",

@@ -28,8 +28,9 @@ def test_an_idle_worker_fails_while_a_failed_message_is_left(node: Node) -> None
         do(node, f"{work} cat")
         do(node, f"{verb} jobs -g {group}.again --idle 2s --exec 'test $RAILGUN_ATTEMPT = 2'")
         do(node, f"group ensure jobs {group}.dying --dlq dead --dlq-max-failed 1")
-        said = do(node, f"{verb} jobs -g {group}.dying --idle 2s --exec false", FAILED)
-        assert "2 have become dead letters" in said, said
+    do(node, "consume jobs -g consume.dying --idle 2s --exec false")  # as the group is configured
+    said = do(node, "pipe jobs --to done -g pipe.dying --idle 2s --exec false", FAILED)
+    assert "2 messages have become dead letters" in said, said
 
 
 def test_an_idle_worker_of_a_paused_group_fails(node: Node) -> None:

@@ -2,9 +2,11 @@
 
 import json
 import os
+import shlex
 import subprocess
-from contextlib import closing
+from contextlib import ExitStack, closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import cycle
 from threading import Thread
 from typing import Any
 
@@ -171,6 +173,68 @@ def test_follow_sees_new_records_in_all_partitions(node: Node) -> None:
     assert sorted(file.read_text().split()) == sorted(VALUES * 2)
 
 
+def test_running_commands_follow_into_new_partitions(node: Node) -> None:
+    lines = "read {} -F", "consume {} -g c", "consume {} -g e --exec 'cat; echo'", "pipe {0} -g p --to {0}.out"
+    for topic, count in ("was.plain", 1), ("was.topic", 2):
+        script(node, f"stream ensure {topic} --partitions {count}")
+        script(node, f"stream ensure {topic}.out")
+        script(node, f"pub {topic} first")
+        files = [node.dir / f"{topic}.{i}" for i in range(len(lines))]
+        with ExitStack() as stack:
+            programs = []
+            for line, file in zip(lines, files):
+                command = node.command(*shlex.split(line.format(topic)), "-n", "61")
+                out = stack.enter_context(file.open("w"))
+                programs.append(stack.enter_context(subprocess.Popen(command, stdout=out)))
+                stack.callback(programs[-1].kill)
+            wait_for(lambda: all(file.read_text() for file in files[:3]))
+            wait_for(lambda: values(node, f"{topic}.out"))
+            script(node, f"stream set {topic} --partitions 5")
+            script(node, f"pub {topic} -K :")
+            assert [each.wait(PATIENCE) for each in programs] == [0] * len(lines)
+        got = [sorted(file.read_text().split()) for file in files[:3]]
+        assert [*got, values(node, f"{topic}.out")] == [[*VALUES, "first"]] * len(lines)
+    shown = script(node, "consume was.topic -g places -n 61 -f %P/%o\\n").stdout.split()
+    assert sorted(shown) == values(node, "was.topic", "-f %P/%o\\n")
+
+
+def test_events_follow_into_new_partitions(node: Node) -> None:
+    def has_seen_a_pause(verb: str, partition: int) -> bool:
+        script(node, f"group {verb} watched g --partition {partition}")
+        return "PAUSED" in file.read_text() and (not partition or "._p2" in file.read_text())
+
+    script(node, "stream ensure watched --partitions 2")
+    script(node, "group ensure watched g")
+    file, verbs = node.dir / "watched", cycle(("pause", "resume"))
+    with file.open("w") as out, subprocess.Popen(node.command("events", "watched"), stdout=out) as p:
+        try:
+            wait_for(lambda: has_seen_a_pause(next(verbs), 0))
+            script(node, "stream set watched --partitions 3")
+            wait_for(lambda: has_seen_a_pause(next(verbs), 2))
+        finally:
+            p.kill()
+
+
+def test_partition_0_has_a_name_of_its_own(node: Node) -> None:
+    fill(node, "named")
+    first = values(node, "named", "--partition 0")
+    assert values(node, "named._p0") == first != VALUES
+    assert result(node, "stream purge named._p0 --yes named._p0")["purged"] == len(first)
+    assert len(values(node, "named")) == 60 - len(first)
+
+
+def test_a_push_does_not_get_a_second_secret_in_further_partitions(node: Node) -> None:
+    script(node, "stream ensure signed --partitions 2")
+    ensure = f"push ensure signed hook --url http://{node.address('kafka')}/"
+    secret = node.dir / "secret"
+    secret.write_text(result(node, f"{ensure} --partition 0")["secret"])
+    assert "--secret-file" in script(node, ensure, 4).stderr
+    assert len(result(node, "push ls signed")) == 1
+    script(node, f"{ensure} --secret-file {secret}")
+    assert len(result(node, "push ls signed")) == 2
+    script(node, f"push delete signed hook --yes hook {ALL}")
+
+
 def test_names_that_only_kafka_allows(node: Node) -> None:
     def completed(line: str) -> list[str]:
         program, *words = node.command(*line.split())
@@ -262,7 +326,7 @@ def test_a_missing_partition_is_named_and_the_others_are_served(node: Node) -> N
     assert (purged["purged"], purged["failed_partitions"]) == (60 - lost, "1")
     assert "partition 1\n" in script(node, f"stream purge holed --yes holed {ALL}", 3).stdout
     assert len(result(node, f"stream verify holed {ALL}", 3)) == 3
-    assert "'holed._p1'" in script(node, f"pub holed -K : {ALL}", 3).stderr
+    assert "not stored in stream 'holed'" in script(node, "pub holed -K :", 3).stderr
     script(node, f"stream delete holed --yes holed {ALL}")
     script(node, f"stream undelete holed {ALL}", 3)
     assert len(streams(node, "holed")) == 3

@@ -277,7 +277,7 @@ def test_replicas_are_those_that_answer(_: Node) -> None:
         assert do(first, "group ls")[0]["state"] == "unavailable"
         assert "left out" in fails(first, "dlq ls", 5)
         wait_for(lambda: do(first, "stream ls --all-partitions -N t")[1]["unavailable"] == 2)
-        text = said(first, "get zoo k -N t --timeout 2s", 5)
+        text = said(first, "read zoo -N t --timeout 2s", 5)
         assert "no leader in partition 0 and 1 more" in text and "partitions 0-1" in text, text
         wait_for(lambda: do(first, "stream ls --all-partitions -N u")[0]["unavailable"] == 3)
         text = said(first, "read split -N u --timeout 2s", 5)
