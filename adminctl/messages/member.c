@@ -180,14 +180,14 @@ static Railgun__DescribeOk *describe(const struct member *self, bool only_settin
     return answer;
 }
 
-static int open_consumer(struct member *self, unsigned flags)
+static int open_consumer(struct member *self, const char *stream, unsigned flags)
 {
     struct rg_client *client = self->ctl->client;
     const char *name = self->ctl->arguments[0];
     self->options.on_event = on_event;
     self->options.ud = self;
-    int result = rg_consume_with(client, self->stream, self->group, &self->options, self->filter,
-                                 flags, &self->consumer);
+    int result = rg_consume_with(client, stream, self->group, &self->options, self->filter, flags,
+                                 &self->consumer);
     if (result == RG_OK && self->command == NULL) { /* jobs.c limits commands */
         result = rg_consumer_limit_work(self->consumer, (uint32_t) self->max_work_ms);
     }
@@ -218,6 +218,32 @@ static int check_priority(const struct member *self)
                : 0;
 }
 
+static void close_consumer(struct member *self, int result)
+{
+    struct rg_record record;
+    int error = result == 0 ? rg_consumer_drain(self->consumer, 0) : result;
+    while (error == 0 || error == RG_ERR_AGAIN) {
+        error = rg_consumer_next(self->consumer, 100, &record);
+    }
+    rg_consumer_close(&self->consumer);
+}
+
+/* The last N records are counted in each partition, so a new group begins in one after the other. */
+static int start_in_each(struct member *self, unsigned flags)
+{
+    const struct partitions *chosen = self->ctl->partitions;
+    if (!chosen->is_whole || self->options.start.at != RG_START_LAST_N || self->group == NULL) {
+        return 0;
+    }
+    int result = 0;
+    for (uint32_t i = 0; result == 0 && i < chosen->count; i++) {
+        result = open_consumer(self, PARTITION_ADDRESS(chosen->topic, chosen->count, i), flags);
+        close_consumer(self, result);
+    }
+    self->options.start = (struct rg_start){0};
+    return result;
+}
+
 int member_join(struct member *self, unsigned flags)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, before);
@@ -235,7 +261,8 @@ int member_join(struct member *self, unsigned flags)
     before = self->needs_all && self->idle_ms != 0 ? describe(self, false) : NULL;
     self->dead_before = before != NULL ? before->group->dead : 0;
     choose_prefetch(self);
-    int result = open_consumer(self, flags);
+    int result = start_in_each(self, flags);
+    result = result != 0 ? result : open_consumer(self, self->stream, flags);
     if (result != 0) {
         member_leave(self, result);
         return result;
@@ -277,13 +304,8 @@ uint64_t member_retry_ms(const struct member *self, const struct rg_record *reco
 
 void member_leave(struct member *self, int result)
 {
-    struct rg_record record;
     self->obstacle = self->is_down ? RG_ERR_CLOSED : self->is_paused ? RG_ERR_PAUSED : 0;
-    int error = result == 0 ? rg_consumer_drain(self->consumer, 0) : result;
-    while (error == 0 || error == RG_ERR_AGAIN) {
-        error = rg_consumer_next(self->consumer, 100, &record);
-    }
-    rg_consumer_close(&self->consumer);
+    close_consumer(self, result);
     fs_close(self->wakeup);
 }
 

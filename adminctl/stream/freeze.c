@@ -35,6 +35,7 @@ struct round {
     const struct key_filter *filter;
     Railgun__StreamSpec__Frozen step;
     bool is_first;
+    bool has_any;       /* stream that can be frozen */
     uint32_t partition; /* of --partition */
     bool is_held;       /* by members of a Kafka group */
     struct ctl *ctl;
@@ -70,7 +71,7 @@ static void look_at_named(struct round *self, const Railgun__ListItem *item)
     /* At first, the catalogue may have another step than the leader. */
     bool has_step = !self->is_first && item->has_next_offset &&
                     (given_undo ? item->frozen == 0 : item->frozen >= self->step);
-    unmatched_add(&self->named, span_of(item->name));
+    self->has_any = true;
     output_object(self->out, NULL);
     output_text(self->out, "stream", span_of(item->name));
     output_text(self->out, "state", span_of(given_undo ? "open" : "frozen"));
@@ -112,6 +113,9 @@ static void look_at_other(struct round *self, const Railgun__ListItem *item)
 static int look(void *ud, const Railgun__ListItem *item)
 {
     struct round *self = ud;
+    if (is_named(self, span_of(item->name))) {
+        unmatched_add(&self->named, span_of(item->name));
+    }
     if (item->spec != NULL && item->spec->transient) { /* it has no copy, and must be able to end */
         return 0;
     }
@@ -123,6 +127,21 @@ static int look(void *ud, const Railgun__ListItem *item)
         look_at_other(self, item);
     }
     return 0;
+}
+
+/* A mistyped name would leave its stream open. An undo may name a stream that was deleted since. */
+static int check_names(const struct round *self)
+{
+    const char *matchers = self->ctl->partitions->topic;
+    if (!self->has_any) {
+        return ctl_refuse(ERR_NOT_FOUND, "no stream matches '%s', other than copies", matchers);
+    }
+    bool is_start = self->is_first && self->step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES;
+    bool has_all = !is_start || unmatched_warn(span_of(matchers), buf_span(&self->named), "stream");
+    return has_all || given_undo
+               ? 0
+               : ctl_refuse(ERR_NOT_FOUND,
+                            "nothing was frozen: correct the names, or leave them out");
 }
 
 /* Bring all named streams to this step. The last step prints them. */
@@ -140,18 +159,10 @@ static int take_step(struct ctl *ctl, const struct key_filter *filter,
         Railgun__List list = {MESSAGE(list), .kind = RAILGUN__KIND__KIND_STREAM,
                               WITH(counts, true)};
         int result = namespaces_walk(ctl, &list, "list the streams", look, &round);
+        result = result != 0 ? result : check_names(&round);
         result =
             result != 0 ? result : parallel_each(ctl, buf_span(&round.lacking), set_step, &round);
         buf_release(&round.lacking);
-        if (result == 0 && round.named.size == 0) {
-            result = ctl_refuse(ERR_NOT_FOUND, "no stream matches '%s', other than copies",
-                                ctl->partitions->topic);
-        } else if (result == 0 && round.is_first &&
-                   step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_YES) {
-            /* The same list may be given again after a stream was deleted. */
-            (void) unmatched_warn(span_of(ctl->partitions->topic), buf_span(&round.named),
-                                  "stream");
-        }
         buf_release(&round.named);
         if (result == 0 && round.error == 0 &&
             step != RAILGUN__STREAM_SPEC__FROZEN__FROZEN_CLOSING) {

@@ -98,6 +98,12 @@ def test_an_import_refuses_fields_that_it_would_lose(node: Node) -> None:
     assert do(node, "read imported") == "a\n"
 
 
+def test_a_freeze_with_a_mistyped_name_freezes_nothing(node: Node) -> None:
+    do(node, "stream ensure orders")
+    assert "'bils'" in do(node, "stream freeze orders,bils", NOT_FOUND)
+    do(node, "pub orders x")
+
+
 def test_a_publisher_that_is_stopped_fails(node: Node) -> None:
     command = node.command("es", "pub", "ticks", "x", "-n", "1M", "--rate", "50")
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as publisher:

@@ -126,6 +126,9 @@ def test_an_offset_needs_one_partition(node: Node) -> None:
     assert values(node, "places", "--partition 3 --from 2 --to 4 -f %P/%o\\n") == ["3/2", "3/3"]
     assert len(values(node, "places", f"{ALL} --from -3 --to -1")) == 8
     assert len(values(node, "places", f"{ALL} -n 33")) == 33
+    last = script(node, "consume places -g last --from -2 -n 8 -f %p/%a\\n").stdout.split()
+    assert sorted(last) == values(node, "places", "--from -2 -f %p/1\\n")
+    assert result(node, "group info places last")["lag"] == 0
     script(node, "read places --partition 4", 3)
     script(node, f"read places --partition 1 {ALL}", 2)
 

@@ -176,15 +176,15 @@ def test_a_restored_stream_is_still_a_promoted_one(node: Node) -> None:
         assert forks == {"a": 3, "b": 3} and "later" in again.do("read a")
 
 
-def test_a_freeze_tells_of_a_typo_and_of_an_interruption(node: Node) -> None:
+def test_a_freeze_tells_of_an_interruption(node: Node) -> None:
     peer = Peer(node.address("nats"))
     stream(peer, "held")
     consumer(peer, "held.g")
     publish(peer, "held", "a")
     peer.pull("held.g", 1)
-    command = node.command("stream", "freeze", "held,typo")
+    command = node.command("stream", "freeze", "held")
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as freeze:
-        assert freeze.stderr and "no stream matches 'typo'" in freeze.stderr.readline()
+        assert freeze.stderr and "stream 'held' waits for" in freeze.stderr.readline()
         freeze.terminate()
         assert "the groups stay closed" in freeze.stderr.read()
     assert freeze.returncode < 0
