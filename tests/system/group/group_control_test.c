@@ -10,7 +10,7 @@
 
 #include "client/railgun.h"
 
-enum { LONG_MS = 30000, OK = 0, NOT_FOUND = 3, CONFLICT = 4 };
+enum { LONG_MS = 30000, OK = 0, NOT_FOUND = 3, CONFLICT = 4, UNAVAILABLE = 5 };
 
 static const char *const stream = "orders";
 static const char *const group = "workers";
