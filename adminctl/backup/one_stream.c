@@ -8,7 +8,7 @@
 static int describe(struct ctl *ctl, const char *stream, Railgun__DescribeOk **ret_answer)
 {
     Railgun__Describe request = {MESSAGE(describe), WITH(kind, RAILGUN__KIND__KIND_STREAM),
-                                 .name = borrowed(stream)};
+                                 .name = borrowed(stream), WITH(partitions, true)};
     int error = ASK_QUIETLY(ctl, &request, ret_answer, NULL);
     return error == 0 && (*ret_answer)->stream == NULL ? ERR_PROTOCOL : error;
 }
@@ -17,7 +17,11 @@ int one_stream_open(struct ctl *ctl, const char *stream, struct rg_start start,
                     struct rg_reader **ret_reader)
 {
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
-    bool is_topic = describe(ctl, stream, &answer) == 0 && answer->stream->n_partition_streams > 1;
+    int error = describe(ctl, stream, &answer);
+    if (error != 0) {
+        return error;
+    }
+    bool is_topic = answer->stream->n_partition_streams > 1;
     return rg_reader_open(ctl->client, is_topic ? answer->stream->partition_streams[0] : stream,
                           start, ret_reader);
 }

@@ -191,6 +191,20 @@ def test_a_raw_export_refuses_a_payload_that_an_import_would_split(node: Node) -
     assert not file.exists()
 
 
+def test_each_partition_is_saved_with_only_its_own_records(node: Node) -> None:
+    old, new = Site(node, "spread"), Site(node, "gathered")
+    old.do("stream ensure t --partitions 3")
+    records = ["a1\na2\n", "b1\nb2\nb3\n", "c1\n"]
+    for partition, lines in enumerate(records):
+        old.do(f"pub t --partition {partition}", lines)
+    old.do("stream remove t --partition 0 --offsets 2 --yes t")
+    records[0] = "a1\n"
+    assert old.do("stream export t --format raw") == "".join(records)
+    assert old.do("stream export t --format raw --partition 0 --from 1") == records[0]
+    carry(old, new, "t")
+    assert [new.do(f"read t --partition {partition}") for partition in range(3)] == records
+
+
 def test_a_file_with_a_part_of_a_topic_is_no_restored_topic(node: Node) -> None:
     site, file = Site(node, "parted"), node.dir / "part.tar"
     site.do("stream ensure t --partitions 3")
