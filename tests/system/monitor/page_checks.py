@@ -236,14 +236,13 @@ def work_does_not_follow_the_user_to_another_namespace(page: Browser, cluster: C
         """Promise.all(["address", "api", "partitions"].map((name) =>
           import(`/dashboard/${name}.js`))).then(async ([{ remember }, { get }, each]) => {
           const parts = Array(2).fill({ names: ["streams", "orders"] }), step = async () => {};
-          const work =
-            [get(parts[0].names), each.askEach(parts, step), each.changeEach(parts, step)];
+          const work = [get(parts[0].names), each.askEach(parts, step),
+            each.preview("DELETE", parts[0].names, {})];
           remember({ namespace: "blue" });
           return Promise.all(work.map((one) => one.then(() => "done", String)));
         })"""
     )
     assert all("another namespace" in one for one in outcomes), outcomes
-    assert "1 of 2 partitions changed" in outcomes[2], outcomes
 
 
 def every_view_fits_a_phone_and_keeps_the_focus(page: Browser, cluster: Cluster) -> None:
