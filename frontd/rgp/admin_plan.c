@@ -121,7 +121,10 @@ static void say_compacted(struct plan *plan)
     char room[NAME_SIZE_MAX];
     struct span topic;
     LOCAL_BUF(settings);
-    (void) kafka_partition_in(span_of(part->name), stream_of(part).spec, &topic); /* any number */
+    if (kafka_partition_in(span_of(part->name), stream_of(part).spec, &topic) != 0 &&
+        !plan->admin->is_in_topic) {
+        return; /* it only has a name like a partition */
+    }
     const struct catalog_stream *first =
         session_stream(session, kafka_partition_name(topic, 0, room));
     if (first != NULL) {

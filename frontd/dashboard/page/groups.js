@@ -213,7 +213,7 @@ function inOneStream(scope, head) {
     patch(loss, Boolean(info.push_lost) && "The stream has removed " +
       `${format.plural(info.push_lost ?? 0, "record")} that the receiver never got.`);
     patch(warning, info.is_paused && `The group is paused: ${info.paused}. `, pushProblem(info),
-      info.dying > 0 && `The dead-letter stream ${Object(info.spec?.dlq).stream} has not taken ` +
+      info.dying > 0 && `The dead-letter stream ${info.spec?.["dlq.stream"]} has not taken ` +
         `${format.plural(info.dying, "message")} yet. If it is deleted or full, the group may ` +
         "get no new messages. ");
     patch(tiles, tile("Lag", format.count(info.lag)),

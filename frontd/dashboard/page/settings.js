@@ -150,7 +150,7 @@ async function planCreation(kind, names, body, scope) {
     const { result, secret } = await ensure(path, { mode: "create-only" }, body);
     if (result === "unchanged") throw taken;
     if (secret) {
-      tell("The secret of the push", h("pre", { class: "secret", tabindex: 0 }, secret),
+      await tell("The secret of the push", h("pre", { class: "secret", tabindex: 0 }, secret),
         note("The receiver verifies requests with it. Copy it now: it is not shown again."));
     }
     go(names, only(scope?.partition));

@@ -198,7 +198,7 @@ def a_plan_warns_before_it_harms_a_kafka_topic(page: Browser, cluster: Cluster) 
             else:
                 page.shows(f"only partition {partition} of", "state is compacted", within=TOP)
             page.wait("all('dialog').map((one) => one.close()).length == 0")
-        cluster.ctl("stream", "delete", name, "--now", "--yes", name)
+        cluster.ctl("stream", "delete", name, "--all-partitions", "--now", "--yes", name)
 
 
 def a_group_is_created_and_its_dead_letters_are_handled(page: Browser, cluster: Cluster) -> None:

@@ -17,6 +17,7 @@ def seek_to_the_end(page: Browser, cluster: Cluster, stream: str, group: str) ->
     page.shows(stream, "Done up to offset")
     page.click("Seek…")
     page.run("$('dialog select').value = 'latest'")
+    page.run("$('dialog select').dispatchEvent(new Event('change'))")
     page.click("Seek")
 
 
