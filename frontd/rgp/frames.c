@@ -245,6 +245,11 @@ int session_take(struct session *self, const struct frame_view *view, struct pay
     return result < 0 ? result : 0;
 }
 
+static int session_admit(struct session *self, const struct frame_view *view)
+{
+    return frame_admit(self, view, frame_kind_of(view));
+}
+
 int session_frame(void *ud, struct span frame, struct payload *owner)
 {
     struct session *self = ud;
@@ -261,7 +266,7 @@ int session_frame(void *ud, struct span frame, struct payload *owner)
         conn_fail(self->conn, ERR_HELLO_REQUIRED, NULL);
         return 0;
     }
-    return partitions_frame(self, &view, owner, session_take);
+    return partitions_frame(self, &view, owner, session_admit, session_take);
 }
 
 static void session_room(void *ud)

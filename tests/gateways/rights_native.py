@@ -279,7 +279,8 @@ row("transact LIST", stream("sub"), of_stream)
 row("consume", group("consume"), of_group)
 row("consume, without a group", stream("consume"), of_stream)
 row("consume, with dead letters", both(group("consume"), sends_dead_letters),
-    lambda t: of_group(t) | {"spec": {"dlq": {"stream": t.txn}}})
+    lambda t: {"stream": f"{t.name}._p{t.partition}", "group": t.group,
+               "spec": {"dlq": {"stream": t.txn}}})
 row("pending", group("consume"), of_group)
 row("settle ACK NACK REJECT EXTEND", group("consume"), of_group, receipts=RECEIPT)
 row("txn", group("consume"), of_group, receipts=RECEIPT)

@@ -23,9 +23,9 @@ ROUNDS = int(os.environ.get("ROUNDS") or 20)
 PORTS = "--kafka-port", "0", "--nats-port", "0", "--nats-monitor-port", "0", "--amqp-port", "0"
 
 
-def furnish(node: Node) -> str:
+def furnish(node: Node, partitions: int = 2) -> str:
     """Create what the model names. Return the token of the user under test."""
-    create(node, **dict.fromkeys(NAMES, 2))
+    create(node, **dict.fromkeys(NAMES, partitions))
     owner = rights_native.Link(node, "")
     for name in NAMES:
         for partition in 0, 1:
@@ -43,7 +43,8 @@ def try_table(table: Table, draw: Callable[[Random], Rights] = draw_rights) -> N
     with Node(*PORTS) as node:
         listed, known = table.requests(node), {key.partition(",")[0] for key in table.rows}
         assert listed == known, f"no row: {listed - known}; no request: {known - listed}"
-        link = table.connect(node, furnish(node))
+        # JetStream reads no topic with several partitions. The rules know partitions by name.
+        link = table.connect(node, furnish(node, 1 if table is rights_nats.TABLE else 2))
         for rights in users:
             replace_rights(node, "drawn", *rights.options())
             for key, row in table.rows.items():
