@@ -170,11 +170,11 @@ static int route(struct session *session, const struct frame_view *view, struct 
         return pass_to_first(session, view, handle, real);
     }
     const struct catalog_stream *stream = session_stream(session, name);
-    if (stream == NULL || stream->partitions < 2) {
+    if (stream == NULL || stream->partitions < 2 || session_names_streams(session)) {
         return handle(session, view, owner);
     }
     const struct whole whole = {session, view, owner, handle, topic_begun_by(stream)};
-    if (whole.topic.count == 1 || session_names_streams(session) ||
+    if (whole.topic.count == 1 ||
         (!auth_sees(session, name) && !session_is_marked(session, view->corr, SESSION_CORR_OWN))) {
         return whole_pass(&whole);
     }

@@ -68,17 +68,20 @@ static void add_group(struct catalog *self, const struct catalog_group *model,
     catalog_tell(self, &(struct catalog_change){.kind = CATALOG_GROUP_PUT, .group = group});
 }
 
-/* Does the topic have the group in all partitions below this one? */
+/* Has the topic had the group in all partitions below this one, before the command at `now_us`? */
 static bool is_of_whole_topic(const struct catalog *self, const struct catalog_group *model,
-                              int64_t partition)
+                              int64_t partition, uint64_t now_us)
 {
-    for (int64_t i = 1; i < partition; i++) {
+    for (int64_t i = partition - 1; i > 0; i--) {
         const struct catalog_stream *stream = stream_at(self, model->stream, i);
         if (stream != NULL && catalog_group_of(self, stream, span_of(model->name)) == NULL) {
             return false;
         }
+        if (stream != NULL && stream->created_us == now_us) {
+            break; /* the lower ones were searched for this partition */
+        }
     }
-    return may_follow(model);
+    return may_follow(model) && model->created_us != now_us;
 }
 
 /* The partitions from `from` to before `to` are new. Their streams may be missing. */
@@ -86,7 +89,7 @@ static void add_groups(struct catalog *self, const struct catalog_stream *first,
                        int64_t to, uint64_t now_us)
 {
     LIST_EACH (const struct catalog_group, model, &first->groups, link) {
-        if (!is_of_whole_topic(self, model, from)) {
+        if (!is_of_whole_topic(self, model, from, now_us)) {
             continue;
         }
         for (int64_t i = from; i < to; i++) {
@@ -129,7 +132,7 @@ struct catalog_growth catalog_topics_growth(const struct catalog *self,
         return growth;
     }
     LIST_EACH (const struct catalog_group, model, &first->groups, link) {
-        if (is_of_whole_topic(self, model, (int64_t) old)) {
+        if (is_of_whole_topic(self, model, (int64_t) old, UINT64_MAX)) {
             growth.groups += request->wanted.numbers[SPEC_STREAM_PARTITIONS] - old;
             growth.has_push |= spec_is_push(&model->spec);
         }

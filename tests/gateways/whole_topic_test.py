@@ -104,6 +104,8 @@ class Consumer:
     def receive(self) -> Fields:
         frame = self.link.receive()
         assert frame.get("channel") == 1 or "ping" in frame, frame
+        if "ping" in frame:
+            self.link.send("pong", decode("Ping", frame["ping"]))
         if "deliver" in frame:
             deliver = decode("Deliver", frame["deliver"])
             position = deliver["base_offset"] - 1
@@ -275,6 +277,44 @@ def test_a_consumer_ends_with_any_of_its_groups(node: Node) -> None:
     assert "delete_ok" in link.ask("delete", {"kind": "GROUP", "name": "ends._p2", "group": "g"})
     assert ERRORS[decode("Cancel", consumer.receive()["cancel"])["code"]] == "NOT_FOUND"
     assert group(node, "ends._p1", "g")["members"] == []
+
+
+def test_a_nack_in_strict_order_rewinds_only_its_partition(node: Node) -> None:
+    topic(node, "strict")
+    consumer = Consumer(node, "strict", "g", spec={"mode": "MODE_EXCLUSIVE"})
+    consumer.grant(1000)
+    got = sorted(consumer.take(len(KEYS)))
+    again = [message for message in got if message[0] >> SHIFT == 1][1:]
+    span = {"first": again[0][0], "last": again[0][0]}
+    consumer.link.send("ack", {"nacks": {"range": span, "delay_ms": 0}}, 1)
+    event = decode("GroupEvent", consumer.receive()["group_event"])
+    assert (event["partition"], decode("OffsetRange", event["range"])["first"]) == (1, again[0][0])
+    assert consumer.take(len(again)) == again
+    consumer.ack([max(each for each in got if each[0] >> SHIFT == i) for i in (0, 1)])
+    lags = [group(node, f"strict._p{i}", "g")["lag"] for i in range(3)]
+    assert lags == [0, 0, sum(position >> SHIFT == 2 for position, _ in got)]
+
+
+def test_a_consumer_goes_on_after_a_restart_of_logd(node: Node) -> None:
+    link = topic(node, "restart")
+    consumer = Consumer(node, "restart", "g")
+    consumer.grant(10)
+    seen = consumer.take(10)
+    node.kill("logd")
+    consumer.grant(1000)
+    while len(set(seen)) < len(KEYS):
+        seen += consumer.take(1)
+    assert sorted({text for _, text in seen}) == sorted(read(link, "restart")[0])
+
+
+def test_an_in_memory_group_resumes_in_each_partition(node: Node) -> None:
+    topic(node, "memory")
+    places = stored(node, "memory")
+    consumer = Consumer(node, "memory", "", resume=varint(3) + varint(5))
+    assert numbers(consumer.ok["floors"]) == [2, 4, 0]
+    rest = [key for key, (partition, offset) in places.items() if offset >= (3, 5, 1)[partition]]
+    consumer.grant(1000)
+    assert sorted(text for _, text in consumer.take(len(rest))) == sorted(rest)
 
 
 def test_a_transaction_sends_its_outputs_by_key(node: Node) -> None:
