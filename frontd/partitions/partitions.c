@@ -4,7 +4,6 @@
 
 #include "common/gateways/kafka_partitioner.h"
 
-#include "frontd/session/auth.h"
 #include "frontd/stream/channel.h"
 
 /* With this, the numbers of publishes to NAME._p0 do not mix with those to NAME. */
@@ -155,7 +154,7 @@ static int pass_to_first(struct session *session, const struct frame_view *view,
 }
 
 static int route(struct session *session, const struct frame_view *view, struct payload *owner,
-                 session_handler_fn *handle)
+                 partitions_admit_fn *admit, session_handler_fn *handle)
 {
     const struct rule *rule = &rules[view->field < sizeof(rules) / sizeof(*rule) ? view->field : 0];
     if (view->field == BODY(TXN)) {
@@ -174,20 +173,19 @@ static int route(struct session *session, const struct frame_view *view, struct 
         return handle(session, view, owner);
     }
     const struct whole whole = {session, view, owner, handle, topic_begun_by(stream)};
-    if (whole.topic.count == 1 ||
-        (!auth_sees(session, name) && !session_is_marked(session, view->corr, SESSION_CORR_OWN))) {
+    bool is_refused = rule->needs_partition != NULL && session_must_name_partition(session);
+    if (whole.topic.count == 1 || (rule->handle == NULL && !is_refused)) {
         return whole_pass(&whole);
     }
-    if (rule->handle != NULL) {
-        return rule->handle(&whole);
+    int result = admit(session, view);
+    if (result != 0) {
+        return result < 0 ? result : 0;
     }
-    return rule->needs_partition != NULL && session_must_name_partition(session)
-               ? whole_refuse(&whole, rule->needs_partition)
-               : whole_pass(&whole);
+    return is_refused ? whole_refuse(&whole, rule->needs_partition) : rule->handle(&whole);
 }
 
 int partitions_frame(struct session *session, const struct frame_view *view, struct payload *owner,
-                     session_handler_fn *handle)
+                     partitions_admit_fn *admit, session_handler_fn *handle)
 {
     struct fanout *fanout = (struct fanout *) session->tap;
     if (fanout != NULL &&
@@ -196,7 +194,7 @@ int partitions_frame(struct session *session, const struct frame_view *view, str
     }
     struct member *member = fanout != NULL ? hash64_get(fanout->members, view->channel) : NULL;
     int result =
-        member != NULL ? consumer_frame(member, view) : route(session, view, owner, handle);
+        member != NULL ? consumer_frame(member, view) : route(session, view, owner, admit, handle);
     if (session->tap != NULL) {
         (void) fanout_flush((struct fanout *) session->tap); /* or else its timer does */
     }
