@@ -357,17 +357,6 @@ static void joining_done(struct job *job)
 static const struct job_kind JOINING = {sizeof(struct joining), joining_answer, joining_done,
                                         consumer_job_end};
 
-/* Was the partition added after the group had begun? Then none of its records may be passed. */
-static bool is_later(const struct consumer *self, const struct topic *topic, uint32_t partition)
-{
-    const struct catalog *catalog = self->fanout->session->frontd->catalog;
-    const struct catalog_stream *stream = topic_partition(catalog, topic, partition);
-    const struct catalog_group *group =
-        catalog_find_group(catalog, topic->first, consume_view(buf_span(&self->consume)).group);
-    return self->is_open ||
-           (stream != NULL && group != NULL && group->created_us < stream->created_us);
-}
-
 /* Join the partitions below `count` that have no member yet. */
 static void join(struct consumer *self, struct job *job, const struct topic *topic, uint32_t count)
 {
@@ -383,7 +372,7 @@ static void join(struct consumer *self, struct job *job, const struct topic *top
         if (view_next_number(&resume, &start.offset) && start.offset != 0) {
             start.at = START(OFFSET);
         }
-        if (asked.resume.count != 0 || is_later(self, topic, member->partition)) {
+        if (asked.resume.count != 0 || self->is_open) {
             consume.start_view = &start;
         }
         consume.stream = topic_stream_name(topic, member->partition, room);
@@ -488,7 +477,8 @@ static bool follow_channel(struct fanout *fanout, struct channel *channel)
     }
     LOCAL_BUF(detail);
     channel_detach(fanout->session->frontd, channel->logd, channel->consumer, false);
-    attach_refuse(channel, ERR_BAD_REQUEST, topic_explain(&topic, "this client", &detail));
+    attach_refuse(channel, ERR_BAD_REQUEST,
+                  topic_explain(fanout->session, &topic, "this client", &detail));
     return true;
 }
 
@@ -511,7 +501,7 @@ static bool follow_topic(struct consumer *self)
     }
     if (count > POSITION_PARTITIONS_MAX) {
         consumer_end(self, (uint32_t) -ERR_BAD_REQUEST,
-                     span_of(topic_explain(&topic, TOO_MANY_PARTITIONS, &detail)));
+                     span_of(topic_explain(session, &topic, TOO_MANY_PARTITIONS, &detail)));
         return true;
     }
     make_room(self, count);

@@ -68,11 +68,16 @@ uint32_t topic_partition_of_key(const struct topic *topic, struct span key)
     return key.size != 0 ? kafka_partition_of_key(key, topic->count) : 0;
 }
 
-const char *topic_explain(const struct topic *topic, const char *what, struct buf *out)
+const char *topic_explain(const struct session *session, const struct topic *topic,
+                          const char *what, struct buf *out)
 {
     char room[NAME_SIZE_MAX];
     struct span first = topic->first->name;
     struct span last = topic_stream_name(topic, topic->count - 1, room);
+    if (session->has_marked_corrs) {
+        return "the stream is a Kafka topic with several partitions, which JetStream cannot read "
+               "or change as one: use a Kafka client, a Railgun library or HTTP";
+    }
     buf_printf(out,
                "'%.*s' has %u partitions, and %s needs one of them: name it as "
                "%.*s" TOPIC_FIRST_SUFFIX " to %.*s",
@@ -85,7 +90,7 @@ int whole_refuse(const struct whole *self, const char *what)
 {
     LOCAL_BUF(detail);
     return session_refuse(self->session, self->view, ERR_BAD_REQUEST,
-                          topic_explain(&self->topic, what, &detail));
+                          topic_explain(self->session, &self->topic, what, &detail));
 }
 
 int whole_pass(const struct whole *self)
@@ -153,6 +158,41 @@ static int pass_to_first(struct session *session, const struct frame_view *view,
     return publish_pass(fanout_of(session, handle), view, renamed.body);
 }
 
+/* A gateway that marks corrs checks rights itself, by the name that its client has given. So that
+ * name must not stand for another stream. */
+static bool knows_first_suffix(const struct session *session)
+{
+    return !session->has_marked_corrs && !session_names_streams(session);
+}
+
+static int pass_ensure_all(struct session *session, const struct frame_view *view,
+                           struct payload *owner, session_handler_fn *handle)
+{
+    struct ensure_all_view all;
+    struct frame_view renamed = *view;
+    bool has_renamed = false;
+    LOCAL_SECRET(body);
+    if (ensure_all_view_read(view->body, &all) != 0 ||
+        memmem(view->body.data, view->body.size, TOPIC_FIRST_SUFFIX, strlen(TOPIC_FIRST_SUFFIX)) ==
+            NULL) {
+        return handle(session, view, owner);
+    }
+    pb_append_without(&body, view->body, ENSURE_ALL__ENSURES);
+    VIEW_EACH (ensure, ensure, all.ensures) {
+        struct span real =
+            topic_real_name(session->frontd->catalog, session->namespace_, ensure.name);
+        size_t begin = pb_begin(&body, ENSURE_ALL__ENSURES);
+        buf_append(&body, ensure.encoded);
+        if (real.size != ensure.name.size && ensure.kind != RAILGUN__KIND__KIND_EXCHANGE) {
+            pb_append_bytes(&body, ENSURE__NAME, real);
+            has_renamed = true;
+        }
+        pb_end(&body, begin);
+    }
+    renamed.body = buf_span(&body);
+    return has_renamed ? fanout_pass_copy(session, handle, renamed) : handle(session, view, owner);
+}
+
 static int route(struct session *session, const struct frame_view *view, struct payload *owner,
                  partitions_admit_fn *admit, session_handler_fn *handle)
 {
@@ -160,12 +200,15 @@ static int route(struct session *session, const struct frame_view *view, struct 
     if (view->field == BODY(TXN)) {
         return commit_frame(session, view, owner, handle);
     }
+    if (view->field == BODY(ENSURE_ALL) && view->body.size != 0 && knows_first_suffix(session)) {
+        return pass_ensure_all(session, view, owner, handle);
+    }
     if (rule->name_field == 0) {
         return handle(session, view, owner);
     }
     struct span name = name_in(view->body, rule->name_field);
     struct span real = topic_real_name(session->frontd->catalog, session->namespace_, name);
-    if (real.size != name.size && is_about_stream(view, rule) && !session_names_streams(session)) {
+    if (real.size != name.size && is_about_stream(view, rule) && knows_first_suffix(session)) {
         return pass_to_first(session, view, handle, real);
     }
     const struct catalog_stream *stream = session_stream(session, name);

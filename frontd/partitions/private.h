@@ -116,7 +116,8 @@ typedef int whole_fn(const struct whole *self);
 whole_fn whole_pass;
 /* Refuse the frame, because `what` needs one partition. */
 int whole_refuse(const struct whole *self, const char *what);
-const char *topic_explain(const struct topic *topic, const char *what, struct buf *out);
+const char *topic_explain(const struct session *session, const struct topic *topic,
+                          const char *what, struct buf *out);
 /* Check the client's stream_id. Returns 0 if it is empty, or that of partition 0. */
 int whole_check_pin(const struct whole *self, struct span pin);
 /* Does the client always mean the stream of a name, because it handles partitions itself? */

@@ -1,5 +1,5 @@
-/* publish: sends each record of a batch to the partition of its key, and each timer to the partition
- * of its runs. Must never store only a part of an atomic batch, or a repeated batch twice. */
+/* publish: sends each record of a batch to the partition of its key, and finds timers. Must never
+ * store only a part of an atomic batch, or a repeated batch twice. */
 #include "frontd/partitions/private.h"
 
 #include "common/base/clock.h"
@@ -229,11 +229,10 @@ static bool place(const struct topic *topic, struct span batch, struct placing *
     struct placing placing = {0};
     int result = 0;
     for (struct batch_record record; (result = batch_next(&batch, &record)) == 1;) {
-        struct span key = record.has_timer ? timer_view(record.timer).key : record.key;
-        uint32_t partition = topic_partition_of_key(topic, key);
+        uint32_t partition = topic_partition_of_key(topic, record.key);
         placing.partition = placing.records++ == 0 ? partition : placing.partition;
         placing.is_spread |= partition != placing.partition;
-        placing.has_keys |= key.size != 0;
+        placing.has_keys |= record.key.size != 0;
     }
     *ret_placing = placing;
     return result == 0;
@@ -291,31 +290,27 @@ int whole_publish(const struct whole *self)
     return 0;
 }
 
-/* A timer waits in the partition that gets its runs, so any partition may have a name. */
+/* A name must have one timer, whatever its key is and however the topic grows. So timers are set
+ * in partition 0, as by a transaction. Kafka's producers may have set others in any partition. */
 int whole_timers(const struct whole *self)
 {
     struct timers_view timers;
-    struct placing placing;
     if (!session_must_name_partition(self->session) ||
         timers_view_check(self->view->body, &timers) != 0 ||
-        !place(&self->topic, timers.batch, &placing)) {
+        timers.op == RAILGUN__TIMERS__OP__SET) {
         return whole_pass(self);
     }
     if (timers.op == RAILGUN__TIMERS__OP__LIST) {
         return whole_refuse(self, "a list of timers");
     }
-    if (placing.is_spread) {
-        return whole_refuse(self, "a batch of timers whose keys belong to several partitions");
-    }
     struct job *job = job_new(fanout_of(self->session, self->handle), self->view, &PASSING);
+    timers.has_batch = false;
+    timers.batch = (struct span){0};
     for (uint32_t i = 0; i < self->topic.count; i++) {
         char room[NAME_SIZE_MAX];
         LOCAL_BUF(body);
-        if (timers.op != RAILGUN__TIMERS__OP__SET || i == placing.partition) {
-            timers.stream = topic_stream_name(&self->topic, i, room);
-            job_ask(job, i, job->channel, BODY(TIMERS), timers_view_write(&body, &timers),
-                    timers.batch.size);
-        }
+        timers.stream = topic_stream_name(&self->topic, i, room);
+        job_ask(job, i, job->channel, BODY(TIMERS), timers_view_write(&body, &timers), 0);
     }
     return 0;
 }

@@ -116,6 +116,17 @@ static const struct catalog_group *find_model(const struct session *self,
                : NULL;
 }
 
+/* A group that began before the partition was added is behind all records of the partition. */
+static bool would_skip_new_partition(const struct consume_view *consume,
+                                     const struct catalog_stream *stream,
+                                     const struct catalog_group *model)
+{
+    uint32_t at =
+        start_view(consume->has_start ? consume->start : group_spec_view(consume->spec).start).at;
+    return model != NULL && model->created_us < stream->created_us &&
+           (at == RAILGUN__START__AT__AT_LATEST || at == RAILGUN__START__AT__AT_LAST_N);
+}
+
 /* `spec` is what the consumer asks for. If a native `model` agrees, take its settings, except the
  * start. */
 static void take_settings(struct buf *spec, const struct catalog_group *model)
@@ -251,7 +262,13 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
         session_send_error_body(self, view->channel, view->corr, buf_span(&refusal));
         return 0;
     }
-    struct channel *channel = channel_open(self, view->channel, view->corr, view->body);
+    const struct catalog_group *model = find_model(self, stream, span_of_field(consume->group));
+    LOCAL_BUF(body);
+    buf_append(&body, view->body);
+    if (would_skip_new_partition(&asked, stream, model)) { /* the last start counts */
+        VIEW_WRITE(&body, consume, WITH_MESSAGE(start, start, .at = RAILGUN__START__AT__AT_FIRST));
+    }
+    struct channel *channel = channel_open(self, view->channel, view->corr, buf_span(&body));
     if (consume->credit != NULL) {
         const Railgun__Credit *credit = consume->credit;
         credit_grant(&channel->credit, credit->messages,
@@ -265,7 +282,7 @@ int handle_consume(struct session *self, const struct frame_view *view, const Ra
         if (consume->spec != NULL) {
             scan_pack(&spec, &consume->spec->base);
         }
-        take_settings(&spec, find_model(self, stream, span_of_field(consume->group)));
+        take_settings(&spec, model);
         struct request *request = frontd_request_new(frontd, consume_ensured);
         request->consumer = channel->consumer;
         ensure_group(self, request, stream->name, span_of_field(consume->group), buf_span(&spec),

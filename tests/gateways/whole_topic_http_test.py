@@ -126,15 +126,17 @@ def test_a_work_queue_has_all_partitions_within_its_limit(node: Node) -> None:
     assert [group(node, f"queue._p{i}", "g")["lag"] for i in range(3)] == [1, 0, 0]
 
 
-def test_a_timer_waits_in_the_partition_of_its_key(node: Node) -> None:
-    expected = topic(node, "timed")
-    key = next(key for key in KEYS if expected[key][0] == 2)
+def test_a_name_has_one_timer_which_is_found_in_any_partition(node: Node) -> None:
+    topic(node, "timed")
     call(node, "POST timed/records", "now", status=400, Railgun_After="1d")
     node.adminctl("stream", "set", "timed", "timers=true")
-    call(node, f"PUT timed/timers/cart?key={key}", "later", Railgun_After="1d")
-    call(node, "GET timed._p2/timers/cart")
-    call(node, "DELETE timed/timers/cart")
-    call(node, "GET timed/timers/cart", status=404)
+    puts = [call(node, f"PUT timed/timers/a?key={key}", "x", Railgun_After="1d") for key in KEYS]
+    assert [json.load(put)["result"] for put in puts].count("created") == 1
+    call(node, "PUT timed._p2/timers/b", "x", Railgun_After="1d")
+    for name in "a", "b":
+        call(node, f"GET timed/timers/{name}")
+        call(node, f"DELETE timed/timers/{name}")
+        call(node, f"GET timed/timers/{name}", status=404)
 
 
 def test_a_push_posts_new_partitions_with_its_secret(node: Node) -> None:

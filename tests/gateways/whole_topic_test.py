@@ -5,6 +5,8 @@ from collections import Counter
 from typing import Any
 
 from gateway_node import Node, main, run
+from nats_link import Link as NatsLink
+from nats_link import is_success
 from rights_native import ERRORS, Fields, Link, decode, encode, varint
 
 SHIFT = 40
@@ -182,6 +184,21 @@ def test_what_needs_one_partition_is_refused_unless_it_names_one(node: Node) -> 
     info = link.ask("describe", {"kind": "STREAM", "name": "one", "partitions": True})
     names = each(decode("DescribeOk", info["describe_ok"])["stream"], 120)
     assert names == [b"one._p0", b"one._p1", b"one._p2"]
+
+
+def test_jetstream_is_refused_and_has_no_second_name_for_a_stream(node: Node) -> None:
+    topic(node, "jet")
+    peer = NatsLink(node.address("nats"))
+    assert "Kafka topic" in str(peer.add_consumer("jet.c", durable_name="c"))
+    assert not is_success(peer.api("STREAM.MSG.GET.jet~_p0", {"seq": 1}))
+    assert is_success(peer.api("STREAM.MSG.GET.jet~_p1", {"seq": 1}))
+
+
+def test_several_ensures_may_name_the_first_partition(node: Node) -> None:
+    link = topic(node, "planned")
+    ensure = {"kind": "GROUP", "name": "planned._p0", "group": "g"}
+    assert "ensure_all_ok" in link.ask("ensure_all", {"ensures": ensure})
+    assert group(node, "planned._p0", "g")["lag"] > 0
 
 
 def test_a_cursor_reads_each_record_once_also_in_new_partitions(node: Node) -> None:
