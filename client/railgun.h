@@ -848,7 +848,13 @@ enum rg_ensure_mode {
     RG_ENSURE_UPDATE_ONLY  /* never create; RG_ERR_NOT_FOUND if the object does not exist */
 };
 
-enum rg_dedup_mode { RG_DEDUP_UNSET, RG_DEDUP_OFF, RG_DEDUP_OPTIONAL, RG_DEDUP_REQUIRED };
+enum rg_dedup_mode {
+    RG_DEDUP_UNSET,
+    RG_DEDUP_OFF,
+    RG_DEDUP_OPTIONAL,
+    RG_DEDUP_REQUIRED,
+    RG_DEDUP_AUTO
+};
 enum rg_retention {
     RG_RETENTION_UNSET,
     RG_RETENTION_LIMITS,

@@ -56,7 +56,8 @@ void specs_fill_stream(Railgun__StreamSpec *to, Railgun__DedupSpec *dedup,
                         ? RAILGUN__STREAM_SPEC__RETENTION__INTEREST
                         : RAILGUN__STREAM_SPEC__RETENTION__LIMITS;
     dedup->has_mode = spec->dedup != RG_DEDUP_UNSET;
-    dedup->mode = spec->dedup > RG_DEDUP_OFF
+    dedup->mode = spec->dedup == RG_DEDUP_AUTO ? RAILGUN__DEDUP_SPEC__MODE__DEDUP_AUTO
+                  : spec->dedup > RG_DEDUP_OFF
                       ? (Railgun__DedupSpec__Mode) (spec->dedup - RG_DEDUP_OFF)
                       : RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF;
     fill_big(&dedup->window_ms, &dedup->has_window_ms, spec->dedup_window_ms);

@@ -348,8 +348,9 @@ static void stream_fields(struct buf *spec, const struct jet_object *config, str
     }
     size_t dedup = pb_begin(spec, STREAM_SPEC__DEDUP);
     uint64_t mode = dedup_spec_view(stream_spec_view(old).dedup).mode;
+    bool is_required = mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED;
     pb_append_varint(spec, DEDUP_SPEC__MODE,
-                     max_u64(mode, RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL));
+                     is_required ? mode : RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL);
     pb_append_varint(spec, DEDUP_SPEC__WINDOW_MS, window_ms(config));
     pb_end(spec, dedup);
 }
@@ -515,8 +516,9 @@ void jet_stream_config(struct buf *out, struct span name, struct span spec)
                  native.table ? native.tombstone_ms : 0);
     json_put_number(&changes, "duplicate_window",
                     has_own_window(spec) ? window_ns(&stored)
-                    : dedup.mode != 0    ? dedup.window_ms * JET_NS_PER_MS
-                                         : 0);
+                    : dedup.mode != 0 && dedup.mode != RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF
+                        ? dedup.window_ms * JET_NS_PER_MS
+                        : 0);
     if (native.refuse_when_full || has_limit(&native)) {
         json_put_string(&changes, "discard", native.refuse_when_full ? "new" : "old");
     }

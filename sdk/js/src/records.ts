@@ -10,7 +10,7 @@ export type HeadersInput = Record<string, Data | undefined> | Iterable<readonly 
 export interface RecordOptions {
   /** For filters, keyed groups and `get`. */
   key?: Data | undefined;
-  /** A stream with `dedup` stores only one record with this message ID. At most 128 bytes. */
+  /** A stream stores only one record with this message ID. At most 128 bytes. */
   id?: Data | undefined;
   headers?: HeadersInput | undefined;
   /** A time of the publisher's own, in milliseconds since 1970. */

@@ -124,7 +124,7 @@ export class Stream {
    * not await each call, await `ready` between them.
    *
    * After a lost connection, a cluster gets it again and stores it once. So does a single node if
-   * the records have IDs, the stream has `dedup`, and this object is from `ensureStream`.
+   * the records have IDs, and this object is from `ensureStream`.
    */
   publish(data: Data, options?: PublishOptions): Promise<bigint> {
     try {

@@ -54,7 +54,7 @@ class Stream:
                       ttl_ms: int | None = None, replaces: bool = False, priority: int = 0) -> int:
         """Returns the record's offset when it is on stable storage.
 
-        In a stream with `dedup`, a known `id` is not stored again, and gives the first offset.
+        A known `id` is not stored again, and gives the first offset.
         Raises WrongOffsetError unless the record gets the offset `expect_offset`, or follows the
         one with the ID `expect_last_id`. `fence` must be that of the stream, if it has one.
         `event_ms`, `is_null`, `ttl_ms`, `replaces` and `priority` are as in `NewRecord`."""
@@ -375,7 +375,7 @@ class Client:
             max_age: Seconds | None = None, max_bytes: int | None = None,
             max_records: int | None = None, record_max_bytes: int | None = None,
             retention: Literal["limits", "acked", "interest"] | None = None,
-            dedup: Literal["off", "optional", "required"] | None = None,
+            dedup: Literal["auto", "off", "optional", "required"] | None = None,
             dedup_window: Seconds | None = None, dedup_max_ids: int | None = None,
             dedup_reject: bool | None = None, fence: str | None = None,
             delete_grace: Seconds | None = None, allow_data_loss: bool = False,
@@ -401,7 +401,7 @@ class Client:
             "max_age_ms": limit_of(ms_of("max_age", max_age)), "max_records": limit_of(max_records),
             "record_max_bytes": limit_of(record_max_bytes), "dedup_max_ids": dedup_max_ids,
             "retention": choice_of("retention", retention, (None, "limits", "acked", "interest")),
-            "dedup": choice_of("dedup", dedup, (None, "off", "optional", "required")),
+            "dedup": choice_of("dedup", dedup, (None, "off", "optional", "required", "auto")),
             "dedup_window_ms": limit_of(ms_of("dedup_window", dedup_window)),
             "dedup_reject_duplicates": switch_of(dedup_reject), "table": switch_of(table),
             "per_key": limit_of(per_key), "refuse_when_full": switch_of(refuse_when_full),
