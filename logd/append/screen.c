@@ -336,16 +336,17 @@ static enum publish_step screen_begin_ids(struct append *self, struct publish *p
 }
 
 /* Nobody has asked such a stream to compare IDs that only travel with their records: those of an
- * import, or of a message that a transaction puts back into its own stream. */
+ * import, or of a job that a transaction puts back, whose original is acknowledged by then. */
 static bool publish_keeps_repeats(const struct publish *publish)
 {
     const struct stream *stream = publish->stream;
     const struct ids_spec *spec = ids_spec(stream->ids);
-    bool is_output = publish->forwarded.index != 0;
-    return !ids_spec_is_strict(spec) &&
-           (publish->is_imported ||
-            (is_output &&
-             (spec->mode == IDS_OFF || uuid_equal(&publish->forwarded.sender, stream_id(stream)))));
+    if (ids_spec_is_strict(spec) || publish->forwarded.index == 0) {
+        return !ids_spec_is_strict(spec) && publish->is_imported;
+    }
+    bool is_run_of_timer = publish->heeds_limits;
+    return spec->mode == IDS_OFF || (stream->spec.retention != 0 && !is_run_of_timer) ||
+           uuid_equal(&publish->forwarded.sender, stream_id(stream));
 }
 
 bool publish_screen(struct append *self, struct publish *publish, uint64_t ts_us,
@@ -362,6 +363,11 @@ bool publish_screen(struct append *self, struct publish *publish, uint64_t ts_us
     if (stream->ids == NULL) {
         *ret_step = screen_begin_ids(self, publish);
         return false;
+    }
+    /* A replica that ran version 0.5.0 has ignored the earlier entry. An error delays this one. */
+    if (stream->ids_begun_level != self->logd->mode.level &&
+        !ids_spec_is_strict(ids_spec(stream->ids))) {
+        (void) dedup_propose_begin(stream, stream->next_proposed);
     }
     if (ids_pool_is_behind(self->logd->ids)) {
         publish->held_for = 0; /* it waits for the database, not for a record in flight */

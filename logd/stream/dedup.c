@@ -92,7 +92,9 @@ int dedup_propose_begin(struct stream *stream, uint64_t offset)
     LOCAL_BUF(entry);
     uint64_t index;
     VIEW_WRITE(&entry, entry_ids, WITH(begins_at, offset));
-    return stream_propose_control(stream, LOG_KIND_IDS, buf_span(&entry), &index);
+    int error = stream_propose_control(stream, LOG_KIND_IDS, buf_span(&entry), &index);
+    stream->ids_begun_level = error == 0 ? stream->logd->mode.level : 0;
+    return error;
 }
 
 void dedup_handle(const struct request *request)

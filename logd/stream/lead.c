@@ -68,6 +68,7 @@ void stream_follow(struct stream *self)
     producer_txns_refuse(self, ERR_NOT_LEADER);
     removal_follow(self);
     MEM_FREE(self->fetches);
+    self->ids_begun_level = 0;
     stream_follow_clock(self);
     stream_follow_config(self);
     if (self->groups != NULL) {

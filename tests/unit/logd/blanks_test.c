@@ -591,7 +591,7 @@ TEST(a_set_from_before_an_earlier_repair_removes_no_record_of_the_replica)
         struct repair_entries entries CLOSED_BY(repair_entries_release) = {0};
         struct placed placed = {.own = {1, 1}, .repair.count = count};
         bool removes = false;
-        ck_assert_int_eq(repair_entries_make(&entries, stream, &placed, &stored, false), 0);
+        ck_assert_int_eq(repair_entries_make(&entries, stream, &placed, &stored, false, false), 0);
         for (size_t i = 0; i < entries.count; i++) {
             removes = removes || entries.items[i].kind == LOG_KIND_REMOVE;
         }
@@ -610,7 +610,7 @@ TEST(a_repair_takes_the_settings_of_a_newer_head)
     struct placed placed = {.own = {1, 1}, .repair.count = 1};
     VIEW_WRITE(&stored.state, state_content,
                WITH_MESSAGE(stream, stream_state, .config_view = &config));
-    ck_assert_int_eq(repair_entries_make(&entries, stream, &placed, &stored, true), 0);
+    ck_assert_int_eq(repair_entries_make(&entries, stream, &placed, &stored, true, false), 0);
     ck_assert_uint_eq(entry_config_view(buf_span(&entries.items[0].payload)).version,
                       config.version);
     buf_release(&stored.state);

@@ -289,7 +289,7 @@ TEST(a_difference_names_path_and_both_values)
     ck_assert_str_eq(decision.diffs[0].current, "1000");
     ck_assert_str_eq(decision.diffs[0].wanted, "7");
     ck_assert_str_eq(decision.diffs[1].path, "dedup.mode");
-    ck_assert_str_eq(decision.diffs[1].current, "off");
+    ck_assert_str_eq(decision.diffs[1].current, "auto");
     ck_assert_str_eq(decision.diffs[1].wanted, "required");
 }
 

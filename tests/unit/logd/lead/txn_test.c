@@ -339,6 +339,16 @@ TEST(a_forward_leaves_out_only_equal_records_and_needs_no_ids)
     }
 }
 
+TEST(a_forward_returns_a_job_with_its_id_to_a_default_queue)
+{
+    LOCAL_BUF(spec);
+    pb_append_varint(&spec, STREAM_SPEC__RETENTION, RAILGUN__STREAM_SPEC__RETENTION__ACKED);
+    rig_configure(RIG_STREAM, 2, buf_span(&spec));
+    (void) talk_publish(0, 1, 1, 7); /* the output has this ID and this payload */
+    rig_settle();
+    expect_received(forward(0, 1, 1, "id-7"), 1, 2);
+}
+
 /* --- restarts and copies --- */
 
 TEST(a_forward_is_found_again_by_recovery)
