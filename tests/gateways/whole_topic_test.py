@@ -96,8 +96,8 @@ def read(link: Link, stream: str, **fields: Any) -> tuple[list[str], bytes]:
 class Consumer:
     """Checks that it gets no more than its credit."""
 
-    def __init__(self, node: Node, stream: str, name: str, **more: Any) -> None:
-        self.link, self.credit = Link(node, ""), 0
+    def __init__(self, node: Node, stream: str, name: str, token: str = "", **more: Any) -> None:
+        self.link, self.credit = Link(node, token), 0
         self.got: list[tuple[int, str]] = []
         self.attempts: list[bytes] = []
         fields = {"stream": stream, "group": name, "whole_topic": True, "takes_skips": True}
@@ -105,7 +105,7 @@ class Consumer:
 
     def receive(self) -> Fields:
         frame = self.link.receive()
-        assert frame.get("channel") == 1 or "ping" in frame, frame
+        assert frame.get("channel") == 1 or {"ping", "peers"} & set(frame), frame
         if "ping" in frame:
             self.link.send("pong", decode("Ping", frame["ping"]))
         if "deliver" in frame:
@@ -192,6 +192,19 @@ def test_jetstream_is_refused_and_has_no_second_name_for_a_stream(node: Node) ->
     assert "Kafka topic" in str(peer.add_consumer("jet.c", durable_name="c"))
     assert not is_success(peer.api("STREAM.MSG.GET.jet~_p0", {"seq": 1}))
     assert is_success(peer.api("STREAM.MSG.GET.jet~_p1", {"seq": 1}))
+
+
+def test_a_topic_whose_name_is_mapped_is_whole_and_its_groups_follow(node: Node) -> None:
+    node.adminctl("stream", "ensure", "odd..name", "--partitions", "2")
+    listed = json.loads(node.adminctl("stream", "ls", "--prefix", "odd.", "-o", "json"))
+    name = min(one["name"] for one in listed)
+    consumer = Consumer(node, name, "g")
+    grow(node, "odd..name", 3)
+    assert group(node, f"{name}._p2", "g")["lag"] == 0
+    publish(Link(node, ""), name, batch(*KEYS))
+    consumer.grant(len(KEYS))
+    places = {text: divmod(at, 1 << SHIFT) for at, text in consumer.take(len(KEYS))}
+    assert places == stored(node, "odd..name")
 
 
 def test_several_ensures_may_name_the_first_partition(node: Node) -> None:
@@ -332,6 +345,19 @@ def test_an_in_memory_group_resumes_in_each_partition(node: Node) -> None:
     rest = [key for key, (partition, offset) in places.items() if offset >= (3, 5, 1)[partition]]
     consumer.grant(1000)
     assert sorted(text for _, text in consumer.take(len(rest))) == sorted(rest)
+
+
+def test_a_topic_does_not_grow_beyond_the_quota_for_its_groups(node: Node) -> None:
+    node.adminctl("-N", "small", "stream", "ensure", "limited", "--partitions", "2")
+    node.adminctl("-N", "small", "group", "ensure", "limited", "g")
+    node.adminctl("quota", "set", "small", "--groups", "3")
+    link = Link(node, "", namespace="small")
+    fields = {"kind": "STREAM", "name": "limited", "version": 9}
+    for name in "limited._p2", "limited._p3":
+        assert "ensure_ok" in link.ask("ensure", fields | {"name": name})
+    said = refusal(link.ask("ensure", fields | {"stream": {"partitions": 4}}))
+    assert said.startswith("QUOTA"), said
+    assert "ensure_ok" in link.ask("ensure", fields | {"stream": {"partitions": 3}})
 
 
 def test_a_transaction_sends_its_outputs_by_key(node: Node) -> None:
