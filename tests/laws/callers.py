@@ -110,7 +110,7 @@ class Http(Caller):
         elif op == "consume":
             return self.consume(path, fields)
         elif op in ("purge", "seek"):
-            self.change("POST", f"{path}/{op}", only(fields, "to"))
+            self.change("POST", f"{path}/{op}", only(fields, "to", "keep"))
         else:
             self.change("DELETE", path, {})
         return []

@@ -6,13 +6,13 @@ TRIALS, with the outcome that the manual promises.
 
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
 
 from .callers import Caller, Fields, all_callers
 from .nodes import Node
 from .verdict import Law, Refused, eventually, expect, require
 from .world import World
 
+Facts = set[str]
 PAYLOADS = ["a", "b", "c"]  # each is also its record's key and ID
 # The options of each kind of stream. All have the group `work`, in version 2. In a topic, each
 # partition has one of the records.
@@ -24,8 +24,9 @@ class Trial:
     kind: str
     op: str
     fields: Fields
-    refusal: str = ""  # then nothing may change
+    refusal: str = ""
     gets: list[str] = field(default_factory=list)
+    changes: int = 0  # so many partitions
 
 
 def group(name: str, **more: object) -> Fields:
@@ -38,38 +39,39 @@ def record(payload: str, key: str, identifier: str = "") -> Fields:
 
 
 LATER = record("d", "d") | {"when": {"after_ms": 1}}
+LARGER = {"version": 2, "record_max_bytes": 9000}
 TRIALS = {
     # Settings take effect, or are refused.
-    "raise": Trial("stream", "ensure_stream", {"version": 2, "record_max_bytes": 9000}),
+    "raise": Trial("stream", "ensure_stream", LARGER, changes=1),
     "limit": Trial("stream", "ensure_stream", {"version": 2, "max_records": 1}, "DIFFERS"),
-    "idle-limit": Trial("queue", "ensure_stream", {"version": 2, "max_records": 9}, "BAD_CONFIG"),
+    "idle_limit": Trial("queue", "ensure_stream", {"version": 2, "max_records": 9}, "BAD_CONFIG"),
     "stale": Trial("stream", "ensure_group", group("work", ack_wait_ms=7000), "VERSION_CONFLICT"),
-    "no-target": Trial("stream", "ensure_group", group("new", dlq_max_failed=3), "BAD_CONFIG"),
-    "nats-filter": Trial("stream", "ensure_group", group("new", filter="eu.>"), "BAD_CONFIG"),
-    "nats-read": Trial("stream", "read", {"filter": "eu.>", "count": 1}, "BAD_REQUEST"),
-    "no-timers": Trial("stream", "schedule", LATER, "BAD_REQUEST"),
+    "no_target": Trial("stream", "ensure_group", group("new", dlq_max_failed=3), "BAD_CONFIG"),
+    "nats_filter": Trial("stream", "ensure_group", group("new", filter="eu.>"), "BAD_CONFIG"),
+    "nats_read": Trial("stream", "read", {"filter": "eu.>", "count": 1}, "BAD_REQUEST"),
+    "no_timers": Trial("stream", "schedule", LATER, "BAD_CONFIG"),
     # Message IDs count by default.
     "repeat": Trial("stream", "publish", record("a", "a", "a")),
-    "other-payload": Trial("stream", "publish", record("d", "a", "a"), "DUPLICATE_MISMATCH"),
-    "other-key": Trial("stream", "publish", record("a", "d", "a"), "DUPLICATE_MISMATCH"),
+    "other_payload": Trial("stream", "publish", record("d", "a", "a"), "DUPLICATE_MISMATCH"),
+    "other_key": Trial("stream", "publish", record("a", "d", "a"), "DUPLICATE_MISMATCH"),
     # A queue loses no job unasked.
-    "look": Trial("queue", "consume", group("look", start={"last": 1}, count=1), gets=["c"]),
+    "look": Trial("queue", "consume", group("look", start={"last": 1}, count=1), "", ["c"], 1),
     "skip": Trial("queue", "seek", group("work", to="latest"), "DIFFERS"),
-    "seek": Trial("stream", "seek", group("work", to="latest")),
-    "purge": Trial("stream", "purge", {}),
+    "seek": Trial("stream", "seek", group("work", to="latest"), changes=1),
+    "purge": Trial("stream", "purge", {"keep": 0}, changes=1),
     # A topic's name means the whole topic.
-    "all-settings": Trial("topic", "ensure_stream", {"version": 2, "record_max_bytes": 9000}),
-    "all-groups": Trial("topic", "ensure_group", group("new", ack_wait_ms=7000)),
-    "by-key": Trial("topic", "publish", record("d", "customer-1")),
+    "all_settings": Trial("topic", "ensure_stream", LARGER, changes=3),
+    "all_groups": Trial("topic", "ensure_group", group("new", ack_wait_ms=7000), changes=3),
+    "by_key": Trial("topic", "publish", record("d", "customer-1"), changes=1),
     "get": Trial("topic", "get", {"key": "c"}, gets=["c"]),
     "read": Trial("topic", "read", {"count": 3}, gets=PAYLOADS),
-    "work": Trial("topic", "consume", group("work", count=3), gets=PAYLOADS),
-    "from-offset": Trial("topic", "read", {"start": {"offset": 1}, "count": 1}, "BAD_REQUEST"),
-    "at-offset": Trial("topic", "publish", record("d", "a") | {"expect_offset": 2}, "BAD_REQUEST"),
-    "to-offset": Trial("topic", "seek", group("work", to=2), "BAD_REQUEST"),
-    "purge-all": Trial("topic", "purge", {}, "BAD_REQUEST"),
-    "delete-groups": Trial("topic", "delete_group", group("work"), "BAD_REQUEST"),
-    "delete-all": Trial("topic", "delete_stream", {}, "BAD_REQUEST"),
+    "work": Trial("topic", "consume", group("work", count=3), gets=PAYLOADS, changes=3),
+    "from_offset": Trial("topic", "read", {"start": {"offset": 1}, "count": 1}, "BAD_REQUEST"),
+    "at_offset": Trial("topic", "publish", record("d", "a") | {"expect_offset": 2}, "BAD_REQUEST"),
+    "to_offset": Trial("topic", "seek", group("work", to=2), "BAD_REQUEST"),
+    "purge_all": Trial("topic", "purge", {"keep": 0}, "BAD_REQUEST"),
+    "delete_groups": Trial("topic", "delete_group", group("work"), "BAD_REQUEST"),
+    "delete_all": Trial("topic", "delete_stream", {}, "BAD_REQUEST"),
 }
 # adminctl refuses some commands before it asks the server.
 LOCAL_REFUSALS = {"USAGE": "BAD_REQUEST"}
@@ -86,17 +88,16 @@ def prepare(node: Node, kind: str, name: str) -> list[str]:
     return partitions
 
 
-def state_of(node: Node, partitions: list[str]) -> list[Any]:
-    """Return the settings, records and groups of each partition, without what names the stream."""
-    state: list[Any] = []
-    for partition in partitions:
-        path = f"streams/{partition}"
-        records = [(each["offset"], each["payload"]) for each in node.get(f"{path}/records")]
-        names = [each["group"] for each in node.get(f"{path}/groups")]
-        groups = {name: node.get(f"{path}/groups/{name}") for name in names}
-        positions = {name: (each["spec"], each["floor"]) for name, each in groups.items()}
-        state.append((node.get(path)["spec"], records, positions))
-    return state
+def facts_of(node: Node, partition: str) -> Facts:
+    """Return the settings, records and groups of a partition. Only HTTP stores a group's start."""
+    path = f"streams/{partition}"
+    facts = {f"{name}: {value}" for name, value in node.get(path)["spec"].items()}
+    facts |= {f"record {each['offset']}: {each['payload']}" for each in node.get(f"{path}/records")}
+    for name in (each["group"] for each in node.get(f"{path}/groups")):
+        found = node.get(f"{path}/groups/{name}")
+        values = found["spec"] | {"floor": found["floor"]}
+        facts |= {f"{name}: {k}: {v}" for k, v in values.items() if not k.startswith("start.")}
+    return facts
 
 
 def attempt(caller: Caller, trial: Trial, stream: str) -> tuple[str, list[str]]:
@@ -109,22 +110,24 @@ def attempt(caller: Caller, trial: Trial, stream: str) -> tuple[str, list[str]]:
         return trial.refusal, []
 
 
+def effects_on(node: Node, before: dict[str, Facts], wanted: int) -> list[Facts]:
+    """Return what differs in each partition, once so many partitions have changed."""
+    effects = [facts ^ facts_of(node, partition) for partition, facts in before.items()]
+    expect(sum(map(bool, effects)) == wanted, f"not {wanted} partitions have changed: {effects}")
+    return effects
+
+
 def compare_trial(world: World, callers: list[Caller], title: str, trial: Trial) -> None:
-    node, wanted = world.node, None
+    node, first = world.node, None
     for caller in [each for each in callers if each.offers(trial.op)]:
-        name = f"{title.replace('-', '_')}.{caller.name}"
+        name = f"{title}.{caller.name}"
         with world.checking(Law.ALIKE, trial.op, name):
-            partitions = prepare(node, trial.kind, name)
-            before = state_of(node, partitions)
+            before = {each: facts_of(node, each) for each in prepare(node, trial.kind, name)}
             outcome = attempt(caller, trial, name)
             require(outcome == (trial.refusal, trial.gets), f"the outcome is {outcome}")
-            wanted = before if trial.refusal else wanted or state_of(node, partitions)
-            eventually(partial(expect_state, node, partitions, wanted))
-
-
-def expect_state(node: Node, partitions: list[str], wanted: list[Any]) -> None:
-    found = state_of(node, partitions)
-    expect(found == wanted, f"the stream is {found}, not {wanted}")
+            effects = eventually(partial(effects_on, node, before, trial.changes))
+            first = first or effects
+            require(effects == first, f"the effects are {effects}, but first they were {first}")
 
 
 def compare(world: World) -> None:
