@@ -144,10 +144,12 @@ $(foreach d,$(BUSY),build/asan/$(d)/%.o): private CFLAGS_ALL += -O1
 ASAN_CALLS := $(if $(findstring clang,$(CC)),,--param asan-instrumentation-with-call-threshold=0)
 $(foreach d,adminctl tests/system tests/unit,build/asan/$(d)/%.o): private CFLAGS_ALL += $(ASAN_CALLS)
 
-# The page of the dashboard is compiled into frontd.
-$(B)/frontd/dashboard/page.o: $(wildcard frontd/dashboard/page/*)
-# So are the parts of the OpenAPI description.
-$(call objects,frontd/web) $(call objects,frontd/api) $(call objects,frontd/dashboard): $(wildcard frontd/*/*.json)
+# The dashboard's page and the parts of the OpenAPI description are compiled into frontd. The compiler
+# does not list them as dependencies, so make and ccache are told here.
+EMBEDDED  := $(wildcard frontd/dashboard/page/* frontd/*/*.json)
+EMBEDDING := $(foreach d,web api dashboard,$(call objects,frontd/$(d)))
+$(EMBEDDING): $(EMBEDDED)
+$(EMBEDDING): private export CCACHE_EXTRAFILES := $(subst $() ,:,$(EMBEDDED))
 
 # adminctl's commands are rows in many files. The folders change when a file is deleted.
 $(GEN)/adminctl/commands.c: adminctl/commands.awk $(sort $(wildcard adminctl/*.c adminctl/*/*.c adminctl/*/.))
