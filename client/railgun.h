@@ -355,9 +355,10 @@ struct rg_read_options {
 int rg_reader_open_with(struct rg_client *client, const char *stream, struct rg_start start,
                         const struct rg_read_options *options, struct rg_reader **ret_reader);
 /* RG_ERR_CORRUPT: stored data is damaged; rg_last_error names the range, and the next call
- * continues after it, unless it reads a whole topic. RG_ERR_STREAM_CHANGED: the stream is deleted and another has got its name.
- * RG_ERR_OUT_OF_RANGE: a watcher has missed a deletion; read all keys again. After other errors the
- * next call tries again, even after RG_ERR_STREAM_DELETED. RG_ERR_USAGE inside a callback. */
+ * continues after it, except in a whole topic. RG_ERR_STREAM_CHANGED: the stream is deleted and
+ * another has got its name. RG_ERR_OUT_OF_RANGE: a watcher has missed a deletion; read all keys
+ * again. After other errors the next call tries again, even after RG_ERR_STREAM_DELETED.
+ * RG_ERR_USAGE inside a callback. */
 int rg_reader_next(struct rg_reader *reader, uint32_t timeout_ms, struct rg_record *ret_record);
 /* The offset of the next record, and the end of the stream as far as the reader knows. The offset
  * also rises over removed and filtered records: all is read when it has reached the end. Of a whole

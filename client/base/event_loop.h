@@ -11,8 +11,8 @@ struct rg_subscription;
  * and has no effect. Call it before other threads use the client. */
 void client_never_wait_for_room(struct rg_client *client);
 
-/* For a program that may never flush: call it after publishing to a topic. Does not wait. Returns 0,
- * or a refusal of an earlier message, which rg_es_flush then does not report. */
+/* For a program that may never flush: call it after publishing to a topic. Does not wait. Returns
+ * 0, or a refusal of an earlier message, which rg_es_flush then does not report. */
 int client_poll_refusal(struct rg_client *client);
 
 /* `wake` is called whenever rg_..._next may have a new result. It runs on any thread, with the

@@ -332,15 +332,6 @@ void rg_job_end(struct rg_consumer *consumer)
     }
 }
 
-void consumer_give_back_ahead(struct rg_consumer *consumer)
-{
-    client_lock(consumer->client);
-    if (window_adapts(consumer)) {
-        busy_plan_give_back(consumer);
-    }
-    client_unlock(consumer->client);
-}
-
 void consumer_count_close_as_loss(struct rg_consumer *consumer)
 {
     if (consumer != NULL && !consumer->client->is_forked) {

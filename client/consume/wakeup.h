@@ -21,10 +21,6 @@ void consumer_count_close_as_loss(struct rg_consumer *consumer);
  * program that there is nothing. Without a wakeup, rg_consumer_next does that itself. */
 uint64_t consumer_expects_us(struct rg_consumer *consumer);
 
-/* The program is busy with other consumers: give back what waits here, unless it has chosen a
- * prefetch. More comes when it asks again. */
-void consumer_give_back_ahead(struct rg_consumer *consumer);
-
 /* Like rg_nack without a failure, for messages that the program has not worked on. Their delivery
  * is no attempt. With a delay, that holds only for a push. */
 int consumer_nack_unseen(struct rg_consumer *consumer, uint64_t first, uint64_t last,

@@ -214,7 +214,8 @@ export class StoredRecord extends Content {
   }
 
   override toJSON(): Record<string, unknown> {
-    const place = { offset: Number(this.offset), ...this.partition && { partition: this.partition } };
+    const { offset, partition } = this;
+    const place = { offset: Number(offset), ...partition && { partition } };
     return { ...place, time: this.time, id: this.id, ...super.toJSON() };
   }
 }

@@ -356,7 +356,8 @@ export class Session {
     this.#flushes++;
     const failure = await new Promise<unknown>((resolve) => {
       const ping = (link: Link) => this.#flushPing(link, resolve);
-      if (this.#waiters.size > 0) this.whenReady(this.clock.deadline(this.timeoutMs), ping, resolve);
+      const deadline = this.clock.deadline(this.timeoutMs);
+      if (this.#waiters.size > 0) this.whenReady(deadline, ping, resolve);
       else if (this.lastLink) ping(this.lastLink);
       else resolve(undefined);
       this.clock.wake();

@@ -360,8 +360,8 @@ export class Stream {
     }
     checkOptions(options, { now: 1, allPartitions: 1, signal: 1 });
     const { now, signal } = options, scope = scopeOf(options.allPartitions);
-    await this.#session.call({ delete: { kind: "stream", name: this.name, now, scope } }, "deleteOk",
-      { signal, once: true });
+    await this.#session.call({ delete: { kind: "stream", name: this.name, now, scope } },
+      "deleteOk", { signal, once: true });
   }
 
   /** Creates the group, or changes it if the version is higher. */

@@ -191,7 +191,7 @@ export class TopicMessage extends Content {
     }, this.#session.lastLink);
   }
 
-  /** Like `reply`, but the requester gets the error RESPONDER_FAILED, with this text as its cause. */
+  /** Like `reply`, but the requester gets RESPONDER_FAILED, with this text as its cause. */
   fail(text: string): Promise<void> {
     return this.reply("", { headers: { [FAILURE_HEADER]: String(text).slice(0, FAILURE_LENGTH) } });
   }

@@ -128,7 +128,8 @@ for (const [name, work] of Object.entries({
     } finally {
       await client.close();
     }`,
-  "a program that pulls batches": `const consumer = await stream.consume({ group: "g", onDemand: true });
+  "a program that pulls batches": `
+    const consumer = await stream.consume({ group: "g", onDemand: true });
     try {
       for (;;) {
         const batch = await consumer.pull(3, { waitMs: 50 });

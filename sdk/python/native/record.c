@@ -27,7 +27,7 @@ static void messages_return(const struct record *first)
     }
 }
 
-/* The highest position of its partition that was taken in strict order and is not settled; 0: none. */
+/* Strict order: the highest position of its partition that is taken and not settled; 0: none. */
 static uint64_t messages_last_open(const struct record *message)
 {
     const struct list *taken = &message->source->taken;

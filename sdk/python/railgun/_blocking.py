@@ -72,7 +72,7 @@ class Delivery(_sources.Delivered):
         run(aio.Delivery.reply(self, payload, headers=headers))
 
     def fail(self, text: str) -> None:
-        """Answers a request with an error: the requester gets ResponderFailedError with the text."""
+        """Answers a request with an error: ResponderFailedError, with this text."""
         run(aio.Delivery.fail(self, text))
 
 

@@ -107,7 +107,7 @@ class Delivery(Delivered):
         self._is_answered = True
 
     async def fail(self: Delivered, text: str) -> None:
-        """Answers a request with an error: the requester gets ResponderFailedError with the text."""
+        """Answers a request with an error: ResponderFailedError, with this text."""
         if not self._reply_to:
             raise UsageError(USAGE, "this message is not a request")
         link, text = self._session.link, text.encode(errors="replace").decode().replace("\0", " ")

@@ -25,9 +25,9 @@ from ._session import AsyncSession, Session, take_losses
 from ._sources import Consumer, Delivery, OnEvent, Reader, Receipt, Reply, Subscription
 from ._timers import Cancelled, NewTimer, Timer, parts_of, timer_of
 from ._values import (ALL_PARTITIONS, MODES, Data, GroupInfo, Headers, Mode, NewRecord, Records,
-                      Seconds, Start, StreamInfo, Texts, check_not_empty, choice_of, flags_of, given,
-                      labels_of, limit_of, ms_of, priorities_of, records_of, seconds_of, start_of,
-                      switch_of, timeout_of)
+                      Seconds, Start, StreamInfo, Texts, check_not_empty, choice_of, flags_of,
+                      given, labels_of, limit_of, ms_of, priorities_of, records_of, seconds_of,
+                      start_of, switch_of, timeout_of)
 
 __all__ = ["Client", "Consumer", "Delivery", "Reader", "Receipt", "Stream", "Subscription",
            "connect"]

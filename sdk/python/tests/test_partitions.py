@@ -58,7 +58,8 @@ def test_a_worker_does_the_jobs_of_all_partitions(topic: Stream, mode: Mode) -> 
     topic.ensure_group("g", mode=mode, backoff=[0.001])
     asyncio.run(main())
     for offsets in done.values():
-        assert (offsets if mode == "exclusive" else sorted(offsets)) == [*range(1, len(offsets) + 1)]
+        in_order = offsets if mode == "exclusive" else sorted(offsets)
+        assert in_order == [*range(1, len(offsets) + 1)]
     assert len(done) == 3 and topic.group_info("g").lag == 0
 
 
