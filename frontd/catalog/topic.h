@@ -1,5 +1,5 @@
-/* topic: finds the partitions of a Kafka topic in the catalogue. Each partition is a stream. A plain
- * stream, and a partition that is called by its own name, count as topics with one partition. */
+/* topic: finds the partitions of a Kafka topic in the catalogue. Each partition is a stream.
+ * A plain stream, and a partition called by its own name, count as topics with one partition. */
 #ifndef FRONTD_CATALOG_TOPIC_H
 #define FRONTD_CATALOG_TOPIC_H
 

@@ -97,9 +97,7 @@ def test_events_follow_a_plain_stream_into_partitions_and_resume(node: Node) -> 
     grow(node, "live", 3)
     fill(node, "live")
     found, last = events(whole, len(KEYS))
-    assert {each["payload"]: (each.get("partition", 0), each["offset"]) for each in found} == stored(
-        node, "live"
-    )
+    assert places([{"partition": 0} | each for each in found]) == stored(node, "live")
     in_first = [each["payload"] for each in found if each.get("partition", 0) == 0]
     lines_of_first = (line for line in first if line.startswith(b"data: "))
     assert [json.loads(next(lines_of_first)[6:])["payload"] for _ in in_first] == in_first
@@ -140,7 +138,8 @@ def test_a_name_has_one_timer_which_is_found_in_any_partition(node: Node) -> Non
 
 
 def test_a_push_posts_new_partitions_with_its_secret(node: Node) -> None:
-    secret, posted = b"s" * 32, []
+    secret = b"s" * 32
+    posted: list[str] = []
 
     class Receiver(BaseHTTPRequestHandler):
         def do_POST(self) -> None:

@@ -220,7 +220,8 @@ def test_a_cursor_reads_each_record_once_also_in_new_partitions(node: Node) -> N
     assert sorted(found) == sorted(KEYS)
     nothing, latest = read(link, "pages", start={"at": "AT_LATEST"})
     assert nothing == []
-    link.send("read", {"stream": "pages", "whole_topic": 1, "cursor": cursor, "wait_ms": 60000}, 0, 99)
+    waiting = {"stream": "pages", "whole_topic": True, "cursor": cursor, "wait_ms": 60000}
+    link.send("read", waiting, corr=99)
     grow(node, "pages", 5)
     publish(Link(node, ""), "pages._p4", batch("late"))
     page = decode("ReadOk", link.receive()["read_ok"])
