@@ -82,6 +82,19 @@ static void auth_fire(struct wheel_timer *timer, void *ud)
 
 /* --- credentials --- */
 
+enum { STAMP_SIZE = 24 };
+
+/* Who vouches for the identity. A NATS account's JWT is long, so the time of its binding stands
+ * for it. */
+static struct span issuer_of(const Railgun__UserBinding *binding, char room[STAMP_SIZE])
+{
+    if (binding->account == NULL) {
+        return span_of_field(binding->issuer);
+    }
+    (void) snprintf(room, STAMP_SIZE, "%" PRIu64, binding->created_us); /* any number fits */
+    return span_of(room);
+}
+
 /* The outcome of a check. If it has succeeded, it has a user, and a token or a binding. */
 struct credential {
     const Railgun__User *user;
@@ -208,7 +221,7 @@ static void identity_take(struct session *session, struct credential *credential
         who->expires_us = proved->expires_us;
         who->binding = mem_strdup(credential->binding->name);
         who->holder = text_or_null(buf_span(&proved->holder));
-        who->issuer = text_or_null(span_of_field(credential->binding->issuer));
+        who->issuer = text_or_null(issuer_of(credential->binding, (char[STAMP_SIZE]){0}));
         buf_set(&who->verifier, buf_span(&proved->verifier));
         who->narrowing = proved->narrowing;
         proved->narrowing = NULL;
@@ -230,7 +243,7 @@ static const Railgun__User *identity_user(const struct identity *who, const stru
     bool holds =
         user != NULL && !binding->barred && !is_barred(users, span_of_field(who->holder)) &&
         !escapes_acls(users, user, span_of_field(who->holder)) &&
-        span_equal(span_of_field(binding->issuer), span_of_field(who->issuer)) &&
+        span_equal(issuer_of(binding, (char[STAMP_SIZE]){0}), span_of_field(who->issuer)) &&
         (who->verifier.size == 0 || password_has_verifier(binding, buf_span(&who->verifier)));
     return holds ? user : NULL;
 }
