@@ -263,7 +263,7 @@ def test_the_scope_of_a_signing_key_is_obeyed_or_refused(node: Node) -> None:
 
 
 def test_the_restrictions_of_an_account_apply_to_its_files(node: Node) -> None:
-    account, lost = bound(node, NKey("A", 15)), NKey("U", 15)
+    account, lost = bound(node, NKey("A", 1)), NKey("U", 15)
     assert "conn" in bind_account(node, account.name, account, account, limits={"conn": 5})
     claims: dict[str, object] = {
         "default_permissions": {"pub": {"deny": ["bank"]}},

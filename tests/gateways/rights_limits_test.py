@@ -98,8 +98,8 @@ def test_a_deny_follows_the_dead_letters_of_groups(node: Node) -> None:
     for group in "ab":
         wait_for(lambda: answers() == {False})
         node.adminctl("group", "set", "wages._p1", group, "dlq.stream=other-bin")
-    wait_for(lambda: answers() == {True})
     assert not reads(node, "dora", "other-bin")
+    assert answers() == {False}  # the dead letters outlast the groups' choice
 
 
 def test_a_deny_follows_share_groups_round_a_circle(node: Node) -> None:

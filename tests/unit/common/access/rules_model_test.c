@@ -177,7 +177,8 @@ static unsigned compare(bool is_current)
             bool now = rules_allow(model.rules, request.verbs, &request.wish, &reason);
             bool before = model_allows(&model, &request, applied_before);
             bool wanted = model_allows(&model, &request, applies_now);
-            bool may_be_lost = !wanted && !span_is(request.wish.name, request.topic);
+            bool may_be_lost = !wanted && (!span_is(request.wish.name, request.topic) ||
+                                           !span_is(request.wish.group, request.group));
             if (is_current ? now != wanted : now != before && (now || !may_be_lost)) {
                 ck_abort_msg("user %d, %s@%s: %d by '%s'", user, request.topic, request.group, now,
                              or_empty(reason));
@@ -194,7 +195,7 @@ TEST_WITHIN(rules_apply_to_the_names_that_the_client_wrote, 120)
     ck_assert_uint_gt(compare(true), 100);
 }
 
-TEST_WITHIN(released_rules_gain_nothing_and_lose_only_partitions_of_denied_topics, 120)
+TEST_WITHIN(released_rules_gain_nothing_and_lose_only_other_names_of_what_is_denied, 120)
 {
     ck_assert_uint_gt(compare(false), 10);
 }
