@@ -154,6 +154,11 @@ static void conn_watch(struct conn *self, unsigned interest)
     }
 }
 
+static bool ends_itself(const struct conn *self)
+{
+    return self->protocol != NULL && self->protocol->outlives_peer;
+}
+
 void conn_break(struct conn *self)
 {
     if (!conn_takes_frames(self) || self->sm.state == CONN_CONNECTED) {
@@ -335,7 +340,7 @@ static void conn_queued(struct conn *self, int result)
             conn_set_each(set, largest_visit, &largest);
             if (largest.conn != NULL) {
                 set->counts.overloaded++;
-                conn_break(largest.conn);
+                (ends_itself(largest.conn) ? conn_break : conn_abort)(largest.conn);
             }
         } while (largest.is_stalled &&
                  outq_pool_bytes(set->pool) > set->options.outbound_total_bytes_max);
@@ -526,7 +531,7 @@ static void conn_timer_fire(struct wheel_timer *timer, void *ud)
         conn_abort(self);
         return;
     }
-    if (self->is_broken && (self->protocol == NULL || !self->protocol->outlives_peer)) {
+    if (self->is_broken && !ends_itself(self)) {
         if (self->is_end_held || now_ms < self->broken_ms + BROKEN_MS) {
             loop_timer_start(self->set->loop, &self->timer, CLOSING_MS);
         } else {
