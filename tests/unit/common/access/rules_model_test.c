@@ -149,6 +149,16 @@ static bool applied_before(const struct model_rule *rule, const struct request *
             (wish->group.size != 0 && topic_matches(span_of(rule->group), wish->group)));
 }
 
+/* A deny of that version also counts under the names that the client wrote. */
+static bool may_apply(const struct model_rule *rule, const struct request *request)
+{
+    const struct rules_wish *wish = &request->wish;
+    bool denies_written_group = rule->is_deny && wish->group.size != 0 &&
+                                topic_matches(span_of(rule->name), wish->name) &&
+                                model_matches(&rule->groups, span_of(request->group));
+    return applies_now(rule, request) || denies_written_group;
+}
+
 static bool model_allows(const struct model *self, const struct request *request,
                          bool (*applies)(const struct model_rule *, const struct request *))
 {
@@ -177,8 +187,9 @@ static unsigned compare(bool is_current)
             bool now = rules_allow(model.rules, request.verbs, &request.wish, &reason);
             bool before = model_allows(&model, &request, applied_before);
             bool wanted = model_allows(&model, &request, applies_now);
-            bool may_be_lost = !wanted && (!span_is(request.wish.name, request.topic) ||
-                                           !span_is(request.wish.group, request.group));
+            bool may_be_lost = !model_allows(&model, &request, may_apply) &&
+                               (!span_is(request.wish.name, request.topic) ||
+                                !span_is(request.wish.group, request.group));
             if (is_current ? now != wanted : now != before && (now || !may_be_lost)) {
                 ck_abort_msg("user %d, %s@%s: %d by '%s'", user, request.topic, request.group, now,
                              or_empty(reason));
