@@ -1,8 +1,6 @@
 /* creds: see the header. cjose does not know NATS's kind of signature. */
 #include "frontd/login/creds.h"
 
-#include <stdlib.h>
-
 #include "common/access/binding.h"
 #include "common/base/minmax.h"
 #include "common/base/str.h"
@@ -262,10 +260,10 @@ static bool has_permissions(const json_t *nats)
 
 static bool has_placeholder(const json_t *scope)
 {
-    char *text = json_dumps(scope, JSON_COMPACT | JSON_ENCODE_ANY);
-    bool has_one = text != NULL && strstr(text, "{{") != NULL;
-    free(text);
-    return has_one;
+    LOCAL_BUF(text);
+    size_t size = json_dumpb(scope, NULL, 0, JSON_COMPACT);
+    char *room = (char *) buf_reserve(&text, size + 1);
+    return memmem(room, json_dumpb(scope, room, size, JSON_COMPACT), "{{", 2) != NULL;
 }
 
 static const char *limits_problem(const json_t *limits)
