@@ -199,6 +199,10 @@ def test_each_site_keeps_the_secrets_of_a_push(node: Node) -> None:
             new.wait("pushed", state="frozen")
             new.do("mirror promote m pushed")
     east.do(f"{ensure}other --version 9", "Key: east")
+    wait_for(lambda: "lacks the right manage" in west.do("mirror info m -o json"))
+    assert info(west)["url"] == url
+    rights = "--role=read", "--rule=allow manage stream:pushed@p"
+    east.node.adminctl("user", "set", east.namespace, *rights)
     wait_for(lambda: info(west)["url"] == f"{url}other")
     assert (info(west)["secrets"], info(west)["headers"]) == (0, "")
 
