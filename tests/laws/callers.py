@@ -13,7 +13,7 @@ import sdk_drivers
 
 from . import rows
 from .nodes import Node
-from .verdict import Refused, eventually
+from .verdict import Refused
 
 Fields = dict[str, Any]
 LIBRARIES = "c", "python", "asyncio", "node"
@@ -102,7 +102,7 @@ class Http(Caller):
         elif op in ("publish", "schedule"):
             self.publish(path + ("/timers" if "when" in fields else "/records"), fields)
         elif op == "get":
-            return [eventually(lambda: self.node.request("GET", f"{path}/keys/{fields['key']}"))]
+            return [self.node.get(f"{path}/keys/{fields['key']}")["payload"]]
         elif op == "read":
             query = urlencode(only(fields, "filter"))
             found = self.node.get(f"{path}/records?from={start_of(fields)}&{query}")
@@ -179,9 +179,11 @@ class Library(Caller):
     def take(self, op: str, fields: Fields) -> list[str]:
         count, source = fields.pop("count"), fields["stream"]
         self.driver(op, source, **fields)
-        records = self.driver("take", of=source, count=count, wait_ms=20_000)["records"]
-        if op == "consume":
-            self.driver("ack", of=source, offsets=[each["offset"] for each in records], sync=True)
+        records: list[Fields] = []
+        for _ in range(count):  # one at a time, because partitions have equal offsets
+            records += self.driver.take(source, 1)
+            if op == "consume":
+                self.driver("ack", of=source, offsets=[records[-1]["offset"]], sync=True)
         self.driver("close", of=source)
         return [record["payload"].decode() for record in records]
 
