@@ -14,6 +14,7 @@
 #include "frontd/session/auth.h"
 #include "frontd/session/inboxes.h"
 #include "frontd/session/named_rules.h"
+#include "frontd/session/first_partition.h"
 
 bool auth_deny(struct session *session, const struct frame_view *view,
                const struct rules_wish *wish, const char *reason)
@@ -42,7 +43,11 @@ bool auth_allows(struct session *session, const struct frame_view *view, enum ac
 
 bool auth_may(const struct session *session, const struct rules_wish *wish)
 {
-    return named_rules_allow(named_rules_of(session), session->who.verbs, wish, NULL);
+    struct rules_wish real = *wish;
+    if (wish->kind == RULES_STREAM && session->has_marked_corrs) {
+        real.name = session_real_name(session, wish->name);
+    }
+    return named_rules_allow(named_rules_of(session), session->who.verbs, &real, NULL);
 }
 
 bool auth_is_reserved(const struct session *session, enum rules_kind kind, struct span name)
