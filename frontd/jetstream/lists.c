@@ -5,6 +5,7 @@
 #include "common/base/str.h"
 
 #include "frontd/jetstream/offline.h"
+#include "frontd/session/first_partition.h"
 
 enum { NAMES_PAGE = 1024, LIST_PAGE = 256 };
 enum { LIST_WAIT_MS = 4000, LOOK_MS = 200 }; /* clients usually wait for 5 s */
@@ -50,7 +51,7 @@ static struct span name_after(const struct jet_call *call, const struct listing 
     const struct span none = {0};
     struct catalog *catalog = call->jet->frontd->catalog;
     struct span namespace_ = call->jet->session->namespace_;
-    struct span only = buf_span(&call->stream);
+    struct span only = session_real_name(call->jet->session, buf_span(&call->stream));
     const struct catalog_stream *stream = NULL;
     if (self->has_groups) {
         const struct catalog_group *group =

@@ -2,10 +2,11 @@
 #include "frontd/jetstream/private.h"
 
 #include "frontd/catalog/peers.h"
+#include "frontd/session/first_partition.h"
 
 const struct catalog_stream *jet_find_stream(const struct jet *self, struct span name)
 {
-    return session_stream(self->session, name);
+    return session_stream(self->session, session_real_name(self->session, name));
 }
 
 const struct catalog_group *jet_find_group(const struct jet *self, struct span stream,
@@ -19,6 +20,7 @@ const struct catalog_group *jet_next_group(const struct jet *self, struct span s
                                            const struct catalog_group *last)
 {
     const struct span none = {0};
+    stream = session_real_name(self->session, stream);
     return catalog_next_group(self->frontd->catalog, self->session->namespace_,
                               last != NULL ? stream : none, last != NULL ? last->name : none,
                               stream, none);

@@ -5,6 +5,7 @@
 #include "common/gateways/kafka_partitioner.h"
 
 #include "frontd/stream/channel.h"
+#include "frontd/session/first_partition.h"
 
 /* With this, the numbers of publishes to NAME._p0 do not mix with those to NAME. */
 #define PRODUCER_OF_FIRST UINT64_C(0x5a5a5a5a00000001)
@@ -75,8 +76,8 @@ const char *topic_explain(const struct session *session, const struct topic *top
     struct span first = topic->first->name;
     struct span last = topic_stream_name(topic, topic->count - 1, room);
     if (session->has_marked_corrs) {
-        return "the stream is a Kafka topic with several partitions, which JetStream cannot read "
-               "or change as one: use a Kafka client, a Railgun library or HTTP";
+        return "the stream is a Kafka topic with several partitions, and JetStream needs one of "
+               "them: add ~_p0, ~_p1 and so on to its name";
     }
     buf_printf(out,
                "'%.*s' has %u partitions, and %s needs one of them: name it as "
@@ -158,13 +159,6 @@ static int pass_to_first(struct session *session, const struct frame_view *view,
     return publish_pass(fanout_of(session, handle), view, renamed.body);
 }
 
-/* A gateway that marks corrs checks rights itself, by the name that its client has given. So that
- * name must not stand for another stream. */
-static bool knows_first_suffix(const struct session *session)
-{
-    return !session->has_marked_corrs && !session_names_streams(session);
-}
-
 static int pass_ensure_all(struct session *session, const struct frame_view *view,
                            struct payload *owner, session_handler_fn *handle)
 {
@@ -179,8 +173,7 @@ static int pass_ensure_all(struct session *session, const struct frame_view *vie
     }
     pb_append_without(&body, view->body, ENSURE_ALL__ENSURES);
     VIEW_EACH (ensure, ensure, all.ensures) {
-        struct span real =
-            topic_real_name(session->frontd->catalog, session->namespace_, ensure.name);
+        struct span real = session_real_name(session, ensure.name);
         size_t begin = pb_begin(&body, ENSURE_ALL__ENSURES);
         buf_append(&body, ensure.encoded);
         if (real.size != ensure.name.size && ensure.kind != RAILGUN__KIND__KIND_EXCHANGE) {
@@ -200,15 +193,16 @@ static int route(struct session *session, const struct frame_view *view, struct 
     if (view->field == BODY(TXN)) {
         return commit_frame(session, view, owner, handle);
     }
-    if (view->field == BODY(ENSURE_ALL) && view->body.size != 0 && knows_first_suffix(session)) {
+    if (view->field == BODY(ENSURE_ALL) && view->body.size != 0 &&
+        !session_names_streams(session)) {
         return pass_ensure_all(session, view, owner, handle);
     }
     if (rule->name_field == 0) {
         return handle(session, view, owner);
     }
     struct span name = name_in(view->body, rule->name_field);
-    struct span real = topic_real_name(session->frontd->catalog, session->namespace_, name);
-    if (real.size != name.size && is_about_stream(view, rule) && knows_first_suffix(session)) {
+    struct span real = session_real_name(session, name);
+    if (real.size != name.size && is_about_stream(view, rule) && !session_names_streams(session)) {
         return pass_to_first(session, view, handle, real);
     }
     const struct catalog_stream *stream = session_stream(session, name);

@@ -1,6 +1,7 @@
 """The name of a Kafka topic means all its partitions: the frames of the native protocol."""
 
 import json
+import re
 from collections import Counter
 from typing import Any
 
@@ -186,12 +187,19 @@ def test_what_needs_one_partition_is_refused_unless_it_names_one(node: Node) -> 
     assert names == [b"one._p0", b"one._p1", b"one._p2"]
 
 
-def test_jetstream_is_refused_and_has_no_second_name_for_a_stream(node: Node) -> None:
+def test_jetstream_must_name_a_partition_and_a_deny_holds_for_that_name(node: Node) -> None:
     topic(node, "jet")
+    first = next(key for key, place in stored(node, "jet").items() if place == (0, 1))
     peer = NatsLink(node.address("nats"))
-    assert "Kafka topic" in str(peer.add_consumer("jet.c", durable_name="c"))
-    assert not is_success(peer.api("STREAM.MSG.GET.jet~_p0", {"seq": 1}))
-    assert is_success(peer.api("STREAM.MSG.GET.jet~_p1", {"seq": 1}))
+    assert "add ~_p0" in str(peer.add_consumer("jet.c", durable_name="c"))
+    assert is_success(peer.add_consumer("jet~_p0.c", durable_name="c", ack_policy="explicit"))
+    assert str(peer.api("CONSUMER.MSG.NEXT.jet~_p0.c", {"batch": 1})).endswith(first)
+    assert is_success(peer.api("STREAM.MSG.GET.jet~_p0", {"seq": 1}))
+    rules = "--rule=allow pub,sub,consume stream:#", "--rule=allow pub,sub topic:#"
+    for user, more in ("open", ()), ("denied", ("--rule=deny pub,sub,consume stream:jet",)):
+        token = re.findall(r"rgt1[^@]*", node.adminctl("user", "add", user, *rules, *more))[0]
+        answer = NatsLink(node.address("nats"), token).api("STREAM.MSG.GET.jet~_p0", {"seq": 1})
+        assert is_success(answer) == (not more), answer
 
 
 def test_a_topic_whose_name_is_mapped_is_whole_and_its_groups_follow(node: Node) -> None:
