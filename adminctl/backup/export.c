@@ -300,7 +300,8 @@ const struct command export_commands[] = {
      .help =
          "Publish the records of a file, or of standard input, that `stream export` has written. "
          "They get new offsets and times. Each is stored exactly once, even if servers fail.\nIf "
-         "the import is interrupted, repeat the command: a stream with --dedup optional leaves out "
+         "the import is interrupted, repeat the command: a stream with dedup.mode optional leaves "
+         "out "
          "what it has. For other streams, the error says how to continue.\nIn a whole Kafka "
          "topic, a record goes to the partition that its line names, or else to that of its key.",
      OPTIONS(stream_import_specs),

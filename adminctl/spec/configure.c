@@ -246,7 +246,7 @@ int configure_start(const char *from, Railgun__GroupSpec *spec)
     if (from == NULL) {
         return 0;
     }
-    if (ctl_start_parse_group(from, &start) < 0) {
+    if (ctl_start_parse(from, &start) < 0) {
         return ctl_usage("ensure: --from is " CTL_START_FORMS ", not '%s'", from);
     }
     if (spec->start == NULL) {

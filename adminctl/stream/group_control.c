@@ -79,7 +79,7 @@ static struct rg_start given_start;
 static int check_seek(struct ctl *ctl)
 {
     const char *group = foreign_typed(ctl->arguments[1]);
-    if (given_to == NULL || ctl_start_parse_group(given_to, &given_start) < 0) {
+    if (given_to == NULL || ctl_start_parse(given_to, &given_start) < 0) {
         return ctl_usage("group seek: --to is " CTL_START_FORMS);
     }
     if (!preview_given && (given_confirm == NULL || strcmp(given_confirm, group) != 0)) {

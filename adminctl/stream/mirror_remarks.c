@@ -65,6 +65,7 @@ static void advise_deleting(struct buf *text, const struct ctl *ctl,
     struct uuid id = {{0}};
     (void) uuid_from_bytes(item->stream_id, &id); /* the server sends it */
     command_begin(text, ctl, "stream delete", item->name);
+    buf_append_text(text, item->partitions > 1 && item->partition == 0 ? " --partition 0" : "");
     buf_printf(text, " --yes %.*s --id %s`", (int) item->name.size, item->name.data,
                UUID_TEXT(&id));
 }

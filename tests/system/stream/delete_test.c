@@ -408,6 +408,6 @@ TEST_WITHIN(a_long_list_of_deleted_streams_is_shown_once, LONG)
     for (int i = 0; i < DELETERS; i++) {
         ck_assert_int_eq(pthread_join(threads[i], NULL), 0);
     }
-    ck_assert_int_eq(NODE_CTL(node, &said, "stream", "ls", "--deleted"), 0);
+    ck_assert_int_eq(NODE_CTL(node, &said, "stream", "ls", "--deleted"), 1); /* it is cut */
     ck_assert_ptr_nonnull(strstr(buf_text(&said.err), "use --prefix"));
 }

@@ -29,7 +29,7 @@ TEST_WITHIN(text_of_windows_is_published_and_imported_and_logs_in, 180)
                  "$A stream ensure w; $A pub w --whole < in; $A read w | head -c -1 | cmp - in");
     expect(node, "$A stream ensure i; printf '{\"payload\":\"a\",\"x\":1}\\r\\n\\r\\n"
                  "{\"payload\":\"b\",\"headers\":null}\\n\\n{}\\n{\"payload\":\"c\"}' | wide > in; "
-                 "$A stream import i in 2> err && false; grep \"line 1 .*unknown field 'x'\" err; "
+                 "$A stream import i in 2> err && false; grep \"line 1: .*unknown field 'x'\" err; "
                  "$A pub i a; $A stream import i in --skip 1 2> err && false; "
                  "grep 'line 5: not stored' err; grep -e '--skip 3' err; "
                  "$A stream import i in --skip 5; has i 'a b c'");
