@@ -80,9 +80,6 @@ int ctl_usage(const char *format, ...) __attribute__((format(printf, 1, 2)));
     "first, latest, an offset, -N for the last N, or @TIME (2026-11-20T21:40:22Z, seconds since "  \
     "1970, or -10m for ten minutes ago)"
 int ctl_start_parse(const char *text, struct rg_start *ret_start);
-/* Parse the position of a group, in the same forms. Refuses "@-30", because its unit is missing:
- * with a wrong unit, the group would skip messages. */
-int ctl_start_parse_group(const char *text, struct rg_start *ret_start);
 /* Parse offsets: "7" or "7-9". Returns 0 or ERR_BAD_FORMAT. */
 int ctl_range_parse(const char *text, uint64_t *ret_first, uint64_t *ret_last);
 

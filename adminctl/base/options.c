@@ -362,6 +362,14 @@ static bool is_number(const struct option_spec *specs, size_t spec_count, const 
     return length > 1 || (length == 1 && find_letter(specs, spec_count, word[1]) == NULL);
 }
 
+/* Later options may replace those that were given so far. */
+static void allow_overrides(void)
+{
+    for (struct seen_option *seen = seen_options; seen->name != NULL; seen++) {
+        seen->is_default = true;
+    }
+}
+
 int options_take_common(int argc, char **argv, int *ret_exit)
 {
     bool has_value = false;
@@ -371,9 +379,7 @@ int options_take_common(int argc, char **argv, int *ret_exit)
         if (*ret_exit != 0) {
             return -1;
         }
-        for (struct seen_option *seen = seen_options; seen->name != NULL; seen++) {
-            seen->is_default = true;
-        }
+        allow_overrides();
         at++;
     }
     return at;
@@ -385,6 +391,7 @@ bool options_read(const struct command_help *help, const struct option_spec *spe
 {
     struct options_result *self = ret_result;
     *self = (struct options_result){.exit_code = CTL_OK};
+    allow_overrides();
     bool is_behind = false; /* after "--" all words are arguments */
     for (int i = 1; i < argc; i++) {
         if (!is_behind && strcmp(argv[i], "--") == 0) {

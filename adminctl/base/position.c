@@ -22,15 +22,6 @@ int ctl_start_parse(const char *text, struct rg_start *ret_start)
     return result;
 }
 
-int ctl_start_parse_group(const char *text, struct rg_start *ret_start)
-{
-    uint64_t number = 0;
-    if (strncmp(text, "@-", 2) == 0 && str_to_u64(span_of(text + 2), &number) == 0) {
-        return ERR_BAD_FORMAT;
-    }
-    return ctl_start_parse(text, ret_start);
-}
-
 int ctl_range_parse(const char *text, uint64_t *ret_first, uint64_t *ret_last)
 {
     const char *dash = strchr(text, '-');

@@ -124,7 +124,7 @@ int member_check(struct member *self)
     if (check_mode(self) != 0) {
         return CTL_USAGE;
     }
-    if (self->from != NULL && ctl_start_parse_group(self->from, &options->start) < 0) {
+    if (self->from != NULL && ctl_start_parse(self->from, &options->start) < 0) {
         return ctl_usage("%s: --from is " CTL_START_FORMS ", not '%s'", self->verb, self->from);
     }
     if (self->prefetch > UINT32_MAX || self->priority > UINT32_MAX) {
@@ -228,7 +228,7 @@ static void close_consumer(struct member *self, int result)
     rg_consumer_close(&self->consumer);
 }
 
-/* The last N records are counted in each partition, so a new group begins in one after the other. */
+/* The last N records count in each partition, so a new group is started in each of them. */
 static int start_in_each(struct member *self, unsigned flags)
 {
     const struct partitions *chosen = self->ctl->partitions;

@@ -81,9 +81,9 @@ struct member {
      "messages to fetch ahead (default: about a second of work; in an exclusive group 4096, "      \
      "or 1 with --exec)"},                                                                         \
     {"mode", 0, OPTION_TEXT, &(self)->mode, "MODE",                                                \
-     "shared (default), exclusive or keyed; a group that exists must have this mode"},                               \
+     "shared (default), exclusive or keyed; a group that exists must have this mode"},             \
     {"order", 0, OPTION_TEXT, &(self)->order, "ORDER",                                             \
-     "order of an exclusive group: strict (default) or relaxed"}    ,                               \
+     "order of an exclusive group: strict (default) or relaxed"},                                  \
     {"filter", 0, OPTION_TEXT, &(self)->filter, "MATCHERS",                                        \
      "only records whose keys match, such as 'eu.*.paid,us.#'; a group that exists must have "     \
      "this filter"},                                                                               \
@@ -95,8 +95,8 @@ struct member {
 
 /* Check the options. Returns 0, or another exit code after printing the error. */
 int member_check(struct member *self);
-/* Join the group in the chosen partitions; the client must be connected. `flags`: as for rg_consume_with. Returns 0, or
- * another exit code after printing the error. */
+/* Join the group in the chosen partitions; the client must be connected. `flags`: as for
+ * rg_consume_with. Returns 0, or another exit code after printing the error. */
 int member_join(struct member *self, unsigned flags);
 /* The partition and the offset that people know for the offset of a message. */
 struct rg_place member_place(const struct member *self, uint64_t position);

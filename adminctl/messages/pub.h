@@ -76,7 +76,7 @@ struct rg_message pub_message(const struct pub *self, struct span line);
 /* Publish to this partition of self->topic from now on. */
 void pub_turn_to(struct pub *self, uint32_t partition);
 
-/* What the library calls the stream or partition that is published to. Valid until the next call. */
+/* The library's name for the stream or partition that gets records. Valid until the next call. */
 const char *pub_address(struct pub *self);
 
 /* Append the ID for a line. In the pattern, {n} stands for the line's number from 1 on, {hash} for

@@ -44,11 +44,12 @@ def test_an_idle_worker_of_a_paused_group_fails(node: Node) -> None:
 def test_a_closed_pipe_fails_and_is_not_the_fault_of_the_message(node: Node) -> None:
     do(node, "stream ensure unread")
     do(node, "group ensure unread g --dlq dead --dlq-max-failed 1")
-    with subprocess.Popen(node.command("consume", "unread", "-g", "g"), stdout=subprocess.PIPE) as p:
-        assert p.stdout is not None
-        p.stdout.close()
+    command = node.command("consume", "unread", "-g", "g")
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as worker:
+        assert worker.stdout is not None
+        worker.stdout.close()
         do(node, "pub unread x")
-        assert p.wait(PATIENCE) == FAILED
+        assert worker.wait(PATIENCE) == FAILED
     record = json.loads(node.adminctl("consume", "unread", "-g", "g", "-n", "1", "-o", "json"))
     assert record["payload"] == "x" and ask(node, "dlq ls unread") == []
 

@@ -177,7 +177,12 @@ def test_follow_sees_new_records_in_all_partitions(node: Node) -> None:
 
 
 def test_running_commands_follow_into_new_partitions(node: Node) -> None:
-    lines = "read {} -F", "consume {} -g c", "consume {} -g e --exec 'cat; echo'", "pipe {0} -g p --to {0}.out"
+    lines = (
+        "read {} -F",
+        "consume {} -g c",
+        "consume {} -g e --exec 'cat; echo'",
+        "pipe {0} -g p --to {0}.out",
+    )
     for topic, count in ("was.plain", 1), ("was.topic", 2):
         script(node, f"stream ensure {topic} --partitions {count}")
         script(node, f"stream ensure {topic}.out")
@@ -209,13 +214,14 @@ def test_events_follow_into_new_partitions(node: Node) -> None:
     script(node, "stream ensure watched --partitions 2")
     script(node, "group ensure watched g")
     file, verbs = node.dir / "watched", cycle(("pause", "resume"))
-    with file.open("w") as out, subprocess.Popen(node.command("events", "watched"), stdout=out) as p:
+    command = node.command("events", "watched")
+    with file.open("w") as out, subprocess.Popen(command, stdout=out) as watcher:
         try:
             wait_for(lambda: has_seen_a_pause(next(verbs), 0))
             script(node, "stream set watched --partitions 3")
             wait_for(lambda: has_seen_a_pause(next(verbs), 2))
         finally:
-            p.kill()
+            watcher.kill()
 
 
 def test_partition_0_has_a_name_of_its_own(node: Node) -> None:

@@ -128,7 +128,8 @@ def test_a_topic_is_one_row_whatever_the_page(node: Node) -> None:
     assert rows[-1][:5] == ["11", "no position", "-", "100", "100"]
     member.commit({TopicPartition("pay", 0): OffsetAndMetadata(1, "")})
     member.close()
-    assert [(g["lag"], g["topic_lag"]) for g in do(node, "group ls pay --partition 0")] == [(0, 106)]
+    (first,) = do(node, "group ls pay --partition 0")
+    assert (first["lag"], first["topic_lag"]) == (0, 106)
     do(node, "group pause pay b --partition 3")
     reject(node, "pay._p3", 2)  # a native group reads only the partitions that have it
     groups = get(node, "streams/pay/groups?sums=true&limit=1")

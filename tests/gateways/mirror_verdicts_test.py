@@ -66,9 +66,10 @@ def test_a_wrong_source_is_a_problem_and_replaces_no_drained_copy(node: Node) ->
         wrong.do("stream delete q --yes q")
         west.wait("q", state="orphaned", problem="")
     wrong.do("stream ensure q")
-    told = ensure(wrong, west, "--dry-run --streams q,typo.>")
+    assert "use '#'" in ensure(wrong, west, "--dry-run --streams q,typo.>").stderr
+    told = ensure(wrong, west, "--dry-run --streams q,typo.#")
     assert told.returncode != 0 and "diverged" in told.stdout, told
-    assert "no stream matches 'typo.>'" in told.stderr and "use '#'" in told.stderr
+    assert "no stream matches 'typo.#'" in told.stderr
     assert "stay read-only: 1" in run(west, "mirror delete m --yes m").stderr
     west.do("mirror promote m --accept-loss")
 

@@ -22,12 +22,12 @@ TEST(what_a_killed_command_has_left_is_not_in_the_way)
     struct new_file late = {.fd = -1};
     char path[300];
     (void) snprintf(path, sizeof(path), "%s/file", test_folder());
-    ck_assert_int_eq(new_file_open(&killed, path, 0600), 0);
+    ck_assert_int_eq(new_file_open(&killed, path), 0);
     ck_assert(is_there(killed.incomplete) && !is_there(path));
 
-    ck_assert_int_eq(new_file_open(&next, path, 0600), 0);
+    ck_assert_int_eq(new_file_open(&next, path), 0);
     ck_assert_int_eq(write(next.fd, "next", 4), 4);
-    ck_assert_int_eq(new_file_open(&late, path, 0600), 0);
+    ck_assert_int_eq(new_file_open(&late, path), 0);
     ck_assert_int_eq(new_file_end(&next), 0);
     ck_assert(is_there(path) && !is_there(next.incomplete));
 
@@ -39,7 +39,7 @@ TEST(what_a_killed_command_has_left_is_not_in_the_way)
     ck_assert(is_there(late.incomplete));
     new_file_release(&late);
     new_file_release(&next);
-    ck_assert_int_eq(new_file_open(&next, path, 0600), -1);
+    ck_assert_int_eq(new_file_open(&next, path), -1);
     ck_assert_int_eq(errno, EEXIST);
     new_file_release(&next);
     new_file_release(&killed);

@@ -87,12 +87,12 @@ TEST(anything_else_is_refused)
     }
 }
 
-TEST(the_position_of_a_group_by_time_needs_a_unit)
+TEST(a_position_by_time_needs_a_unit)
 {
     struct rg_start start = {0};
-    ck_assert_int_eq(ctl_start_parse_group("@-30", &start), ERR_BAD_FORMAT);
-    ck_assert_int_eq(ctl_start_parse_group("@-30s", &start), 0);
-    ck_assert_int_eq(ctl_start_parse_group("@1795000000", &start), 0);
-    ck_assert_int_eq(ctl_start_parse_group("-30", &start), 0);
+    ck_assert_int_eq(ctl_start_parse("@-30", &start), ERR_BAD_FORMAT);
+    ck_assert_int_eq(ctl_start_parse("@-30s", &start), 0);
+    ck_assert_int_eq(ctl_start_parse("@1795000000", &start), 0);
+    ck_assert_int_eq(ctl_start_parse("-30", &start), 0);
     ck_assert_int_eq(start.at, RG_START_LAST_N);
 }

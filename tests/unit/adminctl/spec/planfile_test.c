@@ -61,7 +61,7 @@ TEST(a_mistake_in_a_plan_file_is_refused_with_its_line)
     check_refused("streams = (\n{ name = \"a\";\n maxage = 1; } );",
                   "line 3: maxage: no such field: did you mean max_age_ms?");
     check_refused("streams = ( { name = \"a\"; dedup = { mode = \"on\"; }; } );",
-                  "line 1: dedup.mode: 'on' is not one of off, optional, required");
+                  "line 1: dedup.mode: 'on' is not one of auto, optional, required, off");
     check_refused("exchanges = ( { name = \"a\"; groups = (); } );",
                   "line 1: groups: only streams can have groups");
     check_refused("streams = ( { name = \"a\"; dedup = { mode = { a = 1; }; }; } );",
