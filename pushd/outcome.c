@@ -239,30 +239,42 @@ void push_limit_bytes(struct push *self, uint64_t bytes_max)
     memory_save(self->context->memory);
 }
 
-/* The failure brings the record closer to being a dead letter, unless it may be an outage. The
- * format `single` has no empty request that could tell; its dead letters can be replayed. */
-static void failed_alone(struct push *self, bool was_probed)
+/* Could the failure of this one record be an outage? The format `single` has no empty request that
+ * could tell. There, the receiver must take a request between two dead letters, or blame the
+ * record with a status 4xx. */
+static bool may_be_outage(const struct push *self, long status, bool was_probed)
 {
-    const Railgun__DlqSpec *dlq = self->target.entry->spec->dlq;
-    bool needs_probe = !self->batch.is_single && dlq != NULL && or_empty(dlq->stream)[0] != '\0';
-    self->suspect = needs_probe ? self->batch.first : 0;
-    if (needs_probe && !was_probed) {
-        push_try_again(self, target_backoff_ms(&self->target, self->failures));
-        return;
-    }
-    give_back(self, self->batch.first,
-              (struct rg_nack){.delay_ms = RG_BACKOFF, .reason = self->problem});
+    return self->batch.is_single
+               ? self->suspect != 0 && self->suspect != self->batch.first && status / 100 != 4
+               : !was_probed;
 }
 
-static void failed(struct push *self, bool is_too_large, bool was_probed)
+/* The failure brings the record closer to being a dead letter, unless it may be an outage. */
+static void failed_alone(struct push *self, long status, bool was_probed)
+{
+    const Railgun__DlqSpec *dlq = self->target.entry->spec->dlq;
+    bool has_dlq = dlq != NULL && or_empty(dlq->stream)[0] != '\0';
+    bool counts = !has_dlq || !may_be_outage(self, status, was_probed);
+    if (has_dlq && (counts || !self->batch.is_single)) {
+        self->suspect = self->batch.first;
+    }
+    if (counts) {
+        give_back(self, self->batch.first,
+                  (struct rg_nack){.delay_ms = RG_BACKOFF, .reason = self->problem});
+    } else {
+        push_try_again(self, target_backoff_ms(&self->target, self->failures));
+    }
+}
+
+static void failed(struct push *self, long status, bool was_probed)
 {
     uint64_t count = self->batch.is_question ? 0 : batch_count(&self->batch);
     self->refuses_questions = self->refuses_questions || self->batch.is_question;
     if (count == 1) {
-        failed_alone(self, was_probed);
+        failed_alone(self, status, was_probed);
         return;
     }
-    if (count > 1 && is_too_large) {
+    if (count > 1 && status == 413) {
         uint64_t half = self->batch.body.size / 2;
         push_limit_bytes(self, self->bytes_max != 0 ? min_u64(self->bytes_max, half) : half);
         self->records_max = count / 2;
@@ -328,7 +340,7 @@ void push_take_answer(struct push *self, const struct answer *answer)
         break;
     case ANSWER_FAILED:
         note_failure(self, answer->text);
-        failed(self, answer->status == 413, was_probed);
+        failed(self, answer->status, was_probed);
         break;
     }
 }

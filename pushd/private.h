@@ -52,7 +52,7 @@ struct push {
     bool refuses_questions;     /* the receiver has failed on an empty batch */
     /* A record that fails alone is to blame only if the receiver takes other requests. So after
      * each such failure, an empty batch is sent, and then the record again. */
-    uint64_t suspect; /* the offset of that record; 0: none */
+    uint64_t suspect; /* the offset of that record; 0: none since the last success */
     enum { PROBE_DUE, PROBE_SENT, PROBE_TAKEN, PROBE_FAILED } probe;
     bool is_failing;
     bool must_yield;

@@ -225,6 +225,14 @@ def test_a_user_without_an_allow_sees_nothing(node: Node) -> None:
         node.adminctl("user", "set", "ned", "--force", "--rule", "deny sub stream:secret")
 
 
+def test_clearing_the_acls_of_a_reader_lifts_no_deny(node: Node) -> None:
+    root, denial = root_of(node, "cleared"), acl("rita", READ, "pay", TOPIC, DENY)
+    node.adminctl("-N", "cleared", "user", "add", "rita", "--role=read")
+    assert create(root, denial) == [0]
+    assert delete(root, EVERYTHING) == [POLICY] and describe(root) == [denial]
+    assert delete(root, denial) == [[denial]]
+
+
 def test_a_transactional_id_needs_an_acl_which_reserves_it(node: Node) -> None:
     def begin_with(client: Client, name: bytes) -> int:
         return ask(client, 22, 2, short(name) + struct.pack(">i", 60000))[5]

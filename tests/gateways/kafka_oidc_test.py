@@ -173,6 +173,7 @@ def test_only_valid_tokens_log_in(_: Node) -> None:
             issuer.token(sub="a\nforged"),  # only the first refusals are logged
             *(issuer.token(exp=exp) for exp in (now - 31, 0, -1, None, str(now + 3600))),
             *(issuer.token(nbf=nbf) for nbf in (now + 3000, "0")),
+            issuer.token(cnf={"x5t#S256": "of-a-certificate"}),
             *(issuer.token(aud=aud) for aud in ("stream", "", [], [["streams"]], None)),
             *(issuer.token(iss=iss) for iss in (issuer.url[:-1], [issuer.url], None)),
             *(issuer.token(sub=sub) for sub in ("shop", "shop@clients\0", 1, None)),

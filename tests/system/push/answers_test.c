@@ -277,6 +277,22 @@ TEST_WITH(site, a_push_of_single_payloads_reads_no_offsets_and_replays_dead_lett
     ck_assert(site_got(site, "Railgun-Offset: 1\r\n"));
 }
 
+TEST_WITH(site, an_outage_makes_only_one_single_payload_a_dead_letter)
+{
+    RUN("seq 4 | $A pub orders; push --format single --dlq dead --dlq-max-failed 1");
+    static const struct {
+        const char *offset;
+        const char *status;
+    } steps[] = {{"Offset: 1\r\n", "500"}, {"Offset: 2\r\n", "500"}, {"Offset: 2\r\n", "500"},
+                 {"Offset: 2\r\n", "400"}, {"Offset: 3\r\n", "200"}, {"Offset: 4\r\n", "500"}};
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        site_take(site);
+        ck_assert_msg(site_got(site, steps[i].offset), "step %zu", i);
+        site_answer(site, steps[i].status, "");
+    }
+    WAIT_INFO("\"dead\": 3,");
+}
+
 TEST_WITH(site, a_push_of_single_payloads_stops_failing_when_nothing_is_left_to_try)
 {
     site_restart(site, "push.idle_interval=100ms");

@@ -134,7 +134,7 @@ TEST_WITH(site, the_attempts_of_a_push_are_those_that_were_sent)
     RUN("$A group set orders shop push.url=$URL");
     for (int i = 0; i < 6; i++) {
         site_take(site);
-        site_answer(site, "500", "");
+        site_answer(site, "422", "");
     }
     WAIT_INFO("\"dead\": 3,");
     RUN("$A dlq ls orders shop -o json > $D/dead; cat $D/dead; "
