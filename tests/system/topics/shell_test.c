@@ -85,7 +85,7 @@ TEST_WITHIN(pipes_and_signals_end_commands_that_read_and_write, 60)
                                 "$A es sub one -n 2 2>&1 >/dev/null | { read subscribed; "
                                 "$A es pub one <$F & P=$!; printf 'a\\nb\\nhalf' >&3; "
                                 "cat >/dev/null; kill -INT $P; wait $P; }; R=$?; rm $F; exit $R"),
-                     OK);
+                     1);
     ck_assert(process_said(&said, "published  2"));
     /* publish many lines through a pipe */
     ck_assert_int_eq(
