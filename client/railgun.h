@@ -82,7 +82,7 @@ enum rg_err {
     RG_ERR_WRONG_OFFSET = -412,
     RG_ERR_TOO_LARGE = -413,
     RG_ERR_OUT_OF_RANGE = -416,
-    RG_ERR_DUPLICATE_MISMATCH = -417, /* the ID was used with another payload */
+    RG_ERR_DUPLICATE_MISMATCH = -417, /* the ID was used for another record */
     RG_ERR_BAD_CONFIG = -422,
     RG_ERR_BREAKER_OPEN = -423, /* reported only by RG_EVENT_PAUSED, like RG_ERR_PAUSED */
     RG_ERR_PAUSED = -424,
@@ -785,7 +785,7 @@ struct rg_watch;
 enum rg_watch_event_type {
     RG_WATCH_GAP = 1,      /* a group skipped first..last: retention or a purge removed them */
     RG_WATCH_DEADLINE = 2, /* ack_wait ran out for first..last */
-    /* a message ID came again with another payload; first: offset of the original */
+    /* a message ID came again for another record; first: offset of the original */
     RG_WATCH_DUPLICATE_MISMATCH = 3,
     RG_WATCH_BREAKER = 4, /* the dead-letter breaker paused a group */
     RG_WATCH_EPOCH = 5,   /* an exclusive group has another owner */

@@ -58,8 +58,8 @@ enum err_class {
     X(416, OUT_OF_RANGE, REJECT,                                                                   \
       "the offset is before the first record or after the end of the stream",                      \
       "`adminctl stream info` shows the range; start at first or latest")                          \
-    X(417, DUPLICATE_MISMATCH, REJECT, "the message ID was used before with another payload",      \
-      "this is a bug of the producer: an ID must name one payload")                                \
+    X(417, DUPLICATE_MISMATCH, REJECT, "the message ID was used before for another record",        \
+      "give the record a new ID: a repeat must have the same payload, key and headers")            \
     X(420, DELAY_FULL, RETRY, "too many messages are delayed; this one stays pending",             \
       "wait until some are due, or raise max_delayed")                                             \
     X(421, GROUP_FULL, RETRY, "too many holes between acknowledged offsets",                       \
