@@ -884,7 +884,7 @@ enum rg_ensure_result { RG_CREATED = 1, RG_UNCHANGED, RG_UPDATED, RG_STALE_VERSI
 /* Make sure that a stream exists as specified (`spec` NULL: in any form). A higher version than the
  * stored one changes all fields except locked ones. A lower one changes nothing: RG_STALE_VERSION.
  * Errors change nothing (see rg_last_error). RG_ERR_VERSION_CONFLICT: other values, with the same
- * version or none; also with a lower one, if `ret_result` is NULL.
+ * version or none.
  * RG_ERR_IMMUTABLE: a field cannot change. RG_ERR_DIFFERS: records would be lost. */
 int rg_stream_ensure(struct rg_client *client, const char *stream,
                      const struct rg_stream_spec *spec, enum rg_ensure_result *ret_result);

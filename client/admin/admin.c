@@ -53,13 +53,6 @@ static int ensure(struct rg_client *client, Railgun__Kind kind, const char *name
     request->scope = admin_scope((unsigned) request->mode);
     request->mode = (Railgun__Ensure__Mode) ((unsigned) request->mode & ~RG_ALL_PARTITIONS);
     int result = ADMIN_ASK(client, ENSURE, request, true, &ok);
-    if (result == 0 && ret_result == NULL && ok->n_diff != 0 &&
-        ok->result == RAILGUN__ENSURE_OK__RESULT__STALE_VERSION) {
-        return error_note(
-            ERR_VERSION_CONFLICT,
-            "the stored version %llu is higher, and has another %s: nothing was changed",
-            (unsigned long long) ok->version, or_empty(ok->diff[0]->path));
-    }
     if (result == 0 && ret_result != NULL) {
         /* both enums have the same numbers, but ours has no 0 */
         *ret_result = ok->result != 0 ? (enum rg_ensure_result) ok->result : RG_UNCHANGED;

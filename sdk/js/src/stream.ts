@@ -2,7 +2,7 @@
 import type { Data } from "./codec.js";
 import { Consumer } from "./consumer.js";
 import {
-  Code, RailgunError, abortable, checkName, checkOptions, errorOf, onlySignal, positive, usage,
+  Code, RailgunError, abortable, checkName, checkOptions, onlySignal, positive, usage,
 } from "./errors.js";
 import { endFarewells } from "./farewell.js";
 import type * as wire from "./generated/wire.js";
@@ -49,7 +49,7 @@ export interface RemoveOptions extends Abortable {
 export interface EnsureOptions extends Abortable {
   /** With `allowDataLoss`, a whole Kafka topic needs this, too. */
   allPartitions?: boolean;
-  /** Raise it to change what exists. Otherwise, other values give VERSION_CONFLICT. */
+  /** Raise it to change what exists. A lower one is ignored. Else other values fail. */
   version?: number;
   /** Default: "update". "check" changes nothing; "warn" only reports a forbidden change. */
   ensure?: wire.Ensure["mode"];
@@ -81,13 +81,7 @@ export async function ensure<T extends EnsureOptions>(
   const { signal, version, ensure: mode, allowDataLoss, allPartitions, ...fields } = spec;
   const request = { ...what(fields), version, mode, allowDataLoss };
   if (request.kind !== "exchange") request.scope = scopeOf(allPartitions);
-  const ok = await session.call({ ensure: request }, "ensureOk", { signal });
-  const mustApply = mode === undefined || mode === "update" || mode === "update_only";
-  if (mustApply && ok.result === "stale_version" && ok.diff?.length) {
-    throw errorOf({ code: Code.VERSION_CONFLICT, diff: ok.diff,
-      detail: `the stored version ${ok.version} is higher, so nothing was changed` });
-  }
-  return ok;
+  return await session.call({ ensure: request }, "ensureOk", { signal });
 }
 
 /** A message that is given as the options passes on its key, ID and headers, but not its signal. */

@@ -46,11 +46,12 @@ test("no call ignores an option, nor a field of a record", async (t) => {
   assert.equal((await stream.publishBatch([message, { ...message, payload: "x" }])).count, 2);
 });
 
-test("a lower version with other values fails", async (t) => {
+test("other values fail without a version, and are ignored with a lower one", async (t) => {
   const stream = await (await clientFor(t, node.address)).ensureStream("versions");
   await stream.ensureGroup("g", { version: 3, rate: 5 });
-  await stream.ensureGroup("g", { version: 2, rate: 5 });
-  await assert.rejects(stream.ensureGroup("g", { version: 2, rate: 10 }),
+  await stream.ensureGroup("g", { version: 2, rate: 10 });
+  await stream.ensureGroup("g", { rate: 5 });
+  await assert.rejects(stream.ensureGroup("g", { rate: 10 }),
     { codeName: "VERSION_CONFLICT", message: /rate/ });
 });
 

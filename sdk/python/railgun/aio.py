@@ -385,8 +385,8 @@ class Client:
             compact_after: Seconds | None = None, refuse_when_full: bool | None = None,
             remove_acked: bool | None = None, timers: bool | None = None,
             all_partitions: bool = False) -> Stream:
-        """Creates the stream unless it exists. To change one, give a higher `version`; otherwise
-        other values than the stored ones raise VERSION_CONFLICT.
+        """Creates the stream unless it exists. To change one, give a higher `version`. A lower one
+        is ignored. Otherwise, other values than the stored ones raise VERSION_CONFLICT.
 
         None keeps the stored value, and a limit of 0 is no limit: see docs/reference/fields.md.
         Lower limits that would remove records need `allow_data_loss`, and in a whole Kafka topic

@@ -44,8 +44,9 @@ def test_the_exception_of_a_handler_fails_its_request(client: Client) -> None:
     assert [reply.text for reply in failure.value.replies] == ["1"]
 
 
-def test_a_lower_version_with_other_values_fails(stream: Stream) -> None:
+def test_other_values_fail_without_a_version_but_not_with_a_lower_one(stream: Stream) -> None:
     stream.ensure_group("g", version=3, rate=5)
-    stream.ensure_group("g", version=2, rate=5)
+    stream.ensure_group("g", version=2, rate=10)
+    stream.ensure_group("g", rate=5)
     with pytest.raises(railgun.Error, match=r"VERSION_CONFLICT.*rate"):
-        stream.ensure_group("g", version=2, rate=10)
+        stream.ensure_group("g", rate=10)

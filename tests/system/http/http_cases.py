@@ -53,7 +53,7 @@ def manage() -> None:
     for name in ("a%20b", "%ff", "a%2Fb", "%00", "%zz"):
         assert ask("PUT", f"/v1/streams/{name}").status in (400, 422)
     group = "/v1/streams/s/groups/g"
-    ask("PUT", group, body=b'{"backoff": ["1s", 2000], "start.at": "latest"}').json(201)
+    ask("PUT", group, body=b'{"backoff": ["1s", "2000ms"], "start.at": "latest"}').json(201)
     wait_for(lambda: ask("GET", group).json() == ctl("group", "info", "s", "g"))
     wait_for(lambda: ask("GET", "/v1/streams/s/groups").json() == ctl("group", "ls", "s"))
     wait_for(lambda: ask("GET", "/v1/streams").json() ==
