@@ -2,7 +2,7 @@
 #include "frontd/rgp/kinds.h"
 
 #include "common/base/err.h"
-#include "common/show/filter_hint.h"
+#include "common/wire/filter_hint.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/fields.h"
 

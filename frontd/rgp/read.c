@@ -4,7 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
-#include "common/show/filter_hint.h"
+#include "common/wire/filter_hint.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"

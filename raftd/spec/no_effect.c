@@ -3,7 +3,7 @@
 #include "raftd/spec/no_effect.h"
 
 #include "common/base/err.h"
-#include "common/show/filter_hint.h"
+#include "common/wire/filter_hint.h"
 #include "raftd/spec/push.h"
 
 struct change {

@@ -1,7 +1,7 @@
 /* filter_hint: finds a key filter that is valid, but evidently misses its aim. NATS's wildcard `>`
  * is an ordinary word in a filter, so `eu.>` would match next to nothing. */
-#ifndef COMMON_SHOW_FILTER_HINT_H
-#define COMMON_SHOW_FILTER_HINT_H
+#ifndef COMMON_WIRE_FILTER_HINT_H
+#define COMMON_WIRE_FILTER_HINT_H
 
 #include "common/base/buf.h"
 

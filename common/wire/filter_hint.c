@@ -1,5 +1,5 @@
 /* filter_hint: see the header. Owns nothing. Must not be applied to stored filters. */
-#include "common/show/filter_hint.h"
+#include "common/wire/filter_hint.h"
 
 #include "common/base/str.h"
 
