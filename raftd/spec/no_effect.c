@@ -104,7 +104,8 @@ static bool group_lacks_effect(const struct change *self, struct buf *problem)
     bool has_no_dlq = values[SPEC_GROUP_DLQ_STREAM] == 0 && values[SPEC_GROUP_GATEWAY] == 0 &&
                       values[SPEC_GROUP_QUEUE] == 0;
     bool is_exclusive = values[SPEC_GROUP_MODE] == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
-    bool waits = spec_is_keyed(next) || values[SPEC_GROUP_PRIORITIES] != 0;
+    bool waits =
+        spec_is_keyed(next) || values[SPEC_GROUP_PRIORITIES] != 0 || values[SPEC_GROUP_QUEUE] != 0;
     return blame(has_no_dlq ? first_tuned(self, "dlq.") : NULL,
                  "without a stream for dead letters: give dlq.stream, too", problem) ||
            blame(!is_exclusive ? first_tuned(self, "order") : NULL, "unless the mode is exclusive",
