@@ -78,7 +78,8 @@ struct kafka_call {
 /* Returns the client's number for Read.fetcher and GroupControl.fetcher. */
 static inline uint64_t kafka_fetcher(const struct kafka_call *call)
 {
-    return hash_bytes(call->client_id, 0) | 2; /* 0 and 1 have other meanings */
+    uint64_t client = hash_bytes(call->client_id, 0) | 1; /* so the result is neither 0 nor 1 */
+    return client << 32 | (uint32_t) call->connection;
 }
 
 /* An Error always has a detail here. */

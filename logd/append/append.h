@@ -40,8 +40,8 @@ void append_own(struct append *self, struct stream *stream, const struct slice *
 /* Like append_own, for the outputs of the sender's transactions from `first` to forwarded->index.
  * They are stored, in one entry with that index, only if the stream has none of them yet. `done`
  * gets no offsets: stream->received says what is stored. A record without an ID is accepted. A
- * fence refuses them. So does a stream that is already full, with `heeds_limits` or if it is a table
- * of timers. */
+ * fence refuses them. So does a stream that is already full, with `heeds_limits` or if it is a
+ * table of timers. */
 void append_outputs(struct append *self, struct stream *stream, const struct forwarded *forwarded,
                     uint64_t first, bool heeds_limits, const struct slice *batch,
                     append_own_fn *done, void *ud);

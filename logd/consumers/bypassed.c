@@ -21,7 +21,10 @@ static uint64_t commit_reaches_back(const struct stream *stream, const struct ho
         return end; /* a tool resets the group's offsets */
     }
     bool has_committed = hosted != NULL && group_note_view(group_note(hosted->group)).has_floor;
-    if (has_committed && !commit->reads_alone &&
+    if (!has_committed) {
+        return fetches_last_start(stream->fetches, commit->fetcher, end);
+    }
+    if (!commit->reads_alone &&
         !fetches_began_by(stream->fetches, group_floor(hosted->group) + 1)) {
         return 0; /* the member has fetched from an earlier leader */
     }

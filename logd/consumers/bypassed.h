@@ -22,9 +22,9 @@ struct range bypassed_after_move(const struct groups *self, const struct hosted 
 bool bypassed_are_kept(const struct groups *self);
 /* Has retention stopped at a bypassed record? Then later records are removed one by one. */
 bool bypassed_blocks_retention(const struct groups *self);
-/* For a record that all groups have settled: has a durable group that wants it bypassed it, and none
- * acknowledged it? `key` may be NULL: then a group with a filter may have bypassed the record, but
- * cannot have acknowledged it. Lowers *end to where the ranges change. */
+/* For a record that all groups have settled: has a durable group that wants it bypassed it, and
+ * none acknowledged it? `key` may be NULL: then a group with a filter may have bypassed the record,
+ * but cannot have acknowledged it. Lowers *end to where the ranges change. */
 bool bypassed_is_unprocessed(const struct groups *self, uint64_t offset, const struct span *key,
                              uint64_t *end);
 

@@ -1,8 +1,8 @@
 /* finished: removes each finished record of a stream with remove_acked. A group *wants* the records
  * that its filter matches. A record is finished when all groups that want it have logged their
  * acknowledgement. In a work queue, at least one group must want it. A record that they have only
- * bypassed (bypassed.h) is not finished. While such a record stops retention, a stream behaves as if
- * it had remove_acked.
+ * bypassed (bypassed.h) is not finished. While such a record stops retention, a stream behaves as
+ * if it had remove_acked.
  *
  * The leader *judges* a record when a group acknowledges it, and all records when the groups or the
  * leader change. It stores nothing: the next leader finds the same in the state of the groups. */

@@ -38,13 +38,29 @@ void fetches_note(struct fetches **self, uint64_t fetcher, uint64_t first, uint6
     *oldest = (struct run){fetcher, first, end, now};
 }
 
+static bool is_of_client(const struct run *run, uint64_t fetcher)
+{
+    return run->fetcher >> 32 == fetcher >> 32 || fetcher == FETCHER_ANY;
+}
+
+uint64_t fetches_last_start(const struct fetches *self, uint64_t fetcher, uint64_t end)
+{
+    uint64_t first = 0;
+    for (size_t i = 0; self != NULL && i < RUNS_MAX; i++) {
+        const struct run *run = &self->runs[i];
+        if (is_of_client(run, fetcher) && run->first <= end && end <= run->end) {
+            first = max_u64(first, run->first);
+        }
+    }
+    return first != 0 ? first : end;
+}
+
 uint64_t fetches_reach_back(const struct fetches *self, uint64_t fetcher, uint64_t end)
 {
     for (bool has_moved = self != NULL; has_moved;) {
         has_moved = false;
         for (const struct run *run = self->runs; run < self->runs + RUNS_MAX; run++) {
-            if ((run->fetcher == fetcher || fetcher == FETCHER_ANY) && run->first < end &&
-                end <= run->end) {
+            if (is_of_client(run, fetcher) && run->first < end && end <= run->end) {
                 end = run->first;
                 has_moved = true;
             }

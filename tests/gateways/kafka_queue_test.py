@@ -36,6 +36,9 @@ def wait_until_kept(node: Node, name: str, payloads: str) -> None:
 
 def test_a_consumer_that_starts_at_the_end_leaves_the_older_jobs(node: Node) -> None:
     fill(node, "late")
+    with consumer(node, "earliest") as browser:  # it has the same client ID, and commits nothing
+        browser.assign([TopicPartition("late", 0, 0)])
+        assert read_to_end(browser) == [b"1", b"2", b"3"]
     with consumer(node, "latest") as member:
         member.subscribe(["late"])
         assert read_to_end(member) == []

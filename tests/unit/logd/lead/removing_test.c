@@ -363,7 +363,8 @@ TEST(a_seek_removes_jobs_only_if_it_says_so)
 
 TEST(a_kafka_commit_acknowledges_only_what_its_client_has_fetched)
 {
-    enum { CLIENT = 6, BROWSER = 10 };
+    const uint64_t CLIENT = UINT64_C(7) << 32;
+    const uint64_t BROWSER = CLIENT + 1; /* it has the same client ID */
     STREAM(ACKED);
     put("a a a a a a a a");
     fetches_note(&stream()->fetches, BROWSER, 1, 9);
