@@ -645,12 +645,14 @@ def look_up_keys(turn: Turn) -> None:
 @use(Law.LOOKING)
 def ask_for_the_impossible(turn: Turn) -> None:
     name = turn.view.name
+    is_idle = "max_records" in refusals.without_effect(Spec(turn.view.spec).put({"max_records": 1}))
+    shrinking = "BAD_CONFIG" if is_idle else "DIFFERS"
     commands = {
         f"pub {name} x --key {turn.key()} --expect-offset 99999": "WRONG_OFFSET",
         f"pub {name} x --fence wrong": "FENCED",
         f"put {name} {turn.key()} x --if-offset 99999": "WRONG_OFFSET",
         f"stream ensure {name} --description other --max-records 1": "VERSION_CONFLICT",
-        f"stream set {name} description=other max_records=1": "DIFFERS",
+        f"stream set {name} description=other max_records=1": shrinking,
         f"group set {name} plain description=other mode=keyed": "IMMUTABLE",
         f"group set {name} plain start.offset=2": "BAD_CONFIG",
         f"group seek {name} plain --to 99999 --yes plain": "OUT_OF_RANGE",
