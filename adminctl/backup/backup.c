@@ -571,7 +571,7 @@ const struct command backup_commands[] = {
          "or compacted stream, when it has caught up. It has no removed records. If retention "
          "removes records before they are read, it begins again, and says which offsets it has. It "
          "waits "
-         "for open transactions for at most --timeout, by default 30 s, and then fails.\n"
+         "for open transactions for at most 30 s, or the given timeout, and then fails.\n"
          "All partitions of a Kafka topic go into one file, one after the other.",
      PARTITIONS(.runs_once = true),
      .run = stream_backup},
