@@ -93,6 +93,14 @@ static bool is_undone_by_role(const struct rule *allow, uint32_t verbs)
            (allow->has_group || !span_is(allow->name.text, "#"));
 }
 
+/* Rights are checked for NAME when a client says NAME._p0. */
+static bool names_partition_0(const struct rule *rule)
+{
+    struct span name = rule_trim_hashes(rule->name.text);
+    struct span suffix = span_of("._p0");
+    return name.size > suffix.size && span_equal(span_after(name, name.size - suffix.size), suffix);
+}
+
 const char *rules_flaw(const struct rules *self, uint32_t verbs, size_t index)
 {
     const struct rule *rule = &self->items[index];
@@ -104,6 +112,10 @@ const char *rules_flaw(const struct rules *self, uint32_t verbs, size_t index)
     }
     if (rule->kind == RULES_SUBJECT) {
         return subject_flaw(self, rule);
+    }
+    if (rule->kind == RULES_STREAM && names_partition_0(rule)) {
+        return "it does not apply to partition 0, whose rights are those of the whole topic: "
+               "leave out ._p0";
     }
     if (rule->kind == RULES_TOPIC && (rule->verbs & ~(uint32_t) (ACCESS_PUB | ACCESS_SUB)) != 0) {
         return "only pub and sub apply to topics; a subscriber in a group needs sub";
