@@ -83,7 +83,8 @@ enum err_class {
     X(443, IMMUTABLE, REJECT, "this field cannot change after creation",                           \
       "create a new stream or group with the wanted value")                                        \
     X(444, DIFFERS, REJECT, "the stored configuration differs; see the diff",                      \
-      "ensure with a higher version to change it, or correct the specification")                   \
+      "allow the loss if the detail names one. Otherwise give a higher version, or use the "       \
+      "stored settings")                                                                           \
     X(445, RS_IN_USE, REJECT, "the name of the response stream is in use",                         \
       "choose another, or let the server choose one")                                              \
     X(446, STREAM_CHANGED, REJECT, "the stream was repaired or restored, or another has its name", \
