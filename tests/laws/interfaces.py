@@ -16,7 +16,11 @@ Facts = set[str]
 PAYLOADS = ["a", "b", "c"]  # each is also its record's key and ID
 # The options of each kind of stream. All have the group `work`, in version 2. In a topic, each
 # partition has one of the records.
-KINDS = {"stream": [], "topic": ["--partitions=3"], "queue": ["--retention=acked"]}
+KINDS: dict[str, list[str]] = {
+    "stream": [],
+    "topic": ["--partitions=3"],
+    "queue": ["--retention=acked"],
+}
 
 
 @dataclass

@@ -14,6 +14,7 @@ import ci
 import crashes
 import runner
 import suites
+import suites
 from job import Job
 
 
@@ -115,9 +116,9 @@ def test_without_namespaces_only_jobs_with_fixed_ports_take_turns() -> None:
 
 def test_no_test_runs_twice() -> None:
     taken: set[str] = set()
-    assert run(*runner.without_repeats([in_c("asserts")], taken))[:2] == (1, ["1"])
+    assert run(*suites.without_repeats([in_c("asserts")], taken))[:2] == (1, ["1"])
     both = in_c("asserts", "has_a_killed_daemon")
-    assert run(*runner.without_repeats([both], taken))[:2] == (0, ["1"])
+    assert run(*suites.without_repeats([both], taken))[:2] == (0, ["1"])
 
 
 def test_two_words_can_choose_tests_of_one_file() -> None:
