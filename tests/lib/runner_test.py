@@ -14,7 +14,6 @@ import ci
 import crashes
 import runner
 import suites
-import suites
 from job import Job
 
 

@@ -30,7 +30,7 @@ def a_seek_in_a_queue_says_what_it_removes(page: Browser, cluster: Cluster) -> N
     assert info(cluster, "group", "tasks", "doers")["lag"] == 12
     fill(page, confirm="doers")
     done(page, "The group goes on at offset 13")
-    assert until(lambda: info(cluster, "stream", "tasks")["records"] == 0)
+    assert until(lambda: bool(info(cluster, "stream", "tasks")["records"] == 0))
 
 
 def the_plan_for_dead_letters_names_their_group(page: Browser, cluster: Cluster) -> None:
