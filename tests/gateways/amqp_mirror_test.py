@@ -43,7 +43,7 @@ def test_routing_works_without_a_declare_after_each_switch(node: Node) -> None:
         with channel_at(old) as channel:  # just before the switch
             channel.queue_bind("jobs", "orders", old.url)
             channel.exchange_bind("inner", "amq.direct", old.url)
-        old.do(f"stream freeze {ALL},passing")
+        old.do(f"stream freeze {ALL},passing.#")  # the west has no such queue
         new.do(f"mirror promote m {ALL}")
         saved.has_the_messages(new, body)
         saved.routes(new)

@@ -218,7 +218,7 @@ def test_promote_warns_until_the_mirror_may_copy_the_outcomes(_: Node) -> None:
         return subprocess.run(command, capture_output=True, text=True, check=True).stderr
 
     def allow(*rules: str) -> None:
-        rules += ("allow sub stream:job", "allow sub stream:job@#")
+        rules += ("allow sub stream:job",)
         east.adminctl("user", "set", "narrow", *(f"--rule={each}" for each in rules))
 
     with Node("--kafka-port", "0") as east, Node("--kafka-port", "0") as west:

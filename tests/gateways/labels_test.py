@@ -85,7 +85,7 @@ def label_by_http(node: Node, labels: str) -> None:
 
 def expect_labels(node: Node, labels: str) -> None:
     for what in OBJECTS:
-        shown = do(node, what, "info")["spec"]["labels"]
+        shown = do(node, what, "info", "--partition=0")["spec"]["labels"]
         own, count = re.subn(r"(?m)^(kafka\.partitions|kafka\.config|nats\.).*\n?", "", shown)
         assert own == labels and count, (what, shown)
 
@@ -180,7 +180,7 @@ def test_a_topic_can_get_its_lost_partitions_back(node: Node) -> None:
     assert partitions(node, "lost") == (0, 3)
     address = (node.dir / "run/frontd-0.address").read_text().strip()
     with urlopen(f"http://{address}/v1/streams/lost", timeout=PATIENCE) as answer:
-        for shown in json.load(answer)["spec"], spec(node, "lost"):
+        for shown in json.load(answer)["spec"], spec(node, "lost._p0"):
             assert (shown["labels"], shown["partitions"]) == ("kafka.partitions=3\nteam=shop", 3)
 
 

@@ -126,7 +126,8 @@ def test_a_freeze_names_a_missing_stream_for_dead_letters(node: Node) -> None:
     east.do("group set mortal mortal --dlq grave")
     east.do("stream delete grave --yes grave")
     assert worker.acknowledge(REJECT, *worker.take(1)) == []
-    with freezing(east, "mortal,grave", "group 'mortal' to reach stream 'grave', which is missing"):
+    missing = "group 'mortal' to reach stream 'grave', which is missing"
+    with freezing(east, "mortal,grave.#", missing):
         east.do("stream ensure grave --dedup optional")
     assert east.ask("stream info grave")["records"] == 1
 
