@@ -43,10 +43,55 @@ static const struct option_spec read_specs[] = {
 
 static struct hash *listed; /* the keys that `keys` has printed; NULL in other commands */
 
+/* A key can have records in several partitions, as after a topic has grown. The newest counts. */
+struct newest {
+    uint64_t ts_us;
+    uint32_t partition;
+    uint8_t key[];
+};
+
+static struct hash *newest_by_key; /* NULL unless `keys` lists a whole topic */
+static struct reading reading;
+
+/* Always returns false, so that nothing is printed. */
+static bool note_newest(const struct rg_record *record)
+{
+    struct span key = span_make(record->key.data, record->key.size);
+    struct newest *newest = hash_get(newest_by_key, key);
+    if (newest == NULL) {
+        newest = mem_new(sizeof(*newest) + key.size);
+        memcpy(newest->key, key.data, key.size);
+        (void) hash_put(newest_by_key, span_make(newest->key, key.size), newest); /* it is new */
+    }
+    if (record->ts_us >= newest->ts_us) {
+        newest->ts_us = record->ts_us;
+        newest->partition = reading.printing.partition;
+    }
+    return false;
+}
+
+static int find_newest(struct ctl *ctl)
+{
+    const struct printing printing = reading.printing;
+    newest_by_key = hash_new(); /* it ends with the process */
+    reading.printing.wants = note_newest;
+    int result = reading_run(&reading, ctl);
+    reading.printing = printing;
+    return result;
+}
+
+static bool is_superseded(const struct rg_record *record)
+{
+    struct span key = span_make(record->key.data, record->key.size);
+    const struct newest *newest = newest_by_key != NULL ? hash_get(newest_by_key, key) : NULL;
+    return newest != NULL && newest->partition != reading.printing.partition &&
+           newest->ts_us >= record->ts_us;
+}
+
 /* A key that changes during the read comes again. */
 static bool is_new_key(const struct rg_record *record)
 {
-    if (rg_record_is_null(record) ||
+    if (rg_record_is_null(record) || is_superseded(record) ||
         hash_get(listed, span_make(record->key.data, record->key.size)) != NULL) {
         return false;
     }
@@ -66,8 +111,6 @@ static bool shows_keys(struct ctl *ctl)
 
 static int cmd_read(struct ctl *ctl)
 {
-    struct reading reading = {0};
-
     if (ctl_start_parse(given_from, &reading.from) < 0) {
         return ctl_usage("read: --from is %s, not '%s'", CTL_START_FORMS, given_from);
     }
@@ -108,7 +151,8 @@ static int cmd_read(struct ctl *ctl)
         reading.printing.format = "%K\\t%p\\n";
         reading.printing.null_format = "%K\\t(deleted)\\n";
     }
-    return reading_run(&reading, ctl);
+    result = listed != NULL && ctl->partitions->is_whole ? find_newest(ctl) : 0;
+    return result != 0 ? result : reading_run(&reading, ctl);
 }
 
 static int cmd_keys(struct ctl *ctl)

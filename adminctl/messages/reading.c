@@ -178,6 +178,7 @@ int reading_run(struct reading *self, struct ctl *ctl)
     bool may_grow = self->printing.follow && chosen->wants_whole && self->to.at == RG_START_DEFAULT;
     topic.wish = self;
     topic.count = topic.count_at_start = chosen->count;
+    memset(topic.places, 0, chosen->count * sizeof(*topic.places));
     self->printing.follow &= !follows_all;
     int result = follows_all ? follow(ctl)
                  : may_grow  ? follow_plain(ctl)

@@ -337,6 +337,9 @@ static void reader_ask(struct rg_reader *self, struct rg_start from, uint32_t wa
                           WITH(wait_ms, wait_ms),
                           WITH(takes_skips, true)};
     read.has_stream_id = self->cursor.size == 0 && stream_pin_get(&self->pin, &read.stream_id);
+    /* With an empty cursor, the reader goes on if the stream becomes a topic. It must have been at
+     * the end once: a caller that reads up to that offset would stop at the first position. */
+    read.has_cursor |= self->first_end != 0;
     ask->reader = self;
     ask->from = from;
     ask->is_answered = false;

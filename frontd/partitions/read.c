@@ -314,6 +314,16 @@ static void on_end(struct job *job)
 
 /* --- the client's frame --- */
 
+/* A follower of a plain stream sends an empty cursor with its next offset. If the stream has become a
+ * topic meanwhile, that offset is the reader's place in partition 0. Returns 0 for other Reads, and
+ * for adminctl, which goes through the partitions itself. */
+static uint64_t offset_before_growth(const struct session *session, const struct read_view *read)
+{
+    struct start_view start = start_view(read->start);
+    bool continues = read->has_cursor && read->cursor.size == 0 && start.at == START(OFFSET);
+    return continues && session_must_name_partition(session) ? start.offset : 0;
+}
+
 /* What it is about the Read that needs one partition, or NULL. */
 static const char *read_problem(const struct read_view *read)
 {
@@ -336,6 +346,10 @@ int whole_read(const struct whole *whole)
         (!read.whole_topic && !session_must_name_partition(whole->session))) {
         return whole_pass(whole);
     }
+    uint64_t next = offset_before_growth(whole->session, &read);
+    if (next != 0) {
+        read.start = (struct span){0}; /* the new partitions start at their first record */
+    }
     const char *problem = read_problem(&read);
     if (problem != NULL) {
         return whole_refuse(whole, problem);
@@ -349,6 +363,7 @@ int whole_read(const struct whole *whole)
     self->log_group = whole->topic.first->log_group;
     self->count = whole->topic.count;
     self->places = MEM_NEW_ARRAY(self->count, struct place);
+    self->places[0].next = self->places[0].since = next;
     self->turn = self->count - 1;
     self->until_ms = loop_now_ms(whole->session->frontd->loop) + min_u64(read.wait_ms, WAIT_MS_MAX);
     wheel_timer_init(&self->timer, on_timer, self);

@@ -265,5 +265,20 @@ def test_settings_that_would_do_something_else_are_refused(node: Node) -> None:
     assert spec(node, "short")["description"] == "a:1"
 
 
+def test_keys_obeys_the_newest_record_of_all_partitions(node: Node) -> None:
+    do(node, "stream ensure moved --partitions 2")
+    for partition, line in (
+        (0, "gone:old"),
+        (1, "gone:"),
+        (1, "back:"),
+        (0, "back:new"),
+        (0, "changed:old"),
+        (1, "changed:new"),
+    ):
+        kcat(node, "-P", "-t", "moved", "-p", str(partition), "-K:", "-Z", stdin=f"{line}\n")
+    listed = [json.loads(line) for line in do(node, "keys moved -o json").splitlines()]
+    assert [(it["key"], it["payload"]) for it in listed] == [("back", "new"), ("changed", "new")]
+
+
 if __name__ == "__main__":
     main(globals())

@@ -106,7 +106,7 @@ export class Reader extends Source<StoredRecord> {
 
   #passDamage(error: unknown): boolean {
     const details = error instanceof RailgunError && error.code === Code.CORRUPT && error.details;
-    if (!details || !details.range?.last || this.#read.cursor) return false;
+    if (!details || !details.range?.last || this.#read.cursor?.length) return false;
     this.#read.start = { at: "offset", offset: details.range.last + 1n };
     this.#read.streamId ??= details.streamId;
     return true;
@@ -148,6 +148,7 @@ export class Reader extends Source<StoredRecord> {
     this.#read.streamId ??= page.streamId?.slice();
     this.#isAtEnd = nextOffset >= endOffset;
     this.#wasAtEnd ||= this.#isAtEnd;
+    if (this.#wasAtEnd) this.#read.cursor = new Uint8Array(); // go on if it becomes a topic
     // With lastPerKey, a key that changes meanwhile is only found behind the first end.
     if (!this.#follows && (this.#stopAt === undefined || this.#read.lastPerKey)) {
       this.#stopAt = endOffset;

@@ -50,6 +50,19 @@ test("publishes and reads cover all partitions", async (t) => {
   await assert.rejects(topic.partition(2).info(), { codeName: "STREAM_DELETED" });
 });
 
+test("a reader follows a plain stream into new partitions", async (t) => {
+  const client = await clientFor(t, node.address);
+  const stream = await client.ensureStream(`t${++topics}`);
+  await stream.publish("old");
+  const reader = await stream.read({ follow: true });
+  assert.equal((await reader.next())?.text, "old");
+  node.adminctl("stream", "set", stream.name, "--partitions", "3");
+  for (const number of [0, 1, 2]) await stream.partition(number).publish("new");
+  const records = [await reader.next(), await reader.next(), await reader.next()];
+  assert.deepEqual(records.map((it) => `${it?.partition}:${it?.offset}`).sort(),
+    ["0:2", "1:1", "2:1"]);
+});
+
 for (const mode of /** @type {const} */ (["shared", "keyed", "exclusive"])) {
   test(`a worker does the jobs of all partitions: ${mode}`, async (t) => {
     const { topic } = await filledTopic(t);

@@ -98,6 +98,27 @@ def test_a_worker_follows_into_new_partitions(node: Node, stream: Stream) -> Non
         consumer.ack_sync(message)
 
 
+def test_a_reader_follows_a_plain_stream_into_new_partitions(node: Node, stream: Stream) -> None:
+    stream.publish("old")
+    with stream.read(follow=True) as reader:
+        assert take(reader).text == "old"
+        node.adminctl("stream", "set", stream.name, "--partitions", "3")
+        for number in range(3):
+            stream.partition(number).publish("new")
+        records = [take(reader) for _ in range(3)]
+        assert sorted((it.partition, it.offset) for it in records) == [(0, 2), (1, 1), (2, 1)]
+
+
+def test_a_read_fails_if_its_stream_becomes_a_topic_halfway(node: Node, stream: Stream) -> None:
+    for _ in range(16):  # more than a reader fetches ahead
+        stream.publish_batch([bytes(1000)] * 900)
+    with stream.read() as reader:
+        node.adminctl("stream", "set", stream.name, "--partitions", "2")
+        stream.partition(1).publish("new")
+        with pytest.raises(railgun.UsageError, match="partitions"):
+            list(reader)
+
+
 def test_offsets_need_a_partition_and_deleting_needs_them_all(topic: Stream) -> None:
     with pytest.raises(railgun.UsageError, match="partitions"):
         topic.read(2)
