@@ -314,8 +314,8 @@ static void on_end(struct job *job)
 
 /* --- the client's frame --- */
 
-/* A follower of a plain stream sends an empty cursor with its next offset. If the stream has become a
- * topic meanwhile, that offset is the reader's place in partition 0. Returns 0 for other Reads, and
+/* A follower of a plain stream sends an empty cursor with its next offset. If the stream has become
+ * a topic meanwhile, that offset is the place in partition 0. Returns 0 for other Reads, and
  * for adminctl, which goes through the partitions itself. */
 static uint64_t offset_before_growth(const struct session *session, const struct read_view *read)
 {
