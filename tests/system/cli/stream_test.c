@@ -18,8 +18,8 @@ TEST_WITHIN(a_stream_is_ensured_created_unchanged_differs_and_updated, 60)
     ck_assert(json_has_text(buf_text(&said.out), "wanted", "other"));
     ck_assert(json_has_text(buf_text(&said.out), "error", "VERSION_CONFLICT"));
     ck_assert(process_complained(&said, "--version"));
-    ck_assert_int_eq(NODE_CTL(node, &said, "stream", "set", "orders", "dedup.mode=required"),
-                     CONFLICT);
+    ck_assert_int_eq(NODE_CTL(node, &said, "group", "ensure", "orders", "g"), OK);
+    ck_assert_int_eq(NODE_CTL(node, &said, "group", "set", "orders", "g", "mode=keyed"), CONFLICT);
     ck_assert(json_has_text(buf_text(&said.out), "error", "IMMUTABLE"));
     ck_assert(json_has_text(buf_text(&said.out), "class", "immutable"));
     ck_assert_int_eq(NODE_CTL(node, &said, "stream", "set", "orders", "max_age=1s"), CONFLICT);
