@@ -172,9 +172,9 @@ TEST_WITHIN(lines_published_in_order_do_not_go_to_two_streams, LONG)
 TEST_WITHIN(commands_with_a_position_end_when_another_stream_gets_the_name, LONG)
 {
     static const char *const commands[][8] = {
-        {"read", "log", "--follow", "--format", "%p\\n"},
-        {"consume", "log", "-g", "workers", "--format", "%p\\n"},
-        {"consume", "log", "--ephemeral", "--format", "%p\\n"},
+        {"read", "log", "--follow"},
+        {"consume", "log", "-g", "workers"},
+        {"consume", "log", "--ephemeral"},
     };
     enum { COMMANDS = sizeof commands / sizeof commands[0] };
     struct process runs[COMMANDS] = {0};
