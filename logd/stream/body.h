@@ -81,10 +81,11 @@ struct stream {
     /* after a repair, offsets are used again, and clients know the stream by this ID; else nil */
     struct uuid sender_id;
     uint32_t repairs; /* how often it was repaired */
+    /* the level at which this leader has logged the beginning of `ids`; 0: it has not */
+    uint32_t ids_begun_level;
     uint64_t version;
     uint64_t record_bytes_max; /* 0: the daemon's limit */
     struct ids *ids;           /* NULL: it has not got a message ID yet; see dedup.h */
-    uint32_t ids_begun_level;  /* the level at which this leader has logged that; 0: it has not */
     struct fetches *fetches;   /* see fetches.h */
     struct origins *origins;   /* NULL: no publish had an origin */
     struct buf fence;          /* empty: none */
