@@ -41,10 +41,11 @@ static struct range passed_by_move(const struct stream *stream, const struct hos
         return passed;
     }
     if (control->op == RAILGUN__GROUP_CONTROL__OP__SET_FLOOR) {
-        bool is_judged = control->fetcher != 0 && stream->spec.retention != 0;
+        bool is_judged = control->fetcher != 0 && stream_settings(stream)->retention != 0;
         uint64_t acked = is_judged ? commit_reaches_back(stream, hosted, control, floor + 1) : 0;
         passed.last = max_u64(acked, 1) - 1;
-    } else if (control->has_bypassed || control->allow_data_loss || stream->spec.restoring) {
+    } else if (control->has_bypassed || control->allow_data_loss ||
+               stream_settings(stream)->restoring) {
         struct offset_range_view given = offset_range_view(control->bypassed);
         passed =
             (struct range){.first = max_u64(given.first, 1), .last = min_u64(given.last, floor)};
@@ -59,7 +60,7 @@ static struct range passed_by_move(const struct stream *stream, const struct hos
 static bool has_records(const struct stream *stream, struct range range)
 {
     return range.first <= range.last && range.last != 0 &&
-           (range.last >= stream->next_offset ||
+           (range.last >= stream_next_offset(stream) ||
             removal_kept(stream, range.first, range.last + 1) != 0);
 }
 
@@ -67,7 +68,7 @@ struct range bypassed_after_move(const struct groups *self, const struct hosted 
                                  const struct group_control_view *control, uint64_t floor)
 {
     const struct stream *stream = self->stream;
-    uint64_t before = hosted != NULL ? group_floor(hosted->group) : stream->first_offset - 1;
+    uint64_t before = hosted != NULL ? group_floor(hosted->group) : stream_first_offset(stream) - 1;
     struct range earlier = hosted != NULL ? group_bypassed(hosted->group) : (struct range){0};
     struct range passed = passed_by_move(stream, hosted, control, before, floor);
     earlier.last = min_u64(earlier.last, floor);
@@ -95,7 +96,7 @@ bool bypassed_are_kept(const struct groups *self)
     const struct stream *stream = self->stream;
     HASH64_EACH (const struct hosted, hosted, self->hosted) {
         const struct group_state *state = durable_state(hosted);
-        if (state != NULL && state->bypassed.last >= stream->first_offset) {
+        if (state != NULL && state->bypassed.last >= stream_first_offset(stream)) {
             struct span spec = entry_config_view(buf_span(&stream->config)).spec;
             return !retention_is_interest(stream) ||
                    gateway_setting(GATEWAY_STREAM, spec, JET_SETTING_CONFIG).size == 0;
@@ -152,7 +153,7 @@ bool groups_processed_upto(const struct groups *self, uint64_t *offset)
     }
     struct search search = {.groups = self};
     search.visit = (struct visit){.stream = self->stream, .on_record = is_processed, .ud = &search};
-    for (uint64_t at = self->stream->first_offset; at <= *offset;) {
+    for (uint64_t at = stream_first_offset(self->stream); at <= *offset;) {
         uint64_t end = *offset + 1;
         if (!bypassed_is_unprocessed(self, at, NULL, &end)) {
             at = end;
