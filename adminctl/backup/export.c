@@ -10,6 +10,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/scan.h"
 
+#include "adminctl/backup/interleave.h"
 #include "adminctl/backup/one_stream.h"
 #include "adminctl/backup/transactions.h"
 #include "adminctl/base/command.h"
@@ -73,6 +74,7 @@ struct export_job {
     bool has_begun;
     bool lacks_file; /* it could not be created */
     struct buf remedy;
+    struct interleave *topic; /* NULL unless the lines of several partitions have keys */
 };
 
 static uint64_t first_with_newline; /* an offset; 0: none */
@@ -119,7 +121,8 @@ static int export_stream(struct export_job *self, struct ctl *ctl, const char *s
         self->has_begun = true;
         printing.has_partition |= options_has(span_of("partition"));
         message_catch_stop();
-        result = printing_run(&printing, ctl, reader);
+        result = self->topic != NULL ? interleave_add(self->topic, partition, reader, printing.to)
+                                     : printing_run(&printing, ctl, reader);
         result =
             result == CTL_OK && (message_is_stopped() || printing.is_over) ? CTL_FAILED : result;
     }
@@ -157,8 +160,16 @@ static int export_run(struct export_job *self, struct ctl *ctl)
         new_file_protect_output();
     }
     running = self;
+    self->topic = self->json && ctl->partitions->is_whole ? interleave_new(ctl) : NULL;
     int result = partitions_each(ctl, export_partition);
     running = NULL;
+    if (self->topic != NULL) {
+        int written = interleave_finish(self->topic);
+        result = result != 0 ? result : written;
+        if (written != 0) {
+            buf_append_text(&self->remedy, ". Repeat the export from the beginning");
+        }
+    }
     if (self->path != NULL && self->has_begun && result == 0) {
         result = new_file_end(&self->file);
     } else if (self->path != NULL && self->has_begun) {
@@ -204,9 +215,9 @@ static int stream_export(struct ctl *ctl)
 
 /* --- import --- */
 
-/* Refuse to import into a stream that may have these records already, and would store them again.
- * Returns 0, or an exit code after printing the error. */
-static int check_stream(struct ctl *ctl, const char *stream)
+/* Add the stream's records to *total, and set *may_repeat unless it knows the IDs of all. Returns
+ * 0, or an exit code after printing the error. */
+static int count_records(struct ctl *ctl, const char *stream, uint64_t *total, bool *may_repeat)
 {
     char what[320];
     LOCAL_MESSAGE(Railgun__DescribeOk, answer);
@@ -221,7 +232,23 @@ static int check_stream(struct ctl *ctl, const char *stream)
     bool leaves_out_duplicates =
         dedup != NULL && (dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OPTIONAL ||
                           dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_REQUIRED);
-    if (records > (leaves_out_duplicates ? answer->stream->dedup_ids : 0)) {
+    *total += records;
+    *may_repeat |= records > (leaves_out_duplicates ? answer->stream->dedup_ids : 0);
+    return 0;
+}
+
+/* Refuse to import into a stream or topic that may have these records already, and would store them
+ * again. Returns 0, or an exit code after printing the error. */
+static int check_target(struct ctl *ctl, const char *stream)
+{
+    const struct partitions *chosen = ctl->partitions;
+    uint64_t records = 0;
+    bool may_repeat = false;
+    int result = count_records(ctl, stream, &records, &may_repeat);
+    for (uint32_t i = 1; result == 0 && chosen->is_whole && i < chosen->count; i++) {
+        result = count_records(ctl, PARTITION_NAME(chosen->topic, i), &records, &may_repeat);
+    }
+    if (result == 0 && may_repeat) {
         result = ctl_refuse(RG_ERR_DIFFERS,
                             "stream '%s' has %" PRIu64 " records and does not know the IDs of all: "
                             "it could store records twice. If none of them is from this file, add "
@@ -258,11 +285,7 @@ static int stream_import(struct ctl *ctl)
         return result;
     }
     lines.is_text = pub.is_json;
-    result = given_skip == UINT64_MAX ? check_stream(ctl, pub.stream) : 0;
-    for (uint32_t i = 1;
-         result == 0 && given_skip == UINT64_MAX && chosen->is_whole && i < chosen->count; i++) {
-        result = check_stream(ctl, PARTITION_NAME(chosen->topic, i));
-    }
+    result = given_skip == UINT64_MAX ? check_target(ctl, pub.stream) : 0;
     if (result == 0) {
         result = pub_run(&pub, &(struct rg_expect){0}, &lines);
         uint64_t stored = pub.stored_line != 0 ? pub.stored_line : pub.skip;

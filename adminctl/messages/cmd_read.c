@@ -50,7 +50,7 @@ struct newest {
     uint8_t key[];
 };
 
-static struct hash *newest_by_key; /* NULL unless `keys` lists a whole topic */
+static struct hash *newest_by_key; /* NULL unless a whole topic is read for its last values */
 static struct reading reading;
 
 /* Always returns false, so that nothing is printed. */
@@ -75,6 +75,7 @@ static int find_newest(struct ctl *ctl)
     const struct printing printing = reading.printing;
     newest_by_key = hash_new(); /* it ends with the process */
     reading.printing.wants = note_newest;
+    reading.printing.follow = false;
     int result = reading_run(&reading, ctl);
     reading.printing = printing;
     return result;
@@ -86,6 +87,11 @@ static bool is_superseded(const struct rg_record *record)
     const struct newest *newest = newest_by_key != NULL ? hash_get(newest_by_key, key) : NULL;
     return newest != NULL && newest->partition != reading.printing.partition &&
            newest->ts_us >= record->ts_us;
+}
+
+static bool is_newest(const struct rg_record *record)
+{
+    return !is_superseded(record);
 }
 
 /* A key that changes during the read comes again. */
@@ -144,14 +150,14 @@ static int cmd_read(struct ctl *ctl)
                           .json = ctl->format == OUTPUT_JSON,
                           .count = given_count,
                           .follow = given_follow,
-                          .wants = listed != NULL ? is_new_key : NULL,
+                          .wants = listed != NULL ? is_new_key : is_newest,
                           .is_selective = given_key != NULL || given_options.filter != NULL ||
                                           given_options.last_per_key};
     if (shows_keys(ctl)) {
         reading.printing.format = "%K\\t%p\\n";
         reading.printing.null_format = "%K\\t(deleted)\\n";
     }
-    result = listed != NULL && ctl->partitions->is_whole ? find_newest(ctl) : 0;
+    result = given_options.last_per_key && ctl->partitions->is_whole ? find_newest(ctl) : 0;
     return result != 0 ? result : reading_run(&reading, ctl);
 }
 

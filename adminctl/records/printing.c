@@ -13,8 +13,7 @@
 
 enum { WRITE_AT_BYTES = 64 << 10, LOOK_MS = 10 };
 
-/* Write what was collected. `next`: the offset that follows. */
-static void print_flush(struct printing *self, uint64_t next)
+void printing_flush(struct printing *self, uint64_t next)
 {
     struct stat before;
     bool is_file = fstat(STDOUT_FILENO, &before) == 0 && S_ISREG(before.st_mode);
@@ -36,7 +35,7 @@ static void print_record(struct printing *self, const struct rg_record *record)
     format_record_in(&self->out, self->json ? NULL : format, record,
                      self->has_partition ? &self->partition : NULL);
     if (self->out.size >= WRITE_AT_BYTES) {
-        print_flush(self, record->offset + 1);
+        printing_flush(self, record->offset + 1);
     }
 }
 
@@ -74,7 +73,7 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
         }
         int result = rg_reader_next(reader, 0, &record);
         if (result == RG_ERR_AGAIN) {
-            print_flush(self, rg_reader_offset(reader));
+            printing_flush(self, rg_reader_offset(reader));
             if (!self->follow && is_at_end(reader)) {
                 break;
             }
@@ -110,7 +109,7 @@ int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reade
             print_record(self, &record);
         }
     }
-    print_flush(self, rg_reader_offset(reader));
+    printing_flush(self, rg_reader_offset(reader));
     buf_release(&self->out);
     return exit_code == CTL_OK && output_is_lost() ? CTL_FAILED : exit_code;
 }

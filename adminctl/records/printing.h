@@ -23,14 +23,15 @@ struct printing {
     /* The first offset that was not written, after errors, too; 0: unknown. */
     uint64_t next;
 
-    /* private */
-    struct buf out;
-    bool is_over; /* standard output has failed, or its reader has closed it */
+    struct buf out; /* collected, but not written yet */
+    bool is_over;   /* standard output has failed, or its reader has closed it */
 };
 
 /* Print until the end, an error, or a request to stop (message_catch_stop). Damaged records are
  * reported and left out. If the disk is full, a file does not end with a part of a record. Returns
  * an exit code after printing errors. */
 int printing_run(struct printing *self, struct ctl *ctl, struct rg_reader *reader);
+/* Write what is in `out`, in the same way. `next`: the offset that follows. */
+void printing_flush(struct printing *self, uint64_t next);
 
 #endif
