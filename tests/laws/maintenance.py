@@ -22,7 +22,9 @@ LATE_S = 3.0  # longer than a new logd or frontd waits for the catalogue
 
 
 def names(world: World) -> list[str]:
-    return [stream["name"] for stream in world.node.get("streams")]
+    """Each name stands for one stream: the name of a topic would mean all its partitions."""
+    listed = [stream["name"] for stream in world.node.get("streams")]
+    return [f"{name}._p0" if name == topics.NAME else name for name in listed]
 
 
 def own_names(world: World) -> list[str]:
