@@ -1,4 +1,5 @@
-/* list_items: see the header. Must never count a partition that the user's rules hide. */
+/* list_items: see the header. Must never count a partition that the user's rules hide, nor give a
+ * sum without it. */
 #include "frontd/rgp/list_items.h"
 
 #include "common/base/mem.h"
@@ -44,6 +45,15 @@ static void ask(const struct list_items *self, const struct catalog_stream *stre
                WITH_MESSAGE(items, log_count,
                             WITH(log_group, stream != NULL ? stream->log_group : 0),
                             WITH(group_id, group_id), .details = self->list->details));
+}
+
+/* A part without numbers makes the topic's sums unknown. */
+static void put_hidden_part(const struct list_items *self, uint32_t partition)
+{
+    size_t part = pb_begin(self->out, LIST_ITEM__PARTS);
+    pb_append_varint(self->out, LIST_ITEM__PARTITION, partition);
+    pb_end(self->out, part);
+    VIEW_WRITE(self->counts, log_counts, WITH_MESSAGE(items, log_count, WITH(log_group, 0)));
 }
 
 static void put_spec(const struct list_items *self, const struct catalog_stream *stream)
@@ -92,7 +102,9 @@ void list_items_stream(struct list_items *self, const struct catalog_stream *str
     }
     for (uint32_t i = 0; has_parts(self, topic) && i < topic->count; i++) {
         const struct catalog_stream *each = list_topics_partition(&self->topics, topic, i);
-        if (!is_hidden(self, each)) {
+        if (is_hidden(self, each)) {
+            put_hidden_part(self, i);
+        } else {
             size_t part = pb_begin(self->out, LIST_ITEM__PARTS);
             pb_append_varint(self->out, LIST_ITEM__PARTITION, i);
             put_spec(self, each);
@@ -142,6 +154,7 @@ put_group_parts(const struct list_items *self, const struct listed_topic *topic,
     for (uint32_t i = 0; i < topic->count; i++) {
         const struct catalog_stream *stream = list_topics_partition(&self->topics, topic, i);
         if (is_hidden(self, stream)) {
+            put_hidden_part(self, i);
             continue;
         }
         const struct catalog_group *group =

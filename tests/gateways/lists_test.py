@@ -156,9 +156,15 @@ def test_rules_hide_partitions_and_payloads(node: Node) -> None:
     def ask(line: str) -> Any:
         return json.loads(run_as(node, user, *line.split(), "-o", "json").stdout)
 
-    assert [(s["records"], s["groups"]) for s in ask("stream ls --all-partitions")] == [(1, 1)]
-    assert [g["group"] for g in ask("group ls")] == ["sender"]
+    assert [(s["records"], s["groups"]) for s in ask("stream ls")] == [(None, 1)]
+    assert [(g["group"], g["lag"]) for g in ask("group ls")] == [("sender", None)]
     assert [(each["offset"], each["payload"]) for each in ask("dlq ls")] == [(1, None)]
+    do(node, "group ensure t all")
+    given = rules("allow manage,sub,consume stream:t", "deny manage,sub,consume stream:t._p2")
+    user = node.adminctl("user", "add", "al", *given)
+    assert ask("read t --partition 0")["payload"] == "secret"
+    for line in "stream info t", "group info t all", "read t", "keys t", "stream export t":
+        assert run_as(node, user, *line.split()).returncode == 6, line
 
 
 def said(node: Node, line: str, code: int = 0) -> str:
