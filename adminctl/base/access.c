@@ -192,32 +192,11 @@ int access_change(struct ctl *ctl, const Railgun__Access *request, const char *w
     return ask_explain(ctl, error, refusal, what);
 }
 
-static void warn_of_lifted_bars(const Railgun__User *before)
-{
-    for (size_t i = 0; i < before->n_bindings; i++) {
-        const Railgun__UserBinding *each = before->bindings[i];
-        if (each->barred) {
-            ctl_note("warning: %s is no longer barred: its .creds files can log in whenever their "
-                     "account is bound",
-                     each->name);
-        }
-    }
-}
-
 int access_change_and_say(struct ctl *ctl, const Railgun__Access *request, const char *what,
                           const char *done)
 {
-    LOCAL_MESSAGE(Railgun__AccessOk, before);
-    Railgun__Access list = {MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__USERS),
-                            .user = request->user};
     int result = access_connect_root(ctl, NULL);
-    if (result == 0 && request->op == RAILGUN__ACCESS__OP__DELETE_USER) {
-        (void) ASK_QUIETLY(ctl, &list, &before, NULL); /* the change says what is wrong */
-    }
     result = result != 0 ? result : access_change(ctl, request, what);
-    if (result == 0 && before != NULL && before->n_users == 1) {
-        warn_of_lifted_bars(before->users[0]);
-    }
     return result != 0 ? result : report_result(ctl, "user", request->user, done);
 }
 

@@ -255,7 +255,10 @@ const struct command group_control_commands[] = {
      .summary = "store the position of a program that reads by itself",
      .help =
          "Store the position of a program that reads the stream itself: records up to OFFSET count "
-         "as acknowledged, all others do not. Creates the group. Refused while it has consumers.",
+         "as acknowledged, all others do not. Creates the group. Refused while it has consumers, "
+         "or Kafka members that read the partition.\nIn a queue, and with the retention acked or "
+         "interest, this acknowledges the jobs up to OFFSET, also unprocessed ones: the stream may "
+         "then remove them for good.",
      OPTIONS(group_set_floor_specs),
      PARTITIONS(.offsets = "$3", .question = "Set the position of group '$2' in"),
      .run = group_set_floor},

@@ -89,12 +89,29 @@ static int check_bind(const struct users *users, const Railgun__User *user,
     return problem->size != 0 ? ERR_DIFFERS : 0;
 }
 
+/* Bars apply to the whole cluster: an account of another user may have signed for a barred key. */
+static int check_delete(const Railgun__User *user, struct buf *problem)
+{
+    for (size_t i = 0; i < user->n_bindings; i++) {
+        if (user->bindings[i]->barred) {
+            buf_append_text(problem, "the user bars .creds files, which could log in again: keep "
+                                     "the user, or lift each bar with `adminctl user unbind "
+                                     "--forget`");
+            return ERR_DIFFERS;
+        }
+    }
+    return 0;
+}
+
 int denials_keep(const struct users *users, Railgun__Access *request, struct buf *room,
                  struct buf *problem)
 {
     const Railgun__User *user = users_find(users, span_or_empty(request->user));
     if (user != NULL && request->op == RAILGUN__ACCESS__OP__SET_ROLES) {
         return keep_rules(user, request, room, problem);
+    }
+    if (user != NULL && request->op == RAILGUN__ACCESS__OP__DELETE_USER) {
+        return check_delete(user, problem);
     }
     return user != NULL && request->op == RAILGUN__ACCESS__OP__BIND && request->binding != NULL
                ? check_bind(users, user, request->binding, problem)

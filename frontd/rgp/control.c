@@ -13,6 +13,7 @@
 #include "common/wire/scan.h"
 
 #include "frontd/catalog/to_raftd.h"
+#include "frontd/rgp/admin.h"
 #include "frontd/session/pushes.h"
 #include "frontd/stream/to_logd.h"
 
@@ -126,6 +127,17 @@ static void group_ensured(struct request *ensure, enum bus_outcome outcome,
     to_raftd_when(ensure->frontd->raftd, ensure, ensure_ok_view(reply->meta).revision);
 }
 
+/* Running members of Kafka would overwrite the floor, as they would a seek. Their own commits pass,
+ * and so does the position that frontd gives their group before a pause. */
+static bool would_be_overwritten(const struct session *self, const struct catalog_stream *stream,
+                                 struct span group)
+{
+    return !self->is_on_errand && strcmp(self->outlet->protocol, "kafka") != 0 &&
+           !stream_spec_view(stream->spec).restoring &&
+           admin_kafka_problem(self, RAILGUN__FRAME__BODY_GROUP_CONTROL,
+                               RAILGUN__GROUP_CONTROL__OP__SEEK, stream, group) != NULL;
+}
+
 int handle_set_floor(struct session *self, const struct frame_view *view,
                      const Railgun__Frame *frame)
 {
@@ -144,6 +156,11 @@ int handle_set_floor(struct session *self, const struct frame_view *view,
     int result = session_find_stream(self, view, span_of_field(control->stream), (struct span){0},
                                      ERR_NOT_FOUND, &stream);
     result = result == 0 ? session_need_level(self, view, "setting a floor") : result;
+    if (result == 0 && control->has_floor && would_be_overwritten(self, stream, group)) {
+        return session_refuse(self, view, ERR_DIFFERS,
+                              "the group has running Kafka members, which ignore a new floor: "
+                              "pause the group, set the floor, and resume the group");
+    }
     result = result == 0 && control->transaction != NULL ? transact_admit(self, view) : result;
     if (result == 0) {
         result = to_logd_admit(self, view, stream, SHARE_QUESTIONS, ERR_NO_QUORUM);

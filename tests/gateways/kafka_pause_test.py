@@ -143,6 +143,21 @@ def test_members_are_in_the_way_of_seek_and_delete(node: Node) -> None:
     assert script(node, delete, 4).stderr.count("Kafka members") == 1
 
 
+def test_members_are_in_the_way_of_a_new_floor(node: Node) -> None:
+    def floor() -> object:
+        return result(node, "group info held held --partition 0")["floor"]
+
+    prepare(node, "held")
+    publish(node, "held", 3)
+    member = join(node, "held")
+    command = "group floor held held 2 --partition 0"
+    assert "Kafka members" in script(node, command, 4).stderr
+    assert floor() == 0
+    pause(node, "held", ALL, member.partitions)
+    script(node, command)
+    assert floor() == 2
+
+
 def test_after_a_seek_in_a_pause_only_a_member_that_has_asked_again_commits(node: Node) -> None:
     for name in "asked", "stale":
         prepare(node, name)

@@ -225,7 +225,11 @@ def test_no_bar_ends_in_silence(node: Node) -> None:
     assert with_file(node, account, lost).ask() == ""
     assert user("unbind", "heir", key) == ""
     assert "first lift the bar" in user("bind", "heir", key)
-    assert f"{key} is no longer barred" in user("delete", "heir", "--yes", "heir")
+    other = bound(node, NKey("A", 10))
+    assert "--forget" in user("delete", "heir", "--yes", "heir")
+    assert with_file(node, other, lost).ask() == REFUSED
+    assert user("unbind", "heir", key, "--forget") == user("delete", "heir", "--yes", "heir") == ""
+    assert with_file(node, other, lost).ask() == ""
 
 
 def bind_account(node: Node, user: str, key: NKey, account: NKey, **claims: object) -> str:
