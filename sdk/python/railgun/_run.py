@@ -91,7 +91,9 @@ class Worker:
 
     def report(self, message: Message) -> None:
         if message in self.jobs and not self.consumer._is_closed:
-            log.exception("railgun: %s: offset %d has failed", self.consumer._name, message.offset)
+            where = f" of partition {message.partition}" if message.partition else ""
+            log.exception("railgun: %s: offset %d%s has failed", self.consumer._name,
+                          message.offset, where)
 
     def pass_on(self, error: asyncio.CancelledError) -> NoReturn:
         """A cancelled job has failed, unless all of `run` is cancelled."""

@@ -130,3 +130,17 @@ def test_offsets_need_a_partition_and_deleting_needs_them_all(topic: Stream) -> 
     topic.delete(all_partitions=True)
     with pytest.raises(railgun.NotFoundError):
         topic.partition(2).info()
+
+
+def test_the_log_names_the_partition_of_a_failed_job(
+        topic: Stream, caplog: pytest.LogCaptureFixture) -> None:
+    def handle(message: Message) -> None:
+        if (message.partition, message.offset) == (2, 1):
+            if not message.failed:
+                raise ValueError
+            consumer.drain()
+
+    topic.ensure_group("g", backoff=[0.001])
+    with topic.consume("g", timeout=WAIT) as consumer:
+        consumer.run(handle)
+    assert "offset 1 of partition 2 has failed" in caplog.text
