@@ -150,7 +150,8 @@ void answer_put_text(char text[ANSWER_TEXT_SIZE], const char *from)
  * longer parts, because its short words, such as "orders", are also those of the error. */
 static void hide(char *quote, size_t size, struct span body, struct span word)
 {
-    size_t part = min_u64(word.size, span_begins_with(word, span_of("/")) ? PATH_PART : SECRET_PART);
+    size_t part =
+        min_u64(word.size, span_begins_with(word, span_of("/")) ? PATH_PART : SECRET_PART);
     for (size_t at = 0; at < size && at + part <= body.size; at++) {
         if (part != 0 && memmem(word.data, word.size, body.data + at, part) != NULL) {
             memset(quote + at, '*', min_u64(part, size - at));
@@ -191,7 +192,8 @@ void answer_read(const struct answer_source *source, struct answer *ret_answer)
     if (status / 100 == 2 && member == MEMBER_UNREADABLE) {
         ret_answer->kind = ANSWER_WAIT;
         ret_answer->value = 0;
-        more = " with a body whose 'accepted' cannot be read: it must be an offset, in a JSON object";
+        more =
+            " with a body whose 'accepted' cannot be read: it must be an offset, in a JSON object";
     } else if (status / 100 == 2) {
         ret_answer->kind = member == MEMBER_OFFSET ? ANSWER_ACCEPTED : ANSWER_TAKEN;
     } else if (member == MEMBER_OFFSET) {

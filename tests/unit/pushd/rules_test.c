@@ -141,7 +141,8 @@ TEST(the_quote_of_an_answer_is_short_printable_and_without_secrets)
 {
     char body[400];
     struct answer answer;
-    struct answer_source source = {.status = 401, .secrets = span_of("pin 0123456789 /orders/T4a9x-Qz7")};
+    struct answer_source source = {.status = 401,
+                                   .secrets = span_of("pin 0123456789 /orders/T4a9x-Qz7")};
     answer = answer_of(source, span_of("no orders: cannot POST /orders/T4a9x-Qz7"));
     ck_assert_str_eq(answer.quote, "no orders: cannot POST *****************");
     answer = answer_of(source, span_of(" no\r\n\x1b\xff pin, 234567\n"));
