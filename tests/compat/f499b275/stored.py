@@ -16,6 +16,8 @@ def expect_state(cluster: Cluster, number: int, is_restored: bool = False) -> No
     def ctl(command: str) -> str:
         return cluster.must(number, *command.split())
 
+    if is_restored:  # after a restore from files, delayed messages wait for this
+        ctl(f'group resume {queues.RELAY} relay')
     queues.expect_stored(number)
     wait_for(lambda: ctl('read alarms -f %p;') == 'wake up;', lambda: cluster.said)
     jobs = 'high 1;' * is_restored + 'high 2;middle;low;'
