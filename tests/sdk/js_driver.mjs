@@ -75,7 +75,8 @@ const streamOperations = (client) => ({
     await client().stream(it.stream).ensureGroup(it.group, {
       mode: it.mode, filter: it.filter, ackWaitMs: it.ack_wait_ms,
       priorities: it.priorities, rate: it.rate, ratePerMs: it.rate_per_ms,
-      dlq: (it.dlq_stream ?? it.dlq_max_failed) && { stream: it.dlq_stream, maxFailed: it.dlq_max_failed },
+      dlq: (it.dlq_stream ?? it.dlq_max_failed) &&
+        { stream: it.dlq_stream, maxFailed: it.dlq_max_failed },
     });
   },
   async describe(it) {
