@@ -81,12 +81,10 @@ static int describe(struct writing *self)
     }
     const Railgun__StreamInfo *stream = answer->stream;
     if (stream->spec == NULL || stream->spec->restoring) {
-        result =
-            ctl_refuse(ERR_READ_ONLY, "stream '%s' is being restored: wait until it is complete",
-                       backup->name);
+        return ctl_refuse(ERR_READ_ONLY, "stream '%s' is being restored: wait until it is complete",
+                          backup->name);
     }
-    if (result == 0 && stream->spec->mirror != NULL &&
-        url_is_cut(span_or_empty(stream->spec->mirror->from))) {
+    if (stream->spec->mirror != NULL && url_is_cut(span_or_empty(stream->spec->mirror->from))) {
         result =
             ctl_refuse(ERR_DENIED, "cannot %s: this user may not see the mirror's address", what);
     }

@@ -316,6 +316,24 @@ static void take_list(struct reading *self, struct backup *backup,
     (void) parser_expect(&self->parser, ']');
 }
 
+static void take_stream_id(struct parser *parser, struct uuid *ret_id)
+{
+    char *text = take_value(parser);
+    if (uuid_parse(span_of(text), ret_id) != 0) {
+        (void) parser_fail(parser, "stream_id is wrong");
+    }
+    mem_free(text);
+}
+
+/* Files of format 6 and earlier call the default deduplication "off". */
+static void rename_default_dedup(Railgun__StreamSpec *spec)
+{
+    Railgun__DedupSpec *dedup = spec != NULL ? spec->dedup : NULL;
+    if (dedup != NULL && dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF) {
+        dedup->mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_AUTO;
+    }
+}
+
 int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem)
 {
     struct reading reading = {.parser = {.at = json->data, .end = json->data + json->size},
@@ -329,11 +347,7 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         if (is(field, "name") && self.name == NULL) {
             self.name = take_value(parser);
         } else if (is(field, "stream_id")) {
-            char *text = take_value(parser);
-            if (uuid_parse(span_of(text), &self.stream_id) != 0) {
-                (void) parser_fail(parser, "stream_id is wrong");
-            }
-            mem_free(text);
+            take_stream_id(parser, &self.stream_id);
         } else if (is(field, "version")) {
             self.version = take_number(parser);
         } else if (is(field, "source_id_base64")) {
@@ -380,9 +394,8 @@ int backup_read(struct buf *json, struct backup *ret_backup, struct buf *problem
         backup_release(&self);
         return ERR_BAD_FORMAT;
     }
-    Railgun__DedupSpec *dedup = self.spec->dedup;
-    if (dedup != NULL && dedup->mode == RAILGUN__DEDUP_SPEC__MODE__DEDUP_OFF && !refuses_ids) {
-        dedup->mode = RAILGUN__DEDUP_SPEC__MODE__DEDUP_AUTO;
+    if (!refuses_ids) {
+        rename_default_dedup(self.spec);
     }
     *ret_backup = self;
     return 0;

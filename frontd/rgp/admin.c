@@ -21,10 +21,12 @@
 #define OP(name) RAILGUN__GROUP_CONTROL__OP__##name
 
 enum { FIELD_SCOPE = ENSURE__SCOPE };
-_Static_assert(FIELD_SCOPE == DESCRIBE__SCOPE && FIELD_SCOPE == DELETE__SCOPE &&
-                   FIELD_SCOPE == UNDELETE__SCOPE && FIELD_SCOPE == PURGE__SCOPE &&
-                   FIELD_SCOPE == LOCK__SCOPE && FIELD_SCOPE == GROUP_CONTROL__SCOPE,
-               "head_of reads all of them");
+_Static_assert(FIELD_SCOPE == DESCRIBE__SCOPE, "all requests have `scope` in one field");
+_Static_assert(FIELD_SCOPE == DELETE__SCOPE, "all requests have `scope` in one field");
+_Static_assert(FIELD_SCOPE == UNDELETE__SCOPE, "all requests have `scope` in one field");
+_Static_assert(FIELD_SCOPE == PURGE__SCOPE, "all requests have `scope` in one field");
+_Static_assert(FIELD_SCOPE == LOCK__SCOPE, "all requests have `scope` in one field");
+_Static_assert(FIELD_SCOPE == GROUP_CONTROL__SCOPE, "all requests have `scope` in one field");
 
 /* --- reading the request --- */
 
