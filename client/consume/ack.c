@@ -505,7 +505,7 @@ int consumer_nack_and_return(struct rg_consumer *consumer, uint64_t first, uint6
                  &(struct nack_item){.first = last + 1, .last = returned_last, .has_delay = true});
     }
     acks_noted(consumer);
-    return 0;
+    return nack->reject ? reject_check(consumer) : 0;
 }
 
 int rg_nack_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,

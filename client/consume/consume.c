@@ -187,6 +187,7 @@ static void consumer_ended(struct channel *channel, bool was_attached)
     bool is_closed = channel->state == CHANNEL_CLOSED;
     bool is_lost = channel->code == ERR_EPHEMERAL_LOST;
     call_cancel(self->client, &self->drain);
+    call_cancel(self->client, &self->reject_check);
     call_cancel(self->client, &self->window.revoke);
     self->window.granted = 0;
     consumer_drop_deliveries(self);
@@ -340,6 +341,7 @@ static void consumer_free(struct rg_consumer *self)
     ranges_destroy(&self->rewinding);
     ranges_destroy(&self->remembered);
     call_release(&self->drain);
+    call_release(&self->reject_check);
     call_release(&self->window.revoke);
     buf_release(&self->busy.skips);
     acks_release(&self->acks);

@@ -143,6 +143,9 @@ struct rg_consumer {
 
     struct commits commits;
 
+    atomic_bool may_reject;   /* when the server last said so, the group took rejections */
+    struct call reject_check; /* asks again, after a rejection in a callback */
+
     struct call drain;
     atomic_bool is_draining;
     bool is_moving;          /* drains because its server ends, then attaches to another server */
@@ -275,6 +278,14 @@ void consumer_give_back_queue(struct rg_consumer *self);
 /* Give back the rest of the current delivery. Called by the thread that pulls or pushes, without
  * the lock. */
 void consumer_give_back_walk(struct rg_consumer *self);
+
+/* --- reject.c --- */
+
+/* Note from a GroupSpec whether the group takes rejections. */
+void reject_note_spec(struct rg_consumer *self, struct span spec);
+/* A rejection was queued. Returns ERR_BAD_CONFIG if the group makes it an ordinary nack. A callback
+ * cannot wait for that answer: the consumer then ends with this error. Without the lock. */
+int reject_check(struct rg_consumer *self);
 
 /* --- pull.c --- */
 

@@ -15,6 +15,7 @@ void consumer_note_ok(struct rg_consumer *self, const struct consume_ok_view *ok
     self->is_exclusive = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_EXCLUSIVE;
     atomic_store(&self->is_strict,
                  self->is_exclusive && spec.order == RAILGUN__GROUP_SPEC__ORDER__ORDER_STRICT);
+    reject_note_spec(self, ok->spec);
     self->is_keyed = spec.mode == RAILGUN__GROUP_SPEC__MODE__MODE_KEYED;
     self->has_gaps = self->is_keyed || spec.filter.size != 0 || spec.priorities;
     /* In strict order, the credit also limits what the program may hold. */

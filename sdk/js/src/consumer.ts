@@ -23,6 +23,11 @@ import type { NextOptions } from "./source.js";
 import { Standing } from "./standing.js";
 import { type Amount, WINDOW_MAX, Window } from "./window.js";
 
+const NO_DEAD_LETTERS =
+  "reject needs a group with a dead-letter stream: the message is delivered again";
+/** The group of a gateway may discard what is rejected. */
+const takesRejections = (spec: wire.GroupSpec) => Boolean(spec.dlq?.stream || spec.gateway?.length);
+
 /** A pull waits at least so long for its turn, since the one before it may end at once. */
 const TURN_MS = 250;
 /** In a group without `ackWaitMs`, messages wait so long for a program that takes none. */
@@ -79,6 +84,7 @@ export class Consumer extends Channel<Message> {
   readonly #highest: (bigint | undefined)[] = [];
   /** The queue may have a copy of a message that the program has. */
   #hasCopies = false;
+  #isCheckingRejects = false;
 
   /** @internal */
   constructor(session: Session, stream: string, options: ConsumeOptions) {
@@ -678,6 +684,21 @@ export class Consumer extends Channel<Message> {
 
   #resumeAfter(partition: number, offset: bigint): void {
     if (this.#options.ephemeral) this.hand.resumeAfter(partition, offset);
+  }
+
+  /** @internal A rejection gets no answer, so ask whether the group has a dead-letter stream. */
+  nack(message: Message, options: NackOptions): void {
+    const rejects = options.reject && message.state === "held";
+    this.hand.nack(message, options);
+    if (!rejects || takesRejections(this.#spec) || this.#isCheckingRejects) return;
+    this.#isCheckingRejects = true;
+    const describe = { kind: "group", name: this.#stream, group: this.#group } as const;
+    void this.session.call({ describe }, "describeOk", {}).then(({ group }) => {
+      this.#spec.dlq = group?.spec?.dlq;
+      if (takesRejections(this.#spec) || this.end) return;
+      this.abort(errorOf({ code: Code.BAD_CONFIG, detail: NO_DEAD_LETTERS }));
+    }, () => { /* the message comes again, and its next rejection asks again */ })
+      .finally(() => { this.#isCheckingRejects = false; });
   }
 
   /** @internal Acknowledges, or nacks if there are options, and waits until that is durable. */

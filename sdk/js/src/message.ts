@@ -84,7 +84,7 @@ export class Message extends StoredRecord {
   nack(options: NackOptions & { sync?: true } = {}): Promise<void> | void {
     const consumer = this.#consumer;
     checkOptions(options, { delayMs: 1, reject: 1, uncounted: 1, reason: 1, sync: 1 });
-    return options.sync ? consumer.confirm(this, options) : consumer.hand.nack(this, options);
+    return options.sync ? consumer.confirm(this, options) : consumer.nack(this, options);
   }
 }
 

@@ -146,6 +146,15 @@ test("after a refused nack in strict order, no message is skipped", async (t) =>
   assert.equal((await consumer.next())?.text, "2");
 });
 
+test("a rejection without a dead-letter stream ends the loop with an error", async (t) => {
+  const { stream } = await filled(t, 1);
+  const consumer = await stream.consume({ group: "g" });
+  await assert.rejects(async () => {
+    for await (const message of consumer) message.nack({ reject: true });
+  }, { code: Code.BAD_CONFIG });
+  assert.equal((await (await stream.consume({ group: "g" })).next())?.text, "1");
+});
+
 test("one signal ends many loops and calls, but running handlers finish", async (t) => {
   const { client, stream } = await filled(t, 2);
   const stop = new AbortController();

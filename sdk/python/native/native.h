@@ -194,6 +194,8 @@ bool message_is_stale(const struct record *self);
 bool messages_end_jobs(struct source_object *consumer, const PyObject *taker);
 /* `nack` NULL: acknowledge. Does nothing if it is settled or stale. */
 PyObject *message_settle(PyObject *object, const struct rg_nack *nack);
+/* Like consumer_nack_and_return, which may wait for the server: other threads run meanwhile. */
+int message_reject(struct record *self, const struct rg_nack *nack, uint64_t last_open);
 /* Returns NULL and sets an exception if it is closed. */
 struct rg_consumer *source_consumer(const struct source_object *self);
 /* The same without an exception. */

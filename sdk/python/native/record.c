@@ -170,11 +170,12 @@ PyObject *message_settle(PyObject *object, const struct rg_nack *nack)
     const struct rg_nack uncounted = {.uncounted = true};
     nack = self->is_returned ? &uncounted : nack; /* see keep_for_exit */
     /* name the later ones, in case the server ignores the first nack */
-    int result = nack != NULL ? consumer_nack_and_return(consumer, self->position, self->position,
-                                                         nack, messages_last_open(self))
-                              : rg_ack(consumer, self->position, self->position);
-    self->is_settled = result == 0;
-    self->is_returned = result == 0 && nack != NULL;
+    int result = nack == NULL   ? rg_ack(consumer, self->position, self->position)
+                 : nack->reject ? message_reject(self, nack, messages_last_open(self))
+                                : consumer_nack_and_return(consumer, self->position, self->position,
+                                                           nack, messages_last_open(self));
+    self->is_settled = result == 0 || result == RG_ERR_BAD_CONFIG; /* that one was a nack */
+    self->is_returned = self->is_settled && nack != NULL;
     if (self->is_returned) {
         messages_return(self);
     }

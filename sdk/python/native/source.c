@@ -568,6 +568,21 @@ static PyObject *ack_sync(PyObject *Py_UNUSED(module), PyObject *arguments)
     return result == 0 ? Py_NewRef(Py_None) : fail(result);
 }
 
+int message_reject(struct record *self, const struct rg_nack *nack, uint64_t last_open)
+{
+    struct source *source = self->source->source;
+    self->is_settled = true;
+    (void) link_enter(self->source->link); /* cannot fail: it is open */
+    (void) pthread_rwlock_rdlock(&source->use);
+    int result = source->consumer != NULL
+                     ? consumer_nack_and_return(source->consumer, self->position, self->position,
+                                                nack, last_open)
+                     : RG_ERR_CLOSED;
+    (void) pthread_rwlock_unlock(&source->use);
+    link_leave();
+    return result;
+}
+
 static PyObject *pull(PyObject *Py_UNUSED(module), PyObject *arguments)
 {
     struct source_object *self = NULL;

@@ -7,7 +7,7 @@ import pytest
 from conftest import Node
 from test_blocking import take
 
-from railgun import Client, Stream
+from railgun import Client, Error, Stream
 
 
 def logd_of(node: Node) -> int:
@@ -53,6 +53,20 @@ def test_a_held_job_outlasts_a_narrower_filter_and_a_crash(node: Node, client: C
         consumer.ack_sync(job)
         stream.publish("wanted", key="eu")
         assert [job.text, take(consumer).text] == ["held", "wanted"]
+
+
+@pytest.mark.parametrize("options", ["", "--partitions 3"])
+def test_a_rejection_needs_a_dead_letter_stream(node: Node, client: Client, options: str) -> None:
+    stream = new_stream(node, client, *options.split())
+    stream.publish("bad", key="k")
+    with stream.consume("g") as consumer:
+        with pytest.raises(Error, match="dead-letter stream"):
+            take(consumer).nack(reject=True)
+        again = take(consumer)
+        node.adminctl("group", "set", stream.name, "g", f"dlq.stream={stream.name}.dead")
+        again.nack(reject=True)
+    while stream.group_info("g").dead == 0:
+        os.sched_yield()
 
 
 @pytest.mark.parametrize("kind", ["--group-mode shared", "--group-mode keyed --max-waiting 16"])

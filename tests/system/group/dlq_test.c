@@ -13,6 +13,7 @@
 
 #include "client/railgun.h"
 #include "common/base/rand.h"
+#include "common/base/str.h"
 
 enum { LONG_MS = 15000 };
 
@@ -684,6 +685,50 @@ TEST_WITHIN(nobody_else_publishes_under_the_id_of_a_dead_letter, 90)
     reject(consumer, 1, 2, NULL);
     wait_dead(node, 2);
     expect_letter(client, 1, 1, "REJECTED", 0, 1, NULL, "c");
+}
+
+static int reject_in_callback(void *ud, struct rg_consumer *consumer,
+                              const struct rg_record *record)
+{
+    (void) ud;
+    return rg_nack_with(consumer, record->offset, record->offset,
+                        &(struct rg_nack){.reject = true});
+}
+
+static void note_end(void *ud, struct rg_consumer *consumer, const struct rg_event *event)
+{
+    (void) consumer;
+    if (event->type == RG_EVENT_CLOSED) {
+        atomic_store((atomic_int *) ud, event->code);
+    }
+}
+
+TEST_WITHIN(a_background_rejection_fails_until_the_group_has_a_dead_letter_stream, 90)
+{
+    struct node *node CLOSED_BY(node_destroy) = NODE_UP();
+    struct rg_client *client CLOSED_BY(rg_close) = node_client(node);
+    struct process ctl CLOSED_BY(process_release) = {0};
+    ck_assert_int_eq(rg_stream_ensure(client, stream, NULL, NULL), RG_OK);
+    publish(client, 1, 1);
+    atomic_int code = 0;
+    struct rg_consumer *consumer CLOSED_BY(rg_consumer_close) = NULL;
+    const struct rg_consume_options options = {
+        .on_message = reject_in_callback, .on_event = note_end, .ud = &code};
+    ck_assert_int_eq(rg_consume(client, stream, group, &options, &consumer), RG_OK);
+    ck_assert(WAIT_FOR(atomic_load(&code) == RG_ERR_BAD_CONFIG, 20));
+    rg_consumer_close(&consumer);
+
+    const struct rg_nack nack = {.reject = true};
+    consumer = join(client, "packer");
+    (void) expect_offset(consumer, 1);
+    ck_assert_int_eq(rg_nack_with(consumer, 1, 1, &nack), RG_ERR_BAD_CONFIG);
+    (void) expect_offset(consumer, 1);
+    ck_assert_int_eq(
+        node_shell(node, &ctl,
+                   STR_FORMAT(200, "$A group set %s %s dlq.stream=%s", stream, group, dlq)),
+        0);
+    ck_assert_int_eq(rg_nack_with(consumer, 1, 1, &nack), RG_OK);
+    wait_dead(node, 1);
 }
 
 /* --- the stream that is created for dead letters --- */
