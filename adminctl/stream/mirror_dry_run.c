@@ -161,7 +161,7 @@ static int try_all(struct trial *self)
         }
         VIEW_WRITE(&self->ensures, ensure_all,
                    WITH_MESSAGE(ensures, ensure, .kind = RAILGUN__KIND__KIND_STREAM,
-                                .name = remark.stream, .stream = remark.spec,
+                                .as_stored = true, .name = remark.stream, .stream = remark.spec,
                                 .mode = RAILGUN__ENSURE__MODE__MODE_CREATE_ONLY));
         result = result == 0 && ++count % ENSURES_MAX == 0 ? try_ensures(self) : result;
     }
