@@ -509,7 +509,7 @@ struct rg_nack {
 /* Like rg_nack, with more options. rg_nack_sync returns when the nack is durable. It has the errors
  * of rg_ack_sync and two more, after which you keep the messages. RG_ERR_BAD_CONFIG: `reject`, but
  * no dead-letter stream. RG_ERR_DELAY_FULL: a server before 0.3.0 has reached the group's
- * max_delayed. rg_nack_with cannot report these errors: the messages come again. */
+ * max_delayed. rg_nack_with reports only the first error, and the messages come again. */
 int rg_nack_with(struct rg_consumer *consumer, uint64_t first, uint64_t last,
                  const struct rg_nack *nack);
 int rg_nack_sync(struct rg_consumer *consumer, uint64_t first, uint64_t last,
