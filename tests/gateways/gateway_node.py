@@ -111,7 +111,8 @@ class Node:
 
     def up(self) -> None:
         """Start the node, also again."""
-        up = ("up", "--dir", str(self.dir), "--detach", "--port", "0", *self.options)
+        port = () if "--port" in self.options else ("--port", "0")
+        up = ("up", "--dir", str(self.dir), "--detach", *port, *self.options)
         run(*self.prefix, self.program, *up, env=self.env)
 
     def signal_all(self, how: int) -> None:

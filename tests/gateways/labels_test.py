@@ -60,8 +60,9 @@ def seen(node: Node) -> list[object]:
 
 def label_by_command(node: Node, labels: str) -> None:
     for what in OBJECTS:
-        do(node, what, "set", f"labels={labels}")
-        assert do(node, what, "set", f"labels={labels}")["result"] == "unchanged"
+        words = f"labels={labels}", "--partition=0"
+        do(node, what, "set", *words)
+        assert do(node, what, "set", *words)["result"] == "unchanged"
 
 
 def label_by_plan(node: Node, labels: str) -> None:
@@ -194,8 +195,9 @@ def test_backups_the_store_and_mirrors_keep_both(_: Node) -> None:
         streams = "topic", "topic._p1", "topic._p2", "queue-dead", "queue"
         with with_old_data(*OPTIONS[2:]) as other:
             for stream in streams:
-                node.adminctl("stream", "backup", stream, f"{node.dir}/{stream}.tar")
-                other.adminctl("stream", "restore", f"{node.dir}/{stream}.tar")
+                file = f"{node.dir}/{stream}.tar"
+                node.adminctl("stream", "backup", stream, file, "--partition=0")
+                other.adminctl("stream", "restore", file, *["--partition=0"] * (stream == "topic"))
             assert seen(other) == seen(node)
             expect_labels(other, "team=shop")
         with Node(*OPTIONS) as other:

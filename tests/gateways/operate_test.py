@@ -179,10 +179,10 @@ def test_files_and_the_object_store_bring_back_what_clients_have_set(_: Node) ->
         with Node() as second:
             second.adminctl("restore", "--from", f"dir:{store}", "--key", str(key))
             check_restored(second)
-        for stream in "kept._p1", "kept", "jobs":
+        for stream in "kept", "jobs":
             file = str(first.dir / f"{stream}.backup")
             first.adminctl("stream", "backup", stream, file)
-            first.adminctl("stream", "delete", stream, "--now", "--yes", stream)
+            first.adminctl("stream", "delete", stream, "--now", "--yes", stream, "--all-partitions")
             first.adminctl("stream", "restore", file)
         check_restored(first)
 
