@@ -217,7 +217,7 @@ class Load:
         assert [each.client.flush(PATIENCE) for each in self.producers] == [0] * len(self.producers)
         log = {}
         for i in PARTITIONS:
-            for line in node.adminctl("read", f"t._p{i}" if i else "t", "-o", "json").splitlines():
+            for line in node.adminctl("read", f"t._p{i}", "-o", "json").splitlines():
                 record = json.loads(line)
                 log[i, record["offset"] - 1] = record["payload"].encode()
         stored = defaultdict(list)

@@ -206,7 +206,7 @@ class Storm:
         assert not found, (Counter(each.split()[0] for each in found), found[:20])
         native: Outputs = defaultdict(list)
         for topic, i in self.seen:
-            stream = f"{topic}._p{i}" if i else topic
+            stream = f"{topic}._p{i}"
             for line in self.cluster.nodes[0].adminctl("read", stream, "-o", "json").splitlines():
                 native[topic, i].append(json.loads(line)["payload"])
         assert native == self.seen, violations(native, self.inputs, reports)[:20]
