@@ -294,7 +294,7 @@ TEST_WITHIN(subscribers_are_told_when_another_node_is_cut_off_and_when_it_is_bac
     ck_assert(WAIT_FOR(__atomic_load_n(&told, __ATOMIC_RELAXED) == 1, LONG));
     struct rg_subscription *late = subscribe(&nodes, 0, "topic", NULL);
     publish(&nodes, 1, "topic", "after the ok");
-    ck_assert_int_eq(rg_es_flush(nodes.clients[1], LONG_MS), 0);
+    ck_assert_int_eq(rg_es_flush(nodes.clients[1], 500), RG_ERR_TIMEOUT); /* it is not routed yet */
     ck_assert_int_eq(kill(routerd, SIGCONT), 0);
     expect(late, "after the ok");
     expect(subscription, "after the ok");
