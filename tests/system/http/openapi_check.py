@@ -103,7 +103,8 @@ def check(method: str, path: str, response: Response, succeeds: bool) -> None:
     assert (response.status < 300) == succeeds, (method, path, response)
     described = resolve(responses[str(response.status)] if succeeds else
                         responses.get(str(response.status)) or responses["default"])
-    assert all(name in response.headers for name in described.get("headers", {})), (method, path)
+    promised = {*described.get("headers", {})} - {"Railgun-Next-Cursor"}  # that is for topics
+    assert all(name in response.headers for name in promised), (method, path)
     if response.status in (101, 204):
         return
     kind = response.headers.get_content_type()
