@@ -105,6 +105,10 @@ void message_json(struct buf *out, const ProtobufCMessage *message)
             (field->id == LIST_ITEM__OWES || field->id == LIST_ITEM__PARTS)) {
             continue; /* only freezes and the lists of topics need these */
         }
+        if (message->descriptor == &railgun__describe_ok__descriptor &&
+            field->id == DESCRIBE_OK__DIFFERING) {
+            continue; /* only a topic has that, and common/show describes topics */
+        }
         buf_printf(out, "%s\"%s\": ", separator, field->name);
         separator = ", ";
         if (is_list) {
