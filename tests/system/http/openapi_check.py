@@ -157,7 +157,8 @@ def succeed(method: str, path: str) -> Response:
         ctl("stream", "set", "orders", "--timers")
         yearly = {"Railgun-Cron": "@yearly", "Railgun-Header-a": "b"}
         was_set = call("PUT", "/v1/streams/orders/timers/t", yearly)
-        return was_set if method == "PUT" else call(method, url, {"Railgun-After": "1d"})
+        headers = {"Railgun-After": "1d"} if method == "POST" else {}
+        return was_set if method == "PUT" else call(method, url, headers)
     if path.endswith("/keys/{key}"):
         call("POST", "/v1/streams/orders/records?key=k")
     if (method, path) == ("DELETE", "/v1/streams/{stream}/records"):
