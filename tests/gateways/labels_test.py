@@ -78,7 +78,8 @@ def label_by_plan(node: Node, labels: str) -> None:
 def label_by_http(node: Node, labels: str) -> None:
     address = (node.dir / "run/frontd-0.address").read_text().strip()
     for what in OBJECTS:
-        url = f"http://{address}/v1/streams/{'/groups/'.join(what.split()[1:])}?version=30"
+        path = "/groups/".join(what.replace("topic", "topic._p0").split()[1:])
+        url = f"http://{address}/v1/streams/{path}?version=30"
         body = json.dumps({"labels": labels}).encode()
         request = Request(url, body, {"Content-Type": "application/json"}, method="PUT")
         urlopen(request, timeout=PATIENCE).close()

@@ -126,7 +126,7 @@ def storm(stack: ExitStack) -> None:
     loads = Loads(stack, lost)
     loads.go_on("the start")
     check_drains(cluster, sound, lost)
-    for name in "n", "s", "t":
+    for name in "n", "s", "t._p0":
         cluster.ask(sound, "stream", "move", name, "--to", "2,4,6")
         wait_for(lambda: cluster.nodes_of(sound, name) == [2, 4, 6])
     loads.go_on("moves within the machines")
