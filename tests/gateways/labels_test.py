@@ -119,7 +119,7 @@ def check_both_directions(node: Node) -> None:
         "stream set topic labels=kafka.partitions=1",
         "stream set topic labels=kafka.config.segment.ms=8",
         "stream set topic labels=nats.dead_letters=true",
-        "stream set topic partitions=4",
+        "stream set topic partitions=4 --partition 0",
         "stream set queue gateway=",
         "stream set queue-dead belongs_to_queue=false",
         "group set queue push labels=nats.config={}",
@@ -152,7 +152,7 @@ def test_that_needs_no_new_level_and_outlasts_the_upgrade(_: Node) -> None:
         for what, info in old.items():  # a program ensures what it has read earlier, or its own
             for labels in info["spec"]["labels"], "team=shop":
                 words = "--version", str(info["version"]), "--labels", labels
-                assert do(node, what, "ensure", *words)["result"] == "unchanged"
+                assert do(node, what, "ensure", *words, "--partition=0")["result"] == "unchanged"
         expect_labels(node, "team=shop")
         label_by_command(node, "team=other")
         node.adminctl("down")
