@@ -7,6 +7,7 @@
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
+#include "common/wire/message.h"
 #include "common/wire/pb.h"
 
 #include "client/conn/call.h"
@@ -485,6 +486,73 @@ static struct nack_item nack_item_of(uint64_t first, uint64_t last, const struct
         .reject = nack->reject,
         .reason = nack->reason != NULL ? mem_strdup(nack->reason) : NULL,
     };
+}
+
+/* A background rejection gets no answer, and is always sent. The group may have got a dead-letter
+ * stream since the consumer attached, so the server is asked before the program gets an error. */
+static const char NO_DEAD_LETTERS[] =
+    "reject needs a group with a dead-letter stream: the message is delivered again";
+
+void reject_note_spec(struct rg_consumer *self, struct span spec)
+{
+    struct group_spec_view group = group_spec_view(spec);
+    /* The group of a gateway may discard what is rejected. */
+    atomic_store(&self->may_reject,
+                 dlq_spec_view(group.dlq).stream.size != 0 || group.gateway.size != 0);
+}
+
+/* Without an answer, what the consumer knows still counts. */
+static bool is_refused(struct rg_consumer *self, const struct call *call)
+{
+    if (call->result == 0 && call->ret_field == RAILGUN__FRAME__BODY_DESCRIBE_OK) {
+        reject_note_spec(self, group_info_view(describe_ok_view(call->ret_body.bytes).group).spec);
+    }
+    return !atomic_load(&self->may_reject);
+}
+
+static void check_done(struct call *call)
+{
+    struct rg_consumer *self = call->ud;
+    if (call->result == 0 && is_refused(self, call) && self->channel.state == CHANNEL_UP) {
+        acks_send(self);
+        channel_cancel(&self->channel);
+        channel_close(&self->channel, ERR_BAD_CONFIG, NO_DEAD_LETTERS);
+    }
+}
+
+static void put_question(const struct rg_consumer *self, struct call *call)
+{
+    call->field = RAILGUN__FRAME__BODY_DESCRIBE;
+    buf_reset(&call->body);
+    VIEW_WRITE(&call->body, describe, .kind = RAILGUN__KIND__KIND_GROUP,
+               .name = span_of(self->stream), .group = span_of(self->group));
+}
+
+/* A rejection was queued. Returns ERR_BAD_CONFIG if the group makes it an ordinary nack. A callback
+ * cannot wait for that answer: the consumer then ends with this error. Without the lock. */
+static int reject_check(struct rg_consumer *self)
+{
+    struct rg_client *client = self->client;
+    int result = 0;
+    if (atomic_load(&self->may_reject)) {
+        return 0;
+    }
+    client_lock(client);
+    uint64_t deadline_us = client_request_deadline(client, client_now_us());
+    if (!client_is_io_thread(client)) {
+        struct call call = {0};
+        put_question(self, &call);
+        (void) call_wait(client, &call, deadline_us); /* the call has the result */
+        result = is_refused(self, &call) ? error_note(ERR_BAD_CONFIG, "%s", NO_DEAD_LETTERS) : 0;
+        call_release(&call);
+    } else if (!self->reject_check.is_open && self->channel.state == CHANNEL_UP) {
+        put_question(self, &self->reject_check);
+        self->reject_check.on_done = check_done;
+        self->reject_check.ud = self;
+        call_start(client, &self->reject_check, deadline_us);
+    }
+    client_unlock(client);
+    return result;
 }
 
 int consumer_nack_and_return(struct rg_consumer *consumer, uint64_t first, uint64_t last,

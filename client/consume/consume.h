@@ -279,14 +279,6 @@ void consumer_give_back_queue(struct rg_consumer *self);
  * the lock. */
 void consumer_give_back_walk(struct rg_consumer *self);
 
-/* --- reject.c --- */
-
-/* Note from a GroupSpec whether the group takes rejections. */
-void reject_note_spec(struct rg_consumer *self, struct span spec);
-/* A rejection was queued. Returns ERR_BAD_CONFIG if the group makes it an ordinary nack. A callback
- * cannot wait for that answer: the consumer then ends with this error. Without the lock. */
-int reject_check(struct rg_consumer *self);
-
 /* --- pull.c --- */
 
 /* The next record. Returns 1, 0 if there is none, ERR_AGAIN (busy_may_begin) or ERR_PROTOCOL.
@@ -318,6 +310,8 @@ void acks_resume_at(struct ack_book *self, uint32_t partition, uint64_t offset);
 uint64_t acks_resume(struct ack_book *self, uint32_t partition);
 /* Queue Ack frames for all acknowledgements. Client's lock held. */
 void acks_send(struct rg_consumer *consumer);
+/* Note from a GroupSpec whether the group takes rejections. */
+void reject_note_spec(struct rg_consumer *self, struct span spec);
 /* Like acks_send, for all consumers that are due. */
 void consumers_send_acks(struct rg_client *client, uint64_t now_us);
 /* Queue an Ack frame with this body, if it is not empty, and empty it. Client's lock held. */
