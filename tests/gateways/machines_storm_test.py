@@ -36,7 +36,7 @@ class Machines(Cluster):
 
     def nodes_of(self, machine: int, stream: str) -> list[int]:
         """Return nothing while the replicas change."""
-        info = self.ask(machine, "stream", "info", stream)
+        info = self.ask(machine, "stream", "info", stream, "--partition=0")
         return [] if info["copying"] else sorted(each["node"] for each in info["replicas"])
 
     def wait_for_replica(self, machine: int, stream: str, node: int) -> list[int]:
@@ -126,7 +126,7 @@ def storm(stack: ExitStack) -> None:
     loads = Loads(stack, lost)
     loads.go_on("the start")
     check_drains(cluster, sound, lost)
-    for name in "n", "s", "t._p0":
+    for name in "n", "s", "t":
         cluster.ask(sound, "stream", "move", name, "--to", "2,4,6")
         wait_for(lambda: cluster.nodes_of(sound, name) == [2, 4, 6])
     loads.go_on("moves within the machines")
