@@ -45,7 +45,7 @@ struct interleave {
     uint32_t count;
     struct heap by_time; /* the lanes whose queues have lines */
     size_t window_bytes;
-    struct hash64 *last_lanes; /* by the hash of a key: who has its last record in the window */
+    struct hash64 *last_lanes; /* by key hash: the lane with that key's last record in the window */
     bool is_over;              /* the output has failed */
     int exit_code;
 };
