@@ -52,7 +52,8 @@ static int check_exists(struct ctl *ctl, const Railgun__User *user)
                                "cannot restore user '%s'", user->name);
 }
 
-static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
+/* A user that exists gets only the tokens that were made after `since_us`. */
+static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t since_us, uint64_t *made)
 {
     uint64_t now_us = timesource_real_us(timesource_system());
     Railgun__Access request = {
@@ -83,9 +84,10 @@ static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
         result = check_exists(ctl, user);
     }
     *made += is_new;
-    for (size_t i = next + 1; result == 0 && is_new && i < user->n_tokens; i++) {
+    for (size_t i = is_new ? next + 1 : next; result == 0 && i < user->n_tokens; i++) {
         bool is_added = false;
-        if (is_over(user->tokens[i], now_us)) {
+        if (is_over(user->tokens[i], now_us) ||
+            (!is_new && user->tokens[i]->created_us <= since_us)) {
             continue;
         }
         request = (Railgun__Access){MESSAGE(access), WITH(op, RAILGUN__ACCESS__OP__ADD_TOKEN),
@@ -94,6 +96,11 @@ static int add_user(struct ctl *ctl, const Railgun__User *user, uint64_t *made)
         result = change(ctl, &request, "restore the token of a user", &is_added);
     }
     return result;
+}
+
+int lost_access_user(struct ctl *ctl, const Railgun__User *user, uint64_t since_us)
+{
+    return add_user(ctl, user, since_us, &(uint64_t){0});
 }
 
 static int add_quotas(struct ctl *ctl, const struct users *users, uint64_t *made)
@@ -144,7 +151,7 @@ int lost_access_users(struct ctl *ctl, struct span table, struct lost_access *ma
                      ? check_level(ctl, users)
                      : ctl_refuse(ERR_BAD_FORMAT, "the copy of the users is damaged");
     for (size_t i = 0; result == 0 && i < users_count(users); i++) {
-        result = add_user(ctl, users_at(users, i), &made->users);
+        result = add_user(ctl, users_at(users, i), UINT64_MAX, &made->users);
     }
     result = result == 0 ? add_quotas(ctl, users, &made->quotas) : result;
     users_destroy(&users);

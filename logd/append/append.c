@@ -645,6 +645,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     buf_append(&publish->transaction_id, meta.ask.transaction_id);
     publish->origin = meta.origin;
     publish->chained = meta.chained;
+    publish->chained.lost_from = max_u64(stream->lost_from, stream->spec.restored_end);
     publish->fence_version = stream->fence_version;
     publish->batch = slice_ref(&message->body);
     publish->is_urgent = is_urgent(publish, &meta.ask);
