@@ -564,7 +564,7 @@ bool replica_keeps_up(const struct replica *self, struct raft_id id)
                          raft_progress_read(self->core->raft, i, &progress);
          i++) {
         if (raft_id_equal(progress.member.id, id)) {
-            return progress.state == RAFT_REPLICATE &&
+            return core_follower_is_close(self->core, &progress) &&
                    (progress.asleep ||
                     progress.contact + set->config.election_timeout_us_min > set->now);
         }

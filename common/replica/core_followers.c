@@ -2,9 +2,15 @@
  * most that follows is that messages are lost. */
 #include "common/replica/private.h"
 
+#include "common/base/minmax.h"
+
 enum {
     LOOK_US = 250000,
     STALL_US = 5000000,
+    MOMENT_US = 1000000,
+    CLOSE_BYTES = 1 << 20, /* any link carries so much in a moment */
+    ENTRY_BYTES = 64,      /* of an entry in a message, without its payload */
+    BURST_FACTOR = 4,      /* what a follower lacks varies under a steady load */
     BLOCKED_US = 15000000,
     REST_TIMEOUTS = 5,        /* election timeouts: it steps down, and the others elect a leader */
     REST_EVERY_US = 300000000 /* so a large entry gets across slow links in the end */
@@ -34,6 +40,52 @@ static void make_way_if_blocked(struct core *self)
     }
 }
 
+/* The size of the committed entries after `match`. UINT64_MAX: more than `limit`, or they are no
+ * longer in memory. */
+static uint64_t missing_bytes(const struct core *self, raft_index match, uint64_t limit)
+{
+    uint64_t bytes = 0;
+    for (raft_index index = match + 1; index <= self->replica->commit_index; index++) {
+        const struct raft_trail_entry *entry = raft_trail_at(&self->trail, index);
+        bytes += entry != NULL ? ENTRY_BYTES + (uint64_t) entry->bytes : 0;
+        if (entry == NULL || bytes > limit) {
+            return UINT64_MAX;
+        }
+    }
+    return bytes;
+}
+
+/* Whenever the follower has reached its goal, it gets the present commit index as the next one. */
+static void watch_pace(const struct core *self, const struct raft_progress *progress,
+                       struct core_pace *pace)
+{
+    raft_time now = self->replica->set->now;
+    bool is_known = raft_id_equal(pace->id, progress->member.id);
+    if (is_known && progress->match < pace->goal) {
+        return;
+    }
+    uint64_t proven = is_known && now <= pace->since + MOMENT_US
+                          ? max_u64(pace->goal_bytes, pace->proven_bytes - pace->proven_bytes / 8)
+                          : 0;
+    uint64_t missing = missing_bytes(self, progress->match, UINT32_MAX);
+    *pace = (struct core_pace){progress->member.id, self->replica->commit_index, now,
+                               missing != UINT64_MAX ? missing : 0, proven};
+}
+
+bool core_follower_is_close(const struct core *self, const struct raft_progress *progress)
+{
+    uint64_t limit = CLOSE_BYTES;
+    for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        const struct core_pace *pace = &self->paces[i];
+        if (raft_id_equal(pace->id, progress->member.id) &&
+            self->replica->set->now <= pace->since + MOMENT_US) {
+            limit = max_u64(limit, BURST_FACTOR * pace->proven_bytes);
+        }
+    }
+    return progress->state == RAFT_REPLICATE &&
+           missing_bytes(self, progress->match, limit) != UINT64_MAX;
+}
+
 void core_watch_followers(struct core *self)
 {
     raft_time now = self->replica->set->now;
@@ -49,6 +101,7 @@ void core_watch_followers(struct core *self)
     for (unsigned i = 0; i < RAFT_MEMBERS_MAX && raft_progress_read(self->raft, i, &progress);
          i++) {
         struct core_lag *lag = &self->lags[i];
+        watch_pace(self, &progress, &self->paces[i]);
         if (progress.match >= self->replica->last_index) {
             lag->since = 0;
         } else if (lag->since == 0 || lag->match != progress.match ||

@@ -69,6 +69,14 @@ struct core_lag { /* a follower that lacks entries */
     raft_time since; /* when `match` was first seen; 0: it lacks nothing */
 };
 
+struct core_pace { /* how fast a follower gets committed entries */
+    struct raft_id id;
+    raft_index goal; /* the commit index at the time `since` */
+    raft_time since;
+    uint64_t goal_bytes;   /* what it lacked then */
+    uint64_t proven_bytes; /* so much has reached it in time lately */
+};
+
 struct core { /* the Raft core of a member, and its other data */
     struct replica *replica;
     struct raft *raft; /* NULL: waits until its hard state is on disk */
@@ -121,7 +129,8 @@ struct core { /* the Raft core of a member, and its other data */
     raft_index led_from;  /* the commit index when it began to lead */
     raft_time watched_at; /* core_followers.c: when `lags` was updated */
     struct core_lag lags[RAFT_MEMBERS_MAX];
-    struct core_lag commit_lag; /* the same for its commit index */
+    struct core_pace paces[RAFT_MEMBERS_MAX];
+    struct core_lag commit_lag; /* like `lags`, for its commit index */
     raft_time rests_until;      /* until then, all messages from and to it are lost */
 };
 
@@ -207,6 +216,9 @@ static inline bool core_is_silent(const struct core *self)
 /* Has it lacked entries for some seconds and stored none of them, or none of this leader yet? It
  * may still answer heartbeats. */
 bool core_follower_is_stalled(const struct core *self, const struct raft_progress *progress);
+/* Could the follower take part in the next commit without delay? It must have all committed
+ * entries, or lack only as many bytes as it gets in a moment. */
+bool core_follower_is_close(const struct core *self, const struct raft_progress *progress);
 bool core_follower_answers(const struct core *self, const struct raft_progress *progress);
 
 /* core_room.c */

@@ -3,20 +3,16 @@
 
 #include "common/replica/private.h"
 
-enum { LAG_ENTRIES_MAX = 4096 };
-
 static bool is_caught_up(const struct replica *self, const struct raft_progress *progress)
 {
     if (raft_id_equal(progress->member.id, self->core->id)) {
         return !self->core->is_copying && !self->core->must_load;
     }
-    if (!replica_leads(self) || progress->state != RAFT_REPLICATE ||
+    if (!replica_leads(self) || !core_follower_is_close(self->core, progress) ||
         core_follower_is_stalled(self->core, progress)) {
         return false;
     }
-    return progress->match >= self->commit_index ||
-           (core_follower_answers(self->core, progress) &&
-            progress->match + LAG_ENTRIES_MAX >= self->commit_index);
+    return progress->match >= self->commit_index || core_follower_answers(self->core, progress);
 }
 
 void replica_voters_read(const struct replica *self, struct replica_voters *ret_voters)

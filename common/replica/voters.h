@@ -12,8 +12,8 @@ struct replica;
 struct replica_voters {
     uint32_t nodes[RAFT_MEMBERS_MAX];
     unsigned count; /* 0: the replica is alone, or knows no members yet */
-    /* A bit for each voter that answers and has all committed entries, or is just receiving the
-     * last ones. Only the leader knows this of others. */
+    /* A bit for each voter that answers and has all committed entries, or gets the last ones in a
+     * moment. Only the leader knows this of others. */
     uint32_t caught_up;
     bool is_changing; /* there are old and new voters */
     bool is_learner;  /* this replica; also if its group does not name it */
