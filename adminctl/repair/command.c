@@ -413,11 +413,11 @@ int stream_repair_check_hold(struct ctl *ctl)
 
 /* --- before the store's catalogue is overwritten --- */
 
-int stream_repair_catch_up(struct ctl *ctl, bool may_wait)
+int stream_repair_catch_up(struct ctl *ctl, bool may_wait, bool *ret_waits)
 {
     static const char REPAIR_FIRST[] =
         "uploads wait, because the store has changes that the catalogue has lost. Run `adminctl "
-        "stream repair --all`";
+        "stream repair --all`, and then `adminctl store take-over --yes`";
     struct repairing self = {.census = {.ctl = ctl, .accepts_loss = true, .with_store = true},
                              .only_checks = true};
     struct census *census = &self.census;
@@ -430,6 +430,7 @@ int stream_repair_catch_up(struct ctl *ctl, bool may_wait)
     for (size_t i = 0; result == 0 && !is_needed && i < self.count; i++) {
         is_needed = repair_is_needed(self.repairs[i].stream, census);
     }
+    *ret_waits = is_needed;
     if (is_needed && may_wait) {
         ctl_note("%s", REPAIR_FIRST);
     } else if (is_needed) {

@@ -8,7 +8,7 @@
  * code after printing the error. */
 int stream_repair_check_hold(struct ctl *ctl);
 /* Take the changes that only the store's catalogue has, unless a stream needs a repair first. With
- * `may_wait`, that is no error. Returns an exit code. */
-int stream_repair_catch_up(struct ctl *ctl, bool may_wait);
+ * `may_wait`, that is no error, but sets *ret_waits. Returns an exit code. */
+int stream_repair_catch_up(struct ctl *ctl, bool may_wait, bool *ret_waits);
 
 #endif

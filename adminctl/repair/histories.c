@@ -28,3 +28,19 @@ uint64_t histories_part(const struct node_answer *kept, const struct node_answer
     low = differs || low > end ? low : end;
     return low < b->next_offset ? low : UINT64_MAX;
 }
+
+enum history_verdict histories_compare(const struct history_facts *facts)
+{
+    bool is_equal = facts->last_common == HISTORY_EQUAL;
+    bool is_unknown = facts->last_common == HISTORY_UNKNOWN;
+    if (facts->saved_end > facts->own_end) {
+        bool loses_nothing = is_equal || facts->own_is_empty || facts->own_is_restored ||
+                             (is_unknown && facts->own_is_uploaded);
+        return loses_nothing ? HISTORY_BEHIND : HISTORY_DIVERGED;
+    }
+    if (is_equal || (is_unknown && (facts->saved_was_here || facts->own_is_restored))) {
+        bool has_own = facts->own_end > facts->saved_end && !facts->own_is_restored;
+        return has_own ? HISTORY_AHEAD : HISTORY_SAME;
+    }
+    return facts->own_is_restored ? HISTORY_BEHIND : HISTORY_DIVERGED;
+}

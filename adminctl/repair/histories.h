@@ -4,6 +4,7 @@
 #ifndef ADMINCTL_REPAIR_HISTORIES_H
 #define ADMINCTL_REPAIR_HISTORIES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "adminctl/repair/diagnosis.h"
@@ -16,5 +17,31 @@ typedef uint64_t histories_time_fn(void *ud, uint32_t node, uint64_t *offset);
  * cannot be compared counts as different. Blanks are not compared. */
 uint64_t histories_part(const struct node_answer *kept, const struct node_answer *other,
                         histories_time_fn *time_of, void *ud);
+
+/* --- a stream and its copy in the object store --- */
+
+enum history_likeness { HISTORY_UNKNOWN, HISTORY_EQUAL, HISTORY_OTHER };
+
+/* An end is the offset after the last record. */
+struct history_facts {
+    uint64_t own_end;
+    uint64_t saved_end;
+    /* Of the records before the lower end. Unknown if one side has removed its record. */
+    enum history_likeness last_common;
+    bool own_is_empty;    /* the stream keeps no records */
+    bool own_is_restored; /* all its records came from this copy's history */
+    bool own_is_uploaded; /* that history has had all its records */
+    bool saved_was_here;  /* the stream has had all records that the copy keeps */
+};
+
+enum history_verdict {
+    HISTORY_SAME,
+    HISTORY_AHEAD,  /* the stream has had all records of the copy, and has records of its own */
+    HISTORY_BEHIND, /* the copy can replace the stream, and has more */
+    HISTORY_DIVERGED,
+};
+
+/* What cannot be compared or proved counts as diverged. */
+enum history_verdict histories_compare(const struct history_facts *facts);
 
 #endif

@@ -1,12 +1,68 @@
-/* left_behind: finds records of this cluster's streams that are only in the object store, and that
- * the streams do not know. After a take-over, their uploads would hide these records. */
+/* left_behind: finds what the object store has beyond this cluster. After a take-over, the
+ * cluster's uploads would hide it. Functions return 0, or an exit code after printing the error. */
 #ifndef ADMINCTL_REPAIR_LEFT_BEHIND_H
 #define ADMINCTL_REPAIR_LEFT_BEHIND_H
 
-struct ctl;
+#include "adminctl/repair/census.h"
+#include "adminctl/repair/histories.h"
+#include "adminctl/store/live_streams.h"
 
-/* Returns 0 if there are none, or if a repair will take them or has given them up. Else returns an
- * exit code after printing what to do. A script gets a warning instead. */
-int left_behind_check(struct ctl *ctl);
+/* A stream or Kafka topic with its tables of timers. Only a whole family is replaced. */
+struct family {
+    bool lacks_records;   /* or whole streams */
+    bool lacks_settings;  /* that is no reason to give up records of its own */
+    bool is_restoring;    /* an earlier restore has not opened all of it */
+    bool has_old_streams; /* some of its open streams lack records or settings */
+    bool has_records;     /* the store keeps some of those that it lacks */
+    char *obstacle;       /* why the store's version cannot replace it; NULL: it can */
+};
+
+/* A stream of the store's last owner. */
+struct pairing {
+    struct lost_stream *saved;
+    const struct census_stream *own; /* its relative here, perhaps deleted; NULL: none */
+    uint64_t own_end;
+    bool has_later_groups; /* the saved positions may be newer */
+    struct family *family;
+};
+
+/* Set the first group of fields, and zero the others. */
+struct left_behind {
+    struct ctl *ctl;
+    struct span masters;
+    struct uuid former; /* the last owner's ID; a copy of this cluster has the same */
+    const Railgun__StoreRestored *restored;
+    bool is_last_owner; /* the object `owner` has this cluster's mark */
+    bool uploads;       /* and the cluster has been uploading until now */
+
+    struct census census;
+    struct lost_wish wish;
+    struct lost_live live;
+    struct pairing *pairings; /* one for each item of `live` */
+    struct hash *families;
+    bool is_restored_from_former;
+    bool is_source_of_former; /* then the last owner may be a drill, so nothing is taken */
+    bool has_given_up;        /* a repair has given up what the store had more */
+    uint64_t restored_us;     /* when the first stream was restored here; 0: never */
+};
+
+/* Release `self` in any case. */
+int left_behind_find(struct left_behind *self);
+void left_behind_release(struct left_behind *self);
+
+/* Is the family to be restored from the store? */
+static inline bool family_is_taken(const struct family *self)
+{
+    return self->obstacle == NULL &&
+           (self->lacks_records || self->lacks_settings || self->is_restoring);
+}
+
+static inline bool pairing_is_live(const struct pairing *self)
+{
+    return self->own != NULL && self->own->stream->deleted_us == 0;
+}
+
+/* Append a line for each thing that cannot be taken. */
+void left_behind_put_losses(const struct left_behind *self, struct buf *out);
 
 #endif

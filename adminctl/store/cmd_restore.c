@@ -1,6 +1,8 @@
 /* restore: makes the streams of a lost cluster again. Their records stay in the object store, and
  * are read from there when they are needed. The new streams have new IDs, so the records of the
  * lost cluster are neither changed nor deleted. */
+#include "adminctl/store/cmd_restore.h"
+
 #include <inttypes.h>
 #include <poll.h>
 #include <string.h>
@@ -15,13 +17,10 @@
 #include "common/chunk/relatives.h"
 #include "common/run/aws_address.h"
 #include "common/wire/catalog.view.h"
-#include "common/wire/log.view.h"
 #include "common/wire/mirror.h"
-#include "common/wire/rewind.h"
 #include "common/wire/scan.h"
 
 #include "adminctl/backup/rebuild.h"
-#include "adminctl/backup/refill.h"
 #include "adminctl/base/access.h"
 #include "adminctl/base/command.h"
 #include "adminctl/base/context.h"
@@ -31,6 +30,7 @@
 #include "adminctl/records/message.h"
 #include "adminctl/store/key_file.h"
 #include "adminctl/store/live_streams.h"
+#include "adminctl/store/saved_outputs.h"
 #include "adminctl/store/saved_records.h"
 #include "adminctl/store/saved_streams.h"
 #include "adminctl/store/saved_timers.h"
@@ -48,6 +48,7 @@ struct restore_all {
     bool has_streams;
     bool has_users;
     bool drops_max_age;
+    bool skips_open; /* the caller has compared the open streams with the store */
     struct lost_wish wish;
     struct lost_live live;
     uint64_t existing;
@@ -398,138 +399,6 @@ static int open_stream(struct ctl *ctl, const struct lost_stream *stream)
     return result == 0 ? rebuild_open(ctl, backup->name, backup) : result;
 }
 
-/* For a restore, sets groups back whose transactions may have lost their outputs. Owns nothing. */
-
-struct targets {
-    const struct lost_stream *all;
-    size_t count;
-};
-
-static const struct lost_stream *find(const struct targets *self, struct span stream_id)
-{
-    for (size_t i = 0; i < self->count; i++) {
-        if (span_equal(uuid_span(&self->all[i].backup.stream_id), stream_id)) {
-            return &self->all[i];
-        }
-    }
-    return NULL;
-}
-
-static uint64_t end_of(void *ud, struct span stream_id)
-{
-    const struct lost_stream *target = find(ud, stream_id);
-    return target != NULL ? target->backup.next_offset : 0;
-}
-
-/* The same as rewind_floor, for outputs whose target is not restored together with the source. */
-static uint64_t floor_without_target(const struct lost_stream *source, uint64_t group_id,
-                                     const struct targets *targets)
-{
-    uint64_t floor = UINT64_MAX;
-    VIEW_EACH (txn_output, output, stream_state_view(buf_span(&source->outbox)).outbox) {
-        if (output.group_id != group_id) {
-            continue;
-        }
-        const struct lost_stream *target = find(targets, output.stream_id);
-        if (target == NULL || (target->is_open && !source->is_open)) {
-            floor = min_u64(floor, output.floor);
-        }
-    }
-    return floor;
-}
-
-/* `all` are the streams of a namespace, after their records were restored. Lowers the positions of
- * the groups of `source`, and prints how far. Returns how many of them lack inputs for that. */
-static uint64_t lost_rewind(struct lost_stream *source, const struct lost_stream *all, size_t count)
-{
-    struct targets targets = {all, count};
-    uint64_t removed = source->backup.first_offset - 1;
-    uint64_t lacking = 0;
-    for (size_t i = 0; i < source->backup.group_count; i++) {
-        struct backup_group *group = &source->backup.groups[i];
-        uint64_t floor = rewind_floor(buf_span(&source->outbox), group->id, end_of, &targets);
-        floor = min_u64(floor, floor_without_target(source, group->id, &targets));
-        if (floor < removed) {
-            lacking++;
-            ctl_note("stream '%s': outputs of group '%s' may be missing, and their inputs %" PRIu64
-                     " to %" PRIu64 " were removed",
-                     source->path, group->name, floor + 1, removed);
-        }
-        floor = max_u64(floor, removed);
-        if (floor < group->position && !source->is_open) {
-            ctl_note(
-                "stream '%s': group '%s' gets the messages %" PRIu64 " to %" PRIu64
-                " again, because the store may lack their outputs. Some may be published twice",
-                source->path, group->name, floor + 1, group->position);
-        }
-        group->position = min_u64(group->position, floor);
-    }
-    return lacking;
-}
-
-/* --- outputs that waited --- */
-
-/* The last transaction of the source whose outputs are among the target's records. */
-static uint64_t received_index(const struct lost_stream *target, const struct lost_stream *source)
-{
-    VIEW_EACH (received, received, stream_state_view(buf_span(&target->outbox)).received) {
-        if (target->is_whole && span_equal(received.sender, uuid_span(&source->sender))) {
-            return received.index;
-        }
-    }
-    return 0;
-}
-
-/* Does the group get all inputs of this output again? */
-static bool is_made_again(const struct lost_stream *source, const struct txn_output_view *output)
-{
-    const struct backup *backup = &source->backup;
-    uint64_t first = output->first;
-    for (size_t i = 0; i < backup->group_count; i++) {
-        if (backup->groups[i].id == output->group_id) {
-            return first > backup->groups[i].position && first >= backup->first_offset &&
-                   output->last < backup->next_offset && source->holes == 0 &&
-                   offset_set_count(&source->removed.chosen, first, output->last + 1) == 0;
-        }
-    }
-    return false;
-}
-
-/* Each run gives the outputs the same offsets, so one that is repeated sends only the rest. */
-/* Append the outputs that waited for `target` to it, except those that their groups make again.
- * Call it after lost_rewind for all streams. Returns 0, or an exit code after printing the
- * error. */
-static int lost_outputs_send(struct ctl *ctl, const struct lost_stream *target,
-                             const struct lost_stream *all, size_t count)
-{
-    const struct backup *backup = &target->backup;
-    struct refill refill = {.ctl = ctl,
-                            .name = backup->name,
-                            .id = &target->id,
-                            .next = max_u64(target->end, backup->next_offset)};
-    struct chunk_batch batch = {.base = backup->next_offset, .ts_us = target->end_us};
-    for (const struct lost_stream *source = all; source < all + count; source++) {
-        uint64_t received = source->outbox.size != 0 ? received_index(target, source) : 0;
-        VIEW_EACH (txn_output, output, stream_state_view(buf_span(&source->outbox)).outbox) {
-            batch.batch = output.batch;
-            batch.count = output.count;
-            batch.ts_us = max_u64(batch.ts_us, source->time_us);
-            if (span_equal(output.stream_id, uuid_span(&backup->stream_id)) &&
-                batch.batch.size != 0 && output.index > received &&
-                !is_made_again(source, &output) && refill_add(&refill, &batch)) {
-                batch.base += batch.count;
-            }
-        }
-    }
-    int result = refill_end(&refill);
-    if (result == 0 && batch.base != backup->next_offset) {
-        ctl_note("stream '%s' gets %" PRIu64 " %soutputs of transactions that waited for it",
-                 target->path, batch.base - backup->next_offset,
-                 backup->spec->timers ? "runs of timers or " : "");
-    }
-    return result;
-}
-
 static bool is_table(const struct lost_stream *stream)
 {
     return backup_timers_of(&stream->backup).size != 0;
@@ -540,7 +409,8 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
 {
     struct lost_stream *all = &self->live.items[first];
     size_t count = end - first;
-    bool checks = !self->wish.is_own; /* else the store has what this cluster has done since */
+    /* the store of this cluster has what it has done since the restore */
+    bool checks = !self->wish.is_own && !self->skips_open;
     struct progress progress;
     int result = 0;
     progress_start(&progress, "restored stream", count, 0);
@@ -596,13 +466,11 @@ static int add_streams(struct restore_all *self, struct ctl *ctl, size_t first, 
 
 /* --- namespaces --- */
 
-/* Connect as root in this namespace. Call namespaces_leave in any case. */
-static int enter(struct restore_all *self, const char *namespace_, struct ctl *ret_inside)
+int restore_enter(struct ctl *ctl, const char *namespace_, struct ctl *ret_inside)
 {
-    const char *ours =
-        context_namespace(self->ctl) != NULL ? context_namespace(self->ctl) : NAME_NAMESPACE;
+    const char *ours = context_namespace(ctl) != NULL ? context_namespace(ctl) : NAME_NAMESPACE;
     bool is_ours = strcmp(namespace_, ours) == 0;
-    int result = namespaces_enter(self->ctl, is_ours ? NULL : namespace_, ret_inside);
+    int result = namespaces_enter(ctl, is_ours ? NULL : namespace_, ret_inside);
     return result == 0 && !is_ours ? access_connect_root(ret_inside, NULL) : result;
 }
 
@@ -619,7 +487,7 @@ static int each_namespace(struct restore_all *self, streams_fn *visit)
                span_equal(name_path_namespace(span_of(live->items[end].path)), name)) {
             end++;
         }
-        result = enter(self, namespace_, &inside);
+        result = restore_enter(self->ctl, namespace_, &inside);
         result = result == 0 ? visit(self, &inside, first, end) : result;
         namespaces_leave(self->ctl, &inside);
         mem_free(namespace_);
@@ -653,7 +521,7 @@ static int add_exchanges(struct restore_all *self)
             (self->wish.namespace_ == NULL || span_is(name, self->wish.namespace_))) {
             char *namespace_ = mem_text(name.data, name.size);
             struct ctl inside;
-            result = enter(self, namespace_, &inside);
+            result = restore_enter(self->ctl, namespace_, &inside);
             result = result == 0 ? lost_access_exchange(&inside, exchange.encoded, &self->access)
                                  : result;
             namespaces_leave(self->ctl, &inside);
@@ -769,6 +637,14 @@ static bool may_have_lost(const struct lost_live *live)
     return may;
 }
 
+static bool is_complete(const struct restore_all *self)
+{
+    const struct lost_live *live = &self->live;
+    return live->unreadable == 0 && live->guessed == 0 && self->doubts == 0 &&
+           self->counts.incomplete == 0 && self->counts.refused == 0 &&
+           recents_problems(live->recents)[0] == '\0' && !rebuild_has_omitted();
+}
+
 static int show(const struct restore_all *self)
 {
     const struct lost_live *live = &self->live;
@@ -806,10 +682,7 @@ static int show(const struct restore_all *self)
         ctl_note("`lost` leaves out the streams that exist: `adminctl stream verify --all` names "
                  "their lost records");
     }
-    bool is_complete = live->unreadable == 0 && live->guessed == 0 && self->doubts == 0 &&
-                       self->counts.incomplete == 0 && self->counts.refused == 0 &&
-                       recents_problems(live->recents)[0] == '\0';
-    return output_finish(&out) < 0 || !is_complete || rebuild_has_omitted() ? CTL_FAILED : CTL_OK;
+    return output_finish(&out) < 0 || !is_complete(self) ? CTL_FAILED : CTL_OK;
 }
 
 static int run(struct restore_all *self, const char *url)
@@ -838,6 +711,19 @@ static int run(struct restore_all *self, const char *url)
         result = note_progress(self);
     }
     return result == 0 ? show(self) : result;
+}
+
+int restore_streams(struct ctl *ctl, struct span masters, struct lost_live *live,
+                    bool *ret_is_complete)
+{
+    struct restore_all self = {.ctl = ctl, .live = *live, .skips_open = true};
+    buf_append(&self.keys, masters);
+    int result = add_exchanges(&self);
+    result = result == 0 ? each_namespace(&self, add_streams) : result;
+    *ret_is_complete = is_complete(&self);
+    *live = self.live;
+    buf_erase(&self.keys);
+    return result;
 }
 
 static const char *given_url;

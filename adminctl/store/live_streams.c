@@ -369,7 +369,7 @@ static void note_deleted(struct finding *self, const struct lost_entry *entry)
         return;
     }
     const char *id = UUID_TEXT(&entry->id);
-    if (++self->live->deleted <= NAMED_MAX) {
+    if (++self->live->deleted <= NAMED_MAX && !self->wish->hides_deleted) {
         ctl_note(
             "stream '%s' was deleted, so it stays in the store. To get it back, or to shred it, "
             "repeat the command with --id %s",

@@ -15,6 +15,7 @@ enum { LOST_COPIES_MAX = 16 };
 struct lost_wish {
     struct uuid cluster;    /* the lost one; nil: the store names none */
     bool is_own;            /* it is the one that is restored to */
+    bool hides_deleted;     /* print no notes about deleted streams */
     const char *namespace_; /* NULL: all */
     const struct uuid *ids; /* these streams, whatever the store says about their names */
     size_t id_count;

@@ -298,7 +298,8 @@ int lost_copy_wait(struct ctl *ctl)
         }
         uint64_t lag_ms = answer->store != NULL ? answer->store->copy_lag_ms : 0;
         bool has_leader = !answer->no_quorum;
-        if (has_leader && (lag_ms == 0 || lag_ms < waited_ms)) {
+        bool is_checked = answer->store == NULL || answer->store->copy_checked_ms <= waited_ms;
+        if (has_leader && is_checked && (lag_ms == 0 || lag_ms < waited_ms)) {
             return 0;
         }
         if (!has_leader || waited_ms > WAIT_MS_MAX) {

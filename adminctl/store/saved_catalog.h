@@ -61,7 +61,8 @@ int lost_owner(struct ctl *ctl, struct uuid *ret_cluster);
 /* The cluster that has used the store last; nil if the store is of none. Fails if it cannot
  * tell. */
 int lost_last_cluster(struct ctl *ctl, const struct uuid *owner, struct uuid *ret_cluster);
-/* Wait until the store has all changes of the catalogue that were made before this call. */
+/* Wait until the store has all changes of the catalogue that were made before this call,
+ * and raftd has seen that the store still has them, and still belongs to this cluster. */
 int lost_copy_wait(struct ctl *ctl);
 
 #endif

@@ -18,6 +18,8 @@ struct lost_access { /* how many were made */
 
 /* The users and quotas of a UserTable. */
 int lost_access_users(struct ctl *ctl, struct span table, struct lost_access *made);
+/* One user. If it exists, it gets only the tokens that were made after `since_us`. */
+int lost_access_user(struct ctl *ctl, const Railgun__User *user, uint64_t since_us);
 /* The settings of `adminctl cluster set` that are not the defaults. */
 int lost_settings(struct ctl *ctl, const struct cluster_settings *settings);
 /* For these two, `ctl` is in the right namespace. `message` is a CatalogExchange. */

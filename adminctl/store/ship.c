@@ -212,6 +212,9 @@ int store_ship_all(struct ctl *ctl, bool waits)
     while (result == 0 && waits && streams.done < streams.count) {
         result = wait_for_namespace(ctl, &streams);
     }
+    if (result == 0 && waits && left_out == 0 && streams.lost == 0) {
+        streams.lost = store_missing_check_all(ctl); /* it may have lost earlier uploads */
+    }
     result = result == 0 && waits ? lost_copy_wait(ctl) : result;
     for (size_t i = 0; i < streams.count; i++) {
         mem_free(streams.items[i].name);
@@ -294,7 +297,8 @@ const struct command ship_commands[] = {
     {.usage = "adminctl store ship [--no-wait]",
      .summary = "upload all records now",
      .help = "Upload now all records that the streams of all namespaces have; with -N, only those "
-             "of that namespace. If a stream is left out, it says why, and the exit code is not 0. "
+             "of that namespace. What the store has lost is uploaded again. Exit code 0 means "
+             "that a restore would bring all of it back. "
              "The wait has no time limit: the timeout applies to each answer of the node.",
      OPTIONS(store_ship_specs),
      .run = store_ship},

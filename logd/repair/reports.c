@@ -220,6 +220,7 @@ static void put_report(struct buf *out, const struct logd *logd, uint64_t log_gr
     }
     VIEW_WRITE(out, replica_report, WITH(state, state_of(stream)), WITH(incarnation, incarnation),
                WITH(first_offset, stream->first_offset), WITH(next_offset, stored_own_end(stream)),
+               .shipped_end = stream->shipped.end, .last_ts_us = stream->last_ts_us,
                .config = config_of(stream));
     if (stream->replica != NULL) {
         put_log(out, stream);

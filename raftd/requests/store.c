@@ -1,5 +1,10 @@
 /* store: the parts of BUS_CATALOG_CLUSTER about the object store. A new address is tested by
- * the tierd of this node before it is stored. */
+ * the tierd of this node before it is stored.
+ *
+ * A take-over has three steps. PREPARE sets the address and the keys, so that adminctl can read
+ * the store, and take what it has beyond this cluster. FENCE replaces the object `owner`, so that
+ * the former owner stops. adminctl then takes what has arrived meanwhile. Only FINISH lets this
+ * cluster upload, which would hide whatever it has not taken. */
 #include "raftd/requests/handle.h"
 
 #include <string.h>
@@ -12,7 +17,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/pb.h"
 #include "common/wire/scan.h"
-#include "common/wire/store_wishes.h"
 #include "common/wire/tier.view.h"
 #include "raftd/store/catch_up.h"
 #include "raftd/store/claim.h"
@@ -51,7 +55,8 @@ static void answer(struct raftd *self, uint64_t ticket, bool with_key)
         claim_old_keys_for(raftd_claim(self), &nodes);
     }
     object_store_describe(store, with_key, buf_text(&nodes),
-                          store_copy_lag_ms(claim_copy(raftd_claim(self))), &meta);
+                          store_copy_lag_ms(claim_copy(raftd_claim(self))),
+                          store_copy_checked_ms(claim_copy(raftd_claim(self))), &meta);
     if (!raftd_leads(self)) {
         pb_append_varint(&meta, CLUSTER_OK__NO_QUORUM, 1);
     }
@@ -87,14 +92,23 @@ static int note_owner(const struct check *check, struct object_store *store)
     return follows ? object_store_note_restored(store, &restored) : 0;
 }
 
+/* If an interrupted take-over has replaced `owner` already, keep the former owner's ID. */
+static int fence(const struct check *check, struct object_store *store)
+{
+    bool is_repeated = object_store_is_being_taken(store) &&
+                       uuid_equal(&check->owner, catalog_cluster(raftd_catalog(check->raftd)));
+    int error = note_owner(check, store);
+    error = error == 0 && !is_repeated ? object_store_note_taking(store, &check->owner) : error;
+    return error == 0 ? object_store_renew_mark(store, false) : error;
+}
+
 static void save(const struct check *check, bool has_no_owner)
 {
     struct claim *claim = raftd_claim(check->raftd);
     int error = object_store_set(claim_store(claim), check->address, buf_span(&check->master_keys));
     bool takes_over = check->takes_over && !check->only_prepares;
     if (error == 0 && takes_over) {
-        error = note_owner(check, claim_store(claim));
-        error = error == 0 ? object_store_renew_mark(claim_store(claim), false) : error;
+        error = fence(check, claim_store(claim));
     }
     claim_begin(claim, takes_over || has_no_owner);
     catch_up_trust(claim_catch_up(claim));
@@ -228,7 +242,8 @@ static int begin_check(struct raftd *self, struct call *call, const Railgun__Sto
     check->raftd = self;
     check->ticket = call->ticket;
     check->takes_over = request->take_over;
-    check->only_prepares = take_over_only_prepares(request);
+    check->only_prepares =
+        request->take_over_step == RAILGUN__CLUSTER__TAKE_OVER_STEP__TAKE_OVER_PREPARE;
     buf_append(&check->master_keys, span_make(request->master_key.data, request->master_key.len));
     if (address != NULL) { /* a copy, because the request is about to be freed */
         scan_pack(&meta, &address->base);
@@ -349,9 +364,26 @@ int handle_rotate_key(struct raftd *self, struct call *call)
     return 0;
 }
 
+static int finish_take_over(struct raftd *self, const struct call *call)
+{
+    struct object_store *store = claim_store(raftd_claim(self));
+    int error = object_store_is_being_taken(store) ? object_store_note_taking(store, NULL) : 0;
+    claim_look(raftd_claim(self));
+    answer_set(self, call->ticket, error);
+    return 0;
+}
+
 int handle_set_store(struct raftd *self, struct call *call)
 {
     const Railgun__StoreAddress *address = call->cluster->store;
+    if (call->cluster->take_over && !call->cluster->has_take_over_step) {
+        return call_refuse(call, ERR_UNSUPPORTED,
+                           "this take-over could hide records that only the store has: use "
+                           "adminctl of the server's release");
+    }
+    if (call->cluster->take_over_step == RAILGUN__CLUSTER__TAKE_OVER_STEP__TAKE_OVER_FINISH) {
+        return finish_take_over(self, call);
+    }
     if (address == NULL && call->cluster->take_over) {
         address = object_store_address(claim_store(raftd_claim(self)));
     }
@@ -390,8 +422,10 @@ int handle_note_restore(struct raftd *self, struct call *call)
 
 int handle_store(struct raftd *self, struct call *call)
 {
-    if (call->cluster->copy_now) {
+    /* A look while the cluster waits for its turn would shorten that wait. */
+    if (call->cluster->copy_now && claim_may_change(raftd_claim(self))) {
         store_copy_write(claim_copy(raftd_claim(self)));
+        claim_look(raftd_claim(self));
     }
     answer(self, call->ticket, call->cluster->op == RAILGUN__CLUSTER__OP__STORE_KEY);
     return 0;

@@ -17,8 +17,10 @@
 
 static const char OTHER[] =
     "another cluster uses it, or a copy of this one: nothing is stored or deleted there. If only "
-    "this cluster shall use it: `adminctl store take-over --yes`. After a snapshot, first "
-    "`adminctl node restored`";
+    "this cluster shall use it: `adminctl store take-over --yes`";
+static const char HALF_TAKEN[] =
+    "its take-over is not complete: nothing is stored or deleted there until `adminctl store "
+    "take-over --yes` has succeeded";
 static const char ELSEWHERE[] =
     "at this address, this node sees another store than the node that leads the catalogue: it "
     "stores and deletes nothing there. If it is a folder, mount the same file system on all nodes";
@@ -87,18 +89,19 @@ static bool must_keep_off(const struct claim *self)
 bool claim_may_change(const struct claim *self)
 {
     return self->ownership.state != OWNER_OTHER && !must_keep_off(self) &&
-           loop_now_ms(self->loop) < self->until_ms;
+           !object_store_is_being_taken(self->store) && loop_now_ms(self->loop) < self->until_ms;
 }
 
 static void allow(struct claim *self)
 {
-    const char *why = !object_store_is_set(self->store)      ? ""
-                      : is_on_hold(self)                     ? ON_HOLD
-                      : object_store_doubts_key(self->store) ? WRONG_KEY
-                      : catch_up_is_due(self->catch_up)      ? catch_up_problem(self->catch_up)
-                      : self->ownership.state == OWNER_OTHER ? OTHER
-                      : self->misses >= MISSES_MAX           ? ELSEWHERE
-                                                             : "";
+    const char *why = !object_store_is_set(self->store)          ? ""
+                      : is_on_hold(self)                         ? ON_HOLD
+                      : object_store_doubts_key(self->store)     ? WRONG_KEY
+                      : catch_up_is_due(self->catch_up)          ? catch_up_problem(self->catch_up)
+                      : self->ownership.state == OWNER_OTHER     ? OTHER
+                      : object_store_is_being_taken(self->store) ? HALF_TAKEN
+                      : self->misses >= MISSES_MAX               ? ELSEWHERE
+                                                                 : "";
     bool is_bad = why[0] != '\0' && !is_on_hold(self);
     /* The wait ends only when the own mark was read back, one look after it was written. */
     self->waits = why[0] == '\0' && !claim_may_change(self) &&
@@ -211,7 +214,7 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
     enum ownership_step step = ownership_look(&self->ownership, &marks, found);
     if (is_confirmed) {
         self->until_ms = self->asked_ms + OWNER_TERM * self->look_ms;
-        store_copy_look(self->copy);
+        store_copy_look(self->copy, self->asked_ms);
     }
     if (self->ownership.has_seen && self->ownership.looks != 0 &&
         self->ownership.looks < OWNER_LOOKS) {
@@ -229,7 +232,7 @@ static void on_found(void *ud, enum bus_outcome outcome, const struct bus_messag
 static void look(struct claim *self)
 {
     if (!self->is_busy && object_store_is_set(self->store) && raftd_leads(self->raftd) &&
-        !must_keep_off(self)) {
+        (!must_keep_off(self) || object_store_is_being_taken(self->store))) {
         self->asked_ms = loop_now_ms(self->loop);
         self->is_busy = object_store_ask_owner(self->store, NULL, on_found, self) == 0;
     }

@@ -41,9 +41,12 @@ struct store_copy {
     struct loop *loop;
     struct wheel_timer timer;
     uint64_t pause_ms;
-    uint64_t next_ms;    /* the pause ends */
-    uint64_t current_ms; /* the store has the catalogue as it was then */
-    uint64_t began_ms;   /* `version` was collected */
+    uint64_t next_ms;     /* the pause ends */
+    uint64_t current_ms;  /* the store has the catalogue as it was then */
+    uint64_t began_ms;    /* `version` was collected */
+    uint64_t owned_ms;    /* the store belonged to this cluster then; 0: not known */
+    uint64_t checking_ms; /* `owned_ms` when the last check began */
+    uint64_t checked_ms;  /* the same for the last check that has found both copies */
     uint64_t seed;
     struct version version; /* of the copy that is stored, or being written */
     bool is_stored;
@@ -240,6 +243,8 @@ static void on_checked(void *ud, enum bus_outcome outcome, const struct bus_mess
         store_copy_write(self);
     } else if (++self->name < STREAM_HEAD_COPIES) {
         check(self);
+    } else if (self->is_stored) {
+        self->checked_ms = self->checking_ms;
     }
 }
 
@@ -282,7 +287,13 @@ void store_copy_write(struct store_copy *self)
     }
 }
 
-void store_copy_look(struct store_copy *self)
+uint64_t store_copy_checked_ms(const struct store_copy *self)
+{
+    return self->checked_ms != 0 && may_write(self) ? loop_now_ms(self->loop) - self->checked_ms
+                                                    : UINT64_MAX;
+}
+
+static void look(struct store_copy *self)
 {
     if (!self->is_stored || loop_now_ms(self->loop) >= self->next_ms) {
         store_copy_write(self);
@@ -292,14 +303,21 @@ void store_copy_look(struct store_copy *self)
         self->reads_whole = self->is_doubted || self->looks_left == 0;
         self->looks_left = self->reads_whole ? self->size / LOOK_BYTES : self->looks_left - 1;
         self->is_doubted = false;
+        self->checking_ms = self->owned_ms;
         check(self);
     }
+}
+
+void store_copy_look(struct store_copy *self, uint64_t owned_ms)
+{
+    self->owned_ms = owned_ms;
+    look(self);
 }
 
 void store_copy_doubt(struct store_copy *self)
 {
     self->is_doubted = true;
-    store_copy_look(self);
+    look(self);
 }
 
 static void on_timer(struct wheel_timer *timer, void *ud)
@@ -308,7 +326,7 @@ static void on_timer(struct wheel_timer *timer, void *ud)
     struct store_copy *self = ud;
     uint64_t now_ms = loop_now_ms(self->loop);
     if (self->is_doubted && self->is_stored) {
-        store_copy_look(self);
+        look(self);
     }
     if (store_copy_lag_ms(self) == 0) {
         self->current_ms = now_ms;
@@ -322,6 +340,7 @@ void store_copy_forget(struct store_copy *self)
 {
     self->is_stored = false;
     self->is_forgotten = true;
+    self->owned_ms = self->checking_ms = self->checked_ms = 0;
 }
 
 struct store_copy *store_copy_new(struct owner *owner, struct raftd *raftd,

@@ -23,8 +23,9 @@ struct store_copy *store_copy_new(struct owner *owner, struct raftd *raftd,
 
 /* These three do nothing unless this node leads the catalogue, and the cluster may change the
  * store. */
-/* Check that the store still has the copy, and write it if not. */
-void store_copy_look(struct store_copy *self);
+/* Check that the store still has the copy, and write it if not. At `owned_ms`, the store
+ * belonged to this cluster. */
+void store_copy_look(struct store_copy *self, uint64_t owned_ms);
 /* The same, but compare all bytes even of a large copy. */
 void store_copy_doubt(struct store_copy *self);
 /* If something has changed, write it without a pause. */
@@ -36,5 +37,7 @@ void store_copy_forget(struct store_copy *self);
 bool store_copy_has_key(const struct store_copy *self);
 /* For how long the store has lacked a change; 0: it lacks none, or another node leads. */
 uint64_t store_copy_lag_ms(const struct store_copy *self);
+/* As in StoreInfo. */
+uint64_t store_copy_checked_ms(const struct store_copy *self);
 
 #endif

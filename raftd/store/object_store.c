@@ -541,6 +541,21 @@ int object_store_renew_mark(struct object_store *self, bool keeps_old)
     return change(self, &wanted);
 }
 
+bool object_store_is_being_taken(const struct object_store *self)
+{
+    return self->settings != NULL && self->settings->has_taking_from;
+}
+
+int object_store_note_taking(struct object_store *self, const struct uuid *from)
+{
+    Railgun__StoreSettings wanted = *self->settings;
+    struct uuid id = from != NULL ? *from : (struct uuid){{0}};
+    wanted.changed_us++; /* newer, but people see the same time */
+    wanted.has_taking_from = from != NULL;
+    wanted.taking_from = (ProtobufCBinaryData){sizeof(id.bytes), id.bytes};
+    return change(self, &wanted);
+}
+
 void object_store_allow(struct object_store *self, bool may_change, bool waits, const char *problem)
 {
     bool is_news = self->may_change != may_change;
@@ -603,7 +618,7 @@ const Railgun__StoreAddress *object_store_address(const struct object_store *sel
 }
 
 void object_store_describe(const struct object_store *self, bool with_key, const char *old_keys_for,
-                           uint64_t copy_lag_ms, struct buf *out)
+                           uint64_t copy_lag_ms, uint64_t copy_checked_ms, struct buf *out)
 {
     Railgun__StoreInfo info = RAILGUN__STORE_INFO__INIT;
     if (object_store_is_set(self)) {
@@ -633,6 +648,10 @@ void object_store_describe(const struct object_store *self, bool with_key, const
         info.restored = self->settings->restored;
         info.has_copy_lag_ms = copy_lag_ms != 0;
         info.copy_lag_ms = copy_lag_ms;
+        info.has_copy_checked_ms = true;
+        info.copy_checked_ms = copy_checked_ms;
+        info.has_taking_from = self->settings->has_taking_from;
+        info.taking_from = self->settings->taking_from;
         info.has_master_key = with_key;
         info.master_key = self->settings->master_key;
     }

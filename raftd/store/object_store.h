@@ -49,6 +49,9 @@ int object_store_note_restored(struct object_store *self, Railgun__StoreRestored
 void object_store_marks(const struct object_store *self, struct ownership_marks *ret_marks);
 /* Choose a new mark, and save it. Returns 0 or an error of the file system. */
 int object_store_renew_mark(struct object_store *self, bool keeps_old);
+/* A take-over from this cluster begins; NULL: it ends. Returns 0 or an error of the file system. */
+int object_store_note_taking(struct object_store *self, const struct uuid *from);
+bool object_store_is_being_taken(const struct object_store *self);
 /* May objects be stored and deleted? Tells the logds if it changes. `waits`: probably soon.
  * `problem`: why not, for the operator; or "". */
 void object_store_allow(struct object_store *self, bool may_change, bool waits,
@@ -56,7 +59,7 @@ void object_store_allow(struct object_store *self, bool may_change, bool waits,
 
 /* Append ClusterOk.store. `old_keys_for`: which nodes need the older master keys. */
 void object_store_describe(const struct object_store *self, bool with_key, const char *old_keys_for,
-                           uint64_t copy_lag_ms, struct buf *out);
+                           uint64_t copy_lag_ms, uint64_t copy_checked_ms, struct buf *out);
 
 /* Test a store: this one, or the one in use if `address` is empty. `done` is called as by
  * bus_request. Returns ERR_CLOSED if no tierd runs on this node. */
