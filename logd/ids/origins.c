@@ -273,6 +273,17 @@ static uint64_t unwrap_below(uint32_t low, uint64_t limit)
     return back <= limit ? limit - back : 0;
 }
 
+/* May the stream have lost publishes after this Kafka producer's newest one? The producer counts
+ * them as stored, and no error of Kafka makes librdkafka go on: a gap is always fatal for its
+ * oldest batch, and an unknown ID is fatal for a batch that it has repeated. */
+static bool may_skip(const struct origins *self, const struct producer *producer,
+                     const struct origins_chained *chained)
+{
+    return chained->is_kafka && (uint32_t) chained->number == chained->oldest && producer != NULL &&
+           producer->count != 0 && proposed_number(self, producer->id) <= producer->newest &&
+           producer->stored[producer->first + producer->count - 1].base < chained->lost_from;
+}
+
 int origins_unwrap(const struct origins *self, const struct origins_chained *chained,
                    uint32_t count, struct origin *origin)
 {
@@ -289,7 +300,12 @@ int origins_unwrap(const struct origins *self, const struct origins_chained *cha
         /* Kafka's epochs begin with sequence 0, which follows the highest number. */
         bool has_gap = newest != 0 && chained->is_kafka && chained->after <= INT32_MAX;
         origin->number = origin->oldest = chained->number | (chained->is_kafka ? KAFKA_BIT : 0);
-        return low == chained->oldest && !has_gap ? 0 : ERR_WRONG_OFFSET;
+        return (low == chained->oldest && !has_gap) || may_skip(self, producer, chained) ? 0 : ERR_WRONG_OFFSET;
+    }
+    uint32_t gap = (chained->after - (uint32_t) newest) & INT32_MAX; /* Kafka's have 31 bits */
+    if (gap != 0 && gap <= INT32_MAX / 2 && may_skip(self, producer, chained)) {
+        origin->number = newest + (uint32_t) (low - (uint32_t) newest);
+        return origin->number >> HOT_EPOCH_SHIFT == epoch ? 0 : ERR_WRONG_OFFSET;
     }
     if (chained->after != (uint32_t) newest) {
         struct origins_stored stored = {.count = count};

@@ -72,6 +72,9 @@ struct origins_chained {
     uint32_t after;
     uint32_t oldest;
     bool is_kafka;
+    /* Set by the stream: from this offset on, a repair or a promotion may have lost publishes, or
+     * kept their records without their numbers. */
+    uint64_t lost_from;
 };
 /* Such numbers may wrap. Set the number and `oldest` of `origin` to ones that rise, which have the
  * same epoch and lower 32 bits. Returns 0; ERR_FENCED if the producer has a higher epoch; or

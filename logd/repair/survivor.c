@@ -275,6 +275,7 @@ void pending_repairs_take(struct pending_repairs *self, struct stream *stream, s
         return;
     }
     placed_read(told, node, &self->logd->disk, &placed);
+    stream->lost_from = catalog_repair_view(view.repair).lost_from;
     bool is_known = false;
     LIST_EACH (struct survivor, other, &self->all, link) {
         if (other->stream == stream &&

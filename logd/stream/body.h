@@ -87,6 +87,7 @@ struct stream {
     uint64_t record_bytes_max; /* 0: the daemon's limit */
     struct ids *ids;           /* NULL: it has not got a message ID yet; see dedup.h */
     struct fetches *fetches;   /* see fetches.h */
+    uint64_t lost_from;        /* as in CatalogRepair; 0: it was never repaired */
     struct origins *origins;   /* NULL: no publish had an origin */
     struct buf fence;          /* empty: none */
     uint64_t fence_version;    /* changes with the fence */
