@@ -76,6 +76,9 @@ int cluster_mode_read(struct span message, struct cluster_mode *ret_mode)
     struct cluster_mode mode = {
         .level = given.has_level ? given.level : CLUSTER_LEVEL_OLDEST,
         .is_on_hold = given.on_hold,
+        .hold_cause = given.hold_cause <= HOLD_REPLACED ? given.hold_cause : HOLD_RECOVERY,
+        .hold_since_us = given.hold_since_us,
+        .mirrored_us = given.mirrored_us,
         .set_back = {loss.revision, loss.next_log_group, loss.next_group_id, loss.has_new_users},
         .recoveries = given.recoveries,
         .generation = given.generation,
@@ -107,10 +110,11 @@ void cluster_mode_write(const struct cluster_mode *self, struct buf *out)
         self->settings.is_balance_off || self->settings.copy_rate != 0) {
         settings_write(&self->settings, self->settings.copy_rate, CATALOG_MODE__SETTINGS, out);
     }
+    VIEW_WRITE(out, catalog_mode, .on_hold = self->is_on_hold, .hold_cause = self->hold_cause,
+               .hold_since_us = self->hold_since_us, .mirrored_us = self->mirrored_us);
     if (self->generation != 0) {
-        VIEW_WRITE(out, catalog_mode, WITH(on_hold, self->is_on_hold),
-                   WITH(recoveries, self->recoveries), WITH(generation, self->generation),
-                   WITH(began_at, self->began_at));
+        VIEW_WRITE(out, catalog_mode, WITH(recoveries, self->recoveries),
+                   WITH(generation, self->generation), WITH(began_at, self->began_at));
     }
     if (self->set_back.revision != 0) {
         const struct cluster_set_back *loss = &self->set_back;

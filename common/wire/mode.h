@@ -1,5 +1,5 @@
-/* mode: what holds for a cluster as a whole: its level, and what `adminctl cluster recover` has
- * left behind. raftd keeps it in the catalogue (CatalogMode); the other daemons learn it from their
+/* mode: what holds for a cluster as a whole: its level, and what a recovery has left behind.
+ * raftd keeps it in the catalogue (CatalogMode); the other daemons learn it from their
  * watch. */
 #ifndef COMMON_WIRE_MODE_H
 #define COMMON_WIRE_MODE_H
@@ -63,12 +63,21 @@ struct cluster_set_back {
     bool has_new_users;
 };
 
+/* Why a cluster is on hold (common/wire/hold.h), the strongest first. The numbers are stored. */
+enum hold_cause {
+    HOLD_RECOVERY = 0, /* `cluster recover`, or `node restored` on a lone node */
+    HOLD_OLD_COPY = 1, /* at its start, it has found that a copy of it uses its store */
+    HOLD_RESTORE = 2,  /* `restore`, from the store of another cluster */
+    HOLD_REPLACED = 3, /* at its start, it has found that another cluster uses its store */
+};
+
 struct cluster_mode {
     uint32_t level; /* 0: the catalogue was not read yet */
     struct cluster_settings settings;
-    /* After a recovery, until `cluster resume`: new clients are accepted only locally, nothing is
-     * moved or reaped, and nothing in the object store is changed. */
-    bool is_on_hold;
+    bool is_on_hold; /* see common/wire/hold.h, which changes these three */
+    enum hold_cause hold_cause;
+    uint64_t hold_since_us;
+    uint64_t mirrored_us; /* as in CatalogMode; 0: never */
     struct cluster_set_back set_back;
     uint32_t recoveries; /* how often the catalogue was recovered */
     uint64_t generation; /* random, a new one for each recovery; 0: there was none */
