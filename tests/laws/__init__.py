@@ -1,4 +1,4 @@
-"""laws: checks six laws on real daemons. See docs/internals/testing.md, and `__main__`."""
+"""laws: checks seven laws on real daemons. See docs/internals/testing.md, and `__main__`."""
 
 import sys
 from pathlib import Path

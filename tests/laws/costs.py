@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import shutil
 import subprocess
 import time
 from collections import Counter
@@ -220,7 +219,7 @@ def full_disk(world: World) -> Iterator[None]:
 
     def fill() -> None:
         for node in world.nodes:
-            node.mount(f"remount,size={shutil.disk_usage(node.disk).used + 8 * MIB}")
+            node.leave_free(8 * MIB)
         if not world.setup.has_store:  # or else logd makes room by itself
             takes_records(world, False)
 

@@ -140,13 +140,14 @@ def jetstream_ask(node: Node, subject: str, body: object = None) -> Any:
 
 
 @contextmanager
-def amqp(node: Node) -> Iterator[Any]:
-    """Yield a channel with confirms."""
+def amqp(node: Node, confirms: bool = True) -> Iterator[Any]:
+    """Yield a channel."""
     url = f"amqp://127.0.0.1:{node.amqp_port}/?heartbeat=0&blocked_connection_timeout={PATIENCE}"
     try:
         with pika.BlockingConnection(pika.URLParameters(url)) as connection:
             channel = connection.channel()
-            channel.confirm_delivery()
+            if confirms:
+                channel.confirm_delivery()
             yield channel
     except (pika.exceptions.ChannelClosedByBroker, pika.exceptions.UnroutableError) as error:
         raise Refused(type(error).__name__, repr(error)) from None

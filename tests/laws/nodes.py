@@ -105,6 +105,9 @@ class Node:
     def mount(self, options: str) -> None:
         subprocess.run(["mount", "-t", "tmpfs", "-o", options, "none", self.disk], check=True)
 
+    def leave_free(self, free_bytes: int) -> None:
+        self.mount(f"remount,size={shutil.disk_usage(self.disk).used + free_bytes}")
+
     def copy_disk(self) -> Path:
         copy = Path(tempfile.mkdtemp(dir=self.machine.folder))
         shutil.copytree(self.disk, copy, dirs_exist_ok=True)

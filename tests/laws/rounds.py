@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from . import archive, costs, disasters, interfaces, life, maintenance, rows, work
+from . import archive, costs, disasters, interfaces, life, limits, maintenance, recoveries, rows, work
 from .world import Setup, World
 
 STREAMS = 20  # of a seed, at least
@@ -62,4 +62,14 @@ def rounds_of(seed: int, only: str = "") -> list[Round]:
         rounds.append(Round(f"back-{way}", setup, partial(disasters.survive, way, share)))
     rounds.append(Round("archive", any_setup(True), archive.outgrow_the_disks))
     rounds.append(Round("interfaces", Setup(3 if odd else 1, False, False), interfaces.compare))
-    return [*rounds, Round("wide", Setup(1, False, odd), work.read_a_wide_topic)]
+    rounds.append(Round("wide", Setup(1, False, odd), work.read_a_wide_topic))
+    for way, (_, clusters) in recoveries.WAYS.items():
+        setup = Setup(*dice.choice(clusters), False)
+        rounds.append(Round(f"kept-{way}", setup, partial(recoveries.recover, way)))
+    for limit in limits.LIMITS:
+        setup = Setup(dice.choice([1, 1, 3]), dice.random() < 0.2, False)
+        rounds.append(Round(f"kept-at-{limit}", setup, partial(limits.meet, limit)))
+    for limit in "disk", "bytes":
+        setup = Setup(dice.choice([1, 1, 3]), False, False)
+        rounds.append(Round(f"kept-drain-{limit}", setup, partial(limits.drain, limit)))
+    return rounds

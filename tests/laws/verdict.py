@@ -18,6 +18,7 @@ class Law(Enum):
     SMALL = "4, a small request does little work"
     SUCCESS = "5, success is true"
     ALIKE = "6, all interfaces agree"
+    KEPT = "7, nothing accepted is lost"
 
 
 class Broken(Exception):
