@@ -191,20 +191,24 @@ def wait_long(ledger: Ledger) -> None:
     ledger.let_run()
 
 
+EVENTS = [stop_in_order, crash, wait_long]
+
+
 def meet(limit: str, world: World) -> None:
     """Programs meet the limit. When it is lifted, all that was accepted arrives."""
     with world.checking(Law.KEPT, f"limit: {limit}"):
         ledger = Ledger(world)
         add_probe(world)
         ledger.add_some(*[0, 2] if limit == "streams" else [6, 12, 12])
-        ledger.add([] if limit == "streams" else 2 * [routes.Worked, routes.Delayed])
+        if limit != "streams":
+            ledger.add([routes.Worked, routes.Worked, routes.Delayed, routes.Delayed])
         ledger.send(30)
         if world.dice.random() < 0.3:
             ledger.work()
             ledger.wait_for_programs()
         lift = LIMITS[limit](world)
         ledger.add_some(*[6, 12] if limit == "streams" else [0, 2], may_fail=True)
-        for event in world.dice.sample([stop_in_order, crash, wait_long], world.dice.randint(1, 2)):
+        for event in world.dice.sample(EVENTS, world.dice.randint(1, 2)):
             ledger.offer()
             ledger.work()
             ledger.let_run()
@@ -247,7 +251,9 @@ def drain(limit: str, world: World) -> None:
         world.machine.remark(f"{[route.name for route in fillers]} fill it")
         eventually(fill)
         ledger.offer()
-        world.dice.choice([stop_in_order, crash, wait_long, Ledger.let_run])(ledger)
+        ledger.let_run(1)
+        for event in world.dice.sample(EVENTS, world.dice.randint(0, 1)):
+            event(ledger)
         ledger.demand_all()
         wait_until(world, True)
         world.wait_until_healthy()

@@ -420,7 +420,7 @@ def site_is_lost(way: Recovery) -> None:
     succeed(west[0], "mirror", "verify", "other")
     world.nodes = west
     if maybe(world, 0.4):
-        way.lift = limits.shrink_disks(world, 8 * limits.MIB)
+        way.lift = limits.shrink_disks(world, limits.UNUSABLE_BYTES // 2)
     way.silence("pushd")
     world.nodes = east
     way.move()
