@@ -406,7 +406,7 @@ int core_propose(struct core *self, const struct journal_entry *entry, uint64_t 
         return ERR_TOO_LARGE;
     }
     bool is_data = journal_is_data(entry->kind, entry->count);
-    int error = is_data && self->leads != 0 ? core_check_room(self) : 0;
+    int error = is_data && self->leads != 0 ? core_check_room(self, entry) : 0;
     if (error != 0) {
         return error;
     }

@@ -33,7 +33,7 @@ struct replica_set {
     struct core_message *incoming;
     uint64_t window_bytes; /* memory of the entries of all replicas */
     uint64_t window_bytes_max;
-    struct hash64 *full_nodes; /* a set: other nodes whose disks are full */
+    struct hash64 *full_nodes; /* other nodes whose disks are full: see core_room.c */
 };
 
 struct replica {
@@ -224,7 +224,7 @@ bool core_follower_answers(const struct core *self, const struct raft_progress *
 /* core_room.c */
 /* May this leader propose records? Returns 0; ERR_STORAGE_FULL: no majority has room;
  * ERR_OVERLOADED: they should wait for a replica that has room to lead, or to answer. */
-int core_check_room(struct core *self);
+int core_check_room(struct core *self, const struct journal_entry *entry);
 /* End a received message before the first entry with records, if the disk has no room for it. */
 void core_fit_message(const struct core *self, const struct core_message *decoded,
                       size_t message_bytes, struct raft_message *header);

@@ -5,13 +5,13 @@
 #include "common/access/users.h"
 #include "common/base/err.h"
 #include "common/base/minmax.h"
-#include "common/gateways/amqp_names.h"
 #include "common/wire/bus.pb-c.h"
 #include "common/wire/log.view.h"
 
 #include "frontd/base/upstream.h"
 #include "frontd/catalog/timer_tables.h"
 #include "frontd/stream/deletions.h"
+#include "frontd/stream/moves.h"
 #include "frontd/stream/to_logd.h"
 
 enum {
@@ -33,6 +33,7 @@ struct total {
     uint64_t unknown;        /* streams whose leader has never answered */
     bool is_counted;         /* `unknown` has been 0. Streams that came later began empty */
     uint64_t first_known_ms; /* when the first leader answered; 0: none has */
+    struct moves_overdraft overdraft;
     bool has_timers;
     bool holds_schedules; /* as its tables of timers were told in the last look */
 };
@@ -226,6 +227,9 @@ static void look(struct stored *self)
     self->walked = catalog_stream_count(catalog);
     HASH_EACH (struct total, total, self->totals) {
         total->groups = 0;
+        if (!stored_is_full(self, span_of(total->namespace_))) {
+            total->overdraft = (struct moves_overdraft){0};
+        }
         total->has_timers = false;
     }
     WALK_EACH (const struct catalog_stream, stream, catalog_walk_streams, catalog) {
@@ -310,17 +314,6 @@ static int admit_deletion(struct stored *self, const struct catalog_stream *stre
     return size->deleting_from == 0 || size->bytes / 3 < size->deleting_from ? 0 : ERR_QUOTA;
 }
 
-/* Only the relay can empty its stream. If that counted against it, it could wait for ever. */
-static uint64_t bytes_being_moved(const struct session *session, const struct frame_view *view)
-{
-    bool is_relay = session->is_owner && session_is_marked(session, view->corr, SESSION_CORR_OWN);
-    const struct catalog_stream *stream =
-        is_relay ? session_stream(session, span_of(AMQP_RELAY_STREAM)) : NULL;
-    const struct size *size =
-        stream != NULL ? hash64_get(session->frontd->stored->sizes, stream->log_group) : NULL;
-    return size != NULL ? size->bytes : 0;
-}
-
 int stored_admit(struct session *session, const struct frame_view *view,
                  const struct catalog_stream *stream, struct span batch, bool may_be_done)
 {
@@ -330,10 +323,11 @@ int stored_admit(struct session *session, const struct frame_view *view,
         /* the quotas are in the last part of the first catalogue */
         return !self->frontd->is_ready && frontd_is_starting(self->frontd) ? ERR_AGAIN : 0;
     }
-    const struct total *total = hash_get(self->totals, stream->namespace_);
+    struct total *total = hash_get(self->totals, stream->namespace_);
     int result = 0;
     if (total != NULL && total->bytes >= quota->bytes) {
-        if (total->bytes - bytes_being_moved(session, view) >= quota->bytes) {
+        if (!moves_allow_frame(session, view) ||
+            !moves_fit_quota(&total->overdraft, total->bytes, quota->bytes, now_ms(self))) {
             result = deletions_only(batch, stream->spec) ? admit_deletion(self, stream) : ERR_QUOTA;
         }
         look_within(self, UNKNOWN_MS + self->walked / STREAMS_PER_MS); /* space may be free soon */
