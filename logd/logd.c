@@ -8,6 +8,7 @@
 #include "common/run/time_slice.h"
 #include "common/store/bdb_room.h"
 #include "common/store/small_disk.h"
+#include "common/store/working_room.h"
 #include "logd/base/core.h"
 #include "logd/detailed.h"
 #include "logd/report.h"
@@ -49,8 +50,8 @@ static const struct conf_key logd_keys[] = {
     KEY("journal.reserve", CONF_SIZE, options.journal.reserve_bytes, "64M", MIB(1), MIB(1024),
         "Disk space held back for acknowledgements and deletions when the disk is full."),
     KEY("journal.disk_free", CONF_SIZE, options.journal.disk_free_min, "16M", 0, MIB(1 << 20),
-        "With less free disk space than this, publishes get STORAGE_FULL. The database uses "
-        "this space."),
+        "Disk space that stays free for the database. Publishes get STORAGE_FULL about two "
+        "journal files earlier."),
     KEY("journal.release_interval", CONF_DURATION, options.release_ms, "1s", 10, 3600000,
         "Interval between searches for unused journal files."),
     KEY("history.seal", CONF_BOOL, options.seals, "true", 0, 0,
@@ -200,6 +201,8 @@ static struct logd_options logd_make_options(struct daemon_context *context)
     options.on_fail = logd_tell_fail;
     options.ud = context;
     logd_fit_to_disk(&options);
+    options.journal.working_bytes =
+        working_room_bytes(&options.journal, small_disk_measure(options.data_dir));
     return options;
 }
 

@@ -3,9 +3,11 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/daemon/dropped.h"
 
 #include "adminctl/base/command.h"
 #include "adminctl/node/bounded.h"
+#include "adminctl/node/locate.h"
 #include "adminctl/node/stop.h"
 
 static const char *given_dir;
@@ -38,6 +40,24 @@ static bool has_dead_disk(const char *dir)
     return is_dead;
 }
 
+/* Has a daemon in this folder dropped messages since the last call? */
+static bool has_dropped(const char *dir)
+{
+    struct place place;
+    return place_find(&(struct ctl){.dir = dir}, &place) == 0 && dropped_take(place.run);
+}
+
+static int check_dropped(const char *dir)
+{
+    return has_dropped(dir)
+               ? ctl_refuse(ERR_TIMEOUT,
+                            "the node in %s has stopped, but it could not store some AMQP messages "
+                            "that were sent without confirms: its frontd logs name their senders. "
+                            "Jobs whose results are among them will be delivered again",
+                            dir)
+               : 0;
+}
+
 static int down_one(const struct ctl *ctl, const char *dir)
 {
     pid_t owner = node_owner(dir);
@@ -45,7 +65,9 @@ static int down_one(const struct ctl *ctl, const char *dir)
         return refuse_hidden(ctl, dir);
     }
     if (owner != 0) {
-        return stop_node(dir, owner);
+        (void) has_dropped(dir); /* that was an earlier stop */
+        int code = stop_node(dir, owner);
+        return code != 0 ? code : check_dropped(dir);
     }
     int result = wait_for_orphans(dir);
     return result != 0 || has_dead_disk(dir) ? result
@@ -71,12 +93,20 @@ static int down_machine(const struct ctl *ctl, struct disks *disks)
                                 disk->state.fault);
         } else if (result == 0 && disk->state.pid == 0 && disk->state.fault[0] == '\0') {
             result = wait_for_orphans(disk->path);
+        } else if (disk->state.fault[0] == '\0') {
+            (void) has_dropped(disk->path); /* that was an earlier stop */
         }
     }
     if (!runs_any && result == 0 && !has_dead_disk(chosen->path)) {
         return ctl_refuse(ERR_NOT_FOUND, "no node runs in %s", chosen->path);
     }
     int code = stop_nodes(chosen, count);
+    for (const struct disk *disk = chosen; disk < chosen + count; disk++) {
+        if (disk->state.pid != 0 && disk->state.fault[0] == '\0') {
+            int dropped = check_dropped(disk->path);
+            result = result != 0 ? result : dropped;
+        }
+    }
     return code != 0 ? code : result;
 }
 

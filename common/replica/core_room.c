@@ -12,11 +12,15 @@ enum {
     MISSING_US = 3000000,
 };
 
-void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full)
+/* The values of full_nodes. Only their addresses count. */
+static char with_working_room, without_working_room;
+
+void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full, bool takes_moves)
 {
     /* the results say whether the node was in the set, which does not matter */
     if (is_full) {
-        (void) hash64_put(self->full_nodes, node, self);
+        (void) hash64_put(self->full_nodes, node,
+                          takes_moves ? &with_working_room : &without_working_room);
     } else {
         (void) hash64_remove(self->full_nodes, node);
     }
@@ -34,6 +38,13 @@ static bool is_full(const struct core *self, uint32_t node)
                                  : hash64_get(set->full_nodes, node) != NULL;
 }
 
+static bool takes_move(const struct core *self, uint32_t node, uint64_t bytes)
+{
+    const struct replica_set *set = self->replica->set;
+    return node == self->id.node ? journal_takes_move(set->journal, bytes)
+                                 : hash64_get(set->full_nodes, node) != &without_working_room;
+}
+
 /* Has the majority lacked a node with room for a while? Waiting records are tried repeatedly. */
 static bool has_missed_long(struct core *self)
 {
@@ -45,7 +56,7 @@ static bool has_missed_long(struct core *self)
     return now >= self->misses_since + MISSING_US;
 }
 
-int core_check_room(struct core *self)
+int core_check_room(struct core *self, const struct journal_entry *entry)
 {
     const struct replica_set *set = self->replica->set;
     bool is_own_full = journal_is_full(set->journal);
@@ -55,6 +66,8 @@ int core_check_room(struct core *self)
     struct raft_members members;
     unsigned full = 0;
     unsigned usable = 0;
+    unsigned moving = 0;
+    uint64_t bytes = entry->payload.bytes.size;
     raft_members_read(self->raft, &members);
     for (unsigned i = 0; i < members.count; i++) {
         uint32_t node = members.member[i].id.node;
@@ -63,10 +76,14 @@ int core_check_room(struct core *self)
         if ((members.member[i].set & RAFT_VOTER) != 0) {
             full += is_full(self, node);
             usable += !is_full(self, node) && is_up;
+            moving += entry->is_move && is_up && takes_move(self, node, bytes);
         }
     }
     unsigned voters = raft_members_voters(&members);
     if (full != 0 && 2 * usable <= voters) {
+        if (2 * moving > voters && takes_move(self, self->id.node, bytes)) {
+            return 0;
+        }
         return 2 * (voters - full) <= voters || has_missed_long(self) ? ERR_STORAGE_FULL
                                                                       : ERR_OVERLOADED;
     }

@@ -120,22 +120,16 @@ static void replica_resize(struct replica *self, size_t capacity)
     self->capacity = capacity;
 }
 
-int replica_propose(struct replica *self, uint8_t kind, uint64_t base, uint32_t count,
-                    uint64_t ts_us, const struct slice *payload, uint64_t *ret_index)
+static int propose(struct replica *self, struct journal_entry entry, const struct slice *payload,
+                   uint64_t *ret_index)
 {
     if (self->set->poisoned) {
         return ERR_POISONED;
     }
-    struct journal_entry entry = {
-        .type = JOURNAL_ENTRY,
-        .kind = kind,
-        .group = self->group,
-        .term = self->term,
-        .index = self->last_index + 1,
-        .base = base,
-        .count = count,
-        .ts_us = ts_us,
-    };
+    entry.type = JOURNAL_ENTRY;
+    entry.group = self->group;
+    entry.term = self->term;
+    entry.index = self->last_index + 1;
     if (payload != NULL) {
         entry.payload = *payload;
     }
@@ -155,6 +149,28 @@ int replica_propose(struct replica *self, uint8_t kind, uint64_t base, uint32_t 
     *replica_slot(self, entry.index) = entry;
     *ret_index = entry.index;
     return 0;
+}
+
+int replica_propose(struct replica *self, uint8_t kind, uint64_t base, uint32_t count,
+                    uint64_t ts_us, const struct slice *payload, uint64_t *ret_index)
+{
+    struct journal_entry entry = {.kind = kind, .base = base, .count = count, .ts_us = ts_us};
+    return propose(self, entry, payload, ret_index);
+}
+
+int replica_propose_move(struct replica *self, uint8_t kind, uint64_t base, uint32_t count,
+                         uint64_t ts_us, const struct slice *payload, uint64_t *ret_index)
+{
+    struct journal_entry entry = {
+        .kind = kind, .is_move = true, .base = base, .count = count, .ts_us = ts_us};
+    return propose(self, entry, payload, ret_index);
+}
+
+bool replica_is_full(struct replica *self)
+{
+    const struct journal_entry records = {.count = 1};
+    return self->core != NULL ? core_check_room(self->core, &records) == ERR_STORAGE_FULL
+                              : journal_is_full(self->set->journal);
 }
 
 /* Report the failure once, and ignore the journal from then on. */

@@ -81,6 +81,11 @@ void replica_close(struct replica **self);
  * journal at the end of the turn. */
 int replica_propose(struct replica *self, uint8_t kind, uint64_t base, uint32_t count,
                     uint64_t ts_us, const struct slice *payload, uint64_t *ret_index);
+/* The same for a move, which may use the working room of full disks (working_room.h). */
+int replica_propose_move(struct replica *self, uint8_t kind, uint64_t base, uint32_t count,
+                         uint64_t ts_us, const struct slice *payload, uint64_t *ret_index);
+/* Would an entry with records that is no move get ERR_STORAGE_FULL? Ask only a leader. */
+bool replica_is_full(struct replica *self);
 
 const struct journal *replica_journal(const struct replica *self);
 uint64_t replica_term(const struct replica *self);
@@ -102,8 +107,9 @@ void replica_set_let_sleep(struct replica_set *self, uint64_t epoch);
 /* The connection to this node was lost: do not wait for its heartbeats. */
 void replica_set_lost(struct replica_set *self, raft_time now, uint32_t node);
 /* The disk of another node is full, or has room again. Entries with records get ERR_STORAGE_FULL
- * while no majority has room, and ERR_OVERLOADED while only the leader has none. */
-void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full);
+ * while no majority has room, and ERR_OVERLOADED while only the leader has none.
+ * `takes_moves`: the full disk still has working room. */
+void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full, bool takes_moves);
 bool replica_set_knows_full_nodes(const struct replica_set *self);
 /* Call it when now >= replica_set_deadline. After a pause of the process, call it before any other
  * function. `now` is in microseconds of the steady clock. */

@@ -3,6 +3,7 @@
  * threads. After opening, this thread writes nothing to the disk itself. @thread owner */
 #include "common/base/thread.h"
 #include "common/store/journal_private.h"
+#include "common/store/working_room.h"
 
 #include <errno.h>
 #include <string.h>
@@ -51,6 +52,7 @@ static int set_options(struct journal *self, const struct journal_options *optio
     self->round_bytes_max =
         options->round_bytes_max != 0 ? options->round_bytes_max : ROUND_BYTES_DEFAULT;
     self->disk_free_min = options->disk_free_min;
+    self->working_bytes = options->working_bytes;
     self->frame_bytes_max = self->file_bytes / 2 - JOURNAL_FILE_HEADER_BYTES;
     return 0;
 }
@@ -153,7 +155,7 @@ int journal_open(const struct journal_options *options, const struct journal_vis
         error = journal_recover(self, visitor, ret_recovery);
     }
     if (error == 0 && !self->read_only) {
-        self->preparer.is_room_ok = journal_prepare_has_room(self, 0);
+        self->preparer.is_room_ok = journal_prepare_has_room(self, self->working_bytes);
         atomic_store(&self->is_full, !self->reserve_ready || !self->preparer.is_room_ok);
         atomic_store(&self->durable_upto,
                      journal_position(self->writer.file.header.seq, self->writer.end));
@@ -298,6 +300,20 @@ bool journal_has_room(struct journal *self, uint64_t bytes)
     return has_room;
 }
 
+bool journal_takes_move(struct journal *self, uint64_t bytes)
+{
+    if (!journal_is_full(self)) {
+        return true;
+    }
+    pthread_mutex_lock(&self->lock);
+    bool has_next = self->next_state == JOURNAL_NEXT_READY;
+    uint64_t newest_bytes = (has_next ? self->next : self->writer.file).header.file_bytes;
+    uint64_t room = atomic_load(&self->room) + (has_next ? file_room(newest_bytes) : 0);
+    pthread_mutex_unlock(&self->lock);
+    return working_room_takes(room, newest_bytes, self->queued_bytes + bytes) &&
+           journal_has_room(self, bytes);
+}
+
 bool journal_spares(struct journal *self, uint64_t bytes, uint64_t used)
 {
     pthread_mutex_lock(&self->lock);
@@ -330,7 +346,8 @@ static int append(struct journal *self, const struct journal_entry *entry, bool 
         return ERR_AGAIN;
     }
     bool is_data = journal_is_data(entry->kind, entry->count);
-    if (is_data && !is_shared && atomic_load_explicit(&self->is_full, memory_order_relaxed)) {
+    if (is_data && !is_shared && atomic_load_explicit(&self->is_full, memory_order_relaxed) &&
+        !(entry->is_move && journal_takes_move(self, frame_bytes))) {
         return ERR_STORAGE_FULL;
     }
     int error = journal_promise(self, is_data, frame_bytes);

@@ -56,6 +56,7 @@ static inline bool journal_is_data(uint8_t kind, uint32_t count)
 struct journal_entry {
     enum journal_type type;
     uint8_t kind;
+    bool is_move;   /* it may use the working room of a full disk; not stored */
     uint64_t group; /* != 0 */
     uint64_t term;
     uint64_t index;
@@ -86,6 +87,8 @@ struct journal_options {
     uint64_t reserve_bytes;
     /* data entries (count > 0) get ERR_STORAGE_FULL if less disk space than this is free */
     uint64_t disk_free_min;
+    /* so much more must be free for data entries that are no moves (working_room.h) */
+    uint64_t working_bytes;
     const struct fs_ops *ops;      /* NULL: the system */
     const struct fs_ops *note_ops; /* the same, for the syncs of <seq>.begun */
     bool read_only;                /* changes nothing on disk, for `adminctl inspect` */
@@ -148,6 +151,8 @@ int journal_append_shared(struct journal *self, const struct journal_entry *entr
                           uint64_t *ret_wseq);
 /* Is the disk not full, or do this many bytes fit into the existing files, without the reserve? */
 bool journal_has_room(struct journal *self, uint64_t bytes);
+/* Is the disk not full, or does its working room take a move of this size? */
+bool journal_takes_move(struct journal *self, uint64_t bytes);
 
 /* Hand the entries appended since the last call to the writer thread. Call it once at the end of a
  * loop turn, so that they are written together. While the disk is busy, the entries of several

@@ -9,7 +9,10 @@
  * accepted before may also go to the reserve: their space was promised (journal_promise). While the
  * journal is full, free space is checked every FULL_RECHECK_MS. The reserve is restored first, then
  * the next file. If less than disk_free_min is free, a check deletes as many spare files as needed;
- * if the reserve does not fit, one. */
+ * if the reserve does not fit, one.
+ *
+ * The journal is also full if the working room (working_room.h) is not free. It then still prepares
+ * files, for moves. */
 #include "common/store/fs.h"
 #include "common/store/fs_list.h"
 #include "common/store/journal_private.h"
@@ -519,7 +522,7 @@ static bool drop_spare(struct journal *self)
 /* Delete spare files until enough space is free. Returns false if that is not reached. */
 static bool make_room(struct journal *self)
 {
-    while (!journal_prepare_has_room(self, 0)) {
+    while (!journal_prepare_has_room(self, self->working_bytes)) {
         if (!drop_spare(self)) {
             return false;
         }
@@ -535,7 +538,9 @@ static void make_next_locked(struct journal *self, bool from_reserve)
     int error = from_reserve
                     ? journal_prepare_from_reserve(self, &file)
                     : journal_prepare_file(self, self->file_bytes, preparer_keeps_filling, &file);
+    bool has_taken_working_room = self->working_bytes != 0 && !make_room(self);
     pthread_mutex_lock(&self->lock);
+    self->preparer.is_room_ok = self->preparer.is_room_ok && !has_taken_working_room;
     next_made_locked(self, error, &file, from_reserve);
 }
 
@@ -573,13 +578,16 @@ static void recheck_locked(struct journal *self)
     if (!is_ready || (is_small && has_room_with_spare(self))) {
         (void) drop_spare(self); /* if there was one, the next check may find room */
     }
+    bool has_room_for_moves =
+        self->working_bytes != 0 && journal_prepare_has_room(self, self->file_bytes);
     pthread_mutex_lock(&self->lock);
     self->reserve_ready = is_ready;
     self->preparer.is_room_ok = is_room_ok;
     if (error != 0 && error != ERR_STORAGE_FULL) {
         journal_poison_locked(self);
     }
-    if (is_ready && is_room_ok && self->next_state == JOURNAL_NEXT_NONE && self->next_failed) {
+    bool may_prepare = is_ready && (is_room_ok || has_room_for_moves);
+    if (may_prepare && self->next_state == JOURNAL_NEXT_NONE && self->next_failed) {
         make_next_locked(self, false);
     } else if (is_ready && is_room_ok && self->next_state == JOURNAL_NEXT_READY) {
         self->next_failed = false;

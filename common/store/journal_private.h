@@ -256,6 +256,7 @@ struct journal {
     bool read_only;
     bool is_running; /* the threads were started */
     uint64_t file_bytes, queue_bytes_max, round_bytes_max, reserve_bytes, disk_free_min;
+    uint64_t working_bytes;
     _Atomic uint64_t kept_free;    /* see journal_keep_free */
     _Atomic uint64_t kept_checked; /* its value at the last check of the free space */
     uint64_t reserve_wanted_bytes; /* larger while the disk has no room for a whole reserve */

@@ -3,13 +3,16 @@
  *
  * A job often publishes its result without a confirm, perhaps on another channel. So a verdict that
  * ends a job is postponed until the connection's earlier publishes have their outcomes: a crash
- * then repeats the job. The prefetch limits the number of such jobs. */
+ * then repeats the job. The prefetch limits the number of such jobs. If a publish fails, the jobs
+ * behind it are given back. */
 #include "frontd/amqp/consumer.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "common/base/str.h"
+
+#include "frontd/stream/moves.h"
 
 enum { VERDICT_BYTES_MAX = 16 << 10, KEPT_CAPACITY = 1024 };
 
@@ -21,6 +24,7 @@ struct amqp_delivery {
     uint64_t offset;
     uint64_t sent_ms;
     enum verdict verdict;
+    uint32_t bytes;
     uint64_t serial; /* of the command with the verdict */
 };
 
@@ -68,19 +72,27 @@ static int tag_compare(const void *a, const void *b)
     return (one > other) - (one < other);
 }
 
-void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset)
+void amqp_acks_await(struct amqp_consumer *consumer, uint64_t offset, size_t bytes)
 {
     struct amqp_channel *channel = consumer->channel;
-    add(&channel->unacked, (struct amqp_delivery){channel->last_tag, consumer, offset,
-                                                  .sent_ms = amqp_now_ms(channel->client)});
+    add(&channel->unacked,
+        (struct amqp_delivery){channel->last_tag, consumer, offset,
+                               .sent_ms = amqp_now_ms(channel->client), .bytes = (uint32_t) bytes});
     amqp_prefetch_count(consumer, true);
 }
 
 static void carry_out(const struct amqp_delivery *delivery)
 {
     struct gateway_consumer *member = &delivery->consumer->member;
-    delivery->consumer->has_finished_some |= delivery->verdict != REQUEUE;
-    if (delivery->verdict == ACCEPT) {
+    const struct amqp_client *client = delivery->consumer->channel->client;
+    bool follows_failure =
+        delivery->serial > client->failed_serial && delivery->serial <= client->failed_until_serial;
+    delivery->consumer->has_finished_some |= delivery->verdict != REQUEUE && !follows_failure;
+    if (delivery->verdict != REQUEUE && follows_failure) {
+        verdicts_return(&member->verdicts, delivery->offset, delivery->offset);
+    } else if (delivery->verdict == ACCEPT) {
+        /* Without a prefetch limit, no new delivery follows that would earn this. */
+        moves_earn(client->gateway.session, 1, delivery->bytes);
         gateway_consumer_accept(member, delivery->offset);
     } else if (delivery->verdict == REQUEUE) {
         verdicts_retry(&member->verdicts, delivery->offset, delivery->offset, 0);
@@ -99,7 +111,7 @@ static uint64_t first_unstored(const struct amqp_client *client)
 {
     const struct amqp_command *first =
         LIST_PEEK(&client->unstored, struct amqp_command, of_unstored);
-    return first != NULL && !client->lets_acks_pass ? first->serial : UINT64_MAX;
+    return first != NULL ? first->serial : UINT64_MAX;
 }
 
 bool amqp_acks_are_done(struct amqp_channel *self)
@@ -126,6 +138,7 @@ static void take_verdict(struct amqp_channel *channel, const struct amqp_deliver
     if (delivery->verdict != REQUEUE &&
         (delivery->serial > first_unstored(channel->client) || !amqp_acks_are_done(channel))) {
         add(&channel->postponed, *delivery);
+        moves_earn(channel->client->gateway.session, 1, 0); /* for the publish that it awaits */
     } else {
         carry_out(delivery);
     }

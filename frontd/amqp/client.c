@@ -4,6 +4,7 @@
 
 #include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/daemon/dropped.h"
 #include "common/daemon/report.h"
 #include "common/run/log.h"
 #include "common/wire/client.view.h"
@@ -13,6 +14,7 @@
 #include "frontd/amqp_relay/relays.h"
 #include "frontd/conn/encrypted.h"
 #include "frontd/gateway/chains.h"
+#include "frontd/session/quotas.h"
 #include "frontd/stream/to_logd.h"
 
 enum {
@@ -26,8 +28,9 @@ enum {
     SILENT_HEARTBEATS = 3,
     BLOCKED_AFTER_MS = 5000,
     CLOSE_OK_MS = 3000,
-    RELEASE_MS = 10000, /* then an ending connection gives up its deliveries */
-    LINGER_MS = 600000, /* and then its publishes, if nobody waits for close-ok */
+    RELEASE_MS = 10000,   /* then an ending connection gives up its deliveries */
+    LINGER_MS = 600000,   /* and then all but its publishes, if nobody waits for close-ok */
+    LINGERING_MAX = 1000, /* more such connections could keep out the workers that make room */
 };
 
 /* --- the end --- */
@@ -237,15 +240,22 @@ static void tell_blocked(struct amqp_client *self, uint64_t oldest_ms)
 {
     int trouble = amqp_sender_trouble(self->sender);
     bool is_late = oldest_ms != UINT64_MAX && amqp_now_ms(self) >= oldest_ms + BLOCKED_AFTER_MS;
-    const char *reason = trouble == ERR_STORAGE_FULL ? "low on disk, or at the quota of bytes"
-                         : trouble == ERR_READ_ONLY  ? "a queue is frozen, or a mirror's copy"
-                         : is_late                   ? "publishes wait for a majority or a quota"
-                                                     : NULL;
-    self->lets_acks_pass = trouble == ERR_STORAGE_FULL;
+    const char *reason = trouble == ERR_STORAGE_FULL ? "low on disk"
+                         : trouble == ERR_QUOTA ? "at the quota of bytes, or at the limit of timers"
+                         : trouble == ERR_READ_ONLY ? "a queue is frozen, or a mirror's copy"
+                         : is_late                  ? "publishes wait for a majority or a quota"
+                                                    : NULL;
     if (self->is_blocked == (reason != NULL)) {
         return;
     }
     self->is_blocked = reason != NULL;
+    uint64_t suppressed;
+    if (self->is_blocked &&
+        log_limit_pass(&self->amqp->blocked_log, amqp_now_ms(self), 1, &suppressed)) {
+        log_warn("the publishes of an AMQP client wait",
+                 "address=%s reason=\"%s\" suppressed=%" PRIu64,
+                 self->gateway.session->address_text, reason, suppressed);
+    }
     self->amqp->blocked_connections += self->is_blocked ? 1 : UINT64_MAX;
     if (self->takes_blocked && self->stage == AMQP_SERVES) {
         amqp_send_on_zero(self,
@@ -266,6 +276,23 @@ static void check_heartbeats(struct amqp_client *self, uint64_t now_ms)
                conn_outbound_bytes(conn) == 0) {
         amqp_write(self, span_make("\x08\0\0\0\0\0\0\xce", AMQP_FRAME_OVERHEAD));
     }
+}
+
+/* The client has long gone. Returns false if nothing can or need be done for it any more. */
+static bool linger(struct amqp_client *self)
+{
+    if (!amqp_channels_have_publishes(self->gateway.session) && !self->lingers) {
+        return false;
+    }
+    if (!self->lingers && self->amqp->lingering_connections < LINGERING_MAX) {
+        self->lingers = true;
+        self->amqp->lingering_connections++;
+        quotas_leave(self->gateway.session);
+    }
+    if (amqp_channels_have_publishes(self->gateway.session)) {
+        self->linger_ms = amqp_now_ms(self);
+    }
+    return self->lingers && amqp_now_ms(self) < self->linger_ms + LINGER_MS;
 }
 
 static void client_tick(struct wheel_timer *timer, void *ud)
@@ -290,7 +317,7 @@ static void client_tick(struct wheel_timer *timer, void *ud)
     }
     if (self->stage < AMQP_SERVES && now_ms >= self->stage_ms + HANDSHAKE_MS) {
         conn_fail(conn, ERR_TIMEOUT, "the handshake");
-    } else if (is_abandoned && ending_ms >= LINGER_MS) {
+    } else if (is_abandoned && ending_ms >= LINGER_MS && !linger(self)) {
         conn_abort(conn);
     } else if (self->awaits_close_ok && ending_ms >= CLOSE_OK_MS) {
         self->awaits_close_ok = false;
@@ -302,6 +329,22 @@ static void client_tick(struct wheel_timer *timer, void *ud)
 
 /* --- life cycle --- */
 
+static void report_dropped(const struct amqp_client *self)
+{
+    const struct frontd *frontd = self->gateway.frontd;
+    uint64_t count = amqp_publishes_count_unconfirmed(self);
+    if (count == 0) {
+        return;
+    }
+    *self->amqp->dropped += count;
+    log_error("an AMQP client has left publishes that cannot be stored",
+              "address=%s messages=%" PRIu64 " action=\"they are dropped\"",
+              self->gateway.session->address_text, count);
+    if (frontd->is_draining) {
+        dropped_tell(frontd->settings->daemon.run_dir);
+    }
+}
+
 static void client_closed(void *ud)
 {
     struct amqp_client *self = ud;
@@ -309,10 +352,8 @@ static void client_closed(void *ud)
     wheel_cancel(loop_wheel(self->gateway.frontd->loop), &self->timer);
     self->amqp->connections--;
     self->amqp->blocked_connections -= self->is_blocked;
-    if (amqp_channels_have_publishes(self->gateway.session)) {
-        log_warn("an AMQP client has left publishes that cannot be stored",
-                 "address=%s action=\"they are dropped\"", self->gateway.session->address_text);
-    }
+    self->amqp->lingering_connections -= self->lingers;
+    report_dropped(self);
     amqp_sender_destroy(&self->sender);
     amqp_channels_free(self);
     gateway_call_end(&self->call);
@@ -384,6 +425,9 @@ static void *amqp_start(struct frontd *frontd, struct owner *owner)
     self->sent = metrics_counter(metrics, "railgun_amqp_sent_total", "Messages to AMQP clients.");
     self->refused = metrics_counter(metrics, "railgun_amqp_refused_total",
                                     "Messages from AMQP clients that a queue has not taken.");
+    self->dropped = metrics_counter(
+        metrics, "railgun_amqp_dropped_total",
+        "Messages without confirms that were not stored, and whose connection was closed.");
     self->unroutable = metrics_counter(metrics, "railgun_amqp_unroutable_total",
                                        "Messages from AMQP clients for which there was no queue.");
     metrics_source(metrics, put_metrics, self);

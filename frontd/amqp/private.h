@@ -10,6 +10,7 @@
 
 #include "common/gateways/amqp_method.h"
 #include "common/gateways/amqp_names.h"
+#include "common/run/log.h"
 
 #include "frontd/amqp/input.h"
 #include "frontd/gateway/consumer.h"
@@ -24,9 +25,12 @@ struct amqp {
     struct buf rooms[2]; /* for a message that is being delivered */
     uint64_t connections;
     uint64_t blocked_connections;
+    uint64_t lingering_connections;
+    struct log_limit blocked_log;
     uint64_t *received;
     uint64_t *sent;
     uint64_t *refused;
+    uint64_t *dropped;
     uint64_t *unroutable;
 };
 
@@ -58,10 +62,11 @@ struct amqp_client {
     struct amqp_input input;
     struct wheel_timer timer;
     uint64_t heartbeat_ms;
+    uint64_t linger_ms; /* when it last had publishes, if it lingers */
     bool takes_cancel;
     bool takes_blocked;
     bool is_blocked;
-    bool lets_acks_pass;      /* its publishes wait for room on a disk, which acks may free */
+    bool lingers;             /* it has long gone, and only its publishes are left */
     bool has_global_prefetch; /* whatever its flag says */
     bool awaits_close_ok;
     bool owes_close_ok;
@@ -76,6 +81,9 @@ struct amqp_client {
     /* publish.c */
     struct amqp_sender *sender;
     uint64_t tx_bytes; /* the part of command_bytes that awaits a commit */
+    /* Verdicts with a serial above the first, up to the second, have followed a failed publish. */
+    uint64_t failed_serial;
+    uint64_t failed_until_serial;
     /* consumer.c */
     struct list touched;   /* consumers that may have something to send */
     struct list unwritten; /* those with no_ack whose deliveries are in the output queue */
@@ -219,6 +227,8 @@ bool amqp_publish(struct amqp_channel *self, struct amqp_command *command);
 bool amqp_publish_committed(struct amqp_channel *self, struct amqp_command *command);
 amqp_condition_fn amqp_publishes_are_done;
 void amqp_publish_end(struct amqp_command *command, enum amqp_outcome outcome);
+/* How many publishes have no outcome yet, and no confirm whose absence the client could notice. */
+uint64_t amqp_publishes_count_unconfirmed(const struct amqp_client *client);
 void amqp_confirms_flush(struct amqp_channel *self);
 /* When the oldest publish without an outcome was read; UINT64_MAX if there is none. */
 uint64_t amqp_publishes_oldest_ms(const struct amqp_channel *self);

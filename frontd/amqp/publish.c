@@ -1,10 +1,14 @@
 /* publish: checks a publish, gives it to the sender, and tells the client its outcome. Must never
- * confirm a message before it is durable, nor before its return. */
+ * confirm a message before it is durable, nor before its return. Must never drop a message without
+ * telling the client, unless the queue's own x-overflow says so. */
 #include "frontd/amqp/private.h"
 
 #include <inttypes.h>
 
+#include "common/base/err.h"
 #include "common/base/minmax.h"
+#include "common/base/str.h"
+#include "common/run/log.h"
 
 #include "frontd/amqp/topology.h"
 
@@ -39,6 +43,36 @@ static void send_return(const struct amqp_channel *self, struct amqp_message mes
               &message);
 }
 
+/* The jobs whose verdicts have followed the publish must come again. A client without confirms can
+ * only learn of the failure by the end of its connection. */
+static void note_failure(const struct amqp_command *command, int error)
+{
+    struct amqp_client *client = command->channel->client;
+    const struct amqp_message *message = &command->sending.message;
+    const struct amqp_command *oldest =
+        LIST_PEEK(&client->unstored, struct amqp_command, of_unstored);
+    bool has_earlier = client->failed_until_serial >= oldest->serial;
+    client->failed_serial =
+        has_earlier ? min_u64(client->failed_serial, command->serial) : command->serial;
+    client->failed_until_serial = max_u64(client->failed_until_serial, client->last_serial);
+    if (command->sequence != 0) {
+        return;
+    }
+    ++*client->amqp->dropped;
+    if (client->failed_until_serial == UINT64_MAX) {
+        return;
+    }
+    client->failed_until_serial = UINT64_MAX;
+    log_warn("a message from an AMQP client cannot be stored",
+             "address=%s exchange=\"%s\" key=\"%s\" error=%s action=\"the connection is closed\"",
+             client->gateway.session->address_text, STR_ESCAPE(128, message->exchange),
+             STR_ESCAPE(128, message->key), err_name(error));
+    amqp_close(client, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH,
+               STR_FORMAT(AMQP_SHORT_MAX + 1,
+                          "a message was not stored: %s: %s (routing key '%.*s')", err_name(error),
+                          err_text(error), AMQP_TEXT(message->key)));
+}
+
 void amqp_publish_end(struct amqp_command *command, enum amqp_outcome outcome)
 {
     struct amqp_channel *self = command->channel;
@@ -46,6 +80,11 @@ void amqp_publish_end(struct amqp_command *command, enum amqp_outcome outcome)
     *self->client->amqp->refused += is_refused;
     *self->client->amqp->unroutable += outcome == AMQP_UNROUTABLE;
     self->has_refusal |= is_refused;
+    /* A commit fails by itself. A direct reply may be lost anyway. */
+    if (is_refused && command->sending.error != ERR_QUOTA && command->sending.error != 0 &&
+        list_is_linked(&command->of_unstored)) {
+        note_failure(command, command->sending.error);
+    }
     if (outcome == AMQP_UNROUTABLE && command->is_mandatory) {
         send_return(self, command->sending.message);
     }
@@ -74,6 +113,15 @@ const struct amqp_sender_events amqp_publish_events = {.on_outcome = on_outcome}
 bool amqp_publishes_are_done(struct amqp_channel *self)
 {
     return list_is_empty(&self->publishes);
+}
+
+uint64_t amqp_publishes_count_unconfirmed(const struct amqp_client *client)
+{
+    uint64_t count = 0;
+    LIST_EACH (const struct amqp_command, command, &client->unstored, of_unstored) {
+        count += command->channel->mode == AMQP_PLAIN;
+    }
+    return count;
 }
 
 uint64_t amqp_publishes_oldest_ms(const struct amqp_channel *self)
@@ -215,6 +263,7 @@ bool amqp_publish(struct amqp_channel *self, struct amqp_command *command)
             return false;
         }
         begin(self, command);
+        command->sending.error = ERR_TIMEOUT;
         amqp_publish_end(command, AMQP_REFUSED);
     } else if (!route.has_exchange) {
         amqp_fail(self, AMQP_NOT_FOUND, "no exchange '%.*s' in vhost '%s'",

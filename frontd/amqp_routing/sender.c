@@ -63,7 +63,9 @@ static void copy_end(struct amqp_sender *self, struct note note, int error)
     struct amqp_sending *sending = note.sending;
     if (error != 0) {
         forget_served(&sending->served, note.log_group);
-        sending->error = error != ERR_STREAM_DELETED ? error : sending->error;
+    }
+    if (error != 0 && error != ERR_STREAM_DELETED && (error != ERR_QUOTA || sending->error == 0)) {
+        sending->error = error;
     }
     if (error == ERR_STREAM_DELETED) { /* at once, or later messages would overtake it */
         sending->mark = amqp_fresh_mark(self->routing->fresh);

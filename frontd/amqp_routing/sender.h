@@ -1,5 +1,5 @@
 /* sender: routes a client's messages, and stores one copy in each of their streams. It keeps their
- * order, and repeats a copy after a passing fault, for as long as that takes. */
+ * order, and repeats a copy at a limit or fault of the server, for as long as that takes. */
 #ifndef FRONTD_AMQP_ROUTING_SENDER_H
 #define FRONTD_AMQP_ROUTING_SENDER_H
 
@@ -29,7 +29,7 @@ struct amqp_sending {
     /* The log groups, 8 bytes each, of the streams that have a copy or are getting one. They get no
      * other. The caller may fill it, and releases it. */
     struct buf served;
-    int error; /* of a refusal */
+    int error; /* of a refusal; QUOTA: only the streams' own limits have refused it */
 
     /* only for sender.c */
     struct list link;

@@ -9,8 +9,6 @@
 #include "common/wire/fields.h"
 #include "common/wire/hot.h"
 
-#include "frontd/stream/stored.h"
-
 enum {
     PAUSE_MS_MIN = 10,
     PAUSE_MS_MAX = 500,
@@ -41,6 +39,7 @@ struct chain {
     struct list unsent;
     bool has_failure; /* among `sent` */
     int trouble;      /* the last failure, unless a Publish was stored since */
+    bool waits;       /* for that trouble to pass */
     uint64_t credit;  /* for Publishes; it grows slowly, because a refusal undoes all later ones */
     uint64_t pause_ms;
 };
@@ -107,9 +106,10 @@ static void recover(struct chain *self)
     }
     self->has_failure = false;
     self->trouble = answer.error;
+    self->waits = !is_gone && first->refusal == REFUSAL_WAITS;
     self->credit = 1;
     /* If the stream ends, the catalogue will soon show what takes its place. */
-    if (!gateway_error_may_pass(answer.error) && !gateway_error_is_gone(answer.error)) {
+    if (!is_gone && first->refusal != REFUSAL_WAITS && first->refusal != REFUSAL_GONE) {
         begin_epoch(self);
         if (answer.error != ERR_WRONG_OFFSET) {
             finish(self, first, &answer);
@@ -137,10 +137,8 @@ static void chain_answered(struct gateway_call *call, void *note,
         self->pause_ms = 0;
         finish(self, chained, answer);
     } else if (chained != NULL) {
-        const struct session *session = call->client->session;
-        bool is_at_quota = answer->error == ERR_QUOTA &&
-                           stored_is_full(session->frontd->stored, session->namespace_);
-        chained->error = is_at_quota ? ERR_STORAGE_FULL : answer->error;
+        chained->error = answer->error;
+        chained->refusal = refusal_of(answer->error, answer->detail);
         self->has_failure = true;
     }
     if (self->has_failure && list_is_empty(&call->frames)) {
@@ -250,7 +248,7 @@ bool chains_have_replaced(const struct chains *self)
 int chains_trouble(const struct chains *self)
 {
     HASH_EACH (const struct chain, chain, self->by_stream) {
-        if (gateway_error_may_pass(chain->trouble)) {
+        if (chain->trouble != 0 && chain->waits) {
             return chain->trouble;
         }
     }

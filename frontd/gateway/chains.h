@@ -1,4 +1,4 @@
-/* chains: repeats a client's Publishes after passing faults, so that each is stored once, and in
+/* chains: repeats a client's Publishes if their refusal waits (refusals.h). Each is stored once, in
  * order. The open Publishes for one stream are a *chain*: each names the one before it (`after`).
  *
  * After a failure, the chain awaits all its answers, and then sends only its first Publish, until
@@ -6,6 +6,8 @@
  * numbers, in a new epoch. */
 #ifndef FRONTD_GATEWAY_CHAINS_H
 #define FRONTD_GATEWAY_CHAINS_H
+
+#include "common/base/refusals.h"
 
 #include "frontd/gateway/gateway.h"
 
@@ -20,11 +22,12 @@ struct chained {
     /* only for chains.c */
     struct list link;
     uint32_t number; /* 0: it was not sent in this epoch */
-    int error;       /* of its last attempt */
+    int error;       /* these two: of its last attempt */
+    enum refusal refusal;
 };
 
-/* The error is STREAM_DELETED if the catalogue no longer has that stream. After a refusal, it may
- * add Publishes: they take the place of this one. */
+/* The error is STREAM_DELETED if the catalogue no longer has that stream, and QUOTA only for the
+ * stream's own limit. After a refusal, it may add Publishes: they take the place of this one. */
 typedef void chained_result_fn(struct chained *chained, const struct gateway_answer *answer);
 
 /* Streams remember each producer for long. So all clients share those that are not in use. */

@@ -32,6 +32,11 @@ void verdicts_retry(struct verdicts *self, uint64_t first, uint64_t last, uint64
     nack_append(&self->ack, first, last, &(struct nack_view){WITH(delay_ms, delay_ms)});
 }
 
+void verdicts_return(struct verdicts *self, uint64_t first, uint64_t last)
+{
+    nack_append(&self->ack, first, last, &(struct nack_view){WITH(delay_ms, 0), .no_count = true});
+}
+
 void verdicts_reject(struct verdicts *self, uint64_t first, uint64_t last)
 {
     nack_append(&self->ack, first, last, &(struct nack_view){.reject = true});

@@ -23,6 +23,8 @@ struct verdicts {
 void verdicts_accept(struct verdicts *self, uint64_t first, uint64_t last);
 /* They have failed, and come again after the delay. */
 void verdicts_retry(struct verdicts *self, uint64_t first, uint64_t last, uint64_t delay_ms);
+/* They come again at once, and have not failed. */
+void verdicts_return(struct verdicts *self, uint64_t first, uint64_t last);
 /* They become dead letters. */
 void verdicts_reject(struct verdicts *self, uint64_t first, uint64_t last);
 /* Their deadlines begin again. */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/refusals.h"
 #include "common/wire/client.view.h"
 
 bool gateway_error_may_pass(int error)
@@ -14,8 +15,7 @@ bool gateway_error_may_pass(int error)
 
 bool gateway_error_is_gone(int error)
 {
-    return error == ERR_STREAM_DELETED || error == ERR_STREAM_CHANGED || error == ERR_NOT_FOUND ||
-           error == ERR_ENSURE_FIRST;
+    return error != 0 && refusal_of(error, span_of("")) == REFUSAL_GONE;
 }
 
 void gateway_error_text(struct buf *out, int error, struct span detail)

@@ -11,9 +11,15 @@
 
 enum { CALLS_MAX = 1024 };
 
+static bool apply_held_ack(void *ud, const struct nats_message *message)
+{
+    return jet_ack(ud, message->subject, message);
+}
+
 void jet_flush(struct jet *self)
 {
     gateway_publisher_flush(self->store.publisher);
+    held_acks_apply(&self->store.held, apply_held_ack, self);
     while (!list_is_empty(&self->acking)) {
         jet_acks_flush(LIST_ENTRY(self->acking.next, struct jet_member, acking));
     }
@@ -70,11 +76,24 @@ static bool pulls_offline(struct jet *self, struct span rest)
            auth_sees(self->session, buf_span(&self->text));
 }
 
+/* Returns false if the input must wait. */
+static bool take_ack(struct jet *self, struct span rest, const struct nats_message *message)
+{
+    struct span word = message->payload;
+    if (!held_acks_must_wait(&self->store.held) || take_prefix(&word, "-NAK") ||
+        take_prefix(&word, "+WPI")) {
+        return jet_ack(self, rest, message);
+    }
+    return held_acks_add(&self->store.held, &(struct nats_message){.subject = rest,
+                                                                   .reply = message->reply,
+                                                                   .payload = message->payload});
+}
+
 static enum jet_result api_publish(struct jet *self, struct span rest,
                                    const struct nats_message *message)
 {
     if (take_prefix(&rest, "ACK.")) {
-        if (!jet_ack(self, rest, message)) {
+        if (!take_ack(self, rest, message)) {
             return JET_AGAIN;
         }
         jet_trace(self, message);
@@ -264,6 +283,11 @@ struct jet *jet_new(struct jetstream *shared, struct gateway_client *client,
 bool jet_is_busy(const struct jet *self)
 {
     return self->store.rollups != 0;
+}
+
+bool jet_holds_acks(const struct jet *self)
+{
+    return !held_acks_are_empty(&self->store.held);
 }
 
 void jet_abandon(struct jet *self)

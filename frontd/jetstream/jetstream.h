@@ -55,6 +55,8 @@ void jet_shutdown(struct jet *self);
 void jet_abandon(struct jet *self);
 /* Would a message lose a part of its effect if the connection ended now? */
 bool jet_is_busy(const struct jet *self);
+/* Do acknowledgements wait for earlier publishes? */
+bool jet_holds_acks(const struct jet *self);
 
 enum jet_result {
     JET_NONE,   /* an ordinary message */

@@ -6,6 +6,8 @@
 #include "common/base/err.h"
 #include "common/base/json.h"
 #include "common/base/mem.h"
+#include "common/base/refusals.h"
+#include "common/base/str.h"
 
 #include "frontd/jetstream/private.h"
 
@@ -15,6 +17,7 @@ enum {
     MARK_NEEDS_NEW_SUBJECT = 2, /* its condition comes from discard_new_per_subject */
     MARK_ROLLS_UP = 4,          /* the ID of its stream comes before that subject */
     MARK_IS_SCHEDULE = 8,       /* it goes to the table of timers */
+    MARK_TURN = 16,             /* without a reply: its turn in held_acks.h */
 };
 
 static struct span subject_of(const struct gateway_results *result)
@@ -83,6 +86,27 @@ static void failure_tell(struct jet *self, const struct gateway_results *result)
     } else {
         gateway_error_text(&text, error, result->error.detail);
         self->host->refuse(self->client, subject_of(result), buf_text(&text));
+    }
+}
+
+static void unawaited_end(struct jet *self, const struct gateway_results *result)
+{
+    int error = -(int) result->error.code;
+    uint64_t suppressed;
+    bool has_failed = result->outcome == GATEWAY_FAILED && error != ERR_WRONG_OFFSET &&
+                      !result->error.has_key_offset &&
+                      refusal_of(error, result->error.detail) != REFUSAL_OWN_LIMIT;
+    if (!held_acks_are_empty(&self->store.held)) {
+        gateway_wake(self->client);
+    }
+    held_acks_end_publish(&self->store.held, (result->marks & MARK_TURN) != 0, has_failed);
+    if (has_failed &&
+        log_limit_pass(&self->store.refusal_log, loop_now_ms(self->frontd->loop), 1, &suppressed)) {
+        log_warn("a stream has not stored a NATS message that has no reply subject",
+                 "address=%s stream=\"%s\" error=%s suppressed=%" PRIu64
+                 " action=\"the client gets -ERR\"",
+                 self->session->address_text, STR_ESCAPE(128, result->stream), err_name(error),
+                 suppressed);
     }
 }
 
@@ -174,6 +198,9 @@ static void on_results(void *ud, struct gateway_results *results)
 {
     LOCAL_BUF(start);
     while (gateway_results_next(results)) {
+        if ((results->marks & MARK_HAS_REPLY) == 0) {
+            unawaited_end(ud, results);
+        }
         if ((results->marks & MARK_ROLLS_UP) != 0 && results->outcome == GATEWAY_STORED) {
             purge_begin(ud, results);
         } else {
@@ -210,6 +237,9 @@ static void add(struct jet *self, struct span stream, const struct nats_message 
         .may_not_fit = self->traits.may_be_full,
         .goes_alone = wishes->rolls_up_all || wishes->conditions > 1,
     };
+    if (!has_reply && held_acks_begin_publish(&self->store.held)) {
+        stored.marks |= MARK_TURN;
+    }
     if (wishes->is_schedule) {
         schedule_add(self, stored);
         return;
@@ -290,6 +320,7 @@ void jet_store_abandon(struct jet *self)
 void jet_store_end(struct jet *self)
 {
     gateway_publisher_destroy(&self->store.publisher);
+    held_acks_release(&self->store.held);
     LIST_EACH (struct purge, purge, &self->store.purges, link) {
         purge_free(purge);
     }

@@ -2,13 +2,18 @@
 #ifndef FRONTD_JETSTREAM_PUBLISH_H
 #define FRONTD_JETSTREAM_PUBLISH_H
 
+#include "common/run/log.h"
+
 #include "frontd/gateway/publisher.h"
+#include "frontd/jetstream/held_acks.h"
 #include "frontd/jetstream/jetstream.h"
 
 struct jet_store {
     struct gateway_publisher *publisher;
     unsigned rollups;   /* messages whose stream is not purged yet */
     struct list purges; /* for those of them that are stored */
+    struct held_acks held;
+    struct log_limit refusal_log;
 };
 
 void jet_store_begin(struct jet *self);

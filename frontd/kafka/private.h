@@ -46,6 +46,7 @@ struct kafka {
     uint64_t session_entries; /* partitions in all fetch sessions */
     uint64_t large_bytes;     /* of all calls */
     struct log_limit unknown_log;
+    struct log_limit unacknowledged_log;
     uint64_t *requests;
     uint64_t *produced;
     uint64_t *fetched;

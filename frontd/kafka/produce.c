@@ -236,6 +236,19 @@ static void write_partition(struct kafka_call *call, struct kafka_partition *par
                 PUT_BYTES(NULLABLE, partition->problem, .since = 8));
 }
 
+static void log_unacknowledged(const struct kafka_call *call, const struct kafka_partition *failed)
+{
+    uint64_t suppressed;
+    if (log_limit_pass(&call->kafka->unacknowledged_log, loop_now_ms(call->frontd->loop), 1,
+                       &suppressed)) {
+        log_warn("records of a Kafka producer with acks=0 were not stored",
+                 "address=%s topic=\"%s\" kafka_error=%d detail=\"%s\" suppressed=%" PRIu64
+                 " action=\"the connection is closed\"",
+                 call->session->address_text, STR_ESCAPE(128, failed->topic), (int) failed->error,
+                 STR_ESCAPE(256, failed->problem), suppressed);
+    }
+}
+
 static void produce_reply(struct kafka_call *call)
 {
     const struct produce *self = call->state;
@@ -245,6 +258,9 @@ static void produce_reply(struct kafka_call *call)
         each->error =
             kafka_producers_end(open_call_of(call)->client, &each->sequences, each->error);
         failed += each->error != KAFKA_OK;
+        if (each->error != KAFKA_OK && self->acks == 0) {
+            log_unacknowledged(call, each);
+        }
     }
     *call->kafka->refused += failed;
     kafka_partitions_write(&self->partitions, call, write_partition);

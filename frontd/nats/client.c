@@ -442,7 +442,7 @@ void nats_take_input(struct nats_client *self, struct span *input)
         conn_fail(gateway->conn, ERR_OVERLOADED, "too much is being received at once");
     }
     if (self->is_ended && !self->is_done && !waits &&
-        (self->jet == NULL || !jet_is_busy(self->jet))) {
+        (self->jet == NULL || (!jet_is_busy(self->jet) && !jet_holds_acks(self->jet)))) {
         self->is_done = true;
         conn_end_input(gateway->conn); /* the session may still hold the connection open */
     }

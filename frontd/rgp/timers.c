@@ -17,6 +17,7 @@
 #include "frontd/catalog/to_raftd.h"
 #include "frontd/rgp/handle.h"
 #include "frontd/session/auth.h"
+#include "frontd/session/named_rules.h"
 #include "frontd/stream/stored.h"
 #include "frontd/stream/to_logd.h"
 
@@ -341,7 +342,11 @@ int handle_timers(struct session *self, const struct frame_view *view, struct pa
         return result;
     }
     bool asks = timers_only_asks(ask.op);
-    const struct rules_wish wish = {asks ? ACCESS_SUB : ACCESS_PUB, RULES_STREAM, table->name, {0}};
+    struct rules_wish wish = {asks ? ACCESS_SUB : ACCESS_PUB, RULES_STREAM, table->name, {0}};
+    /* Nobody may write to the relay of AMQP. But who may purge it may also cancel one message. */
+    if (ask.op == OP(CANCEL) && named_rules_is_relay(named_rules_of(self), table->name)) {
+        wish.verb = ACCESS_MANAGE;
+    }
     if (!session_is_marked(self, view->corr, SESSION_CORR_OWN) &&
         !auth_allows_wish(self, view, &wish)) {
         return 0; /* a rule denies only the table */

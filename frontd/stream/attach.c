@@ -15,6 +15,7 @@
 #include "frontd/stream/memory_group.h"
 #include "frontd/stream/spec_diff.h"
 #include "frontd/stream/to_logd.h"
+#include "frontd/stream/moves.h"
 
 static const char PUSH_REFUSAL[] =
     "this group is a push: only pushd consumes it, while its maker may read the stream";
@@ -286,6 +287,7 @@ void channel_attach(struct channel *self)
     }
     self->log_group = stream->log_group;
     self->is_replicated = stream->is_replicated;
+    self->has_jobs = moves_has_jobs(stream);
     self->is_queue = group != NULL && group_spec_view(group->spec).queue;
     LOCAL_BUF(meta);
     attach_encode(&meta, self, group);

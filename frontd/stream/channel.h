@@ -104,6 +104,7 @@ struct channel {
     /* for in-memory groups: everything up to this offset is acknowledged, according to logd */
     uint64_t floor;
     bool is_queue;
+    bool has_jobs; /* see moves_has_jobs */
     /* It drains a queue. That may take hours, so no request stays open at logd,
      * and the channel goes through the states of one that is OPEN. */
     bool is_leaving;

@@ -16,6 +16,7 @@
 #include "frontd/stream/leaders.h"
 #include "frontd/stream/watchers.h"
 #include "frontd/stream/memory_group.h"
+#include "frontd/stream/moves.h"
 
 /* The client could not read the frame, and would connect again and again. */
 static void cancel_too_large(struct frontd *frontd, struct channel *channel, const char *problem)
@@ -66,6 +67,9 @@ static void deliver_batch(struct frontd *frontd, struct channel *channel,
     }
     if (channel->credit.delivered_bytes + message->body.bytes.size > channel->credit.told_bytes) {
         excess_take(channel->session, message);
+    }
+    if (channel->has_jobs) {
+        moves_earn(channel->session, delivery.count, message->body.bytes.size);
     }
     session_send_batch(channel->session, channel->number, 0, RAILGUN__FRAME__BODY_DELIVER,
                        message->meta, &message->body);

@@ -25,6 +25,7 @@
 #include "frontd/stream/watchers.h"
 #include "frontd/stream/deletions.h"
 #include "frontd/stream/stored.h"
+#include "frontd/stream/moves.h"
 
 enum {
     REPLICAS = 3,
@@ -50,6 +51,7 @@ struct publishing {
     request_done_fn *done; /* these two were the request's */
     void *ud;
     uint64_t until_ms;
+    uint64_t move_cost;
     uint32_t home;
     bool is_replicated;
     bool is_again;
@@ -303,6 +305,9 @@ static void publishing_done(struct request *request, enum bus_outcome outcome,
         pacer_note_shared(request->frontd->logd->pacer, loop_now_us(request->frontd->loop));
     }
     pacer_end(&self->paced, is_stored, loop_now_us(request->frontd->loop));
+    if (!is_stored && request->session != NULL) {
+        moves_refund(request->session, self->move_cost);
+    }
     request->done = self->done;
     request->ud = self->ud;
     mem_free(self);
@@ -382,7 +387,7 @@ static void publishing_begin(struct request *request, const struct catalog_strea
                              const struct slice *batch)
 {
     const struct frontd *frontd = request->frontd;
-    const struct session *session = request->session;
+    struct session *session = request->session;
     struct to_logd *logd = frontd->logd;
     struct publishing *self = MEM_NEW(struct publishing);
     *self = (struct publishing){
@@ -395,6 +400,7 @@ static void publishing_begin(struct request *request, const struct catalog_strea
         .done = request->done,
         .ud = request->ud,
         .until_ms = loop_now_ms(frontd->loop) + frontd->settings->request_timeout_ms,
+        .move_cost = session != NULL ? moves_spend(session, batch->bytes.size) : 0,
         .home = stream->home,
         .is_replicated = stream->is_replicated,
         .is_again = publish->again,
@@ -445,6 +451,7 @@ void to_logd_publish(struct to_logd *self, struct request *request,
     VIEW_WRITE(meta, log_publish, WITH(revision, catalog_revision(self->frontd->catalog)),
                WITH(stream_id, uuid_span(&stream->id)), .transactional = publish->transactional,
                .transaction_id = publish->transaction_id, .imported = publish->imported,
+               .moves = request->session != NULL && moves_allow(request->session, request->corr),
                .tells_timers = request->answer == FRAME__TIMERS_OK);
     if (has_shares(self, stream)) {
         shares_take(self->frontd->shares, request, stream, SHARE_PUBLISHES, batch->bytes.size);

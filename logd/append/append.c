@@ -148,9 +148,10 @@ static int propose_entry(struct publish *publish, struct screening *screening)
     struct slice payload = {0};
     int error = publish_payload(publish, &screening->batch, &payload);
     if (error == 0) {
-        error = replica_propose(stream->replica, publish_kind(publish),
-                                screening->count != 0 ? stream->next_proposed : 0, screening->count,
-                                screening->ts_us, &payload, &publish->index);
+        error = (publish->is_move ? replica_propose_move : replica_propose)(
+            stream->replica, publish_kind(publish),
+            screening->count != 0 ? stream->next_proposed : 0, screening->count, screening->ts_us,
+            &payload, &publish->index);
     }
     if (error == 0 && payload.owner != screening->batch.owner) { /* keep only one copy in flight */
         size_t before = payload.bytes.size - screening->batch.bytes.size;
@@ -204,7 +205,7 @@ static enum publish_step publish_commit(struct append *self, struct publish *pub
     int error = propose_entry(publish, screening);
     if (error == ERR_STORAGE_FULL && may_use_reserve(publish)) {
         error = propose_in_reserve(publish, screening);
-    } else if (error == 0) {
+    } else if (error == 0 && !(publish->is_move && replica_is_full(stream->replica))) {
         stream->removal.reserve_bytes = 0;
         if (self->followers_reserve_bytes != 0 &&
             !replica_set_knows_full_nodes(self->logd->replicas)) {
@@ -650,6 +651,7 @@ void append_handle(struct append *self, struct bus_link *link, struct bus_messag
     publish->batch = slice_ref(&message->body);
     publish->is_urgent = is_urgent(publish, &meta.ask);
     publish->deletes = meta.ask.deletes;
+    publish->is_move = meta.ask.moves;
     publish->is_needed = meta.ask.at_quota;
     if (meta.ask.tells_timers) {
         publish->sent = slice_ref(&message->body);
@@ -683,6 +685,7 @@ void append_outputs(struct append *self, struct stream *stream, const struct for
     publish->forwarded = *forwarded;
     publish->forwarded_first = first;
     publish->heeds_limits = heeds_limits;
+    publish->is_move = true; /* outputs and dead letters */
     publish->stream = stream;
     publish->own = done;
     publish->own_ud = ud;

@@ -56,6 +56,7 @@ struct publish {
     bool has_begun_ids; /* it has proposed EntryIds.begins_at */
     bool is_urgent;
     bool deletes;         /* as in LogPublish */
+    bool is_move;         /* it may use the working room of a full disk */
     bool is_needed;       /* publishers wait for the space that it frees */
     bool is_large;        /* see common/wire/large.h */
     struct origin origin; /* only in clusters in which streams can have several replicas */

@@ -24,6 +24,7 @@ enum {
     REST_RETURNS = 10, /* a disk rests for this many times options.return_ms */
     DISK_PROBLEMS = FITNESS_SLOW_DISK | FITNESS_FULL_DISK,
     PROBLEMS_MASK = 0xff, /* a later release may know more problems */
+    TAKES_MOVES = 0x100,  /* in LogFitness.problems: the full disk still has working room */
 };
 
 struct peer {
@@ -45,6 +46,7 @@ struct fitness {
     struct pace pace;
     uint64_t pace_due_ms;
     unsigned problems;
+    bool takes_moves;
     uint64_t rests_until_ms;
     size_t relief_cursor;
     struct hash64 *peers;     /* struct peer by node */
@@ -80,7 +82,8 @@ static void peer_tell(struct peer *self)
         return;
     }
     logd_cancel_request(self->fitness->logd, &self->request);
-    VIEW_WRITE(&meta, log_fitness, WITH(problems, fitness->problems),
+    VIEW_WRITE(&meta, log_fitness,
+               WITH(problems, fitness->problems | (fitness->takes_moves ? TAKES_MOVES : 0U)),
                WITH(rests, fitness_rests(fitness)), .sync_us = fitness->pace.sync_us);
     struct bus_outgoing out = {.type = RAILGUN__BUS_TYPE__BUS_LOG_FITNESS, .meta = buf_span(&meta)};
     self->asked_us = steady_us(fitness->logd->steady);
@@ -168,6 +171,18 @@ static void look_at_pace(struct fitness *self)
     announce_change(self, true);
 }
 
+static void look_at_room(struct fitness *self)
+{
+    bool is_full = journal_is_full(self->logd->journal);
+    bool takes_moves = is_full && journal_takes_move(self->logd->journal, 0);
+    bool has_changed = takes_moves != self->takes_moves;
+    self->takes_moves = takes_moves;
+    if (has_changed && is_full && (self->problems & FITNESS_FULL_DISK) != 0) {
+        announce_change(self, false);
+    }
+    fitness_set(self, FITNESS_FULL_DISK, is_full);
+}
+
 void fitness_turn(struct fitness *self)
 {
     const struct logd *logd = self->logd;
@@ -181,7 +196,7 @@ void fitness_turn(struct fitness *self)
         log_info("the disk is no longer slow", "dir=%s", logd->options.data_dir);
     }
     fitness_set(self, FITNESS_SLOW_DISK, is_slow);
-    fitness_set(self, FITNESS_FULL_DISK, journal_is_full(logd->journal));
+    look_at_room(self);
     if (loop_now_ms(logd->loop) >= self->pace_due_ms) {
         look_at_pace(self);
     }
@@ -232,7 +247,6 @@ static void peer_take(struct peer *self, unsigned problems, bool rests)
     }
     self->problems = problems;
     self->rests = rests;
-    replica_set_note_full(logd->replicas, self->node, (problems & FITNESS_FULL_DISK) != 0);
     handover_hurry(logd->handover);
 }
 
@@ -243,6 +257,8 @@ void fitness_answer(const struct request *request)
     struct logd *logd = self->logd;
     struct peer *peer = peer_get(self, bus_link_node(request->link));
     peer->sync_us = told->sync_us;
+    replica_set_note_full(logd->replicas, peer->node, (told->problems & FITNESS_FULL_DISK) != 0,
+                          (told->problems & TAKES_MOVES) != 0);
     peer_take(peer, (unsigned) (told->problems & PROBLEMS_MASK), told->rests);
     buf_reset(&logd->scratch);
     pb_append_fixed64(&logd->scratch, LOG_FITNESS_OK__REAL_US, timesource_real_us(logd->time));

@@ -205,6 +205,7 @@ static uint64_t least_reserve(const struct logd *logd, uint64_t free_bytes)
     if (journal_is_full(logd->journal)) {
         return least / 2;
     }
+    least += logd->options.journal.working_bytes;
     if (logd->needs_room || free_bytes >= least + LEAST_BYTES + SMALL_BYTES) {
         return least + LEAST_BYTES;
     }

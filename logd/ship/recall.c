@@ -93,7 +93,8 @@ static uint64_t find_evicted(struct stream *stream)
 static uint64_t reserve_of(const struct logd *logd)
 {
     const struct journal_options *journal = &logd->options.journal;
-    return max_u64(chunks_reserve(logd->chunks), journal->disk_free_min) + journal->file_bytes;
+    return max_u64(chunks_reserve(logd->chunks), journal->disk_free_min + journal->working_bytes) +
+           journal->file_bytes;
 }
 
 /* Of the streams with such records, take the one whose last turn is longest ago. */

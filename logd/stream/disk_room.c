@@ -19,7 +19,8 @@ uint64_t disk_room_local(const struct logd *logd)
 uint64_t disk_room_wanted(const struct logd *logd)
 {
     const struct journal_options *journal = &logd->options.journal;
-    return chunks_reserve(logd->chunks) + journal->disk_free_min + journal->file_bytes;
+    return chunks_reserve(logd->chunks) + journal->disk_free_min + journal->working_bytes +
+           journal->file_bytes;
 }
 
 uint64_t disk_room_missing(const struct logd *logd, uint64_t wanted)

@@ -8,7 +8,8 @@
 enum {
     ROUND_RUNS = 4096,
     ROUND_BYTES = 1 << 20,
-    IN_ROW_MIN = 16, /* after so many adjacent timers, as many are read at once */
+    FULL_ROUND_BYTES = 128 << 10, /* waiting runs keep space free, which a full disk lacks */
+    IN_ROW_MIN = 16,              /* after so many adjacent timers, as many are read at once */
     AHEAD_BYTES = 64 << 10,
     BUSY_MS = 20, /* until a log without room is tried again */
 };
@@ -152,9 +153,10 @@ static bool take_first(struct round *self, uint64_t upto_us)
         }
     }
     size_t size = self->runs.size;
-    uint64_t bytes_max = self->timers->stream->logd->options.limits.batch_bytes_max;
+    const struct logd *logd = self->timers->stream->logd;
+    uint64_t bytes_max = journal_is_full(logd->journal) ? FULL_ROUND_BYTES : ROUND_BYTES;
     timer_record_append_run(&self->timer, taken.run.offset, taken.run.due_us, &self->runs);
-    if (size != 0 && self->runs.size > min_u64(ROUND_BYTES, bytes_max)) {
+    if (size != 0 && self->runs.size > min_u64(bytes_max, logd->options.limits.batch_bytes_max)) {
         self->runs.size = size;
         return false;
     }
@@ -226,6 +228,10 @@ void round_run(struct timers *self, struct lane *lane, uint64_t date_us)
     struct uuid target_id;
     if (!stream->logd->listeners->outputs_find_target(stream, name, &self->target, &target_id)) {
         note_failure(self, lane, ERR_NOT_FOUND);
+        return;
+    }
+    if (lane == &self->schedules && replica_is_full(stream->replica)) {
+        note_failure(self, lane, ERR_STORAGE_FULL); /* the runs of schedules free no space */
         return;
     }
     struct round round __attribute__((cleanup(round_release))) = round_begin(self, lane, date_us);

@@ -84,6 +84,7 @@ def test_a_quota_blocks_publishers_until_consumers_make_room(node):
 
 
 def test_a_blocked_publisher_makes_room_with_its_own_acks(_):
+    result = message("results", b"1" * 100_000)
     with Node("--amqp-port", "0") as node, Wire(node) as wire:
         wire.declare("jobs", [b"0" * 4000] * 500)
         wire.declare("results")
@@ -91,9 +92,9 @@ def test_a_blocked_publisher_makes_room_with_its_own_acks(_):
         wire.numbers(500)
         node.adminctl("quota", "set", "default", "--bytes", "1M")
         wire.call(Confirm.Select())
-        wire.send(message("results", 1))
+        wire.send(result)
         while isinstance(wire.read((Basic.Ack, Connection.Blocked)), Basic.Ack):
-            wire.send(message("results", 1))  # until the bytes are counted
+            wire.send(result)  # until it has spent what its jobs allow
         wire.send(Basic.Ack(500, multiple=True))
         wire.read(Basic.Ack, skipped=Connection.Unblocked)
 

@@ -11,9 +11,9 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from amqp_monitor_test import channel_of, get
-from amqp_wire import Wire
+from amqp_wire import Wire, message
 from gateway_node import Node, Skipped, main, run, wait_for
-from pika.spec import Basic, Channel, Queue  # type: ignore[import]
+from pika.spec import Basic, Channel, Confirm, Connection, Queue  # type: ignore[import]
 
 
 def test_dead_letters_that_wait_for_a_gateway_are_reported(_: Node) -> None:
@@ -73,6 +73,23 @@ def fill(node: Node, stream: str) -> None:
     wait_for(stays_full)
 
 
+def jam(node: Node, queue: str) -> None:
+    """Fill the disk and its working room, as a worker does whose results are too large."""
+    fill(node, queue)
+    with Wire(node) as wire:
+        wire.call(Queue.Declare(queue="bait"))
+        wire.send(message("bait", "job"))
+        wire.call(Confirm.Select())
+        wire.call(Basic.Qos(prefetch_count=1))
+        wire.consume("bait")
+        while isinstance(job := wire.read(), Basic.Deliver):
+            wire.send(message(queue, os.urandom(800_000)))
+            if isinstance(wire.read(), Connection.Blocked):
+                break
+            wire.send(Basic.Reject(job.delivery_tag, requeue=True))
+    assert not is_refused(node, "bait")  # it is not durable, so it may take the rest
+
+
 def test_a_full_disk_is_an_alarm(_: Node) -> None:
     def alarms() -> set[int]:
         return {get(node, f"health/checks/{name}")[0] for name in ("alarms", "local-alarms")}
@@ -127,7 +144,7 @@ def full_of_dead_letters() -> Iterator[tuple[Node, Any]]:
         channel.queue_declare("brief", durable=True, auto_delete=True, arguments=route)
         node.adminctl("pub", "brief", "pear")
         log = node.dir / "log/logd.log"
-        wait_for(lambda: is_refused(node, "jobs"))
+        jam(node, "jobs")
         while channel.basic_get("jobs")[0] is not None:
             pass
         channel.basic_nack(0, multiple=True, requeue=False)
@@ -158,7 +175,7 @@ def full_with_one_dead_letter(**flags: bool) -> Iterator[tuple[Node, Any]]:
         with channel_of(node) as channel:
             channel.queue_declare("jobs", durable=True, arguments=route, **flags)
             node.adminctl("pub", "jobs", "pear")
-            fill(node, "jobs")
+            jam(node, "jobs")
             channel.basic_reject(channel.basic_get("jobs")[0].delivery_tag, requeue=False)
             wait_for(lambda: "STORAGE_FULL messages=1 " in (node.dir / "log/logd.log").read_text())
             yield node, channel
@@ -175,7 +192,7 @@ def test_a_queue_that_is_jammed_by_dead_letters_can_be_left_and_deleted(_: Node)
     route = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
     with small_node() as node, Wire(node) as wire:
         wire.declare("jobs", range(17_000), **route)
-        fill(node, "jobs")
+        jam(node, "jobs")
         wire.call(Basic.Qos(prefetch_count=17_000))
         wire.consume("jobs")
         wire.numbers(17_000)
@@ -215,11 +232,16 @@ def test_dead_letters_are_listed_until_they_have_room(_: Node) -> None:
         wait_for(lambda: dying() == {"dead": 0, "jobs": 0})
 
 
-if __name__ == "__main__":
+def main_with_own_mounts(names: dict[str, Any], *options: str) -> None:
+    """Like `main`, but small_node can mount its disks."""
     unshare = "unshare", "--mount", "--net"
     if "OWN_MOUNTS" in os.environ:
         run("ip", "link", "set", "lo", "up")
     elif subprocess.call([*unshare, "true"]) == 0:
         os.environ["OWN_MOUNTS"] = "1"
         os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
-    main(globals(), "--amqp-port", "0")
+    main(names, *options)
+
+
+if __name__ == "__main__":
+    main_with_own_mounts(globals(), "--amqp-port", "0")

@@ -192,9 +192,22 @@ bool replica_is_elected(const struct replica *self)
     return false;
 }
 
-void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full)
+void replica_set_note_full(struct replica_set *self, uint32_t node, bool is_full, bool takes_moves)
 {
-    (void) self, (void) node, (void) is_full;
+    (void) self, (void) node, (void) is_full, (void) takes_moves;
+}
+
+/* The rig's full disks have no working room. */
+int replica_propose_move(struct replica *self, uint8_t kind, uint64_t base, uint32_t count,
+                         uint64_t ts_us, const struct slice *payload, uint64_t *ret_index)
+{
+    return replica_propose(self, kind, base, count, ts_us, payload, ret_index);
+}
+
+bool replica_is_full(struct replica *self)
+{
+    (void) self;
+    return rig.is_full;
 }
 
 bool replica_set_knows_full_nodes(const struct replica_set *self)

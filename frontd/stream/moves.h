@@ -1,0 +1,34 @@
+/* moves: which publishes take the place of other records. These *moves* may go on when a disk is
+ * full (common/store/working_room.h) or a quota of bytes is reached. Otherwise a worker that
+ * publishes a result for each job could never make room.
+ *
+ * A session earns an *allowance* with each job: a message from a stream that removes what is
+ * acknowledged. Each publish spends from the allowance, also while there is room. So a client that
+ * mostly publishes has none left when the disk is full. */
+#ifndef FRONTD_STREAM_MOVES_H
+#define FRONTD_STREAM_MOVES_H
+
+#include "frontd/session/session.h"
+
+/* Does the stream remove the records that are acknowledged? */
+bool moves_has_jobs(const struct catalog_stream *stream);
+/* The session has got or finished so many jobs, which have `bytes` together. */
+void moves_earn(struct session *session, uint64_t jobs, uint64_t bytes);
+/* Is the session's frame with this corr a move? */
+bool moves_allow(const struct session *session, uint64_t corr);
+/* The same for any frame that adds records. */
+bool moves_allow_frame(const struct session *session, const struct frame_view *view);
+/* A publish is sent. Returns what it has cost: give that to moves_refund if it is not stored. */
+uint64_t moves_spend(struct session *session, uint64_t bytes);
+void moves_refund(struct session *session, uint64_t cost);
+
+/* How far moves have made a namespace grow beyond its quota. Zeroed while it is below. */
+struct moves_overdraft {
+    uint64_t since_ms;
+    uint64_t lowest_bytes;
+};
+/* The namespace has `bytes`, which is at least its quota. May a move add to that? */
+bool moves_fit_quota(struct moves_overdraft *self, uint64_t bytes, uint64_t quota_bytes,
+                     uint64_t now_ms);
+
+#endif
