@@ -8,6 +8,9 @@
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/err.h"
+#include "common/base/minmax.h"
+#include "common/base/str.h"
+#include "common/bus/presence.h"
 #include "common/daemon/freshness.h"
 #include "common/run/log.h"
 #include "common/run/side_files.h"
@@ -26,6 +29,22 @@ static void file_name(const struct frontd *frontd, char name[NAME_SIZE])
     (void) snprintf(name, NAME_SIZE, "%s.users", frontd->name);
 }
 
+/* A frontd that is down misses changes, so remove each file with another checksum. A frontd that runs
+ * writes its file again when it gets the change. Runs on the spool's thread. */
+static int remove_others(const char *dir, struct span head)
+{
+    LOCAL_FD(dir_fd, fs_open_dir(dir));
+    for (unsigned instance = 0; dir_fd >= 0 && instance < PRESENCE_INSTANCES_MAX; instance++) {
+        const char *name = STR_FORMAT(NAME_SIZE, "frontd-%u.users", instance);
+        LOCAL_BUF(other);
+        if (fs_read_file(dir_fd, name, HEAD_SIZE + USERS_BYTES_MAX, &other) == 0 &&
+            (head.size == 0 || !span_begins_with(buf_span(&other), head))) {
+            (void) fs_unlink(NULL, dir_fd, name); /* its owner may have removed it */
+        }
+    }
+    return 0;
+}
+
 /* An empty table removes the file. */
 static void file_write(const struct frontd *frontd, struct span table)
 {
@@ -41,6 +60,8 @@ static void file_write(const struct frontd *frontd, struct span table)
         buf_append(&content, table);
     }
     int result = side_files_put(dir, name, buf_span(&content));
+    (void) side_files_run(remove_others, dir, /* it fails like the line above */
+                          span_make(content.data, min_u64(content.size, HEAD_SIZE)));
     if (result != 0) {
         log_warn("the users cannot be kept",
                  "file=%s/%s error=%s action=\"a frontd that starts without raftd may know older "
