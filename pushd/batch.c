@@ -131,12 +131,13 @@ static void append_key_and_headers(struct buf *out, const struct rg_record *reco
     }
 }
 
-void batch_add(struct batch *self, const struct target *target, const struct rg_record *record)
+void batch_add(struct batch *self, bool is_single, const struct rg_record *record)
 {
     if (batch_count(self) == 0) {
         self->first = record->offset;
         self->epoch = record->epoch;
-        self->is_single = target->is_single;
+        self->failed = record->failed;
+        self->is_single = is_single;
     } else {
         INVARIANT(!self->is_single && record->offset >= self->next);
         buf_append_text(&self->body, ", ");
@@ -151,10 +152,7 @@ void batch_add(struct batch *self, const struct target *target, const struct rg_
     append_key_and_headers(&self->headers, record);
     buf_append_text(&self->headers, "Content-Type: ");
     buf_append(&self->headers, type_of(record));
-    buf_printf(&self->headers, "%cRailgun-Stream: %s%cRailgun-Stream-Id: %s%c", 0,
-               target->entry->stream, 0, target->stream_id, 0);
-    buf_printf(&self->headers, "Railgun-Offset: %" PRIu64 "%cRailgun-Epoch: %" PRIu64 "%c",
-               record->offset, 0, record->epoch, 0);
+    buf_append_byte(&self->headers, 0);
 }
 
 uint64_t batch_count_below(const struct batch *self, uint64_t offset)
@@ -216,7 +214,12 @@ static void append_secrets(struct batch *self, const Railgun__PushEntry *entry)
 void batch_finish(struct batch *self, const struct target *target, uint64_t now_s)
 {
     LOCAL_BUF(content);
-    if (!self->is_single) {
+    if (self->is_single) {
+        buf_printf(&self->headers, "Railgun-Stream: %s%cRailgun-Stream-Id: %s%c",
+                   target->entry->stream, 0, target->stream_id, 0);
+        buf_printf(&self->headers, "Railgun-Offset: %" PRIu64 "%cRailgun-Epoch: %" PRIu64 "%c",
+                   self->first, 0, self->epoch, 0);
+    } else {
         wrap_records(self, target);
     }
     append_secrets(self, target->entry);

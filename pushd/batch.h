@@ -14,6 +14,7 @@ struct batch { /* zeroed: empty */
     uint64_t from;     /* `first`, or lower if only dead letters and such records lie between */
     uint64_t restarts; /* of the consumer, before the first record was taken */
     uint64_t epoch;
+    uint32_t failed; /* the counted failures of its first record */
     bool is_single;
     bool is_sent;     /* the records have left pushd, which counts as an attempt */
     bool is_question; /* the request has none of the records: it only checks the position `from` */
@@ -30,7 +31,7 @@ static inline uint64_t batch_count(const struct batch *self)
 uint64_t batch_count_below(const struct batch *self, uint64_t offset);
 
 /* Add a record with a higher offset, or the first one. */
-void batch_add(struct batch *self, const struct target *target, const struct rg_record *record);
+void batch_add(struct batch *self, bool is_single, const struct rg_record *record);
 /* Complete body and headers. `from` must be set. `now_s`: seconds since 1970. */
 void batch_finish(struct batch *self, const struct target *target, uint64_t now_s);
 /* Free the memory, and make it empty. */

@@ -5,6 +5,7 @@
 
 #include "client/consume/wakeup.h"
 #include "common/base/mem.h"
+#include "common/base/minmax.h"
 #include "common/wire/client.view.h"
 #include "common/wire/fields.h"
 #include "common/wire/scan.h"
@@ -169,6 +170,34 @@ int member_find_end(struct member *self, uint64_t *ret_next)
         rg_group_info_free(&info);
     }
     return noted(self, error);
+}
+
+int member_read_ahead(struct member *self, uint64_t offset, struct batch *batch)
+{
+    const struct rg_read_options options = {.filter = self->filter};
+    struct rg_group_info info = {0};
+    struct rg_reader *reader = NULL;
+    struct rg_record record;
+    int error = rg_group_info(self->client, self->stream, self->group, &info);
+    if (error == 0) { /* a replayed dead letter lies below the floor */
+        const struct rg_start start = {RG_START_OFFSET, max_u64(offset, info.floor) + 1};
+        rg_group_info_free(&info);
+        error = rg_reader_open_with(self->client, self->stream, start, &options, &reader);
+    }
+    for (unsigned looks = 0; error == 0 && batch_count(batch) == 0; looks++) {
+        error = rg_reader_next(reader, SCAN_LOOK_MS, &record);
+        if (error == 0) {
+            batch_add(batch, true, &record);
+        } else if (error == RG_ERR_AGAIN && rg_reader_caught_up(reader)) {
+            error = 0;
+            break;
+        } else if (error == RG_ERR_CORRUPT || (error == RG_ERR_AGAIN && looks < SCAN_IDLE_MAX)) {
+            error = 0;
+        }
+    }
+    error = noted(self, error);
+    rg_reader_close(&reader);
+    return error;
 }
 
 int member_seek(struct member *self, uint64_t offset)

@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 
 #include "pushd/answer.h"
+#include "pushd/batch.h"
 #include "pushd/clients.h"
 #include "pushd/target.h"
 #include "pushd/tasks.h"
@@ -47,6 +48,9 @@ void member_leave(struct member *self, struct clients *clients);
 int member_are_unwanted(struct member *self, uint64_t first, uint64_t next, bool *ret_are_unwanted);
 /* The offset of the group's next record; 0 if the group is paused, or has unfinished ones. */
 int member_find_end(struct member *self, uint64_t *ret_next);
+/* Put the first record after `offset` that the group has not finished into a batch of the format
+ * `single`. The batch stays empty if there is no such record. */
+int member_read_ahead(struct member *self, uint64_t offset, struct batch *batch);
 /* RG_ERR_OUT_OF_RANGE: the stream has no such record, or it is damaged. */
 int member_seek(struct member *self, uint64_t offset);
 /* Deliver at once what waits for a delay. */

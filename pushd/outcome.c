@@ -34,6 +34,12 @@ void push_try_again(struct push *self, uint64_t delay_ms)
     give_back(self, self->batch.first, (struct rg_nack){.delay_ms = delay_ms, .uncounted = true});
 }
 
+void push_count_failure(struct push *self)
+{
+    give_back(self, self->batch.first,
+              (struct rg_nack){.delay_ms = RG_BACKOFF, .reason = self->problem});
+}
+
 /* --- the state that people see --- */
 
 static void note_failure(struct push *self, const char *problem)
@@ -51,7 +57,7 @@ static void note_failure(struct push *self, const char *problem)
     (void) snprintf(self->problem, sizeof(self->problem), "%s", problem);
 }
 
-static void note_success(struct push *self)
+void push_note_success(struct push *self)
 {
     if (self->is_failing) {
         log_info("push works again", NAMES, NAMES_OF(self));
@@ -60,6 +66,7 @@ static void note_success(struct push *self)
     self->is_failing = false;
     self->failures = 0;
     self->suspect = 0;
+    witness_note_success(self);
     self->wait_until_ms = 0;
     if (++self->successes % GROWS_AFTER == 0) {
         self->records_max = min_u64(2 * self->records_max, MEMBER_BATCH_RECORDS_MAX);
@@ -228,7 +235,7 @@ static void go_on_at(struct push *self, uint64_t offset, bool is_taken)
         self->asked_limit = limit;
     }
     self->moves = is_taken && batch->from >= self->refused ? 0 : self->moves;
-    note_success(self);
+    push_note_success(self);
     give_back(self, max_u64(offset, batch->first), (struct rg_nack){.uncounted = true});
 }
 
@@ -239,28 +246,18 @@ void push_limit_bytes(struct push *self, uint64_t bytes_max)
     memory_save(self->context->memory);
 }
 
-/* Could the failure of this one record be an outage? The format `single` has no empty request that
- * could tell. There, the receiver must take a request between two dead letters, or blame the
- * record with a status 4xx. */
-static bool may_be_outage(const struct push *self, long status, bool was_probed)
-{
-    return self->batch.is_single
-               ? self->suspect != 0 && self->suspect != self->batch.first && status / 100 != 4
-               : !was_probed;
-}
-
 /* The failure brings the record closer to being a dead letter, unless it may be an outage. */
 static void failed_alone(struct push *self, long status, bool was_probed)
 {
     const Railgun__DlqSpec *dlq = self->target.entry->spec->dlq;
     bool has_dlq = dlq != NULL && or_empty(dlq->stream)[0] != '\0';
-    bool counts = !has_dlq || !may_be_outage(self, status, was_probed);
-    if (has_dlq && (counts || !self->batch.is_single)) {
-        self->suspect = self->batch.first;
+    if (has_dlq && self->batch.is_single) {
+        witness_judge(self, status);
+        return;
     }
-    if (counts) {
-        give_back(self, self->batch.first,
-                  (struct rg_nack){.delay_ms = RG_BACKOFF, .reason = self->problem});
+    self->suspect = has_dlq ? self->batch.first : 0;
+    if (!has_dlq || was_probed) {
+        push_count_failure(self);
     } else {
         push_try_again(self, target_backoff_ms(&self->target, self->failures));
     }

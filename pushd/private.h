@@ -1,4 +1,4 @@
-/* private: one push, as push.c and outcome.c share it. */
+/* private: one push, as push.c, outcome.c and witness.c share it. */
 #ifndef PUSHD_PRIVATE_H
 #define PUSHD_PRIVATE_H
 
@@ -9,6 +9,16 @@
 enum { AGAIN_MS = 500 }; /* after a call to the server has failed */
 
 typedef void push_step_fn(struct push *self);
+
+/* With the format `single`, a later record shows whether the receiver works. See witness.c. */
+struct witness {
+    struct batch batch;  /* of the open request */
+    long status;         /* of the failure for which it is sent */
+    uint64_t tried;      /* the last witness that has failed; 0: none */
+    uint64_t taken;      /* the receiver has this record already; 0: none */
+    bool vouches;        /* the records before `taken` are to blame for their failures */
+    bool has_buried;     /* a record became a dead letter, and no request has succeeded since */
+};
 
 struct push {
     struct list node;
@@ -54,6 +64,7 @@ struct push {
      * each such failure, an empty batch is sent, and then the record again. */
     uint64_t suspect; /* the offset of that record; 0: none since the last success */
     enum { PROBE_DUE, PROBE_SENT, PROBE_TAKEN, PROBE_FAILED } probe;
+    struct witness witness;
     bool is_failing;
     bool must_yield;
     bool must_pause;
@@ -84,12 +95,31 @@ static inline void call(struct push *self, loop_call_fn *work, push_step_fn *the
     task_work(&self->task, work);
 }
 
+/* --- push.c --- */
+
+/* Complete the batch, and post it. */
+void push_send(struct push *self, struct batch *batch, post_done_fn *done);
+
+/* --- witness.c --- */
+
+/* The single payload in the batch has failed, and the group has a dead-letter stream. Give the
+ * record back, now or after a call and a request. */
+void witness_judge(struct push *self, long status);
+/* If the receiver has taken the batch's record as a witness, acknowledge it and return true. */
+bool witness_was_taken(struct push *self);
+/* The receiver has taken a record in its turn. */
+void witness_note_success(struct push *self);
+
 /* --- outcome.c --- */
 
 /* Do what the answer to the batch says. It may start a call. */
 void push_take_answer(struct push *self, const struct answer *answer);
 /* Give the batch back, without a failure. */
 void push_try_again(struct push *self, uint64_t delay_ms);
+/* Give the batch's one record back, and count a failure. */
+void push_count_failure(struct push *self);
+/* The receiver has taken a request. */
+void push_note_success(struct push *self);
 /* Start a call that stores the push's state, or one that reads what an earlier pushd has stored. */
 void push_report(struct push *self);
 void push_recall(struct push *self);

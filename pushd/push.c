@@ -27,6 +27,14 @@ static void on_answer(void *ud, const struct answer *answer)
     step(self);
 }
 
+void push_send(struct push *self, struct batch *batch, post_done_fn *done)
+{
+    batch_finish(batch, &self->target, timesource_real_us(timesource_system()) / 1000000);
+    ++*self->context->requests_total;
+    self->post =
+        post_start(self->context->posts, self->target.entry->spec->push->url, batch, done, self);
+}
+
 static void post(struct push *self)
 {
     /* If the answer to records were lost, the new position would look like one of the earlier
@@ -39,10 +47,7 @@ static void post(struct push *self)
         self->batch.is_question = true;
         self->probe = PROBE_SENT;
     }
-    batch_finish(&self->batch, &self->target, timesource_real_us(timesource_system()) / 1000000);
-    ++*self->context->requests_total;
-    self->post = post_start(self->context->posts, self->target.entry->spec->push->url, &self->batch,
-                            on_answer, self);
+    push_send(self, &self->batch, on_answer);
 }
 
 static bool leaves_out(const struct push *self)
@@ -131,7 +136,7 @@ static void fill(struct push *self)
             break;
         }
         self->full_ms = 0;
-        batch_add(batch, &self->target, &record);
+        batch_add(batch, self->target.is_single, &record);
     }
     consumer_free_taken(self->member.consumer);
     batch->restarts = restarts;
@@ -141,6 +146,10 @@ static void send_next(struct push *self)
 {
     member_set_filter(&self->member, &self->target);
     fill(self);
+    if (witness_was_taken(self)) {
+        task_wake(&self->task); /* for the next record */
+        return;
+    }
     if (batch_count(&self->batch) == 0 && self->target.is_single && !self->is_failing) {
         return;
     }
@@ -200,6 +209,7 @@ static void push_free(struct push *self)
     task_release(&self->task);
     wheel_cancel(loop_wheel(self->context->loop), &self->timer);
     batch_release(&self->batch);
+    batch_release(&self->witness.batch);
     target_release(&self->target);
     list_remove(&self->node);
     self->context->push_count--;
@@ -218,6 +228,7 @@ static void follow_epoch(struct push *self)
         }
         self->epoch = epoch;
         self->next = 0;
+        self->witness = (struct witness){0};
         self->has_recalled = false;
         probe_later(self);
     }

@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/base/str.h"
 #include "tests/system/push/site.h"
 
 TEST_WITH(site, a_push_goes_on_at_next_or_where_the_receiver_has_accepted)
@@ -271,26 +272,83 @@ TEST_WITH(site, a_push_of_single_payloads_reads_no_offsets_and_replays_dead_lett
     site_take(site);
     ck_assert(site_got(site, "Content-Type: text/csv\r\n") && site_got(site, "Offset: 2\r\n"));
     site_answer(site, "200", "{\"accepted\": 1}");
+    site_take(site);
+    site_answer(site, "409", "{\"expected\": 3}");
     WAIT_INFO("\"dead\": 1,");
     RUN("$A dlq replay orders shop --all");
     site_take(site);
     ck_assert(site_got(site, "Railgun-Offset: 1\r\n"));
 }
 
-TEST_WITH(site, an_outage_makes_only_one_single_payload_a_dead_letter)
+struct step {
+    unsigned offset;
+    const char *status;
+};
+
+/* Expect these single payloads, and answer them. The last step has the offset 0. */
+static void play(struct site *site, const struct step *steps)
 {
-    RUN("seq 4 | $A pub orders; push --format single --dlq dead --dlq-max-failed 1");
-    static const struct {
-        const char *offset;
-        const char *status;
-    } steps[] = {{"Offset: 1\r\n", "500"}, {"Offset: 2\r\n", "500"}, {"Offset: 2\r\n", "500"},
-                 {"Offset: 2\r\n", "400"}, {"Offset: 3\r\n", "200"}, {"Offset: 4\r\n", "500"}};
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+    for (size_t i = 0; steps[i].offset != 0; i++) {
         site_take(site);
-        ck_assert_msg(site_got(site, steps[i].offset), "step %zu", i);
+        ck_assert_msg(site_got(site, STR_FORMAT(32, "Offset: %u\r\n", steps[i].offset)),
+                      "step %zu: %.700s", i, buf_text(&site->request));
         site_answer(site, steps[i].status, "");
     }
+}
+
+#define PLAY(...) play(site, (const struct step[]){__VA_ARGS__, {0, NULL}})
+
+TEST_WITH(site, an_outage_makes_no_single_payload_a_dead_letter_whatever_its_status)
+{
+    static const char *const statuses[] = {"400", "401", "404", "422", "500", "301"};
+    RUN("seq 3 | $A pub orders; push --format single --dlq dead --dlq-max-failed 2");
+    PLAY({1, "404"});
+    for (size_t i = 0; i < sizeof(statuses) / sizeof(statuses[0]); i++) {
+        const char *status = statuses[i];
+        PLAY({1, status}, {2, status}, {1, status}, {3, status}, {1, status}, {2, status});
+    }
+    PLAY({1, "200"}, {2, "200"}, {3, "200"});
+    RUN("$A pub orders last");
+    PLAY({4, "401"}, {4, "404"}, {4, "500"}, {4, "200"});
+    WAIT_INFO("\"floor\": 4");
+    ck_assert(process_said(&site->said, "\"dead\": 0"));
+}
+
+TEST_WITH(site, bad_single_payloads_become_dead_letters_once_the_receiver_takes_a_later_one)
+{
+    RUN("seq 5 | $A pub orders; "
+        "push --format single --dlq dead --dlq-max-failed 2 --max-in-flight 1");
+    PLAY({1, "500"}, {1, "500"}, {2, "500"}, {1, "500"}, {3, "200"}, {1, "500"});
+    PLAY({2, "500"}, {2, "500"}, {4, "200"}, {5, "404"}, {5, "404"}, {5, "404"});
+    RUN("$A pub orders 6");
+    for (site_take(site); site_got(site, "Offset: 5\r\n"); site_take(site)) {
+        site_answer(site, "404", "");
+    }
+    site_answer(site, "200", "");
+    PLAY({5, "404"});
+    WAIT_INFO("\"floor\": 6");
     WAIT_INFO("\"dead\": 3,");
+    RUN("[ \"$($A read dead | xargs)\" = '1 2 5' ]");
+    ck_assert(!site_has_request(site));
+}
+
+TEST_WITH(site, a_single_payload_is_no_dead_letter_if_its_outage_ends_with_the_later_one)
+{
+    RUN("seq 3 | $A pub orders; push --format single --dlq dead --dlq-max-failed 1");
+    PLAY({1, "404"}, {2, "200"}, {1, "200"}, {3, "200"});
+    WAIT_INFO("\"floor\": 3");
+    ck_assert(process_said(&site->said, "\"dead\": 0"));
+}
+
+TEST_WITH(site, of_the_last_single_payloads_only_one_dies_of_a_status_that_blames_it)
+{
+    RUN("$A pub orders one; push --format single --dlq dead --dlq-max-failed 1");
+    PLAY({1, "422"});
+    WAIT_INFO("\"dead\": 1,");
+    RUN("$A pub orders two");
+    PLAY({2, "422"}, {2, "422"}, {2, "200"});
+    WAIT_INFO("\"floor\": 2");
+    ck_assert(process_said(&site->said, "\"dead\": 1,"));
 }
 
 TEST_WITH(site, a_push_of_single_payloads_stops_failing_when_nothing_is_left_to_try)
@@ -298,7 +356,7 @@ TEST_WITH(site, a_push_of_single_payloads_stops_failing_when_nothing_is_left_to_
     site_restart(site, "push.idle_interval=100ms");
     RUN("$A pub orders one; push --format single --dlq dead --dlq-max-failed 1");
     site_take(site);
-    site_answer(site, "500", "broken");
+    site_answer(site, "400", "broken");
     WAIT_INFO("it said: broken");
     WAIT_INFO("\"running\"");
     ck_assert(process_said(&site->said, "it said: broken") && !site_has_request(site));

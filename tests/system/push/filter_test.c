@@ -89,7 +89,7 @@ TEST_WITH(site, a_wider_filter_of_a_push_keeps_a_replayed_dead_letter_whose_reco
     RUN("$A stream set orders retention=acked --allow-data-loss; "
         "push --filter a --format single --dlq orders.dead --dlq-max-failed 1; " PUB("a b"));
     site_take(site);
-    site_answer(site, "500", "");
+    site_answer(site, "422", "");
     RUN("until $A stream info orders -o json | grep -q '\"first_offset\": *2'; do sleep 0.1; done; "
         "$A push pause orders shop; $A dlq replay orders shop --all; "
         "$A group set orders shop filter=a,b; $A push resume orders shop");
