@@ -1,6 +1,6 @@
 /* es_return: a subscriber that leaves returns the messages that it has not looked at. Other members
  * of its group get them, so each message is still processed at most once. A request that no other
- * member takes has lost its responder. */
+ * member takes has lost its responder. Must never pass on a message that the client has not got. */
 #include "frontd/rgp/handle.h"
 
 #include "common/base/err.h"
@@ -19,6 +19,7 @@
 #include "frontd/responses/responses.h"
 #include "frontd/routes/routes.h"
 #include "frontd/switch/reroute.h"
+#include "frontd/switch/returnable.h"
 #include "frontd/switch/switch.h"
 
 struct es_return {
@@ -75,11 +76,12 @@ static int return_one(struct session *session, struct exchange *exchange, struct
         !responses_take_back(frontd->responses, session, message->reply_to, &run)) {
         return 0; /* the request has ended */
     }
-    if (route != NULL) {
+    bool is_genuine = group.size != 0 && returnable_take(session, exchange, group, message);
+    if (is_genuine && route != NULL) {
         switch_to_group(frontd, exchange, route, group, &run, &result);
         run_release(&run);
     }
-    if (run.refused_by != 0 && result.receivers == 0 &&
+    if (is_genuine && run.refused_by != 0 && result.receivers == 0 &&
         reroute_take(frontd, run.refused_by, &run, true)) {
         return 0;
     }

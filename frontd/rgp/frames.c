@@ -35,6 +35,7 @@
 #include "frontd/stream/to_logd.h"
 #include "frontd/stream/watchers.h"
 #include "frontd/switch/inlet.h"
+#include "frontd/switch/returnable.h"
 #include "frontd/switch/subscription.h"
 
 /* One of the topics of a frame. */
@@ -301,6 +302,7 @@ static void session_free(struct session *self)
     mem_free(self->namespace_text);
     mem_free(self->mirror);
     list_marks_destroy(&self->marks);
+    returnable_forget(self);
     auth_release(self);
     mem_free(self);
 }

@@ -121,6 +121,7 @@ struct session {
     struct session_refusal unreported; /* for the next Ping that flushes */
     struct list subscriptions;         /* struct subscription */
     uint64_t subscription_count;
+    struct returnable *returnable; /* see switch/returnable.h; NULL until needed */
     struct hash64 *subscription_by_number;
     uint64_t slow_since_ms; /* these three: see switch/slow_subscriber.c */
     uint64_t slowed_bytes;

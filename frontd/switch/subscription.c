@@ -13,6 +13,7 @@
 #include "frontd/session/inboxes.h"
 #include "frontd/switch/messages.h"
 #include "frontd/switch/reroute.h"
+#include "frontd/switch/returnable.h"
 #include "frontd/switch/screen.h"
 #include "frontd/switch/sieve.h"
 #include "frontd/switch/slow_subscriber.h"
@@ -144,6 +145,10 @@ static void subscription_send(struct subscription *self, struct span messages,
                               struct payload *owner)
 {
     inboxes_note_requests(self->session, messages);
+    if (self->registration.group.size != 0) {
+        returnable_note(self->session, self->registration.exchange, self->registration.group,
+                        messages);
+    }
     self->session->outlet->send_messages(self->session, self->number, messages, owner);
 }
 

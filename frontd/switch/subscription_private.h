@@ -104,7 +104,8 @@ struct subscriptions {
     struct tombstone *tombstones; /* ring; NULL until needed */
     uint32_t next_tombstone;
     uint32_t sieve_count;
-    struct list orphans; /* detached, but still registered; by `of_session` */
+    uint32_t returnable_count; /* sessions that have a struct returnable */
+    struct list orphans;       /* detached, but still registered; by `of_session` */
     struct chore orphans_chore;
     struct subscriptions_counts counts;
 };

@@ -211,9 +211,14 @@ def ensures_all(link: Link, target: Target) -> bool:
 def gives_back(link: Link, target: Target) -> bool:
     """A refused message is dropped, so another member must look for it."""
     other = Link(link.node, "")
-    queue = f"queue{next(link.numbers)}"
-    other.ask("es_subscribe", {"matchers": target.name, "group": queue}, 1)
-    link.ask("es_return", {"group": queue, "messages": {"topic": target.name, "payload": "back"}})
+    channel = next(link.numbers)
+    member = {"matchers": target.name, "group": f"queue{channel}"}
+    back = {"messages": {"topic": target.name, "payload": "back"}}
+    if "error" not in link.ask("es_subscribe", member, channel):
+        other.ask("es_publish", back)
+        link.ask("cancel", {}, channel)
+    other.ask("es_subscribe", member, 1)
+    link.ask("es_return", {"group": member["group"], **back})
     other.send("es_publish", {"messages": {"topic": target.name}})
     return b"back" in other.receive()["es_deliver"]
 
