@@ -1,6 +1,7 @@
 /* acl_requests: DescribeAcls, CreateAcls and DeleteAcls. Must return each ACL exactly as it was
  * given, and only those of the client's namespace. */
 #include "frontd/kafka_admin/user_edits.h"
+#include "frontd/stream/to_logd.h"
 
 #include "common/access/acls.h"
 #include "common/access/principal.h"
@@ -427,6 +428,13 @@ static void delete_matches(struct kafka_call *call)
             all[i].outcome = edit_failure(KAFKA_POLICY_VIOLATION,
                                           "the filter would lift a deny of a user with roles or "
                                           "rules: name the resource, or the permission");
+        }
+        if (all[i].outcome.error == 0 && found.count == 0 &&
+            !to_logd_reaches_all(
+                call->frontd->logd)) { /* it may repeat a deletion that timed out */
+            all[i].outcome = edit_failure(KAFKA_REQUEST_TIMED_OUT,
+                                          "no ACL matches, but a node that does not answer may "
+                                          "still have deleted ones");
         }
         all[i].count = (int64_t) found.count;
         all[i].acls = KAFKA_NEW(call, all[i].count, struct removed *);

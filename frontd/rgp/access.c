@@ -309,6 +309,35 @@ static void put_change(const struct frontd *frontd, const Railgun__Access *chang
     scan_pack(out, &whole.base);
 }
 
+/* Does it bar an identity, remove a verifier, or replace a binding that exists? */
+static bool may_end_logins(const struct users *users, const Railgun__UserBinding *binding)
+{
+    const Railgun__UserBinding *old = NULL;
+    LOCAL_BUF(name);
+    bool ends = binding->barred;
+    for (size_t i = 0; i < binding->n_scram; i++) {
+        ends = ends || binding->scram[i]->stored_key.len == 0;
+    }
+    return ends || (binding_normalize(span_or_empty(binding->name), &name) == NULL &&
+                    users_find_binding(users, buf_span(&name), &old) != NULL);
+}
+
+/* If this is true of a change, it is true again when the change is repeated. */
+static bool may_take_rights(const struct users *users, const Railgun__Access *change)
+{
+    Railgun__Access__Op op = change->op;
+    if (op == RAILGUN__ACCESS__OP__BIND || op == RAILGUN__ACCESS__OP__SET_SCRAM) {
+        return change->binding != NULL && may_end_logins(users, change->binding);
+    }
+    for (size_t i = 0; i < change->n_acls; i++) {
+        if (op == RAILGUN__ACCESS__OP__ADD_ACLS && change->acls[i]->permission == ACL_DENY) {
+            return true;
+        }
+    }
+    return op != RAILGUN__ACCESS__OP__ADD_USER && op != RAILGUN__ACCESS__OP__ADD_TOKEN &&
+           op != RAILGUN__ACCESS__OP__ADD_ACLS && op != RAILGUN__ACCESS__OP__SET_QUOTA;
+}
+
 static int access_change(struct session *self, const struct frame_view *view,
                          const Railgun__Access *change)
 {
@@ -318,7 +347,10 @@ static int access_change(struct session *self, const struct frame_view *view,
     if (!to_raftd_has_room(self->frontd->raftd)) {
         return ERR_AGAIN;
     }
-    int result = session_query(self, view, effect_answer, &request);
+    request_done_fn *done = may_take_rights(catalog_users(self->frontd->catalog), change)
+                                ? effect_answer_revocation
+                                : effect_answer;
+    int result = session_query(self, view, done, &request);
     if (result != 0) {
         return result;
     }

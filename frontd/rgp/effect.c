@@ -58,6 +58,7 @@ struct effect {
     bool is_connecting; /* nobody was asked yet */
     uint64_t connect_until_ms;
     bool is_relaying;
+    bool is_revocation;
     struct wheel_timer timer;
 };
 
@@ -109,16 +110,26 @@ static bool may_take_publishes(const struct effect *self)
     return false;
 }
 
-static void refuse(const struct effect *self)
+/* The frontds of this node get the change from its raftd, which has it. */
+static bool may_grant_old_rights(const struct effect *self)
+{
+    bool has_unreached = false;
+    for (size_t i = 1; i < self->count; i++) {
+        has_unreached = has_unreached || self->nodes[i].state == UNREACHED;
+    }
+    return self->is_revocation && has_unreached;
+}
+
+static void refuse(const struct effect *self, const char *danger, const char *remedy)
 {
     LOCAL_BUF(detail);
-    buf_append_text(&detail, "the change is stored, but the stream may still accept publishes as "
-                             "before, because there is no answer from");
+    buf_printf(&detail, "the change is stored, but %s, because there is no answer from", danger);
     for (size_t i = 0, named = 0; i < self->count; i++) {
         if (self->nodes[i].state == UNREACHED) {
             buf_printf(&detail, "%s node %" PRIu32, named++ != 0 ? "," : "", self->nodes[i].number);
         }
     }
+    buf_append_text(&detail, remedy);
     session_fail_request(self->request, ERR_TIMEOUT, buf_text(&detail));
 }
 
@@ -144,7 +155,10 @@ static void finish(struct effect *self)
 {
     struct request *request = self->request;
     if (request->session != NULL && may_take_publishes(self)) {
-        refuse(self);
+        refuse(self, "the stream may still accept publishes as before", "");
+    } else if (request->session != NULL && may_grant_old_rights(self)) {
+        refuse(self, "the old rights may still hold",
+               ". If such a node runs, reconnect it or stop it");
     } else if (request->session != NULL) {
         accept_change(self);
     }
@@ -303,7 +317,7 @@ static bool ask_leader(struct effect *self)
 }
 
 /* This frontd has the change, or has waited too long for it. */
-static void begin(struct request *request)
+static void begin(struct request *request, bool is_revocation)
 {
     struct frontd *frontd = request->frontd;
     if (request->session == NULL) {
@@ -311,6 +325,7 @@ static void begin(struct request *request)
     }
     struct effect *self = MEM_NEW(struct effect);
     self->request = request;
+    self->is_revocation = is_revocation;
     self->is_connecting = true;
     self->connect_until_ms = to_raftd_nodes_ms(frontd->raftd) + EFFECT_CONNECT_MS;
     wheel_timer_init(&self->timer, on_timer, self);
@@ -330,15 +345,37 @@ static void begin(struct request *request)
     }
 }
 
-void effect_answer(struct request *request, enum bus_outcome outcome,
-                   const struct bus_message *reply)
+static void begin_change(struct request *request)
+{
+    begin(request, false);
+}
+
+static void begin_revocation(struct request *request)
+{
+    begin(request, true);
+}
+
+static void await_change(struct request *request, enum bus_outcome outcome,
+                         const struct bus_message *reply, void (*then)(struct request *request))
 {
     if (request->session == NULL || outcome != BUS_OK || reply->status != 0) {
         session_pass_change(request, outcome, reply);
         return;
     }
     buf_set(&request->meta, reply->meta);
-    request->resume = begin;
+    request->resume = then;
     to_raftd_when(request->frontd->raftd, request,
                   answer_find_number(request->answer, reply->meta, "revision"));
+}
+
+void effect_answer(struct request *request, enum bus_outcome outcome,
+                   const struct bus_message *reply)
+{
+    await_change(request, outcome, reply, begin_change);
+}
+
+void effect_answer_revocation(struct request *request, enum bus_outcome outcome,
+                              const struct bus_message *reply)
+{
+    await_change(request, outcome, reply, begin_revocation);
 }

@@ -20,5 +20,8 @@ void effect_guard(struct request *request, const struct catalog_stream *stream);
 /* The client gets raftd's answer as the message request->answer, whose field `revision` has the
  * revision of the change. */
 request_done_fn effect_answer;
+/* The same for a change that may take rights away. The client gets TIMEOUT if another node is not
+ * reached: a node that is down looks like one that is cut off, and still serves its clients. */
+request_done_fn effect_answer_revocation;
 
 #endif

@@ -8,6 +8,7 @@ import os
 import re
 import select
 import signal
+import subprocess
 from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
@@ -184,10 +185,17 @@ STORED: list[Case] = [stream, group, fence]
 
 
 def play(cases: list[Case], operator: Node, victim: Node, *daemons: str) -> None:
+    def change(words: list[str]) -> str:
+        """Only logd can confirm a revocation. Without it, the change is stored all the same."""
+        done = subprocess.run(operator.command(*words), capture_output=True, text=True, check=False)
+        is_doubted = "logd" in daemons and "the old rights may still hold" in done.stderr
+        assert done.returncode == 0 or is_doubted, done
+        return done.stdout
+
     running = [case(victim, f"{case.__name__}-{daemons[0]}") for case in cases]
     commands = [next(each).split() for each in running]
     with stall(victim, *daemons), ThreadPoolExecutor(len(cases)) as pool:
-        outputs = list(pool.map(lambda words: operator.adminctl(*words), commands))
+        outputs = list(pool.map(change, commands))
         for each, output in zip(running, outputs):
             each.send(output)
     for each in running:
