@@ -8,6 +8,7 @@
 #include "common/run/log.h"
 #include "common/wire/client.pb-c.h"
 #include "common/wire/client.view.h"
+#include "common/wire/cut_url.h"
 
 enum { WINDOW_MS = 1000, NAME_TEXT_SIZE = 272, DETAIL_TEXT_SIZE = 640 };
 enum { IDENTITY_TEXT_SIZE = 1040, LONG_TEXT_SIZE = 1400 }; /* a detail may name an identity */
@@ -243,7 +244,9 @@ static void put_change(struct buf *out, const struct diff_view *diff)
         put_changed_lines(out, diff->current, diff->wanted);
         out->size = min_u64(out->size, end);
     } else {
-        put_prefixed(out, ": ", span_make(diff->wanted.data, min_u64(diff->wanted.size, 24)));
+        bool is_url = span_is(diff->path, "push.url") || span_is(diff->path, "mirror.from");
+        size_t size = diff->wanted.size - (is_url ? url_after_host(diff->wanted).size : 0);
+        put_prefixed(out, ": ", span_make(diff->wanted.data, min_u64(size, 24)));
     }
 }
 

@@ -43,7 +43,7 @@ TEST_WITHIN(secret_headers_go_only_to_the_url_for_which_they_were_given, 120)
         "push --format single --headers-file $D/headers --dlq dead --dlq-max-failed 1");
     site_take(site);
     ck_assert(site_got(site, "\nAuthorization: Bearer t0p/s3cr3t\r\nX-Two: 22222222\r"));
-    site_answer(site, "403", "bad token\nt0p\\/s3cr3t");
+    site_answer(site, "400", "bad token\nt0p\\/s3cr3t");
     WAIT_INFO("it said: bad token t0p");
     ck_assert(process_said(&site->said, "\"Authorization, X-Two\""));
     WAIT_INFO("\"dead\": 1,");
@@ -61,7 +61,9 @@ TEST_WITHIN(secret_headers_go_only_to_the_url_for_which_they_were_given, 120)
     RUN("$A pub orders two");
     site_take(site);
     ck_assert(site_got(site, "POST / ") && site_got(site, "s3cr3t"));
-    RUN("$A group set orders shop push.url=${URL}other push.headers=");
+    RUN("$A group set orders shop push.url=${URL}other push.headers=; "
+        "until grep -rq 'push.url: http' $D/log; do sleep 0.1; done; "
+        "ends 1 grep -r 'push.url: http://[^ ]*/o' $D/log");
     while (!site_got(site, "POST /other ")) {
         site_answer(site, "502", "");
         site_take(site);
@@ -128,17 +130,17 @@ TEST_WITH(site, a_push_keeps_a_smaller_batch_after_413)
 
 TEST_WITH(site, the_attempts_of_a_push_are_those_that_were_sent)
 {
-    RUN("seq 3 | $A pub orders; URL=http://127.0.0.1:0/; "
+    RUN("seq 4 | $A pub orders; URL=http://127.0.0.1:0/; "
         "push --format single --dlq dead --dlq-max-failed 2");
     WAIT_INFO("\"epoch\": 2"); /* four connections were refused */
     RUN("$A group set orders shop push.url=$URL");
-    for (int i = 0; i < 6; i++) {
+    for (int i = 0; i < 12; i++) { /* the first record is sent until the last one is taken */
         site_take(site);
-        site_answer(site, "422", "");
+        site_answer(site, site_got(site, "Offset: 4\r") ? "200" : "422", "");
     }
     WAIT_INFO("\"dead\": 3,");
     RUN("$A dlq ls orders shop -o json > $D/dead; cat $D/dead; "
-        "[ $(grep -o '\"attempts\": 2\\b' $D/dead | wc -l) = 3 ]");
+        "[ \"$(grep -o '\"attempts\": [0-9]*' $D/dead | cut -c 13- | xargs)\" = '5 2 2' ]");
 }
 
 /* The TLS handshake gets no answer. Otherwise, a node would try four times. */
