@@ -5,7 +5,9 @@
  * Our clients then miss messages that are published on the other node, until our subscriptions are
  * registered there again. After a restart of the routerd our clients miss nothing, because a new
  * routerd answers no frontd before it has our subscriptions. Only one routerd of each node is
- * watched, because all links to a node break together. */
+ * watched, because all links to a node break together.
+ *
+ * The routerd of this node ends the session in the same way if this frontd hangs. */
 #include "common/wire/route_lease.h"
 
 #include "frontd/routers/private.h"
@@ -38,7 +40,7 @@ void routers_check_cuts(struct routers *self)
 void router_cut_check_epoch(struct router *self)
 {
     uint64_t epoch = bus_link_epoch(self->link);
-    if (router_speaks_for_node(self)) {
+    if (self->instance == 0) {
         self->has_missed = self->has_missed || self->is_cut || epoch == self->epoch;
         self->epoch = epoch;
     }

@@ -40,7 +40,8 @@ struct routers_events {
     /* Called when a routerd has refused a registration (ERR_QUOTA, ERR_DIFFERS), which is then no
      * longer registered. Not called during routers_add. */
     void (*on_rejected)(void *ud, struct registration *registration, int error, struct span detail);
-    /* Another node is cut off (is_cut) or connected again: its messages may have been missed. */
+    /* Another node is cut off (is_cut) or connected again: its messages may have been missed.
+     * Node 0: this frontd was disconnected from the daemons of its own node, and is back. */
     void (*on_cut)(void *ud, uint32_t node, bool is_cut);
     void *ud;
 };

@@ -646,8 +646,9 @@ void subscriptions_on_cut(void *subscriptions, uint32_t node, bool is_cut)
 {
     struct subscriptions *self = subscriptions;
     LOCAL_BUF(body);
-    const char *detail = STR_FORMAT(64, "node %" PRIu32 " %s", node,
-                                    is_cut ? "is cut off" : "was cut off and is back");
+    const char *detail = node == 0 ? "this frontd stood still, and was left out meanwhile"
+                                   : STR_FORMAT(64, "node %" PRIu32 " %s", node,
+                                                is_cut ? "is cut off" : "was cut off and is back");
     switch_note_cut(self->frontd, node, is_cut);
     VIEW_WRITE(&body, group_event, WITH(type, RAILGUN__GROUP_EVENT__TYPE__EVENT_MISSED),
                WITH(detail, span_of(detail)));
