@@ -15,6 +15,7 @@ import { ALL, Hand, RANGES_IN_FRAME } from "./hand.js";
 import { Activity, awaiters } from "./idle.js";
 import { Jobs } from "./jobs.js";
 import type { Link } from "./link.js";
+import { loopOver } from "./loop.js";
 import { Message, type NackOptions, byOffset, positionOf } from "./message.js";
 import { Patience, drainLimitMs } from "./patience.js";
 import { decodeBatch, wireStart } from "./records.js";
@@ -176,7 +177,7 @@ export class Consumer extends Channel<Message> {
 
   override [Symbol.asyncIterator](): AsyncIterator<Message, undefined> {
     this.#activity.isLoop = true;
-    return super[Symbol.asyncIterator]();
+    return loopOver(super[Symbol.asyncIterator](), this.session.platform.watchExceptions);
   }
 
   /**

@@ -33,6 +33,8 @@ export interface Platform {
   drainOnSigterm?: (work: () => Promise<void>, drain: () => Promise<unknown>) => Promise<void>;
   /** Calls the listener when the process ends. Returns the function that stops listening. */
   onEnd?: (listener: (hasFailed: boolean) => void) => () => void;
+  /** See thrown.ts. */
+  watchExceptions?: () => Promise<() => string | undefined>;
 }
 
 /** Gets the answer, or why there is none. An Error frame comes as an error. */

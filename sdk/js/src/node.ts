@@ -10,6 +10,7 @@ import type { Platform } from "./link.js";
 import { type Login, parseLogin } from "./login.js";
 import type { ConnectOptions } from "./session.js";
 import { drainOnSigterm } from "./sigterm.js";
+import { watchExceptions } from "./thrown.js";
 
 export * from "./index.js";
 
@@ -26,6 +27,7 @@ export async function connect(server?: string, options: ConnectOptions = {}): Pr
     dial,
     drainOnSigterm,
     onEnd,
+    watchExceptions,
     soon: (task) => void setImmediate(task),
     random: () => randomBytes(8).readBigUInt64LE(),
   }, options);

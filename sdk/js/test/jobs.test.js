@@ -168,13 +168,32 @@ for (const [ending, failed] of Object.entries({
 
 test("a program that goes on after break gets its message back first, uncounted", async (t) => {
   const { stream } = await queueOf(t, ["1", "2"], { onCrash: "count", dlq: undefined });
-  for (let attempt = 1; attempt <= 3; attempt++) {
+  for (let attempt = 1; attempt <= 6; attempt++) {
     for await (const message of stream.consume({ group: "g" })) {
       assert.deepEqual([message.text, message.attempt, message.failed], ["1", attempt, 0]);
+      await Promise.reject(new Error("not due")).catch(() => new Promise(setImmediate));
       break;
     }
   }
 });
+
+for (const [name, around] of Object.entries({ "starts again": "for (;;)", "ends with 0": "" })) {
+  for (const fails of ["check(message)", "await pause().then(() => check(message))"]) {
+    test(`a job becomes a dead letter if its program catches and ${name}: ${fails}`, async (t) => {
+      const dlq = { stream: `s${streams + 1}.dead`, maxFailed: 2 };
+      const { stream, dead } = await queueOf(t, ["1", "bad", "3"], { dlq, backoffMs: [1] });
+      assert.deepEqual(await restartUntil(t, dead(), `
+        ${check}
+        const pause = () => new Promise(setImmediate);
+        ${around} try {
+          for await (const message of client.stream("${stream.name}").consume({ group: "g" })) {
+            ${fails};
+            message.ack();
+          }
+        } catch {}`), ["bad"]);
+    });
+  }
+}
 
 for (const [name, failure] of Object.entries({
   uncaughtException: "setImmediate(() => { throw new Error(); })",
